@@ -86,6 +86,7 @@ export const CI: readonly string[] = [
   'test/ops/backup/s3/fake.test.ts',
   'test/ops/build.test.ts',
   'test/ops/client-package.test.ts',
+  'test/ops/container/chart.test.ts',
   'test/ops/deploy/folder.test.ts',
   'test/ops/deploy/x509.test.ts',
   'test/ops/dev/cluster.test.ts',

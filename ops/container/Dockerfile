@@ -1,0 +1,38 @@
+# From the project's root: docker build -f ops/container/Dockerfile -t shardglass:0.5.0 .
+
+# Both images need the same major version of Node, and glibc. The first also needs a C++ compiler.
+ARG BUILD_IMAGE=node:24-bookworm
+ARG BASE_IMAGE=node:24-bookworm-slim
+# For a build without a network: an image that has /source/node_modules.
+ARG DEPENDENCIES=dependencies
+
+FROM ${BUILD_IMAGE} AS dependencies
+WORKDIR /source
+COPY package.json package-lock.json ./
+RUN npm ci --ignore-scripts && npm rebuild esbuild lmdb better-sqlite3
+
+FROM ${DEPENDENCIES} AS build
+WORKDIR /source
+COPY . .
+# The commit that --version prints.
+ARG COMMIT=
+RUN sh ops/build.sh \
+ && { [ -z "$COMMIT" ] || echo "$COMMIT" >dist/commit; } \
+ && node dist/ops/container/write-image-files.js /opt/shardglass \
+ && chmod -R a+rX /opt/shardglass
+
+FROM ${BASE_IMAGE}
+COPY --from=build /opt/shardglass /opt/shardglass
+WORKDIR /opt/shardglass
+# npm only warns if the optional SQLite fails to build, so the native modules are loaded once here.
+# A new Docker volume takes the owner of its mount point.
+RUN node -e "require('lmdb'); require('better-sqlite3')(':memory:')" \
+ && ln -s "$PWD/ops/shardglass.sh" /usr/local/bin/shardglass \
+ && ln -s "$PWD/dist/ops/shardctl.js" /usr/local/bin/shardctl \
+ && ln -s "$PWD/ops/container/shardadmin.sh" /usr/local/bin/shardadmin \
+ && install -d -o 10001 -g 10001 /data /secret
+WORKDIR /data
+USER 10001:10001
+EXPOSE 4100 4200 4400
+ENTRYPOINT ["shardglass"]
+CMD ["--help"]

@@ -1,0 +1,79 @@
+{{/* The headless Service's full name, which is also the domain of the pods' names. */}}
+{{- define "shardglass.peers" -}}
+{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The machines' names, with commas, up to the limit of --join. */}}
+{{- define "shardglass.machines" -}}
+{{- range $i := until (min .Values.replicas 99 | int) -}}
+{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}.{{ include "shardglass.peers" $ }}
+{{- end }}
+{{- end }}
+
+{{/* The names that lead to any machine, with commas. localhost is for kubectl port-forward. */}}
+{{- define "shardglass.aliases" -}}
+{{- $short := printf "%s.%s" .Release.Name .Release.Namespace -}}
+{{- $full := printf "%s.svc.%s" $short .Values.clusterDomain -}}
+{{- $own := list .Release.Name $short (print $short ".svc") $full (include "shardglass.peers" .) "localhost" -}}
+{{ concat $own .Values.tls.aliases | uniq | join "," }}
+{{- end }}
+
+{{/* Empty if the machines issue their own certificates. */}}
+{{- define "shardglass.tlsSecret" -}}
+{{ .Values.tls.secretName | default (empty .Values.tls.issuerRef | ternary "" (print .Release.Name "-tls")) }}
+{{- end }}
+
+{{- define "shardglass.labels" -}}
+app.kubernetes.io/name: shardglass
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "shardglass.machineLabels" -}}
+{{ include "shardglass.labels" . }}
+app.kubernetes.io/component: machine
+{{- end }}
+
+{{- define "shardglass.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "shardglass.labels" . | nindent 2 }}
+{{- end }}
+
+{{/* A map as entries of env. Without toJson, a large number would be printed as 1e+06. */}}
+{{- define "shardglass.env" -}}
+{{- range $name, $value := . }}
+- name: {{ $name | quote }}
+  value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+{{- end }}
+{{- end }}
+
+{{- define "shardglass.pod" -}}
+automountServiceAccountToken: false
+# A Service named shardglass would otherwise set variables that look like settings.
+enableServiceLinks: false
+terminationGracePeriodSeconds: 60
+securityContext:
+  runAsNonRoot: true
+  seccompProfile: { type: RuntimeDefault }
+  # The default policy would make private files writable by the group at each start.
+  fsGroupChangePolicy: OnRootMismatch
+  {{- range $field, $id := .Values.user }}
+  {{- if $id }}
+  {{ $field }}: {{ int64 $id }}
+  {{- end }}
+  {{- end }}
+imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+priorityClassName: {{ .Values.priorityClassName | quote }}
+{{- end }}
+
+{{- define "shardglass.container" -}}
+image: "{{ required "set image.repository to where you pushed the image" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}

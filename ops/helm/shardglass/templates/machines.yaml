@@ -1,0 +1,148 @@
+{{- $tlsSecret := include "shardglass.tlsSecret" . }}
+{{- range $name := list "JOIN" "HOST" "ALIASES" "ZONE" "DATA" "SECRET_FILE" "TLS_DIR" "BASE_PORT" }}
+{{- if hasKey $.Values.env (print "SHARDGLASS_" $name) }}
+{{- fail (printf "env.SHARDGLASS_%s is the chart's own setting: remove it" $name) }}
+{{- end }}
+{{- end }}
+# The list of machines is outside the pod template, so that scaling restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-machines
+  {{- include "shardglass.metadata" . | nindent 2 }}
+data:
+  join: {{ include "shardglass.machines" . }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ .Release.Name }}
+  {{- include "shardglass.metadata" . | nindent 2 }}
+spec:
+  replicas: {{ .Values.replicas }}
+  serviceName: {{ .Release.Name }}-peers
+  # No pod is ready without a majority, so none may wait for another to be ready.
+  podManagementPolicy: Parallel
+  # A pod that fails just after its start still stops a rollout.
+  minReadySeconds: 5
+  selector:
+    matchLabels:
+      {{- include "shardglass.machineLabels" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- merge (include "shardglass.machineLabels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
+    spec:
+      {{- include "shardglass.pod" . | nindent 6 }}
+      {{- $machines := dict "matchLabels" (include "shardglass.machineLabels" . | fromYaml) }}
+      {{- $sameNode := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $machines }}
+      affinity:
+        podAntiAffinity:
+          {{- if eq .Values.spread.nodes "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - {{ toJson $sameNode }}
+          {{- else }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {{ toJson $sameNode }}
+          {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ eq .Values.spread.zones "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
+          labelSelector: {{ toJson $machines }}
+      containers:
+        - name: shardglass
+          {{- include "shardglass.container" . | nindent 10 }}
+          args: [serve]
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: { fieldPath: metadata.name }
+            - name: SHARDGLASS_HOST
+              value: $(POD_NAME).{{ include "shardglass.peers" . }}
+            - name: SHARDGLASS_JOIN
+              valueFrom:
+                configMapKeyRef: { name: {{ .Release.Name }}-machines, key: join }
+            - name: SHARDGLASS_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['{{ .Values.zoneLabel }}']
+            # A volume's root may be writable by all, which a data folder must not be.
+            - name: SHARDGLASS_DATA
+              value: /data/shardglass
+            - name: SHARDGLASS_SECRET_FILE
+              value: /secret/cluster.secret
+            {{- if $tlsSecret }}
+            - name: SHARDGLASS_TLS_DIR
+              value: /tls
+            {{- else }}
+            - name: SHARDGLASS_ALIASES
+              value: {{ include "shardglass.aliases" . | quote }}
+            {{- end }}
+            {{- include "shardglass.env" .Values.env | indent 12 }}
+          ports:
+            - { name: agent, containerPort: 4100 }
+            - { name: api, containerPort: 4200 }
+            - { name: dashboard, containerPort: 4400 }
+          readinessProbe:
+            httpGet: { scheme: HTTPS, port: agent, path: /readyz/rollout }
+            periodSeconds: 2
+            timeoutSeconds: 5
+          # The agent restarts its own children. This probe is for an agent that hangs.
+          livenessProbe:
+            httpGet: { scheme: HTTPS, port: agent, path: /healthz }
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 12
+          lifecycle:
+            # The Service stops sending new connections before the ports close.
+            preStop:
+              exec: { command: [sleep, '3'] }
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /data }
+            - { name: tmp, mountPath: /tmp }
+            - { name: secret, mountPath: /secret, readOnly: true }
+            {{- if $tlsSecret }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+      volumes:
+        - { name: tmp, emptyDir: {} }
+        - name: secret
+          secret:
+            secretName: {{ .Values.secret.secretName | default (print .Release.Name "-secret") }}
+            # Only this key, in case the Secret was made from the folder with the admin's token.
+            items: [{ key: cluster.secret, path: cluster.secret }]
+            defaultMode: 0440
+        {{- if $tlsSecret }}
+        - name: tls
+          secret: { secretName: {{ $tlsSecret }}, defaultMode: 0440 }
+        {{- end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ .Values.storage.size }} }
+---
+# Any two machines may hold the majority of a group.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  {{- include "shardglass.metadata" . | nindent 2 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{- include "shardglass.machineLabels" . | nindent 6 }}

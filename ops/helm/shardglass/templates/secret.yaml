@@ -1,0 +1,15 @@
+{{- if eq (empty .Values.secret.value) (empty .Values.secret.secretName) }}
+{{- fail "set one of secret.value and secret.secretName: `shardglass secret --out prod`, then --set-file secret.value=prod/cluster.secret" }}
+{{- end }}
+{{- if .Values.secret.value }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ .Release.Name }}-secret
+  {{- include "shardglass.metadata" . | nindent 2 }}
+  annotations:
+    # The volumes outlast the release, and their cluster needs this secret.
+    helm.sh/resource-policy: keep
+data:
+  cluster.secret: {{ b64enc .Values.secret.value }}
+{{- end }}

@@ -1,0 +1,28 @@
+# For applications: the ready machines.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}
+  {{- include "shardglass.metadata" . | nindent 2 }}
+  annotations: {{ toJson .Values.service.annotations }}
+spec:
+  type: {{ .Values.service.type }}
+  selector:
+    {{- include "shardglass.machineLabels" . | nindent 4 }}
+  ports:
+    - { name: api, port: 4200, targetPort: api }
+---
+# For peers and admins: all machines, since a machine needs both to become ready.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-peers
+  {{- include "shardglass.metadata" . | nindent 2 }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "shardglass.machineLabels" . | nindent 4 }}
+  ports:
+    - { name: agent, port: 4100, targetPort: agent }
+    - { name: api, port: 4200, targetPort: api }

@@ -1,0 +1,91 @@
+# docs/operate/containers.md has the procedures.
+
+# The number of machines. Decommission the highest pods before you lower it.
+replicas: 3
+
+image:
+  # Required: where you pushed the image of ops/container/Dockerfile.
+  repository: ''
+  # Default: the chart's appVersion.
+  tag: ''
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# The file cluster.secret of `shardglass secret`. Set one of the two.
+secret:
+  # The file's content: --set-file secret.value=prod/cluster.secret
+  value: ''
+  # A Secret with the key cluster.secret.
+  secretName: ''
+
+# By default the machines issue and renew their own certificates. Choose before `shardctl create`.
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt.
+  secretName: ''
+  # Or a cert-manager issuer with a CA of the cluster's own, as { name: …, kind: Issuer }.
+  issuerRef: {}
+  # Further names or IP addresses in the certificates, such as a load balancer's.
+  aliases: []
+
+# Kubernetes lets no upgrade change these. To grow a volume, edit its claim.
+storage:
+  size: 20Gi
+  # Default: the cluster's default class. Network file systems are not supported.
+  className: ''
+
+resources:
+  requests: { cpu: 500m, memory: 1Gi }
+
+# Variables for all processes of a machine, such as SHARDGLASS_LOG_FORMAT: json.
+env: {}
+
+service:
+  type: ClusterIP
+  annotations: {}
+clusterDomain: cluster.local
+
+# required: a pod stays pending rather than share a node, or unbalance the zones. Or: preferred.
+spread:
+  nodes: required
+  zones: preferred
+# The pod label with the machine's zone. Kubernetes 1.35 and later copy this one from the node.
+zoneLabel: topology.kubernetes.io/zone
+nodeSelector: {}
+tolerations: []
+priorityClassName: ''
+podAnnotations: {}
+podLabels: {}
+
+# Any ids will do. Set each to null where the platform assigns them.
+user:
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+
+backup:
+  # Setting a location, such as s3://bucket/prod, starts `shardctl backup --follow`.
+  url: ''
+  # A Secret with ca.crt, and a token of the role backup under the key token.
+  secretName: ''
+  # Further flags, such as [--keep, 30d].
+  flags: []
+  # Variables such as AWS_REGION and AWS_ENDPOINT_URL.
+  env: {}
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  envSecretName: ''
+  # Or a service account that gets a web identity token.
+  serviceAccountName: ''
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+
+monitoring:
+  # A ScrapeConfig and a PrometheusRule, for the Prometheus Operator.
+  scrape: false
+  rules: false
+  # A Secret with ca.crt, and a token of the role monitor under the key token.
+  secretName: ''
+  # The labels by which your Prometheus selects both objects.
+  labels: {}
+  # One ConfigMap per Grafana dashboard, with the labels that Grafana's sidecar looks for.
+  grafana: false
+  grafanaLabels: { grafana_dashboard: '1' }
