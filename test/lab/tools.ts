@@ -54,6 +54,10 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'import files, reconfigure, kill nodes, and read everything back',
     '[--folder DIR] [--mb 50]',
   ],
+  kubernetes: [
+    'kubernetes/run-kubernetes.ts',
+    'drill the image and the chart on a real Kubernetes',
+  ],
   incident: ['incidents/run-incident.ts', 'cause an incident, and time its diagnosis'],
   screenshots: ['run-screenshots.ts', 'save every dashboard page, under load and in an incident'],
   load: ['load/run-load.ts', 'generate load on a running cluster'],

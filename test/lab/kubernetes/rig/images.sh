@@ -1,0 +1,47 @@
+#!/bin/bash
+# Builds the project's Dockerfile and Kubernetes's pause image into the current folder, without a
+# registry: bash images.sh CHECKOUT NODE. The checkout's node_modules stands in for `npm ci`.
+set -euo pipefail
+
+if [ "$1" != --isolated ]; then exec unshare --net --mount bash "$0" --isolated "$@"; fi
+checkout=$2 node=$3
+# buildah keeps state in these folders, whatever its flags say.
+for folder in /run /var/cache /var/lib; do mount -t tmpfs tmpfs $folder; done
+buildah() { command buildah --root "$PWD/layers" --runroot /run/layers --storage-driver overlay "$@"; }
+
+build_bases() {
+  buildah from --quiet --name pause scratch
+  buildah copy --quiet pause deb/usr/bin/catatonit /catatonit
+  buildah config --entrypoint '["/catatonit", "-P"]' pause
+  buildah commit --quiet --rm pause pause
+
+  buildah from --quiet --name base scratch
+  buildah copy --quiet base base /
+  buildah copy --quiet base "$node" /usr/local/bin/node
+  buildah config --env PATH=/usr/local/bin:/usr/bin:/bin base
+  buildah commit --quiet --rm base base
+
+  buildah from --quiet --pull-never --name dependencies localhost/base
+  buildah copy --quiet dependencies "$checkout/node_modules" /source/node_modules
+  buildah copy --quiet dependencies "$(dirname "$(realpath "$(command -v npm)")")/.." /opt/npm
+  buildah run --isolation chroot dependencies ln -s /opt/npm/bin/npm-cli.js /usr/local/bin/npm
+  buildah commit --quiet --rm dependencies dependencies
+}
+
+inputs=$(cat "$checkout/package-lock.json" "$node" "$0" | cksum)
+if [ "$inputs" != "$(cat layers/inputs 2>/dev/null)" ]; then
+  rm -rf layers
+  build_bases >/dev/null
+  echo "$inputs" >layers/inputs
+fi
+
+dockerfile=$checkout/ops/container/Dockerfile
+buildah build --quiet --isolation chroot --pull-never --tag shardglass \
+  --file "$dockerfile" --ignorefile "$dockerfile.dockerignore" \
+  --build-arg BASE_IMAGE=localhost/base --build-arg DEPENDENCIES=localhost/dependencies "$checkout"
+for image in pause shardglass; do
+  rm -f $image.tar
+  buildah push --quiet $image "docker-archive:$image.tar:localhost/$image:drill"
+  chmod 644 $image.tar
+done
+buildah rmi shardglass >/dev/null
