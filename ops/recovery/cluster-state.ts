@@ -11,10 +11,9 @@ import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
 import { leaderOf, type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
 import {
   type Observer,
-  outOfReach,
+  outOfReachIn,
   REACH_ADVICE,
   reachText,
-  sightingOf,
 } from '../views/reach/out-of-reach.ts'
 
 export type ClusterAccess = Observer & { readonly shardmasters: ShardmasterClient }
@@ -62,7 +61,7 @@ export async function readCluster(
 
 /** Rejects if a preview would give up replicas only because this process cannot reach them. */
 export async function requireReach(observer: Observer, views: readonly NodeView[]): Promise<void> {
-  const urls = await outOfReach(observer, views.map(sightingOf))
+  const urls = await outOfReachIn(observer, views)
   if (urls.length === 0) return
   const detail = `${reachText(urls)} ${REACH_ADVICE}`
   throw new ShardglassError({ code: 'unreachable', detail, outcome: 'not_applied' })

@@ -23,7 +23,7 @@ import {
   progressOf,
   statusTable,
 } from '../views/cluster-view.ts'
-import { outOfReach, REACH_ADVICE, reachText, sightingOf } from '../views/reach/out-of-reach.ts'
+import { outOfReachIn, REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
 import { viewsBehind } from '../views/reach/views-behind.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
@@ -135,7 +135,7 @@ export async function status(session: Session): Promise<number> {
   const head = latest === null ? `${unread}\n` : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
-  const unreached = await outOfReach(session, views.map(sightingOf))
+  const unreached = await outOfReachIn(session, views)
   const nodes = views.map(({ url, json = null, error }) => {
     return { url, status: json, error, ...(unreached.includes(url) && { isOutOfReach: true }) }
   })

@@ -1,7 +1,9 @@
-// Sends one request without a body to one particular node, with no routing and no retry.
+// Sends one request without a body to one particular node, with no routing. Only a read at a
+// program's single address is repeated, since a load balancer may choose a better machine next.
 
 import { type ConnectionDefaults, connectionDefaults } from './connection-defaults.ts'
 import { type Answer, Connections } from './connections.ts'
+import { ENTRY_ATTEMPTS_MAX } from './relay/relays.ts'
 
 export type NodeCall = {
   readonly method?: 'GET' | 'POST'
@@ -29,6 +31,23 @@ function keptTls(): Connections {
 
 /** Resolves to the node's response, or to the failure to get one. Never rejects. */
 export async function callNode(url: string, call: NodeCall): Promise<Answer> {
+  const mayRepeat = call.method !== 'POST' && connectionDefaults().relays?.isOnlyEntry(url) === true
+  const endsAt = performance.now() + call.timeoutMs
+  let answer = await callOnce(url, call)
+  for (let attempt = 1; mayRepeat && attempt < ENTRY_ATTEMPTS_MAX; attempt++) {
+    const timeoutMs = endsAt - performance.now()
+    if (!isTurnedAway(answer) || timeoutMs < call.timeoutMs / 2) break
+    answer = await callOnce(url, { ...call, timeoutMs })
+  }
+  return answer
+}
+
+function isTurnedAway(answer: Answer): boolean {
+  if (answer.type === 'failed') return answer.reason === 'unreachable'
+  return answer.status === 503 && answer.headers.connection === 'close'
+}
+
+async function callOnce(url: string, call: NodeCall): Promise<Answer> {
   const { method = 'GET', path, token, timeoutMs } = call
   const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls() : null)
   const headers = {

@@ -1,5 +1,5 @@
 // Tells the processes that an observer cannot reach from those that are down. An observer with only
-// an API port or a load balancer may have no way to them, as before release 0.5.0, which first relays.
+// a load balancer may have no way to them: only API ports relay, and releases before 0.5.0 have none.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callNode, jsonOf } from '../../../server/client/call-node.ts'
@@ -8,7 +8,8 @@ import { RelayError } from '../../../server/client/relay/relays.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { fleetView } from '../../../server/shardmaster/fleet/schema.ts'
 import { GROUP_IDS_HEADER } from '../../../server/shardmaster/fleet/view.ts'
-import type { NodeView } from '../cluster-view.ts'
+import { type NodeView, nodeViews } from '../cluster-view.ts'
+import { listedAt } from './views-behind.ts'
 
 export type Observer = {
   /** The base URLs that the observer was given. */
@@ -20,7 +21,7 @@ export type Observer = {
 export type Sighting = { readonly url: string; readonly isSilent: boolean }
 
 export const REACH_ADVICE =
-  'Check the network from here, or run shardctl on a machine of the cluster. One address is enough once all machines run release 0.5.0.'
+  'Check the network from here, or run shardctl on a machine of the cluster. One address is enough if it leads to an API port, which machines have from release 0.5.0 on.'
 
 const CALL_MS = 3_000
 /** Agents report every second. Their reports then describe a time after the process fell silent. */
@@ -52,7 +53,24 @@ export async function outOfReach(
   return (await Promise.all(checks)).flat()
 }
 
-export function sightingOf({ url, error }: NodeView): Sighting {
+/** The same for statuses, among which a load balancer before the nodes' own ports looks like a node. */
+export async function outOfReachIn(
+  observer: Observer,
+  views: readonly NodeView[],
+): Promise<readonly string[]> {
+  const { entries = [], token } = observer
+  const sightings = views.map(sightingOf)
+  const entry = views.find(({ url, status }) => status !== null && entries.includes(url))
+  if (entry === undefined || !sightings.some(({ isSilent }) => isSilent))
+    return outOfReach(observer, sightings)
+  const listed = await listedAt(entry.url, token)
+  if (listed.length === 0 || listed.some(url => entries.includes(url))) return []
+  const unread = listed.filter(url => !views.some(view => view.url === url))
+  const all = [...views, ...(await nodeViews(unread, token))]
+  return outOfReach(observer, all.filter(({ url }) => !entries.includes(url)).map(sightingOf))
+}
+
+function sightingOf({ url, error }: NodeView): Sighting {
   return { url, isSilent: error === 'unreachable' || error === 'timeout' }
 }
 

@@ -20,7 +20,8 @@ export async function viewsBehind(
   return [...(await nodeViews(added, token)), ...views.filter((_, at) => lists[at]?.length === 0)]
 }
 
-async function listedAt(url: string, token: string): Promise<readonly string[]> {
+/** The replicas that a node or an API port lists; none if it does not respond. */
+export async function listedAt(url: string, token: string): Promise<readonly string[]> {
   const answer = await callNode(url, { path: '/v1/members', token, timeoutMs: MEMBERS_MS })
   const groups = answer.type === 'answer' ? decodeMembers(jsonOf(answer.body)) : null
   return Object.values(groups ?? {})

@@ -29,7 +29,7 @@ const PROBE_SOON_MS = 1_000
 /** The time between probes of a node whose relay works. */
 const PROBE_AGAIN_MS = 30_000
 /** Each attempt opens a new connection, which a load balancer may give to another machine. */
-const ENTRY_ATTEMPTS_MAX = 4
+export const ENTRY_ATTEMPTS_MAX = 4
 /** More nodes than a cluster has. */
 const WAYS_MAX = 4_096
 /** The form of the addresses that agents give to their processes, and `shardglass dev` to its nodes. */
@@ -62,6 +62,11 @@ export class Relays {
   /** Only an entry's offer counts, since a relay sees the token. */
   onResponse(base: string, headers: Readonly<Record<string, unknown>>): void {
     if (headers[RELAY_HEADER] === 'offered' && this.entries.includes(base)) this.entry = base
+  }
+
+  /** Whether the client has no address but this one, which may then be a load balancer. */
+  isOnlyEntry(base: string): boolean {
+    return this.entries.length === 1 && this.entries[0] === base
   }
 
   /** Whether requests for this address are to go through `deliver`. */

@@ -1,4 +1,4 @@
-// shardctl with only an address that lists the nodes and cannot relay, as an API port before 0.5.0.
+// shardctl with only an address that lists the nodes and cannot relay, as in releases before 0.5.0.
 
 import { once } from 'node:events'
 import { createServer } from 'node:http'
@@ -49,6 +49,11 @@ test('listed nodes that are all silent are out of reach, and get no recovery', a
       command,
       /Cannot reach https:..pod-1/,
     )
+})
+
+test('a read at the only address gets past a machine that is down', async () => {
+  server.once('connection', socket => socket.destroy())
+  await assertDoubts(`http://127.0.0.1:${server.address().port}`, 'health', /Cannot reach https/)
 })
 
 test('the silence of the only address says nothing about the cluster', async () => {

@@ -8,11 +8,11 @@ import { until } from '../until.ts'
 
 export type WebProxy = { readonly url: string; readonly stop: () => Promise<void> }
 
-/** In a folder of the test, before a server on this port. */
-export type StartProxy = (folder: string, serverPort: number) => Promise<WebProxy>
+/** In a folder of the test, before a server on this port; nginx also takes a base URL. */
+export type StartProxy = (folder: string, serverPort: number | string) => Promise<WebProxy>
 
 /** Beside its place before the node: where it may write, and that it stays in the foreground. */
-const nginxConfig = (folder: string, port: number, serverPort: number): string => `
+const nginxConfig = (folder: string, port: number, server: number | string): string => `
 daemon off;
 ${process.getuid?.() === 0 ? 'user root;' : ''}
 pid ${folder}/nginx.pid;
@@ -25,7 +25,7 @@ http {
   server {
     listen 127.0.0.1:${port};
     location / {
-      proxy_pass http://127.0.0.1:${serverPort};
+      proxy_pass ${typeof server === 'string' ? server : `http://127.0.0.1:${server}`};
     }
   }
 }

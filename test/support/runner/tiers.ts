@@ -221,6 +221,8 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/server/tls/migration.test.ts',
   ],
   containers: [
+    'test/cluster/machines/one-address-release.test.ts',
+    'test/cluster/machines/one-address.test.ts',
     'test/cluster/machines/rollout.test.ts',
     'test/cluster/served/founding.test.ts',
     'test/cluster/served/scaling.test.ts',
