@@ -25,7 +25,7 @@ export const FOUNDING_MUTANTS: readonly Mutant[] = [
     file: 'ops/agent/founding/volume.ts',
     find: 'order.volume !== volume.id',
     replace: 'false',
-    by: { file: FOUNDING, test: 'found one cluster' },
+    by: { file: FOUNDING, test: 'late round' },
   },
   {
     name: 'founding-order-of-an-old-round',

@@ -73,6 +73,13 @@ test('a late order does not displace the founding that a machine has accepted si
   assert.is(withOrder(machines.standings[0].volume, order), null)
 })
 
+test('a late round does not bring the id of a lost cluster to new volumes', () => {
+  const machines = new ModelMachines(3)
+  const [{ order }] = machines.create().orders
+  machines.wipe(0)
+  assert.is(withOrder(machines.standings[0].volume, order), null)
+})
+
 test('a repeat keeps the id and the shards of the run that was killed', () => {
   for (let calls = 4; calls <= 9; calls++) {
     const machines = new ModelMachines(3)
