@@ -3,7 +3,7 @@
 import { jsonOf } from '../../../server/client/call-node.ts'
 import { type Answer, Connections } from '../../../server/client/connections.ts'
 import { readProblem } from '../../../server/client/problem.ts'
-import type { PeerTokens } from '../../../server/network/identity.ts'
+import type { PeerTokens } from '../../../server/network/transport.ts'
 import type { Delivery, Reply } from './round.ts'
 import { STANDING, type Standing } from './volume.ts'
 

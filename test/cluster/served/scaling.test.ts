@@ -4,7 +4,7 @@ import { stepsUnderLoad } from '../../support/cluster/managed-steps.ts'
 import { ServedCluster } from '../../support/cluster/served.ts'
 
 let cluster: ServedCluster
-const { add: step, run } = stepsUnderLoad('scaling served machines', async () => {
+const steps = stepsUnderLoad('scaling served machines', async () => {
   cluster = await ServedCluster.start()
   return cluster
 })
@@ -24,7 +24,7 @@ const decommission = (number: number): Promise<string> =>
 const readmit = (number: number): Promise<string> =>
   cluster.shardctl('machine', 'readmit', cluster.host(number))
 
-step('a lost volume gets its replicas back before a repair is due', async () => {
+steps.add('a lost volume gets its replicas back before a repair is due', async () => {
   await cluster.shardctl('repair', 'after', '1d')
   const { machines } = await cluster.fullStrength()
   const lost = machines.find(({ name }) => name === cluster.host(1))
@@ -36,12 +36,12 @@ step('a lost volume gets its replicas back before a repair is due', async () => 
   await untilFilled(3)
 })
 
-step('further machines join by themselves, and get replicas', async () => {
+steps.add('further machines join by themselves, and get replicas', async () => {
   for (const number of [4, 5]) cluster.start(number)
   await untilFilled(5)
 })
 
-step('a retired machine names the command that readmits it, with either volume', async () => {
+steps.add('a retired machine names the command that readmits it, with either volume', async () => {
   await Promise.all([4, 5].map(decommission))
   await untilFilled(3)
   await cluster.reboot(4)
@@ -54,7 +54,7 @@ step('a retired machine names the command that readmits it, with either volume',
   await untilFilled(5)
 })
 
-step('a machine may also be readmitted before it starts', async () => {
+steps.add('a machine may also be readmitted before it starts', async () => {
   await Promise.all([4, 5].map(decommission))
   await Promise.all([cluster.wipe(4), cluster.kill(5)])
   for (const number of [4, 5]) await readmit(number)
@@ -62,4 +62,4 @@ step('a machine may also be readmitted before it starts', async () => {
   await untilFilled(5)
 })
 
-run()
+steps.run()
