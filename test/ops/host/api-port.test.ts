@@ -12,6 +12,7 @@ import { createCa } from '../../../ops/deploy/x509.ts'
 import { ApiPort } from '../../../ops/host/api-port.ts'
 import { ApiReplicas } from '../../../ops/host/api-replicas.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
+import { Clerk } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connections.ts'
 import { createApp } from '../../../server/http/app.ts'
 import { PlainExchange } from '../../../server/http/fast/plain-exchange.ts'
@@ -19,6 +20,8 @@ import { createAuth, FORWARDED_FOR } from '../../../server/http/gate/auth.ts'
 import { jsonResponse } from '../../../server/http/route.ts'
 import { NodeRun } from '../../../server/runtime/node-run.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
+import { HIDINGS, HiddenAddresses } from '../../support/network/hidden-addresses.ts'
+import { loadBalancer } from '../../support/network/load-balancer.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
 import { prepare } from '../../support/prepare.ts'
 import { until } from '../../support/until.ts'
@@ -44,13 +47,14 @@ test.after(() => rmSync(folder, { recursive: true }))
 /** A node on another machine. `state` is `ready`, `unready`, `frozen` or `dying`. */
 async function remote(name: string, state = 'ready') {
   const [port] = await freePorts(1)
-  const node = { state, port, url: `https://127.0.0.1:${port}`, requests: 0, listed: [] }
+  const node = { state, port, url: `https://127.0.0.1:${port}`, requests: 0, listed: [], pages: {} }
   const options = { ...own, ca: ca.cert, requestCert: true, rejectUnauthorized: false }
   const server = createServer(options, ({ url, headers, socket }, response) => {
     if (url !== '/readyz') node.requests += 1
     if (node.state === 'frozen') return
     if (url === '/readyz') response.writeHead(node.state === 'unready' ? 503 : 200).end()
     else if (node.state === 'dying') socket.destroy()
+    else if (node.pages[url]) node.pages[url](response)
     else if (url === '/v1/targets') response.end(JSON.stringify(node.listed))
     else if (url.startsWith('/echo'))
       response.end(
@@ -118,7 +122,16 @@ async function machine({
     void Promise.allSettled([read()]).then(() => Object.assign(state, { isOpen: false }))
     return state
   }
-  return { api, ask, watch, lines, add: gid => local(replicas, gid) }
+  return {
+    api,
+    ask,
+    watch,
+    lines,
+    url,
+    stop: () => api.stop(),
+    port: address.port,
+    add: gid => local(replicas, gid),
+  }
 }
 
 /** A key begins with its gid. Requests for a key that ends in `held` get no response. */
@@ -325,6 +338,46 @@ test('a relayed write is sent once, and is said to have failed only if it was no
   node.close()
   const { outcome, headers } = await write()
   assert.equal([outcome, headers['shardglass-relay']], ['not_applied', 'failed ECONNREFUSED'])
+})
+
+test('a Clerk with only a load balancer reaches a hidden node while the ports restart in turn', async () => {
+  const node = await remote('node')
+  const config = {
+    num: 1,
+    shards: [1],
+    groups: { 1: [node.url] },
+    partitioner: 'hash',
+    cause: { op: 'init' },
+    at: 0,
+  }
+  node.pages = {
+    '/v1/config': response => response.end(JSON.stringify(config)),
+    '/v1/kv/k': response => response.writeHead(204, { etag: '"7"' }).end(),
+  }
+  node.pages['/v1/kv?key=k'] = node.pages['/v1/kv/k']
+  const targets = { keys: [node], shardmasters: [node] }
+  const machines = [await machine(targets), await machine(targets), await machine(targets)]
+  const balancer = await loadBalancer(machines.map(({ url }) => url))
+  // The ports run in this process too. Only their TLS settings have a field for a certificate.
+  const hidden = new HiddenAddresses(options => options.port === node.port && !('cert' in options))
+  const access = { token: 't', ca: ca.cert, timeoutMs: PATIENCE_MS }
+  const clerk = new Clerk({ shardmasters: [balancer.url], ...access })
+  cleanUps.push(
+    balancer.close,
+    () => hidden.close(),
+    () => clerk.close(),
+  )
+  await clerk.config()
+  for (const [at, { port, stop }] of machines.entries()) {
+    hidden.how = HIDINGS[at]
+    const [during] = await Promise.all([clerk.put('k', 'v'), stop()])
+    assert.equal([during, await clerk.put('k', 'v')], [{ version: 7 }, { version: 7 }])
+    await machine({ ...targets, port })
+  }
+  const direct = new Connections({ perNode: 1, tls: { ca: ca.cert } })
+  cleanUps.push(() => direct.close())
+  hidden.how = 'ECONNREFUSED'
+  assert.not(await direct.probe(node.url, PATIENCE_MS))
 })
 
 test('a port that is in use is reported, and opened once it is free', async () => {
