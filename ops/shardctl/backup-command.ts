@@ -14,7 +14,7 @@ Examples:
   shardctl backup nightly.backup --encrypt-to age1… --job nightly
   restic backup --stdin-from-command -- shardctl backup - --no-record && shardctl backup record
   shardctl backup --follow backups --keep 30d
-  AWS_REGION=eu-west-1 shardctl backup --follow s3://backups/prod`
+  shardctl backup --follow s3://BUCKET/prod    # reads the AWS_* variables`
 
 export function addBackupCommand(program: Command, run: Run): Command {
   const backup = program

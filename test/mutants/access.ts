@@ -92,6 +92,20 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/ops/backup/guards.test.ts', test: 'comes with the revocations' },
   },
   {
+    name: 'bucket-write-is-unconditional',
+    file: 'ops/backup/s3/writes.ts',
+    find: ', ...condition }',
+    replace: ' }',
+    by: { file: 'test/ops/backup/s3/client.test.ts', test: 'a writer whose request is lost' },
+  },
+  {
+    name: 'bucket-writer-claims-any-object',
+    file: 'ops/backup/s3/writes.ts',
+    find: 'found?.writeId === writeId',
+    replace: 'found !== null',
+    by: { file: 'test/ops/backup/s3/client.test.ts', test: 'a writer whose request is lost' },
+  },
+  {
     name: 'replaced-token-goes-on',
     file: 'server/http/gate/auth.ts',
     find: 'verified = new WeakMap()\n',

@@ -32,7 +32,7 @@ const BACKOFF_MS_MAX = 10_000
 const FIRST_CONTACT_ATTEMPTS = 3
 /** Single failures are routine in S3, so only this attempt's failure gets a warning. */
 const WARNING_ATTEMPT = 5
-const CLEANUP_MS = 5_000
+const CLEANUP_MS = 10_000
 /** Servers accept a signature whose time is off by 5 minutes or more. */
 const SKEW_MS_MAX = 60_000
 const ACTIONS = { GET: 'read', PUT: 'write', POST: 'write', DELETE: 'delete' } as const

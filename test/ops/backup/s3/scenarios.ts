@@ -31,12 +31,18 @@ import {
 export const test = suite('backups in a bucket')
 
 const PRIVATE = await generateIdentity()
-export const PUBLIC = await identityToRecipient(PRIVATE)
+const PUBLIC = await identityToRecipient(PRIVATE)
 const reading = { identities: [PRIVATE] }
 const MEGABYTE = randomBytes(2 ** 20)
 /** More than one part. */
 const LARGE = Array.from({ length: 17 }, (_, index) => put(`large${index}`, MEGABYTE))
 const SMALL_CLUSTER = { groups: [1], shardmasters: 1, shardmasterFlags: ['--shards', '4'] }
+const PERMISSION = process.allowedNodeEnvironmentFlags.has('--permission')
+  ? '--permission'
+  : '--experimental-permission'
+const NETWORK = process.allowedNodeEnvironmentFlags.has('--allow-net') ? '--allow-net' : ''
+/** With these options Node refuses to write any file, like a read-only root without /tmp. */
+const READ_ONLY = `${PERMISSION} --allow-fs-read=* ${NETWORK}`
 
 let front: Awaited<ReturnType<typeof startFront>>
 let client: S3Client
@@ -354,7 +360,7 @@ test('a second --follow with a clock a year ahead warns, and costs no restore po
   const earlier = await follow()
   await earlier.kill('SIGTERM')
   const first = await follow()
-  const NODE_OPTIONS = '--import=data:text/javascript,Date.now=(now=>()=>now()+3e10)(Date.now)'
+  const NODE_OPTIONS = `${READ_ONLY} --import=data:text/javascript,Date.now=(now=>()=>now()+3e10)(Date.now)`
   const second = await follow([], { NODE_OPTIONS }, ShardctlProcess)
   for (const [index, job] of [first, second].entries()) await backedUp(job, `by ${index}`)
   for (const job of [first, second]) assert.equal(await job.kill('SIGTERM'), 0, job.err)
@@ -370,7 +376,7 @@ test('the successor of a job that was killed in an upload cleans up and continue
   for (const { key, value } of LARGE) await cluster.clerk().put(key, value)
   const killed = new ShardctlProcess(
     ['backup', '--follow', folder, '--encrypt-to', PUBLIC],
-    env({ TMPDIR: '/nonexistent' }),
+    env({ NODE_OPTIONS: READ_ONLY }),
   )
   front.fault = call => isCommit(call) && killed.kill('SIGKILL').then(() => 'lost')
   assert.equal(await killed.code, null, killed.err)
