@@ -13,7 +13,8 @@ import {
   refusal,
 } from './front.ts'
 
-const PAGE_KEYS = 1000
+/** Far below S3's 1,000, so that short chains have several pages. */
+export const PAGE_KEYS = 5
 const etagOf = (body: Buffer): string => `"${createHash('md5').update(body).digest('hex')}"`
 const metadataOf = ({ headers }: Call) =>
   Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith('x-amz-meta-')))
@@ -78,7 +79,7 @@ export function fakeS3(): Backend {
         body: [...uploads.values()].map(({ key }) => textElement('Key', key)).join(''),
       }
     const deleted = elementsIn(`${body}`, 'Object')
-    if (deleted.length > PAGE_KEYS) return refusal(400, 'MalformedXML')
+    if (deleted.length > 1000) return refusal(400, 'MalformedXML')
     for (const xml of deleted) objects.delete(textIn(xml, 'Key'))
     return { status: 200 }
   }

@@ -49,10 +49,12 @@ let client: S3Client
 let cluster: TestCluster
 let folder = ''
 let file = ''
+let longChain = 0
 const jobs = []
 
-/** Makes `test` run on this backend. */
-export function useBackend(backend: Backend): void {
+/** Makes `test` run on this backend, whose listings have `pageKeys` entries per page. */
+export function useBackend(backend: Backend, pageKeys: number): void {
+  longChain = pageKeys + 3
   test.before(async () => {
     front = await startFront(backend)
     useEndpoint(front.url)
@@ -305,11 +307,11 @@ test('a mistyped bucket, folder or access key is named, and creates nothing', as
   assert.match(await run(2, ['restore', folder]), /does not exist/)
 })
 
-test('a chain of over 1,000 objects is restored and pruned whole', async () => {
+test('a chain of more objects than a page lists is restored and pruned whole', async () => {
   const path = await chain(
-    Object.fromEntries(Array.from({ length: 1003 }, (_, at) => [1000 + at, []])),
+    Object.fromEntries(Array.from({ length: longChain }, (_, at) => [1000 + at, []])),
   )
-  assert.equal((await openSnapshot(folder)).cut.at, 2002)
+  assert.equal((await openSnapshot(folder)).cut.at, 999 + longChain)
   await chain({ 3000: [put('k', 'next')] })
   assert.equal(await pruneFolder(folder, { origin: ORIGIN, keepFromMs: 9000 }), 1)
   assert.deepEqual([await namesIn(path), await restored(folder)], [[], 'next'])

@@ -11,7 +11,7 @@ import { test, useBackend } from './scenarios.ts'
 
 isolate()
 const server = await startSeaweedFs()
-useBackend(server.backend)
+useBackend(server.backend, 1000)
 
 test('a wrong secret key is refused', async () => {
   const { code, err } = await runShardctl(['backup', 'check', `s3://${BUCKET}`], {
