@@ -117,17 +117,17 @@ async function certificate(release: Release): Promise<void> {
   deepEqual(await release.pods(), before)
 }
 
-/** The setting is one that only the replicas read. */
 async function setting(release: Release): Promise<void> {
   const [first, second, last] = await release.pods()
-  await release.apply({ env: { SHARDGLASS_TRACE_SAMPLE: 'often' } })
+  await run(`helm upgrade kv chart.tgz --reset-then-reuse-values
+    --set env.SHARDGLASS_TRACE_SAMPLE=often`)
   await eventually(async () => match(await run(`kubectl logs ${last.name}`), /trace.sample/i))
   await throughout(async () => {
     const pods = await release.pods()
     deepEqual(pods.slice(0, 2), [first, second])
     equal(pods[2].isReady, false)
   })
-  await release.apply({ env: {} })
+  await run('helm rollback kv')
   await release.untilAll('isReady')
   deepEqual((await release.pods()).slice(0, 2), [first, second])
 }
