@@ -138,6 +138,8 @@ export type Rules = {
    * to adopt (shardkv/config/members-config.ts), and may change them after it has left.
    */
   readonly separatesMembers: boolean
+  /** Whether a machine's orders name the lost replicas that it is to get back. */
+  readonly namesLostReplicas: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -194,6 +196,7 @@ const VERSION_0 = {
   recordsPorts: false,
   movesInBulk: false,
   separatesMembers: false,
+  namesLostReplicas: false,
 } as const
 
 const VERSION_1 = {
@@ -256,6 +259,7 @@ const VERSION_5 = {
   recordsPorts: true,
   movesInBulk: true,
   separatesMembers: true,
+  namesLostReplicas: true,
 } as const
 
 /**

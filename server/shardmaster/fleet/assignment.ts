@@ -1,5 +1,6 @@
 // The assignment in an agent's orders: its record, and the addresses that its processes need.
 
+import type { Rules } from '../../base/rules.ts'
 import { placesOf } from '../config.ts'
 import { RETIRED_IDS_MAX } from './limits.ts'
 import { urlAt } from './ports.ts'
@@ -13,6 +14,7 @@ export function assignmentOf(
   record: MachineRecord,
   { fleet, latest, formerServers }: Scene,
   shardmasters: readonly string[],
+  { namesLostReplicas }: Rules,
 ): Assignment {
   const groups: Record<string, readonly string[]> = { 0: placesOf(latest, 0) ?? shardmasters }
   for (const { gid, founders } of record.replicas) {
@@ -25,7 +27,7 @@ export function assignmentOf(
   }
   const services = { archive: urlOf('archive'), dashboard: urlOf('dashboard') }
   const retired = fleet.settings.retired.slice(-RETIRED_IDS_MAX)
-  const awaited = awaitedBy(record, fleet)
+  const awaited = namesLostReplicas ? awaitedBy(record, fleet) : []
   return { record, groups, services, retired, ...(awaited.length > 0 && { awaited }) }
 }
 

@@ -5,6 +5,7 @@
 import { unreachable } from '../../base/assert.ts'
 import type { Address, Now } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { Balancer } from '../balancer/balancer.ts'
 import type { GroupDisks } from '../balancer/messages.ts'
@@ -114,7 +115,7 @@ export class Fleet {
     if (rejection !== null) return rejection
     if (command.op === 'act') return { type: 'actionResult', result: command.result }
     const id = command.op === 'admit' ? command.machine.id : command.id
-    return { type: 'orders', orders: this.ordersFor(id, store) }
+    return { type: 'orders', orders: this.ordersFor(id, store, context.rules.current) }
   }
 
   onApplied({ now }: Context): void {
@@ -190,17 +191,17 @@ export class Fleet {
     })
     if (verdict.type !== 'accepted') return context.reply(id, { type: 'orders', orders: verdict })
     if (verdict.command !== null) return propose(id, verdict.command, context)
-    context.reply(id, { type: 'orders', orders: this.ordersFor(report.id, context.store) })
+    context.reply(id, { type: 'orders', orders: this.ordersFor(report.id, context.store, current) })
   }
 
-  private ordersFor(id: string, store: StoreReader): Orders {
+  private ordersFor(id: string, store: StoreReader, rules: Rules): Orders {
     const { fleet } = this.state
     const scene = sceneOf(this.state, store)
     const record = fleet.live(id)
     if (scene === null || record === undefined || record.revision < fleet.settings.continuedAt) {
       return { type: 'waiting', reason: 'the registry has just changed: the next report decides' }
     }
-    return { type: 'assigned', assignment: assignmentOf(record, scene, this.peers) }
+    return { type: 'assigned', assignment: assignmentOf(record, scene, this.peers, rules) }
   }
 
   private onAction(
