@@ -22,7 +22,7 @@ const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 const specOf = (objects, kind: string) => objects.find(one => one.kind === kind).spec
 
 function render(...settings: readonly string[]) {
-  const flags = ['image.repository=image,secret.value=text', ...settings].flatMap(one => [
+  const flags = ['image.repository=image,secret.value="cas"', ...settings].flatMap(one => [
     '--set',
     one,
   ])
@@ -92,6 +92,7 @@ withHelm('a mistake in the values is refused by name', () => {
     'resources.limits.memroy=1Gi': /Error:.*memroy/s,
     'image.repository=': /set image.repository/,
     'secret.value=': /set one of/,
+    'secret.value=prod/cluster.secret': /use --set-file/,
     'secret.secretName=both': /set one of/,
     'env.SHARDGLASS_DATA=/tmp': /the chart's own setting/,
     'backup.url=/tmp/backups,backup.secretName=backup': /Error:.*url/s,
@@ -100,6 +101,14 @@ withHelm('a mistake in the values is refused by name', () => {
   }
   for (const [setting, message] of Object.entries(mistakes))
     assert.throws(() => render(setting), message, setting)
+})
+
+withHelm('a release whose name is no host name is refused', () => {
+  const values = ['--set', 'image.repository=image,secret.secretName=secret']
+  for (const name of ['1kv', 'kv.prod', 'k'.repeat(53)]) {
+    const args = ['template', name, 'ops/helm/shardglass', ...values]
+    assert.match(spawnSync('helm', args, { cwd: ROOT, encoding: 'utf8' }).stderr, 'a host name')
+  }
 })
 
 test.run()

@@ -1,4 +1,7 @@
 {{- $tlsSecret := include "shardglass.tlsSecret" . }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" .Release.Name) }}
+{{- fail "the release's name becomes a host name: use up to 52 of a-z, 0-9 and -, beginning with a letter" }}
+{{- end }}
 {{- range $name := list "JOIN" "HOST" "ALIASES" "ZONE" "DATA" "SECRET_FILE" "TLS_DIR" "BASE_PORT" }}
 {{- if hasKey $.Values.env (print "SHARDGLASS_" $name) }}
 {{- fail (printf "env.SHARDGLASS_%s is the chart's own setting: remove it" $name) }}

@@ -2,6 +2,9 @@
 {{- fail "set one of secret.value and secret.secretName: `shardglass secret --out prod`, then --set-file secret.value=prod/cluster.secret" }}
 {{- end }}
 {{- if .Values.secret.value }}
+{{- if not (contains "\"cas\"" .Values.secret.value) }}
+{{- fail "secret.value must be the content of cluster.secret: use --set-file, not --set" }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
