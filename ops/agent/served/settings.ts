@@ -1,10 +1,16 @@
 // Reads the flags of `shardglass serve`, and checks the variables that its children will inherit.
 // A child would find a mistake only once it is assigned, perhaps after a rollout has moved on.
 
-import { checkFlags, readFlags, variableName } from '../../../server/process/flags.ts'
+import {
+  checkFlags,
+  readFlags,
+  variableName,
+  variableNames,
+} from '../../../server/process/flags.ts'
 import { shardkvOptions, shardmasterOptions } from '../../../server/runtime/options.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { archiveOptions } from '../../archive/archive-options.ts'
+import { PROCESS_VARIABLES } from '../../local/variables.ts'
 import type { MachineFile } from '../folder.ts'
 import { HOSTS_VARIABLE, hostCount } from '../host-count.ts'
 import { argumentsOf, type Program, replicaProgram, serviceProgram } from '../programs.ts'
@@ -12,6 +18,10 @@ import { SERVE_FLAGS, type ServeOptions } from './serve-flags.ts'
 
 /** Kubernetes sets NAME_PORT to such a value for each Service in the namespace. */
 const SERVICE_LINK = /^(?:tcp|udp|sctp):\/\//
+
+/** The variables of clients, of a starter, and of Kubernetes' Services. */
+const FOREIGN =
+  /^SHARDGLASS_(?:URL|ENDPOINTS|CONTEXT|TOKEN|TOKEN_FILE|STARTER)$|_SERVICE_|_PORT(?:_|$)/
 
 /** Throws a Refusal that names the mistake. Leaves in `process.env` what the children need. */
 export function takeSettings(argv: readonly string[]): ServeOptions {
@@ -25,7 +35,15 @@ export function takeSettings(argv: readonly string[]): ServeOptions {
     else env[variableName(name)] = text
   }
   checkChildren()
+  for (const name of unknownVariables())
+    console.error(`shardglass serve: warning: ${name} is not a setting of these processes`)
   return options
+}
+
+function unknownVariables(): readonly string[] {
+  const known = new Set([...PROCESS_VARIABLES, ...variableNames(SERVE_FLAGS), HOSTS_VARIABLE])
+  const given = Object.keys(process.env).filter(name => name.startsWith('SHARDGLASS_'))
+  return given.filter(name => !known.has(name) && !FOREIGN.test(name))
 }
 
 /** Parses the flags of each program, as it would get them on any machine. */

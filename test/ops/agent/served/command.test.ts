@@ -33,6 +33,13 @@ test('a bad setting ends it with a message that names the setting', async () => 
   }
 })
 
+test('a misspelt variable is named in a warning', async () => {
+  const env = { SHARDGLASS_LOG_FROMAT: 'json', SHARDGLASS_SERVICE_HOST: cluster.host(9) }
+  const output = await refusal(['--data', cluster.secretFile], env)
+  assert.match(output, /SHARDGLASS_LOG_FROMAT is not a setting/)
+  assert.doesNotMatch(output, /SERVICE_HOST/)
+})
+
 test("it starts among Kubernetes' variables without a home, and locks its volume", async () => {
   const [link, missing] = [`tcp://${cluster.host(9)}:1`, join(cluster.folder, 'missing')]
   cluster.start(1, ['--join', `${cluster.host(1)}:${cluster.basePort}`], {
