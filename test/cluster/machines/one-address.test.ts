@@ -175,8 +175,10 @@ test('keys, nodes and agents are reached while all shardmasters are frozen', asy
       'put k 2',
       `machine override ${cluster.host(2)}:${cluster.basePort} 0`,
       ['--timeout 5 status', / 1 +\d +leader/],
-      ['health', /shardmasters are down: /],
     ])
+    const { text } = await run('health')
+    assert.match(text, 'shardmasters are down: ')
+    assert.not.match(text, /Cannot reach|(?<!shardmaster-\S+) does not respond/)
   } finally {
     for (const pid of pids) process.kill(pid, 'SIGCONT')
   }
