@@ -237,10 +237,11 @@ async function listen(
   isSupervised: boolean,
 ): Promise<HttpServer> {
   const address = listenAddress(options.machine, 'agent')
+  const notFoundHint = `this is the agent's port, and clients use ${listenAddress(options.machine, 'api').port}`
   try {
     return await startHttpServer({
       ...address,
-      app: createApp(options, routes),
+      app: createApp({ ...options, notFoundHint }, routes),
       isPlainServed: false,
       onPeerPost: async () => ({ status: 404, body: '{"detail":"an agent has no peers"}' }),
       onUpgrade: (_, socket) => socket.destroy(),

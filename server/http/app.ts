@@ -42,6 +42,8 @@ export type GateOptions = SharedOptions & {
   readonly ownHosts?: readonly string[]
   /** Routes contributed by other parts of the node, such as metrics. */
   readonly moreRoutes?: readonly Route[]
+  /** Where to look instead, for the 404 of an unknown path. */
+  readonly notFoundHint?: string
 }
 
 export type AppOptions = GateOptions & StatusRoutesOptions
@@ -105,7 +107,7 @@ export function createApp(options: GateOptions, routes: readonly Route[]): HttpA
       const result =
         targetProblem(exchange.target, isOwnHost) ??
         (route === null
-          ? unmatchedResponse(shared, matchers, exchange)
+          ? unmatchedResponse(shared, matchers, exchange, options.notFoundHint)
           : (admissionProblem(shared, route, exchange) ?? handle(route, exchange)))
       if (result === null) return
       if (!(result instanceof Promise)) return exchange.respond(result)
@@ -251,6 +253,7 @@ function unmatchedResponse(
   { cors }: ExchangeShared,
   matchers: readonly Matcher[],
   exchange: Exchange,
+  notFoundHint = '',
 ): HttpResponse | Problem {
   const { method, path } = exchange
   const isOptions = method === 'OPTIONS'
@@ -265,8 +268,8 @@ function unmatchedResponse(
     return problem('method-not-allowed', `allowed here: ${allow}`, { headers: ['Allow', allow] })
   }
   const isOneSlashOff = path.endsWith('/') && methodsAt(matchers, path.slice(0, -1)) !== ''
-  const hint = isOneSlashOff ? ': leave out the slash at the end' : ''
-  return problem('not-found', `there is no such resource${hint}`)
+  const hint = isOneSlashOff ? 'leave out the slash at the end' : notFoundHint
+  return problem('not-found', `there is no such resource${hint && `: ${hint}`}`)
 }
 
 function methodsAt(matchers: readonly Matcher[], path: string): string {

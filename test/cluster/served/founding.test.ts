@@ -126,4 +126,9 @@ step('an old volume that returns is refused, and changes nothing', async () => {
   await assertRestored()
 })
 
+step("the agent's port sends a client to the API port", async () => {
+  const { body } = await cluster.request(cluster.url(1, 'agent'), '/v1/config')
+  assert.match(String(body), `clients use ${cluster.basePort + 100}`)
+})
+
 test.run()
