@@ -66,9 +66,12 @@ export function strengthLines(
     ...lost.map(name => `shardctl machine decommission ${name}, which also locks it out`),
   ]
   if (steps.length === 0) return ['Repair brings the other replicas back: see shardctl machines.']
-  return ['To get back to full strength:', ...steps.map((step, at) => `  ${at + 1}. ${step}`)]
+  const numbered = steps.map((step, at) => `  ${at + 1}. ${step}`)
+  return ['To get back to full strength:', ...numbered, ...(lost.length > 0 ? [EMPTIED] : [])]
 }
 
+const EMPTIED =
+  'A machine that runs shardglass serve on an empty volume joins again by itself: neither replace nor decommission it.'
 const BY_HAND = 'start its other replicas with empty directories'
 
 export function shardLines({ shards, waitsFor }: RecoveryPreview): readonly string[] {
