@@ -260,10 +260,13 @@ type Standing = {
 
 test('the status of a node has the protocol of each of its connections', async () => {
   const { url } = await cluster.leader(1)
-  const { peers } = (await (await get(`${url}/v1/status`)).json()) as {
-    peers: { gid: number; versions: { wire: number } | null }[]
-  }
-  const own = peers.filter(({ gid }) => gid === 1)
+  let own = []
+  // A peer has no versions between two connections.
+  await until('both peers are connected', async () => {
+    const { peers } = await (await get(`${url}/v1/status`)).json()
+    own = peers.filter(({ gid }) => gid === 1)
+    return own.every(({ versions }) => versions !== null)
+  })
   assert.equal(
     own.map(({ versions }) => versions?.wire),
     [6, 6],
