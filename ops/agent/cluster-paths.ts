@@ -1,7 +1,7 @@
 // The routes to which every node of a kind gives the same response, and which can therefore be
 // forwarded. Any other route is about one replica.
 
-/** Who serves a path: any shardkv node, any shardmaster, either, the agent, or the port itself. */
+/** A path's server: any shardkv node, any shardmaster, either, the agent, or the port itself. */
 export type PathKind = 'keys' | 'shardmasters' | 'any' | 'agent' | 'port'
 
 /** Each stands for the paths below it too. */

@@ -4,9 +4,9 @@
 import { getHeapStatistics } from 'node:v8'
 import { memoryLimit } from './cgroup.ts'
 
-/** Of all hosts together. Their buffers and threads lie outside the heap, and take as much again. */
+/** The share of all hosts' heaps together. Their buffers and threads take as much again. */
 const HOSTS_SHARE = 3 / 8
-/** Of the shardmaster, and of each service. */
+/** The share of the shardmaster's heap, and of each service's. */
 const OTHER_SHARE = 1 / 8
 /** A smaller heap would end a busy process that the machine still has room for. */
 const HOST_MIB_MIN = 256

@@ -59,7 +59,7 @@ export class SecretFolder {
     if (taken !== undefined) throw refusal(taken)
     mkdirSync(this.path, { recursive: true, mode: 0o700 })
     const token = newToken()
-    // Of two concurrent runs, only one gets past this line.
+    // Only one of two concurrent runs gets past this line.
     if (createOnce(this.at('token'), () => token) !== token) throw refusal(this.at('token'))
     this.write({
       format: 1,
