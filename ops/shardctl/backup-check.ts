@@ -10,7 +10,7 @@ import {
   usableChains,
   verify,
 } from '../backup/snapshot.ts'
-import { givenLocation, storageOf } from '../backup/storage/location.ts'
+import { givenSource, storageOf } from '../backup/storage/location.ts'
 import { bytesText, plural } from '../views/format.ts'
 import { backupJson, backupText, meter, pipeAt, readingOf, refuseBackup } from './backup-source.ts'
 import { Progress } from './progress.ts'
@@ -27,7 +27,7 @@ export async function check(output: Output, path: string, flags: CheckFlags): Pr
   const reading = { ...(await readingOf(output, flags.identity)), acceptsSummary: true }
   let code: number = CODE.ok
   try {
-    for (const files of await chainsAt(path))
+    for (const files of await chainsAt(output, path))
       code = Math.max(code, await checkChain(output, files, reading))
   } catch (error) {
     return refuseBackup(error, output)
@@ -35,10 +35,13 @@ export async function check(output: Output, path: string, flags: CheckFlags): Pr
   return code
 }
 
-async function chainsAt(given: string): Promise<readonly (readonly BackupFile[])[]> {
-  const pipe = await pipeAt(given)
+async function chainsAt(
+  output: Output,
+  given: string,
+): Promise<readonly (readonly BackupFile[])[]> {
+  const pipe = await pipeAt(output, given)
   if (pipe !== null) return [[pipe]]
-  const path = givenLocation(given)
+  const path = givenSource(given)
   return (await storageOf(path).isFolder(path))
     ? (await usableChains(path)).map(filesOf)
     : [[fileAt(path)]]

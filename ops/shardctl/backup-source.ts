@@ -11,7 +11,7 @@ import { clusterText } from '../backup/origin.ts'
 import { isBucketUrl } from '../backup/s3/address.ts'
 import { BucketError } from '../backup/s3/bucket-error.ts'
 import { type BackupFile, fileAt, isoOf, type Snapshot } from '../backup/snapshot.ts'
-import { givenLocation, storageOf } from '../backup/storage/location.ts'
+import { givenSource, isShadowed, storageOf } from '../backup/storage/location.ts'
 import type { ScratchFile } from '../restore/scratch-file.ts'
 import { bytesText, durationText } from '../views/format.ts'
 import { refuseRemote } from './local-path.ts'
@@ -19,8 +19,9 @@ import type { Progress } from './progress.ts'
 import { CODE, type Output, say, sayFailure, UsageError } from './session.ts'
 
 /** Standard input or a named pipe, which can be read only once; null for a file or a folder. */
-export async function pipeAt(given: string): Promise<BackupFile | null> {
-  const path = givenLocation(given)
+export async function pipeAt(output: Output, given: string): Promise<BackupFile | null> {
+  const path = givenSource(given)
+  if (isShadowed(given)) sayWarning(output, `reading the local ${path}; move it to read the bucket`)
   if (path === '-') {
     if (invocation().stdin.isTTY || isInputDirectory()) {
       throw new UsageError('standard input must be a pipe or a backup file')

@@ -9,7 +9,7 @@ import { clusterText } from '../backup/origin.ts'
 import { RateLimit } from '../backup/rate-limit.ts'
 import { keptFilesOf } from '../backup/replacement.ts'
 import { isoOf, notAfter, openSnapshot, type Snapshot, verify } from '../backup/snapshot.ts'
-import { givenLocation } from '../backup/storage/location.ts'
+import { givenSource } from '../backup/storage/location.ts'
 import { HttpTarget } from '../restore/http-target.ts'
 import { momentOf } from '../restore/moment.ts'
 import { ScratchFile } from '../restore/scratch-file.ts'
@@ -88,7 +88,7 @@ async function restoreFrom(
   const momentAt = (nowMs: number): number =>
     flags.at === undefined ? Number.POSITIVE_INFINITY : momentOf(flags.at, nowMs)
   const rate = new RateLimit(flags.rate)
-  const pipe = await pipeAt(path)
+  const pipe = await pipeAt(session, path)
   const reading = await readingOf(session, flags.identity)
   const selection = await selectionOf(target, flags)
   // If the cluster is down, still report a mistake in --at first.
@@ -104,7 +104,7 @@ async function restoreFrom(
     const onRead = meter(progress, 'verifying')
     const snapshot = pipe
       ? notAfter(at, await verify([{ ...rereadable(pipe, copy), reading }], onRead))
-      : await openSnapshot(givenLocation(path), {
+      : await openSnapshot(givenSource(path), {
           at,
           fromCluster: flags.fromCluster,
           onRead,
@@ -112,7 +112,7 @@ async function restoreFrom(
         })
     progress.clear()
     refuseOtherCluster(snapshot, flags.fromCluster)
-    if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : await keptFilesOf(givenLocation(path)))
+    if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : await keptFilesOf(givenSource(path)))
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }
     if (selection !== null) {

@@ -10,6 +10,7 @@ import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { refuseRemote } from '../../../ops/shardctl/local-path.ts'
 import { buildFile } from '../../../ops/shardctl/output-file.ts'
 import { fill, ORIGIN, put, writeBackup } from '../../support/backup-files.ts'
+import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 const test = suite('destinations of backups')
 let dir = ''
@@ -77,6 +78,18 @@ test('remote locations are told from local names with a colon', () => {
   ]) {
     refuseRemote(path, '--follow')
   }
+})
+
+test('a backup that 0.3.0 wrote into a folder named s3: is read there, and never hides a new one', async () => {
+  fs.mkdirSync(join(dir, 's3:/acme'), { recursive: true })
+  await writeBackup(join(dir, 's3:/acme/nightly'), [put('a', '1')])
+  const env = { SHARDGLASS_SHARDMASTERS: 'http://127.0.0.1:1', SHARDGLASS_TOKEN: 'unused' }
+  const run = (...args) =>
+    runShardctl(['backup', ...args, 's3://acme/nightly'], env, null, { cwd: dir })
+  const checked = await run('check')
+  assert.equal(checked.code, 0, checked.err)
+  assert.match(checked.err, /reading the local .*move it to read the bucket/)
+  assert.match((await run()).err, /move that folder/)
 })
 
 test.run()
