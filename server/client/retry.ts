@@ -188,7 +188,10 @@ export function abortedRead(): ShardglassError {
 
 function ended(isAborted: boolean, mayHaveRun: boolean, last: ShardglassError | null) {
   const outcome = mayHaveRun ? 'unknown' : 'not_applied'
-  const why = last === null ? '' : `; the last attempt: ${last.message}`
+  // A lookup of the configuration has attempts of its own.
+  const attempt =
+    last?.code === 'timeout' && last.cause instanceof ShardglassError ? last.cause : last
+  const why = attempt === null ? '' : `; the last attempt: ${attempt.message}`
   const detail = (isAborted ? 'aborted by the caller' : 'deadline exceeded') + why
   const code = isAborted ? 'aborted' : 'timeout'
   return new ShardglassError({ code, detail, outcome, status: last?.status ?? null, cause: last })

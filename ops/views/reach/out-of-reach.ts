@@ -45,10 +45,11 @@ export async function outOfReach(
     running = await reportedRunning(observer)
   }
   const checks = silent.map(async url => {
+    if (running.has(url)) return [url]
     const answer = await callNode(url, { path: '/healthz', timeoutMs: CALL_MS })
     if (answer.type === 'answer') return []
     const isUnasked = answer.cause instanceof RelayError && answer.cause.fault === 'entry'
-    return isUnasked || running.has(url) ? [url] : []
+    return isUnasked ? [url] : []
   })
   return (await Promise.all(checks)).flat()
 }

@@ -69,6 +69,12 @@ export class Relays {
     return this.entries.length === 1 && this.entries[0] === base
   }
 
+  /** Whether a request for this address goes to the only entry, or through it. */
+  mayBeBalanced(base: string): boolean {
+    const isRelayed = this.covers(base) && this.ways.get(base)?.isDirect !== true
+    return this.isOnlyEntry(base) || (this.entries.length === 1 && isRelayed)
+  }
+
   /** Whether requests for this address are to go through `deliver`. */
   covers(base: string): boolean {
     if (this.entry === null || this.entries.includes(base)) return false
@@ -164,8 +170,10 @@ function unwrapped(
   }
   if (answer.type === 'failed') {
     const { reason, isDefinite, cause } = answer
-    // Silence after the request was sent may be the node's.
-    if (reason === 'aborted' || (reason === 'timeout' && !isDefinite)) return answer
+    if (reason === 'aborted') return answer
+    // Silence after the request was sent may be the node's or the entry's.
+    if (reason === 'timeout' && !isDefinite)
+      return { ...answer, cause: new Error(`through ${entry}: ${cause.message}`) }
     return { ...failed('entry', cause.message, isDefinite), reason }
   }
   const { status, headers, body } = answer

@@ -1,7 +1,11 @@
 // Which way a request takes to its node, and when it may take a second one.
 
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { callNode } from '../../../server/client/call-node.ts'
+import { connectionDefaults, withOwnDefaults } from '../../../server/client/connection-defaults.ts'
 import { RELAY_HEADER } from '../../../server/client/relay/protocol.ts'
 import { Relays } from '../../../server/client/relay/relays.ts'
 import { until } from '../../support/until.ts'
@@ -86,6 +90,30 @@ test("a failure says whose fault it is, and a node's own errors pass", async () 
   assert.is((await through(answer(503, 'failed CERT_HAS_EXPIRED'))).cause.name, 'TlsError')
   for (const status of [404, 503])
     assert.is((await through(answer(status, 'passed'))).status, status)
+})
+
+test('a read gets past a frozen machine behind the only address; a write is sent once', async () => {
+  const seen = []
+  const balancer = createServer(({ url }, response) => {
+    if (seen.includes(url)) response.writeHead(200, { [RELAY_HEADER]: 'passed' }).end()
+    seen.push(url)
+  })
+  await once(balancer.listen(0, '127.0.0.1'), 'listening')
+  const entry = `http://127.0.0.1:${balancer.address().port}`
+  const [own, relayed, write] = await withOwnDefaults(() => {
+    connectionDefaults().relays = new Relays([entry])
+    connectionDefaults().relays.onResponse(entry, OFFER)
+    // The balancer serves no TLS, so the direct way fails.
+    const node = entry.replace('http:', 'https:')
+    return Promise.all([
+      callNode(entry, { path: '/read', timeoutMs: 10_000 }),
+      callNode(node, { path: '/read', timeoutMs: 10_000 }),
+      callNode(node, { method: 'POST', path: '/write', timeoutMs: 2_000 }),
+    ])
+  })
+  balancer.close()
+  assert.equal([own.status, relayed.status, write.reason], [200, 200, 'timeout'])
+  assert.match(write.cause.message, `through ${entry}`)
 })
 
 test.run()
