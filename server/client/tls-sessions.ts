@@ -30,6 +30,9 @@ const SESSIONS_MAX = 1_000
 /** `untilMs` is in ms since 1970. */
 type Session = { readonly ticket: Buffer; readonly untilMs: number }
 
+/** The method by which Node applies the option `session`. Without it, handshakes are full ones. */
+type Resumable = { setSession?(ticket: Buffer): void }
+
 const settings = new WeakMap<object, SecureContextOptions>()
 
 /** Whether the connection was opened with these CAs and this certificate, and by no connector. */
@@ -56,13 +59,14 @@ export class TlsSessions {
     const { sessions, context } = this
     const address = `${options.host}:${options.port}`
     const known = sessions.get(address)
-    const given =
-      known && Date.now() < known.untilMs ? { ...options, session: known.ticket } : options
     const socket = isConnector
-      ? source.connect(given)
-      : connect({ ...given, ...source, ...(context && { secureContext: context }) }).setNoDelay(
+      ? source.connect(options)
+      : connect({ ...options, ...source, ...(context && { secureContext: context }) }).setNoDelay(
           true,
         )
+    // Parsing a session is most of the cost of a refused dial, so it waits for the TCP connect.
+    if (known && Date.now() < known.untilMs)
+      socket.prependOnceListener('connect', () => (socket as Resumable).setSession?.(known.ticket))
     if (!isConnector) settings.set(socket, source)
     // A ticket from a resumed session would extend the first verification for ever.
     return socket.once('session', ticket => {
