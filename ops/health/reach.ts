@@ -42,6 +42,8 @@ export async function verdictOnEntry(url: string, token: string): Promise<Verdic
   const since = Date.now()
   const finding = unknown({
     condition: status === 401 || status === 403 ? 'MetricsDenied' : CONDITION,
+    // Clients of this address fail too, and scripts rely on exit code 1 for that.
+    ...((status === 0 || status >= 500) && { level: 'bad', impact: 'failing' }),
     text: `Cannot check the cluster through ${url}: ${status === 200 ? 'no list of nodes in time' : failure}.`,
     action:
       'Check the address, the token and the network from here, or give the address of another machine.',

@@ -29,7 +29,12 @@ test.after(() => {
   server.close()
 })
 
-async function assertDoubts(url: string, command: string, expected: RegExp): Promise<void> {
+async function assertDoubts(
+  url: string,
+  command: string,
+  expected: RegExp,
+  exitCode = 3,
+): Promise<void> {
   const { code, out, err } = await runShardctl([
     '--shardmasters',
     url,
@@ -39,7 +44,7 @@ async function assertDoubts(url: string, command: string, expected: RegExp): Pro
   ])
   assert.match(out + err, expected, out + err)
   assert.not.match(out + err, /\bdown\b|recover|refound/)
-  assert.is(code, 3)
+  assert.is(code, exitCode)
 }
 
 test('listed nodes that are all silent are out of reach, and get no recovery', async () => {
@@ -56,9 +61,9 @@ test('a read at the only address gets past a machine that is down', async () => 
   await assertDoubts(`http://127.0.0.1:${server.address().port}`, 'health', /Cannot reach https/)
 })
 
-test('the silence of the only address says nothing about the cluster', async () => {
-  for (const command of ['health', '--timeout 0.2 recover'])
-    await assertDoubts('https://balancer.invalid:4200', command, /the network from here/)
+test('the silence of the only address fails the health check, and gets no recovery', async () => {
+  for (const [command, code] of Object.entries({ health: 1, '--timeout 0.2 recover': 3 }))
+    await assertDoubts('https://balancer.invalid:4200', command, /the network from here/, code)
 })
 
 test.run()
