@@ -371,6 +371,18 @@ groups:
           action: "Repair what /readyz/rollout on its base port lists, and replace no disk until then."
           panel: "overview: Unclean exits"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreadinessoverridden"
+      - alert: ShardglassCredentialsStale
+        expr: |
+          max by (cluster, machine) ((shardglass_machine_credentials_are_stale unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Machine {{ $labels.machine }} has failed to update its secret or certificate"
+          description: "It keeps the previous ones, and would not start again with these files."
+          action: "Correct the file that its log names, and do not restart it until then."
+          panel: "overview: Unclean exits"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasscredentialsstale"
       - alert: ShardglassProcessCrashing
         expr: |
           max by (cluster, role, group, replica, machine) (label_replace(label_replace(label_replace(max by (cluster, machine, process) ((shardglass_machine_unclean_exits_total unless on (cluster, role, group, replica, instance) up == 0) >= 3), "role", "$1", "process", "(.+)-(.+)-(.+)"), "group", "$2", "process", "(.+)-(.+)-(.+)"), "replica", "$3", "process", "(.+)-(.+)-(.+)"))

@@ -32,7 +32,11 @@ async function start(run: NodeRun): Promise<Running> {
   await startTls(tls, { isPeer: true, host: machine.host }, run)
   const api = new MachineApi(run)
   const host = new ReplicaHost(run, message =>
-    send(message.type === 'report' ? { ...message, isApiPortClosed: api.isClosed } : message),
+    send(
+      message.type === 'report'
+        ? { ...message, isApiPortClosed: api.isClosed, relayed: api.relayed }
+        : message,
+    ),
   )
   process.on('message', (order: HostOrder) => {
     if (order.plan !== undefined) api.follow(order.plan)

@@ -51,6 +51,7 @@ export type AgentOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly peerToken: () => string
   /** Base URLs by gid, as any node of the cluster last gave them. */
   readonly groups: () => Readonly<Record<string, readonly string[]>>
+  readonly hasStaleCredentials?: (() => boolean) | undefined
   readonly log: Log
 }
 
@@ -213,6 +214,7 @@ export class Agent {
       ...{ name, host, basePort, zone, isFilled, version, ...space },
       ...this.children.takeReport(),
       ...this.readiness.report(),
+      ...(this.options.hasStaleCredentials?.() && { hasStaleCredentials: true }),
       directories: this.listed,
       boot: this.identity.boot,
       wallMs: Date.now(),

@@ -19,7 +19,7 @@ import type {
 import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
 import type { Listener } from '../../server/shardmaster/fleet/ports.ts'
 import type { Service } from '../../server/shardmaster/fleet/registry.ts'
-import type { ReportedService } from '../../server/shardmaster/fleet/report.ts'
+import type { RelayCounts, ReportedService } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { ROOT } from '../local/foreman.ts'
 import { Child, type ChildOptions } from './child.ts'
@@ -182,6 +182,7 @@ export class Children {
     processes: ReplicaProcess[]
     services: ReportedService[]
     isApiPortClosed?: boolean
+    relayed?: RelayCounts
   } {
     const processes = [...this.replicas.values()].map(running => {
       const { gid, replica, since } = running.planned
@@ -202,7 +203,13 @@ export class Children {
       const { isRunning, uncleanExits, obstacle } = exits
       return { service, isRunning, uncleanExits, ...(obstacle && { obstacle }) }
     })
-    return { processes, services, ...(this.hosts.isApiPortClosed && { isApiPortClosed: true }) }
+    const { isApiPortClosed, relayed } = this.hosts
+    return {
+      processes,
+      services,
+      ...(isApiPortClosed && { isApiPortClosed }),
+      ...(relayed && { relayed }),
+    }
   }
 
   reload(): void {

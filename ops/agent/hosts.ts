@@ -3,6 +3,7 @@
 
 import type { Log } from '../../server/process/log.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
+import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import type { HostMessage, HostPlan } from '../host/protocol.ts'
 import type { Child } from './child.ts'
 import { replicaName } from './directories.ts'
@@ -35,6 +36,8 @@ const SPLIT_AFTER_CRASHES = 3
 const SILENT_POLLS = 10
 
 export class Hosts {
+  /** From the last report of host 0. */
+  relayed: RelayCounts | null = null
   /** These three are about host 0. */
   private unansweredPolls = 0
   private isListenFailing = false
@@ -148,6 +151,7 @@ export class Hosts {
       this.unansweredPolls = 0
       this.reportedAt = performance.now()
       this.isListenFailing = message.isApiPortClosed === true
+      this.relayed = message.relayed ?? null
     }
     for (const { gid, isRunning, observed, epoch, problem } of message.replicas) {
       const replica = replicas.get(gid)

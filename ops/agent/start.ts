@@ -50,6 +50,8 @@ export type AgentSetup = {
   /** Takes the place of the folder's first-start.json. */
   readonly firstStart?: FirstStartFile
   readonly isSupervised: boolean
+  /** Whether the last update of a served machine's credentials has failed. */
+  readonly hasStaleCredentials?: () => boolean
   /** Runs one step of the start. */
   readonly step: <T>(work: () => T | Promise<T>) => Promise<T>
   /** Adds what differs between `serve` and `run`. */
@@ -171,6 +173,7 @@ export async function startAgent(lifecycle: Lifecycle, setup: AgentSetup): Promi
     ...{ folder, machine, file, tls, peerToken, log },
     auth: tokens.auth,
     groups: following.groups,
+    hasStaleCredentials: setup.hasStaleCredentials,
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
   const agent = await step(() => new Agent(options))

@@ -1,17 +1,16 @@
 // Checks a cluster's health by scraping its processes directly, without dashboard or Prometheus.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { callNode, jsonOf } from '../../server/client/call-node.ts'
-import { decodeOrNull } from '../../server/client/config-decode.ts'
-import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
-import { GROUP_IDS_HEADER } from '../../server/shardmaster/fleet/view.ts'
 import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
-import { type NamedMachine, Names } from '../views/names.ts'
+import { Names } from '../views/names.ts'
 import { type Observer, outOfReach } from '../views/reach/out-of-reach.ts'
+import { registeredMachines } from '../views/reach/registered-machines.ts'
+import { waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
 import { HealthMonitor } from './monitor.ts'
 import { verdictOnEntry, withDoubt, withoutUnreached } from './reach.ts'
 import { hasExpired, roleOf, scrape, selecting, serviceTarget, type Target } from './scrape.ts'
 import { unknown, type Verdict, verdictOf } from './verdict.ts'
+import { verdictOnWaiting, withWaiting } from './waiting.ts'
 
 export type HealthCheckOptions = Observer & {
   /** The shardmasters' base URLs. */
@@ -23,7 +22,6 @@ export type HealthCheckOptions = Observer & {
 }
 
 const SETTLE_INTERVAL_MS = 2_000
-const REGISTRY_MS = 3_000
 const NODES_QUERIED_MAX = 12
 
 /**
@@ -32,13 +30,17 @@ const NODES_QUERIED_MAX = 12
  */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
   const { replicas, archive, isUnlisted } = await discover(options)
-  const [entry, ...others] = options.entries ?? []
+  const { entries = [] } = options
+  const waiting = isUnlisted || replicas.length === 0 ? await waitingAt(entries) : []
+  if (waiting.length > 0 && waiting.length === new Set(entries).size)
+    return verdictOnWaiting(waiting)
+  const [entry, ...others] = entries
   // An API port always has TLS.
   if (isUnlisted && others.length === 0 && entry?.startsWith('https:')) {
     const verdict = await verdictOnEntry(entry, options.token)
     if (verdict !== null) return verdict
   }
-  const found = await verdictOn(replicas, archive, options)
+  const found = withWaiting(await verdictOn(replicas, archive, options), waiting)
   const verdict = isUnlisted && options.nodes.length > 0 ? withSilentNodes(found) : found
   if (archive !== null) return verdict
   const note = unknown({
@@ -78,7 +80,9 @@ async function verdictOn(
     ])
   }
   const listed = replicas.concat(archive === null ? [] : serviceTarget('archive', archive))
-  const names = new Names(listed, await registeredMachines(replicas, token))
+  const shardmasters = replicas.filter(({ gid }) => gid === 0).map(({ url }) => url)
+  const machines = await registeredMachines(shardmasters, token)
+  const names = new Names(listed, machines)
   const targets = listed.map(one => ({
     ...one,
     name: names.node(one.url),
@@ -102,32 +106,13 @@ async function verdictOn(
     if (monitor.isSettled) {
       if (isAllSilent) return withDoubt(verdict)
       const urls = await outOfReach(observer, sightings)
-      return withoutUnreached(
-        verdict,
-        targets.filter(({ url }) => urls.includes(url)),
-      )
+      const unreached = targets.filter(({ url }) => urls.includes(url))
+      const responding = nodes.filter(({ isSilent }) => !isSilent).map(({ url }) => url)
+      const waiting = verdict.status === 'good' ? [] : await waitingAmong(machines, responding)
+      return withWaiting(withoutUnreached(verdict, unreached), waiting)
     }
     await sleep(SETTLE_INTERVAL_MS)
   }
-}
-
-/** Reads the registry from the shardmaster that responds first, which needs no quorum. */
-async function registeredMachines(
-  replicas: readonly Target[],
-  token: string,
-): Promise<readonly NamedMachine[]> {
-  const headers = { [GROUP_IDS_HEADER]: 'all' }
-  const call = { path: '/v1/machines?history=0&stale=true', headers, token, timeoutMs: REGISTRY_MS }
-  return new Promise(resolve => {
-    const reads = replicas
-      .filter(({ gid }) => gid === 0)
-      .map(async ({ url }) => {
-        const response = await callNode(url, call)
-        const fleet = response.type === 'answer' && decodeOrNull(fleetView, jsonOf(response.body))
-        if (fleet && fleet.machines.length > 0) resolve(fleet.machines)
-      })
-    void Promise.allSettled(reads).then(() => resolve([]))
-  })
 }
 
 /** Lists the replicas and the archive. If no node responds, returns those that were given. */

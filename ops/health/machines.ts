@@ -27,11 +27,16 @@ export function machineSilent(evidence: Evidence): Explanation {
       action: 'Check its load and its network; shardctl machines shows whether its agent reports.',
     }
   }
-  const text = `Machine ${machine} is unreachable${serviceText(observation)}.`
+  const text = `${unreachableText(String(machine))}${serviceText(observation)}.`
   const drain = holdsForMachine(evidence, 'drainedMachines')
     ? 'It was drained for maintenance. '
     : ''
   return { nodes, text, action: drain + remedy(evidence) }
+}
+
+/** How the finding on a dead machine begins. */
+export function unreachableText(machine: string): string {
+  return `Machine ${machine} is unreachable`
 }
 
 function holdsForMachine({ series, observation }: Evidence, detail: Detail): boolean {

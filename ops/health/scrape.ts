@@ -87,5 +87,5 @@ export async function scrape(
  */
 function isFrom({ gid }: Target, text: string): boolean {
   const named = /^shardglass_node_info\{.*\bgid="(\d+)"/m.exec(text)?.[1]
-  return named === undefined ? /^shardglass_/m.test(text) : Number(named) === gid
+  return named === undefined ? /^shardglass_(?!agent_)/m.test(text) : Number(named) === gid
 }

@@ -12,11 +12,12 @@ import { NodeExchange } from '../../server/http/node-exchange.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
+import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import { GROUP_IDS_HEADER } from '../../server/shardmaster/fleet/view.ts'
 import { type Call, ClientProxy, type ProxyOptions } from '../agent/client-proxy.ts'
 import { kindOf } from '../agent/cluster-paths.ts'
 import { OwnNodes } from './api-nodes.ts'
-import { relay } from './api-relay.ts'
+import { counted, relay } from './api-relay.ts'
 import type { ApiReplicas } from './api-replicas.ts'
 import { apiPortRoutes } from './api-routes.ts'
 import type { ApiTargets } from './api-targets.ts'
@@ -38,6 +39,8 @@ const NO_PEERS = JSON.stringify({ detail: "this is a machine's API port, not a r
 
 /** Starts to listen on construction, and keeps trying while the port is taken. */
 export class ApiPort {
+  /** Null until the first request for the relay has ended. */
+  relayed: RelayCounts | null = null
   private readonly options: ApiPortOptions
   private readonly proxy: ClientProxy
   private readonly nodes: OwnNodes
@@ -128,9 +131,11 @@ export class ApiPort {
     const call = { incoming, outgoing }
     if (incoming.url?.startsWith(RELAY_PATH)) {
       const refusal = await relay(call, this.nodes, this.proxy)
+      this.relayed = counted(this.relayed, refusal)
       if (refusal !== null) this.refuse(call, refusal)
       return
     }
+    if (path === '/readyz/rollout') return this.refuse(call, onAgentPort(this.options.targets()))
     const kind = kindOf(path)
     if (kind !== 'keys' && kind !== null) outgoing.setHeader(RELAY_HEADER, 'offered')
     const targets = this.options.targets()
@@ -181,6 +186,13 @@ export class ApiPort {
   private async reachesReadyNode(): Promise<boolean> {
     return (await this.proxy.targets.choose(this.options.targets().keys))?.isReady === true
   }
+}
+
+function onAgentPort({ agent }: ApiTargets): Problem {
+  return problem(
+    'not-found',
+    `this is the API port, and the probe for rollouts is on the agent's port: ${agent[0]}/readyz/rollout`,
+  )
 }
 
 function notHere({ ownPorts }: ApiTargets): Problem {

@@ -6,6 +6,7 @@ import { RELAY_HEADER, RELAY_PATH } from '../../server/client/relay/protocol.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
 import { percentDecoded } from '../../server/http/gate/target.ts'
 import { PEER_PREFIX } from '../../server/http/peer-endpoint.ts'
+import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import type { Call, ClientProxy } from '../agent/client-proxy.ts'
 import { VIA } from '../agent/proxy-targets.ts'
 import type { OwnNodes } from './api-nodes.ts'
@@ -31,6 +32,14 @@ export async function relay(
   return problem('not-ready', `a machine of the cluster cannot connect to it (${code})`, {
     headers: [RELAY_HEADER, `failed ${code}`],
   })
+}
+
+/** Adds an outcome of `relay` to the counts. */
+export function counted(before: RelayCounts | null, outcome: Problem | null): RelayCounts {
+  const counts = { passed: 0, refused: 0, failed: 0, ...before }
+  if (outcome === null) counts.passed += 1
+  else counts[outcome.code === 'not-ready' ? 'failed' : 'refused'] += 1
+  return counts
 }
 
 function refused(detail: string): Problem {

@@ -11,6 +11,7 @@ import { type ApiDocument, docsPage, openApiDocument } from '../../server/http/r
 import { apiRoutes, healthRoutes, pageResponse } from '../../server/http/routes/status-routes.ts'
 import { version } from '../../server/process/version.ts'
 import { kindOf } from '../agent/cluster-paths.ts'
+import { RELAY_DOCS } from './api-relay-docs.ts'
 
 export type ApiRoutesOptions = {
   /** Whether a ready replica, here or on another machine, can serve keys. */
@@ -62,7 +63,7 @@ async function joinDocuments(
   const parts = bodies.map(body => body && jsonOf(body))
   if (!parts.every(isDocument)) return null
   const schemas = Object.assign({}, ...parts.map(({ components }) => components.schemas))
-  const own = openApiDocument({ title: TITLE, version }, routes, schemas)
+  const own = openApiDocument({ title: TITLE, version }, [...routes, ...RELAY_DOCS], schemas)
   const served = parts
     .flatMap(({ paths }) => Object.entries(paths))
     .filter(([path]) => (kindOf(path) ?? 'port') !== 'port')

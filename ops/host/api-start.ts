@@ -6,6 +6,7 @@ import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { peerTokensOf } from '../../server/runtime/host-credentials.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
+import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import { processTls } from '../../server/tls/process-tls.ts'
 import { FILES } from '../agent/folder.ts'
 import { listenAddress } from '../agent/programs.ts'
@@ -49,6 +50,10 @@ export class MachineApi {
 
   get isClosed(): boolean {
     return this.port?.isClosed === true
+  }
+
+  get relayed(): RelayCounts | null {
+    return this.port?.relayed ?? null
   }
 
   follow(plan: HostPlan): void {

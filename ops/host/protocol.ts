@@ -1,6 +1,10 @@
 // What an agent and its host processes tell each other over Node's IPC channel.
 
-import type { Obstacle, ReplicaObservation } from '../../server/shardmaster/fleet/report.ts'
+import type {
+  Obstacle,
+  RelayCounts,
+  ReplicaObservation,
+} from '../../server/shardmaster/fleet/report.ts'
 import type { Surroundings } from '../agent/programs.ts'
 
 /**
@@ -53,6 +57,7 @@ export type HostMessage =
       readonly sequence: number
       readonly replicas: readonly HostedReport[]
       readonly isApiPortClosed?: boolean
+      readonly relayed?: RelayCounts | null
     }
   /** A replica has failed or refused to start, and will be started again. */
   | { readonly type: 'failure'; readonly gid: number; readonly obstacle: Obstacle | null }

@@ -201,6 +201,20 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     panel: ['overview', 'Unclean exits'],
   },
   {
+    name: 'ShardglassCredentialsStale',
+    expr: `max by (${MACHINE}) (shardglass_machine_credentials_are_stale) > 0`,
+    forSeconds: 60,
+    // A key and its certificate may be replaced a moment apart.
+    findingSeconds: 4,
+    kind: 'maintenance',
+    severity: 'warning',
+    summary: 'Machine {{ $labels.machine }} has failed to update its secret or certificate',
+    description: 'It keeps the previous ones, and would not start again with these files.',
+    action: 'Correct the file that its log names, and do not restart it until then.',
+    page,
+    panel: ['overview', 'Unclean exits'],
+  },
+  {
     name: 'ShardglassProcessCrashing',
     expr: asProcess(`${EXITS} >= 3`),
     forSeconds: 0,

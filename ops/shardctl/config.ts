@@ -25,6 +25,7 @@ import {
 } from '../views/cluster-view.ts'
 import { outOfReachIn, REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
 import { viewsBehind } from '../views/reach/views-behind.ts'
+import { waitingAdvice, waitingIn, waitingText } from '../views/reach/waiting-machines.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
 import { checkJoin } from './join-check.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
@@ -135,12 +136,23 @@ export async function status(session: Session): Promise<number> {
   const head = latest === null ? `${unread}\n` : `${configText(latest)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
-  const unreached = await outOfReachIn(session, views)
+  const [unreached, waiting] = await Promise.all([
+    outOfReachIn(session, views),
+    waitingIn(views, session.token),
+  ])
+  const empty = waiting.flatMap(machine => machine.nodes)
   const nodes = views.map(({ url, json = null, error }) => {
-    return { url, status: json, error, ...(unreached.includes(url) && { isOutOfReach: true }) }
+    return {
+      url,
+      status: json,
+      error,
+      ...(unreached.includes(url) && { isOutOfReach: true }),
+      ...(empty.includes(url) && { isWaiting: true }),
+    }
   })
   const doubt = unreached.length === 0 ? '' : `\n\n${reachText(unreached)} ${REACH_ADVICE}`
-  const table = statusTable(views, unreached) + doubt
+  const waits = waiting.map(one => escaped(`${waitingText(one)}. ${waitingAdvice(one)}`))
+  const table = [statusTable(views, unreached, empty), ...waits].join('\n') + doubt
   show(session, { config: latest, nodes }, head + table + recoveryNotes(views) + last)
   return latest === null ? CODE.unavailable : CODE.ok
 }

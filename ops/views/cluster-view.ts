@@ -72,6 +72,7 @@ export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'):
 export function statusTable(
   views: readonly NodeView[],
   outOfReach: readonly string[] = [],
+  waiting: readonly string[] = [],
 ): string {
   const head = [
     'NODE',
@@ -85,6 +86,7 @@ export function statusTable(
     'SHARDS',
   ]
   const rows = views.map(({ url, status, error }) => {
+    if (waiting.includes(url)) return [url, '-', '-', 'waiting', 'no', '-', '-', '-', '-']
     if (outOfReach.includes(url)) return [url, '-', '-', 'unknown', '?', '-', '-', '-', '-']
     if (status === null) return [url, '-', '-', error, 'no', '-', '-', '-', '-']
     const { machine, slots } = status

@@ -97,7 +97,7 @@ export type Route = {
   handle(exchange: Exchange): HttpResponse | Problem | Promise<HttpResponse | Problem> | null
 }
 
-export function admits({ role: needed, isForBackups }: Route, role: Role): boolean {
+export function admits({ role: needed, isForBackups }: Omit<Route, 'handle'>, role: Role): boolean {
   if (needed === 'public' || includesRole(role, needed)) return true
   return role === 'backup' && isForBackups === true
 }

@@ -22,6 +22,7 @@ import { type Reply, standingsIn } from './round.ts'
 import { clusterOf, type Volume, withLiveCluster } from './volume.ts'
 import { VolumeFile } from './volume-file.ts'
 import { openWaitingPort } from './waiting-ports.ts'
+import { NO_CLUSTER } from './waiting-signs.ts'
 
 export type AwaitOptions = {
   /** The folder of the machine's data, which exists and is locked. */
@@ -50,7 +51,6 @@ type Parts = AwaitOptions & ParticipantOptions
 const ASK_EVERY_MS = 1_000
 /** How long the ports stay open for a round that this machine coordinates. */
 const ROUND_MS = 5_000
-const NO_CLUSTER = 'this machine has no cluster'
 
 /** Call it once TLS is loaded. The ports are closed again when it resolves. */
 export async function awaitCluster(options: AwaitOptions): Promise<Membership> {

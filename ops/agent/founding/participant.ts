@@ -13,9 +13,12 @@ import { describe } from '../../../server/process/lifecycle.ts'
 import type { Log } from '../../../server/process/log.ts'
 import { MACHINE_NAME_CHARS_MAX } from '../../../server/shardmaster/fleet/limits.ts'
 import type { MachineAddress } from '../../../server/shardmaster/fleet/registry.ts'
+import { registryOfSome } from '../../../server/telemetry/metrics/metric-registry.ts'
+import type { Sample } from '../../../server/telemetry/metrics/metric-sources.ts'
+import { metricsRoute } from '../../../server/telemetry/metrics/metrics-route.ts'
 import { FOUNDING_PATH, type ListedMachines } from './listed-machines.ts'
 import { CREATE_PATH, CREATE_REQUEST, planRound } from './round.ts'
-import { ORDER, type Standing, withOrder } from './volume.ts'
+import { clusterOf, ORDER, type Standing, withOrder } from './volume.ts'
 import type { VolumeFile } from './volume-file.ts'
 
 export type ParticipantOptions = {
@@ -57,6 +60,11 @@ export class Participant {
   readonly routes: readonly Route[] = [
     this.createRoute,
     {
+      ...metricsRoute(registryOfSome('agent', { agent_is_waiting: () => this.waits() })),
+      // An empty volume knows no monitor's token, and /readyz tells anyone as much.
+      role: 'public',
+    },
+    {
       method: 'GET',
       path: FOUNDING_PATH,
       // The handler checks the join token, which machines share whatever their cluster.
@@ -85,6 +93,15 @@ export class Participant {
       join: listed.urls,
       seeker: seeker !== null && performance.now() < seeker.until ? seeker.name : null,
     }
+  }
+
+  private waits(): readonly Sample[] {
+    const hasCluster = clusterOf(this.options.file.volume) !== null
+    const { isAdmitted } = this.agentStanding()
+    return [
+      { labels: { awaited: 'cluster' }, value: Number(!hasCluster) },
+      { labels: { awaited: 'admission' }, value: Number(hasCluster && !isAdmitted) },
+    ]
   }
 
   private onAsk(exchange: Exchange): HttpResponse | Problem {

@@ -56,6 +56,7 @@ async function start(options: ServeOptions, outer: Lifecycle): Promise<Running> 
   credentials.enter(machine)
   return await startAgent(lifecycle, {
     ...{ folder, machine, firstStart, isSupervised: false },
+    hasStaleCredentials: () => credentials.problem !== null,
     step: async work => await work(),
     attach: (agent, agentOptions) => {
       const attached = membership.attach(agent, agentOptions)

@@ -85,6 +85,7 @@ export const MACHINES: Row = {
           'ShardglassApiPortClosed',
           'ShardglassRolloutBlocked',
           'ShardglassReadinessOverridden',
+          'ShardglassCredentialsStale',
         ],
         description: 'Exits in the last five minutes, and processes that should run and do not.',
         unit: 'count',
@@ -96,6 +97,10 @@ export const MACHINES: Row = {
       [maxBy('machine', inCluster('machine_api_port_is_closed')), '{{machine}} API port closed'],
       [`count by (machine) (${inCluster('machine_unready_seconds')})`, '{{machine}} not ready'],
       [maxBy('machine', inCluster('machine_readiness_is_overridden')), '{{machine}} overridden'],
+      [
+        maxBy('machine', inCluster('machine_credentials_are_stale')),
+        '{{machine}} stale credentials',
+      ],
       [
         `count by (machine) (${inCluster('machine_process_is_up')} == 0)`,
         '{{machine}} processes down',

@@ -49,7 +49,7 @@ const MACHINE = objectOf({
   silentMs: typed('integer', "since its last report, or since the leader's election"),
   last: typed(
     ['object', 'null'],
-    'from its last report: replicas, services, freeBytes, totalBytes, keptDirectories, isApiPortClosed, unreadyMs, isOverridden, certificateEnd, version, clockOffsetMs',
+    'from its last report: replicas, services, freeBytes, totalBytes, keptDirectories, isApiPortClosed, unreadyMs, isOverridden, hasStaleCredentials, relayed, certificateEnd, version, clockOffsetMs',
   ),
 })
 

@@ -25,9 +25,11 @@ export type ApiDocument = {
   readonly components: Json
 }
 
+export type DescribedRoute = Omit<Route, 'handle'>
+
 export function openApiDocument(
   info: Pick<ApiDocument['info'], 'title' | 'version'>,
-  routes: readonly Route[],
+  routes: readonly DescribedRoute[],
   schemas: Json,
 ): ApiDocument {
   const paths: Record<string, Operations> = {}
@@ -54,7 +56,7 @@ const DESCRIPTION =
   'of a mutating request, outcome is not_applied (certainly no effect) or unknown (it ' +
   'may still take effect: retry with the same Idempotency-Key).'
 
-function operation(route: Route, idSuffix = ''): Operation {
+function operation(route: DescribedRoute, idSuffix = ''): Operation {
   const { doc, role, query = [], path } = route
   const { parameters = [], responses = {} } = doc
   const isNew = (name: string) => !parameters.some(parameter => parameter.name === name)
@@ -87,10 +89,15 @@ const PROBLEM_RESPONSE = {
 }
 
 /** Example values for path parameters. */
-const IN_PATH: Readonly<Record<string, string>> = { key: 'greeting', traceId: 'a'.repeat(32) }
+const IN_PATH: Readonly<Record<string, string>> = {
+  key: 'greeting',
+  traceId: 'a'.repeat(32),
+  node: 'm1:4101',
+  target: 'v1/status',
+}
 
 /** Builds a curl command that works as typed, given the base URL in NODE and a token in TOKEN. */
-function sampleOf({ method, path, query = [], role, doc }: Route): string {
+function sampleOf({ method, path, query = [], role, doc }: DescribedRoute): string {
   const place = path.replace(/\{(\w+)\}/g, (_, name) => IN_PATH[name] ?? '1')
   const words = ['curl']
   if (method !== 'GET') words.push(`-X ${method}`)
@@ -106,7 +113,7 @@ function sampleOf({ method, path, query = [], role, doc }: Route): string {
   const queryPairs: string[] = []
   for (const { name, in: where, example } of requiredParameters) {
     if (where === 'header') words.push(`-H '${name}: ${example}'`)
-    else queryPairs.push(`${name}=${example}`)
+    else if (where !== 'path') queryPairs.push(`${name}=${example}`)
   }
   if (query.includes('key')) queryPairs.unshift(`key=${IN_PATH.key}`)
   words.push(`"$NODE${place}${queryPairs.length > 0 ? `?${queryPairs.join('&')}` : ''}"`)

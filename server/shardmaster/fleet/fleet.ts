@@ -291,7 +291,12 @@ export class Fleet {
     const { keptDirectories = 0, isApiPortClosed, unreadyMs, isOverridden } = contact.report
     const more = { keptDirectories, clockOffsetMs, ...(isApiPortClosed && { isApiPortClosed }) }
     const readiness = { ...(unreadyMs && { unreadyMs }), ...(isOverridden && { isOverridden }) }
-    return { ...record, silentMs, last: { ...last, ...more, ...readiness } }
+    const { hasStaleCredentials, relayed } = contact.report
+    const signals = {
+      ...(hasStaleCredentials && { hasStaleCredentials }),
+      ...(relayed && { relayed }),
+    }
+    return { ...record, silentMs, last: { ...last, ...more, ...readiness, ...signals } }
   }
 }
 

@@ -89,6 +89,10 @@ export type MachineReport = MachineAddress & {
   readonly unreadyMs?: number
   /** An operator has waived something that this probe waits for. */
   readonly isOverridden?: boolean
+  /** A served machine cannot use its latest secret or certificate, and keeps the previous ones. */
+  readonly hasStaleCredentials?: boolean
+  /** Absent until its API port is asked to relay. */
+  readonly relayed?: RelayCounts
   readonly wallMs: number
   /** When its certificate expires, in ms since 1970. */
   readonly certificateEnd: number
@@ -127,3 +131,7 @@ export type Verification =
 
 /** The leader's soft state about a machine. Times are µs of its monotonic clock. */
 export type Contact = { readonly report: MachineReport; readonly at: number }
+
+export const RELAY_RESULTS = ['passed', 'refused', 'failed'] as const
+/** The requests that an API port was asked to relay since it opened. */
+export type RelayCounts = Readonly<Record<(typeof RELAY_RESULTS)[number], number>>

@@ -35,6 +35,7 @@ import type {
   FirstStart,
   MachineReport,
   Orders,
+  RelayCounts,
   ReplicaObservation,
   ReportedReplica,
   ReportedService,
@@ -175,6 +176,8 @@ const conditionFields = {
   isApiPortClosed: optional(flag),
   unreadyMs: optional(uint),
   isOverridden: optional(flag),
+  hasStaleCredentials: optional(flag),
+  relayed: optional(object<RelayCounts>({ passed: measured, refused: measured, failed: measured })),
   certificateEnd: measured,
   version: text(100),
 }

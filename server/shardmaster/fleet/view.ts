@@ -24,6 +24,8 @@ export type MachineView = MachineRecord & {
         | 'isApiPortClosed'
         | 'unreadyMs'
         | 'isOverridden'
+        | 'hasStaleCredentials'
+        | 'relayed'
         | 'certificateEnd'
         | 'version'
       > & {

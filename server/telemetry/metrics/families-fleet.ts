@@ -3,7 +3,7 @@
 
 import { GROUP_PORTS } from '../../shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
-import { OBSTACLES } from '../../shardmaster/fleet/report.ts'
+import { OBSTACLES, RELAY_RESULTS } from '../../shardmaster/fleet/report.ts'
 import { PURPOSES } from '../../shardmaster/fleet/step.ts'
 import { counter, gauge, type LabelValues, MASTERS } from './metric-family.ts'
 
@@ -73,6 +73,16 @@ export const FLEET_FAMILIES = {
     MASTERS,
     '1 for a machine on which shardctl machine override is in effect',
     { machine },
+  ),
+  machine_credentials_are_stale: gauge(
+    MASTERS,
+    '1 for a served machine that has failed to update its secret or certificate',
+    { machine },
+  ),
+  machine_relayed_requests_total: counter(
+    MASTERS,
+    "Finished requests for /v1/relay on the machine's API port; failed: it could not connect",
+    { machine, result: RELAY_RESULTS },
   ),
   machine_certificate_expiry_timestamp_seconds: gauge(
     MASTERS,

@@ -81,6 +81,17 @@ export function fleetSources(
     machine_readiness_is_overridden: byMachine(one =>
       one.last?.isOverridden && !isSilent(one) ? 1 : null,
     ),
+    machine_credentials_are_stale: byMachine(one =>
+      one.last?.hasStaleCredentials && !isSilent(one) ? 1 : null,
+    ),
+    machine_relayed_requests_total: of(fleet =>
+      listed(fleet).flatMap(({ name, last }) =>
+        Object.entries(last?.relayed ?? {}).map(([result, value]) => ({
+          labels: { machine: name, result },
+          value,
+        })),
+      ),
+    ),
     machine_certificate_expiry_timestamp_seconds: byMachine(({ last }) =>
       last?.certificateEnd ? last.certificateEnd / 1000 : null,
     ),

@@ -2,6 +2,7 @@
 // are checked against it. A family without a source in each process that exports it does not
 // compile (metric-sources.ts).
 
+import { AGENT_FAMILIES } from './families-agent.ts'
 import { BALANCER_FAMILIES } from './families-balancer.ts'
 import { CLIENT_FAMILIES, LOCK_FAMILIES } from './families-clients.ts'
 import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
@@ -31,6 +32,7 @@ export const FAMILIES = {
   ...KEY_FAMILIES,
   ...PROCESS_FAMILIES,
   ...DASHBOARD_FAMILIES,
+  ...AGENT_FAMILIES,
 } as const
 
 export type FamilyName = keyof typeof FAMILIES

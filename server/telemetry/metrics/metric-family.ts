@@ -12,7 +12,7 @@ export {
 export const PREFIX = 'shardglass_'
 
 /** The kinds of process that export metrics. */
-export type ProcessKind = 'shardmaster' | 'shardkv' | 'archive' | 'dashboard'
+export type ProcessKind = 'shardmaster' | 'shardkv' | 'archive' | 'dashboard' | 'agent'
 
 /**
  * A label's values: a fixed list, or a bound on their number if they are known only at run time.

@@ -89,6 +89,12 @@ step('blank machines neither join nor replace a cluster of which one volume is l
   await cluster.startAll()
   await cluster.untilUnready(1, 'once its shardmasters have a majority')
   await assertRefused()
+  const survivor = [...cluster.access, '--shardmasters', cluster.url(3, 'api'), '--timeout', '1']
+  for (const command of ['status', 'health'])
+    await until(`${command} names both empty volumes`, async () => {
+      const { out } = await runShardctl([...survivor, command])
+      return out.match(/empty volume and waits for a cluster/g)?.length === 2
+    })
 })
 
 step('with all volumes lost, the machines found nothing', async () => {

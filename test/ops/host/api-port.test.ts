@@ -93,6 +93,7 @@ async function machine({
       shardmasters: urls(shardmasters),
       any: urls(shardmasters),
       planned: urls(keys),
+      agent: ['https://m1.invalid:4100'],
       ownPorts: ['kv1 on 4201'],
     }),
   })
@@ -301,6 +302,24 @@ test("a relayed request reaches an unready node with the caller's token, and no 
   const { seen, headers } = await ask(relayed(node, path), 'GET', { authorization: 'mine' })
   assert.equal([...seen, headers['shardglass-relay']], [path, 'mine', false, 'passed'])
   assert.equal((await ask(relayed(node, '/echo'))).seen, ['/echo', null, false])
+})
+
+test("the probe for rollouts is referred to the agent's port", async () => {
+  const { status, detail } = await (await machine()).ask('/readyz/rollout')
+  assert.is(status, 404)
+  assert.match(detail, "agent's port: https://m1.invalid:4100/readyz/rollout")
+})
+
+test('the relay is described, and counts its results', async () => {
+  const [node, dead] = [await remote('node'), await remote('dead')]
+  node.pages['/openapi.json'] = response => response.end('{"paths":{},"components":{}}')
+  const { api, ask } = await machine({ keys: [node, dead], shardmasters: [node] })
+  dead.close()
+  const { get } = (await ask('/openapi.json')).paths['/v1/relay/{node}/{target}']
+  assert.match(get['x-codeSamples'][0].source, '/v1/relay/m1:4101/v1/status"')
+  for (const path of [relayed(node, '/echo'), relayed(dead, '/echo'), '/v1/relay/']) await ask(path)
+  await until('the relayed request ends', () => api.relayed.passed > 0)
+  assert.equal(api.relayed, { passed: 1, refused: 1, failed: 1 })
 })
 
 test('only addresses that the cluster lists are relayed to', async () => {

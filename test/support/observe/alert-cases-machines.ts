@@ -11,6 +11,7 @@ const EXITS = leader('machine_unclean_exits_total', PROCESS)
 const IS_UP = leader('machine_process_is_up', PROCESS)
 const ARCHIVE = leader('service_is_running', 'service="archive"')
 const CLOSED = leader('machine_api_port_is_closed', 'machine="m2"')
+const STALE = leader('machine_credentials_are_stale', 'machine="m2"')
 const UNREADY = leader('machine_unready_seconds', 'machine="m2"')
 const OVERRIDDEN = leader('machine_readiness_is_overridden', 'machine="m2"')
 const KEPT = leader('machine_kept_directories', 'machine="m2"')
@@ -149,6 +150,11 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     alert: 'ShardglassReadinessOverridden',
     fires: { what: 'its cause lasts', series: { [OVERRIDDEN]: '1x100' }, at: '2m' },
     spares: { what: 'its cause has ended', series: { [OVERRIDDEN]: '1x15 stale' }, at: '2m' },
+  },
+  {
+    alert: 'ShardglassCredentialsStale',
+    fires: { what: 'the file stays faulty', series: { [STALE]: '1x100' }, at: '2m' },
+    spares: { what: 'the file is corrected', series: { [STALE]: '1x15 stale' }, at: '2m' },
   },
   {
     alert: 'ShardglassProcessCrashing',

@@ -10,6 +10,7 @@ import { Participant } from '../../../../ops/agent/founding/participant.ts'
 import { CREATE_PATH } from '../../../../ops/agent/founding/round.ts'
 import { VolumeFile } from '../../../../ops/agent/founding/volume-file.ts'
 import { openWaitingPort } from '../../../../ops/agent/founding/waiting-ports.ts'
+import { AWAITS_ADMISSION } from '../../../../ops/agent/founding/waiting-signs.ts'
 import { createAuth, hashToken } from '../../../../server/http/gate/auth.ts'
 import type { HttpServer } from '../../../../server/http/server.ts'
 import { ModelMachines, REQUEST } from './model.ts'
@@ -57,6 +58,15 @@ test('it is live, and gives its reason on every other path', async () => {
     const { status, detail } = await call('GET', path, 'admin')
     assert.equal([status, detail], [503, 'no cluster'])
   }
+})
+
+test('its metric says what it waits for', async () => {
+  const raised = async () =>
+    (await (await fetch(`http://127.0.0.1:${server.port}/metrics`)).text()).match(/^\w.* 1$/gm)
+  assert.equal(await raised(), ['shardglass_agent_is_waiting{awaited="cluster"} 1'])
+  await accept('admin')
+  file.save({ ...file.volume, stage: 'member' })
+  assert.equal(await raised(), [AWAITS_ADMISSION])
 })
 
 test('only the secret reads its standing, and only an admin founds', async () => {

@@ -82,6 +82,14 @@ test('an address that no process may have is refused without a probe', () => {
   }
 })
 
+test("the view has a report's stale credentials and relay counts", () => {
+  const masters = new Shardmasters()
+  const signals = { hasStaleCredentials: true, relayed: { passed: 2, refused: 1, failed: 0 } }
+  masters.run(1, masters.admit(1, signals))
+  const { hasStaleCredentials, relayed } = masters.view().machines[0].last
+  assert.equal({ hasStaleCredentials, relayed }, signals)
+})
+
 test('first starts seed the registry, and a service goes to one machine only', () => {
   const masters = new Shardmasters()
   const [first, second] = [0, 1].map(id => new Agent(id + 1, { firstStart: firstStart(id) }))

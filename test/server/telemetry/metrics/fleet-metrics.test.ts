@@ -30,6 +30,8 @@ test('every gauge has series, with the labels of the catalog', () => {
   })
   fleet.machines[0].last.isApiPortClosed = true
   Object.assign(fleet.machines[0].last, { unreadyMs: 9_000, isOverridden: true })
+  fleet.machines[0].last.hasStaleCredentials = true
+  fleet.machines[0].last.relayed = { passed: 2, refused: 1, failed: 0 }
   // With every spare drained, the replicas of m2 are stranded.
   for (const spare of fleet.machines.slice(3)) spare.drainedUntil = Date.now() + 3_600_000
   const names = Object.keys(fleetGauges(fleet))
