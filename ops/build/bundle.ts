@@ -8,7 +8,6 @@ import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { keepReachableDeclarations } from './declarations.ts'
 import { withoutDocComments } from './doc-comments.ts'
-import { withShortLocals } from './short-locals.ts'
 import { withStableShapes } from './stable-shapes.ts'
 
 /** The entry points of programs and threads. Each bundle replaces its entry file. */
@@ -54,14 +53,14 @@ const packages: Plugin = {
  * Transforms our own modules. `import.meta.url` is rewritten to the module's original location, so
  * that relative paths still resolve from a bundle.
  */
-function modules(dist: string, shorten: (code: string) => string): Plugin {
+function modules(dist: string): Plugin {
   return {
     name: 'modules',
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
         const relativePath = relative(dist, path)
         if (relativePath.startsWith('..')) return null
-        const text = withStableShapes(shorten(await readFile(path, 'utf8')))
+        const text = withStableShapes(withoutDocComments(await readFile(path, 'utf8')))
         const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
         return { contents: text.replaceAll('import.meta.url', originalUrl) }
       })
@@ -93,15 +92,15 @@ const common = {
   target: 'node20',
   sourcemap: true,
   logLevel: 'warning',
+  plugins: [packages, modules(dist)],
 } satisfies BuildOptions
 
 await build({
   ...common,
   entryPoints: PROGRAMS.map(program => resolve(dist, `${program}.js`)),
-  plugins: [packages, modules(dist, withShortLocals)],
   splitting: true,
+  // Names stay, for stack traces. Lines stay short, since Node prints that of an uncaught error.
   minifyWhitespace: true,
-  // Lines stay short, since Node prints that of an uncaught error.
   lineLimit: 400,
   chunkNames: 'shared/[name]-[hash]',
   // Bundled CommonJS packages load Node's modules with `require`.
@@ -115,7 +114,7 @@ await build({
   ...common,
   entryPoints: [resolve(dist, 'server/client/clerk.js')],
   inject: [resolve(library, 'globals.js')],
-  plugins: [realTimers(library), packages, modules(dist, withoutDocComments)],
+  plugins: [realTimers(library), ...common.plugins],
 })
 // `shardglass/testing` is also CommonJS, which Jest needs by default.
 const testing = resolve(dist, 'ops/dev/testing')

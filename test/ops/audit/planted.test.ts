@@ -118,9 +118,8 @@ test('a healthy cluster passes all five checks', async () => {
 
 test('two groups that serve one shard are found', async () => {
   await plant('two-owners', [
-    // The build renames parameters. The fourth of `changeOf` is the next configuration.
-    [/if\(\s*\w+===\s*\w+\)\s*return"leave";/, 'if (arguments[3].num < 3) $&'],
-    [/\b\w+===\s*0\?\s*"begin":/, 'arguments[3].num >= 3 || $&'],
+    [/if\(\s*holder===\s*self\d*\)\s*return"leave";/, 'if (after.num < 3) $&'],
+    [/holder===\s*0\?\s*"begin":/, 'after.num >= 3 || $&'],
   ])
   await cluster.shardmasters().move(0, 2)
   const { summary } = await violationOf('ownership')
@@ -128,7 +127,7 @@ test('two groups that serve one shard are found', async () => {
 })
 
 test('a leader that decides on one vote is found', async () => {
-  await plant('one-vote', [[/\b\w+\.\s*votes\.\s*length<\s*quorumOf\(\s*\w+\)/, 'false']])
+  await plant('one-vote', [[/inFlight\.\s*votes\.\s*length<\s*quorumOf\(\s*state\)/, 'false']])
   const clerk = cluster.clerk()
   let key = 0
   // Both votes may have arrived by the time that the first is counted.
