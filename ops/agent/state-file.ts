@@ -21,6 +21,8 @@ import {
   readJsonFile,
 } from './folder.ts'
 
+const RISK = `Remove it for good once the cluster runs, or it founds a new, empty cluster if every ${FILES.data}/ is ever lost; shardglass serve needs no such file`
+
 const STATE_FILE = z.object({
   format: z.literal(1),
   id: z.string().regex(/^[\da-f]{16}$/),
@@ -66,7 +68,10 @@ export class StateFile {
     if (firstStart !== null && this.state.assignment === null)
       this.state = { ...this.state, firstStart }
     else if (isFromFile)
-      log('warn', `ignoring ${FILES.firstStart}: this machine is part of a cluster already`)
+      log(
+        'warn',
+        `ignoring ${FILES.firstStart}: this machine is part of a cluster already. ${RISK}`,
+      )
     try {
       this.write(FILES.state, stateText(this.state))
     } catch (error) {
@@ -99,7 +104,7 @@ export class StateFile {
     try {
       renameSync(join(this.folder, FILES.firstStart), join(this.folder, FILES.usedFirstStart))
     } catch (error) {
-      const text = `delete ${FILES.firstStart}, or it founds a new, empty cluster if every ${FILES.data}/ is ever lost; shardglass serve needs no such file`
+      const text = `cannot mark ${FILES.firstStart} as used. ${RISK}`
       log('warn', text, { error: describe(error) })
     }
   }

@@ -148,4 +148,23 @@ test('a setting in .env that a flag overrides is named', () => {
   assert.match(warnings[1], 'SHARDGLASS_GID has no effect on shardkv: --gid overrides it')
 })
 
+test('a first start that stays or comes back is warned of at every start', () => {
+  const start = (): StateFile => {
+    logged = []
+    const file = new StateFile(folder, log)
+    assert.match(logged.join(), /new, empty cluster.*shardglass serve/)
+    return file
+  }
+  write('first-start.json', FIRST)
+  // A directory in the way fails the rename even for root.
+  fs.mkdirSync(at('first-start.used.json'))
+  const file = start()
+  assert.equal(file.state.firstStart, FIRST)
+  admit(file)
+  file.save(NO_SERVICES)
+  start()
+  fs.rmdirSync(at('first-start.used.json'))
+  start()
+})
+
 test.run()
