@@ -131,11 +131,11 @@ export class Participant {
   }
 
   private async onCreate(exchange: Exchange): Promise<HttpResponse | Problem> {
-    const { listed } = this.options
+    const { self, listed } = this.options
     const request = await readJson(exchange, CREATE_REQUEST, BODY_BYTES_MAX)
     if (isProblem(request)) return request
     const newId = `shardglass-${randomBytes(8).toString('hex')}`
-    const round = planRound(await listed.ask(), request, newId)
+    const round = planRound(await listed.ask(), request, { coordinator: self.name, newId })
     if (round.type !== 'planned')
       return problem(round.type === 'refused' ? 'conflict' : 'not-ready', round.reason)
     for (const delivery of round.orders) {

@@ -57,9 +57,13 @@ export function standingsIn(replies: readonly Reply[]): readonly Standing[] {
 }
 
 /** `replies`: one for each listed machine, sorted by URL. `newId` is random. */
-export function planRound(replies: readonly Reply[], request: CreateRequest, newId: string): Round {
+export function planRound(
+  replies: readonly Reply[],
+  request: CreateRequest,
+  { coordinator, newId }: { readonly coordinator: string; readonly newId: string },
+): Round {
   const standings = standingsIn(replies)
-  const objection = objectionToData(standings, request) ?? objectionToLists(replies)
+  const objection = objectionToData(standings, request) ?? objectionToLists(replies, coordinator)
   if (objection !== null) return { type: 'refused', reason: objection }
   const silent = replies.flatMap(({ url, standing }) =>
     typeof standing === 'string' ? `${url} (${standing})` : [],
@@ -93,7 +97,7 @@ function objectionToData(standings: readonly Standing[], request: CreateRequest)
   return other === undefined ? null : `${holds(first)}, and ${holds(other)}`
 }
 
-function objectionToLists(replies: readonly Reply[]): string | null {
+function objectionToLists(replies: readonly Reply[], coordinator: string): string | null {
   if (replies.length > FOUNDING_MACHINES_MAX)
     return `--join names ${replies.length} machines: name at most ${FOUNDING_MACHINES_MAX}, and the others join by themselves`
   const listed = replies.map(({ url }) => url).join(', ')
@@ -101,7 +105,7 @@ function objectionToLists(replies: readonly Reply[]): string | null {
     if (typeof standing === 'string') continue
     const own = standing.join.join(', ')
     if (own !== listed)
-      return `--join must be the same on every machine, but it is ${own} on ${standing.address.name}, and ${listed} on the one that was called`
+      return `--join must be the same on every machine, but it is ${own} on ${standing.address.name}, and ${listed} on ${coordinator}, which was called`
     if (urlOf(standing) !== url)
       return `the machine at ${url} calls itself ${urlOf(standing)}: correct its --host, or --join`
   }

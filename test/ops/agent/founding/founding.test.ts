@@ -68,7 +68,10 @@ test('concurrent and killed runs found one cluster, whatever restarts or is lost
 
 test('a late order does not displace the founding that a machine has accepted since', () => {
   const machines = new ModelMachines(3)
-  const [{ order }] = planRound(machines.replies, REQUEST, 'late').orders
+  const [{ order }] = planRound(machines.replies, REQUEST, {
+    coordinator: 'm0',
+    newId: 'late',
+  }).orders
   machines.create({}, 4)
   assert.is(withOrder(machines.standings[0].volume, order), null)
 })
@@ -110,7 +113,10 @@ test('the shardmasters are spread over the zones', () => {
 
 test('a machine that cannot be asked holds up the founding', () => {
   const { replies, urls } = new ModelMachines(3)
-  const round = planRound(replies.with(2, { url: urls[2], standing: 'timeout' }), REQUEST, 'id')
+  const round = planRound(replies.with(2, { url: urls[2], standing: 'timeout' }), REQUEST, {
+    coordinator: 'm0',
+    newId: 'id',
+  })
   assert.is(round.type, 'unavailable')
   assert.match(round.reason, 'https://m2.test:4100 (timeout)')
 })
@@ -119,6 +125,7 @@ test('another list, another name and an unlisted machine with data are refused',
   const { urls, standings } = new ModelMachines(3)
   const cases = [
     [{ join: urls.slice(1) }, '--join must be the same on every machine'],
+    [{ join: urls.slice(1) }, `on m1, and ${urls.join(', ')} on m0, which was called`],
     [{ address: standings[0].address }, 'calls itself https://m0.test:4100'],
     [{ seeker: 'm7' }, 'machine m7, which is not in --join, has data'],
   ] as const

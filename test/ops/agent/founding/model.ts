@@ -52,7 +52,10 @@ export class ModelMachines {
       yield
       replies[at] = this.replies[at]
     }
-    const round = planRound(replies, request, `cluster-${++this.lastId}`)
+    const round = planRound(replies, request, {
+      coordinator: 'm0',
+      newId: `cluster-${++this.lastId}`,
+    })
     for (const { url, order } of round.type === 'planned' ? round.orders : []) {
       yield
       const at = this.urls.indexOf(url)
