@@ -40,7 +40,7 @@ export async function refound(argv: Lines): Promise<Lines> {
     if (found.status === 'fulfilled') reached.push(found.value)
     else silent.push(`  ${describe(found.reason)}`)
   }
-  if (reached.length === 0) throw new Refusal(['no agent responds:', ...silent].join('\n'))
+  if (reached.length === 0) throw new Refusal(['no agent responds:', ...silent, DIRECT].join('\n'))
   if (folder === null) refuseUnlisted(previous, reached)
   const named = machines?.map(({ host }) => machineOf(previous, host))
   const urls = chooseShardmasters(previous, reached, named)
@@ -106,6 +106,8 @@ function refuseUnlisted({ machines }: ManagedPlan, reached: readonly Reached[]):
   throw new Refusal(`--join must name all machines, also that of the shardmaster ${unlisted}`)
 }
 
+const DIRECT =
+  "Run refound where each machine's own ports can be reached, such as on one of them. One address is not enough: without shardmasters, no API port is sure to know every machine that may still have their data."
 const INCOMPLETE = 'not all groups have reported yet: the preview of recover names them'
 const SWITCH_OFF =
   "These machines do not respond. If one has a shardmaster's data, start it instead; otherwise switch off for good those that had one:"

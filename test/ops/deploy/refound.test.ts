@@ -1,8 +1,14 @@
 // Where `shardglass refound` puts the shardmasters, and when it refuses.
 
+import { rejects } from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chooseShardmasters } from '../../../ops/deploy/refound.ts'
+import { chooseShardmasters, refound } from '../../../ops/deploy/refound.ts'
+import { SecretFolder } from '../../../ops/deploy/served/secret-folder.ts'
+import { freePorts } from '../../../ops/local/ports.ts'
 
 const test = suite('choosing new shardmasters')
 const machines = ['a@1', 'b@2', 'c@3', 'd@1', 'e@3'].map(text => {
@@ -45,6 +51,19 @@ test('each refusal names its cause', () => {
   assert.throws(() => choose('abc', undefined, { hasGroupData: false }), /init --reuse/)
   assert.throws(() => choose('abc', undefined, { canFound: false }), /need 3 running machines/)
   assert.throws(() => choose('abc', 'ad'), /d does not respond/)
+})
+
+test('with no agent in reach, the refusal says why one address is not enough', async () => {
+  const path = mkdtempSync(join(tmpdir(), 'refound-'))
+  const folder = new SecretFolder(path)
+  try {
+    folder.create()
+    const [port] = await freePorts(1)
+    const access = ['--token-file', folder.at('token'), '--tls-ca', folder.at('ca')]
+    await rejects(refound(['--join', `127.0.0.1:${port}`, ...access]), /One address is not enough/)
+  } finally {
+    rmSync(path, { recursive: true })
+  }
 })
 
 test.run()
