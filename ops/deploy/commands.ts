@@ -279,7 +279,9 @@ async function liftBars(
     if (!hosts.includes(name) && !hosts.includes(host)) continue
     const admit = (client: ShardmasterClient) => client.changeMachines({ op: 'admit', name })
     await withCluster(folder, plan, `admit ${name} again`, admit).catch(error => {
-      folder.warnings.add(`${describe(error)}; run: ${shardctl(folder)} machine admit ${name}`)
+      folder.warnings.add(
+        `${describe(error)}; run: ${shardctl(folder)} machine readmit ${name} --empty`,
+      )
     })
   }
 }

@@ -4,7 +4,7 @@
 import type { Command } from 'commander'
 import { create } from './create.ts'
 import { addGroup } from './group-add.ts'
-import { admit, decommission, readmitMachine } from './machine-decommission.ts'
+import { decommission, readmitMachine } from './machine-decommission.ts'
 import { drainMachine } from './machine-drain.ts'
 import { overrideMachine } from './machine-override.ts'
 import { machines } from './machines.ts'
@@ -48,12 +48,9 @@ export function addMachineCommands(program: Command, run: Run): void {
     .option('--undo', 'keep the machine; possible until it is retired')
     .action(run(decommission))
   machine
-    .command('admit <name>')
-    .description('let a retired machine join again, with an empty data folder')
-    .action(run(admit))
-  machine
     .command('readmit <name>')
     .description('let a retired machine join again, with its old data folder or an empty one')
+    .option('--empty', 'only with an empty one: its old data stays refused')
     .action(run(readmitMachine))
 
   const repair = program.command('repair').description('watch and steer the controller')

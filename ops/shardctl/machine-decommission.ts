@@ -1,5 +1,5 @@
 // `shardctl machine decommission`: previews the moves, gives the order, and waits for retirement.
-// `shardctl machine admit` lets the name in again, and `readmit` also the data that it had.
+// `shardctl machine readmit` lets the machine in again.
 
 import { escaped } from '../../server/process/log.ts'
 import { type FleetView, isSilent } from '../../server/shardmaster/fleet/view.ts'
@@ -36,7 +36,7 @@ export async function decommission(
   }
   const action = { op: 'decommission', name } as const
   if (state === 'retired') {
-    // This takes back an `admit` that no machine has used.
+    // This takes back a `readmit --empty` that no machine has used.
     if (!isPreview) await shardmasters.changeMachines(action)
     showResult(session, { effects: [retiredText(name)], warnings: [], gid: null })
     return CODE.ok
@@ -55,18 +55,15 @@ export async function decommission(
   return flags.wait === true ? waitForRetirement(session, name, timeout) : CODE.ok
 }
 
-export async function admit(session: Session, text: string): Promise<number> {
+export async function readmitMachine(
+  session: Session,
+  text: string,
+  flags: { readonly empty?: boolean },
+): Promise<number> {
   const fleet = await managedFleet(session)
   // A name stays barred after its record has been dropped.
   const { name } = fleet.barred?.find(one => one.name === text) ?? machineNamed(fleet, text)
-  showResult(session, await session.shardmasters.changeMachines({ op: 'admit', name }))
-  return CODE.ok
-}
-
-export async function readmitMachine(session: Session, text: string): Promise<number> {
-  const fleet = await managedFleet(session)
-  const { name } = fleet.barred?.find(one => one.name === text) ?? machineNamed(fleet, text)
-  const op = readmissionOf(fleet, name)
+  const op = flags.empty === true ? 'admit' : readmissionOf(fleet, name)
   showResult(session, await session.shardmasters.changeMachines({ op, name }))
   return CODE.ok
 }

@@ -119,7 +119,7 @@ test('every command works', async () => {
     [`trace request ${'a'.repeat(32)}`, /no trace/],
     ['audit acknowledge 1', /no /],
     [`machine decommission ${machine} --plan`, /machine/],
-    `machine admit ${machine}`,
+    `machine readmit ${machine} --empty`,
     ...['plan cancel --to 2', 'cancel --to 2'].map(line => [line, /no |nothing/]),
     ...['plan join', 'join'].map(verb => [`${verb} 1 ${spare}`, /conflict/]),
     ['abandon 1', /conflict/],

@@ -76,7 +76,7 @@ step('with an emptied folder it waits, and gets no certificate, until it is admi
   const before = certificates()
   assert.not.match(await cluster.shardglass('renew'), name)
   assert.equal(certificates(), before)
-  assert.match(await shardctl('machine', 'admit', name), 'may join again')
+  assert.match(await shardctl('machine', 'readmit', name, '--empty'), 'may join again')
   await untilIs(4, 'active')
 })
 
