@@ -53,6 +53,8 @@ export type AgentOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly groups: () => Readonly<Record<string, readonly string[]>>
   readonly hasStaleCredentials?: (() => boolean) | undefined
   readonly log: Log
+  /** The memory to divide among the processes; Infinity leaves their heaps to Node. */
+  readonly memoryMib: number
 }
 
 type Plan = MachinePlan<DirectoryOnDisk>

@@ -22,6 +22,7 @@ import type { Service } from '../../server/shardmaster/fleet/registry.ts'
 import type { RelayCounts, ReportedService } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { ROOT } from '../local/foreman.ts'
+import { usableCores } from './cgroup.ts'
 import { Child, type ChildOptions } from './child.ts'
 import { replicaName } from './directories.ts'
 import type { MachineFile } from './folder.ts'
@@ -47,6 +48,7 @@ export type ChildrenOptions = {
   readonly tls: TlsContext
   readonly peerToken: () => string
   readonly log: Log
+  readonly memoryMib: number
   readonly surroundings: () => Surroundings
   readonly onExit: () => void
 }
@@ -74,10 +76,10 @@ export class Children {
   private isStopping = false
 
   constructor(options: ChildrenOptions) {
-    const { tls, machine } = options
+    const { tls, machine, memoryMib } = options
     this.options = options
-    const count = hostCount(process.env[HOSTS_VARIABLE])
-    this.heaps = heapOptions(count)
+    const count = hostCount(process.env[HOSTS_VARIABLE], usableCores(), memoryMib)
+    this.heaps = heapOptions(count, { limitMib: memoryMib })
     this.hosts = new Hosts({
       ...options,
       count,

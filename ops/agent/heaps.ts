@@ -2,7 +2,6 @@
 // heap half of the limit, and the kernel would kill one before any had collected its garbage.
 
 import { getHeapStatistics } from 'node:v8'
-import { memoryLimit } from './cgroup.ts'
 
 /** The share of all hosts' heaps together. Their buffers and threads take as much again. */
 const HOSTS_SHARE = 3 / 8
@@ -12,12 +11,12 @@ const OTHER_SHARE = 1 / 8
 const HOST_MIB_MIN = 256
 const OTHER_MIB_MIN = 192
 
-export type Memory = { readonly limitMib: number; readonly defaultHeapMib: number }
+export type Memory = { readonly limitMib: number; readonly defaultHeapMib?: number }
 
 /** The Node option for each kind of process; '' where Node's default is small enough. */
 export function heapOptions(
   hosts: number,
-  { limitMib, defaultHeapMib }: Memory = ownMemory(),
+  { limitMib, defaultHeapMib = getHeapStatistics().heap_size_limit / 2 ** 20 }: Memory,
 ): { readonly host: string; readonly other: string } {
   if (!Number.isFinite(limitMib)) return { host: '', other: '' }
   const option = (mib: number): string =>
@@ -28,8 +27,4 @@ export function heapOptions(
     host: option(Math.max(HOST_MIB_MIN, limitMib * hostShare)),
     other: option(Math.max(OTHER_MIB_MIN, limitMib * OTHER_SHARE)),
   }
-}
-
-function ownMemory(): Memory {
-  return { limitMib: memoryLimit(), defaultHeapMib: getHeapStatistics().heap_size_limit / 2 ** 20 }
 }

@@ -1,7 +1,7 @@
 // How many host processes share a machine's shardkv replicas.
 
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { memoryLimit, usableCores } from './cgroup.ts'
+import { usableCores } from './cgroup.ts'
 
 export const HOSTS_VARIABLE = 'SHARDGLASS_HOSTS'
 /** A container with a memory limit and no CPU quota sees all cores of its node. */
@@ -14,7 +14,7 @@ const MIB_PER_HOST = 1_024
 export function hostCount(
   setting: string | undefined,
   cores: number = usableCores(),
-  limitMib: number = memoryLimit(),
+  limitMib: number = Number.POSITIVE_INFINITY,
 ): number {
   const text = setting?.trim().toLowerCase() ?? ''
   if (text === '') return Math.max(1, Math.floor(Math.min(cores / 2, limitMib / MIB_PER_HOST)))

@@ -44,7 +44,7 @@ const REQUESTS_MS = 200
 type Address = { readonly host: string; readonly port: number }
 
 /** A machine's folder that is locked, and whose TLS files are loaded. */
-export type AgentSetup = {
+export type AgentSetup = Pick<AgentOptions, 'memoryMib'> & {
   readonly folder: string
   readonly machine: MachineFile
   /** Takes the place of the folder's first-start.json. */
@@ -132,6 +132,8 @@ async function startInFolder(
   await step(() => prepareData(join(folder, FILES.data), isSupervised, lifecycle))
   return await startAgent(lifecycle, {
     ...{ folder, machine, isSupervised, step },
+    // A deployment of release 0.4.0 may have a process that needs more than its share.
+    memoryMib: Number.POSITIVE_INFINITY,
     attach: (agent, options) => ({ routes: credentialRoutes(options, () => agent.reload()) }),
   })
 }
@@ -171,6 +173,7 @@ export async function startAgent(lifecycle: Lifecycle, setup: AgentSetup): Promi
   )
   const options: AgentOptions = {
     ...{ folder, machine, file, tls, peerToken, log },
+    memoryMib: setup.memoryMib,
     auth: tokens.auth,
     groups: following.groups,
     hasStaleCredentials: setup.hasStaleCredentials,

@@ -4,6 +4,7 @@
 import { resolve } from 'node:path'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
 import { type Lifecycle, Refusal, type Running } from '../../../server/process/lifecycle.ts'
+import { memoryLimit } from '../cgroup.ts'
 import { credentialRoutes } from '../credentials.ts'
 import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
 import { awaitCluster } from '../founding/await-cluster.ts'
@@ -55,7 +56,7 @@ async function start(options: ServeOptions, outer: Lifecycle): Promise<Running> 
   }
   credentials.enter(machine)
   return await startAgent(lifecycle, {
-    ...{ folder, machine, firstStart, isSupervised: false },
+    ...{ folder, machine, firstStart, isSupervised: false, memoryMib: memoryLimit() },
     hasStaleCredentials: () => credentials.problem !== null,
     step: async work => await work(),
     attach: (agent, agentOptions) => {

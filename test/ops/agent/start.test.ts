@@ -27,6 +27,7 @@ let base = 0
 prepare(test, async () => {
   base = await freeBase()
   shardglass(`init --machines 127.0.0.1 --replicas 1 --base-port ${base} --days 30`)
+  fs.cpSync(home, join(folder, 'founder'), { recursive: true })
   // Without a first start, the agent runs nothing.
   fs.rmSync(at('first-start.json'))
 })
@@ -104,6 +105,13 @@ test('a waiting agent stops on request', async () => {
   await untilSays(agent, /waiting to start/)
   await agent.kill('SIGTERM')
   assert.is(await agent.gone(), 0)
+})
+
+test('under run, a memory limit leaves the heaps as in release 0.4.0', async () => {
+  setFault(`memory ${2 ** 30}`)
+  const agent = start('ops/deploy.js', ['run', '--agent-only', join(folder, 'founder')])
+  await until('a child starts', () => agent.output.includes('options of the child'), PATIENCE_MS)
+  assert.not.match(agent.output, /max-old-space-size=(192|384)\b/)
 })
 
 test('a mistake in the folder ends the agent with 78', async () => {
