@@ -4,23 +4,6 @@ import { isUtf8 } from 'node:buffer'
 
 const JSON_TYPE = 'application/json; charset=utf-8'
 
-export type Target = {
-  readonly path: string
-  readonly isJson: boolean
-  readonly part: string | null
-}
-
-/**
- * Splits `/groups/1.json` or `/groups/1/-/replicas` into the page's path and what is requested of
- * the page: its JSON, or one named fragment (`part`).
- */
-export function targetOf(path: string): Target {
-  const part = /^(.+)\/-\/([a-z]+)$/.exec(path)
-  if (part !== null) return { path: part[1] ?? '', isJson: false, part: part[2] ?? '' }
-  if (path.endsWith('.json')) return { path: path.slice(0, -5), isJson: true, part: null }
-  return { path, isJson: false, part: null }
-}
-
 /** The request's path and query without `base`, which a proxy may or may not have stripped. */
 export function urlOf({ url }: Pick<Request, 'url'>, base: string): string {
   const { pathname, search } = new URL(url)
@@ -49,6 +32,9 @@ export const NOT_UTF8 = 'Keys and names must be valid UTF-8.'
 export function safeTarget(to: string | null): string {
   return to !== null && /^\/(?![/\\])[\x21-\x7e]*$/.test(to) ? to : '/'
 }
+
+/** The size of a form, unless its action allows more. */
+export const FORM_BYTES_MAX = 64 * 1024
 
 export type FormError = { readonly status: 400 | 413 | 415; readonly problem: string }
 

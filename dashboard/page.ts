@@ -45,8 +45,8 @@ export type Section =
 export type Page<Model> = {
   /** The path template, such as `/groups/{gid}`. A parameter matches one segment. */
   readonly path: string
-  /** Narrows which paths matching the template belong to this page; default: all. */
-  fits?(params: Readonly<Record<string, string>>): boolean
+  /** Parameter → the regular expression that its segment must match; default: any segment. */
+  readonly patterns?: Readonly<Record<string, string>>
   readonly role: Role
   /** With the scope `key`, tokens that are restricted to a key prefix may open the page too. */
   readonly scope?: 'key' | 'node'
@@ -97,7 +97,7 @@ export type LoadedPage = {
 /** A page with its model type erased, so that all pages fit into one list. */
 export type AnyPage = Pick<
   Page<unknown>,
-  'path' | 'fits' | 'role' | 'scope' | 'section' | 'isReloading'
+  'path' | 'patterns' | 'role' | 'scope' | 'section' | 'isReloading'
 > & {
   readonly partNames: readonly string[]
   load(context: PageContext): Promise<LoadedPage | Missing>
@@ -143,31 +143,4 @@ export function errorText(error: ShardglassError): string {
   const advice =
     error.outcome === 'unknown' ? ' It may still take effect: check before you retry.' : ''
   return `${error.detail}.${advice}`
-}
-
-export type Match = { readonly params: Readonly<Record<string, string>> }
-
-/** Matches a path against a template, percent-decoding its segments; null if they differ. */
-export function matchPath(template: string, path: string): Match | null {
-  const wanted = template.split('/')
-  const given = path.split('/')
-  if (wanted.length !== given.length) return null
-  const params: Record<string, string> = {}
-  for (const [index, segment] of wanted.entries()) {
-    const value = decoded(given[index] ?? '')
-    if (value === null) return null
-    const name = /^\{(\w+)\}$/.exec(segment)?.[1]
-    if (name === undefined && segment !== value) return null
-    if (name !== undefined && value === '') return null
-    if (name !== undefined) params[name] = value
-  }
-  return { params }
-}
-
-function decoded(text: string): string | null {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return null // invalid percent-encoding matches no page
-  }
 }

@@ -1,22 +1,9 @@
-// The checks on every request (Host, origin, CSRF secret, role), and the security headers of every
-// response. Each `…Problem` function returns an error message, or null if the check passes.
+// The checks on every request: Host, origin, CSRF secret and role. Each `…Problem` function returns
+// an error message, or null if the check passes. routes/guards.ts applies them.
 
 import { type Role, roleProblem } from '../../server/http/gate/auth.ts'
 import { getCookie } from './cookie.ts'
 import { isSameSecret, type Session } from './session.ts'
-
-export const SECURITY_HEADERS: Readonly<Record<string, string>> = {
-  'content-security-policy':
-    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-    "frame-ancestors 'none'; base-uri 'none'; form-action 'self'",
-  'x-content-type-options': 'nosniff',
-  'x-frame-options': 'DENY',
-  // `no-referrer` would also strip the Origin header from our own forms.
-  'referrer-policy': 'same-origin',
-  'cross-origin-opener-policy': 'same-origin',
-  'cross-origin-resource-policy': 'same-origin',
-  'cache-control': 'no-store',
-}
 
 /** Rejects a Host header that is not ours, which prevents DNS rebinding. */
 export function hostProblem(host: string | undefined, own: ReadonlySet<string>): string | null {

@@ -291,7 +291,7 @@ type ConfigModel = {
 
 export const configPage = page<ConfigModel>({
   path: '/configs/{num}',
-  fits: ({ num = '' }) => num === 'at' || !/\D/.test(num),
+  patterns: { num: 'at|[0-9]+' },
   role: 'monitor',
   section: 'configs',
   title: ({ config }) => `Configuration ${config.num}`,
@@ -475,7 +475,7 @@ type CompareModel = {
 /** Serves `/configs/3..7`, and the form's `/configs/compare?a=3&b=7`. */
 export const comparePage = page<CompareModel>({
   path: '/configs/{pair}',
-  fits: ({ pair = '' }) => pair === 'compare' || pair.includes('..'),
+  patterns: { pair: 'compare|[^/.]*[.][.][^/]*' },
   role: 'monitor',
   section: 'configs',
   title: ({ diff }) => `Configurations ${diff.from} and ${diff.to}`,

@@ -1,10 +1,7 @@
-// Builds the dashboard's responses: framed pages, errors in the requested format (page, part or
-// JSON), and the headers common to all.
+// Builds the dashboard's responses: framed pages, and errors in the requested format (page, part or
+// JSON).
 
-import type { HttpBindings } from '@hono/node-server'
-import type { Context } from 'hono'
 import type { Assets } from '../assets.ts'
-import { SECURITY_HEADERS } from '../auth/gate.ts'
 import { Refused } from '../auth/login-page.tsx'
 import type { Session } from '../auth/session.ts'
 import { htmlResponse, json } from '../exchange.ts'
@@ -14,8 +11,11 @@ import type { Section } from '../page.ts'
 import { type Html, rendered, withBasePath } from './html.ts'
 import { Frame } from './layout.tsx'
 
-export type Env = { Bindings: Partial<HttpBindings> }
-export type Request = Context<Env>
+/** What an error response needs of Hono's context. There is no session before the login's guard. */
+type Request = {
+  readonly req: { readonly path: string }
+  readonly var: { readonly session?: Session }
+}
 
 export class Responses {
   private readonly options: {
@@ -29,36 +29,25 @@ export class Responses {
     this.options = options
   }
 
-  withHeaders(response: Response): Response {
-    for (const name of ['location', 'hx-redirect']) {
-      const to = response.headers.get(name)
-      if (to !== null) response.headers.set(name, this.options.base + to)
-    }
-    for (const [name, value] of Object.entries(SECURITY_HEADERS)) {
-      if (name !== 'cache-control' || !response.headers.has(name)) response.headers.set(name, value)
-    }
-    return response
-  }
-
   async rendered(piece: Html): Promise<string> {
     return withBasePath(await rendered(piece), this.options.base)
   }
 
-  async notAllowed(request: Request, session: Session | null, allow: string): Promise<Response> {
+  async notAllowed(request: Request, allow: string): Promise<Response> {
     const text = `Method not allowed: use ${allow.replaceAll(', ', ' or ')}.`
-    const response = await this.error(request, session, 405, text)
+    const response = await this.error(request, 405, text)
     response.headers.set('allow', allow)
     return response
   }
 
   async error(
     request: Request,
-    session: Session | null,
     status: number,
     text: string,
     section: Section | null = null,
   ): Promise<Response> {
     const { path } = request.req
+    const { session = null } = request.var
     if (path.endsWith('.json')) return json({ error: text }, status)
     if (path.includes('/-/'))
       return htmlResponse(status, await this.rendered(<Refused text={text} />))

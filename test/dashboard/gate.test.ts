@@ -310,6 +310,23 @@ test('the token in use and the last admin token cannot be revoked', async () => 
   assert.not.match(log, new RegExp(TOKEN.admin))
 })
 
+test('a route matches whole segments, and its JSON and parts have the guards of its page', async () => {
+  const { cookie } = await rig.login(TOKEN.reader)
+  const expected = {
+    200: ['/groups/%31', '/groups/1.json', '/groups.json', '/configs/2..2.json', '/overview/-/map'],
+    400: ['/groups/1?a=%ff', '/groups/1.json?a=%ff'],
+    403: ['/settings', '/settings.json', '/settings/-/live', '/settings/-/any'],
+    404: ['/groups/', '/groups/1/', '/groups/1/8', '/Groups/1', '/groups/%zz', '/groups/%2531'],
+  }
+  for (const [status, paths] of Object.entries(expected)) {
+    for (const path of paths) assert.is((await rig.get(path, { cookie })).status, +status, path)
+  }
+  for (const path of ['/nothing', '//', '/a%0Ab', '/groups//1']) {
+    assert.is((await rig.get(path)).status, 303, path)
+    assert.is((await rig.get(path, { host: 'other.example' })).status, 421, path)
+  }
+})
+
 test('only GET, HEAD and POST are known', async () => {
   for (const method of ['PUT', 'DELETE', 'PATCH', 'OPTIONS']) {
     const request = new Request('http://127.0.0.1:4400/', {

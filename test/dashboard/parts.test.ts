@@ -6,7 +6,6 @@ import { MetricsReader } from '../../dashboard/model/metrics-reader.ts'
 import { replayOf } from '../../dashboard/model/replay.ts'
 import { quantile, scrapeOf } from '../../dashboard/model/scrape.ts'
 import { dashboardOptions } from '../../dashboard/options.ts'
-import { matchPath } from '../../dashboard/page.ts'
 import { bytes, micros, ranges, seconds } from '../../dashboard/views/format.ts'
 import { levelOf } from '../../dashboard/views/heat-map.tsx'
 import { cut, visible } from '../../dashboard/views/html.ts'
@@ -72,21 +71,6 @@ test('a diff names moved shards, and the groups that joined and left', () => {
     { gid: 2, before: 3, after: 1 },
     { gid: 3, before: 0, after: 2 },
   ])
-})
-
-test('a path fits a template segment by segment, decoded once', () => {
-  assert.equal(matchPath('/groups/{gid}', '/groups/7')?.params, { gid: '7' })
-  assert.equal(matchPath('/a/{x}', '/a/b%2Fc%2520')?.params, { x: 'b/c%20' })
-  for (const path of [
-    '/groups',
-    '/groups/',
-    '/groups/7/',
-    '/groups/7/8',
-    '/Groups/7',
-    '/groups/%zz',
-  ]) {
-    assert.is(matchPath('/groups/{gid}', path), null, path)
-  }
 })
 
 test('characters that hide or reorder text are shown as escapes', () => {

@@ -3,7 +3,6 @@ import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { matchPath } from '../../../dashboard/page.ts'
 import { PAGES } from '../../../dashboard/pages.ts'
 import { anchorOf } from '../../../ops/observe/alert.ts'
 import { ALERTS } from '../../../ops/observe/alert-rules.ts'
@@ -28,7 +27,8 @@ const anchors = ALERTS.map(({ name }) => anchorOf(name))
 /** Whether the cluster's own dashboard has the page, and the runbook the entry. */
 function isPage(path: string): boolean {
   const { pathname, hash } = new URL(path, 'http://pages')
-  const isThere = pathname === '/' || PAGES.some(page => matchPath(page.path, pathname) !== null)
+  const templates = PAGES.map(page => new RegExp(`^${page.path.replace(/\{\w+\}/g, '[^/]+')}$`))
+  const isThere = pathname === '/' || templates.some(template => template.test(pathname))
   return isThere && (hash === '' || anchors.includes(hash.slice(1)))
 }
 

@@ -1,0 +1,76 @@
+// The dashboard's HTTP app. A request passes the middleware and routes below in their order, so a
+// guard protects everything after it. Each page and action also names the role that it requires.
+
+import { Hono } from 'hono'
+import { TrieRouter } from 'hono/router/trie-router'
+import { json, urlOf } from './exchange.ts'
+import { LiveStreams } from './live.ts'
+import { actionRoutes } from './routes/actions.tsx'
+import type { DashboardOptions, Env, Site } from './routes/context.ts'
+import { knownMethod, loggedIn, ownHost, ownOrigin } from './routes/guards.ts'
+import { ownHeaders, securityHeaders } from './routes/headers.ts'
+import { loginRoutes, logoutRoutes } from './routes/login.tsx'
+import { metricsRoutes, statusRoutes } from './routes/monitoring.ts'
+import { pageRoutes } from './routes/pages.ts'
+import { Responses } from './views/responses.tsx'
+
+const FAULT =
+  'Internal dashboard error. See the dashboard log for details. The cluster is not affected.'
+
+export class Dashboard {
+  readonly hono: Hono<Env>
+  private readonly streams: LiveStreams
+
+  constructor(options: DashboardOptions) {
+    const { assets, onFault, services, sessions } = options
+    const { base } = options.cookie
+    const responses = new Responses({ assets, reader: services.reader, base })
+    this.streams = new LiveStreams({ reader: services.reader, sessions, onFault, base })
+    this.hono = appOf({ ...options, responses, streams: this.streams })
+  }
+
+  endStreams(): void {
+    this.streams.close()
+  }
+}
+
+function appOf(site: Site): Hono<Env> {
+  const { assets, cookie, responses } = site
+  const app = new Hono<Env>({
+    router: new TrieRouter(),
+    getPath: raw => urlOf(raw, cookie.base).replace(/\?.*$/s, ''),
+  })
+  app.use(securityHeaders, ownHeaders(cookie.base))
+  // Prometheus bypasses the proxy, so its Host is not checked. The route ignores cookies.
+  app.route('/', metricsRoutes(site))
+
+  app.use(ownHost(site), knownMethod(site), ownOrigin(site))
+  app.all('/healthz', () => json({ status: 'ok' }))
+  app.all('/assets/*', request => {
+    const found = assets.response(request.req.path, request.req.header('accept-encoding') ?? '')
+    return found ?? responses.error(request, 404, 'There is no such file.')
+  })
+  app.route('/', loginRoutes(site))
+  app.route('/', statusRoutes(site))
+
+  app.use(loggedIn(site))
+  const pages = pageRoutes(site)
+  const actions = actionRoutes(site).route('/', logoutRoutes(site))
+  app.route('/', pages).route('/', actions)
+  app.on('GET', pathsOf(actions), request => responses.notAllowed(request, 'POST'))
+  app.on('POST', pathsOf(pages), request => responses.notAllowed(request, 'GET, HEAD'))
+
+  app.notFound(request => {
+    const kind = request.req.method === 'POST' ? 'action' : 'page'
+    return responses.error(request, 404, `There is no such ${kind}.`)
+  })
+  return app.onError((error, { req }) => {
+    site.onFault(error)
+    // Without a session the frame shows no status, whose computation may be what failed.
+    return responses.error({ req, var: {} }, 500, FAULT)
+  })
+}
+
+function pathsOf({ routes }: Hono<Env>): string[] {
+  return [...new Set(routes.map(({ path }) => path))]
+}

@@ -1,0 +1,59 @@
+// What the routes share: the dashboard's parts, and the variables that middleware sets on a request.
+
+import type { HttpBindings } from '@hono/node-server'
+import type { Context } from 'hono'
+import type { Auth } from '../../server/http/gate/auth.ts'
+import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
+import type { Assets } from '../assets.ts'
+import type { CookieOptions } from '../auth/cookie.ts'
+import type { LoginLink } from '../auth/login-link.ts'
+import type { Session, Sessions } from '../auth/session.ts'
+import type { LiveStreams } from '../live.ts'
+import type { Action, AnyPage } from '../page.ts'
+import type { Services } from '../services.ts'
+import type { Responses } from '../views/responses.tsx'
+
+export type DashboardOptions = {
+  readonly auth: Auth
+  readonly services: Services
+  readonly sessions: Sessions
+  readonly pages: readonly AnyPage[]
+  readonly actions: readonly Action[]
+  readonly assets: Assets
+  readonly metrics: MetricRegistry
+  readonly cookie: CookieOptions
+  /** Accepted values of the Host header, with port. Loopback hosts are always accepted. */
+  readonly ownHosts: readonly string[]
+  readonly loginLink: LoginLink | null
+  /** Receives unexpected errors, which indicate a bug in the dashboard. */
+  readonly onFault: (error: unknown) => void
+}
+
+export type Site = DashboardOptions & {
+  readonly responses: Responses
+  readonly streams: LiveStreams
+}
+
+export type Env = {
+  Bindings: Partial<HttpBindings>
+  Variables: {
+    /** Set by the guard `loggedIn`. */
+    session: Session
+    /** Set by the guard `ownForm`. */
+    form: URLSearchParams
+  }
+}
+
+export type Request = Context<Env>
+
+/** The client's address, by which failed authentications are limited. */
+export function remoteAddressOf(request: Request): string {
+  return request.env?.incoming?.socket.remoteAddress ?? ''
+}
+
+/** Writes a path template such as `/groups/{gid}` in Hono's syntax. */
+export function routeOf(template: string, patterns: AnyPage['patterns'] = {}): string {
+  return template.replace(/\{(\w+)\}/g, (_, name: string) =>
+    patterns[name] === undefined ? `:${name}` : `:${name}{${patterns[name]}}`,
+  )
+}
