@@ -21,7 +21,7 @@ const SERVICE_LINK = /^(?:tcp|udp|sctp):\/\//
 
 /** The variables of clients, of a starter, and of Kubernetes' Services. */
 const FOREIGN =
-  /^SHARDGLASS_(?:URL|ENDPOINTS|CONTEXT|TOKEN|TOKEN_FILE|STARTER)$|_SERVICE_|_PORT(?:_|$)/
+  /^SHARDGLASS_(?:URL|ENDPOINTS|CONTEXT|TOKEN|TOKEN_FILE|STARTER|SUPERVISOR)$|_SERVICE_|_PORT(?:_|$)/
 
 /** Throws a Refusal that names the mistake. Leaves in `process.env` what the children need. */
 export function takeSettings(argv: readonly string[]): ServeOptions {

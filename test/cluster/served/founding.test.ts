@@ -93,7 +93,7 @@ step('blank machines neither join nor replace a cluster of which one volume is l
   for (const command of ['status', 'health'])
     await until(`${command} names both empty volumes`, async () => {
       const { out } = await runShardctl([...survivor, command])
-      return out.match(/empty volume and waits for a cluster/g)?.length === 2
+      return `${out}`.match(/empty volume and waits for a cluster/g)?.length === 2
     })
 })
 
