@@ -285,7 +285,10 @@ export class Agent {
   }
 
   private async save(): Promise<void> {
-    const services = { archive: this.urlOf('archive'), dashboard: this.urlOf('dashboard') }
+    const services = this.options.file.state.assignment?.services ?? {
+      archive: this.urlOf('archive'),
+      dashboard: this.urlOf('dashboard'),
+    }
     await this.attempt('save the orders', () => this.options.file.save(services))
   }
 

@@ -19,7 +19,11 @@ import type {
 import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
 import type { Listener } from '../../server/shardmaster/fleet/ports.ts'
 import type { Service } from '../../server/shardmaster/fleet/registry.ts'
-import type { RelayCounts, ReportedService } from '../../server/shardmaster/fleet/report.ts'
+import {
+  COPIES_PATH,
+  type RelayCounts,
+  type ReportedService,
+} from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { ROOT } from '../local/foreman.ts'
 import { usableCores } from './cgroup.ts'
@@ -56,6 +60,7 @@ export type ChildrenOptions = {
 /** Log syncs run in this pool, and those of a host's replicas should not wait for each other. */
 const HOST_THREADS = 16
 const STATUS_TIMEOUT_MS = 5_000
+const COPIES_POLL_MS = 3_000
 /** A stop keeps the services up to this long, so that the archive gets the replicas' last spans. */
 const SERVICES_STAY_MS = 2_000
 const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
@@ -68,6 +73,8 @@ export class Children {
   private readonly services = new Map<Service, Child>()
   /** When each service last responded, in ms of the monotonic clock. */
   private readonly servedAt = new Map<Service, number>()
+  /** Each service's last `copiedFrom`, and when it was asked. */
+  private readonly copies = new Map<Service, { at: number; urls: readonly string[] }>()
   private readonly hosts: Hosts
   private readonly heaps: ReturnType<typeof heapOptions>
   private shardmaster: Child | null = null
@@ -203,7 +210,15 @@ export class Children {
     })
     const services = [...this.services].map(([service, { exits }]) => {
       const { isRunning, uncleanExits, obstacle } = exits
-      return { service, isRunning, uncleanExits, ...(obstacle && { obstacle }) }
+      const { at = 0, urls: copiedFrom = [] } = this.copies.get(service) ?? {}
+      const hasCopied = copiedFrom.length > 0 && exits.hasRunSince(at)
+      return {
+        service,
+        isRunning,
+        uncleanExits,
+        ...(obstacle && { obstacle }),
+        ...(hasCopied && { copiedFrom }),
+      }
     })
     const { isApiPortClosed, relayed } = this.hosts
     return {
@@ -290,9 +305,18 @@ export class Children {
 
   private async probeServices(): Promise<void> {
     for (const [service, { exits }] of this.services) {
-      if (!exits.isRunning || this.isServing(service)) continue
-      const response = await this.get(service, '/healthz')
+      const at = performance.now()
+      const isKnown = at - (this.copies.get(service)?.at ?? 0) < COPIES_POLL_MS
+      if (!exits.isRunning || (isKnown && this.isServing(service))) continue
+      const response = await this.get(
+        service,
+        COPIES_PATH,
+        dashboardToken(this.options.peerToken()),
+      )
       if (response.type === 'answer') this.servedAt.set(service, performance.now())
+      const body = response.type === 'answer' ? jsonOf(response.body) : null
+      const urls = isRecord(body) && Array.isArray(body.copiedFrom) ? body.copiedFrom : []
+      this.copies.set(service, { at, urls: urls.map(String) })
     }
   }
 

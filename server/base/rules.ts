@@ -140,6 +140,8 @@ export type Rules = {
   readonly separatesMembers: boolean
   /** Whether a machine's orders name the lost replicas that it is to get back. */
   readonly namesLostReplicas: boolean
+  /** On how many machines the archive and the dashboard run. */
+  readonly serviceCopies: number
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -197,6 +199,7 @@ const VERSION_0 = {
   movesInBulk: false,
   separatesMembers: false,
   namesLostReplicas: false,
+  serviceCopies: 1,
 } as const
 
 const VERSION_1 = {
@@ -260,6 +263,7 @@ const VERSION_5 = {
   movesInBulk: true,
   separatesMembers: true,
   namesLostReplicas: true,
+  serviceCopies: 2,
 } as const
 
 /**

@@ -6,15 +6,18 @@ import * as z from 'zod'
 import { parseBaseUrl } from '../process/flag-values.ts'
 import { describe } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
+import type { ServiceUrls } from '../shardmaster/fleet/report.ts'
 import { reloadedFile } from './reloaded-file.ts'
 
 const url = z.string().refine(text => parseBaseUrl(text) !== null, 'not a base URL')
 const SERVICES = z.object({
   archive: url.nullable().default(null),
   dashboard: url.nullable().default(null),
+  archives: z.array(url).exactOptional(),
+  dashboards: z.array(url).exactOptional(),
 })
 
-export type ServiceUrls = Readonly<z.infer<typeof SERVICES>>
+export type { ServiceUrls }
 
 const NO_SERVICES: ServiceUrls = { archive: null, dashboard: null }
 

@@ -1,12 +1,13 @@
 // `GET /v1/targets` on every node: the nodes that Prometheus should scrape, in its http_sd format.
 // The list follows joins and leaves. It comes from this replica's applied state, without the
 // leader, so that discovery keeps working when a quorum is lost. Under an agent it also has the
-// archive and the dashboard, which may move.
+// archives and the dashboards, which may move.
 
 import type { ServiceUrls } from '../../credentials/services-file.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
+import { urlsOf } from '../../shardmaster/fleet/report.ts'
 import { idsIn } from './addresses.ts'
 
 export type TargetGroup = {
@@ -70,7 +71,9 @@ export function targetsOf(options: TargetOptions): readonly TargetGroup[] {
     return inGroup(group, 'shardkv', urls ?? last)
   })
   const located = options.services?.()
-  const services = SERVICES.flatMap(role => inGroup('0', role, [located?.[role] ?? '']))
+  const services = SERVICES.flatMap(role =>
+    inGroup('0', role, located ? urlsOf(located, role) : []),
+  )
   return [...inGroup('0', 'shardmaster', shardmasters()), ...members, ...services]
 }
 

@@ -29,7 +29,9 @@ export function effectOfAdmit(
   const record: MachineRecord = {
     ...{ name, host, basePort, zone, id, state: 'active', isFilled, successor: null },
     ...{ drainedUntil: 0, replicas, epoch: 0, revision: 0 },
-    services: SERVICES.filter(one => firstStart?.services.includes(one) && !fleet.hostOf(one)),
+    services: SERVICES.filter(
+      one => firstStart?.services.includes(one) && fleet.hostsOf(one).length === 0,
+    ),
   }
   const replaced = predecessors
     .filter(old => old.name === firstStart?.replaces)

@@ -21,11 +21,15 @@ export function assignmentOf(
     const urls = placesOf(latest, gid) ?? founders ?? formerServers(gid)
     if (urls !== null) groups[gid] ??= urls
   }
-  const urlOf = (service: Service): string | null => {
-    const host = fleet.hostOf(service)
-    return host === undefined ? null : urlAt(host, service)
+  const urlsOf = (service: Service): readonly string[] =>
+    fleet.hostsOf(service).map(host => urlAt(host, service))
+  const [archives, dashboards] = [urlsOf('archive'), urlsOf('dashboard')]
+  const services = {
+    archive: archives[0] ?? null,
+    dashboard: dashboards[0] ?? null,
+    ...(archives.length > 1 && { archives }),
+    ...(dashboards.length > 1 && { dashboards }),
   }
-  const services = { archive: urlOf('archive'), dashboard: urlOf('dashboard') }
   const retired = fleet.settings.retired.slice(-RETIRED_IDS_MAX)
   const awaited = namesLostReplicas ? awaitedBy(record, fleet) : []
   return { record, groups, services, retired, ...(awaited.length > 0 && { awaited }) }

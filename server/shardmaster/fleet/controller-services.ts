@@ -1,41 +1,150 @@
-// Keeps the archive and the dashboard on a machine that responds. People and programs name their
-// addresses, so they move only when they must.
+// Keeps the archive and the dashboard on machines that respond: from cluster version 5 on two each,
+// in different zones where possible. People and programs name their addresses, so they move only
+// when they must. A copy that leaves keeps running until those that stay have its history.
 
+import { assert } from '../../base/assert.ts'
 import { heirsOf } from './controller-repair.ts'
 import type { Round } from './controller-round.ts'
 import type { Machine } from './controller-survey.ts'
-import { hasRoom, isAvailable } from './placement.ts'
-import { SERVICES } from './registry.ts'
+import { hasRoom, isAvailable, sharing } from './placement.ts'
+import { urlAt } from './ports.ts'
+import { SERVICES, type Service } from './registry.ts'
+import type { ReportedService } from './report.ts'
+import type { Purpose } from './step.ts'
+
+/** The machines that have a service, by their fate. */
+type Copies = {
+  readonly service: Service
+  readonly staying: readonly Machine[]
+  /** Decommissioned or surplus, with a history that can still be copied. */
+  readonly leaving: readonly Machine[]
+  readonly lost: readonly Machine[]
+}
+
+type Cause = { readonly purpose: Purpose; readonly text: string }
 
 export function keepServices(round: Round): void {
-  const machines = [...round.survey.machines.values()]
   for (const service of SERVICES) {
-    const holder = machines.find(({ record }) => record.services.includes(service)) ?? null
-    const cause = whyMoved(round, holder, service)
-    if (cause === null) continue
-    const purpose = holder?.record.state === 'decommissioning' ? 'decommission' : 'repair'
-    const byLoad = round.placement.machines.toSorted((one, other) => one.load - other.load)
-    const target = [...heirsOf(round, { machine: holder }), ...byLoad].find(
-      machine => isAvailable(machine) && hasRoom(machine, 0),
-    )
-    if (target === undefined) {
-      const reason = `${cause}, but no machine can take the ${service}: add a machine`
-      round.report('blocked', purpose, null, reason)
-    } else {
-      const reason = `${cause}, so the ${service} starts on ${target.record.name}`
-      round.take({ op: 'serve', service, machine: target.record.id }, purpose, reason)
-    }
+    const copies = copiesOf(round, service)
+    if (!addCopy(round, copies)) removeCopy(round, copies)
   }
 }
 
-function whyMoved(round: Round, holder: Machine | null, service: string): string | null {
-  // The machine whose first start has the service may not have been admitted yet.
-  if (holder === null) {
-    const isDue = round.heldFor(`no ${service}`) >= round.repairAfter
-    return isDue ? `no machine runs the ${service}` : null
+function copiesOf(round: Round, service: Service): Copies {
+  const { hostsOf, serviceCopies } = round.inputs
+  const hosts = hostsOf(service).flatMap(({ id }) => round.survey.machines.get(id) ?? [])
+  const lost = hosts.filter(host => isLost(round, host))
+  const live = hosts.filter(host => !lost.includes(host))
+  const active = live.filter(({ record }) => record.state === 'active')
+  const crowding = (host: Machine): number =>
+    sharing(host.record.zone, active.slice(0, active.indexOf(host)))
+  const staying = active.toSorted((a, b) => crowding(a) - crowding(b)).slice(0, serviceCopies)
+  return { service, staying, lost, leaving: live.filter(host => !staying.includes(host)) }
+}
+
+function isLost(round: Round, { record, report, isDrained, heardAt }: Machine): boolean {
+  if (record.state === 'decommissioning') {
+    // An operator who decommissions a silent machine has given its data up.
+    const wasSilent = round.first(`silent when leaving ${record.id}`, report === null)
+    if (round.inputs.serviceCopies === 1 || (wasSilent && report === null)) return true
   }
-  const { record, report, isDrained, heardAt } = holder
-  if (record.state === 'decommissioning') return `${record.name} is being decommissioned`
-  const isLost = report === null && !isDrained && round.now - heardAt >= round.repairAfter
-  return isLost ? `${record.name} has been silent for ${round.repairAfter / 1e6} s` : null
+  return report === null && !isDrained && round.now - heardAt >= round.repairAfter
+}
+
+/** Returns whether it took a step. */
+function addCopy(round: Round, copies: Copies): boolean {
+  const { service, staying, leaving } = copies
+  const isShort = staying.length < round.inputs.serviceCopies
+  const cause = isShort ? whyShort(round, copies) : whyCrowded(round, copies)
+  if (cause === null) return false
+  const target = candidatesFor(round, copies).find(
+    ({ record }) => isShort || (record.isFilled && sharing(record.zone, staying) === 0),
+  )
+  if (target !== undefined) {
+    const reason = `${cause.text}, so the ${service} starts on ${target.record.name}`
+    serve(round, service, [target, ...staying, ...leaving], { ...cause, text: reason })
+  } else if (staying.length === 0) {
+    const reason = `${cause.text}, but no machine can take the ${service}: add a machine`
+    round.report('blocked', cause.purpose, null, reason)
+  }
+  return target !== undefined
+}
+
+function whyShort(round: Round, { service, staying, leaving, lost }: Copies): Cause | null {
+  const [former] = [...lost, ...leaving]
+  if (former !== undefined) return whyLeft(round, former)
+  if (staying.length > 0) return { purpose: 'spread', text: `only one machine runs the ${service}` }
+  // The machine whose first start has the service may not have been admitted yet.
+  const isDue = round.heldFor(`no ${service}`) >= round.repairAfter
+  return isDue ? { purpose: 'repair', text: `no machine runs the ${service}` } : null
+}
+
+function whyCrowded(round: Round, { service, staying }: Copies): Cause | null {
+  const zone = staying[0]?.record.zone ?? ''
+  if (sharing(zone, staying) < 2 || round.inputs.isUpgrading) return null
+  return { purpose: 'spread', text: `both copies of the ${service} are in zone ${zone}` }
+}
+
+function whyLeft(round: Round, machine: Machine): Cause {
+  const { name, state } = machine.record
+  if (state === 'decommissioning')
+    return { purpose: 'decommission', text: `${name} is being decommissioned` }
+  return isLost(round, machine)
+    ? { purpose: 'repair', text: `${name} has been unreachable for ${round.repairAfter / 1e6} s` }
+    : { purpose: 'spread', text: `${name} has a surplus copy` }
+}
+
+/** The best first: in another zone, then an heir, then the one with the fewest replicas. */
+function candidatesFor(round: Round, { staying, leaving, lost }: Copies): readonly Machine[] {
+  const heirs = [...lost, ...leaving].flatMap(machine => heirsOf(round, { machine }))
+  const byLoad = round.placement.machines.toSorted(
+    (one, other) => one.load - other.load || (one.record.name < other.record.name ? -1 : 1),
+  )
+  const taken = [...staying, ...leaving].map(({ address }) => address)
+  return [...heirs, ...byLoad]
+    .filter(one => isAvailable(one) && hasRoom(one, 0) && !taken.includes(one.address))
+    .sort((one, other) => sharing(one.record.zone, staying) - sharing(other.record.zone, staying))
+}
+
+function removeCopy(round: Round, copies: Copies): void {
+  const { service, staying, leaving, lost } = copies
+  if (staying.length === 0) return
+  // A silent machine that nothing can replace keeps its copy, in case it returns.
+  const isReplaced = staying.length === round.inputs.serviceCopies
+  const [removed] = [
+    ...lost.filter(({ record }) => isReplaced || record.state !== 'active'),
+    ...leaving.filter(machine => isHandedOver(round, copies, machine)),
+  ]
+  for (const machine of leaving.filter(one => one !== removed)) {
+    const names = staying.map(({ record }) => record.name).join(' and ')
+    const reason = `the ${service} on ${machine.record.name} stops once its history is copied to ${names}`
+    round.report('running', whyLeft(round, machine).purpose, null, reason)
+  }
+  if (removed === undefined) return
+  const { purpose, text } = whyLeft(round, removed)
+  const hosts = [...staying, ...leaving, ...lost].filter(one => one !== removed)
+  serve(round, service, hosts, { purpose, text: `${text}, so its ${service} stops` })
+}
+
+/**
+ * Whether all staying copies have the machine's history. After `repair after` one is enough, and
+ * none if the leaving copy cannot start.
+ */
+function isHandedOver(round: Round, { service, staying }: Copies, machine: Machine): boolean {
+  const reportOf = ({ report }: Machine): ReportedService | undefined =>
+    report?.services.find(one => one.service === service)
+  const url = urlAt(machine.record, service)
+  const filled = staying.filter(one => reportOf(one)?.copiedFrom?.includes(url))
+  if (filled.length === staying.length) return true
+  if (filled.length === 0 && reportOf(machine)?.obstacle === undefined) return false
+  return round.heldFor(`handing over ${service} ${machine.record.id}`) >= round.repairAfter
+}
+
+function serve(round: Round, service: Service, hosts: readonly Machine[], cause: Cause): void {
+  const [machine, ...keeps] = hosts.map(({ record }) => record.id)
+  assert(machine !== undefined, 'a service keeps a machine')
+  assert(!keeps.includes(machine), 'the copies of a service are on different machines')
+  assert(keeps.length === 0 || round.inputs.serviceCopies > 1, 'copies need cluster version 5')
+  const step = { op: 'serve', service, machine, ...(keeps.length > 0 && { keeps }) } as const
+  round.take(step, cause.purpose, cause.text)
 }

@@ -5,7 +5,7 @@ import type { Now } from '../../base/contract.ts'
 import { parseBaseUrl } from '../base-url.ts'
 import { type Config, placesOf } from '../config.ts'
 import { findPortIndex, portOf, urlAt } from './ports.ts'
-import type { AssignedReplica, MachineRecord, Registry } from './registry.ts'
+import type { AssignedReplica, MachineRecord, Registry, Service } from './registry.ts'
 import type { Contact, MachineReport, ReplicaObservation } from './report.ts'
 import { MACHINE_SILENT_MS } from './view.ts'
 
@@ -16,6 +16,9 @@ export type ControllerInputs = {
   readonly shardmasters: readonly string[]
   /** The servers with which a group that has left had joined; null if its members cannot change. */
   readonly formerServers: (gid: number) => readonly string[] | null
+  /** The machines that run a service, the longest-serving first, and how many it should have. */
+  readonly hostsOf: (service: Service) => readonly MachineRecord[]
+  readonly serviceCopies: number
   /** Machine id → its last verified report to this leader. */
   readonly contacts: ReadonlyMap<string, Contact>
   /** Some group reports holding a shard that belongs to another. */

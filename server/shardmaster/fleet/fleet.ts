@@ -264,6 +264,8 @@ export class Fleet {
         context.rules.current.separatesMembers
           ? this.state.history.formerServers(context.store, gid)
           : null,
+      hostsOf: service => this.state.fleet.hostsOf(service),
+      serviceCopies: context.rules.current.serviceCopies,
       contacts: this.admission.contacts,
       isHandingOver: holdings.pending(config, {}, now.micros).length > 0,
       isUpgrading: upgrade.isUnderWay(context),

@@ -50,7 +50,9 @@ export function effectOfMerge(known: Knowledge, scene: Scene, rules: Rules): Exp
   if (winner === undefined || (own === undefined && fleet.barOn(winner, rules))) return null
   const retirements = lostRetirements(known.retired, fleet).filter(other => other.id !== id)
   const records = new Map(retirements.map(record => [record.id, asRetired(record)]))
-  const merged = withFirstStart(withServices(winner, records, fleet), known, scene)
+  // Any of several copies may have the history, so the controller removes those that are surplus.
+  const served = rules.serviceCopies > 1 ? winner : withServices(winner, records, fleet)
+  const merged = withFirstStart(served, known, scene)
   const unknown = known.retired.filter(other => !fleet.get(other) && !fleet.isRetired(other))
   const settings = {
     retired: [...new Set(unknown.filter(other => other !== id)), ...fleet.settings.retired],
@@ -114,7 +116,7 @@ function withServices(
   fleet: FleetState,
 ): MachineRecord {
   const services = record.services.filter(service => {
-    const stored = fleet.hostOf(service)
+    const [stored] = fleet.hostsOf(service)
     const host = stored && (changed.get(stored.id) ?? stored)
     if (host === undefined || host.id === record.id || host.state === 'retired') return true
     if (isNewer(host, record)) return false

@@ -55,8 +55,13 @@ export function previewDecommission(inputs: ControllerInputs, name: string): Pre
       warnings.push(`${subject} will have more than one replica in zone ${zone}`)
     }
   }
-  for (const service of named(surveyed, name).flatMap(({ record }) => record.services)) {
-    effects.push(`the ${service} starts on another machine, without its history`)
+  for (const { record, report } of named(surveyed, name)) {
+    for (const service of record.services) {
+      const isCopied =
+        report === null ? inputs.hostsOf(service).length > 1 : inputs.serviceCopies > 1
+      const history = `${isCopied ? 'with' : 'without'} its history`
+      effects.push(`the ${service} starts on another machine, ${history}`)
+    }
   }
   effects.push(`${name} is then retired, which cannot be undone`)
   const { pausedBy } = inputs.registry

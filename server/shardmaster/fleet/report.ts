@@ -51,6 +51,21 @@ export type ReportedService = {
   readonly isRunning: boolean
   readonly uncleanExits: number
   readonly obstacle?: Obstacle
+  /** The base URLs of the service's other copies whose whole history it has. Absent means none. */
+  readonly copiedFrom?: readonly string[]
+}
+
+/** Where a service tells its agent its `copiedFrom`. */
+export const COPIES_PATH = '/v1/copies'
+
+/** The base URL of each service's longest-serving copy and, if it has several, of all of them. */
+export type ServiceUrls = Readonly<
+  Record<Service, string | null> & Partial<Record<`${Service}s`, readonly string[]>>
+>
+
+/** The base URLs of a service's copies, the longest-serving first. */
+export function urlsOf(services: ServiceUrls, service: Service): readonly string[] {
+  return services[`${service}s`] ?? [services[service] ?? []].flat()
 }
 
 /** The one-time orders in a folder from `init`, `add`, `replace` or `convert`. */
@@ -104,7 +119,7 @@ export type Assignment = {
   readonly record: MachineRecord
   /** Base URLs by replica id of the shardmasters and of each group in `record`, by gid. */
   readonly groups: Readonly<Record<string, readonly string[]>>
-  readonly services: Readonly<Record<Service, string | null>>
+  readonly services: ServiceUrls
   /** The most recently retired ids. */
   readonly retired: readonly string[]
   /** The groups that have yet to replace a replica of its former disk. Absent if there are none. */

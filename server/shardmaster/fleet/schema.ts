@@ -69,6 +69,7 @@ const name = text(MACHINE_NAME_CHARS_MAX, /^[^\s\p{Cc}]+$/u)
 const boot = text(64)
 const service = oneOf(...SERVICES)
 const services = list(service, SERVICES.length)
+const serviceUrls = optional(list(words, LISTED_MAX))
 const purpose = oneOf(...PURPOSES)
 const anyGid = integer(0, GID_MAX)
 const replicaId = integer(0, GROUP_SERVERS_MAX - 1)
@@ -167,7 +168,13 @@ const conditionFields = {
     MACHINE_REPLICAS_MAX,
   ),
   services: list(
-    object<ReportedService>({ service, isRunning: flag, uncleanExits: uint, obstacle }),
+    object<ReportedService>({
+      service,
+      isRunning: flag,
+      uncleanExits: uint,
+      obstacle,
+      copiedFrom: serviceUrls,
+    }),
     SERVICES.length,
   ),
   freeBytes: measured,
@@ -212,6 +219,8 @@ export const assignment = object<Assignment>({
   services: object<Assignment['services']>({
     archive: nullable(words),
     dashboard: nullable(words),
+    archives: serviceUrls,
+    dashboards: serviceUrls,
   }),
   retired: retiredIds,
   awaited: optional(list(anyGid, LISTED_MAX)),
@@ -232,7 +241,7 @@ const step = union<Step, 'op'>('op', {
   stop: entry,
   delete: entry,
   forget: entry,
-  serve: variant({ service, machine: machineId }),
+  serve: variant({ service, machine: machineId, keeps: optional(list(machineId, LISTED_MAX)) }),
   retire: variant({ machine: machineId }),
   move: variant({ moves: shardMoves }),
   defrag: variant({ gid, replica: replicaId }),

@@ -8,7 +8,16 @@
 import { assert, isStrict } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
 import type { Rules } from '../../base/rules.ts'
-import { flag, list, nullable, object, optional, type Schema, uint } from '../../base/schema.ts'
+import {
+  flag,
+  list,
+  mapping,
+  nullable,
+  object,
+  optional,
+  type Schema,
+  uint,
+} from '../../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../base/store.ts'
 import { BALANCER_OFF, type BalancerSettings, type OrderedDefrag } from '../balancer/settings.ts'
 import { parseBaseUrl } from '../base-url.ts'
@@ -42,6 +51,8 @@ export type Settings = Omit<Registry, 'machines'> & {
   readonly balancer?: BalancerSettings
   /** Oldest first. Absent until the balancer orders the first. */
   readonly defrags?: readonly OrderedDefrag[]
+  /** Service → the ids of its machines after the first, in order. Absent below cluster version 5. */
+  readonly juniors?: Readonly<Record<string, readonly string[]>>
 }
 
 /** One change of the registry. */
@@ -91,6 +102,7 @@ const settingsSchema = object<Settings>({
   continuedAt: uint,
   readmitted: ids,
   bars: optional(bars),
+  juniors: optional(mapping(/^[a-z]+$/, ids)),
   balancer: optional(object<BalancerSettings>({ isOn: flag, holdMs: uint })),
   defrags: optional(
     list(object<OrderedDefrag>({ gid: uint, replica: uint, at: uint }), Number.POSITIVE_INFINITY),
@@ -168,8 +180,11 @@ export class FleetState {
     return this.find(`successor ${id}`)
   }
 
-  hostOf(service: Service): MachineRecord | undefined {
-    return this.find(`service ${service}`)[0]
+  /** The machines that run the service, the longest-serving first. */
+  hostsOf(service: Service): readonly MachineRecord[] {
+    const juniors = this.settings.juniors?.[service] ?? []
+    const rank = ({ id }: MachineRecord): number => juniors.indexOf(id)
+    return this.find(`service ${service}`).toSorted((one, other) => rank(one) - rank(other))
   }
 
   newestFirst(limit: number): readonly HistoryEntry[] {

@@ -45,7 +45,7 @@ export function effectOfStep(step: Step, scene: StepScene): Edit | string {
     case 'forget':
       return advance(step, scene.fleet)
     case 'serve':
-      return serve(step, scene.fleet)
+      return serve(step, scene)
     case 'retire': {
       const record = scene.fleet.live(step.machine)
       return record === undefined ? notLive(step.machine) : { records: [asRetired(record)] }
@@ -162,17 +162,25 @@ function advance({ op, machine, gid, since }: Advance, fleet: FleetState): Edit 
 }
 
 function serve(
-  { service, machine }: Extract<Step, { op: 'serve' }>,
-  fleet: FleetState,
+  { service, machine, keeps = [] }: Extract<Step, { op: 'serve' }>,
+  { fleet, rules }: StepScene,
 ): Edit | string {
   const record = fleet.live(machine)
-  const former = fleet.hostOf(service)
   if (record === undefined) return notLive(machine)
-  if (former === record) return NO_EFFECT
-  const records = [{ ...record, services: [...record.services, service] }]
-  if (former === undefined) return { records }
-  const services = former.services.filter(one => one !== service)
-  return { records: [...records, { ...former, services }] }
+  const hasCopies = rules.serviceCopies > 1
+  const hosts = fleet.hostsOf(service)
+  const kept = hosts.filter(host => host === record || (hasCopies && keeps.includes(host.id)))
+  const added = kept.includes(record)
+    ? []
+    : [{ ...record, services: [...record.services, service] }]
+  const removed = hosts
+    .filter(host => !kept.includes(host))
+    .map(host => ({ ...host, services: host.services.filter(one => one !== service) }))
+  const records = [...added, ...removed]
+  if (records.length === 0) return NO_EFFECT
+  if (!hasCopies) return { records }
+  const ids = [...kept, ...added].slice(1).map(({ id }) => id)
+  return { records, settings: { juniors: { ...fleet.settings.juniors, [service]: ids } } }
 }
 
 /** A retired record keeps its entries, so that a readmitted machine finds its directories. */

@@ -35,8 +35,13 @@ export type Step =
       readonly gid: number
       readonly since: number
     }
-  /** Moves a service to the machine. */
-  | { readonly op: 'serve'; readonly service: Service; readonly machine: string }
+  /** Moves a service to the machine. From cluster version 5 it also stays on those in `keeps`. */
+  | {
+      readonly op: 'serve'
+      readonly service: Service
+      readonly machine: string
+      readonly keeps?: readonly string[]
+    }
   | { readonly op: 'retire'; readonly machine: string }
   /** The balancer moves shards between two groups. */
   | { readonly op: 'move'; readonly moves: readonly ShardMove[] }

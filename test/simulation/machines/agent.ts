@@ -86,7 +86,10 @@ export class Agent {
     })
     return buildReport(state, {
       ...{ ...address, directories, processes, boot: this.boot, isFilled: folder.isFilled },
-      services: this.services.map(service => ({ service, isRunning: true, uncleanExits: 0 })),
+      services: this.services.map(service => {
+        const copiedFrom = state.assignment?.services[`${service}s`] ?? []
+        return { service, isRunning: true, uncleanExits: 0, copiedFrom }
+      }),
       freeBytes: isFull ? GIB / 8 : 50 * GIB,
       totalBytes: 100 * GIB,
       wallMs: this.clock.now().wallMs,

@@ -43,7 +43,8 @@ export function ailmentOf(site: Site): string | null {
   }
   for (const service of SERVICES) {
     const hosts = site.machines.filter(({ agent }) => agent?.services.includes(service))
-    if (hosts.length !== 1) return `the ${service} runs on ${hosts.length} machines`
+    if (hosts.length !== Math.min(2, machines.length))
+      return `the ${service} runs on ${hosts.length} machines`
   }
   return imbalanceOf(site, machines)
 }

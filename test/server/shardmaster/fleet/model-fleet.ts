@@ -15,6 +15,7 @@ export class ModelFleet {
   pausedBy = null
   isUpgrading = false
   isRebuilt = false
+  serviceCopies = 1
   isHandingOver = false
   config = { ...initialConfig(4, 'hash'), addresses: {}, seats: {} }
   machines = []
@@ -82,6 +83,8 @@ export class ModelFleet {
       registry: { revision, machines, repairAfterMs: REPAIR_AFTER * 1000, pausedBy, lastGid: 0 },
       ...{ config, contacts, isUpgrading, isHandingOver, shardmasters: [], obstacle: null },
       formerServers: () => null,
+      hostsOf: service => machines.filter(({ services }) => services.includes(service)),
+      serviceCopies: this.serviceCopies,
       isRebuilt: this.isRebuilt,
       electedAt: this.electedAt * 1e6,
       now: { micros: this.seconds * 1e6, wallMs: this.seconds * 1000 },
@@ -133,7 +136,17 @@ export class ModelFleet {
         observed: entry.order === 'run' ? this.observe(machine, entry) : null,
       }))
     const { freeBytes } = machine
-    return { record: structuredClone(machine), replicas, freeBytes, totalBytes: 100 * GIB }
+    const sources = this.machines.filter(one => one.isUp && !machine.isFilling)
+    const services = machine.services.map(service => {
+      return { service, copiedFrom: sources.map(one => urlAt(one, service)) }
+    })
+    return {
+      record: structuredClone(machine),
+      replicas,
+      services,
+      freeBytes,
+      totalBytes: 100 * GIB,
+    }
   }
 
   observe(machine, { gid, replica }) {
@@ -178,7 +191,7 @@ export class ModelFleet {
     if (step.op === 'forget') machine.replicas = machine.replicas.filter(one => one !== entry)
     if (step.op === 'retire') machine.state = 'retired'
     if (step.op !== 'serve') return
-    for (const one of this.machines)
+    for (const one of this.machines.filter(({ id }) => !step.keeps?.includes(id)))
       one.services = one.services.filter(name => name !== step.service)
     machine.services.push(step.service)
   }

@@ -65,6 +65,19 @@ test('an entry goes through stop and delete, and a service moves as a whole', ()
   )
 })
 
+test('orders list the copies of a service by seniority, from cluster version 5', () => {
+  const after = limits => {
+    const { masters, agents } = seated(4, limits)
+    const keeps = agents.map(({ id }) => id)
+    for (const at of [2, 0, 1])
+      masters.take({ op: 'serve', service: 'archive', machine: keeps[at], keeps })
+    return agents[0].report(masters).assignment.services
+  }
+  const archives = [3, 1, 2].map(number => `https://m${number}.test:4200`)
+  assert.equal(after({}), { archive: archives[0], dashboard: null, archives })
+  assert.equal(after({ serviceCopies: 1 }), { archive: archives[2], dashboard: null })
+})
+
 test('a step that does not fit changes nothing, and the rest of its batch is applied', () => {
   const { masters, agents } = seated(5)
   const [one, two, three, four, retired] = agents
