@@ -39,14 +39,14 @@ const TOKENS_MAX = 50
 export class Clients {
   private readonly urls: {
     readonly shardmasters: () => readonly string[]
-    readonly archive: () => string | null
+    readonly archive: () => readonly string[]
   }
-  /** The URL that the open archive clients use. */
-  private archive: string | null = null
+  /** The URLs that the open archive clients use. */
+  private archives: readonly string[] = []
   /**
-   * One circuit breaker for all tokens, so that a hanging archive delays one page, not every page.
+   * Each archive's circuit breaker for all tokens, so that a hang delays one page, not every page.
    */
-  private breaker = new CircuitBreaker()
+  private breakers = new Map<string, CircuitBreaker>()
   private readonly byToken = new Map<string, TokenClients>()
 
   constructor(urls: Clients['urls']) {
@@ -71,10 +71,10 @@ export class Clients {
 
   /** Replaces the archive clients if the archive has moved. Changes in flight are not disturbed. */
   private followArchive(): void {
-    const url = this.urls.archive()
-    if (url === this.archive) return
-    this.archive = url
-    this.breaker = new CircuitBreaker()
+    const urls = this.urls.archive()
+    if (urls.join() === this.archives.join()) return
+    this.archives = urls
+    this.breakers = new Map(urls.map(url => [url, new CircuitBreaker()]))
     for (const [token, clients] of this.byToken) {
       void clients.archive?.close()
       this.byToken.set(token, { ...clients, archive: this.openArchive(token) })
@@ -82,8 +82,10 @@ export class Clients {
   }
 
   private openArchive(token: string): ArchiveClient | null {
-    const { archive: url, breaker } = this
-    return url === null ? null : new ArchiveClient({ url, token, breaker })
+    const [url, ...others] = this.archives
+    return url === undefined
+      ? null
+      : new ArchiveClient({ url, others, token, breakers: this.breakers })
   }
 
   private open(token: string): TokenClients {

@@ -3,6 +3,7 @@
 
 import { constants, setPriority } from 'node:os'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
+import { followServices } from '../server/credentials/services-file.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { trackCrashes } from '../server/process/crash-streak.ts'
@@ -15,12 +16,14 @@ import {
 } from '../server/process/lifecycle.ts'
 import { version } from '../server/process/version.ts'
 import { nameOf } from '../server/runtime/options.ts'
+import { urlsOf } from '../server/shardmaster/fleet/report.ts'
 import { metricsRoute } from '../server/telemetry/metrics/metrics-route.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { Archive } from './archive/archive.ts'
 import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'
 import { archiveOptions } from './archive/archive-options.ts'
+import { Copier } from './archive/copies/copier.ts'
 import { expandLocal } from './local/setup.ts'
 import { followCluster } from './membership/follow-cluster.ts'
 
@@ -60,6 +63,8 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   if (options.shardmasters.length > 0 && peerTokenFile === undefined) {
     throw new Refusal('--shardmasters needs --peer-token-file')
   }
+  if (options.servicesFile !== undefined && !(options.listedAs && peerTokenFile))
+    throw new Refusal('--services-file needs --listed-as and --peer-token-file')
   const tokens = new AcceptedTokens(options.tokensFile, peerTokens, lifecycle)
   const archive = await Archive.start({
     ...{ folder: data, sync, bytesMax: keepBytes, bodyBytesMax: bodyBytes },
@@ -73,7 +78,16 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const metrics = new ArchiveMetrics(archive, version)
   const onFault = (error: unknown): void =>
     lifecycle.log('error', 'a request failed unexpectedly', { error: describe(error) })
-  const follower = await followCluster('archive', tokens, {
+  const { listedAs } = options
+  const services = followServices(options.servicesFile)
+  const peers = (): readonly string[] =>
+    urlsOf(services(), 'archive').filter(url => url !== listedAs)
+  const peerToken = (): string => peerTokens()[0] ?? ''
+  const copier = new Copier({ archive, folder: data, peers, peerToken, log: lifecycle.log })
+  // A change of the tokens awaits each of several archives under its own name.
+  const names = (): readonly [string, ...string[]] =>
+    peers().length > 0 ? [`archive ${listedAs}`, 'archive'] : ['archive']
+  const follower = await followCluster(names, tokens, {
     folder: data,
     shardmasters: options.shardmasters,
     nodes: [],
@@ -87,6 +101,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     onFault,
     ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
     nowMs: Date.now,
+    copiedFrom: () => copier.copiedFrom,
     bodyBytesMax: bodyBytes,
     onExport: status => metrics.onExport(status),
     moreRoutes: [metricsRoute(metrics.registry)],
@@ -107,6 +122,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
       follower.stop()
       await server.close({ graceMs: SHUTDOWN_GRACE_MS })
       metrics.stop()
+      await copier.stop()
       await archive.close()
     },
   }

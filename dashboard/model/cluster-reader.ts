@@ -33,8 +33,8 @@ export type KnownNode = { readonly name: string; readonly url: string }
 export type ClusterReaderOptions = {
   readonly shardmasters: readonly string[]
   readonly currentShardmasters?: () => readonly string[]
-  /** The archive's current base URL; null without one. */
-  readonly archive?: () => string | null
+  /** The archives' current base URLs. */
+  readonly archive?: () => readonly string[]
   /**
    * The nodes named in the flags. They supply display names, and add spare nodes that are in no
    * configuration.
@@ -126,7 +126,7 @@ export class ClusterReader {
       ...options,
       shardmasters: () => options.currentShardmasters?.() ?? options.shardmasters,
       machineOf: url => this.names.machine(url),
-      archive: options.archive ?? (() => null),
+      archive: options.archive ?? (() => []),
       scrape: (target, token) => this.source.metrics(target, token),
       onScraped: ({ nodes }, scraped) => {
         if (this.isClosed) return

@@ -4,6 +4,7 @@
 import type { TopClient } from '../../ops/health/client-findings.ts'
 import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
 import {
+  archiveTargets,
   roleOf,
   type Scraped,
   type ScrapeResult,
@@ -20,7 +21,7 @@ export type Level = 'ok' | 'note' | 'warn' | 'bad'
 
 export type ClusterHealthOptions = {
   readonly shardmasters: () => readonly string[]
-  readonly archive: () => string | null
+  readonly archive: () => readonly string[]
   readonly machineOf: (url: string) => string
   readonly scrape: (target: Target, token: string) => Promise<ScrapeResult>
   readonly onScraped: (view: ClusterView, scraped: readonly Scraped[]) => void
@@ -123,9 +124,8 @@ export class ClusterHealth {
 
   private async scrapeAll(view: ClusterView, token: string): Promise<void> {
     const { shardmasters, machineOf, scrape, onScraped, nowMs } = this.options
-    const archive = this.options.archive()
     const targets = replicasOf(view, shardmasters())
-    if (archive !== null) targets.push(serviceTarget('archive', archive))
+    targets.push(...archiveTargets(this.options.archive()))
     const scraped: Scraped[] = await Promise.all(
       targets.map(async one => ({
         ...one,

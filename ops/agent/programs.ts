@@ -62,6 +62,10 @@ export function serviceProgram({ machine, shardmasters }: Surroundings, service:
   const known = shardmasters.filter(Boolean)
   const flags = {
     shardmasters: (known.length > 0 ? known : machine.seeds).join(),
+    ...(service === 'archive' && {
+      'listed-as': urlAt(machine, service),
+      'services-file': FILES.services,
+    }),
     ...commonFlags(machine, service, service),
     ...(service === 'dashboard' && {
       advertise: urlAt(machine, service),

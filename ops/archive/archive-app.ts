@@ -6,6 +6,7 @@ import { apiRoutes, healthRoutes } from '../../server/http/routes/status-routes.
 import { auditRoutes } from '../audit/routes.ts'
 import { archiveSchemas } from './archive-docs.ts'
 import { type ArchiveRoutesOptions, archiveRoutes } from './archive-routes.ts'
+import { copyRoutes } from './copies/routes.ts'
 import { historyRoutes } from './history/history-routes.ts'
 
 export type ArchiveAppOptions = GateOptions & ArchiveRoutesOptions & { readonly version: string }
@@ -15,6 +16,7 @@ export function createArchiveApp(options: ArchiveAppOptions): HttpApp {
   const routes: Route[] = [
     ...archiveRoutes(options),
     ...historyRoutes(options),
+    ...copyRoutes(options),
     ...auditRoutes(archive.audit),
     ...moreRoutes,
   ]

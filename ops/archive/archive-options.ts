@@ -35,6 +35,16 @@ export const ARCHIVE_FLAGS = {
     "base URLs of the shardmasters, to follow the cluster's tokens; needs --peer-token-file",
     listKind('a list of http:// or https:// URLs', parseUrl).default([]),
   ),
+  servicesFile: flag(
+    '<path>',
+    "the agent's list of the archives, which copy each other",
+    path.optional(),
+  ),
+  listedAs: flag(
+    '<url>',
+    "this archive's base URL in --services-file",
+    valueKind('an http:// or https:// URL', parseUrl).optional(),
+  ),
   keepDays: flag(
     '<n>',
     'days to keep spans (default: 7)',

@@ -14,7 +14,9 @@ import type { ArchiveQuery } from './query.ts'
 import type { ReaderQuery } from './thread.ts'
 
 export type ArchiveRoutesOptions = {
-  readonly archive: Pick<Archive, 'store' | 'query' | 'status' | 'audit'>
+  readonly archive: Pick<Archive, 'store' | 'query' | 'status' | 'audit' | 'feed'>
+  /** The base URLs of the other archives that this one has caught up with. */
+  readonly copiedFrom?: () => readonly string[]
   readonly nowMs: () => number
   /** The largest export request, both before and after decompression. */
   readonly bodyBytesMax?: number

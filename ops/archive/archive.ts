@@ -5,6 +5,8 @@ import type { Worker } from 'node:worker_threads'
 import type { Log } from '../../server/process/log.ts'
 import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
 import { AuditService } from '../audit/service.ts'
+import { Feed } from './copies/feed.ts'
+import type { FeedPage } from './copies/page.ts'
 import { NO_HISTORY } from './history/history-store.ts'
 import { retentionOf } from './retention.ts'
 import { SCHEMA_VERSION } from './segment-schema.ts'
@@ -54,6 +56,9 @@ type Batch = Omit<Delivery, 'id'>
 
 export class Archive {
   readonly audit: AuditService
+  readonly feed = new Feed()
+  /** How often a file was found damaged or deleted. Copying starts over after each. */
+  losses = 0
   private readonly options: ArchiveOptions
   private readonly writer: Worker
   private readonly reader: Worker
@@ -99,7 +104,20 @@ export class Archive {
     })
     this.waitingBytes -= length
     if (batch.encoding !== 'writes') this.countResult(result)
+    if (result.type === 'stored' && (batch.encoding === 'writes' || result.hasRare))
+      await this.feed.publish()
     return result
+  }
+
+  /** Stores a page of another archive's feed. Resolves to false if the disk is full. */
+  async storeCopy(page: FeedPage): Promise<boolean> {
+    if (page.runs.length + page.batches.length + page.blocks.length === 0) return true
+    const id = this.nextId++
+    const result = await new Promise<StoreResult>(resolve => {
+      this.pendingStores.set(id, resolve)
+      this.postToWriter({ type: 'copy', id, page })
+    })
+    return result.type === 'stored'
   }
 
   async query(query: ReaderQuery): Promise<QueryResult> {
@@ -197,6 +215,7 @@ export class Archive {
         this.audit.observe(message.evidence)
         return
       case 'note':
+        this.losses += 1
         this.options.onNote(message.text)
         return
       case 'closed':

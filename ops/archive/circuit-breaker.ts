@@ -12,7 +12,7 @@ const COOLDOWN_MS = 5_000
 /** How long the caller of a probe waits. A response that arrives later still closes the breaker. */
 const PROBE_MS = 250
 
-const TIMED_OUT: Found<never> = {
+export const TIMED_OUT: Found<never> = {
   type: 'failed',
   code: 'timeout',
   reason: 'the archive did not respond in time',

@@ -1,5 +1,6 @@
 // The archive client of shardctl and the dashboard. Calls never reject: an unreachable archive, a
 // rejection or a malformed response is a result with a reason, because traces are only diagnostic.
+// With several archives it asks all of them, and merges their responses (merged/).
 
 import type { z } from 'zod'
 import { Connections } from '../../server/client/connections.ts'
@@ -7,7 +8,25 @@ import { readProblem } from '../../server/client/problem.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { type AuditReport, auditReport, type Violation, violation } from '../audit/report.ts'
+import { identityOf } from '../audit/violations.ts'
 import type { CircuitBreaker } from './circuit-breaker.ts'
+import {
+  mergeAudits,
+  mergeInstance,
+  mergeSpans,
+  mergeStatus,
+  spanIdOf,
+  spanUnion,
+} from './merged/answers.ts'
+import { combined, FanOut } from './merged/fan-out.ts'
+import {
+  CURSOR_JOINT,
+  type ListQuery,
+  MergedList,
+  type Paging,
+  type Placing,
+  uniqueBy,
+} from './merged/lists.ts'
 
 /** The default timeout of a call, which is longer than the archive spends on any search. */
 const TIMEOUT_MS = 2_000
@@ -76,109 +95,199 @@ export type ScanQuery = Interval &
 export type ArchiveClientOptions = {
   /** Base URL of the archive. */
   readonly url: string
+  /** Base URLs of the cluster's other archives. */
+  readonly others?: readonly string[]
   readonly token: string
   readonly timeoutMs?: number
   /**
-   * A breaker shared by all clients of one archive. Without one, every query to a hung archive
-   * waits for the full timeout.
+   * Base URL → a breaker that all clients share. Without one, every query to the only archive, if
+   * it hangs, waits for the full timeout.
    */
-  readonly breaker?: CircuitBreaker
+  readonly breakers?: ReadonlyMap<string, CircuitBreaker>
 }
 
 export class ArchiveClient {
   readonly url: string
   private readonly headers: Readonly<Record<string, string>>
   private readonly timeoutMs: number
-  private readonly breaker: CircuitBreaker | null
+  private readonly urls: readonly string[]
+  private readonly breakers: ArchiveClientOptions['breakers']
+  private readonly fanOut: FanOut
   private readonly connections = new Connections({ perNode: CONNECTIONS_MAX })
 
   constructor(options: ArchiveClientOptions) {
     this.url = options.url
     this.headers = { authorization: `Bearer ${options.token}` }
     this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS
-    this.breaker = options.breaker ?? null
+    this.urls = [options.url, ...(options.others ?? [])]
+    this.fanOut = new FanOut(options.token)
+    this.breakers = options.breakers
   }
 
   /** Fetches all spans of a trace. `traceId` has 32 hex digits. */
   trace(traceId: string): Promise<Found<shape.TraceAnswer>> {
-    return this.get(`/v1/traces/${encodeURIComponent(traceId)}`, {}, shape.traceAnswer)
+    return this.get(`/v1/traces/${encodeURIComponent(traceId)}`, shape.traceAnswer, mergeSpans)
   }
 
   instance(gid: number, slot: number): Promise<Found<shape.InstanceAnswer>> {
-    return this.get(`/v1/instances/${gid}/${slot}`, {}, shape.instanceAnswer)
+    return this.get(`/v1/instances/${gid}/${slot}`, shape.instanceAnswer, mergeInstance)
   }
 
   instances(query: InstancesQuery = {}): Promise<Found<shape.InstancesAnswer>> {
-    return this.get('/v1/instances', query, shape.instancesAnswer)
+    return this.list('/v1/instances', query, shape.instancesAnswer, 'instances', placeOfSpan)
   }
 
   handoffs(query: HandoffsQuery = {}): Promise<Found<shape.HandoffsAnswer>> {
-    return this.get('/v1/handoffs', query, shape.handoffsAnswer)
+    return this.list('/v1/handoffs', query, shape.handoffsAnswer, 'handoffs', placeOfHandoff)
   }
 
   handoff(config: number, shard: number): Promise<Found<shape.HandoffAnswer>> {
-    return this.get(`/v1/handoffs/${config}/${shard}`, {}, shape.handoffAnswer)
+    return this.get(`/v1/handoffs/${config}/${shard}`, shape.handoffAnswer, mergeSpans)
   }
 
   timeline(query: TimelineQuery = {}): Promise<Found<shape.TimelineAnswer>> {
-    return this.get('/v1/timeline', query, shape.timelineAnswer)
+    return this.list('/v1/timeline', query, shape.timelineAnswer, 'entries', placeOfSpan)
   }
 
   spans(query: SpansQuery = {}): Promise<Found<shape.SpansAnswer>> {
-    return this.get('/v1/spans', query, shape.spansAnswer)
+    return this.list('/v1/spans', query, shape.spansAnswer, 'spans', placeOfSpan)
   }
 
   /** Lists slow and failed requests. The result is `absent` if the archive is too old for this. */
   slowRequests(query: SlowRequestsQuery = {}): Promise<Found<shape.SlowRequestsAnswer>> {
-    return this.get('/v1/slow-requests', query, shape.slowRequestsAnswer)
+    return this.list('/v1/slow-requests', query, shape.slowRequestsAnswer, 'requests', placeOfSpan)
   }
 
   /**
    * Reads whole spans in storage order. The result is `absent` if the archive is too old for this.
+   * A page has up to `limit` spans of each archive, and may repeat those of another page.
    */
-  scan(query: ScanQuery = {}): Promise<Found<shape.ScanAnswer>> {
-    return this.get('/v1/archive/spans', query, shape.scanAnswer)
+  async scan(query: ScanQuery = {}): Promise<Found<shape.ScanAnswer>> {
+    const cursors = query.before?.split(CURSOR_JOINT) ?? []
+    const cursorOf = (url: string): string | undefined => cursors[this.urls.indexOf(url)]
+    const urls = this.urls.filter(url => cursorOf(url) !== '')
+    const pages = await this.fanOut.ask(urls, url =>
+      this.read(url, '/v1/archive/spans', { ...query, before: cursorOf(url) }, shape.scanAnswer),
+    )
+    const next = this.urls.map(url => {
+      const page = pages[urls.indexOf(url)]
+      return page?.type === 'found' ? (page.value.next ?? '') : ''
+    })
+    const gaps = pages.flatMap((page, at) =>
+      page.type === 'found' ? page.value.gaps : `${page.reason} (${urls[at]})`,
+    )
+    const found = combined(pages, (one, other) => ({
+      ...one,
+      spans: uniqueBy([...one.spans, ...other.spans], spanIdOf),
+    }))
+    return mapFound(found, page => ({
+      ...page,
+      gaps,
+      next: next.some(Boolean) ? next.join(CURSOR_JOINT) : null,
+    }))
   }
 
   request(traceId: string): Promise<Found<shape.RequestAnswer>> {
-    return this.get(`/v1/requests/${encodeURIComponent(traceId)}`, {}, shape.requestAnswer)
+    return this.get(
+      `/v1/requests/${encodeURIComponent(traceId)}`,
+      shape.requestAnswer,
+      (one, other) => ({
+        ...mergeSpans(one, other),
+        instances: spanUnion(one.instances, other.instances),
+        isPartial: one.isPartial || other.isPartial,
+      }),
+    )
   }
 
   status(): Promise<Found<shape.ArchiveStatus>> {
-    return this.get('/v1/archive/status', {}, shape.archiveStatus)
+    return this.get('/v1/archive/status', shape.archiveStatus, mergeStatus)
   }
 
   async audit(): Promise<Found<AuditReport>> {
-    const found = await this.get('/v1/audit', {}, auditReport)
+    const found = await this.get('/v1/audit', auditReport, mergeAudits)
     const reason = 'the archive runs an earlier release, which has no audit'
     return found.type === 'absent' ? { type: 'failed', code: 'odd', reason } : found
   }
 
-  acknowledge(id: number): Promise<Found<Violation>> {
-    return this.send('/v1/audit/acknowledge', { id }, violation, 'POST')
+  /** `id` is from `audit`. Archives that were cut off from each other may number it differently. */
+  async acknowledge(id: number): Promise<Found<Violation>> {
+    const post = (url: string, own: number): Promise<Found<Violation>> =>
+      this.send(url, '/v1/audit/acknowledge', { id: own }, violation, 'POST')
+    if (this.urls.length === 1) return post(this.url, id)
+    const merged = await this.audit()
+    if (merged.type !== 'found') return merged
+    const [wanted] = merged.value.violations.filter(one => one.id === id).map(identityOf)
+    const results = await this.fanOut.ask<Violation>(this.urls, async url => {
+      const found = await this.read(url, '/v1/audit', {}, auditReport)
+      if (found.type !== 'found') return found
+      const own = found.value.violations.find(one => identityOf(one) === wanted)
+      return own ? post(url, own.id) : { type: 'absent', reason: `there is no violation ${id}` }
+    })
+    return combined(results, one => one)
   }
 
-  close(): Promise<void> {
-    return this.connections.close()
+  async close(): Promise<void> {
+    await Promise.all([this.connections.close(), this.fanOut.close()])
   }
 
-  private get<T extends z.ZodType>(
+  private async get<T>(
+    path: string,
+    schema: z.ZodType<T>,
+    merge: NoInfer<(one: T, other: T) => T>,
+  ): Promise<Found<T>> {
+    return combined(
+      await this.fanOut.ask(this.urls, url => this.read(url, path, {}, schema)),
+      merge,
+    )
+  }
+
+  private async list<Field extends string, T extends Paging & Record<Field, unknown[]>>(
+    path: string,
+    query: ListQuery,
+    schema: z.ZodType<T>,
+    field: Field,
+    placing: NoInfer<Placing<T[Field][number]>>,
+  ): Promise<Found<T>> {
+    if (this.urls.length === 1 && !query.before?.includes(CURSOR_JOINT))
+      return this.read(this.url, path, query, schema)
+    const list = new MergedList(query, placing)
+    const parts = await this.fanOut.ask(this.urls, url =>
+      list.read(async part =>
+        mapFound(await this.read(url, path, part, schema), page => ({
+          ...page,
+          rows: page[field],
+        })),
+      ),
+    )
+    const found = combined(
+      parts.map(part => mapFound(part, one => [one])),
+      (one, other) => [...one, ...other],
+    )
+    return mapFound(found, all => {
+      const { rows, ...paging } = list.merge(all)
+      return schema.parse({ [field]: rows, ...paging })
+    })
+  }
+
+  private read<T extends z.ZodType>(
+    url: string,
     path: string,
     query: Readonly<Record<string, string | number | boolean | undefined>>,
     schema: T,
   ): Promise<Found<z.output<T>>> {
-    const send = () => this.send(path, query, schema)
-    return this.breaker === null ? send() : this.breaker.call(send)
+    const send = () => this.send(url, path, query, schema)
+    return this.breakers?.get(url)?.call(send) ?? send()
   }
 
   private async send<T extends z.ZodType>(
+    url: string,
     path: string,
     query: Readonly<Record<string, string | number | boolean | undefined>>,
     schema: T,
     method: 'GET' | 'POST' = 'GET',
   ): Promise<Found<z.output<T>>> {
     const request = { method, path: path + queryText(query), headers: this.headers } as const
-    const response = await this.connections.exchange(this.url, request, {
+    const response = await this.connections.exchange(url, request, {
       timeoutMs: this.timeoutMs,
     })
     if (response.type === 'failed') {
@@ -200,6 +309,20 @@ export class ArchiveClient {
     if (response.status === 404) return { type: 'absent', reason: detail }
     return { type: 'failed', code: 'refused', reason: detail }
   }
+}
+
+function mapFound<T, U>(found: Found<T>, change: (value: T) => U): Found<U> {
+  return found.type === 'found' ? { type: 'found', value: change(found.value) } : found
+}
+
+const placeOfSpan: Placing<
+  Pick<shape.SpanLine, 'traceId' | 'spanId' | 'startMicros' | 'durationMicros'>
+> = span => ({ ...span, id: spanIdOf(span) })
+
+/** An archive lists a handoff at its newest span. */
+const placeOfHandoff: Placing<shape.HandoffLine> = line => {
+  const starts = [line, line.giver, line.taker].map(one => one?.startMicros ?? 0)
+  return { ...line, startMicros: Math.max(...starts), id: `${line.config}.${line.shard}` }
 }
 
 function queryText(query: Readonly<Record<string, string | number | boolean | undefined>>): string {

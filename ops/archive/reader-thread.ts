@@ -1,6 +1,7 @@
 // The reader thread: executes queries one at a time, each within a time budget (query.ts).
 
 import { parentPort, workerData } from 'node:worker_threads'
+import { readPage } from './copies/page.ts'
 import { readHistory } from './history/history-store.ts'
 import { QUERY_MS_MAX, runQuery } from './query.ts'
 import { Search, timeUpAfter } from './search.ts'
@@ -28,7 +29,9 @@ function execute({ id, query }: Extract<ToReader, { readonly type: 'query' }>): 
     const found =
       query.type === 'keyHistory'
         ? readHistory(workerData, query, timeUpAfter(QUERY_MS_MAX))
-        : runQuery(search, query)
+        : query.type === 'feed'
+          ? readPage(workerData.folder, search, query.after)
+          : runQuery(search, query)
     return { type: 'answer', id, json: found === null ? null : JSON.stringify(found) }
   } catch (error) {
     return { type: 'failed', id, reason: error instanceof Error ? error.message : String(error) }

@@ -59,6 +59,10 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
 const OWN_NAMES: ReadonlySet<string> = new Set(Object.values(SPAN))
 const STATUS_ERROR = 2
 
+export function isRare({ name }: OtlpSpan): boolean {
+  return RARE_NAMES.has(name)
+}
+
 export function isReserved(name: RetentionClass): name is ReservedClass {
   return name in SHARES
 }

@@ -68,7 +68,7 @@ const BLOCKS_WALKED_MAX = 128
 
 export class SegmentReader {
   readonly number: number
-  private readonly db: Db
+  readonly db: Db
   /** Cached by SQL text. Query values must be bound parameters, or the cache would grow forever. */
   private readonly statements = new Map<string, Database.Statement<(number | string)[], Row>>()
   private readonly blocks = new Map<number, Block>()

@@ -3,6 +3,7 @@
 
 import { Worker } from 'node:worker_threads'
 import type { Evidence } from '../audit/evidence.ts'
+import type { FeedCursor, FeedPage } from './copies/page.ts'
 import type { HistoryUsage } from './history/history-store.ts'
 import type { HistoryQuery } from './history/lookup.ts'
 import type { ArchiveQuery } from './query.ts'
@@ -30,7 +31,7 @@ export type Delivery = {
 
 export type DeliveryResult =
   /** The batch is written. `rejected` includes its malformed spans, and `reason` says why. */
-  | ({ readonly type: 'stored'; readonly reason: string } & Stored)
+  | ({ readonly type: 'stored'; readonly reason: string; readonly hasRare?: boolean } & Stored)
   | { readonly type: 'bad'; readonly isTooLarge: boolean; readonly reason: string }
   | { readonly type: 'noRoom' }
 
@@ -43,6 +44,7 @@ export type WriterData = Bounds & {
 
 export type ToWriter =
   | { readonly type: 'store'; readonly delivery: Delivery }
+  | { readonly type: 'copy'; readonly id: number; readonly page: FeedPage }
   | { readonly type: 'close' }
 
 export type FromWriter =
@@ -60,7 +62,10 @@ export type FromWriter =
   | { readonly type: 'note'; readonly text: string }
   | { readonly type: 'closed' }
 
-export type ReaderQuery = ArchiveQuery | ({ readonly type: 'keyHistory' } & HistoryQuery)
+export type ReaderQuery =
+  | ArchiveQuery
+  | ({ readonly type: 'keyHistory' } & HistoryQuery)
+  | { readonly type: 'feed'; readonly after: FeedCursor }
 
 export type ToReader =
   | { readonly type: 'segments'; readonly segments: readonly ReadableSegment[] }

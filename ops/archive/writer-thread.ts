@@ -4,13 +4,21 @@
 import { parentPort, workerData } from 'node:worker_threads'
 import { gunzipSync } from 'node:zlib'
 import { DecodeError } from '../../server/base/bytes.ts'
-import { BadBody, BODY_BYTES_MAX, type Received } from '../../server/telemetry/otlp/otlp-span.ts'
+import {
+  BadBody,
+  BODY_BYTES_MAX,
+  type OtlpSpan,
+  type Received,
+} from '../../server/telemetry/otlp/otlp-span.ts'
 import { evidenceIn } from '../audit/evidence.ts'
+import type { FeedPage } from './copies/page.ts'
 import { HistoryStore } from './history/history-store.ts'
 import { decodeJsonSpans } from './otlp-json.ts'
 import { ProtobufDecoder } from './otlp-protobuf.ts'
+import { classOf, isRare } from './retention.ts'
 import { DiskFull, SegmentStore, type Stored } from './segment-store.ts'
 import { withSender } from './sender.ts'
+import { Block, DamagedBlock } from './span-block.ts'
 import {
   type Delivery,
   type DeliveryResult,
@@ -30,6 +38,15 @@ const BATCH_BYTES = 1024 * 1024
 const HELD_BYTES_MAX = 32 * 1024 * 1024
 /** The interval between checks for expired segments. */
 const MAINTENANCE_MS = 5_000
+
+const STORED: DeliveryResult = {
+  type: 'stored',
+  reason: '',
+  stored: 0,
+  duplicate: 0,
+  expired: 0,
+  rejected: 0,
+}
 
 type Decoded = { readonly id: number; readonly received: Received; readonly bytes: number }
 type Result = { readonly id: number; readonly result: DeliveryResult }
@@ -61,6 +78,8 @@ class Writer {
 
   onMessage(message: ToWriter): void {
     if (message.type === 'close') return this.close()
+    if (message.type === 'copy')
+      return post({ type: 'writesStored', id: message.id, result: this.storeCopy(message.page) })
     if (message.delivery.encoding === 'writes') {
       const { id, body } = message.delivery
       return post({ type: 'writesStored', id, result: this.storeWrites(body) })
@@ -132,7 +151,11 @@ class Writer {
       const count = counts[at] ?? { stored: 0, duplicate: 0, expired: 0, rejected: 0 }
       const rejected = count.rejected + received.rejected
       const reason = received.reason || reasonOf(count)
-      return { id, result: { type: 'stored', ...count, rejected, reason } }
+      const hasRare = received.spans.some(isRare)
+      return {
+        id,
+        result: { type: 'stored', ...count, rejected, reason, ...(hasRare && { hasRare }) },
+      }
     })
   }
 
@@ -152,12 +175,31 @@ class Writer {
   private storeWrites(body: Uint8Array): DeliveryResult {
     try {
       this.history.append(body)
-      return { type: 'stored', reason: '', stored: 0, duplicate: 0, expired: 0, rejected: 0 }
+      return STORED
     } catch (error) {
       if (error instanceof DiskFull) return { type: 'noRoom' }
       if (!(error instanceof DecodeError)) throw error
       return { type: 'bad', isTooLarge: false, reason: `not a batch of writes: ${error.message}` }
     }
+  }
+
+  /** Copied spans are no evidence for the audit, which goes by the order in which nodes send. */
+  private storeCopy({ runs, batches, blocks }: FeedPage): DeliveryResult {
+    const bytesOf = ({ data }: { readonly data: string }): Buffer => Buffer.from(data, 'base64')
+    try {
+      this.history.appendCopies(
+        runs.map(run => ({ ...run, data: () => bytesOf(run) })),
+        batches.map(bytesOf),
+      )
+      if (blocks.length === 0) return STORED
+      this.store.store(blocks.map(block => notableIn(bytesOf(block))))
+    } catch (error) {
+      if (!(error instanceof DiskFull)) throw error
+      return { type: 'noRoom' }
+    }
+    this.maintain()
+    post({ type: 'segments', segments: this.store.segments() })
+    return STORED
   }
 
   private maintainHistory(): void {
@@ -176,6 +218,16 @@ class Writer {
     this.store.close()
     post({ type: 'closed' })
     process.exit(0) // in a worker, this ends only the thread
+  }
+}
+
+/** A damaged block has no spans that its own archive could read either. */
+function notableIn(block: Buffer): readonly OtlpSpan[] {
+  try {
+    return new Block(block).spans().filter(span => classOf(span) !== 'ordinary')
+  } catch (error) {
+    if (!(error instanceof DamagedBlock)) throw error
+    return []
   }
 }
 

@@ -9,6 +9,7 @@ import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { Auditor, type SavedAudit, savedAudit } from './auditor.ts'
 import type { Evidence } from './evidence.ts'
 import type { AuditReport, Violation } from './report.ts'
+import type { SavedViolation } from './violations.ts'
 
 const FILE = 'audit.json'
 const UNREADABLE = `${FILE}.unreadable`
@@ -44,6 +45,17 @@ export class AuditService {
       this.log('error', 'the audit found a violation', { id, check, summary })
     }
     if (found.length > 0) this.save()
+  }
+
+  get violations(): readonly SavedViolation[] {
+    return this.auditor.violations.state.list
+  }
+
+  /** Takes over the violations of another archive. */
+  adopt(violations: readonly SavedViolation[]): void {
+    if (violations.filter(one => this.auditor.violations.adopt(one)).length === 0) return
+    this.isDirty = true
+    this.save()
   }
 
   acknowledge(id: number, by: string): Violation | null {

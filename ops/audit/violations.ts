@@ -21,6 +21,8 @@ export const savedViolations = z.object({
   omitted: z.number(),
 })
 
+export type SavedViolation = z.infer<typeof savedViolations>['list'][number]
+
 export class Violations {
   readonly state: z.infer<typeof savedViolations>
 
@@ -61,6 +63,28 @@ export class Violations {
     return violation.parse(found)
   }
 
+  /** Takes over another archive's violation or its acknowledgement. Returns whether it was news. */
+  adopt(theirs: SavedViolation): boolean {
+    const { state } = this
+    const alike = state.list.filter(({ check }) => check === theirs.check)
+    const own = alike.find(one => identityOf(one) === identityOf(theirs))
+    if (own !== undefined) {
+      const isNews = isOpen(own) && !isOpen(theirs)
+      own.acknowledged ??= theirs.acknowledged
+      own.occurrences = Math.max(own.occurrences, theirs.occurrences)
+      own.lastAt = Math.max(own.lastAt, theirs.lastAt)
+      return isNews
+    }
+    if (alike.length >= VIOLATIONS_MAX) {
+      const closed = alike.find(one => !isOpen(one))
+      if (closed === undefined || !isOpen(theirs)) return false
+      state.list.splice(state.list.indexOf(closed), 1)
+    }
+    state.lastId = Math.max(state.lastId + 1, theirs.id)
+    state.list.push({ ...theirs, id: state.lastId })
+    return true
+  }
+
   countOpen(check: Check): number {
     return this.state.list.filter(one => one.check === check && isOpen(one)).length
   }
@@ -69,6 +93,11 @@ export class Violations {
     const list = this.state.list.map(({ subject: _, ...one }) => one)
     return list.sort((a, b) => Number(isOpen(b)) - Number(isOpen(a)) || b.id - a.id)
   }
+}
+
+/** Equal for the copies of one violation in two archives. */
+export function identityOf({ check, firstAt, summary }: Violation): string {
+  return `${check} ${firstAt} ${summary}`
 }
 
 export function isOpen({ acknowledged }: Violation): boolean {

@@ -8,7 +8,7 @@ import { registeredMachines } from '../views/reach/registered-machines.ts'
 import { waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
 import { HealthMonitor } from './monitor.ts'
 import { verdictOnEntry, withDoubt, withoutUnreached } from './reach.ts'
-import { hasExpired, roleOf, scrape, selecting, serviceTarget, type Target } from './scrape.ts'
+import { archiveTargets, hasExpired, roleOf, scrape, selecting, type Target } from './scrape.ts'
 import { unknown, type Verdict, verdictOf } from './verdict.ts'
 import { verdictOnWaiting, withWaiting } from './waiting.ts'
 
@@ -29,7 +29,11 @@ const NODES_QUERIED_MAX = 12
  * until it is confirmed or gone (see conditions.ts).
  */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
-  const { replicas, archive, isUnlisted } = await discover(options)
+  const {
+    replicas,
+    archives = [options.archive ?? []].flat(),
+    isUnlisted,
+  } = await discover(options)
   const { entries = [] } = options
   const waiting = isUnlisted || replicas.length === 0 ? await waitingAt(entries) : []
   if (waiting.length > 0 && waiting.length === new Set(entries).size)
@@ -40,9 +44,9 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
     const verdict = await verdictOnEntry(entry, options.token)
     if (verdict !== null) return verdict
   }
-  const found = withWaiting(await verdictOn(replicas, archive, options), waiting)
+  const found = withWaiting(await verdictOn(replicas, archives, options), waiting)
   const verdict = isUnlisted && options.nodes.length > 0 ? withSilentNodes(found) : found
-  if (archive !== null) return verdict
+  if (archives.length > 0) return verdict
   const note = unknown({
     condition: 'NoArchive',
     level: 'note',
@@ -68,7 +72,7 @@ function withSilentNodes(verdict: Verdict): Verdict {
 
 async function verdictOn(
   replicas: readonly Target[],
-  archive: string | null,
+  archives: readonly string[],
   observer: Observer,
 ): Promise<Verdict> {
   const { token } = observer
@@ -79,7 +83,7 @@ async function verdictOn(
       unknown({ condition: 'NoGroups', text: 'No node listed the cluster.', action, since }),
     ])
   }
-  const listed = replicas.concat(archive === null ? [] : serviceTarget('archive', archive))
+  const listed = replicas.concat(archiveTargets(archives))
   const shardmasters = replicas.filter(({ gid }) => gid === 0).map(({ url }) => url)
   const machines = await registeredMachines(shardmasters, token)
   const names = new Names(listed, machines)
@@ -116,9 +120,9 @@ async function verdictOn(
 }
 
 /** Lists the replicas and the archive. If no node responds, returns those that were given. */
-async function discover({ shardmasters, nodes, archive, token }: HealthCheckOptions): Promise<{
+async function discover({ shardmasters, nodes, token }: HealthCheckOptions): Promise<{
   readonly replicas: readonly Target[]
-  readonly archive: string | null
+  readonly archives?: readonly string[]
   /** No node listed the cluster, so `replicas` are the given shardmasters. */
   readonly isUnlisted?: true
 }> {
@@ -137,19 +141,18 @@ async function discover({ shardmasters, nodes, archive, token }: HealthCheckOpti
     // The nodes' groups are unknown, but a handshake can still tell why none lists the cluster.
     const given = nodes.slice(0, NODES_QUERIED_MAX).map(({ url }, id) => targetOf(url, 0, id))
     const results = await Promise.all(given.map(one => scrape(one, { token })))
-    return { replicas: results.some(hasExpired) ? given : [], archive }
+    return { replicas: results.some(hasExpired) ? given : [] }
   }
   if (listed === null)
     return {
       replicas: shardmasters.map((url, id) => targetOf(url, 0, id)),
-      archive,
       isUnlisted: true,
     }
-  const current = listed.find(({ labels }) => labels.role === 'archive')
+  const archives = listed.filter(({ labels }) => labels.role === 'archive').map(urlOfTarget)
   return {
     replicas: listed
       .filter(isNode)
       .map(one => targetOf(urlOfTarget(one), Number(one.labels.group), Number(one.labels.replica))),
-    archive: current === undefined ? archive : urlOfTarget(current),
+    ...(archives.length > 0 && { archives }),
   }
 }

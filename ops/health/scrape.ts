@@ -37,6 +37,15 @@ export function serviceTarget(role: 'archive' | 'dashboard', url: string): Targe
   return { url, name: `the ${role}`, role, gid: 0, replica: 0 }
 }
 
+/** Numbered as in `/v1/targets`. */
+export function archiveTargets(urls: readonly string[]): readonly Target[] {
+  return urls.map((url, replica) => {
+    const target = serviceTarget('archive', url)
+    const name = urls.length > 1 ? `${target.name} at ${new URL(url).host}` : target.name
+    return { ...target, name, replica }
+  })
+}
+
 export function roleOf(gid: number): Target['role'] {
   return gid === 0 ? 'shardmaster' : 'shardkv'
 }

@@ -11,7 +11,7 @@ export type Following = Pick<AddressBook, 'shardmasters' | 'groups' | 'stop'>
  * `options.folder` must exist.
  */
 export async function followCluster(
-  process: string,
+  process: string | (() => readonly [string, ...string[]]),
   tokens: AcceptedTokens,
   options: AddressBookOptions,
 ): Promise<Following> {
@@ -19,7 +19,8 @@ export async function followCluster(
   tokens.keepIn(folder)
   const book = new AddressBook(options)
   const shardmasters = (): readonly string[] => book.shardmasters()
-  const who = { names: () => [process], cluster: null, usesArchive: false }
+  const names = typeof process === 'string' ? () => [process] : process
+  const who = { names, cluster: null, usesArchive: false }
   const follower = new TokenFollower({ ...who, tokens, shardmasters, credential, log })
   await follower.start()
   const stop = (): void => {

@@ -76,20 +76,24 @@ export async function addMachines(bundle: Bundle, shardmasters: ShardmasterClien
 
 export async function addArchive(
   bundle: Bundle,
-  url: string,
+  [url, ...others]: readonly [string, ...string[]],
   access: Access,
   selection: TraceSelection,
 ): Promise<void> {
-  const archive = new ArchiveClient({ url, ...access })
-  const copy = (path: string, name: string): Promise<void> =>
-    bundle.attempt(name, async () => bundle.addText(name, await textAt(url, path, access)))
+  const archive = new ArchiveClient({ url, others, ...access })
+  const copy = (path: string, file: string): Promise<void>[] =>
+    [url, ...others].map((base, at) => {
+      const name = `archive/${at === 0 ? '' : `${at + 1}-`}${file}`
+      return bundle.attempt(name, async () =>
+        bundle.addText(name, await textAt(base, path, access)),
+      )
+    })
   try {
     const status = await archive.status()
     if (status.type !== 'found') throw new Error(`${status.reason} (${url})`)
     await bundle.addJson('archive/status.json', status.value)
     await bundle.addText('archive/retention.txt', retentionText(status.value, Date.now()))
-    await copy('/metrics', 'archive/metrics.txt')
-    await copy('/v1/audit', 'archive/audit.json')
+    await Promise.all([...copy('/metrics', 'metrics.txt'), ...copy('/v1/audit', 'audit.json')])
     await bundle.attempt('traces', () => addTraces(bundle, archive, selection))
   } finally {
     await archive.close()

@@ -38,13 +38,12 @@ async function copyClass(
   { limit, ...query }: ScanQuery & { readonly limit: number },
 ): Promise<ReadonlySet<string>> {
   const gaps = new Set<string>()
-  let spansLeft = limit
+  const ids = new Set<string>()
   for await (const page of scanPages(archive, query)) {
-    for (const span of page.spans.slice(0, spansLeft).map(redactSpan))
-      if (span !== null) file.add(span)
+    const wanted = page.spans.filter(span => ids.add(span.traceId + span.spanId).size <= limit)
+    for (const span of wanted.map(redactSpan)) if (span !== null) file.add(span)
     for (const gap of page.gaps) gaps.add(gap)
-    spansLeft -= page.spans.length
-    if (spansLeft >= 0) continue
+    if (ids.size <= limit) continue
     file.note('truncated', `only the latest ${limit} ${query.class} spans`)
     break
   }

@@ -80,7 +80,7 @@ async function collect(bundle: Bundle, session: Session, selection: TraceSelecti
     bundle.attempt('archive', async () => {
       if (!(await locateArchive(session)) || session.archiveUrl === null)
         throw new Error('pass --archive to include traces')
-      await addArchive(bundle, session.archiveUrl, access, selection)
+      await addArchive(bundle, [session.archiveUrl, ...session.otherArchives], access, selection)
     }),
   ])
 }

@@ -274,10 +274,10 @@ export async function withArchive(
   work: (archive: ArchiveClient) => Promise<number>,
 ): Promise<number> {
   await locateArchive(session)
-  const { archiveUrl, token, timeoutMs } = session
+  const { archiveUrl, otherArchives: others, token, timeoutMs } = session
   if (archiveUrl === null)
     throw new Error('the cluster lists no trace archive, or does not respond: pass --archive')
-  const archive = new ArchiveClient({ url: archiveUrl, token, timeoutMs })
+  const archive = new ArchiveClient({ url: archiveUrl, others, token, timeoutMs })
   try {
     return await work(archive)
   } finally {

@@ -6,7 +6,7 @@ import * as z from 'zod'
 import { parseBaseUrl } from '../process/flag-values.ts'
 import { describe } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
-import type { ServiceUrls } from '../shardmaster/fleet/report.ts'
+import { type ServiceUrls, urlsOf } from '../shardmaster/fleet/report.ts'
 import { reloadedFile } from './reloaded-file.ts'
 
 const url = z.string().refine(text => parseBaseUrl(text) !== null, 'not a base URL')
@@ -54,14 +54,17 @@ export function followServices(
   return reloadedFile(file, read, onError)
 }
 
-/** Returns a function that gives the archive's base URL: from the file, or else `archive`. */
+/** Returns a function that gives the archives' base URLs: from the file, or else `archive`. */
 export function followArchive(
   flags: {
     readonly servicesFile?: string | null | undefined
     readonly archive?: string | null | undefined
   },
   log: Log,
-): () => string | null {
+): () => readonly string[] {
   const services = followServices(flags.servicesFile, log)
-  return () => services().archive ?? flags.archive ?? null
+  return () => {
+    const listed = urlsOf(services(), 'archive')
+    return listed.length > 0 ? listed : [flags.archive ?? []].flat()
+  }
 }

@@ -3,6 +3,8 @@
 import type { Mutant } from './mutant.ts'
 
 const EVENTS = 'test/server/paxos/events.test.ts'
+const COPIES = 'test/ops/archive/copies.test.ts'
+const FLEET = 'test/server/shardmaster/fleet'
 const KEY_HISTORY = 'test/ops/archive/key-history.test.ts'
 
 export const HISTORY_MUTANTS: readonly Mutant[] = [
@@ -55,6 +57,36 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     find: '        this.held.release()\n',
     replace: '',
     by: { file: 'test/server/telemetry/handoffs.test.ts', test: 'a follower exports no' },
+  },
+
+  // Key history and rare spans outlive a machine.
+  {
+    name: 'last-complete-copy-removed',
+    file: 'server/shardmaster/fleet/controller-services.ts',
+    find: 'reportOf(one)?.copiedFrom?.includes(url)',
+    replace: 'reportOf(one) !== undefined',
+    by: { file: `${FLEET}/services.test.ts`, test: 'the last complete copy' },
+  },
+  {
+    name: 'second-copy-below-version-5',
+    file: 'server/shardmaster/fleet/step-effects.ts',
+    find: 'hasCopies && keeps',
+    replace: 'keeps',
+    by: { file: `${FLEET}/registry.test.ts`, test: 'by seniority' },
+  },
+  {
+    name: 'archive-copy-trusts-a-reused-id',
+    file: 'ops/archive/copies/page.ts',
+    find: ' || crc32(last.data) !== checksum',
+    replace: '',
+    by: { file: COPIES, test: 'across compactions' },
+  },
+  {
+    name: 'archive-copy-not-awaited',
+    file: 'ops/archive/copies/feed.ts',
+    find: 'this.confirmed >= version',
+    replace: 'this.confirmed >= version - 1',
+    by: { file: COPIES, test: 'acknowledged once it is copied' },
   },
 
   // A key's history lists each change of its value, or a gap.

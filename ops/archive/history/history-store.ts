@@ -2,15 +2,18 @@
 // as they arrive, and compacted into `runs` (runs.ts) once there are enough for long runs. A lookup
 // reads the runs of one shard, and the bodies that are not compacted yet.
 
+import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DecodeError } from '../../../server/base/bytes.ts'
+import { groupBy } from '../../../server/shardmaster/fleet/controller-survey.ts'
 import type { ArchivedHistory } from '../../../server/telemetry/history/history-model.ts'
 import {
   checkRecords,
   decodeBatches,
   type WriteBatch,
 } from '../../../server/telemetry/history/write-batch.ts'
+import { RecentMap } from '../../audit/recent-map.ts'
 import { attemptWrite, isDamage } from '../segment-folder.ts'
 import {
   bytesOf,
@@ -22,9 +25,11 @@ import {
 } from '../segment-schema.ts'
 import type { SegmentStoreOptions } from '../segment-store.ts'
 import { type HistoryQuery, lookUp } from './lookup.ts'
-import { type RunBounds, runsOf } from './runs.ts'
+import { isCovered, type Run, type RunBounds, runsOf } from './runs.ts'
 
 export type HistoryUsage = { readonly bytes: number; readonly oldestMs: number | null }
+
+type StoredRun = Run & { readonly storedMs: number }
 
 export const NO_HISTORY: HistoryUsage = { bytes: 0, oldestMs: null }
 /** The most of the archive's space that the history takes. Ordinary spans use what it leaves. */
@@ -34,6 +39,8 @@ const FILE = 'key-history.db'
 const SUFFIXES = ['', '-wal', '-shm']
 /** A lookup parses all uncompacted bodies, which these bounds keep to a few milliseconds. */
 const UNCOMPACTED = { bytes: 8 * 1024 * 1024, bodies: 4_096, ms: 600_000 }
+/** A compaction spares bodies this new. An archive that lacks one would copy whole runs for it. */
+const SPARED_MS = 1_000
 
 /** `storedMs` is the archive's time. All runs of one compaction share it, and are evicted together. */
 const MIGRATIONS = [
@@ -48,6 +55,7 @@ const MIGRATIONS = [
    CREATE INDEX runs_by_age ON runs (storedMs);`,
 ]
 const BOUNDS = ['shard', 'gid', 'secretId', 'epoch', 'base', 'last', 'firstMs', 'lastMs'] as const
+const INSERT_RUN = `INSERT INTO runs VALUES (NULL, ?, ${BOUNDS.map(() => '?')}, ?)`
 const OLDEST_RUN = 'SELECT min(storedMs) FROM runs'
 const OLDEST_BATCH = 'SELECT storedMs FROM batches ORDER BY id LIMIT 1'
 
@@ -61,11 +69,13 @@ export class HistoryStore {
   /** Null until there is something to store. */
   private db: Db | null = null
   private uncompacted = { bytes: 0, bodies: 0 }
+  /** The digests of the latest bodies, which come back from the archives that have copied them. */
+  private readonly digests = new RecentMap<string, true>(2 * UNCOMPACTED.bodies)
 
   /** The caller must hold the folder's lock, as a SegmentStore does. */
   constructor(options: SegmentStoreOptions) {
     this.options = options
-    this.path = join(options.folder, FILE)
+    this.path = historyPath(options.folder)
     this.bytesMax = options.bytesMax * HISTORY_SHARE
     this.uncompactedBytesMax = Math.min(UNCOMPACTED.bytes, this.bytesMax / 8)
   }
@@ -78,7 +88,21 @@ export class HistoryStore {
       db.prepare('INSERT INTO batches VALUES (NULL, ?, ?)').run(this.options.nowMs(), body)
       this.uncompacted.bytes += body.length
       this.uncompacted.bodies += 1
+      this.digests.set(digestOf(body), true)
     })
+  }
+
+  /** Stores those of another archive's runs and bodies that add something. Throws DiskFull. */
+  appendCopies(runs: readonly StoredRun[], bodies: readonly Buffer[]): void {
+    if (runs.length > 0) this.write(db => db.transaction(() => this.insertCopies(db, runs))())
+    for (const body of bodies) {
+      try {
+        if (!this.digests.has(digestOf(body))) this.append(body)
+      } catch (error) {
+        // The other archive quarantines its damaged file at its next compaction.
+        if (!(error instanceof DecodeError)) throw error
+      }
+    }
   }
 
   /** Evicts and compacts as needed. Throws DiskFull. */
@@ -108,13 +132,34 @@ export class HistoryStore {
   }
 
   private compact(db: Db, storedMs: number): void {
-    const insert = db.prepare(`INSERT INTO runs VALUES (NULL, ?, ${BOUNDS.map(() => '?')}, ?)`)
-    const runs = runsOf(batchesIn(db))
+    const insert = db.prepare(INSERT_RUN)
+    const isRecent = `storedMs > ${this.options.nowMs() - SPARED_MS}`
+    const canSpare = uncompactedIn(db, isRecent).bytes < this.uncompacted.bytes / 2
+    const isDue = canSpare ? `NOT ${isRecent}` : 'TRUE'
+    const runs = runsOf(bodiesIn(db, isDue).flatMap(decodeBatches))
     db.transaction(() => {
-      db.exec('DELETE FROM batches')
+      db.exec(`DELETE FROM batches WHERE ${isDue}`)
       for (const run of runs) insert.run(storedMs, ...BOUNDS.map(name => run[name]), run.data())
     })()
-    this.uncompacted = { bytes: 0, bodies: 0 }
+    this.uncompacted = uncompactedIn(db)
+  }
+
+  private insertCopies(db: Db, runs: readonly StoredRun[]): void {
+    // Not a migration, so that earlier releases still open the file.
+    db.exec('CREATE INDEX IF NOT EXISTS runs_by_version ON runs (shard, last, base)')
+    const insert = db.prepare(INSERT_RUN)
+    const overlapping = db.prepare<[number, number, number], RunBounds>(
+      `SELECT ${BOUNDS} FROM runs WHERE shard = ? AND last >= ? AND base <= ?`,
+    )
+    // Runs that would be evicted at once are left out, or two archives would trade them for ever.
+    const oldestMs = bytesOf(db) > 0.9 * this.bytesMax ? (numberOf(db, OLDEST_RUN) ?? 0) : 0
+    const sinceMs = Math.max(oldestMs, this.options.nowMs() - this.options.ageMsMax)
+    const recent = groupBy(runsOf(batchesIn(db)), ({ shard }) => shard)
+    for (const run of runs.filter(({ storedMs }) => storedMs >= sinceMs)) {
+      const own = overlapping.all(run.shard, run.base, run.last).concat(recent.get(run.shard) ?? [])
+      if (!isCovered(run, own))
+        insert.run(run.storedMs, ...BOUNDS.map(name => run[name]), run.data())
+    }
   }
 
   private evict(db: Db): void {
@@ -161,10 +206,9 @@ export class HistoryStore {
     const options = { sync: this.options.sync, bytesMax: this.uncompactedBytesMax }
     const db = openSegment(this.path, { ...options, migrations: MIGRATIONS, canShrink: true })
     this.db = db
-    this.uncompacted = {
-      bytes: numberOf(db, 'SELECT sum(length(data)) FROM batches') ?? 0,
-      bodies: numberOf(db, 'SELECT count(*) FROM batches') ?? 0,
-    }
+    this.uncompacted = uncompactedIn(db)
+    this.digests.clear()
+    for (const body of bodiesIn(db)) this.digests.set(digestOf(body), true)
     return db
   }
 }
@@ -175,7 +219,7 @@ export function readHistory(
   query: HistoryQuery,
   isTimeUp: () => boolean,
 ): ArchivedHistory {
-  const path = join(folder, FILE)
+  const path = historyPath(folder)
   const retention = { oldestMs: null, ageMsMax: Math.round(ageMsMax) }
   const db = existsSync(path) ? openForReading(path) : null
   try {
@@ -195,9 +239,28 @@ export function readHistory(
   }
 }
 
+export function historyPath(folder: string): string {
+  return join(folder, FILE)
+}
+
 function batchesIn(db: Db): readonly WriteBatch[] {
-  const bodies = db.prepare<[], Buffer>('SELECT data FROM batches ORDER BY id').pluck().all()
-  return bodies.flatMap(decodeBatches)
+  return bodiesIn(db).flatMap(decodeBatches)
+}
+
+function bodiesIn(db: Db, condition = 'TRUE'): readonly Buffer[] {
+  const sql = `SELECT data FROM batches WHERE ${condition} ORDER BY id`
+  return db.prepare<[], Buffer>(sql).pluck().all()
+}
+
+function uncompactedIn(db: Db, condition = 'TRUE'): { bytes: number; bodies: number } {
+  return {
+    bytes: numberOf(db, `SELECT sum(length(data)) FROM batches WHERE ${condition}`) ?? 0,
+    bodies: numberOf(db, `SELECT count(*) FROM batches WHERE ${condition}`) ?? 0,
+  }
+}
+
+function digestOf(body: Uint8Array): string {
+  return hash('sha256', body, 'base64')
 }
 
 function oldestMs(db: Db): number | null {

@@ -55,6 +55,20 @@ export function runsOf(batches: readonly WriteBatch[], only: number | null = nul
   return runs
 }
 
+/** Whether these runs of its shard have all its versions, and the touches at both of its ends. */
+export function isCovered(run: RunBounds, others: readonly RunBounds[]): boolean {
+  const alike = others
+    .filter(
+      ({ gid, secretId, epoch }) =>
+        gid === run.gid && secretId === run.secretId && epoch === run.epoch,
+    )
+    .sort((one, other) => one.base - other.base)
+  let reached = run.base
+  for (const { base, last } of alike) if (base <= reached) reached = Math.max(reached, last)
+  const hasTime = (ms: number): boolean => alike.some(one => one.firstMs <= ms && ms <= one.lastMs)
+  return reached >= run.last && hasTime(run.firstMs) && hasTime(run.lastMs)
+}
+
 class RunBuilder implements Run {
   readonly shard: number
   readonly gid: number

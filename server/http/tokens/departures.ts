@@ -6,7 +6,7 @@ import { urlAt } from '../../shardmaster/fleet/ports.ts'
 import type { MachineRecord, Registry } from '../../shardmaster/fleet/registry.ts'
 
 /**
- * `process` is a follower's name: `GID/REPLICA`, `agent MACHINE`, `dashboard URL` or `archive`.
+ * `process` is a follower's name: `GID/REPLICA`, `agent MACHINE`, `dashboard URL` or `archive [URL]`.
  * Silence proves nothing, so one that the cluster has never known, such as a spare group, stays.
  */
 export function hasDeparted(
@@ -25,6 +25,7 @@ export function hasDeparted(
   }
   const isAgentOf = ({ name }: MachineRecord): boolean => process === `agent ${name}`
   if (machines.some(isAgentOf)) return !live.some(isAgentOf)
-  const hosts = machines.filter(one => process === `dashboard ${urlAt(one, 'dashboard')}`)
-  return hosts.length > 0 && !hosts.some(({ services }) => services.includes('dashboard'))
+  const service = process.startsWith('archive') ? 'archive' : 'dashboard'
+  const hosts = machines.filter(one => process === `${service} ${urlAt(one, service)}`)
+  return hosts.length > 0 && !hosts.some(({ services }) => services.includes(service))
 }

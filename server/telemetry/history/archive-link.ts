@@ -8,13 +8,13 @@ import { type Answer, Connections } from '../../client/connections.ts'
 import { readProblem } from '../../client/problem.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
+import { ArchiveFailover, type ArchiveUrl } from '../traces/archive-failover.ts'
 import { type ArchivedHistory, archivedHistory, type HistoryRange } from './history-model.ts'
 import { KeyHasher } from './key-hasher.ts'
 import { decodeBatches, RECORD_BYTES, WRITES_BODY_BYTES_MAX, WRITES_PATH } from './write-batch.ts'
 
 export type ArchiveLinkOptions = {
-  /** The archive's current base URL; null while there is none. */
-  readonly url: () => string | null
+  readonly url: ArchiveUrl
   readonly peerTokens: PeerTokens
   /** Former peer tokens, under which older writes were hashed. */
   readonly retiredTokens?: (() => readonly string[]) | undefined
@@ -27,6 +27,8 @@ export type ArchiveLinkOptions = {
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024
 const CALL_MS = 3_000
 const RETRY_MS = 1_000
+/** How long a history with gaps waits for a more complete one from another archive. */
+const OTHERS_MS = 1_200
 
 export function historyConnections(): Connections {
   return new Connections({ perNode: 4 })
@@ -37,6 +39,7 @@ export class ArchiveLink {
   droppedWrites = 0
   private readonly options: ArchiveLinkOptions
   private readonly connections: Connections
+  private readonly archives: ArchiveFailover
   private readonly queue: Buffer[] = []
   private queuedBytes = 0
   private sending: Promise<void> | null = null
@@ -45,6 +48,7 @@ export class ArchiveLink {
 
   constructor(options: ArchiveLinkOptions) {
     this.options = options
+    this.archives = new ArchiveFailover(options.url)
     this.connections = options.connections ?? historyConnections()
   }
 
@@ -76,8 +80,11 @@ export class ArchiveLink {
       .map(hasher => `${hasher.secretId}-${hasher.hex(key)}`)
     const numbers = Object.entries(range).filter(([, value]) => value !== null)
     const query = [['hashes', hashes.join()], ...numbers].map(pair => pair.join('=')).join('&')
-    const response = await this.call({ method: 'GET', path: `${WRITES_PATH}?${query}` })
-    if (response === null) return 'no machine runs the trace archive'
+    return mostComplete(this.archives.urls.map(url => this.lookUpAt(url, query)))
+  }
+
+  private async lookUpAt(url: string, query: string): Promise<ArchivedHistory | string> {
+    const response = await this.call(url, { method: 'GET', path: `${WRITES_PATH}?${query}` })
     if (response.type === 'failed') return 'the trace archive does not respond'
     if (response.status === 404) return 'the trace archive runs a release without key history'
     if (response.status !== 200) {
@@ -102,9 +109,12 @@ export class ArchiveLink {
 
   /** Retries until the body is stored or found malformed. Lookups ignore duplicates. */
   private async deliver(body: Buffer): Promise<void> {
+    const post = async (url: string): Promise<boolean> => {
+      const response = await this.call(url, { method: 'POST', path: WRITES_PATH, body })
+      return response.type === 'answer' && [200, 400].includes(response.status)
+    }
     while (!this.isStopped) {
-      const response = await this.call({ method: 'POST', path: WRITES_PATH, body })
-      if (response?.type === 'answer' && [200, 400].includes(response.status)) return
+      if (await this.archives.send(post, Boolean)) return
       await pause(RETRY_MS, undefined, { ref: false })
     }
   }
@@ -122,17 +132,44 @@ export class ArchiveLink {
     return this.queue.splice(0, count)
   }
 
-  private async call(request: {
-    readonly method: 'GET' | 'POST'
-    readonly path: string
-    readonly body?: Buffer
-  }): Promise<Answer | null> {
-    const url = this.options.url()?.replace(/\/+$/, '')
-    if (url === undefined) return null
+  private call(
+    url: string,
+    request: {
+      readonly method: 'GET' | 'POST'
+      readonly path: string
+      readonly body?: Buffer
+    },
+  ): Promise<Answer> {
     const headers = {
       authorization: `Bearer ${this.options.peerTokens()[0]}`,
       ...(request.body && { 'content-type': 'application/octet-stream' }),
     }
     return this.connections.exchange(url, { ...request, headers }, { timeoutMs: CALL_MS })
   }
+}
+
+/** The archives merge their histories by copying. Until then, the one that lacks least is used. */
+async function mostComplete(
+  lookups: readonly Promise<ArchivedHistory | string>[],
+): Promise<ArchivedHistory | string> {
+  const found: ArchivedHistory[] = []
+  let failure = 'no machine runs the trace archive'
+  await new Promise<unknown>(resolve => {
+    const noted = lookups.map(async lookup => {
+      const result = await lookup
+      if (typeof result === 'string') failure = result
+      else {
+        found.push(result)
+        setTimeout(resolve, lackOf(result) === 0 ? 0 : OTHERS_MS).unref()
+      }
+    })
+    void Promise.allSettled(noted).then(resolve)
+  })
+  const writesOf = ({ entries }: ArchivedHistory): number =>
+    entries.filter(({ type }) => type === 'write').length
+  return found.sort((a, b) => writesOf(b) - writesOf(a) || lackOf(a) - lackOf(b))[0] ?? failure
+}
+
+function lackOf({ entries }: ArchivedHistory): number {
+  return entries.reduce((sum, entry) => sum + (entry.type === 'gap' ? (entry.writes ?? 1) : 0), 0)
 }

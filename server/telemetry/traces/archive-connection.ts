@@ -7,10 +7,10 @@ import { ConnectionPool } from '../../client/connections.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
 import { AUDIT_STAMP_HEADER } from '../otlp/span-model.ts'
+import { ArchiveFailover, type ArchiveUrl } from './archive-failover.ts'
 import type { Sent } from './span-export.ts'
 
-/** The archive's base URL, or a function that gives the current one, and null while there is none. */
-export type ArchiveUrl = string | (() => string | null)
+export type { ArchiveUrl }
 
 /** Receives the archive's logical clock from each response (see ownership-reports.ts). */
 export type OnStamp = (stamp: string) => void
@@ -36,7 +36,7 @@ const NO_ARCHIVE: Sent = {
 }
 
 export class ArchiveConnection {
-  readonly url: ArchiveUrl
+  private readonly archives: ArchiveFailover
   private readonly peerTokens: PeerTokens
   /** Each replica waits for one batch at a time, which bounds this. */
   private readonly waiting: Waiting[] = []
@@ -44,7 +44,7 @@ export class ArchiveConnection {
   private isSending = false
 
   constructor(url: ArchiveUrl, peerTokens: PeerTokens) {
-    this.url = url
+    this.archives = new ArchiveFailover(url)
     this.peerTokens = peerTokens
   }
 
@@ -58,7 +58,11 @@ export class ArchiveConnection {
     await nextTurn()
     while (this.waiting.length > 0) {
       const batches = this.take()
-      settle(batches, await this.post(batches))
+      const sent = await this.archives.send(
+        base => this.post(base, batches),
+        ({ type }) => type !== 'away',
+      )
+      settle(batches, sent ?? NO_ARCHIVE)
     }
     this.isSending = false
   }
@@ -73,9 +77,7 @@ export class ArchiveConnection {
     return this.waiting.splice(0, count)
   }
 
-  private post(batches: readonly EncodedBatch[]): Promise<Sent> {
-    const base = typeof this.url === 'string' ? this.url : this.url()
-    if (base === null) return Promise.resolve(NO_ARCHIVE)
+  private post(base: string, batches: readonly EncodedBatch[]): Promise<Sent> {
     if (this.last?.base !== base) {
       this.last?.pool.close()
       this.last = { base, pool: new ConnectionPool(base, 1, { keepAliveMs: KEEP_ALIVE_MS }) }
@@ -85,7 +87,7 @@ export class ArchiveConnection {
       if (typeof stamp === 'string') for (const { onStamp } of batches) onStamp?.(stamp)
     }
     return postSpans({
-      url: `${base.replace(/\/+$/, '')}/v1/traces`,
+      url: `${base}/v1/traces`,
       agent: this.last.pool.agent,
       headers: {
         Authorization: `Bearer ${this.peerTokens()[0]}`,

@@ -145,7 +145,7 @@ function startHistory(options: TracingOptions, { time, clock }: SpanContext): Tr
   const { archive: url, resource, peerTokens, log, env = process.env } = options
   if (url === null || resource.gid === 0 || isDisabled(env, () => undefined)) return null
   const archive = new ArchiveLink({
-    url: typeof url === 'string' ? () => url : url,
+    url,
     peerTokens,
     retiredTokens: options.retiredTokens,
     connections: options.historyConnections,

@@ -122,7 +122,7 @@ test('each route admits only its listed roles', async () => {
     assert.is(await may(TOKENS.admin), true, name)
     assert.is(
       await may(PEER),
-      role === 'public' || ['/v1/traces', '/v1/archive/writes'].includes(path),
+      role === 'public' || ['/v1/traces', '/v1/archive/writes', '/v1/archive/feed'].includes(path),
       name,
     )
   }

@@ -37,12 +37,12 @@ test('a missing file names no archive, and an invalid one keeps the previous add
   const errors = []
   const log = (level, _text, fields) => level === 'error' && errors.push(fields.error)
   const archive = followArchive({ servicesFile, archive: 'http://flag' }, log)
-  assert.equal([archive(), errors], ['http://flag', []])
+  assert.equal([archive(), errors], [['http://flag'], []])
   name('http://one')
-  assert.is(archive(), 'http://one')
+  assert.equal(archive(), ['http://one'])
   for (const text of ['{', '{"archive": "one:80"}']) {
     write(text)
-    assert.equal([archive(), archive()], ['http://one', 'http://one'])
+    assert.equal([archive(), archive()], [['http://one'], ['http://one']])
   }
   assert.is(errors.length, 2)
   assert.match(errors[1], 'not a base URL')

@@ -8,7 +8,7 @@ import { encodeBatch, RECORD_BYTES } from '../../../server/telemetry/history/wri
 const test = suite('the queue of key history')
 
 const linkWithoutArchive = () =>
-  new ArchiveLink({ url: () => null, peerTokens: () => ['secret'], log: () => undefined })
+  new ArchiveLink({ url: () => [], peerTokens: () => ['secret'], log: () => undefined })
 
 function batchOf(writes: number): Buffer {
   const records = Buffer.alloc(writes * RECORD_BYTES)
