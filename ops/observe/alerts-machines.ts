@@ -245,6 +245,21 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     panel: ['overview', 'Services'],
   },
   {
+    name: 'ShardglassServiceCopyMissing',
+    expr: `max by (cluster, service) (shardglass_service_copies) < 2 ${UNLESS_STARTING}`,
+    forSeconds: 120,
+    findingSeconds: 20,
+    pendingLevel: 'note',
+    kind: 'telemetry',
+    severity: 'warning',
+    summary: 'The {{ $labels.service }} has {{ $value }} of its 2 copies',
+    description:
+      'Client requests are not affected. A copy is down, is still being filled, or has no machine, so another failure may lose its history.',
+    action: 'Run shardctl machines to see which machines should run it.',
+    page,
+    panel: ['overview', 'Services'],
+  },
+  {
     name: 'ShardglassControllerBlocked',
     expr: 'max by (cluster, purpose) (shardglass_controller_work{state="blocked"}) > 0',
     forSeconds: 60,

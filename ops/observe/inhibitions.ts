@@ -177,6 +177,17 @@ export const CAUSES: readonly Inhibition[] = [
     equal: ['cluster', 'machine'],
   },
   {
+    why: 'A copy of a service is missing while its machine or its disk is.',
+    causes: [
+      'ShardglassMachineSilent',
+      'ShardglassDiskFailed',
+      'ShardglassCertificateExpired',
+      'ShardglassNoArchive',
+    ],
+    effects: ['ShardglassServiceCopyMissing'],
+    equal: CLUSTER,
+  },
+  {
     why: 'An archive that does not run cannot be scraped, and stores no spans.',
     causes: ['ShardglassNoArchive'],
     effects: ['ShardglassArchiveDown', 'ShardglassSpansLost', 'ShardglassArchiveSilent'],

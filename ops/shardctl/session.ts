@@ -65,7 +65,7 @@ export type Session = {
    * than the local one, and no archive. `locateArchive` updates it.
    */
   archiveUrl: string | null
-  /** Base URLs of the cluster's other archives. */
+  /** Base URLs of the cluster's other archives, from `locateArchive`. */
   otherArchives: readonly string[]
   /** The nodes to ask where the archive is. None if only an archive was named, and no cluster. */
   readonly archiveListers: readonly string[]
@@ -146,7 +146,7 @@ export function openSession(options: GlobalOptions): Session {
     timeoutMs,
     isJson: options.json === true,
     archiveUrl: archives[0] ?? localArchive,
-    otherArchives: archives.slice(1),
+    otherArchives: [],
     archiveListers: isLocal && archives.length === 0 ? shardmasters : named,
     get givenMasters() {
       return usesEndpoints ? masters.addresses : shardmasters

@@ -219,15 +219,16 @@ step('every replica runs under an agent, on its old directory', async () => {
   )
   const { machines, history } = await masters.machines()
   assert.equal(
-    machines.map(({ replicas, services }) =>
+    machines.map(({ replicas, services }, at) =>
       [
         ...replicas.map(({ gid, replica, order }) => `${gid}/${replica} ${order}`),
-        ...services,
+        ...(at === 0 ? services : []),
       ].join(),
     ),
     ['0/0 run,1/0 run,archive,dashboard', '0/1 run,1/1 run', '0/2 run,1/2 run', '1/3 run'],
   )
-  assert.equal([...new Set(history.map(({ op }) => op))].sort(), ['admit', 'place'])
+  assert.equal([...new Set(history.map(({ op }) => op))].sort(), ['admit', 'place', 'serve'])
+  assert.is(machines.flatMap(({ services }) => services).length, 4)
   assert.is(await directories(), voters)
   assert.match(await sh('shardglass convert --out prod'), 'the conversion is complete')
 })

@@ -120,7 +120,11 @@ for (const release of releasesSince(4)) {
       PATIENCE_MS,
     )
     await write()
-    assert.equal(await placement(), before)
+    // Cluster version 5 adds a second copy of each service.
+    const after = (await placement()).map((one, at) => {
+      return { ...one, services: one.services.filter(name => before[at].services.includes(name)) }
+    })
+    assert.equal(after, before)
     await writers.stop()
     assert.equal([writers.unknown, writers.refused, await writers.check()], [0, 0, []])
   })

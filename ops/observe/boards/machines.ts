@@ -114,12 +114,15 @@ export const MACHINES: Row = {
       {
         title: 'Services',
         question: 'Are the archive and the dashboard running?',
-        alerts: ['ShardglassNoArchive'],
-        description: '1 while a machine runs the service.',
+        alerts: ['ShardglassNoArchive', 'ShardglassServiceCopyMissing'],
+        description: 'The running copies of each service that have its history.',
         unit: 'count',
         keepsZeros: true,
       },
-      [maxBy('service', inCluster('service_is_running')), '{{service}}'],
+      [
+        `${maxBy('service', inCluster('service_copies'))} or ${maxBy('service', inCluster('service_is_running'))}`,
+        '{{service}}',
+      ],
     ),
     panelOf(
       {

@@ -23,6 +23,9 @@ type Copies = {
 
 type Cause = { readonly purpose: Purpose; readonly text: string }
 
+/** How long a second copy waits for all shardmasters' machines, so that it need not move again. */
+const FOUNDING_MICROS = 30_000_000
+
 export function keepServices(round: Round): void {
   for (const service of SERVICES) {
     const copies = copiesOf(round, service)
@@ -73,7 +76,11 @@ function addCopy(round: Round, copies: Copies): boolean {
 function whyShort(round: Round, { service, staying, leaving, lost }: Copies): Cause | null {
   const [former] = [...lost, ...leaving]
   if (former !== undefined) return whyLeft(round, former)
-  if (staying.length > 0) return { purpose: 'spread', text: `only one machine runs the ${service}` }
+  if (staying.length > 0) {
+    const isFounded = round.survey.groups.get(0)?.isManaged === true
+    const isDue = isFounded || round.heldFor(`one ${service}`) >= FOUNDING_MICROS
+    return isDue ? { purpose: 'spread', text: `only one machine runs the ${service}` } : null
+  }
   // The machine whose first start has the service may not have been admitted yet.
   const isDue = round.heldFor(`no ${service}`) >= round.repairAfter
   return isDue ? { purpose: 'repair', text: `no machine runs the ${service}` } : null

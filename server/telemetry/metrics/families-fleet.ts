@@ -104,6 +104,11 @@ export const FLEET_FAMILIES = {
     '1 while a port in use, I/O errors or a read-only file system keep such a process from running',
     { machine, process, obstacle: OBSTACLES },
   ),
+  service_copies: gauge(
+    MASTERS,
+    'Running copies of the service that have its history; absent below cluster version 5, and on one machine',
+    { service: SERVICES },
+  ),
   service_is_running: gauge(MASTERS, '1 if a responding machine runs the service', {
     service: SERVICES,
   }),

@@ -104,6 +104,7 @@ export function fleetSources(
         ),
       ),
     ),
+    service_copies: of(fleet => by('service', copiesOf(fleet))),
     service_is_running: of(fleet => {
       const running = present(fleet)
         .flatMap(processesOf)
@@ -147,6 +148,21 @@ type Process = {
   readonly isUp: boolean
   readonly uncleanExits: number
   readonly obstacle: Obstacle | undefined
+}
+
+/** A second copy counts once the two have copied each other. */
+function copiesOf(fleet: FleetView): readonly (readonly [string, number])[] {
+  const machines = present(fleet)
+  // A view has a balancer from cluster version 5 on.
+  if (fleet.balancer === undefined || machines.length < 2) return []
+  return SERVICES.flatMap(service => {
+    const hosts = machines.filter(({ services }) => services.includes(service))
+    const running = hosts
+      .flatMap(host => (isSilent(host) ? [] : (host.last?.services ?? [])))
+      .filter(one => one.service === service && one.isRunning)
+    const filled = running.filter(({ copiedFrom }) => copiedFrom?.length).length
+    return hosts.length === 0 ? [] : [[service, filled || Math.min(1, running.length)] as const]
+  })
 }
 
 /** The processes that a machine should run. Empty if it is silent, since its report is stale. */

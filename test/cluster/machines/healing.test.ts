@@ -80,7 +80,8 @@ steps.add(
       cluster.url(hostOf(cluster, after, 'dashboard'), 'dashboard'),
       '/login',
     )
-    const archive = cluster.url(hostOf(cluster, after, 'archive'), 'archive')
+    const others = before.machines.filter(one => cluster.numberOf(one) !== number)
+    const archive = cluster.url(hostOf(cluster, { machines: others }, 'archive'), 'archive')
     await cluster.untilFleet('all groups are traced again', async () => {
       const answers = await Promise.all(
         GIDS.map(gid => cluster.request(archive, `/v1/instances?gid=${gid}&limit=1`)),

@@ -62,8 +62,10 @@ steps.add('a second agent on the folder is refused', async cluster => {
 steps.add(
   'children end with a killed agent, and a stop returns only after they have',
   async cluster => {
+    const { machines } = await cluster.fullStrength()
+    const count = 2 + machines.find(one => cluster.numberOf(one) === 3).services.length
     const orphans = cluster.children(3)
-    assert.is(orphans.length, 2)
+    assert.is(orphans.length, count)
     await cluster.agent(3).kill('SIGKILL')
     await until('the children have ended', () => !orphans.some(isRunning), PATIENCE_MS)
     await untilSays(cluster.start(3), /following the shardmasters' orders/)
@@ -71,7 +73,7 @@ steps.add(
     const children = cluster.children(3)
     process.kill(children[0], 'SIGSTOP')
     assert.is(await cluster.shutDown(3), 0)
-    assert.equal([children.length, children.filter(isRunning)], [2, []])
+    assert.equal([children.length, children.filter(isRunning)], [count, []])
   },
 )
 

@@ -175,7 +175,7 @@ step('the tarball installs, and three machines serve a key', async () => {
   await sh(create)
   for (const number of [1, 2, 3]) startMachine(number)
   startMonitoring()
-  await untilSeen('count(up == 1) == 11')
+  await untilSeen('count(up == 1) == 13')
   await until('both groups', async () => JSON.parse(await sh(`${CTL} config --json`)).num >= 2)
   assert.match(await sh(`curl() { command curl -fsS --retry 20 "$@"; }\n${use}`), /hello$/)
   assert.match(await sh('shardglass run homes/10.0.0.1/shardglass', 78), 'running already')
@@ -200,7 +200,7 @@ step('Prometheus scrapes everything over TLS, and spans reach the archive', asyn
   const { data } = await (await fetch(`http://${prometheusAddress}/api/v1/targets`)).json()
   assert.equal(
     data.activeTargets.map(({ scrapeUrl }) => new URL(scrapeUrl).protocol),
-    Array(11).fill('https:'),
+    Array(13).fill('https:'),
   )
   await untilSeen('shardglass_archive_stored_spans > 0')
   await untilSeen('sum(shardglass_probe_success) == 3')
@@ -312,7 +312,7 @@ step('its successor takes over, and Prometheus and the backup job follow unchang
     'cd prod/admin; cat context.json backup/context.json prometheus/prometheus.yml',
   )
   assert.not.match(generated, `${NET}1:`)
-  assert.match(generated, `"archive": "https://${NET}6:${base + 200}"`)
+  assert.match(generated, new RegExp(`"archive": "https://${NET}[2-6]:${base + 200}"`))
   await untilFleet('its zone', fleet => machineIn(fleet, 6).zone === 'a')
 })
 

@@ -21,6 +21,7 @@ const ACCESS = {
   ],
   'monitor reader writer': [
     ...['/metrics', '/v1/targets', '/v1/upgrade', '/v1/archive/status', '/v1/audit'],
+    '/v1/copies',
     ...['/v1/config/{num}', '/v1/config/history', '/v1/config/watch', '/v1/config/handoffs'],
     'GET /v1/machines',
     '/v1/links',

@@ -263,7 +263,11 @@ export class ManagedCluster {
       )
       const services = up.flatMap(({ last }) => last?.services ?? []).filter(one => one.isRunning)
       const areServed = SERVICES.every(name => services.some(({ service }) => service === name))
-      return areServed && [0, ...gids].every(gid => isAtStrength(up, gid, size))
+      const copies = view.balancer && !view.standstill ? Math.min(2, up.length) : 1
+      const areCopied =
+        view.machines.flatMap(one => one.services).length >= copies * SERVICES.length &&
+        up.flatMap(one => one.services).length <= services.length
+      return areServed && areCopied && [0, ...gids].every(gid => isAtStrength(up, gid, size))
     })
   }
 

@@ -9,6 +9,7 @@ const DELAY = leader('machine_repair_delay_seconds', 'machine="m2"')
 const PROCESS = 'machine="m2", process="shardkv-1-2"'
 const EXITS = leader('machine_unclean_exits_total', PROCESS)
 const IS_UP = leader('machine_process_is_up', PROCESS)
+const COPIES = leader('service_copies', 'service="archive"')
 const ARCHIVE = leader('service_is_running', 'service="archive"')
 const CLOSED = leader('machine_api_port_is_closed', 'machine="m2"')
 const STALE = leader('machine_credentials_are_stale', 'machine="m2"')
@@ -182,6 +183,11 @@ export const MACHINE_CASES: readonly AlertCase[] = [
       series: { [ARCHIVE]: '0x100', [of('up', { role: 'archive', group: 0 })]: '1x100' },
       at: '2m',
     },
+  },
+  {
+    alert: 'ShardglassServiceCopyMissing',
+    fires: { what: 'one archive stays down', series: { [COPIES]: '1x100' }, at: '3m' },
+    spares: { what: 'a successor is filled', series: { [COPIES]: '1x3 2x100' }, at: '3m' },
   },
   {
     alert: 'ShardglassControllerBlocked',
