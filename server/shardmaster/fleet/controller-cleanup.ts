@@ -23,6 +23,12 @@ import { processName } from './ports.ts'
 /** A second report must confirm a removal this much later, as a promotion may be under way, µs. */
 const CONFIRM_MICROS = 1_000_000
 
+const DEEDS = {
+  stop: 'it is stopped and its data is set aside',
+  delete: 'its data is deleted',
+  forget: 'it is removed from the registry',
+} as const
+
 /** `mayDelete` is false while the controller stands still. */
 export function cleanUp(round: Round, mayDelete: boolean): void {
   const { survey } = round
@@ -151,7 +157,12 @@ function retire(round: Round, machine: Machine, isOccupied: boolean): void {
   if (isOccupied || machine.load > 0 || services.length > 0) {
     const reason = `${subject} is retired once its groups are at full strength without it`
     round.report('waiting', 'clean-up', null, reason)
-  } else round.take({ op: 'retire', machine: id }, purpose, `no group needs ${subject} any more`)
+  } else
+    round.take(
+      { op: 'retire', machine: id },
+      purpose,
+      `no group needs ${subject} any more, so it is retired`,
+    )
 }
 
 function take(round: Round, op: 'stop' | 'delete' | 'forget', entry: Entry, why: string): void {
@@ -172,7 +183,8 @@ function take(round: Round, op: 'stop' | 'delete' | 'forget', entry: Entry, why:
     "only an agent's report shows that data is gone",
     gid,
   )
-  round.take({ op, machine: machine.record.id, gid, since }, 'clean-up', `${nameOf(entry)} ${why}`)
+  const reason = `${nameOf(entry)} ${why}, so ${DEEDS[op]}`
+  round.take({ op, machine: machine.record.id, gid, since }, 'clean-up', reason)
 }
 
 function nameOf({ gid, machine }: Entry): string {

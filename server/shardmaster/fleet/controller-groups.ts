@@ -13,6 +13,7 @@ import {
   observationOf,
   runs,
 } from './controller-survey.ts'
+import { processName } from './ports.ts'
 
 /** The least time that the replicas of an added group get to find each other, µs. */
 const FOUNDING_MICROS_MIN = 60_000_000
@@ -33,8 +34,8 @@ export function follow(round: Round, group: Group): void {
   if (lacking.length === 0 && !isUnnamed) return
   const reason =
     lacking.length === 0
-      ? `every replica of ${groupName(gid)} runs under an agent`
-      : `the configuration puts a replica of ${groupName(gid)} on ${lacking.map(machineName).join(' and ')}`
+      ? `the controller takes charge of ${groupName(gid)}, as every replica runs under an agent`
+      : `the configuration puts a replica of ${groupName(gid)} on ${lacking.map(machineName).join(' and ')}, so it is started there`
   round.take({ op: 'place', gid, servers, seats }, 'follow', reason)
 }
 
@@ -61,7 +62,11 @@ export function join(round: Round, gid: number, entries: readonly Entry[]): void
   // A group starts at version 0, which cannot replace a member, and needs all members to leave it.
   const isBehind = present === undefined && RULES[leader?.clusterVersion ?? -1]?.machinesMax === 0
   if (isComplete && leader !== null && !isBehind) {
-    return round.take({ op: 'join', gid, servers, seats }, 'group', `group ${gid} has started`)
+    return round.take(
+      { op: 'join', gid, servers, seats },
+      'group',
+      `group ${gid} has started, so it joins`,
+    )
   }
   // The machines of a first start may be started hours apart, so only an added group is given up.
   const isAdded = present === undefined && entries.every(({ since }) => since > 0)
@@ -78,7 +83,7 @@ export function join(round: Round, gid: number, entries: readonly Entry[]): void
   }
   for (const { machine, since, order } of entries) {
     if (order !== 'run') continue
-    const reason = `group ${gid} is given up, as not all of its replicas have started: add another`
+    const reason = `group ${gid} is given up, as not all of its replicas have started, so ${processName(gid, machine.record.name)} is stopped: add another group`
     round.take({ op: 'stop', machine: machine.record.id, gid, since }, 'group', reason)
   }
 }
@@ -88,5 +93,5 @@ function endRefounding(round: Round, group: Group, entries: readonly Entry[]): v
   if (!entries.some(entry => entry.order === 'run' && observationOf(entry)?.formation)) return
   const { gid, servers } = group
   const step = { op: 'place', gid, servers, seats: machineIdsOf(group) } as const
-  round.take(step, 'group', `group ${gid} has started again`)
+  round.take(step, 'group', `group ${gid} has started again, so its founding is closed`)
 }

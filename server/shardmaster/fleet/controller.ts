@@ -127,7 +127,7 @@ function massSilence(round: Round): string | null {
     machinesAt.get(address)?.every(({ report }) => report === null),
   )
   if (silent.length === 0 || silent.length * 2 < addresses.size) return null
-  const reason = `${silent.length} of the ${addresses.size} machines that hold voters are silent: start them, or replace their replicas with shardctl members`
+  const reason = `${silent.length} of the ${addresses.size} machines that hold voters are unreachable: start them, or replace their replicas with shardctl members`
   note(round, 'repair', reason)
   return reason
 }
