@@ -1,7 +1,7 @@
 // How many host processes share a machine's shardkv replicas.
 
+import { usableCores } from '../../server/process/cgroup.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { usableCores } from './cgroup.ts'
 
 export const HOSTS_VARIABLE = 'SHARDGLASS_HOSTS'
 /** A container with a memory limit and no CPU quota sees all cores of its node. */

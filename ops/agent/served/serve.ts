@@ -3,8 +3,8 @@
 
 import { resolve } from 'node:path'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
+import { memoryLimit } from '../../../server/process/cgroup.ts'
 import { type Lifecycle, Refusal, type Running } from '../../../server/process/lifecycle.ts'
-import { memoryLimit } from '../cgroup.ts'
 import { credentialRoutes } from '../credentials.ts'
 import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
 import { awaitCluster } from '../founding/await-cluster.ts'

@@ -94,6 +94,16 @@ export const PROCESS_FAMILIES = {
     LATENCY,
     'Event loop delay, sampled four times per second',
   ),
+  system_cpu_used_seconds_total: counter(
+    NODES,
+    "CPU time of all programs on the node's machine, or in its cgroup if that has a quota",
+  ),
+  system_cpu_capacity_seconds_total: counter(NODES, 'CPU time that these programs could have used'),
+  system_memory_used_bytes: gauge(
+    NODES,
+    "Memory in use on the node's machine, or in its cgroup if that has a limit, without cached files",
+  ),
+  system_memory_capacity_bytes: gauge(NODES, 'Memory of that machine, or the limit of that cgroup'),
   node_info: gauge(NODES, 'Always 1; labels identify the node and its incarnation', {
     name: one('name in log lines'),
     kind: ['shardmaster', 'shardkv'],

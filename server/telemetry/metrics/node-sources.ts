@@ -6,9 +6,16 @@ import { BULK_KINDS, Pacer } from '../../base/pacer.ts'
 import { isTimed } from '../../http/traffic.ts'
 import { watchUsage } from '../../http/watch/capacity.ts'
 import { monotonicMicros } from '../../process/clock.ts'
+import { cpuUsage, memoryUsage } from '../../process/system-usage.ts'
 import type { TraceCounters } from '../traces/tracing.ts'
 import type { HealthName } from './health-signals.ts'
-import { by, type HistogramSeries, type Sample, type SourcesOf } from './metric-sources.ts'
+import {
+  by,
+  cachedFor,
+  type HistogramSeries,
+  type Sample,
+  type SourcesOf,
+} from './metric-sources.ts'
 import type { CommonName, NodeNumbers } from './node-metrics.ts'
 import { tracesOf } from './paxos-sources.ts'
 
@@ -17,7 +24,7 @@ type StorageName = Extract<
   Exclude<CommonName, HealthName>,
   `${'wal' | 'store' | 'disk' | 'retained'}_${string}`
 >
-type HostName = Extract<CommonName, `host_${string}` | `transport_${string}` | 'node_info'>
+type HostName = Extract<CommonName, `${'host' | 'transport' | 'system'}_${string}` | 'node_info'>
 type SpanName = Extract<CommonName, `trace_${string}`>
 
 export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
@@ -90,6 +97,9 @@ function ofDisk(value: number | undefined): readonly Sample[] {
 
 const NO_ADMISSION = { queued: 0, waitedMicros: 0, refused: { predicted: 0, expired: 0, full: 0 } }
 
+/** The replicas of one process are scraped together, and share one reading. */
+const systemUsage = cachedFor(1_000, () => ({ cpu: cpuUsage(), memory: memoryUsage() }))
+
 export function hostSources(numbers: NodeNumbers): SourcesOf<HostName> {
   const { counters, transport, status, name, pacer = new Pacer() } = numbers
   const admission = () => numbers.admission?.() ?? NO_ADMISSION
@@ -123,6 +133,10 @@ export function hostSources(numbers: NodeNumbers): SourcesOf<HostName> {
     transport_failures_total: () => by('reason', Object.entries(transport.counters.failures)),
     transport_queue_bytes: () =>
       transport.peers().reduce((sum, { queuedBytes }) => sum + queuedBytes, 0),
+    system_cpu_used_seconds_total: () => systemUsage().cpu.used,
+    system_cpu_capacity_seconds_total: () => systemUsage().cpu.capacity,
+    system_memory_used_bytes: () => systemUsage().memory.used,
+    system_memory_capacity_bytes: () => systemUsage().memory.capacity,
     node_info: () => {
       const { kind, gid, replica, incarnation } = status()
       const labels = { name, kind, gid: String(gid), id: String(replica), incarnation }

@@ -6,11 +6,11 @@ import { dirname, join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { memoryLimit, usableCores } from '../../../ops/agent/cgroup.ts'
 import { heapOptions } from '../../../ops/agent/heaps.ts'
 import { hostCount } from '../../../ops/agent/host-count.ts'
 import { Hosts } from '../../../ops/agent/hosts.ts'
 import { HOST_PROTOCOL } from '../../../ops/host/protocol.ts'
+import { memoryLimit, usableCores } from '../../../server/process/cgroup.ts'
 
 const test = suite("an agent's hosts")
 const machine = { cluster: 'c', name: 'a', host: '127.0.0.1', basePort: 7000, bind: null }

@@ -1,0 +1,69 @@
+// The cores and the memory that a machine may use, by the tightest limit of its cgroups, v1 or v2.
+// Node 20 ignores a CPU quota, and the memory limit of an enclosing cgroup.
+
+import { readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { join } from 'node:path'
+
+/** A limit and the cgroup that sets it. */
+export type Limit = { readonly folder: string; readonly value: number }
+
+export function usableCores(root = '/', cores: number = availableParallelism()): number {
+  return Math.min(cores, cpuQuota(root)?.value ?? cores)
+}
+
+/** In MiB; Infinity without a limit. */
+export function memoryLimit(root = '/'): number {
+  return (memoryQuota(root)?.value ?? Number.POSITIVE_INFINITY) / 2 ** 20
+}
+
+/** In cores. */
+export function cpuQuota(root: string): Limit | null {
+  return tightest(foldersOf(root, 'cpu'), folder =>
+    [
+      read(folder, 'cpu.max').split(' '),
+      ['quota', 'period'].map(name => read(folder, `cpu.cfs_${name}_us`)),
+    ].map(([quota, period]) => Number(quota) / Number(period)),
+  )
+}
+
+/** In bytes. Without a limit, v1 has a number near 2^63. */
+export function memoryQuota(root: string): Limit | null {
+  return tightest(foldersOf(root, 'memory'), folder =>
+    ['memory.max', 'memory.limit_in_bytes']
+      .map(name => Number(read(folder, name)))
+      .filter(Number.isSafeInteger),
+  )
+}
+
+function tightest(
+  folders: readonly string[],
+  valuesIn: (folder: string) => number[],
+): Limit | null {
+  const limits = folders.flatMap(folder => valuesIn(folder).map(value => ({ folder, value })))
+  return (
+    limits.filter(({ value }) => value > 0).sort((one, other) => one.value - other.value)[0] ?? null
+  )
+}
+
+/** This process's cgroup and all that enclose it. In a container only the outermost may exist. */
+function foldersOf(root: string, controller: string): readonly string[] {
+  const lines = read(root, 'proc/self/cgroup')
+    .split('\n')
+    .map(line => line.split(':'))
+  // The hierarchy of v2 names no controller.
+  return ['', controller].flatMap(hierarchy => {
+    const line = lines.find(([, controllers]) => controllers?.split(',').includes(hierarchy))
+    const names = (line ?? []).slice(2).join(':').split('/')
+    return names.map((_, at) => join(root, 'sys/fs/cgroup', hierarchy, ...names.slice(0, at + 1)))
+  })
+}
+
+/** A file of the kernel; '' if it is absent. */
+export function read(folder: string, name: string): string {
+  try {
+    return readFileSync(join(folder, name), 'utf8')
+  } catch {
+    return '' // no such cgroup or limit
+  }
+}
