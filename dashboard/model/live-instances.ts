@@ -29,6 +29,16 @@ export async function recentInstances(
   return (await fetchJson(connections, call, listed))?.instances ?? []
 }
 
+/** The newest slot whose trace the leader has, or else the last decided one. */
+export async function latestSlot(
+  access: NodeAccess,
+  group: GroupView | undefined,
+): Promise<number | null> {
+  if (group === undefined) return null
+  const [newest] = await recentInstances(access, group, 1)
+  return newest?.slot ?? (group.decided || null)
+}
+
 /** The spans of one slot, from every replica that recently proposed in it. */
 export async function instanceFromNodes(
   { connections, token }: NodeAccess,

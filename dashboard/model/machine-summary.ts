@@ -52,6 +52,12 @@ export function machineSummaries(
   })
 }
 
+/** The machines on which a replica responds. */
+export function runningNames(machines: readonly MachineSummary[]): ReadonlySet<string> {
+  const running = machines.filter(({ replicas }) => replicas.some(({ state }) => state !== 'down'))
+  return new Set(running.map(({ name }) => name))
+}
+
 function replicasByMachine(
   { names }: ClusterReader,
   groups: readonly GroupView[],
@@ -103,7 +109,7 @@ function reportOf(
     return replicas.length > 0
       ? { level: 'ok', state: 'up', isHealthy: true }
       : { level: 'note', state: 'unknown' }
-  if (isSilent(record)) return { level: 'warn', state: 'its agent is silent' }
+  if (isSilent(record)) return { level: 'warn', state: stateText(record, fleet.at, true) }
   const [trouble] = troublesOf(record, fleet.view, fleet.at)
   if (trouble !== undefined) return { level: 'warn', state: trouble }
   const isInService = record.state === 'active' && record.drainedUntil <= fleet.at

@@ -23,10 +23,15 @@ const CERTIFICATE_MS_MIN = 14 * 86_400_000
 export const CLOCK_OFFSET_MS_MIN = 1_000
 
 /** The most urgent of: what the operator must do, what the controller does, and full strength. */
-export function headlineOf(fleet: FleetView, groups: readonly GroupView[], at: number): Headline {
+export function headlineOf(
+  fleet: FleetView,
+  groups: readonly GroupView[],
+  at: number,
+  withLiveReplicas: ReadonlySet<string>,
+): Headline {
   const machines = fleet.machines.filter(({ state }) => state !== 'retired')
   const silent = machines.filter(isSilent)
-  const absent = silent.length === 0 ? [] : [silenceText(silent)]
+  const absent = absences(silent, withLiveReplicas)
   const line = (level: Level, ...texts: readonly string[]): Headline => ({
     level,
     text: texts.map(sentence).join(' '),
@@ -56,9 +61,8 @@ export function headlineOf(fleet: FleetView, groups: readonly GroupView[], at: n
   }
   const troubled = machines.flatMap(one => {
     const [trouble] = troublesOf(one, fleet, at)
-    return trouble === undefined
-      ? []
-      : { reason: `machine ${one.name}${isSilent(one) ? ' is silent' : ''}: ${trouble}` }
+    const subject = isSilent(one) ? absences([one], withLiveReplicas)[0] : `machine ${one.name}`
+    return trouble === undefined ? [] : { reason: `${subject}: ${trouble}` }
   })
   const strong = 'All groups are at full strength'
   if (troubled.length > 0) return line('note', strong, firstOf(troubled) ?? '')
@@ -107,9 +111,14 @@ function repairText(machine: MachineView, fleet: FleetView, at: number): string 
   return delayMs === 0 ? 'repair is due' : `repair begins in ${periodText(delayMs)}`
 }
 
-function silenceText(silent: readonly MachineView[]): string {
-  const names = namesOf(silent.map(({ name }) => name))
-  return silent.length === 1 ? `Machine ${names} is silent` : `Machines ${names} are silent`
+/** A sentence on the machines that are gone, and one on those that only lack their agent. */
+function absences(silent: readonly MachineView[], running: ReadonlySet<string>): readonly string[] {
+  const text = (isRunning: boolean, one: string, many: string): readonly string[] => {
+    const names = silent.map(({ name }) => name).filter(name => running.has(name) === isRunning)
+    if (names.length > 1) return [`${many} ${namesOf(names)} are unreachable`]
+    return names.map(name => `${one} ${name} is unreachable`)
+  }
+  return [...text(false, 'Machine', 'Machines'), ...text(true, 'The agent of', 'The agents of')]
 }
 
 function firstOf([first, ...more]: readonly { readonly reason: string }[]): string | null {

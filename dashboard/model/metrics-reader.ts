@@ -1,8 +1,9 @@
 // Derives the chart series (requests, latency, Paxos instances) from scrapes of the nodes'
 // `/metrics`. Keeps one point per group and scrape in memory, for 15 minutes.
 
-import type { Scraped } from '../../ops/health/scrape.ts'
+import { machineOf, type Scraped } from '../../ops/health/scrape.ts'
 import { GAP_MS } from '../views/svg.ts'
+import { peakUsage, type UsageRow, usageOf } from './machine-usage.ts'
 import { isResponding, type NodeView } from './node-status.ts'
 import { type Counts, type Disk, quantile, type Scrape, scrapeOf } from './scrape.ts'
 
@@ -56,6 +57,8 @@ type GroupScrape = {
 }
 
 export class MetricsReader {
+  /** The usage of the machines at the last scrape, by name. */
+  machines: Record<string, UsageRow> = {}
   private readonly nowMs: () => number
   private readonly series = new Map<number, Point[]>()
   private readonly last = new Map<number, GroupScrape>()
@@ -108,8 +111,22 @@ export class MetricsReader {
     for (const one of scraped) {
       if (one.type === 'up' && known.has(one.url)) scrapes.set(one.url, scrapeOf(one.text))
     }
+    this.noteUsage(at, scraped, scrapes)
     for (const [url, scrape] of scrapes) this.seen.set(url, { url, at, scrape })
     this.add(nodes.filter(isResponding), scrapes)
+  }
+
+  private noteUsage(
+    at: number,
+    targets: readonly Scraped[],
+    scrapes: ReadonlyMap<string, Scrape>,
+  ): void {
+    const rows = targets.flatMap(target => {
+      const [scrape, last] = [scrapes.get(target.url), this.seen.get(target.url)]
+      const before = last !== undefined && at - last.at <= GAP_MS ? last.scrape : undefined
+      return scrape === undefined ? [] : [[machineOf(target), usageOf(scrape, before)] as const]
+    })
+    this.machines = peakUsage(rows)
   }
 
   private addHeat(at: number, scrapes: ReadonlyMap<string, Scrape>): void {

@@ -2,6 +2,7 @@
 // in server/telemetry/metrics/metric-catalog.ts.
 
 import { parseLabels, sampleParser } from '../../ops/health/exposition.ts'
+import type { Usage } from '../../server/process/system-usage.ts'
 import { FAILURE_CODES, REFUSAL_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 
 /** A histogram: a bucket's upper bound in seconds → the number of observations at or below it. */
@@ -27,6 +28,9 @@ export type Scrape = {
   readonly shards: ReadonlyMap<number, number>
   /** The node's disk usage; null if it stores its data in memory. */
   readonly disk: Disk | null
+  /** The CPU counters and the memory of the node's machine; zeros before release 0.5.0. */
+  readonly cpu: Usage
+  readonly memory: Usage
 }
 
 /** A node's disk usage, in bytes. */
@@ -50,6 +54,8 @@ const DISK = {
   free: 'shardglass_disk_free_bytes',
   size: 'shardglass_disk_size_bytes',
 } as const
+const CPU = ['used', 'capacity'].map(part => `shardglass_system_cpu_${part}_seconds_total`)
+const MEMORY = ['used', 'capacity'].map(part => `shardglass_system_memory_${part}_bytes`)
 /** The samples that `scrapeOf` reads. */
 export const DRAWN_SAMPLES: readonly string[] = [
   REQUESTS,
@@ -58,6 +64,8 @@ export const DRAWN_SAMPLES: readonly string[] = [
   SYNC,
   BY_SHARD,
   ...Object.values(DISK),
+  ...CPU,
+  ...MEMORY,
 ]
 const parseSamples = sampleParser(DRAWN_SAMPLES)
 
@@ -68,7 +76,7 @@ export function scrapeOf(text: string): Scrape {
   const latency = new Map<number, number>()
   const sync = new Map<number, number>()
   const shards = new Map<number, number>()
-  const onDisk = new Map<string, number>()
+  const unlabelled = new Map<string, number>()
   for (const { name, labelText, value } of parseSamples(text)) {
     const { op, code, le, shard } = parseLabels(labelText)
     if (name === REQUESTS) {
@@ -81,14 +89,22 @@ export function scrapeOf(text: string): Scrape {
     else if (name === LATENCY) addTo(latency, le, value)
     else if (name === SYNC) addTo(sync, le, value)
     else if (name === BY_SHARD) addTo(shards, shard, value)
-    else onDisk.set(name, value)
+    else unlabelled.set(name, value)
   }
-  return { ...all, refused, batches, batched, latency, sync, shards, disk: diskOf(onDisk) }
+  return { ...all, refused, batches, batched, latency, sync, shards, ...resourcesOf(unlabelled) }
 }
 
 function count(counts: Counts, code: string | undefined, value: number): void {
   counts.requests += value
   if (FAILED.has(code)) counts.failed += value
+}
+
+function resourcesOf(values: ReadonlyMap<string, number>): Pick<Scrape, 'cpu' | 'memory' | 'disk'> {
+  const usageOf = (names: readonly string[]): Usage => {
+    const [used = 0, capacity = 0] = names.map(name => values.get(name))
+    return { used, capacity }
+  }
+  return { cpu: usageOf(CPU), memory: usageOf(MEMORY), disk: diskOf(values) }
 }
 
 function diskOf(values: ReadonlyMap<string, number>): Disk | null {

@@ -76,23 +76,25 @@ export const groupPage = page<GroupModel>({
         {' · '}
         <a href={`/timeline?view=groups&gid=${model.group.gid}`}>Metrics</a>
       </p>
-      {hasRole(context.session, 'admin') && model.group.replicas.length > 1 ? (
-        <StepDown model={model} context={context} />
-      ) : null}
-      {hasRole(context.session, 'admin') && model.group.places.length > 0 ? (
-        <Members group={model.group} isManaged={context.services.reader.fleet.isManaged} />
-      ) : null}
-      {hasRole(context.session, 'admin') ? (
-        <p>
-          Disks lost for good?{' '}
-          <a href={`/groups/${model.group.gid}/recovery`}>Preview a recovery</a>.
-        </p>
-      ) : null}
-      <div class="halves">
-        {part('shards')}
-        {part('tail')}
-      </div>
+      {part('tail')}
       {part('events')}
+      <div class="halves">
+        {model.group.gid > 0 && part('shards')}
+        <div>
+          {hasRole(context.session, 'admin') && model.group.replicas.length > 1 ? (
+            <StepDown model={model} context={context} />
+          ) : null}
+          {hasRole(context.session, 'admin') && model.group.places.length > 0 ? (
+            <Members group={model.group} isManaged={context.services.reader.fleet.isManaged} />
+          ) : null}
+          {hasRole(context.session, 'admin') ? (
+            <p>
+              Disks lost for good?{' '}
+              <a href={`/groups/${model.group.gid}/recovery`}>Preview a recovery</a>.
+            </p>
+          ) : null}
+        </div>
+      </div>
     </>
   ),
   parts: {

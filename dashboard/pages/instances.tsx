@@ -6,7 +6,7 @@ import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
-import { instanceFromNodes } from '../model/live-instances.ts'
+import { instanceFromNodes, latestSlot } from '../model/live-instances.ts'
 import { wholeParam } from '../model/params.ts'
 import { type Replay, replayOf } from '../model/replay.ts'
 import { Missing, type PageContext, page } from '../page.ts'
@@ -55,13 +55,19 @@ export const instancePage = page<InstanceModel>({
 async function instanceModel(context: PageContext): Promise<InstanceModel | Missing> {
   const { services, session, params, query } = context
   const gid = wholeParam(params.gid, 0, 2 ** 31)
-  const slot = wholeParam(params.slot, 1, Number.MAX_SAFE_INTEGER)
-  if (gid === null || slot === null)
-    return new Missing(404, 'The slot number must be 1 or greater.')
   const view = await services.reader.current()
   const group = groupsOf(view).find(found => found.gid === gid)
   const { archive } = services.clients.of(session.token)
   const caller = { connections: services.connections, token: session.token }
+  const isLatest = params.slot === 'latest'
+  const slot = isLatest
+    ? await latestSlot(caller, group)
+    : wholeParam(params.slot, 1, Number.MAX_SAFE_INTEGER)
+  if (gid === null || slot === null)
+    return new Missing(
+      404,
+      isLatest ? 'That group reports no decided slot.' : 'The slot number must be 1 or greater.',
+    )
   const found = await queryArchive(archive, client => client.instance(gid, slot))
   const stored = found.value?.spans ?? []
   const spans = stored.length > 0 ? stored : await instanceFromNodes(caller, group, slot)

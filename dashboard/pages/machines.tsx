@@ -5,9 +5,11 @@ import type { FleetView, HistoryEntry, MachineView } from '../../server/client/f
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import { groupsOf } from '../model/groups.ts'
-import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
+import { type MachineSummary, machineSummaries, runningNames } from '../model/machine-summary.ts'
+import { usagePoint } from '../model/machine-usage.ts'
 import { type Headline, headlineOf, sentence, troublesOf } from '../model/machines.ts'
 import { clusterOf } from '../model/node-status.ts'
+import { rangeOf } from '../model/time-range.ts'
 import { Missing, page } from '../page.ts'
 import type { Services } from '../services.ts'
 import { AddGroup, FleetForm } from '../views/fleet-forms.tsx'
@@ -15,7 +17,10 @@ import { ago, bytes, plural, time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { healthyText, MachineCards, MachineGrid } from '../views/machine-cards.tsx'
-import { MachineTable } from '../views/machine-table.tsx'
+import { MachineTable, machineHref } from '../views/machine-table.tsx'
+import { RangeLinks } from '../views/range-fields.tsx'
+import { Ignored } from '../views/search-fields.tsx'
+import { UsageCharts, type UsageHistory } from '../views/usage-charts.tsx'
 
 type MachinesModel = {
   /** When `fleet` was read, in ms since 1970. */
@@ -52,7 +57,7 @@ async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
     return { ...model, headline: { level: 'warn', text } }
   }
   if (fleet === null) return { ...model, headline: { level: 'note', text: NO_AGENTS } }
-  return { ...model, headline: headlineOf(fleet, groups, at) }
+  return { ...model, headline: headlineOf(fleet, groups, at, runningNames(model.summaries)) }
 }
 
 export const machinesPage = page<MachinesModel>({
@@ -79,7 +84,10 @@ export const machinesPage = page<MachinesModel>({
     ),
     machines: ({ fleet, at, summaries }) =>
       fleet === null ? (
-        <Panel title="Hosts" note={healthyText(summaries)}>
+        <Panel
+          title="Hosts"
+          note={`${healthyText(summaries)}; open one for its CPU, memory and disk`}
+        >
           <MachineCards machines={summaries} />
         </Panel>
       ) : (
@@ -159,14 +167,17 @@ function Machines({
     one => one.state !== 'active' || troublesOf(one, fleet, at).length > 0,
   )
   const table = (label: string, machines: readonly MachineView[]) => (
-    <MachineTable label={label} machines={machines} fleet={fleet} at={at} />
+    <MachineTable label={label} machines={machines} fleet={fleet} at={at} summaries={summaries} />
   )
   return (
     <>
       {present.length > MACHINES_AT_A_GLANCE && troubled.length > 0 && (
         <Panel title="Need attention">{table('Machines that need attention', troubled)}</Panel>
       )}
-      <Panel title={plural(present.length, 'machine')} note="open one to drain or remove it">
+      <Panel
+        title={plural(present.length, 'machine')}
+        note="open one for its CPU, memory and disk, or to drain or remove it"
+      >
         {present.length > MACHINES_AT_A_GLANCE ? (
           <>
             <MachineGrid machines={summaries} />
@@ -222,10 +233,12 @@ function History(props: {
   )
 }
 
-type MachineModel = {
+type MachineModel = UsageHistory & {
   readonly at: number
   readonly name: string
-  readonly fleet: FleetView
+  readonly fleet: FleetView | null
+  /** Its summary; none if it is retired. */
+  readonly summaries: readonly MachineSummary[]
   /** The machine's registry entries: several if it has lost its disk. */
   readonly records: readonly MachineView[]
 }
@@ -235,35 +248,57 @@ export const machinePage = page<MachineModel>({
   role: 'monitor',
   section: 'machines',
   title: ({ name }) => `Machine ${name}`,
-  async load({ services, params: { name = '' } }) {
-    const { fleet, at } = await modelOf(services)
+  async load({ services, params: { name = '' }, query }) {
+    const { fleet, at, summaries: all } = await modelOf(services)
+    const summaries = all.filter(one => one.name === name)
     const records = fleet?.machines.filter(one => one.name === name) ?? []
-    if (fleet === null || records.length === 0) return new Missing(404, 'There is no such machine.')
-    return { at, name, fleet, records }
+    if (summaries.length + records.length === 0)
+      return new Missing(404, 'There is no such machine.')
+    const range = rangeOf(query, services.nowMs(), '1h')
+    const { samples, stepMs } = await services.recorder.samples(range.from, range.to)
+    const usage = samples.map(sample => usagePoint(sample.at, sample.machines?.[name]))
+    return { at, name, fleet, records, summaries, range, stepMs, usage }
   },
-  json: ({ at, records }) => ({ at, records }),
+  json: ({ at, records, usage }) => ({ at, records, usage }),
   view: (model, { session }, part) => (
     <>
       <h1>{visible(`Machine ${model.name}`)}</h1>
       {part('machine')}
-      {model.records.some(({ replicas }) => replicas.some(({ order }) => order === 'run')) && (
-        <p>
-          <a href={`/nodes?machine=${encodeURIComponent(model.name)}`}>Nodes on this machine</a>
-        </p>
-      )}
+      <Ignored fields={model.range.ignored} />
+      <div class="title-row">
+        <RangeLinks path={machineHref(model.name)} range={model.range} />
+        {model.summaries.some(({ replicas }) => replicas.length > 0) && (
+          <p>
+            <a href={`/nodes?machine=${encodeURIComponent(model.name)}`}>Nodes on this machine</a>
+          </p>
+        )}
+      </div>
+      {part('usage')}
       {hasRole(session, 'admin') && <MachineControls {...model} />}
     </>
   ),
   parts: {
-    machine: ({ records, fleet, at }) => (
-      <>
-        {records.map(machine => (
-          <Panel title={`Id ${machine.id}`} note={visible(detailsText(machine))}>
-            <MachineTable label={`Id ${machine.id}`} machines={[machine]} fleet={fleet} at={at} />
-          </Panel>
-        ))}
-      </>
-    ),
+    usage: model => <UsageCharts {...model} />,
+    machine: ({ records, fleet, at, summaries }) =>
+      fleet === null || records.length === 0 ? (
+        <Panel title="State">
+          <MachineCards machines={summaries} />
+        </Panel>
+      ) : (
+        <div>
+          {records.map(machine => (
+            <Panel title={`Id ${machine.id}`} note={visible(detailsText(machine))}>
+              <MachineTable
+                label={`Id ${machine.id}`}
+                machines={[machine]}
+                fleet={fleet}
+                at={at}
+                summaries={summaries}
+              />
+            </Panel>
+          ))}
+        </div>
+      ),
   },
 })
 

@@ -86,11 +86,12 @@ export const overview = page<OverviewModel>({
     const remarks = model.notes.map(note => ({ level: 'note', ...note }))
     return { ...model, groups, findings: [...good, ...findings, ...notes, ...remarks] }
   },
-  view: (_model, { session }, part) => (
+  view: ({ groups }, { session, services }, part) => (
     <div class="overview">
       <h1 class="unseen">Overview</h1>
       {part('health')}
       {part('traffic')}
+      {hasRole(session, 'reader') && <TraceLinks groups={groups} reader={services.reader} />}
       <div class="columns">
         <div>
           {part('machines')}
@@ -99,7 +100,6 @@ export const overview = page<OverviewModel>({
           {part('events')}
         </div>
         <div>
-          {part('clients')}
           <section class="panel small-map">
             {part('map')}
             {part('config')}
@@ -109,6 +109,7 @@ export const overview = page<OverviewModel>({
               </a>
             )}
           </section>
+          {part('clients')}
           {part('backup')}
         </div>
       </div>
@@ -180,6 +181,25 @@ export const overview = page<OverviewModel>({
     ),
   },
 })
+
+function TraceLinks({
+  groups,
+  reader,
+}: Pick<OverviewModel, 'groups'> & { readonly reader: ClusterReader }) {
+  const load = (group: GroupView): number =>
+    group.gid === 0 || !group.isMember ? -1 : (loadOf(group, reader) ?? 0)
+  const [busiest] = groups
+    .filter(({ leader }) => leader !== null)
+    .sort((one, other) => load(other) - load(one))
+  return (
+    <nav class="ranges" aria-label="Behind these figures">
+      {busiest && (
+        <a href={`/groups/${busiest.gid}/instances/latest`}>Replay the latest Paxos instance →</a>
+      )}
+      <a href="/requests">Explain slow requests →</a>
+    </nav>
+  )
+}
 
 /** In a large cluster, the groups with the least margin and then the busiest. */
 function groupsToShow(groups: readonly GroupView[], reader: ClusterReader): readonly GroupView[] {

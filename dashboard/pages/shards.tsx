@@ -35,6 +35,8 @@ type ShardModel = {
   readonly top: Top
 }
 
+/** The map of more shards fills the screen, and would hide the hot keys that findings link to. */
+const MAP_FIRST_MAX = 256
 const NODE_TIMEOUT_MS = 1_500
 const NO_CONFIG = new Missing(503, 'No configuration is loaded yet: check the shardmasters.')
 
@@ -53,6 +55,7 @@ export const shardsPage = page<ShardsModel>({
   view: ({ owners }, _context, part) => (
     <>
       <h1>Shards</h1>
+      {owners.length <= MAP_FIRST_MAX && part('map')}
       {part('keys')}
       {part('shards')}
       <form class="row" method="get" action="/shards/find">
@@ -62,7 +65,7 @@ export const shardsPage = page<ShardsModel>({
         </label>
         <button type="submit">Open</button>
       </form>
-      {part('map')}
+      {owners.length > MAP_FIRST_MAX && part('map')}
     </>
   ),
   parts: {

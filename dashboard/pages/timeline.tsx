@@ -79,25 +79,29 @@ export const timeline = page<TimelineModel>({
       {model.recording.problem === null ? null : (
         <Notice level="warn">{visible(model.recording.problem)}</Notice>
       )}
-      <div class="filters">
-        <Filters {...model} />
-        {hasRole(session, 'reader') && <RequestSearch {...model} />}
-      </div>
       <Ignored fields={model.ignored} />
       <div class="filters">
         <RangeLinks path="/timeline" range={model.range} kept={keptOf(model)} />
         <ViewLinks {...model} grafana={grafana} />
       </div>
       {part('history')}
+      <div class="filters">
+        <Filters {...model} />
+        {hasRole(session, 'reader') && <RequestSearch {...model} />}
+      </div>
       {part('events')}
     </>
   ),
   parts: {
     history: model => {
       const { since } = model.recording
+      const { gid } = model.filter
       const reach = since === null ? '' : `; recorded since ${time(since)}`
       return (
-        <Panel title="History" note={`click to zoom in${reach}`}>
+        <Panel
+          title={gid === null ? 'History' : `History: ${groupName(gid)}`}
+          note={`click to zoom in${reach}`}
+        >
           <TimelineFigure {...model} kept={keptOf(model)} />
         </Panel>
       )

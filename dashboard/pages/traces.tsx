@@ -111,16 +111,19 @@ export const traces = page<TracesModel>({
           </a>
         ))}
       </nav>
-      <SearchForm fields={fields} isForInstances={instances !== null} />
+      <details class="search" open={isFiltered(fields) || ignored.length > 0}>
+        <summary>Filter and sort</summary>
+        <SearchForm fields={fields} isForInstances={instances !== null} />
+      </details>
       <Ignored fields={ignored} />
       <ArchiveNote result={instances?.said ?? found} />
-      {retention === null ? null : <Retention {...retention} />}
       {instances !== null && (
         <InstanceResults {...instances} namesOf={replicaNames(reader.view, reader.names)} />
       )}
       {instances === null && found.value !== null && (
         <SpanResults response={found.value} fields={fields} />
       )}
+      {retention === null ? null : <Retention {...retention} />}
     </>
   ),
 })
@@ -196,6 +199,12 @@ const SEARCH = [
   ['from', 'From (1h, or a time)', 12],
   ['to', 'To', 12],
 ] as const
+
+/** Whether the search has a filter that only its form shows. */
+function isFiltered(fields: SearchFields): boolean {
+  const values = [fields.origin, fields.minMicros, ...SEARCH.map(([name]) => fields[name])]
+  return values.some(value => value !== undefined) || !KINDS.some(([name]) => name === fields.name)
+}
 
 function SearchForm({
   fields,

@@ -187,6 +187,7 @@ export class Recorder {
     const at = scrapedAt ?? now
     const since = Math.min(at, Math.max(this.sampledAt, at - GAP_MS))
     const sample: Sample = { since, at, groups: {}, shards: {} }
+    if (scrapedAt !== undefined) sample.machines = metrics.machines
     for (const gid of new Set([...points.keys(), ...probes.keys()])) {
       sample.groups[gid] = rowOf({ ...points.get(gid), ...this.probeFigures(gid) })
     }

@@ -2,6 +2,7 @@
 // how samples are merged.
 
 import * as z from 'zod'
+import { peakUsage } from '../model/machine-usage.ts'
 
 /**
  * How each measurement is merged. The order is the stored order, so only append. Latencies keep
@@ -35,6 +36,8 @@ export const SAMPLE = z.object({
   at: z.number(),
   /** gid → the group's measurements, in the order of MERGES. */
   groups: z.record(z.string(), z.array(z.number().nullable())),
+  /** machine → the shares of its CPU, memory and disk that are in use. */
+  machines: z.record(z.string(), z.array(z.number().nullable())).optional(),
   /** shard → operations per second. */
   shards: z.record(z.string(), z.number()),
 })
@@ -103,6 +106,7 @@ function merge(samples: readonly Sample[]): Sample {
     since: samples[0]?.since ?? 0,
     at: samples.at(-1)?.at ?? 0,
     groups: Object.fromEntries(rows),
+    machines: peakUsage(samples.flatMap(({ machines = {} }) => Object.entries(machines))),
     shards: Object.fromEntries(Object.entries(shards).map(([key, rate]) => [key, rounded(rate)])),
   }
 }

@@ -3,7 +3,7 @@
 import type { Heat } from '../model/metrics-reader.ts'
 import type { Interval } from '../model/time-range.ts'
 import { short } from './format.ts'
-import { HEIGHT, Strip, xOf } from './plot.tsx'
+import { HEIGHT, Strip, xOf, YAxis } from './plot.tsx'
 import { round } from './svg.ts'
 
 const LEVELS = 5
@@ -22,20 +22,23 @@ export function HeatMap(props: {
   return (
     <>
       <span>
-        Hot shards <small>shard 0 at the top</small>
+        Hot shards
         {hottest.slice(0, HOTTEST).map(([shard, rate]) => (
           <small>
             <a href={`/shards/${shard}`}>{`shard ${shard}: ${short(rate)}/s`}</a>
           </small>
         ))}
       </span>
-      <Strip class="heat">
-        <g transform={`scale(1 ${HEIGHT / Math.max(1, shards)})`}>
-          {pathsOf(heat, range, max).map((path, level) => (
-            <path class={`heat${level + 1}`} d={path} />
-          ))}
-        </g>
-      </Strip>
+      <div class="chart">
+        <YAxis labels={[String(Math.max(0, shards - 1)), 'shard 0']} />
+        <Strip class="heat">
+          <g transform={`scale(1 ${HEIGHT / Math.max(1, shards)})`}>
+            {pathsOf(heat, range, max).map((path, level) => (
+              <path class={`heat${level + 1}`} d={path} />
+            ))}
+          </g>
+        </Strip>
+      </div>
     </>
   )
 }

@@ -42,7 +42,7 @@ export function MachineGrid({ machines }: MachinesProps) {
               // The tables offer the same links, so the keyboard skips these.
               <a
                 class={one.level}
-                href={hrefOf(one)}
+                href={machineHref(one.name)}
                 tabindex={-1}
                 title={visible(`${one.name}: ${one.state}`)}
               >
@@ -65,7 +65,8 @@ function Card(machine: MachineSummary) {
   return (
     <li class={`is-${level}`}>
       <div>
-        <a href={hrefOf(machine)}>{visible(name)}</a> <span class="dim">{visible(zone ?? '')}</span>
+        <a href={machineHref(name)}>{visible(name)}</a>{' '}
+        <span class="dim">{visible(zone ?? '')}</span>
       </div>
       <p>{visible(state)}</p>
       <div class="hosted">
@@ -87,8 +88,4 @@ function Replica({ name, gid, state }: HostedReplica) {
       {`${gid === 0 ? 'sm' : `g${gid}`}${state === 'leader' ? '★' : ''}`}
     </span>
   )
-}
-
-function hrefOf({ name, zone }: MachineSummary): string {
-  return zone === null ? `/nodes?machine=${encodeURIComponent(name)}` : machineHref(name)
 }

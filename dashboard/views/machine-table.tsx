@@ -2,7 +2,7 @@
 
 import { certificateText, contactText, stateText } from '../../ops/views/machine-text.ts'
 import { type FleetView, isSilent, type MachineView } from '../../server/client/fleet.ts'
-import { naturally } from '../model/machine-summary.ts'
+import { type MachineSummary, naturally, runningNames } from '../model/machine-summary.ts'
 import { CLOCK_OFFSET_MS_MIN, medianOffsetMs, troublesOf } from '../model/machines.ts'
 import { bytes, plural, seconds } from './format.ts'
 import { visible } from './html.ts'
@@ -21,11 +21,13 @@ const HEAD = [
 type Props = {
   readonly label: string
   readonly machines: readonly MachineView[]
+  readonly summaries: readonly MachineSummary[]
   readonly fleet: FleetView
   readonly at: number
 }
 
-export function MachineTable({ label, machines, fleet, at }: Props) {
+export function MachineTable({ label, machines, summaries, fleet, at }: Props) {
+  const running = runningNames(summaries)
   const zones = [...new Set(machines.map(({ zone }) => zone))].sort(naturally)
   return (
     <div class="nodes machines">
@@ -45,7 +47,12 @@ export function MachineTable({ label, machines, fleet, at }: Props) {
               {own
                 .sort((one, other) => naturally(one.name, other.name))
                 .map(machine => (
-                  <Row machine={machine} fleet={fleet} at={at} />
+                  <Row
+                    machine={machine}
+                    fleet={fleet}
+                    at={at}
+                    isRunning={running.has(machine.name)}
+                  />
                 ))}
             </>
           )
@@ -63,7 +70,8 @@ function Row({
   machine,
   fleet,
   at,
-}: Pick<Props, 'fleet' | 'at'> & { readonly machine: MachineView }) {
+  isRunning,
+}: Pick<Props, 'fleet' | 'at'> & { readonly isRunning: boolean; readonly machine: MachineView }) {
   const { name } = machine
   // The last report of a silent machine is out of date.
   const last = isSilent(machine) ? null : machine.last
@@ -74,7 +82,7 @@ function Row({
         <a href={machineHref(name)}>{visible(name)}</a>
       </th>
       <td class={troubles.length > 0 ? 'state flagged' : 'state'}>
-        {stateText(machine, at)}
+        {stateText(machine, at, isRunning)}
         {troubles.map(text => (
           <small>{text}</small>
         ))}

@@ -23,22 +23,11 @@ export function disksOf(
   return disks
 }
 
-const REPLICA_HEAD = [
-  'Replica',
-  'State',
-  'Ballot',
-  ['First', 'num'],
-  ['Decided', 'num'],
-  ['Applied', 'num'],
-  ['Durable', 'num'],
-  ['Lag', 'num'],
-  ['Last contact', 'num'],
-  ['Log', 'num'],
-  ['Disk', 'num'],
-  ['Config', 'num'],
-  'Up',
-  'Incarnation',
-] as const
+const FIGURES = ['Ballot', 'Decided', 'Applied', 'Lag', 'Log', 'Disk', 'Config', 'Uptime']
+const REPLICA_HEAD = ['Replica', 'State', ...FIGURES.map(title => [title, 'num'] as const)]
+
+/** A cell's value, and a detail below it. */
+type Figure = readonly [value: string, detail?: string | false]
 
 type ReplicaTableProps = {
   readonly group: GroupView
@@ -51,6 +40,7 @@ export function ReplicaTable({ group, disks, at }: ReplicaTableProps) {
   return (
     <Panel
       title="Replicas"
+      class="nodes replica-table"
       note={`${group.answering} of ${group.replicas.length} up; quorum is ${group.majority}`}
     >
       <Table label="Replicas" head={REPLICA_HEAD}>
@@ -58,6 +48,12 @@ export function ReplicaTable({ group, disks, at }: ReplicaTableProps) {
           <ReplicaRow node={node} group={group} disk={disks[node.url]} at={at} />
         ))}
       </Table>
+      {Object.values(disks).some(Boolean) && (
+        <p class="dim">
+          A decided slot is on the disks of a quorum. The checkpoint is the last slot flushed to the
+          store: a restart replays the log from there.
+        </p>
+      )}
     </Panel>
   )
 }
@@ -73,43 +69,52 @@ function ReplicaRow({
   readonly disk: Disk | null | undefined
   readonly at: number
 }) {
-  const { status } = node
-  const asSeen = group.leader?.status?.members.find(({ replica }) => replica === status?.replica)
-  const lag =
-    status === null || node.error !== null
-      ? null
-      : Math.max(0, (group.decided ?? 0) - status.slots.applied)
+  const figures = figuresOf(node, group, disk)
   return (
     <tr class={isResponding(node) ? '' : 'aside'}>
       <th scope="row">
-        <span class={`dot ${toneOf(node)}`} /> {node.name}{' '}
-        <span class="dim mono">{hostOf(node.url)}</span>
+        <span class={`dot ${toneOf(node)}`} /> {node.name} <small>{hostOf(node.url)}</small>
       </th>
-      <td class={isResponding(node) ? '' : 'bad'}>
+      <td class={isResponding(node) ? 'state' : 'state bad'}>
         {visible(stateText(node, at))}
         {group.leavers.includes(node.url) ? '; pending removal' : ''}
+        {node.status && <small>{`incarnation ${node.status.incarnation.slice(0, 12)}`}</small>}
       </td>
-      <td class="mono">{status?.ballot ?? '–'}</td>
-      <td class="num">{whole(status?.slots.first)}</td>
-      <td class="num">{whole(status?.slots.decided)}</td>
-      <td class="num">{whole(status?.slots.applied)}</td>
-      <td class="num">{whole(status?.slots.durable)}</td>
-      <td class="num">{whole(asSeen?.lagSlots ?? lag)}</td>
-      <td class="num">{micros(asSeen?.silentMicros)}</td>
-      <td class="num">
-        {status === null ? '–' : `${whole(status.log.entries)} · ${bytes(status.log.bytes)}`}
-      </td>
-      <td class="num">{diskText(disk)}</td>
-      <td class="num">{whole(status?.machine.config)}</td>
-      <td>{status === null ? '–' : seconds(status.uptimeSeconds)}</td>
-      <td class="mono">{status?.incarnation.slice(0, 12) ?? '–'}</td>
+      {FIGURES.map((title, index) => (
+        <td class="num" data-label={title}>
+          {figures[index]?.[0] ?? '–'} <small>{figures[index]?.[1]}</small>
+        </td>
+      ))}
     </tr>
   )
 }
 
+/** In the order of FIGURES; empty for a replica that has never responded. */
+function figuresOf(
+  { status, error }: NodeView,
+  group: GroupView,
+  disk: Disk | null | undefined,
+): readonly Figure[] {
+  if (status === null) return []
+  const { slots, log } = status
+  const asSeen = group.leader?.status?.members.find(({ replica }) => replica === status.replica)
+  const lag = error === null ? Math.max(0, (group.decided ?? 0) - slots.applied) : null
+  const silence = asSeen?.silentMicros ?? 0
+  return [
+    [status.ballot ?? '–'],
+    [whole(slots.decided)],
+    [whole(slots.applied), disk !== null && `checkpoint ${whole(slots.durable)}`],
+    [whole(asSeen?.lagSlots ?? lag), silence > 0 && `heard ${micros(silence)} ago`],
+    [bytes(log.bytes), `${whole(log.entries)} from slot ${whole(slots.first)}`],
+    diskFigure(disk),
+    [whole(status.machine.config)],
+    [seconds(status.uptimeSeconds)],
+  ]
+}
+
 /** The space used by the replica's log and store, and the free space of its disk. */
-function diskText(disk: Disk | null | undefined): string {
-  if (disk === undefined) return '–'
-  if (disk === null) return 'in memory'
-  return `${bytes(disk.used)} · ${bytes(disk.free)} free of ${bytes(disk.size)}`
+function diskFigure(disk: Disk | null | undefined): Figure {
+  if (disk === undefined) return ['–']
+  if (disk === null) return ['in memory']
+  return [bytes(disk.used), `${bytes(disk.free)} free of ${bytes(disk.size)}`]
 }

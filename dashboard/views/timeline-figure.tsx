@@ -12,12 +12,22 @@ import {
 import type { TrafficPoint } from '../model/traffic.ts'
 import { type EventKind, endOf, type TimelineEvent } from '../recorder/event-log.ts'
 import type { Measurement } from '../recorder/sample.ts'
-import { bytes, micros, plural, short, time } from './format.ts'
+import { bytes, micros, plural, short } from './format.ts'
 import { HeatMap } from './heat-map.tsx'
 import { visible } from './html.ts'
 import { colourOf } from './layout.tsx'
-import { Curve, HEIGHT, peakOf, Strip, WIDTH, xOf } from './plot.tsx'
-import { round, type Sample } from './svg.ts'
+import {
+  Chart,
+  HEIGHT,
+  type Line,
+  peakOf,
+  Strip,
+  TimeAxis,
+  type Unit,
+  WIDTH,
+  xOf,
+} from './plot.tsx'
+import { round } from './svg.ts'
 
 type FigureProps = {
   readonly range: TimeRange
@@ -47,8 +57,6 @@ const LANES: readonly (readonly [string, readonly EventKind[]])[] = [
 const latency = (value: number): string => micros(value * 1e6)
 const rate = (value: number): string => `${short(value)}/s`
 
-type Unit = (value: number) => string
-
 const CLIENT_PLOTS: readonly (readonly [string, keyof TrafficPoint, Unit, tone: string])[] = [
   ['Requests', 'requests', rate, 'accent'],
   ['Errors', 'errors', rate, 'bad'],
@@ -73,28 +81,13 @@ export function TimelineFigure(props: FigureProps) {
   const { range, events, byGroup } = props
   return (
     <div class="timeline">
-      <Axis {...range} />
+      <TimeAxis {...range} />
       {LANES.map(([name, kinds], index) => {
         const own = events.filter(({ kind }) => kinds.includes(kind))
         return index === 0 || own.length > 0 ? <Lane {...props} name={name} events={own} /> : null
       })}
       {byGroup === null ? <ClientPlots {...props} /> : <GroupPlots {...props} {...byGroup} />}
     </div>
-  )
-}
-
-function Axis({ from, to }: Interval) {
-  const label = (ms: number): string =>
-    to - from > 43_200_000 ? time(ms).slice(5, 16) : time(ms).slice(11)
-  return (
-    <>
-      <span class="dim">UTC</span>
-      <div class="axis">
-        {[0, 0.25, 0.5, 0.75, 1].map(share => (
-          <span>{label(from + share * (to - from))}</span>
-        ))}
-      </div>
-    </>
   )
 }
 
@@ -142,7 +135,7 @@ function GroupPlots(props: FigureProps & GroupSeries) {
         return <Plot {...props} name={name} unit={unit} lines={lines} />
       })}
       <HeatMap {...props} />
-      <Axis {...range} />
+      <TimeAxis {...range} />
     </>
   )
 }
@@ -192,7 +185,7 @@ function marksOf(events: readonly TimelineEvent[], range: Interval): readonly Ma
 type PlotProps = FigureProps & {
   readonly name: string
   readonly unit: Unit
-  readonly lines: readonly { readonly tone: string; readonly samples: readonly Sample[] }[]
+  readonly lines: readonly Line[]
 }
 
 function Plot({ name, unit, lines, range, stepMs, byGroup, kept }: PlotProps) {
@@ -204,16 +197,7 @@ function Plot({ name, unit, lines, range, stepMs, byGroup, kept }: PlotProps) {
       <span>
         {name} <small>{peakText(peak, unit)}</small>
       </span>
-      <Strip class={peak ? 'plot' : 'plot flat'}>
-        {lines.map(line => (
-          <Curve
-            {...line}
-            range={range}
-            peak={peak ?? 0}
-            stepMs={stepMs}
-            isFilled={byGroup === null}
-          />
-        ))}
+      <Chart lines={lines} unit={unit} range={range} stepMs={stepMs} isFilled={byGroup === null}>
         {Array.from({ length: ZOOM_COLUMNS }, (_, column) => {
           const from = range.from + column * step
           const zoomed = fieldsOf({ from: from - step, to: from + 2 * step })
@@ -227,7 +211,7 @@ function Plot({ name, unit, lines, range, stepMs, byGroup, kept }: PlotProps) {
             </a>
           )
         })}
-      </Strip>
+      </Chart>
     </>
   )
 }

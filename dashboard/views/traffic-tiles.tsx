@@ -2,7 +2,7 @@
 
 import type { TrafficPoint } from '../model/traffic.ts'
 import { micros, short } from './format.ts'
-import { Curve, peakOf, Strip } from './plot.tsx'
+import { Chart, peakOf } from './plot.tsx'
 import { GAP_MS } from './svg.ts'
 
 /** The longest trend. A dashboard that has recorded less shows what it has. */
@@ -83,9 +83,7 @@ function Tile({ traffic, at, now, title, figure, unit, detail, href, isBad }: Ti
       <p class={isBad ? 'reading bad' : 'reading'}>
         <b>{value === null ? '–' : unit(value)}</b> <span>{detail}</span>
       </p>
-      <Strip class="plot">
-        <Curve samples={samples} range={{ from, to }} peak={peak ?? 0} tone={tone} isFilled />
-      </Strip>
+      <Chart lines={[{ samples, tone }]} unit={unit} range={{ from, to }} isFilled />
       <p class="axis">
         <span>{`last ${Math.round((to - from) / 60_000)} min`}</span>{' '}
         <span>{peak ? `peak ${unit(peak)}` : ''}</span>

@@ -12,13 +12,16 @@ const DAY_MS = 86_400_000
 export const NO_AGENTS =
   'this cluster has no agents, so it does not know its machines: deploy it with shardglass init, or change replicas with shardctl members'
 
-/** Such as `active`, `active, silent` or `active, spare, drained for another 12 min`. */
-export function stateText(machine: MachineView, nowMs: number): string {
+/**
+ * Such as `active`, `unreachable` or `active, spare, drained for another 12 min`. `isRunning`: one
+ * of its replicas is known to respond, so only its agent can be missing.
+ */
+export function stateText(machine: MachineView, nowMs: number, isRunning = false): string {
   const { state, isFilled, drainedUntil } = machine
   if (state === 'retired') return state
   const words = [
-    state,
-    isSilent(machine) && 'silent',
+    (state !== 'active' || !isSilent(machine)) && state,
+    isSilent(machine) && (isRunning ? 'its agent is unreachable' : 'unreachable'),
     isFilled && !machine.replicas.some(({ order }) => order === 'run') && 'spare',
     drainedUntil > nowMs && `drained for another ${periodText(drainedUntil - nowMs)}`,
   ]

@@ -87,17 +87,17 @@ test('the first line says what matters most', async () => {
     [
       fleetOf(4, {}, { m4: m2 }),
       'note',
-      'All groups are at full strength. Machine m4 is silent: no group or service depends on it.',
+      'All groups are at full strength. Machine m4 is unreachable: no group or service depends on it.',
     ],
     [
       fleetOf(4, { work: [work('waiting', 'group 1 is repaired in 240 s')] }, { m2 }),
       'warn',
-      'Machine m2 is silent. The controller waits. Group 1 is repaired in 240 s.',
+      'Machine m2 is unreachable. The controller waits. Group 1 is repaired in 240 s.',
     ],
     [
       troubledFleet(),
       'warn',
-      'Machine m2 is silent. The controller is at work. Group 1 is copied to m4.',
+      'Machine m2 is unreachable. The controller is at work. Group 1 is copied to m4.',
     ],
     [
       fleetOf(4, { work: [work('running', 'a copy'), work('blocked', 'add a machine')] }),
@@ -149,7 +149,7 @@ test('of a hundred machines, those in trouble come first, and the rest by zone',
   const [first, all] = (await textOf('/machines')).split('Need attention')[1].split('99 machines')
   assert.deepEqual(first.match(/\bm\d+/g), ['m6', 'm7', 'm2', 'm8'])
   assert.match(first, /m7 active, spare only 1 GiB free set its clock .* 42 s ahead/)
-  assert.match(first, /m2 active, silent repair is due 5 min 10 s ago shardmaster g1 g2/)
+  assert.match(first, /m2 unreachable repair is due 5 min 10 s ago shardmaster g1 g2/)
   assert.match(first, /m8 active, spare renew its certificate/)
   assert.match(
     all,

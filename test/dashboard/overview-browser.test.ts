@@ -46,6 +46,36 @@ test('of 100 machines the dead one is on the first screen, and a phone shows all
   })
 })
 
+const CLIPPED_TABLES = `[...document.querySelectorAll('.scroll')]
+  .filter(table => table.scrollWidth > table.clientWidth).map(table => table.ariaLabel)`
+
+test('the first screen has the content of each page, and no table is clipped', async () => {
+  site = new SimulatedDeployment({ machines: 5, groups: 2 })
+  await site.run(4, puts(100))
+  await checkPages(site.rig, ['/machines/m4', '/groups/1'])
+  await inBrowser(site.rig, async open => {
+    const page = await open('/')
+    for (const [path, content] of [
+      ['/', '.map'],
+      ['/shards', '.map'],
+      ['/timeline', '.chart'],
+      ['/groups/1', '#p-tail'],
+      ['/machines/m4', '#p-usage'],
+    ]) {
+      await page.goto(new URL(path, page.url()).href)
+      const layout = await page.evaluate(selector => {
+        const { bottom } = document.querySelector(selector).getBoundingClientRect()
+        const form = document.querySelector('main form')?.getBoundingClientRect()
+        return { isInSight: bottom < innerHeight, isAfterForm: form?.top < bottom }
+      }, content)
+      assert.deepEqual(layout, { isInSight: true, isAfterForm: false }, path)
+      assert.deepEqual(await page.evaluate(CLIPPED_TABLES), [], path)
+    }
+    await tabTo(page, 'a:text("24 hours")')
+    await Promise.all([page.waitForURL(/m4\?from=24h/), page.keyboard.press('Enter')])
+  })
+})
+
 test('the header and the title follow the status, and a page without a connection gives its age', async () => {
   site = new SimulatedDeployment({ machines: 5, groups: 2 })
   await site.run(4, puts(100))

@@ -84,7 +84,16 @@ test('a dead machine, a dead node and a silent agent are told apart', async () =
   site.rig.cluster.statuses.delete(site.urls[1][1])
   site.rig.cluster.fleet.machines[3].silentMs = 60_000
   await site.run(3)
-  assert.match(await machines(), /m3 z0 unreachable.* m4 z1 its agent is silent.* kv1-m5 is down/)
+  assert.match(
+    await machines(),
+    /m3 z0 unreachable.* m4 z1 its agent is unreachable.* kv1-m5 is down/,
+  )
+  assert.match(
+    await textOf('/machines'),
+    /Machine m3 is unreachable\. The agent of m4 is unreachable.* m3 unreachable .* m4 its agent is unreachable/,
+  )
+  for (const path of ['/machines', '/machines/m3', '/timeline'])
+    assert.doesNotMatch(await textOf(path), /silent/, path)
   assert.deepEqual((await textOf('/nodes/-/nodes?machine=m3')).match(/\w+-m\d/g), [
     'shardmaster-m3',
     'kv2-m3',

@@ -113,7 +113,7 @@ test("a group's page shows the disk of each replica, as its metrics have it", as
   rig.cluster.metrics.set(url, { ...disk, wal_bytes: 2 ** 20, store_bytes: 2 ** 20 })
   rig.nowMs += 5_000
   await later()
-  assert.match(textOf(await html('/groups/1')), /2 MiB · 3 GiB free of 4 GiB/)
+  assert.match(textOf(await html('/groups/1')), /2 MiB 3 GiB free of 4 GiB/)
   const { disks } = await json('/groups/1.json')
   assert.equal(disks[url], { used: 2 ** 21, free: 3 * 2 ** 30, size: 4 * 2 ** 30 })
 })

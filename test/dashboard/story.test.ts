@@ -283,7 +283,7 @@ test('a killed leader and its successor are shown without a reload', async () =>
 test('the leader steps down on request, on a page that shows the disk of each replica', async () => {
   const transfer = async () => {
     await page.goto(`${site.url}/groups/3`)
-    await sees(/(?:[\d.]+ [KMGT]iB · [\d.]+ [KMGT]iB free of [\d.]+ [KMGT]iB.*){3}/s)
+    await sees(/(?:[\d.]+ [KMGT]iB\s+[\d.]+ [KMGT]iB free of [\d.]+ [KMGT]iB.*){3}/s)
     const [response] = await Promise.all([
       page.waitForResponse(/step-down$/),
       page.waitForEvent('load'),

@@ -63,6 +63,17 @@ async function moveToDeadGroup(): Promise<void> {
   await hold([COPYING, FROZEN], 60_000)
 }
 
+test("the overview leads to the replay of a group's latest slot", async () => {
+  for (const url of urlsOf(1)) {
+    const status = rig.cluster.statuses.get(url)
+    rig.cluster.statuses.set(url, { ...status, slots: { ...status.slots, decided: 7 } })
+  }
+  await rig.poll()
+  const [, path] = /href="([^"]+)">Replay/.exec(await (await rig.get('/', { cookie })).text())
+  assert.equal(await textOf(path), await textOf(REPLAY))
+  assert.equal((await rig.get('/groups/9/instances/latest', { cookie })).status, 404)
+})
+
 test('the replay names nodes, and has an axis and a legend', async () => {
   const text = await textOf(REPLAY)
   assert.match(text, /Decided in 56.00 ms. kv1a proposed 1 command, and kv1b completed the quorum/)
@@ -163,6 +174,13 @@ test('the pages pass axe on a desktop and a dark phone, and work by keyboard', a
   ])
   await inBrowser(rig, async open => {
     await tabTo(await open('/configs'), 'a[href$="op=cancel&gid=3"]')
+    const spans = await open('/traces')
+    assert.ok(await spans.locator('[name=gid]').isHidden())
+    await tabTo(spans, '.search summary')
+    await spans.keyboard.press('Enter')
+    await tabTo(spans, '[name=gid]')
+    await Promise.all([spans.waitForURL(/gid=1/), spans.keyboard.type('1\n')])
+    assert.ok(await spans.locator('[name=gid]').isVisible())
     const page = await open(TRACE)
     await tabTo(page, '.waterfall a')
     await Promise.all([page.waitForURL(`**${REPLAY}`), page.keyboard.press('Enter')])

@@ -14,7 +14,7 @@ export const SHOTS: readonly Shot[] = [
   ['metrics', '/timeline?from=5m&view=groups'],
   ['requests', '/requests'],
   ['machines', '/machines'],
-  ['machine', '/machines/m3'],
+  ['machine', '/machines/m3?from=5m'],
   ['drain', '/reconfigure/machines?op=drain&name=m2&for=30min'],
   ['nodes', '/nodes'],
   ['group', '/groups/2'],
