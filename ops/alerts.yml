@@ -249,7 +249,7 @@ groups:
           summary: "Machine {{ $labels.machine }} is unreachable"
           description: "Its agent does not report, or none of its processes responds. With agents, the controller moves its replicas and services to other machines once repair is due."
           action: "Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does."
-          panel: "overview: Silent machines"
+          panel: "overview: Unreachable machines"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinesilent"
       - alert: ShardglassUnusedMachineSilent
         expr: |
@@ -261,7 +261,7 @@ groups:
           summary: "Machine {{ $labels.machine }} is silent, and no group or service depends on it"
           description: "It is a spare, or its replicas were repaired elsewhere. Repair cannot use it."
           action: "Start it again, or run shardctl machine decommission {{ $labels.machine }}."
-          panel: "overview: Silent machines"
+          panel: "overview: Unreachable machines"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassunusedmachinesilent"
       - alert: ShardglassMachineWaiting
         expr: |

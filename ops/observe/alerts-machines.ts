@@ -59,7 +59,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
       'Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does.',
     explain: machineSilent,
     page,
-    panel: ['overview', 'Silent machines'],
+    panel: ['overview', 'Unreachable machines'],
   },
   {
     name: 'ShardglassUnusedMachineSilent',
@@ -72,7 +72,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     description: 'It is a spare, or its replicas were repaired elsewhere. Repair cannot use it.',
     action: 'Start it again, or run shardctl machine decommission {{ $labels.machine }}.',
     page,
-    panel: ['overview', 'Silent machines'],
+    panel: ['overview', 'Unreachable machines'],
   },
   {
     name: 'ShardglassMachineWaiting',

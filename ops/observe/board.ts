@@ -14,13 +14,13 @@ export type Unit =
   | 'state'
 
 export type Query = {
-  /** PromQL; `$cluster`, `$group`, `$replica`, `$role` and `$__rate_interval` are filled in. */
+  /** PromQL; the board's variables and Grafana's own are filled in. */
   readonly expr: string
-  /** Grafana's legend format: `{{label}}` is filled in. */
+  /** Grafana's legend format: `{{label}}` is filled in. boards/names.ts offers further labels. */
   readonly legend: string
   /** Show exemplars, which link to the trace of one request or instance. */
   readonly hasExemplars?: true
-  /** Why there may be no data in a healthy cluster. Without this, an empty result fails a test. */
+  /** Why a healthy cluster may have no data, which the panel then says. Else that fails a test. */
   readonly emptyWhile?: string
 }
 
@@ -52,7 +52,7 @@ export type Panel = {
   readonly keepsZeros?: true
   /** For `number` panels: the text shown instead of "no data". */
   readonly emptyText?: string
-  /** For `table` panels: the labels shown as columns, from left to right. */
+  /** For `table` panels: the first columns, from left to right. Other labels follow. */
   readonly columns?: readonly string[]
   /** For `states` and `number` panels: the text and color shown for each value. */
   readonly words?: readonly (readonly [value: number, text: string, color: string])[]

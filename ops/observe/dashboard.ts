@@ -10,6 +10,8 @@ import { panelBuilder } from './panel-builder.ts'
 const WIDTH = 24
 const ROW_HEIGHT = 1
 const DATASOURCE: common.DataSourceRef = { type: 'prometheus', uid: `\${datasource}` }
+/** The data source of grafana/provisioning. */
+const PROVISIONED = { text: 'Shardglass', value: 'shardglass-prometheus' }
 export const TAG = 'shardglass'
 
 /** Builds the Grafana dashboard for a board. `address` is the base URL of the admin dashboard. */
@@ -60,7 +62,7 @@ function positionsOf(row: Row, top: number): readonly Positioned[] {
   const positions: Positioned[] = []
   let [x, y, tallest] = [0, top, 0]
   for (const panel of row.panels) {
-    const h = panel.height ?? (panel.kind === 'number' ? 4 : 8)
+    const h = panel.height ?? (panel.kind === 'number' ? 3 : 8)
     if (x + panel.width > WIDTH) [x, y, tallest] = [0, y + tallest, 0]
     positions.push({ panel, position: { x, y, w: panel.width, h } })
     x += panel.width
@@ -152,8 +154,12 @@ function variables(address: string): Parameters<sdk.DashboardBuilder['variables'
     .defaultValue(address)
     .current({ text: address, value: address })
   return [
-    new sdk.DatasourceVariableBuilder('datasource').label('Prometheus').type('prometheus'),
+    new sdk.DatasourceVariableBuilder('datasource')
+      .label('Prometheus')
+      .type('prometheus')
+      .current(PROVISIONED),
     labelVariable('cluster', 'Cluster', 'label_values(up{role=~"shardmaster|shardkv"}, cluster)'),
+    narrowed('machine', 'Machine', NODES).regex(MACHINE_OF_NODE),
     narrowed('role', 'Role', 'label_values(up{cluster="$cluster"}, role)'),
     narrowed('group', 'Group', `label_values(${IN_ROLE}, group)`),
     narrowed('replica', 'Replica', `label_values(${IN_ROLE}, replica)`),
@@ -166,6 +172,12 @@ function variables(address: string): Parameters<sdk.DashboardBuilder['variables'
  * still be selected.
  */
 const IN_ROLE = 'up{cluster="$cluster", role=~"$role"}'
+
+const NODES =
+  'query_result(max by (instance, name) (last_over_time(shardglass_node_info{cluster="$cluster"}[$__range])))'
+/** A machine is selected by its host, and shown by the name that its nodes carry, if they do. */
+const MACHINE_OF_NODE =
+  '/instance="(?<value>[^"]+?)(?::[0-9]+)?"(?:, ?name="(?:kv[0-9]+|shardmaster)-(?<text>[^"]+))?/'
 
 function labelVariable(name: string, label: string, query: string): sdk.QueryVariableBuilder {
   return new sdk.QueryVariableBuilder(name)

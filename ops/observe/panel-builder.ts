@@ -40,8 +40,22 @@ export function panelBuilder(panel: Panel): VisualizationBuilder {
   const unit = UNITS[panel.kind === 'heat' ? 'perSecond' : panel.unit]
   const builder = visualizationOf(panel).unit(unit).thresholds(thresholds(panel))
   if (panel.unit === 'ratio') builder.min(0)
+  const emptyText = emptyTextOf(panel)
+  if (emptyText !== null) builder.noValue(emptyText).withOverride(BLANK_CELLS)
   const mappings = [...wordsOf(panel), ...(panel.kind === 'number' ? [missingValue(panel)] : [])]
   return mappings.length === 0 ? builder : builder.mappings(mappings)
+}
+
+/** What a panel says in place of "No data", if all its queries may be empty in a healthy cluster. */
+function emptyTextOf({ queries }: Panel): string | null {
+  const reasons = new Set(queries.map(({ emptyWhile }) => emptyWhile))
+  return reasons.has(undefined) ? null : `Empty while ${[...reasons].join(' and ')}`
+}
+
+/** Grafana would also put that text into each empty cell of a table or a tooltip. */
+const BLANK_CELLS = {
+  matcher: { id: 'byRegexp', options: '/.*/' },
+  properties: [{ id: 'noValue', value: '-' }],
 }
 
 function visualizationOf(panel: Panel): VisualizationBuilder {

@@ -14,7 +14,8 @@ export type SeriesName =
   | 'up'
   | RecordedName
 
-const SELECTED = 'cluster="$cluster", role=~"$role", group=~"$group", replica=~"$replica"'
+const SELECTED =
+  'cluster="$cluster", role=~"$role", group=~"$group", replica=~"$replica", instance=~"($machine)(:[0-9]+)?"'
 const WINDOW = '$__rate_interval'
 
 /** A metric's series for the replicas that the variables select. */
@@ -22,7 +23,7 @@ export function selected(metric: SeriesName, matchers = ''): string {
   return `${exported(metric)}{${matchers === '' ? SELECTED : `${SELECTED}, ${matchers}`}}`
 }
 
-/** A metric's series for the whole cluster, ignoring the role, group and replica variables. */
+/** A metric's series for the whole cluster, ignoring the other variables. */
 export function inCluster(metric: SeriesName, matchers = ''): string {
   return `${exported(metric)}{cluster="$cluster"${matchers === '' ? '' : `, ${matchers}`}}`
 }
@@ -44,6 +45,14 @@ export function sumBy(labels: string, expr: string): string {
 
 export function maxBy(labels: string, expr: string): string {
   return labels === '' ? `max(${expr})` : `max by (${labels}) (${expr})`
+}
+
+/**
+ * The ten series of `expr` that are highest over the board's time range. A plain `topk` chooses anew
+ * at each step, and so draws every series that was ever among the ten.
+ */
+export function topOf(labels: string, expr: string): string {
+  return `(${expr}) and on (${labels}) topk(10, sum_over_time((${expr})[$__range:$__interval] @ end()))`
 }
 
 /** The state of a replica that cannot be scraped, as an entry of `Panel.words`. */

@@ -1,6 +1,7 @@
 // All Grafana boards, in the order in which an operator would consult them.
 
 import type { Board } from '../board.ts'
+import { withNames } from './names.ts'
 import { OVERVIEW } from './overview.ts'
 import { PAXOS } from './paxos.ts'
 import { RUNTIME_AND_TRACING } from './runtime-and-tracing.ts'
@@ -13,4 +14,4 @@ export const BOARDS: readonly Board[] = [
   SHARDS_AND_HANDOFF,
   STORAGE,
   RUNTIME_AND_TRACING,
-]
+].map(withNames)

@@ -1,7 +1,7 @@
 // The Grafana row on single clients, by the names of their tokens.
 
 import type { Row } from '../board.ts'
-import { inCluster, selected, sumBy } from '../query.ts'
+import { inCluster, selected, sumBy, topOf } from '../query.ts'
 
 const SHARED = { kind: 'lines', width: 6, page: '/clients' } as const
 
@@ -16,7 +16,7 @@ export const TOKENS: Row = {
       unit: 'operationsPerSecond',
       queries: [
         {
-          expr: `topk(10, ${sumBy('token', selected('client_requests_per_second'))})`,
+          expr: topOf('token', sumBy('token', selected('client_requests_per_second'))),
           legend: '{{token}}',
         },
       ],

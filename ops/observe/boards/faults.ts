@@ -4,8 +4,8 @@
 import type { Panel, Row } from '../board.ts'
 import { selected } from '../query.ts'
 
-const WHO = '{{role}} {{group}}-{{replica}}'
-const PEER = '{{role}} {{group}}-{{peer}}'
+const WHO = '{{name}}'
+const PEER = '{{peer_name}}'
 const LINES = { kind: 'lines', width: 8, page: '/nodes' } as const
 
 const panels: readonly Panel[] = [

@@ -161,7 +161,7 @@ export const HEALTH: readonly Panel[] = [
   },
 ]
 
-const ALERT_COLUMNS = ['severity', 'alertname', 'role', 'group', 'replica', 'peer', 'shard']
+const ALERT_COLUMNS = ['severity', 'alertname', 'machine', 'name', 'token', 'group', 'shard']
 const SEVERITIES = ['info', 'warning', 'critical']
 
 export const ALERT_PANELS: readonly Panel[] = [
@@ -172,12 +172,13 @@ export const ALERT_PANELS: readonly Panel[] = [
     description:
       'Empty while no alert fires. Includes symptoms that Alertmanager inhibits; the admin dashboard folds them under their cause.',
     unit: 'state',
-    width: 12,
+    width: 24,
+    height: 6,
     page: '/',
     columns: ALERT_COLUMNS,
     queries: [
       {
-        expr: `sort_desc(${bySeverity(ALERT_COLUMNS.join(', '))})`,
+        expr: `max without (alertstate, cluster, job, instance) (${bySeverity()})`,
         legend: '',
         emptyWhile: 'no alert fires',
       },
@@ -197,13 +198,17 @@ export const ALERT_PANELS: readonly Panel[] = [
       [3, 'critical', 'red'],
     ],
     queries: [
-      { expr: bySeverity('alertname'), legend: '{{alertname}}', emptyWhile: 'no alert fires' },
+      {
+        expr: maxBy('alertname, machine, token', bySeverity()),
+        legend: '{{alertname}} {{machine}}{{token}}',
+        emptyWhile: 'no alert fires',
+      },
     ],
   },
 ]
 
 /** Firing alerts, valued from 1 (info) to 3 (critical). */
-function bySeverity(labels: string): string {
+function bySeverity(): string {
   const ranked = SEVERITIES.map((severity, index) => `${index + 1} * (${firing(severity)})`)
-  return maxBy(labels, ranked.join(' or '))
+  return ranked.join(' or ')
 }

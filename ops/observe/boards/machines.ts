@@ -1,12 +1,14 @@
 // The Grafana overview's row on machines and the controller.
 
-import type { Panel, Row } from '../board.ts'
+import type { Panel, Query, Row } from '../board.ts'
 import { inCluster, maxBy } from '../query.ts'
 
-const emptyWhile = 'the cluster has no agents'
-
 function panelOf(
-  panel: Pick<Panel, 'title' | 'question' | 'description' | 'unit' | 'alerts' | 'keepsZeros'>,
+  {
+    emptyWhile = 'no controller reports, as without agents',
+    ...panel
+  }: Pick<Query, 'emptyWhile'> &
+    Pick<Panel, 'title' | 'question' | 'description' | 'unit' | 'alerts' | 'keepsZeros'>,
   ...queries: readonly (readonly [expr: string, legend: string])[]
 ): Panel {
   return {
@@ -20,19 +22,24 @@ export const MACHINES: Row = {
   panels: [
     panelOf(
       {
-        title: 'Silent machines',
+        title: 'Unreachable machines',
+        emptyWhile: 'every agent reports',
         question: 'Which machine is unreachable, and when does its repair begin?',
         alerts: ['ShardglassMachineSilent', 'ShardglassUnusedMachineSilent'],
         description: 'Time since their last report, and until their repair is due.',
         unit: 'seconds',
       },
-      [`${maxBy('machine', inCluster('machine_silence_seconds'))} > 5`, '{{machine}} silent for'],
+      [
+        `${maxBy('machine', inCluster('machine_silence_seconds'))} > 5`,
+        '{{machine}} unreachable for',
+      ],
       [maxBy('machine', inCluster('machine_repair_delay_seconds')), '{{machine}} repair in'],
     ),
     panelOf(
       {
         title: 'Obstacles to repair',
-        question: 'Why is a silent machine not replaced?',
+        emptyWhile: 'nothing holds up a repair',
+        question: 'Why is an unreachable machine not replaced?',
         description: 'A drain puts off the repair. Stranded replicas need another machine.',
         unit: 'count',
       },
@@ -42,6 +49,7 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'Machines that are not admitted',
+        emptyWhile: 'every agent is admitted',
         question: 'Which agent cannot join?',
         alerts: [
           'ShardglassMachineWaiting',
@@ -77,6 +85,7 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'Unclean exits',
+        emptyWhile: 'no agent reports a fault',
         question: 'Which process keeps crashing?',
         alerts: [
           'ShardglassProcessCrashing',
@@ -92,7 +101,7 @@ export const MACHINES: Row = {
       },
       [
         `${maxBy('machine, process', `increase(${inCluster('machine_unclean_exits_total')}[5m])`)} > 0`,
-        '{{machine}} {{process}} exits',
+        '{{program}}-{{machine}} exits',
       ],
       [maxBy('machine', inCluster('machine_api_port_is_closed')), '{{machine}} API port closed'],
       [`count by (machine) (${inCluster('machine_unready_seconds')})`, '{{machine}} not ready'],
@@ -107,7 +116,7 @@ export const MACHINES: Row = {
       ],
       [
         maxBy('machine, process, obstacle', inCluster('machine_process_is_blocked')),
-        '{{machine}} {{process}}: {{obstacle}}',
+        '{{program}}-{{machine}}: {{obstacle}}',
       ],
     ),
     panelOf(
@@ -127,6 +136,7 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'Kept directories',
+        emptyWhile: 'no directory is kept',
         question: 'Which machine keeps data that only an operator deletes?',
         alerts: ['ShardglassDataKept'],
         description: 'Directories in data/kept.',

@@ -1,4 +1,4 @@
-// The overview board: what clients see, then the cluster's health.
+// The overview board: the cluster's health, then what clients see.
 
 import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
@@ -100,14 +100,14 @@ const requests: readonly Panel[] = [
     page: '/',
     alerts: ['ShardglassOverloaded'],
     queries: [
-      { expr: sumBy('role, group', selected('requests_in_flight')), legend: '{{role}} {{group}}' },
+      { expr: sumBy('role, group', selected('requests_in_flight')), legend: '{{group_name}}' },
       {
         expr: sumBy('role, group', selected('request_streams')),
-        legend: 'streams of {{role}} {{group}}',
+        legend: 'streams of {{group_name}}',
       },
       {
         expr: sumBy('role, group', selected('requests_waiting')),
-        legend: 'waits at {{role}} {{group}}',
+        legend: 'waits at {{group_name}}',
       },
     ],
   },
@@ -125,10 +125,10 @@ const versions: readonly Panel[] = [
     page: '/nodes',
     alerts: ['ShardglassReleasesDiffer', 'ShardglassReleaseTooOld'],
     queries: [
-      { expr: selected('rules_newest'), legend: '{{role}} {{group}}-{{replica}} supported' },
+      { expr: selected('rules_newest'), legend: '{{name}} supported' },
       {
         expr: maxBy('role, group', selected('rules_current')),
-        legend: '{{role}} {{group}} active',
+        legend: '{{group_name}} active',
       },
     ],
   },
@@ -136,7 +136,7 @@ const versions: readonly Panel[] = [
     kind: 'table',
     title: 'Build versions',
     question: 'Which release does each process run?',
-    columns: ['role', 'group', 'replica', 'version', 'node_version'],
+    columns: ['name', 'version', 'node_version'],
     description: 'Shardglass and Node.js version of each process.',
     unit: 'state',
     width: 12,
@@ -155,10 +155,10 @@ export const OVERVIEW: Board = {
   title: 'Shardglass: overview',
   description: 'Cluster health, request rates, errors and latency.',
   rows: [
-    { title: 'Clients', panels: requests },
-    TOKENS,
     { title: 'Health', panels: HEALTH },
+    { title: 'Clients', panels: requests },
     { title: 'Alerts', panels: ALERT_PANELS },
+    TOKENS,
     PROBES,
     MACHINES,
     { title: 'Versions', panels: versions },

@@ -3,8 +3,8 @@
 import type { Panel } from '../board.ts'
 import { maxBy, rateOf, selected, sumBy } from '../query.ts'
 
-const WHO = '{{role}} {{group}}-{{replica}}'
-const GROUP = '{{role}} {{group}}'
+const WHO = '{{name}}'
+const GROUP = '{{group_name}}'
 
 export const FOLLOWERS: readonly Panel[] = [
   {
@@ -20,7 +20,7 @@ export const FOLLOWERS: readonly Panel[] = [
     queries: [
       {
         expr: maxBy('role, group, peer', selected('paxos_peer_lag_slots')),
-        legend: `${GROUP}-{{peer}}`,
+        legend: '{{peer_name}}',
       },
     ],
   },
@@ -38,7 +38,7 @@ export const FOLLOWERS: readonly Panel[] = [
     queries: [
       {
         expr: maxBy('role, group, peer', selected('paxos_peer_silence_seconds')),
-        legend: `${GROUP}-{{peer}}`,
+        legend: '{{peer_name}}',
       },
     ],
   },

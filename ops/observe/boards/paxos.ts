@@ -14,8 +14,8 @@ import {
 } from '../query.ts'
 import { FOLLOWERS } from './paxos-followers.ts'
 
-const WHO = '{{role}} {{group}}-{{replica}}'
-const GROUP = '{{role}} {{group}}'
+const WHO = '{{name}}'
+const GROUP = '{{group_name}}'
 
 const leaders: readonly Panel[] = [
   {
@@ -188,11 +188,11 @@ const instances: readonly Panel[] = [
     queries: [
       {
         expr: quantileOf(0.99, 'paxos_peer_answer_seconds', { by: 'role, group, peer' }),
-        legend: `${GROUP}, acceptor {{peer}}`,
+        legend: '{{peer_name}}',
       },
       {
         expr: quantileOf(0.99, 'paxos_acceptor_answer_seconds', { by: 'role, group, replica' }),
-        legend: `${GROUP}, measured on acceptor {{replica}}`,
+        legend: `${WHO}, by its own clock`,
       },
     ],
   },
@@ -208,7 +208,7 @@ const instances: readonly Panel[] = [
     queries: [
       {
         expr: quantileOf(0.99, 'paxos_peer_durable_seconds', { by: 'role, group, peer' }),
-        legend: `${GROUP}, acceptor {{peer}}`,
+        legend: '{{peer_name}}',
       },
     ],
   },

@@ -8,7 +8,7 @@ function panelOf(
   panel: Partial<Panel> & Pick<Panel, 'title' | 'question' | 'description' | 'unit' | 'alerts'>,
   expr: string,
 ): Panel {
-  const legend = expr.includes('probed_group') ? 'group {{probed_group}}' : 'dashboard'
+  const legend = expr.includes('probed_group') ? '{{probed_name}}' : 'dashboard'
   return { kind: 'lines', width: 8, page: '/timeline', ...panel, queries: [{ expr, legend }] }
 }
 
@@ -20,7 +20,7 @@ export const PROBES: Row = {
         title: 'Probe result',
         question: 'When was each group unavailable?',
         description:
-          'Whether a linearizable read through each group succeeds. Group 0 is the shardmasters. A gap means that the dashboard did not probe.',
+          'Whether a linearizable read through each group succeeds. A gap means that the dashboard did not probe.',
         kind: 'states',
         unit: 'state',
         words: [

@@ -3,11 +3,13 @@
 
 import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
+import { withMachine } from '../recording-rules.ts'
 import { FAULTS } from './faults.ts'
 import { LINKS } from './links.ts'
 
-const WHO = '{{role}} {{group}}-{{replica}}'
+const WHO = '{{name}}'
 const BY_WHO = 'role, group, replica'
+const byHost = (expr: string): string => maxBy('machine', withMachine(expr))
 
 const loop: readonly Panel[] = [
   {
@@ -70,7 +72,7 @@ const loop: readonly Panel[] = [
     queries: [
       {
         expr: sumBy('role, group, reason', rateOf('host_admission_refusals_total')),
-        legend: '{{role}} {{group}} {{reason}}',
+        legend: '{{group_name}} {{reason}}',
       },
     ],
   },
@@ -86,6 +88,29 @@ const loop: readonly Panel[] = [
     queries: [
       { expr: selected('process_resident_memory_bytes'), legend: `${WHO} resident` },
       { expr: selected('nodejs_heap_size_used_bytes'), legend: `${WHO} heap` },
+    ],
+  },
+  {
+    kind: 'lines',
+    title: 'CPU and memory of the machines',
+    question: 'Is a machine short of CPU or memory?',
+    description: 'In use by all programs, by host. In a container, a share of its limits.',
+    unit: 'ratio',
+    width: 8,
+    page: '/machines',
+    queries: [
+      {
+        expr: byHost(
+          `${rateOf('system_cpu_used_seconds_total')} / ${rateOf('system_cpu_capacity_seconds_total')}`,
+        ),
+        legend: '{{machine}} CPU',
+      },
+      {
+        expr: byHost(
+          `${selected('system_memory_used_bytes')} / ${selected('system_memory_capacity_bytes')}`,
+        ),
+        legend: '{{machine}} memory',
+      },
     ],
   },
   {

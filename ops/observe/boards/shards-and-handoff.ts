@@ -1,7 +1,7 @@
 // The board on shard placement, handoffs and configurations.
 
 import type { Board, Panel } from '../board.ts'
-import { inCluster, maxBy, rateOf, selected, sumBy } from '../query.ts'
+import { inCluster, maxBy, rateOf, selected, sumBy, topOf } from '../query.ts'
 import { BALANCER } from './balancer.ts'
 import { HOT_KEYS, TRANSACTIONS, WATCHES } from './keys.ts'
 
@@ -107,9 +107,7 @@ const handoffs: readonly Panel[] = [
     width: 24,
     page: '/nodes',
     alerts: ['ShardglassDataMissing'],
-    queries: [
-      { expr: maxBy('role, group', inCluster('data_missing')), legend: '{{role}} {{group}}' },
-    ],
+    queries: [{ expr: maxBy('role, group', inCluster('data_missing')), legend: '{{group_name}}' }],
   },
   {
     kind: 'lines',
@@ -145,16 +143,25 @@ const handoffs: readonly Panel[] = [
   },
 ]
 
+/** The `or` term yields 0 for a shard that no leader reports, so its row is red, not empty. */
+const OWNERS = `${sumBy('shard', maxBy('group, shard', onLeaders(inCluster('shard_serving'))))} or 0 * ${maxBy('shard', inCluster('shard_serving'))}`
+
+/** Adds the label `row`. Rows are ordered as text, so the numbers are padded to three digits. */
+function shardRows(expr: string): string {
+  const padded = `label_replace(${expr}, "row", "00$1", "shard", "(.+)")`
+  return `label_replace(${padded}, "row", "shard $1", "row", ".*(...)")`
+}
+
 const shards: readonly Panel[] = [
   {
     kind: 'states',
     title: 'Groups serving each shard',
     question: 'Does every shard have exactly one owner?',
     description:
-      'One row per shard: how many groups’ leaders would serve it now. One is normal, zero is a pause or an outage, and two must never happen.',
+      'How many groups’ leaders would serve a shard. Shards with one share a row. Zero is a pause or an outage, and two must never happen. Empty above 256 shards.',
     unit: 'state',
-    width: 24,
-    height: 16,
+    width: 12,
+    height: 12,
     page: '/shards',
     alerts: ['ShardglassShardNoOwner', 'ShardglassShardTwoOwners'],
     words: [
@@ -164,9 +171,8 @@ const shards: readonly Panel[] = [
     ],
     queries: [
       {
-        // The `or` term yields 0 for a shard that no leader reports, so its row is red, not empty.
-        expr: `${sumBy('shard', maxBy('group, shard', onLeaders(inCluster('shard_serving'))))} or 0 * ${maxBy('shard', inCluster('shard_serving'))}`,
-        legend: 'shard {{shard}}',
+        expr: `${shardRows(`(${OWNERS}) != 1`)} or label_replace(max((${OWNERS}) == 1), "row", "all served shards", "", "")`,
+        legend: '{{row}}',
       },
     ],
   },
@@ -174,13 +180,14 @@ const shards: readonly Panel[] = [
     kind: 'lines',
     title: 'Hottest shards',
     question: 'Which shards get the load?',
-    description: 'The ten shards with the most client operations per second.',
+    description: 'The ten shards with the most client operations in the selected time.',
     unit: 'operationsPerSecond',
+    height: 12,
     width: 12,
     page: '/shards',
     queries: [
       {
-        expr: `topk(10, ${sumBy('shard', rateOf('shard_operations_total'))})`,
+        expr: topOf('shard', sumBy('shard', rateOf('shard_operations_total'))),
         legend: 'shard {{shard}}',
       },
     ],

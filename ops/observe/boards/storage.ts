@@ -3,7 +3,7 @@
 import type { Board, Panel } from '../board.ts'
 import { bucketsOf, DOWN, inCluster, quantileOf, selected, stateOrDown } from '../query.ts'
 
-const WHO = '{{role}} {{group}}-{{replica}}'
+const WHO = '{{name}}'
 const BY_WHO = 'role, group, replica'
 
 const log: readonly Panel[] = [

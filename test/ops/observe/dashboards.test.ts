@@ -80,12 +80,46 @@ test('the runbook or the monitoring guide names each panel, and the guide names 
   )
 })
 
-test('the overview begins with what clients see', () => {
+test('the first screen of the overview has the health tiles and what clients see', () => {
   const { panels } = dashboards.find(({ uid }) => uid === 'shardglass-overview')
+  // A grid line is 38 px high.
+  const first = panels.filter(({ type, gridPos: { y, h } }) => type !== 'row' && y + h <= 16)
   assert.equal(
-    panels.slice(0, 4).map(({ title }) => title),
-    ['Clients', 'Request rate', 'Error rate', 'Request latency'],
+    first.map(({ title }) => title).sort(),
+    [...Object.keys(TILES), 'Request rate', 'Error rate', 'Request latency'].sort(),
   )
+})
+
+test('no legend shows ids in place of a name, and no top ten changes from step to step', () => {
+  for (const { title, targets = [] } of PANELS) {
+    for (const { legendFormat, expr } of targets) {
+      assert.not.ok(
+        /\{\{(replica|peer|process|probed_group)\}\}|role\}\} \{\{group/.test(legendFormat),
+        title,
+      )
+      assert.is(expr.split('topk(').length, expr.split('@ end()').length, `${title}: use topOf`)
+    }
+  }
+})
+
+test('each board starts with the provisioned data source, and offers machines by name', () => {
+  const provisioned = readFileSync(
+    join(ROOT, 'grafana/provisioning/datasources/shardglass.yml'),
+    'utf8',
+  )
+  for (const { templating } of dashboards) {
+    const variable = name => templating.list.find(one => one.name === name)
+    assert.match(provisioned, `uid: ${variable('datasource').current.value}\n`)
+    const pattern = new RegExp(variable('machine').regex.slice(1, -1))
+    for (const [instance, name, value, text] of [
+      ['10.0.0.1:4201', 'kv1-m-1', '10.0.0.1', 'm-1'],
+      ['[::1]:4101', 'shardmaster-m2', '[::1]', 'm2'],
+      ['db', 'kv1a', 'db', undefined],
+    ]) {
+      const { groups } = pattern.exec(`{instance="${instance}", name="${name}"} 1 0`)
+      assert.equal({ ...groups }, { value, text })
+    }
+  }
 })
 
 test('exemplars are asked for where the metric has them, and nowhere else', () => {

@@ -13,6 +13,7 @@ import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { displayOf, PANELS } from '../../support/observe/grafana-display.ts'
 import { hasPrometheus, Prometheus } from '../../support/observe/prometheus.ts'
 import { filledIn } from '../../support/observe/promql.ts'
+import { promtoolFailures } from '../../support/observe/promtool.ts'
 import { prepare } from '../../support/prepare.ts'
 import { TILES } from './tile-expectations.ts'
 
@@ -120,9 +121,46 @@ test('every tile and state timeline is right for a healthy cluster', async () =>
   await expectRows('Leader by replica', { 'leader, green': 3, 'follower, blue': 6 })
   await expectRows('Readiness and voter status', { 'ready, green': 9 })
   await expectRows('Disk full', { 'ok, green': 9 })
-  await expectRows('Groups serving each shard', { 'one group, green': 64 })
+  await expectRows('Groups serving each shard', { 'one group, green': 1 })
   await expectRows('Probe result', { 'ok, green': 3 })
   await expectRows('Recording', { 'recording, green': 1 })
+})
+
+/** The legend of each series of a panel, with `undefined` for a label that it lacks. */
+async function legendsOf({ targets }, variables = {}): Promise<string[]> {
+  const legends = []
+  for (const target of targets) {
+    for (const { labels } of await samplesOf({ targets: [target] }, variables))
+      legends.push(target.legendFormat.replace(/\{\{(\w+)\}\}/g, (_, label) => labels[label]))
+  }
+  return legends.sort()
+}
+
+const namesIn = (...gids) => gids.flatMap(gid => cluster.group(gid).map(({ name }) => name)).sort()
+const queried = PANELS.filter(({ targets }) => targets !== undefined)
+
+test('in a healthy cluster each panel has named series, or says why it is empty', async () => {
+  // An alert has a machine or a token only if it concerns one.
+  let wrong = queried.filter(({ title }) => title !== 'Alert history')
+  const isRight = async one => {
+    const legends = await legendsOf(one)
+    if (legends.length === 0) return one.fieldConfig.defaults.noValue !== undefined
+    return !/undefined|shardkv \d|shardmaster \d/.test(legends.join())
+  }
+  await eventually(async () => {
+    const results = await Promise.all(wrong.map(isRight))
+    wrong = wrong.filter((_, index) => !results[index])
+    return wrong.map(({ title }) => title)
+  }, [])
+  await eventually(() => legendsOf(panel('Probe result')), ['group 1', 'group 2', 'shardmasters'])
+})
+
+test('the machine variable narrows every query that the replica variable narrows', async () => {
+  const targets = queried
+    .flatMap(one => one.targets)
+    .filter(({ expr }) => expr.includes('$replica'))
+  assert.equal(await legendsOf({ targets }, { machine: '127.0.0' }), [])
+  await eventually(() => legendsOf(panel('Store size'), { machine: '127.0.0.1' }), namesIn(0, 1, 2))
 })
 
 test('a cluster that Prometheus does not scrape has no value on any tile', async () => {
@@ -138,8 +176,34 @@ test('every tile and state timeline shows a dead group, also with another group 
   await expectRows('Leader by replica', { 'leader, green': 2, 'follower, blue': 4, ...down })
   await expectRows('Readiness and voter status', { 'ready, green': 6, ...down })
   await expectRows('Disk full', { 'ok, green': 6, ...down })
-  await expectRows('Groups serving each shard', { 'one group, green': 32, 'no group, red': 32 })
+  await expectRows('Groups serving each shard', { 'one group, green': 1, 'no group, red': 32 })
   await expectRows('Probe result', { 'ok, green': 2, 'failing, red': 1 })
+})
+
+test('dead replicas keep their names, and shards without a group are in numeric order', async () => {
+  await eventually(() => legendsOf(panel('Leader by replica')), namesIn(0, 1, 2))
+  const { shards } = await get(`${cluster.shardmasterUrls[0]}/v1/config`)
+  const rows = shards.flatMap((gid, shard) =>
+    gid === 2 ? `shard ${String(shard).padStart(3, '0')}` : [],
+  )
+  await eventually(
+    () => legendsOf(panel('Groups serving each shard')),
+    ['all served shards', ...rows],
+  )
+})
+
+test('the table of alerts keeps every label that says what an alert concerns', () => {
+  const subjects = ['machine="m2"', 'token="shop"', 'backup_job="nightly"', 'hosts="a b"']
+  const labels = subjects.map(one => `alertname="ShardglassAny", severity="warning", ${one}`)
+  const series = labels.map(one => [`ALERTS{${one}, alertstate="firing", cluster="c"}`, '1'])
+  const expr = filledIn(panel('Firing alerts').targets[0].expr, { cluster: 'c' })
+  const checks = [
+    { expr, eval_time: '0s', exp_samples: labels.map(one => ({ labels: `{${one}}`, value: 2 })) },
+  ]
+  assert.is(
+    promtoolFailures({ series: Object.fromEntries(series), stepSeconds: 5, rules: [], checks }),
+    '',
+  )
 })
 
 test('the alert panels name the dead group', async () => {

@@ -33,7 +33,8 @@ export type PanelJson = {
 }
 
 const DATASOURCE = `\${datasource}`
-const BUILT_IN = /^__/
+/** Grafana's own variables, and the groups of `label_replace`. */
+const BUILT_IN = /^__|^\d$/
 
 /** What is wrong, one line each; `paths` tells whether a page of the cluster's dashboard exists. */
 export function lint(dashboard: DashboardJson, isPage: (path: string) => boolean): string[] {

@@ -9,7 +9,7 @@ const TARGET_LABELS = ['cluster', 'role', 'group', 'replica', 'job', 'instance']
 /** prom-client's own, as far as anything asks for them: name → labels. */
 const DEFAULTS: readonly (readonly [string, readonly string[]])[] = [
   ['up', []],
-  ['ALERTS', ['alertname', 'alertstate', 'severity', 'peer', 'shard']],
+  ['ALERTS', ['alertname', 'alertstate', 'severity', 'peer', 'shard', 'machine', 'token']],
   ['process_cpu_seconds_total', []],
   ['process_resident_memory_bytes', []],
   ['process_start_time_seconds', []],
@@ -39,6 +39,8 @@ export function unknownIn(expr: string): readonly string[] {
   const { errors, selectors, grouping } = parsed(expr)
   const found = errors.map(text => `not PromQL near "${text}"`)
   const all = new Set(TARGET_LABELS)
+  // The labels that `label_replace` makes.
+  for (const [, made = ''] of expr.matchAll(/, "(\w+)", "\$1", /g)) all.add(made)
   for (const { metric, labels } of selectors) {
     const known = KNOWN.get(metric)
     if (known === undefined) found.push(`no metric ${metric}`)

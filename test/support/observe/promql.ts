@@ -18,7 +18,8 @@ export function filledIn(expr: string, values: Readonly<Record<string, string>> 
   return expr
     .replaceAll('$__rate_interval', values.__rate_interval ?? '1m')
     .replaceAll('$__range', values.__range ?? '1h')
-    .replace(/\$(\w+)/g, (_, name: string) => values[name] ?? '.*')
+    .replaceAll('$__interval', values.__interval ?? '2s')
+    .replace(/\$([a-z_]\w*)/gi, (_, name: string) => values[name] ?? '.*')
 }
 
 export function parsed(expr: string): Expression {
