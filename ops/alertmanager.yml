@@ -78,6 +78,10 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassMachineWaiting"']
     target_matchers: ['alertname =~ "ShardglassMachineSilent|ShardglassUnusedMachineSilent"']
     equal: [cluster, machine]
+  # A copy of a service is missing while its machine or its disk is.
+  - source_matchers: ['alertname =~ "ShardglassMachineSilent|ShardglassDiskFailed|ShardglassCertificateExpired|ShardglassNoArchive"']
+    target_matchers: ['alertname =~ "ShardglassServiceCopyMissing"']
+    equal: [cluster]
   # An archive that does not run cannot be scraped, and stores no spans.
   - source_matchers: ['alertname =~ "ShardglassNoArchive"']
     target_matchers: ['alertname =~ "ShardglassArchiveDown|ShardglassSpansLost|ShardglassArchiveSilent"']

@@ -407,6 +407,18 @@ groups:
           action: "Run shardctl machines to see which machine should run it, and why it does not."
           panel: "overview: Services"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassnoarchive"
+      - alert: ShardglassServiceCopyMissing
+        expr: |
+          max by (cluster, service) ((shardglass_service_copies unless on (cluster, role, group, replica, instance) up == 0)) < 2 unless on (cluster) cluster:shardglass_starting:max
+        for: 120s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.service }} has {{ $value }} of its 2 copies"
+          description: "Client requests are not affected. A copy is down, is still being filled, or has no machine, so another failure may lose its history."
+          action: "Run shardctl machines to see which machines should run it."
+          panel: "overview: Services"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassservicecopymissing"
       - alert: ShardglassControllerBlocked
         expr: |
           max by (cluster, purpose) ((shardglass_controller_work{state="blocked"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
