@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events'
 import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/health/scrape.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
+import { leaversIn } from '../../ops/views/model/pending-removals.ts'
 import { Names } from '../../ops/views/names.ts'
 import { type NodeReport, readLinks } from '../../ops/views/network.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
@@ -25,7 +26,6 @@ import { HostBatches, type HostDirectory } from './host-batches.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import { NetworkReader } from './network-reader.ts'
 import type { NodeView } from './node-status.ts'
-import { leaversIn } from './pending-removals.ts'
 import { DRAWN_SAMPLES } from './scrape.ts'
 
 export type KnownNode = { readonly name: string; readonly url: string }

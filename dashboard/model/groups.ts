@@ -1,12 +1,13 @@
 // Combines the configuration and the nodes' statuses into one view per group: its leader, its
 // responding replicas and its shards. The pages' JSON exposes these field names.
 
+import { leaderOf, newestStatusOf, respondingIn } from '../../ops/views/model/leader.ts'
+import { leaversOf } from '../../ops/views/model/pending-removals.ts'
+import { strengthOf } from '../../ops/views/model/strength.ts'
 import type { HeldShard, Transfer } from '../../ops/views/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
-import { isVoting } from '../../server/shardmaster/survival.ts'
 import type { ClusterView } from './cluster-reader.ts'
-import { isResponding, type NodeView } from './node-status.ts'
-import { leaversOf } from './pending-removals.ts'
+import type { NodeView } from './node-status.ts'
 
 export type GroupView = {
   /** The group's id; 0 for the shardmasters. */
@@ -27,10 +28,12 @@ export type GroupView = {
   readonly leader: NodeView | null
   /** The number of replicas that respond. */
   readonly answering: number
-  /** The number of responding replicas that are voters. */
+  /** The number of voters that work. */
   readonly voting: number
   /** The quorum size. A new replica counts only once it has been promoted to voter. */
   readonly majority: number
+  /** How many more voters may fail; negative without a directly connected majority. */
+  readonly spare: number
   /** The shards that the configuration assigns to the group. */
   readonly assigned: readonly number[]
   /** The shards held, according to the leader or else the replica that has applied the most. */
@@ -142,25 +145,23 @@ function groupOf(
     'leavers' | 'places' | 'isPlaced' | 'isMember' | 'hasLeft' | 'assigned'
   >,
 ): GroupView {
-  // A mistyped address may be that of another group's node.
-  const live = replicas.filter(node => isResponding(node) && node.status?.gid === gid)
-  const leaders = live.filter(({ status }) => status?.role === 'leader')
-  const leader = leaders.sort((one, other) => roundOf(other) - roundOf(one))[0] ?? null
-  const best = leader ?? [...live].sort((one, other) => appliedOf(other) - appliedOf(one))[0]
-  const machine = best?.status?.machine ?? null
-  const members = best?.status?.members.length || replicas.length
+  const live = respondingIn(gid, replicas)
+  const newest = newestStatusOf(gid, live)
+  const { healthy, majority, spare } = strengthOf({ gid, places: placement.places, replicas })
+  const machine = newest?.machine ?? null
   const held = machine?.shards ?? []
-  const decided = best?.status?.slots.decided ?? null
+  const decided = newest?.slots.decided ?? null
   const lags = live.map(node => Math.max(0, (decided ?? 0) - appliedOf(node)))
   return {
     gid,
     name: groupName(gid),
     ...placement,
     replicas,
-    leader,
+    leader: leaderOf(gid, live) ?? null,
     answering: live.length,
-    voting: live.filter(({ status }) => isVoting(status?.role)).length,
-    majority: Math.floor(Math.min(members, replicas.length) / 2) + 1,
+    voting: healthy.length,
+    majority,
+    spare,
     held,
     transfers: machine?.handoffs ?? [],
     configNum: machine?.config ?? null,
@@ -184,11 +185,6 @@ export function shardsOf({ isPlaced, assigned }: GroupView): number | null {
   return isPlaced ? assigned.length : null
 }
 
-/** Whether the group is handing this shard off to another group. */
-export function isOutgoing({ phase, peer }: HeldShard): boolean {
-  return (phase === 'serving' || phase === 'leaving') && peer !== 0
-}
-
 export function groupName(gid: number): string {
   return gid === 0 ? 'shardmasters' : `group ${gid}`
 }
@@ -203,7 +199,4 @@ export function appliedOf(node: NodeView): number {
   return node.status?.slots.applied ?? 0
 }
 
-/** The round of the node's ballot, which is formatted as `round.replica…`. */
-function roundOf(node: NodeView): number {
-  return Number.parseInt(node.status?.ballot ?? '0', 10) || 0
-}
+export { isOutgoing } from '../../ops/views/model/change.ts'

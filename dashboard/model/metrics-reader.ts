@@ -2,6 +2,7 @@
 // `/metrics`. Keeps one point per group and scrape in memory, for 15 minutes.
 
 import { machineOf, type Scraped } from '../../ops/health/scrape.ts'
+import { leadersIn } from '../../ops/views/model/leader.ts'
 import { GAP_MS } from '../views/svg.ts'
 import { peakUsage, type UsageRow, usageOf } from './machine-usage.ts'
 import { isResponding, type NodeView } from './node-status.ts'
@@ -207,8 +208,8 @@ function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScra
   const requests = pairs.map(pair => operationsBetween(pair, 'requests'))
   const failed = pairs.map(pair => operationsBetween(pair, 'failed'))
   const refused = pairs.map(({ before, after }) => Math.max(0, after.refused - before.refused))
-  const leader = members.find(({ status }) => status?.role === 'leader') ?? members[0]
-  const shards = leader?.status?.machine.shards ?? []
+  const leader = leadersIn(members)[0] ?? members[0]?.status
+  const shards = leader?.machine.shards ?? []
   return {
     at: now.at,
     requests: pairs.length === 0 ? null : sum(requests) / elapsed,
@@ -229,7 +230,7 @@ function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScra
     ),
     keys: sum(shards.map(({ keys }) => keys)),
     bytes: sum(shards.map(({ bytes }) => bytes)),
-    logBytes: leader?.status?.log.bytes ?? 0,
+    logBytes: leader?.log.bytes ?? 0,
   }
 }
 

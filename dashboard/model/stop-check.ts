@@ -1,23 +1,17 @@
-// Checks whether broken links forbid stopping a machine.
+// Checks whether a machine may stop, as of the last poll.
 
-import { cutsIn } from '../../ops/views/group-cuts.ts'
+import { stopObstacle } from '../../ops/views/model/stop.ts'
 import type { Names } from '../../ops/views/names.ts'
-import { connectedSpare, cutsText } from '../../server/shardmaster/connectivity.ts'
-import { isVoting } from '../../server/shardmaster/survival.ts'
 import type { ClusterView } from './cluster-reader.ts'
-import { groupsOf } from './groups.ts'
-import { isResponding } from './node-status.ts'
+import { groupsOf, isOutgoing } from './groups.ts'
 
-/** One sentence for each group whose other voters are not linked well enough to form a majority. */
-export function linkBlockers(view: ClusterView, names: Names, machine: string): readonly string[] {
-  return groupsOf(view).flatMap(({ gid, name, replicas, leader }) => {
-    const voting = replicas.filter(node => isResponding(node) && isVoting(node.status?.role))
-    const staying = voting.filter(({ url }) => names.machine(url) !== machine)
-    const ids = staying.flatMap(({ status }) => status?.replica ?? [])
-    const cuts = cutsIn(gid, staying)
-    if (cuts.length === 0 || staying.length === voting.length) return []
-    if (connectedSpare(ids, leader?.status?.members.length ?? replicas.length, cuts) >= 0) return []
-    const nameOf = (id: number): string => staying[ids.indexOf(id)]?.name ?? `${gid}/${id}`
-    return `Without ${machine}, ${name.toLowerCase()} would have no directly connected majority: ${cutsText(cuts, nameOf)}.`
+/** One sentence for each group that cannot do without the machine. */
+export function stopBlockers(view: ClusterView, names: Names, machine: string): readonly string[] {
+  const needed = groupsOf(view).filter(({ isMember, held }) => isMember || held.some(isOutgoing))
+  return needed.flatMap(({ gid, places, replicas }) => {
+    const stopping = replicas
+      .filter(({ url }) => names.machine(url) === machine)
+      .map(({ url, status }) => status?.replica ?? places.indexOf(url))
+    return stopping.length === 0 ? [] : (stopObstacle(gid, replicas, stopping) ?? [])
   })
 }

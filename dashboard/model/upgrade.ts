@@ -1,5 +1,6 @@
 // Derives the state of an upgrade from the nodes' statuses.
 
+import { leaderOf } from '../../ops/views/model/leader.ts'
 import type { NodeView } from './node-status.ts'
 import type { Note } from './notes.ts'
 
@@ -38,7 +39,6 @@ export function upgradeNotes(nodes: readonly NodeView[]): readonly Note[] {
 
 /** The shardmasters' leader if it runs the first release, which has no upgrade API. */
 export function firstReleaseLeader(nodes: readonly NodeView[]): NodeView | null {
-  const leads = ({ status, error }: NodeView): boolean =>
-    error === null && status?.gid === 0 && status.role === 'leader' && status.rules === null
-  return nodes.find(leads) ?? null
+  const leader = leaderOf(0, nodes)
+  return leader?.status.rules === null ? leader : null
 }

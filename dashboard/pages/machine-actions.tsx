@@ -5,7 +5,7 @@ import type { ActionResult } from '../../server/client/fleet.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
 import { drainEffect, drainNodes } from '../model/machine-drain.ts'
 import { sentence } from '../model/machines.ts'
-import { linkBlockers } from '../model/stop-check.ts'
+import { stopBlockers } from '../model/stop-check.ts'
 import { type Action, errorText, Missing, type Outcome, page } from '../page.ts'
 import type { Services } from '../services.ts'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
@@ -65,11 +65,12 @@ export const fleetPlanPage = page<PlanModel>({
   ),
 })
 
-/** A drain announces a stop, which broken links may forbid. The shardmasters do not know them. */
+/** A drain announces a stop, of whose obstacles the shardmasters know only some. */
 async function drainRefusal({ reader }: Services, action: FormAction): Promise<string | null> {
   if (action.op !== 'drain' || action.forMs === 0) return null
-  const [blocker] = linkBlockers(await reader.current(), reader.names, action.name)
-  return blocker === undefined ? null : `${blocker} Nothing was changed.`
+  const blockers = stopBlockers(await reader.current(), reader.names, action.name)
+  if (blockers.length === 0) return null
+  return `${action.name} must not stop: ${blockers.join('; ')}. Nothing was changed.`
 }
 
 function titleOf(action: FormAction): string {

@@ -1,7 +1,7 @@
 // Previews the recovery of every group that lacks a majority. A pure function, like the preview of
 // one group, except that it counts on the survivors of the other groups, which will lead them.
 
-import { leaderOf } from '../views/cluster-view.ts'
+import { leaderOf } from '../views/model/leader.ts'
 import type { ClusterState } from './cluster-state.ts'
 import { previewRecovery, type RecoveryPreview } from './recovery-preview.ts'
 import type { ShardmasterRecovery } from './shardmaster-recovery.ts'

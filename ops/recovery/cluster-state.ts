@@ -8,7 +8,8 @@ import type { ShardmasterClient } from '../../server/client/shardmaster-client.t
 import { placesOf } from '../../server/shardmaster/config.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
-import { leaderOf, type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
+import { type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
+import { leaderOf } from '../views/model/leader.ts'
 import {
   type Observer,
   outOfReachIn,

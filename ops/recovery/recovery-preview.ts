@@ -5,8 +5,8 @@ import type { ConfigView } from '../../server/client/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
 import { groupUrlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
-import { voterStateOf } from '../shardctl/voters.ts'
 import type { NodeView } from '../views/cluster-view.ts'
+import { strengthOf } from '../views/model/strength.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
 
@@ -190,7 +190,9 @@ function whyUnnecessary(inputs: RecoveryInputs, voters: readonly Candidate[]): s
     return status.formation === newest?.formation && !isUnlisted(survivor.url, inputs)
   })
   if (newest === undefined || peers.some(({ status }) => isFenced(status))) return null
-  const reachable = peers.length + voterStateOf(String(gid), places, views).leavers.length
+  const strength = strengthOf({ gid, places, replicas: views })
+  // Without a leader, a replica that seems to be pending removal may have been removed.
+  const reachable = peers.length + (strength.voters === null ? 0 : strength.leavers.length)
   if (reachable * 2 <= newest.voters) return null
   return `${reachable} of ${newest.voters} replicas are reachable: nothing is lost, they will elect a leader`
 }

@@ -17,19 +17,18 @@ import { cancellationText, replicaChanges } from '../views/change-details.ts'
 import {
   columns,
   incomingBytes,
-  leaderOf,
   type NodeView,
   nodeViews,
   progressOf,
   statusTable,
 } from '../views/cluster-view.ts'
+import { leaderOf } from '../views/model/leader.ts'
 import { outOfReachIn, REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
 import { viewsBehind } from '../views/reach/views-behind.ts'
 import { waitingAdvice, waitingIn, waitingText } from '../views/reach/waiting-machines.ts'
 import { upgradeLine } from '../views/upgrade-text.ts'
-import { checkJoin } from './join-check.ts'
+import { checkChange, checkPlan } from './change-check.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from './session.ts'
-import { warnOfSpace } from './space-check.ts'
 import { WaitTimeout } from './wait-timeout.ts'
 
 export type ChangeFlags = {
@@ -48,10 +47,10 @@ export async function change(
 ): Promise<number> {
   const timeout = new WaitTimeout(flags.waitSeconds)
   const before = await session.shardmasters.query()
-  await warnOfSpace(session, wanted)
+  const warnOfRisks = await checkChange(session, wanted)
   const config = await session.shardmasters.change(wanted, changeOptions(flags))
   session.hasChanged = true
-  if (wanted.op === 'join') await checkJoin(session, wanted, before)
+  warnOfRisks()
   const isSettled =
     flags.wait !== true || (await waitUntilSettled(session, { before, config, timeout }))
   const isNew = config.num > before.num
@@ -78,7 +77,7 @@ function noChangeText(wanted: Change): string {
 
 export async function plan(session: Session, wanted: Change): Promise<number> {
   const found = await session.shardmasters.plan(wanted)
-  if (wanted.op === 'join') await checkJoin(session, wanted, await session.shardmasters.query())
+  await checkPlan(session, found, wanted)
   show(session, found, planText(found))
   return CODE.ok
 }
@@ -87,6 +86,7 @@ export type BalanceFlags = ChangeFlags & { readonly by?: string; readonly pin?: 
 
 export async function planBalance(session: Session, flags: BalanceFlags): Promise<number> {
   const found = await session.shardmasters.planBalance(weightOf(flags), { pin: flags.pin === true })
+  await checkPlan(session, found)
   show(session, found, planText(found))
   return CODE.ok
 }

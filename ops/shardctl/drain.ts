@@ -3,10 +3,7 @@
 // least one sees the other.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connectedSpare, cutsAmong, cutsText } from '../../server/shardmaster/connectivity.ts'
-import { spareOf } from '../../server/shardmaster/survival.ts'
-import { cutsIn } from '../views/group-cuts.ts'
-import { Names } from '../views/names.ts'
+import { stopObstacle } from '../views/model/stop.ts'
 import {
   allReplicas,
   nameOf,
@@ -104,28 +101,11 @@ async function waitForNoBlockers(
 }
 
 /** One sentence for each group that would lack a connected majority without these replicas. */
-export function quorumReasons(all: readonly Replica[], draining: readonly string[]): string[] {
+function quorumReasons(all: readonly Replica[], draining: readonly string[]): string[] {
   return [...new Set(all.map(({ gid }) => gid))].flatMap(gid => {
     const group = all.filter(one => one.gid === gid)
-    const leader = group.find(({ status }) => status?.role === 'leader' && status.isReady)?.status
-    if (!leader) return [`group ${gid} has no leader`]
-    const voters = leader.members.map(({ replica, incarnation }) => {
-      const name = `${gid}/${replica}`
-      const status = group.find(one => one.replica === replica)?.status
-      if (draining.includes(name)) return `${name} would stop`
-      if (!status) return `${name} does not respond`
-      if (status.isDraining) return `${name} is drained`
-      return status.isReady && status.incarnation === incarnation ? null : `${name} is not ready`
-    })
-    const absent = voters.filter(reason => reason !== null)
-    if (spareOf(voters.length - absent.length, voters.length) < 0)
-      return [`group ${gid} would lose its majority: ${absent.join(', ')}`]
-    const staying = leader.members.filter((_, at) => voters[at] === null).map(one => one.replica)
-    const cuts = cutsAmong(staying, cutsIn(gid, group))
-    if (connectedSpare(staying, voters.length, cuts) >= 0) return []
-    const names = new Names(group.map(({ url, status }) => ({ url, name: status?.name })))
-    const cause = cutsText(cuts, id => names.node(group.find(one => one.replica === id)?.url ?? ''))
-    return [`group ${gid} would have no directly connected majority: ${cause}`]
+    const stopping = group.filter(one => draining.includes(nameOf(one))).map(one => one.replica)
+    return stopObstacle(gid, group, stopping) ?? []
   })
 }
 

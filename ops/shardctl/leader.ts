@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { columns } from '../views/cluster-view.ts'
+import { leaderOf } from '../views/model/leader.ts'
 import { namesOf } from './names.ts'
 import { allReplicas, nameOf, postTo, type Replica, select, withStatus } from './replicas.ts'
 import { CODE, type Session, sayFailure, show, UsageError, wholeNumber } from './session.ts'
@@ -38,7 +39,8 @@ async function transfer(
   const deadline = performance.now() + session.timeoutMs
   for (;;) {
     const now = await withStatus(session, group)
-    const current = now.find(isLeading)
+    const leading = leaderOf(target.gid, now)
+    const current = leading?.status.isReady ? leading : undefined
     if (current?.replica === target.replica) return showLeaders(session, now)
     const path = `/v1/leader/transfer?to=${target.replica}`
     const error = current && (await postTo(session, current, path))
@@ -54,20 +56,19 @@ async function transfer(
 
 function showLeaders(session: Session, replicas: readonly Replica[]): number {
   const leaders = [...new Set(replicas.map(({ gid }) => gid))].map(gid => {
-    const found = replicas.find(one => one.gid === gid && isLeading(one))
-    return { gid, replica: found?.replica ?? null, url: found?.url ?? null }
+    const found = leaderOf(gid, replicas)
+    const unready = found?.status.isReady === false && { isReady: false }
+    return { gid, replica: found?.replica ?? null, url: found?.url ?? null, ...unready }
   })
   const names = namesOf(replicas)
-  const rows = leaders.map(({ gid, replica, url }) => [
+  const rows = leaders.map(({ gid, replica, url, isReady = true }) => [
     gid === 0 ? 'masters' : String(gid),
-    replica === null ? 'none' : `${gid}/${replica}`,
+    replica === null ? 'none' : `${gid}/${replica}${isReady ? '' : ' (not ready)'}`,
     url ?? '-',
     url === null ? '-' : names.node(url),
   ])
   show(session, { leaders }, columns([['GROUP', 'LEADER', 'ADDRESS', 'NAME'], ...rows]))
-  return leaders.every(({ url }) => url !== null) ? CODE.ok : CODE.unavailable
-}
-
-function isLeading({ status }: Replica): boolean {
-  return status?.role === 'leader' && status.isReady
+  return leaders.every(({ url, isReady = true }) => url !== null && isReady)
+    ? CODE.ok
+    : CODE.unavailable
 }

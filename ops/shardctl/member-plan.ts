@@ -5,16 +5,14 @@ import {
   previewSteps,
   quorumWarning,
   type Survival,
-  survivalOf,
   survivalText,
 } from '../../server/shardmaster/survival.ts'
 import { keepReplaced, type Removal, replacedBy } from '../../server/shardmaster/undo-replace.ts'
 import { membersOf, nodeViews } from '../views/cluster-view.ts'
-import { cutsIn } from '../views/group-cuts.ts'
+import { survivalAfter } from '../views/model/strength.ts'
 import { viewsBehind } from '../views/reach/views-behind.ts'
 import { warn } from './confirmation.ts'
 import { CODE, type Session, show } from './session.ts'
-import { voterStateOf } from './voters.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
 
@@ -31,15 +29,7 @@ export async function survivalIn(
   { gid, servers: after }: Wanted,
 ): Promise<Survival> {
   const views = await nodeViews(before.filter(Boolean), token)
-  const roleAt = (url: string): string | null =>
-    views.find(view => view.url === url && view.status?.gid === gid)?.status?.role ?? null
-  return survivalOf({
-    before,
-    after,
-    ...voterStateOf(String(gid), before, views),
-    roleAt,
-    cuts: cutsIn(gid, views),
-  })
+  return survivalAfter({ gid, places: before, replicas: views }, after)
 }
 
 /** Returns `after`, plus any running replica whose unfinished replacement is being removed. */

@@ -1,14 +1,13 @@
 // The output of `shardctl members`: each replica's state and each group's fault tolerance.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { connectedSpare, cutsText } from '../../server/shardmaster/connectivity.ts'
-import { isVoting } from '../../server/shardmaster/survival.ts'
-import { columns, leaderOf, type NodeView, slotOf } from '../views/cluster-view.ts'
-import { confirmedCutsIn } from '../views/group-cuts.ts'
+import { cutsText } from '../../server/shardmaster/connectivity.ts'
+import { columns, type NodeView, slotOf } from '../views/cluster-view.ts'
+import { leaderOf } from '../views/model/leader.ts'
+import { strengthOf } from '../views/model/strength.ts'
 import type { Names } from '../views/names.ts'
 import type { Snapshot } from '../views/node-status.ts'
 import { namesOf } from './names.ts'
-import { voterStateOf } from './voters.ts'
 
 export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE', 'NAME']
@@ -41,7 +40,8 @@ function rowsOf(
       ? []
       : [[nameOf(gid), String(id), url, stateOf(view, leader), names.node(url)]]
   })
-  const leaving = (voterStateOf(gid, servers, views).voters ?? []).filter(id => !servers[id])
+  const { voters } = strengthOf({ gid: Number(gid), places: servers, replicas: views })
+  const leaving = (voters ?? []).filter(id => !servers[id])
   return [...rows, ...leaving.map(id => [nameOf(gid), String(id), '-', 'voter, pending removal'])]
 }
 
@@ -54,6 +54,8 @@ const STATES: Readonly<Record<string, string>> = {
 
 function stateOf(view: NodeView | undefined, leader: NodeView | undefined): string {
   const role = String(view?.status?.role)
+  if (role === 'leader' && view?.status?.gid === leader?.status?.gid && view?.url !== leader?.url)
+    return 'deposed leader'
   if (view?.status?.isDraining) return `${STATES[role] ?? 'learner'}, drained`
   if (role !== 'stranger') return STATES[role] ?? `silent (${view?.error ?? 'unknown'})`
   const snapshot = view?.status?.snapshot
@@ -75,16 +77,9 @@ function copyProgress({ bytes, total }: Snapshot, leader: NodeView | undefined):
 
 function survivalLine(gid: string, servers: readonly string[], views: readonly NodeView[]): string {
   const name = gid === '0' ? 'the shardmasters' : `group ${gid}`
-  const { voters, leavers } = voterStateOf(gid, servers, views)
+  const group = { gid: Number(gid), places: servers, replicas: views }
+  const { voters, healthy, cuts, spare } = strengthOf(group)
   if (voters === null) return `${name}: no leader, unavailable`
-  const healthy = voters.filter(id => {
-    if (!servers[id]) return leavers.includes(id)
-    return views.some(({ status }) => {
-      return String(status?.gid) === gid && status?.replica === id && isVoting(status.role)
-    })
-  })
-  const cuts = confirmedCutsIn(Number(gid), views)
-  const spare = connectedSpare(healthy, voters.length, cuts)
   const head = `${name}: ${healthy.length} of ${voters.length} vote`
   if (cuts.length > 0) {
     const margin = spare < 0 ? 'no directly connected majority' : `${spare} more may fail`

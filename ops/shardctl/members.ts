@@ -13,13 +13,13 @@ import {
 import { isManaged, quorumWarning, survivalText } from '../../server/shardmaster/survival.ts'
 import {
   incomingBytes,
-  leaderOf,
   membersOf,
   type NodeView,
   nodeViews,
   slotOf,
   votersOf,
 } from '../views/cluster-view.ts'
+import { leaderOf } from '../views/model/leader.ts'
 import { type ChangeFlags, change } from './config.ts'
 import { confirm, warn } from './confirmation.ts'
 import { machineNamed, readFleet } from './fleet.ts'

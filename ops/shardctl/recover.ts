@@ -9,7 +9,8 @@ import { clusterProcedure } from '../recovery/cluster-recovery.ts'
 import { requireReach } from '../recovery/cluster-state.ts'
 import { lostShards, reopenShards } from '../recovery/group-recovery.ts'
 import { chooseRecovery } from '../recovery/recovery-choice.ts'
-import { columns, leaderOf, nodeViews } from '../views/cluster-view.ts'
+import { columns, nodeViews } from '../views/cluster-view.ts'
+import { leaderOf, leadersIn } from '../views/model/leader.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { allNodes } from './config.ts'
 import { readmit } from './readmit.ts'
@@ -124,9 +125,7 @@ async function abandon(session: Session, name: string, flags: RecoverFlags): Pro
   await session.shardmasters.plan(change)
   const { views } = await allNodes(session)
   await requireReach(session, views)
-  const held = views.flatMap(({ status }) =>
-    status?.role === 'leader' ? status.machine.shards : [],
-  )
+  const held = leadersIn(views).flatMap(({ machine }) => machine.shards)
   const shards = held
     .filter(({ phase, peer }) => phase === 'awaited' && peer === change.gid)
     .map(({ shard }) => shard)

@@ -4,6 +4,8 @@ import { callNode } from '../../server/client/call-node.ts'
 import { failure } from '../../server/client/connections.ts'
 import { errorOf, readProblem, type ShardglassError } from '../../server/client/problem.ts'
 import { nodeViews } from '../views/cluster-view.ts'
+import { leaversIn } from '../views/model/pending-removals.ts'
+import type { ObservedGroup } from '../views/model/strength.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import { namesOf } from './names.ts'
 import { type Session, UsageError } from './session.ts'
@@ -19,21 +21,49 @@ export type Replica = {
   readonly status: NodeStatus | null
 }
 
+type Group = Omit<ObservedGroup, 'replicas'> & { readonly replicas: readonly Replica[] }
+
 export function nameOf({ gid, replica }: Replica): string {
   return `${gid}/${replica}`
 }
 
-/** The replicas of the configuration, and of departed groups that still hold shards. */
+/** The configured replicas, voters pending removal, and departed groups that still hold shards. */
 export async function allReplicas(session: ReplicaAccess): Promise<readonly Replica[]> {
+  return (await observedGroups(session)).flatMap(({ replicas }) => replicas)
+}
+
+/** The same replicas by group. */
+export async function observedGroups(session: ReplicaAccess): Promise<readonly Group[]> {
   const groups = await session.shardmasters.members()
   const listed = await withStatus(session, replicasIn(groups))
+  const all = [...listed, ...(await unlistedReplicas(session, groups, listed))]
+  return [...new Set(all.map(({ gid }) => gid))].map(gid => {
+    const replicas = all.filter(one => one.gid === gid)
+    return { gid, places: groups[gid] ?? replicas.map(({ url }) => url), replicas }
+  })
+}
+
+async function unlistedReplicas(
+  session: ReplicaAccess,
+  groups: Readonly<Record<string, readonly string[]>>,
+  listed: readonly Replica[],
+): Promise<readonly Replica[]> {
   const awaited = listed.flatMap(({ status }) => status?.machine.shards ?? [])
   const sources = new Set(awaited.filter(({ phase }) => phase === 'awaited').map(one => one.peer))
-  if ([...sources].every(gid => gid in groups)) return listed
-  const history = await session.shardmasters.history()
-  const former = Object.assign({}, ...history.toReversed().map(config => config.groups))
-  const leavers = replicasIn(former).filter(({ gid }) => sources.has(gid) && !(gid in groups))
-  return [...listed, ...(await withStatus(session, leavers))]
+  const isRemoving = listed.some(({ gid, status }) =>
+    status?.members.some(({ replica }) => !groups[gid]?.[replica]),
+  )
+  if (!isRemoving && [...sources].every(gid => gid in groups)) return []
+  const recent = await session.shardmasters.history()
+  const former = Object.assign({}, ...recent.toReversed().map(config => config.groups))
+  const departed = replicasIn(former).filter(({ gid }) => sources.has(gid) && !(gid in groups))
+  const urls = leaversIn({ config: { addresses: groups }, recent, nodes: listed })
+  const leavers = (await nodeViews(urls, session.token)).flatMap(({ url, status }) =>
+    status === null || groups[status.gid]?.[status.replica]
+      ? []
+      : { gid: status.gid, replica: status.replica, url, status },
+  )
+  return [...leavers, ...(await withStatus(session, departed))]
 }
 
 function replicasIn(groups: Readonly<Record<string, readonly string[]>>): readonly Replica[] {

@@ -3,6 +3,7 @@
 
 import type { NodeView } from './cluster-view.ts'
 import { bytesText, plural } from './format.ts'
+import { leadersIn } from './model/leader.ts'
 import type { NodeStatus } from './node-status.ts'
 
 export type ActiveMove = {
@@ -18,8 +19,8 @@ export type ActiveMove = {
 }
 
 export function activeMoves(views: readonly NodeView[]): readonly ActiveMove[] {
-  return views
-    .flatMap(({ status }) => (status?.role === 'leader' ? movesOf(status) : []))
+  return leadersIn(views)
+    .flatMap(movesOf)
     .sort((one, other) => one.shard - other.shard || one.gid - other.gid)
 }
 

@@ -1,9 +1,11 @@
-// Reads the status of many nodes, and derives leaders, voters, handoff progress and the table of
+// Reads the status of many nodes, and derives voters, handoff progress and the table of
 // `shardctl status` from the results.
 
 import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
 import { TlsError } from '../../server/client/tls-error.ts'
 import { diskFindings } from './disk-text.ts'
+import { isOutgoing } from './model/change.ts'
+import { leaderOf } from './model/leader.ts'
 import type { HeldShard, NodeStatus } from './node-status.ts'
 
 /**
@@ -43,13 +45,6 @@ export async function readStatus(url: string, call: Omit<NodeCall, 'path'>): Pro
 /** Queries all nodes in parallel, so nodes that are down cost one timeout in total. */
 export function nodeViews(urls: readonly string[], token: string): Promise<readonly NodeView[]> {
   return Promise.all(urls.map(url => readStatus(url, { token, timeoutMs: STATUS_TIMEOUT_MS })))
-}
-
-/**
- * Finds a group's leader. `gid` is a string, as in a configuration's keys; '0' is the shardmasters.
- */
-export function leaderOf(gid: string, views: readonly NodeView[]): NodeView | undefined {
-  return views.find(({ status }) => String(status?.gid) === gid && status?.role === 'leader')
 }
 
 /** The voters' replica ids according to the group's leader; null if no leader responded. */
@@ -128,7 +123,7 @@ export function progressOf(views: readonly NodeView[], gids: readonly number[]):
   let config = Number.POSITIVE_INFINITY
   const moving = new Set<number>() // source and destination both report a moving shard
   for (const gid of gids) {
-    const leader = views.find(({ status }) => status?.gid === gid && status.role === 'leader')
+    const leader = leaderOf(gid, views)
     const machine = leader?.status?.machine
     if (machine === undefined || machine.config === null) return null
     config = Math.min(config, machine.config)
@@ -157,10 +152,7 @@ export function haveAdopted(views: readonly NodeView[], num: number): boolean {
  */
 function movingShards(shards: readonly HeldShard[]): readonly number[] {
   return shards
-    .filter(
-      ({ phase, peer }) =>
-        phase === 'awaited' || ((phase === 'leaving' || phase === 'serving') && peer !== 0),
-    )
+    .filter(held => held.phase === 'awaited' || isOutgoing(held))
     .map(({ shard }) => shard)
 }
 

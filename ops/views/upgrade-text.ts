@@ -5,6 +5,7 @@
 import type { Address } from '../../server/base/contract.ts'
 import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
 import { columns, type NodeView } from './cluster-view.ts'
+import { leaderOf } from './model/leader.ts'
 
 export const NO_ROLLBACK =
   'older releases cannot open this data afterwards, so rollback is impossible'
@@ -106,7 +107,7 @@ export function upgradeLine(views: readonly NodeView[]): string | null {
 
 /** The URL of the shardmasters' leader if it runs the first release, which cannot upgrade. */
 export function oldLeader(views: readonly NodeView[]): string | null {
-  const leader = views.find(({ status }) => status?.gid === 0 && status.role === 'leader')
+  const leader = leaderOf(0, views)
   return leader?.status?.rules === null ? leader.url : null
 }
 

@@ -3,7 +3,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { linkBlockers } from '../../dashboard/model/stop-check.ts'
+import { stopBlockers } from '../../dashboard/model/stop-check.ts'
 import { FLEET_PLAN_PATH } from '../../dashboard/views/fleet-forms.tsx'
 import { tabTo } from '../support/dashboard/browser.ts'
 import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
@@ -115,10 +115,10 @@ test('the machine that bridges a cut cannot be drained', async () => {
   assert.equal([preview.status, applied.status], [409, 409])
   assert.match(
     await preview.text(),
-    'Without m4, group 1 would have no directly connected majority',
+    'm4 must not stop: group 1 would have no directly connected majority',
   )
   const { view, names } = site.rig.dashboard.services.reader
-  for (const name of ['m1', 'm2', 'm5']) assert.equal(linkBlockers(view, names, name), [])
+  for (const name of ['m1', 'm2', 'm5']) assert.equal(stopBlockers(view, names, name), [])
 })
 
 test('with 100 machines the page shows those with problems, and works in a browser', async () => {

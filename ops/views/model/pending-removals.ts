@@ -2,14 +2,14 @@
 // they vote, and may lead, until their replacements have caught up. Without them, a healthy group
 // would appear to have no spare voter or no leader.
 
-import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
-import { isResponding, type NodeView } from './node-status.ts'
+import { type ConfigView, placesOf } from '../../../server/client/clerk.ts'
+import { newestStatusOf, type Observed } from './leader.ts'
 
 type ClusterState = {
-  readonly config: ConfigView | null
+  readonly config: Pick<ConfigView, 'addresses'> | null
   /** The latest configurations, newest first. */
   readonly recent: readonly ConfigView[]
-  readonly nodes: readonly NodeView[]
+  readonly nodes: readonly Observed[]
 }
 
 /** The base URLs of the replicas pending removal in all groups. */
@@ -22,20 +22,13 @@ export function leaversOf(gid: number, { config, recent, nodes }: ClusterState):
   const places = config?.addresses?.[gid]
   if (places === undefined) return []
   const own = nodes.filter(({ status }) => status?.gid === gid)
-  const leavers = votersBy(own).filter(({ replica }) => !places[replica])
+  // A removed replica may never learn of its removal, so only the newest status counts.
+  const voters = newestStatusOf(gid, own)?.members ?? []
+  const leavers = voters.filter(({ replica }) => !places[replica])
   return leavers.flatMap(({ replica, incarnation }) => {
     const url =
       own.find(({ status }) => status?.incarnation === incarnation)?.url ??
       recent.map(earlier => placesOf(earlier, gid)?.[replica]).find(Boolean)
     return url === undefined || places.includes(url) ? [] : [url]
   })
-}
-
-/**
- * The group's voters according to the replica that has applied the most. Other replicas may be
- * outdated: a removed one may never learn of its removal.
- */
-function votersBy(nodes: readonly NodeView[]) {
-  const statuses = nodes.filter(isResponding).flatMap(({ status }) => status ?? [])
-  return statuses.sort((one, other) => other.slots.applied - one.slots.applied)[0]?.members ?? []
 }
