@@ -1,5 +1,6 @@
 // Puts the fleet into words: the first line of the Machines page, and what is wrong with a machine.
 
+import { distinctWork } from '../../ops/views/machine-text.ts'
 import { periodText } from '../../server/base/duration.ts'
 import {
   type FleetView,
@@ -42,7 +43,8 @@ export function headlineOf(
   }
   if (fleet.standstill !== null)
     return line('bad', `The controller stands still. ${sentence(fleet.standstill)}`, ...absent)
-  const work = (state: Work['state']) => firstOf(fleet.work.filter(one => one.state === state))
+  const work = (state: Work['state']) =>
+    firstOf(distinctWork(fleet.work).filter(one => one.state === state))
   const blocked = work('blocked')
   if (blocked !== null) return line('bad', `The controller needs you. ${blocked}`, ...absent)
   const retired = fleet.machines.filter(({ state }) => state === 'retired').map(({ id }) => id)

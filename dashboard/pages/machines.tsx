@@ -1,5 +1,6 @@
 // The machines of a cluster with agents, the controller's work and its history; and one machine.
 
+import { distinctWork } from '../../ops/views/machine-text.ts'
 import { periodText } from '../../server/base/duration.ts'
 import type { FleetView, HistoryEntry, MachineView } from '../../server/client/fleet.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
@@ -121,7 +122,7 @@ function Controls({ fleet }: { readonly fleet: FleetView }) {
 const WORK_ORDER = ['blocked', 'running', 'waiting']
 
 function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView }) {
-  const ranked = work.toSorted(
+  const ranked = distinctWork(work).toSorted(
     (one, other) => WORK_ORDER.indexOf(one.state) - WORK_ORDER.indexOf(other.state),
   )
   return (

@@ -174,7 +174,20 @@ export async function allNodes(session: Session): Promise<{
   const members = latest === null ? [] : nodesOf(latest)
   const masters = latest?.addresses?.['0']?.filter(Boolean) ?? session.givenMasters
   const urls = [...new Set([...masters, ...session.knownNodes, ...members])]
-  return { latest, failure, views: await viewsBehind(urls, session.token) }
+  const views = await viewsBehind(urls, session.token)
+  const isStray = ({ url, status }: NodeView): boolean =>
+    status === null && !masters.includes(url) && !members.includes(url)
+  const former = latest?.addresses && views.some(isStray) ? await formerUrls(session, latest) : []
+  return { latest, failure, views: views.filter(one => !isStray(one) || !former.includes(one.url)) }
+}
+
+/** The addresses that the present groups have had lately. Flags may still name a replaced replica. */
+async function formerUrls(session: Session, latest: ConfigView): Promise<readonly string[]> {
+  const history = await session.shardmasters.history().catch(() => [latest])
+  return history.flatMap(({ groups, addresses }) => [
+    ...(addresses?.['0'] ?? []),
+    ...Object.keys(latest.groups).flatMap(gid => groups[gid] ?? []),
+  ])
 }
 
 /** The status of groups that have left but still serve shards that others await. */

@@ -31,7 +31,7 @@ export function stateText(machine: MachineView, nowMs: number, isRunning = false
 /** A new leader knows only that the machine has not reported since the election. */
 export function contactText({ state, last, silentMs }: MachineView): string {
   if (last !== null) return `${periodText(silentMs)} ago`
-  return state === 'retired' ? '-' : `none in ${periodText(silentMs)}`
+  return state === 'retired' ? '-' : `none since the election ${periodText(silentMs)} ago`
 }
 
 /** Each replica by its process name, with its state unless it simply runs. */
@@ -86,7 +86,12 @@ export function controllerText({ pausedBy, standstill, work, repairAfterMs }: Fl
 
 /** One line for each piece of the controller's work. */
 export function workLines({ work }: Pick<FleetView, 'work'>): readonly string[] {
-  return work.map(({ state, purpose, reason }) => `${state} (${purpose}): ${reason}`)
+  return distinctWork(work).map(({ state, purpose, reason }) => `${state} (${purpose}): ${reason}`)
+}
+
+/** Drops repeats: the controller reports by group, and many groups may wait for one machine. */
+export function distinctWork(work: FleetView['work']): FleetView['work'] {
+  return [...new Map(work.map(one => [`${one.state} ${one.purpose} ${one.reason}`, one])).values()]
 }
 
 /** One line for each agent that reports and is not admitted. */

@@ -13,14 +13,17 @@ export const NO_ROLLBACK =
 /** The complete output of `shardctl upgrade`. */
 export function upgradeText(state: UpgradeState, views: readonly NodeView[]): string {
   const { rules, newest, groups, without } = state
-  const width = Math.max(...groups.map(({ members }) => members.length))
-  const headings = Array.from({ length: width }, (_, replica) => `REPLICA ${replica}`)
+  const used = new Set(groups.flatMap(({ members }) => members.map(({ replica }) => replica)))
+  const ids = [...used].sort((one, other) => one - other)
+  const headings = ids.map(replica => `REPLICA ${replica}`)
   const rows = groups.map(({ gid, rules, members }) => [
     gid === 0 ? 'masters' : String(gid),
     String(rules ?? '-'),
-    ...members.map(({ replica, knows }) =>
-      knows === null ? reasonOf({ gid, replica }, newest, views) : `knows ${knows}`,
-    ),
+    ...ids.map(replica => {
+      const knows = members.find(member => member.replica === replica)?.knows
+      if (knows === undefined) return ''
+      return knows === null ? reasonOf({ gid, replica }, newest, views) : `knows ${knows}`
+    }),
   ])
   const head =
     rules < newest

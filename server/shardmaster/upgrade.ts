@@ -111,6 +111,8 @@ export class Upgrade {
   private unknownReplicas(replicas: readonly Address[], context: Context): readonly Address[] {
     const groups = this.groups(context)
     return replicas.filter(({ gid, replica }) => {
+      // Scripts for releases up to 0.4.0 name removed replicas, for which those releases wait.
+      if (this.history.latest?.groups[gid]?.[replica] !== undefined) return false
       const joined = groups.find(group => group.gid === gid)
       const members = joined?.members ?? this.reports.get(gid)?.members ?? []
       return !members.some(member => member.replica === replica)
@@ -149,10 +151,15 @@ export class Upgrade {
   private groups(context: Context): readonly GroupUpgrade[] {
     const { rules } = context
     const own = { gid: 0, rules: rules.current.number, members: rules.members() }
-    const joined = Object.entries(this.history.latest?.groups ?? {}).map(([name, servers]) => {
+    const { groups = {}, addresses = {} } = this.history.latest ?? {}
+    const joined = Object.entries(groups).map(([name, servers]) => {
       const gid = Number(name)
       const { rules: known = null, members = [] } = this.reports.get(gid) ?? {}
-      return { gid, rules: known, members: servers.map((_, at) => memberAt(members, at)) }
+      // `groups` keeps the address of a removed replica, which counts only while it still votes.
+      const ids = [...servers.keys()].filter(
+        id => addresses[name]?.[id] !== '' || members.some(({ replica }) => replica === id),
+      )
+      return { gid, rules: known, members: ids.map(id => memberAt(members, id)) }
     })
     return [own, ...joined]
   }
