@@ -67,6 +67,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const token = () => readerToken.current()
   const { currentShardmasters = () => shardmasters } = options
   const reader = new ClusterReader({
+    ownUrl: advertise,
     shardmasters,
     currentShardmasters,
     archive,

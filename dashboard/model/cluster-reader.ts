@@ -6,9 +6,11 @@ import { EventEmitter } from 'node:events'
 import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/health/scrape.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { leaversIn } from '../../ops/views/model/pending-removals.ts'
-import { Names } from '../../ops/views/names.ts'
+import { hostnameOf, Names } from '../../ops/views/names.ts'
 import { type NodeReport, readLinks } from '../../ops/views/network.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
+import { registeredMachines } from '../../ops/views/reach/registered-machines.ts'
+import { type WaitingMachine, waitingAmong } from '../../ops/views/reach/waiting-machines.ts'
 import {
   type ConfigView,
   nodesOf,
@@ -17,7 +19,8 @@ import {
   ShardmasterClient,
 } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connections.ts'
-import type { FleetView } from '../../server/client/fleet.ts'
+import { type FleetView, isSilent } from '../../server/client/fleet.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { hostOf } from '../views/format.ts'
 import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
@@ -25,7 +28,7 @@ import { ClusterHealth } from './health.ts'
 import { HostBatches, type HostDirectory } from './host-batches.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import { NetworkReader } from './network-reader.ts'
-import type { NodeView } from './node-status.ts'
+import { isResponding, type NodeView } from './node-status.ts'
 import { DRAWN_SAMPLES } from './scrape.ts'
 
 export type KnownNode = { readonly name: string; readonly url: string }
@@ -40,6 +43,8 @@ export type ClusterReaderOptions = {
    * configuration.
    */
   readonly nodes: readonly KnownNode[]
+  /** The URL at which this dashboard is reached. */
+  readonly ownUrl?: string
   /** The token to poll with; null suspends polling. */
   readonly token: () => string | null
   readonly nowMs: () => number
@@ -56,6 +61,7 @@ export type ClusterSource = {
   history(token: string, limit: number): Promise<readonly ConfigView[]>
   links(url: string, token: string): Promise<NodeReport>
   machines(token: string): Promise<FleetView>
+  waiting?: typeof waitingAmong
   metrics(target: Target, token: string): Promise<ScrapeResult>
   status(url: string, token: string): Promise<{ status: NodeStatus } | { error: string }>
 }
@@ -125,6 +131,8 @@ export class ClusterReader {
     this.health = new ClusterHealth({
       ...options,
       shardmasters: () => options.currentShardmasters?.() ?? options.shardmasters,
+      ownMachine: () => this.ownMachine,
+      findWaiting: (view, token) => this.findWaiting(view, token),
       machineOf: url => this.names.machine(url),
       archive: options.archive ?? (() => []),
       scrape: (target, token) => this.source.metrics(target, token),
@@ -143,7 +151,17 @@ export class ClusterReader {
       metrics: (target, token) => scrape(target, { token, headers, connections: this.batches }),
       links: (url, token) => readLinks(url, { token, connections: this.batches }),
       status: (url, token) => this.fetchStatus(url, token),
+      waiting: waitingAmong,
     }
+  }
+
+  /** The machine that runs this dashboard; null if its URL may be that of a proxy elsewhere. */
+  get ownMachine(): string | null {
+    const { ownUrl = '' } = this.options
+    const isOwn =
+      ['127.0.0.1', 'localhost', '::1'].includes(hostnameOf(ownUrl)) ||
+      this.fleet.view?.machines.some(one => urlAt(one, 'dashboard') === ownUrl)
+    return isOwn ? this.names.machine(ownUrl) : null
   }
 
   /**
@@ -242,6 +260,19 @@ export class ClusterReader {
     this.handoffs.note(before, this.view)
     this.health.scrapeIfDue(this.view, token, at - this.watchedAt < WATCH_EXPIRY_MS)
     this.changes.emit('poll')
+  }
+
+  private async findWaiting(
+    { nodes }: ClusterView,
+    token: string,
+  ): Promise<readonly WaitingMachine[]> {
+    const responding = nodes.filter(isResponding)
+    const known = this.fleet.view?.machines.filter(({ state }) => state !== 'retired')
+    const isWhole = responding.length === nodes.length && !known?.some(isSilent)
+    if (isWhole || this.source.waiting === undefined) return []
+    const masters = responding.filter(({ status }) => status?.gid === 0).map(({ url }) => url)
+    const urls = responding.map(({ url }) => url)
+    return this.source.waiting(known ?? (await registeredMachines(masters, token)), urls)
   }
 
   private namesOf(nodes: readonly NodeView[], config: ConfigView | null): Names {

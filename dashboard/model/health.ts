@@ -12,6 +12,8 @@ import {
   type Target,
 } from '../../ops/health/scrape.ts'
 import { unknown, type Verdict, verdictOf } from '../../ops/health/verdict.ts'
+import { withWaiting } from '../../ops/health/waiting.ts'
+import type { WaitingMachine } from '../../ops/views/reach/waiting-machines.ts'
 import { hostOf, seconds } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
@@ -23,6 +25,9 @@ export type ClusterHealthOptions = {
   readonly shardmasters: () => readonly string[]
   readonly archive: () => readonly string[]
   readonly machineOf: (url: string) => string
+  /** The machine that runs this dashboard, and so is not unreachable; null if it is unknown. */
+  readonly ownMachine: () => string | null
+  readonly findWaiting: (view: ClusterView, token: string) => Promise<readonly WaitingMachine[]>
   readonly scrape: (target: Target, token: string) => Promise<ScrapeResult>
   readonly onScraped: (view: ClusterView, scraped: readonly Scraped[]) => void
   readonly onFault: (error: unknown) => void
@@ -47,6 +52,8 @@ const FIRST_CONTACT_MS = 120_000
 export class ClusterHealth {
   /** Returns the text of the dashboard's own `/metrics`, which is checked along with the nodes'. */
   ownMetrics: (() => string | Promise<string>) | null = null
+  /** The machines that run with an empty volume, as of the last scrape. */
+  waiting: readonly WaitingMachine[] = []
   private readonly options: ClusterHealthOptions
   private monitor = new HealthMonitor()
   private latest: Verdict | null = null
@@ -126,19 +133,24 @@ export class ClusterHealth {
     const { shardmasters, machineOf, scrape, onScraped, nowMs } = this.options
     const targets = replicasOf(view, shardmasters())
     targets.push(...archiveTargets(this.options.archive()))
-    const scraped: Scraped[] = await Promise.all(
+    const scraping: Promise<Scraped[]> = Promise.all(
       targets.map(async one => ({
         ...one,
         machine: machineOf(one.url),
         ...(await scrape(one, token)),
       })),
     )
+    const [scraped, waiting] = await Promise.all([scraping, this.options.findWaiting(view, token)])
+    this.waiting = waiting
     const text = await this.ownMetrics?.()
-    if (text !== undefined) scraped.push({ ...serviceTarget('dashboard', '/'), type: 'up', text })
+    const machine = this.options.ownMachine()
+    const own = { ...serviceTarget('dashboard', '/'), ...(machine !== null && { machine }) }
+    if (text !== undefined) scraped.push({ ...own, type: 'up', text })
     if (hasFoundCluster(view, scraped)) this.awaitsClusterUntil = Number.NEGATIVE_INFINITY
     const now = nowMs()
-    this.latest =
+    const verdict =
       now < this.awaitsClusterUntil ? awaitingVerdict(now) : this.monitor.observe(now, scraped)
+    this.latest = verdict.status === 'good' ? verdict : withWaiting(verdict, waiting)
     onScraped(view, scraped)
   }
 }

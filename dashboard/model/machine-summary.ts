@@ -30,6 +30,8 @@ export type MachineSummary = {
 
 type Condition = Pick<MachineSummary, 'level' | 'state' | 'isHealthy'>
 
+const WAITING: Condition = { level: 'warn', state: 'waits with an empty volume' }
+
 export const naturally = new Intl.Collator('en', { numeric: true }).compare
 
 /** The machines that are in use, ordered by name. */
@@ -40,12 +42,14 @@ export function machineSummaries(
   const hosted = replicasByMachine(reader, groups)
   const present = reader.fleet.view?.machines.filter(({ state }) => state !== 'retired') ?? []
   const records = new Map(present.map(record => [record.name, record]))
+  const { ownMachine } = reader
   const { findings } = reader.health.verdict()
   return [...new Set([...records.keys(), ...hosted.keys()])].sort(naturally).map(name => {
     const record = records.get(name)
     const replicas = hosted.get(name) ?? []
     const condition =
-      outageOf(replicas, record) ??
+      (reader.health.waiting.some(one => one.name === name) ? WAITING : null) ??
+      outageOf(replicas, name === ownMachine || (record !== undefined && !isSilent(record))) ??
       blameOf(replicas, findings) ??
       reportOf(reader, record, replicas)
     return { name, zone: record?.zone ?? null, ...condition, replicas }
@@ -76,10 +80,9 @@ function replicasByMachine(
   return hosted
 }
 
-function outageOf(replicas: readonly HostedReplica[], record?: MachineView): Condition | null {
+function outageOf(replicas: readonly HostedReplica[], isRunning: boolean): Condition | null {
   const down = replicas.filter(({ state }) => state === 'down')
-  const hasLiveAgent = record !== undefined && !isSilent(record)
-  if (down.length === replicas.length && !hasLiveAgent)
+  if (down.length === replicas.length && !isRunning)
     return { level: replicas.length === 0 ? 'note' : 'bad', state: 'unreachable' }
   if (down[0] === undefined) return null
   return {

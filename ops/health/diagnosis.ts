@@ -7,7 +7,7 @@ import type { Condition } from './conditions.ts'
 import { Evidence, type Observation } from './evidence.ts'
 import { hostingMachineOf } from './hosts.ts'
 import { groupBy } from './promql/series.ts'
-import { byRank, rankOf, worstImpact } from './ranking.ts'
+import { byRank, type Rank, rankOf, worstImpact } from './ranking.ts'
 import { type Finding, type Impact, type Level, worstOf } from './verdict.ts'
 
 export type Diagnosis = {
@@ -53,7 +53,7 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
     const felt = own.filter(({ state }) => state === 'confirmed').map(impactOf)
     const impact = worstImpact([cause.impact, ...felt])
     const finding = { ...cause, key: keyOf(group[0]), level, impact, symptoms: listed }
-    return { finding, impact, level, kind: group[0].alert.kind }
+    return { finding, impact, level, kind: kindOf(group) }
   })
   const serious = roots.filter(one => levelOf(one, observation) !== 'note')
   const rivals = serious.filter(({ alert }) => alert.kind === serious[0]?.alert.kind)
@@ -62,6 +62,16 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
     findings: findings.sort(byRank).map(({ finding }) => finding),
     suspect: suspect === undefined ? null : findingOf(suspect, observation),
   }
+}
+
+function isOfService({ series: { labels } }: Condition): boolean {
+  return labels.role === 'archive' || labels.role === 'dashboard'
+}
+
+/** The load of the archive or the dashboard ranks below all signs of slow requests. */
+function kindOf(group: readonly [Condition, ...Condition[]]): Rank['kind'] {
+  const { kind } = group[0].alert
+  return kind === 'capacity' && group.every(isOfService) ? 'maintenance' : kind
 }
 
 function impactOf({ alert, hasEnded }: Condition): Impact {
@@ -84,6 +94,7 @@ function causesOf(
   }
   for (const cause of ranked.filter(({ state }) => state === 'confirmed')) {
     for (const rule of CAUSES.filter(({ causes }) => causes.includes(cause.alert.name))) {
+      if (rule.needsReplica && isOfService(cause)) continue
       for (const effect of rule.effects.flatMap(name => byName.get(name) ?? [])) {
         if (!found.has(effect) && explains(rule, cause, effect)) found.set(effect, cause)
       }
@@ -143,7 +154,9 @@ function listOf(symptoms: readonly Condition[], observation: Observation): reado
 /** Merges several conditions of one alert into one finding, with the text of the worst. */
 function summaryOf(group: readonly [Condition, ...Condition[]], observation: Observation): Finding {
   const sign = group[0].alert.isLowerWorse ? -1 : 1
-  const worst = group.reduce((one, other) =>
+  // A replica stands for the group if there is one, because the symptoms are due to it.
+  const ofReplicas = group.filter(one => !isOfService(one))
+  const worst = (ofReplicas.length > 0 ? ofReplicas : group).reduce((one, other) =>
     sign * other.series.value > sign * one.series.value ? other : one,
   )
   const machines = new Set(group.map(one => machineIn(one, observation)))

@@ -27,6 +27,10 @@ export const DETAIL_QUERIES = {
   fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
   tightDisks: 'shardglass_disk_is_tight == 1',
   starting: 'cluster:shardglass_starting:max',
+  /** Nodes that have just started, where none knows a configuration. Needs no shardmaster. */
+  firstStart:
+    'max by (cluster) (time() - process_start_time_seconds{role="shardkv"}) < 600 unless on (cluster) (shardglass_config_number > 0 or shardglass_master_config_number > 0 or shardglass_data_missing > 0)',
+  recovered: 'shardglass_master_epoch > 0',
   ioErrors: 'shardglass_machine_process_is_blocked{obstacle="io"}',
   machines: 'shardglass_machines > 0',
   runningRepairs: 'shardglass_controller_work{purpose="repair", state="running"} > 0',

@@ -74,15 +74,27 @@ export function quorumLost(evidence: Evidence): Explanation {
   // During a move, the configuration does not say how many shards the group holds.
   const held = observation.details('unsettledGroups').length > 0 ? 'keys' : shards
   const loss = gid === 0 ? 'the configuration cannot be changed' : `its ${held} cannot be served`
-  const except = isDead || hasNonVoters(evidence) ? ', except any that a recovery has given up' : ''
+  const isRecovered = observation.details('recovered').length > 0
+  const except =
+    isDead || isRecovered || hasNonVoters(evidence)
+      ? ', except any that a recovery has given up'
+      : ''
   const start =
     down.length > 0
       ? `Start ${namesOf(down)} again${except}.`
       : 'Check that the replicas reach each other and have their data.'
-  const action = areOnlySlow(evidence)
-    ? `${namesOf(down)} timed out on machines that respond: check for overload, a suspended process or a blocked port.`
-    : `${deadMachinesText(evidence)}${start} If the disks are lost, run shardctl recover ${gid}.`
+  const action =
+    adviceWithoutLoss(evidence) ??
+    `${deadMachinesText(evidence)}${start} If the disks are lost, run shardctl recover ${gid}.`
   return { nodes, text: `${group} ${state}, and ${loss}.`, action }
+}
+
+/** The advice if the replicas are only slow or still starting, so that a recovery would do harm. */
+function adviceWithoutLoss(evidence: Evidence): string | null {
+  if (areOnlySlow(evidence))
+    return `${namesOf(evidence.down)} timed out on machines that respond: check for overload, a suspended process or a blocked port.`
+  if (evidence.observation.details('firstStart').length === 0) return null
+  return 'No node that responds has data yet. If the cluster is new, wait until all have started; otherwise check that its data is mounted.'
 }
 
 /** A stopped replica on a running machine would refuse the connection instead of timing out. */

@@ -96,8 +96,20 @@ function groupsText(gids: readonly number[]): string {
   return others.length === 0 ? 'the shardmasters' : `the shardmasters and ${listed}`
 }
 
+export function unusedMachineSilent(evidence: Evidence): Explanation {
+  const { machine } = evidence.series.labels
+  const advice = `Start it again, or run shardctl machine decommission ${machine}.`
+  return { action: unlessGivenUp(evidence, advice) }
+}
+
+/** No record says which machines a recovery gave up, and they stay given up after their repair. */
+function unlessGivenUp({ observation }: Evidence, advice: string): string {
+  if (observation.details('recovered').length === 0) return advice
+  return `If a recovery has given it up, keep it switched off. Otherwise: ${advice}`
+}
+
 function remedy(evidence: Evidence): string {
-  const { series, observation, isManaged } = evidence
+  const { observation, isManaged } = evidence
   const holds = (detail: Detail): boolean => observation.details(detail).length > 0
   // The learner of a running repair also has no vote, and is down until it has started.
   if (!holds('runningRepairs') && mayHaveRecovered(observation)) {
@@ -107,6 +119,12 @@ function remedy(evidence: Evidence): string {
       : 'replace its replicas with empty ones'
     return `If a recovery has given it up, keep it switched off: ${next}.`
   }
+  return unlessGivenUp(evidence, restartAdvice(evidence))
+}
+
+function restartAdvice(evidence: Evidence): string {
+  const { series, observation, isManaged } = evidence
+  const holds = (detail: Detail): boolean => observation.details(detail).length > 0
   if (!isManaged) return 'Check its power and network, start it again, and stop no other machine.'
   if (holds('paused'))
     return 'The controller is paused: start the machine, or run shardctl repair resume.'

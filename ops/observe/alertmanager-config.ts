@@ -19,9 +19,10 @@ inhibit_rules:
 ${INHIBITIONS.map(ruleText).join('')}`
 }
 
-function ruleText({ why, causes, effects, equal }: Inhibition): string {
+function ruleText({ why, causes, effects, equal, needsReplica }: Inhibition): string {
+  const role = needsReplica ? `, 'role !~ "archive|dashboard"'` : ''
   return `  # ${why}
-  - source_matchers: ['alertname =~ "${causes.join('|')}"']
+  - source_matchers: ['alertname =~ "${causes.join('|')}"'${role}]
     target_matchers: ['alertname =~ "${effects.join('|')}"']
     equal: [${equal.join(', ')}]
 `

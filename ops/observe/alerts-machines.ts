@@ -2,7 +2,7 @@
 // not exist in a cluster without agents. Only MachineSilent also works without them.
 
 import { controllerBlocked } from '../health/explanations.ts'
-import { machineSilent } from '../health/machines.ts'
+import { machineSilent, unusedMachineSilent } from '../health/machines.ts'
 import { diskFailed, portTaken } from '../health/obstacles.ts'
 import type { Alert } from './alert.ts'
 import { REPLICA_LABELS, REPLICAS_DOWN, UNLESS_STARTING, withMachine } from './recording-rules.ts'
@@ -70,7 +70,9 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     severity: 'info',
     summary: 'Machine {{ $labels.machine }} is silent, and no group or service depends on it',
     description: 'It is a spare, or its replicas were repaired elsewhere. Repair cannot use it.',
-    action: 'Start it again, or run shardctl machine decommission {{ $labels.machine }}.',
+    action:
+      'Start it again unless a recovery has given it up, or run shardctl machine decommission {{ $labels.machine }}.',
+    explain: unusedMachineSilent,
     page,
     panel: ['overview', 'Unreachable machines'],
   },

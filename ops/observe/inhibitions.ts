@@ -14,6 +14,8 @@ export type Inhibition = {
   readonly effects: readonly Name[]
   /** Labels on which cause and effect must agree. */
   readonly equal: readonly string[]
+  /** The cause counts only in a replica: no request waits for the archive or the dashboard. */
+  readonly needsReplica?: true
   /** Replaces `equal` in the health check, which knows more than the labels say. */
   readonly matches?: (cause: Evidence, effect: Evidence) => boolean
 }
@@ -230,6 +232,7 @@ export const CAUSES: readonly Inhibition[] = [
   },
   {
     why: 'CPU starvation makes everything else appear slow.',
+    needsReplica: true,
     causes: ['ShardglassProcessorStarved', 'ShardglassEventLoopSaturated'],
     effects: [
       'ShardglassSlowRequests',
@@ -391,6 +394,7 @@ export const CAUSES: readonly Inhibition[] = [
   },
   {
     why: 'Requests that depend on a failed or stalled replica are slow, or time out.',
+    needsReplica: true,
     causes: ['ShardglassProcessFrozen', 'ShardglassDiskSlow', 'ShardglassReplicaDown'],
     effects: [...ERRORS, 'ShardglassSlowRequests'],
     equal: CLUSTER,
@@ -420,9 +424,16 @@ export const CAUSES: readonly Inhibition[] = [
   },
   {
     why: 'Time spent waiting for a CPU counts as busy.',
+    needsReplica: true,
     causes: ['ShardglassProcessorStarved'],
     effects: ['ShardglassEventLoopSaturated'],
     equal: CLUSTER,
+  },
+  {
+    why: 'The same holds within the archive or the dashboard.',
+    causes: ['ShardglassProcessorStarved'],
+    effects: ['ShardglassEventLoopSaturated'],
+    equal: REPLICA,
   },
   {
     why: 'Retries make the keys of a contended transaction hot.',
@@ -464,6 +475,7 @@ export const CAUSES: readonly Inhibition[] = [
   },
   {
     why: 'Probes of a stalled group time out.',
+    needsReplica: true,
     causes: ['ShardglassProcessFrozen', 'ShardglassDiskSlow'],
     effects: ['ShardglassProbeFailing'],
     equal: ['cluster', 'group'],

@@ -53,7 +53,7 @@ export class NodeProcess {
     this.credentials = credentialsOf(run, parts.options)
     this.peerTokens = this.credentials.peerTokens
     this.auth = this.credentials.tokens.auth
-    this.peerLines = peerLines(run.log)
+    this.peerLines = peerLines(run.log, undefined, parts.options.machineId !== undefined)
     this.telemetry = new NodeTelemetry(
       parts.gid,
       processMetricsOf(run),

@@ -18,13 +18,15 @@ export type PeerLines = {
   readonly onDuplicate: (peer: Sender | null) => void
 }
 
-export function peerLines(log: Log, repeats = new RepeatFilter()): PeerLines {
+/** `isManaged`: an agent runs this node, so its addresses are the controller's and no operator's. */
+export function peerLines(log: Log, repeats = new RepeatFilter(), isManaged = false): PeerLines {
   const write = (event: string, { level, text, fields }: Line): void => {
     log(level, text, { event, ...fields })
   }
   return {
     onNote: note => {
-      const line = lineOf(note)
+      const usual = lineOf(note)
+      const line = isManaged && usual !== null ? managedLine(note, usual) : usual
       const key = keyOf(note)
       if (line !== null && (key === null || repeats.admits(key))) write(note.type, line)
     },
@@ -76,6 +78,26 @@ function lineOf(note: PeerNote): Line | null {
 
 const SAME_TOKEN = 'all nodes of a cluster need the same --peer-token-file'
 const ADDRESSES = 'check the addresses in --peers and --shardmasters'
+
+/**
+ * Rewords the lines that blame flags. A repair gives a port or a replica id to another replica, and
+ * its peers learn of that a moment later.
+ */
+function managedLine(note: PeerNote, line: Line): Line {
+  if (note.type !== 'peerRefused' && note.type !== 'refusedByPeer') return line
+  const { text, fields } = line
+  if (note.status === 421 && text.includes(ADDRESSES))
+    return info('a connection went to the former address of a replica', fields)
+  if (note.status === 409 || note.detail === ID_IN_USE.detail)
+    return warn(
+      'two processes have one replica id: its agent stops the one that was replaced',
+      fields,
+    )
+  if (!text.includes(ADDRESSES)) return line
+  const reworded = `${text.slice(0, text.indexOf(ADDRESSES))}see shardctl machines`
+  // A machine that waits with an empty volume has no replica behind its ports.
+  return note.status === 403 ? error(reworded, fields) : warn(reworded, fields)
+}
 
 function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>): Line {
   const fields = { peer: says, ...(from === null ? {} : { from }) }

@@ -55,6 +55,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
         'member',
         changedMembers(config()).map(member => [member, 1] as const),
       ),
+    master_epoch: () => config()?.epoch ?? 0,
     master_shard_spread: () => spreadOf(config()),
     master_changes_total: () => named(events.changes, ['op', 'result']),
     master_shards_moved_total: () => events.movedShards,

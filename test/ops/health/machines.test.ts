@@ -259,4 +259,44 @@ test('replicas that time out on running machines get no advice to start or recov
   assert.match(it.watch().at(-1)!.headline, /Group 1 is down.* timed out on .* a blocked port\./)
 })
 
+test('a first start whose shardmasters are late gets no advice to recover', () => {
+  const it = deployment(3)
+  it.fail(/shardmaster/)
+  it.set(/kv/, { process_start_time_seconds: 0, config_number: -1 })
+  assert.doesNotMatch(verdictText(it.watch().at(-1)!), /shardctl recover/)
+  it.set(/kv/, { config_number: 2 })
+  assert.match(verdictText(it.watch().at(-1)!), /shardctl recover 0/)
+})
+
+test('after a recovery, no stage of a repair simply advises to start the machine', () => {
+  const running = { work: [{ purpose: 'repair', state: 'running' }] }
+  for (const [name, fields] of [
+    ['m2', {}],
+    ['m2', { pausedBy: 'a recovery' }],
+    ['m2', running],
+    ['m4', {}],
+  ] as const) {
+    const it = deployment(3)
+    it.fail(new RegExp(name))
+    const fleet = fleetOf(4, fields, { [name]: { silentMs: 60_000 } })
+    it.set(/shardmaster-m1/, { ...fleetGauges(fleet), master_epoch: 1 })
+    const { findings, notes } = it.watch().at(-1)!
+    assert.match([...findings, ...notes][0].action, /^If a recovery has given it up, keep it/)
+  }
+})
+
+test('a busy archive neither explains nor outranks slow replicas', () => {
+  const it = deployment(3)
+  it.set(/archive/, { event_loop_utilization_ratio: 1 })
+  it.set(/kv1-m2/, { paxos_decided_slot: 5_000, paxos_applied_slot: 1 })
+  const causes = () =>
+    it
+      .watch(new HealthMonitor())
+      .at(-1)!
+      .findings.map(({ text }) => text)
+  assert.match(causes().join('|'), /^Group 1: kv1-m2 applies too slowly.\|The archive has/)
+  it.set(/kv1-m2/, { event_loop_utilization_ratio: 0.96 })
+  assert.match(causes().join('|'), /^Group 1: kv1-m2 has a saturated event loop[^|]*$/)
+})
+
 test.run()

@@ -42,6 +42,17 @@ test('a node with two wrong settings logs both', () => {
   assert.is(lines.length, 2)
 })
 
+test('under an agent no line blames an address flag, and those of a repair are no errors', () => {
+  for (const status of [403, 404, 409, 421, 500]) {
+    const { onNote } = peerLines((level, text) => lines.push(`${level} ${text}`), undefined, true)
+    if (![404, 500].includes(status)) onNote(refused(status, '1/2', '10.0.0.2'))
+    onNote({ type: 'refusedByPeer', status, detail: 'x', peer: null, url: 'http://a' })
+  }
+  assert.not.match(lines.join(), '--')
+  const levels = lines.map(line => line.split(' ')[0]).join(' ')
+  assert.is(levels, 'error error warn warn warn info info warn')
+})
+
 test('unknown peers fill neither the log nor the memory', () => {
   const { onNote } = peerLines(log, new RepeatFilter(() => now))
   for (let count = 0; count < 10_000; count++) onNote(refused(401, `1/${count}`, '10.0.0.9'))
