@@ -2,6 +2,7 @@
 
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { GROUP_PORTS } from '../../server/shardmaster/fleet/ports.ts'
+import { criticalZones } from '../../server/shardmaster/survival.ts'
 
 /** A group's machines, by replica id. */
 export type FoundedGroup<Machine> = { readonly gid: number; readonly members: readonly Machine[] }
@@ -51,11 +52,9 @@ export function foundingWarnings(
 ): readonly string[] {
   const warnings = groups.flatMap(({ members }) => {
     if (members.length < 3) return ['a group of fewer than 3 replicas tolerates no failure']
-    return members
-      .filter(({ zone }) => countInZone(members, zone) * 2 >= members.length)
-      .map(
-        ({ zone }) => `a group loses its majority if zone ${zone} fails: use three zones or more`,
-      )
+    return criticalZones(members.map(({ zone }) => zone)).map(
+      zone => `a group loses its majority if zone ${zone} fails: use three zones or more`,
+    )
   })
   return [...new Set(warnings)]
 }

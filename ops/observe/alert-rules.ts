@@ -10,6 +10,7 @@ import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './alerts-groups.t
 import { KEY_ALERTS } from './alerts-keys.ts'
 import { LINK_ALERTS } from './alerts-links.ts'
 import { MACHINE_ALERTS } from './alerts-machines.ts'
+import { PLACEMENT_ALERTS } from './alerts-placement.ts'
 import { CLIENT_ALERTS, DISK_ALERTS, PROCESS_ALERTS } from './alerts-service.ts'
 import { SHARD_ALERTS, TRACE_ALERTS } from './alerts-shards.ts'
 
@@ -18,6 +19,7 @@ export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-quorum', alerts: QUORUM_ALERTS },
   { name: 'shardglass-replicas', alerts: REPLICA_ALERTS },
   { name: 'shardglass-machines', alerts: MACHINE_ALERTS },
+  { name: 'shardglass-placement', alerts: PLACEMENT_ALERTS },
   { name: 'shardglass-releases', alerts: RELEASE_ALERTS },
   { name: 'shardglass-clients', alerts: CLIENT_ALERTS },
   { name: 'shardglass-tokens', alerts: TOKEN_ALERTS },

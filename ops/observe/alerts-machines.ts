@@ -68,7 +68,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     findingSeconds: 0,
     kind: 'maintenance',
     severity: 'info',
-    summary: 'Machine {{ $labels.machine }} is silent, and no group or service depends on it',
+    summary: 'Machine {{ $labels.machine }} is unreachable, and no group or service depends on it',
     description: 'It is a spare, or its replicas were repaired elsewhere. Repair cannot use it.',
     action:
       'Start it again unless a recovery has given it up, or run shardctl machine decommission {{ $labels.machine }}.',
@@ -299,7 +299,8 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     kind: 'degraded',
     severity: 'warning',
     summary: 'The controller stands still, so nothing is repaired',
-    description: 'Half or more of the machines with voters are silent, or a restore is unfinished.',
+    description:
+      'Half or more of the machines with voters are unreachable, or a restore is unfinished.',
     action: 'Run shardctl repair status for the reason.',
     page,
     panel: ['overview', 'State of the controller'],

@@ -55,6 +55,18 @@ export function spareOf(healthy: number, voters: number): number {
 }
 
 /**
+ * The zones whose failure costs a group its majority, given each replica's zone or ''. None for a
+ * group that is too small to survive any failure.
+ */
+export function criticalZones(zones: readonly string[]): readonly string[] {
+  const spare = spareOf(zones.length, zones.length)
+  if (spare < 1) return []
+  return [...new Set(zones)].filter(
+    zone => zone !== '' && zones.filter(other => other === zone).length > spare,
+  )
+}
+
+/**
  * Counts the failures that the group tolerates. A leader removes unresponsive voters first and
  * healthy ones last (paxos/promotion.ts), so no step is worse than the first or the last. A replica
  * whose address changes counts as down during the change.

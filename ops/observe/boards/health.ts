@@ -118,7 +118,7 @@ export const HEALTH: readonly Panel[] = [
     unit: 'count',
     width: 6,
     page: '/',
-    alerts: ['ShardglassOneFailureFromLoss', 'ShardglassQuorumLost'],
+    alerts: ['ShardglassOneFailureFromLoss', 'ShardglassGroupTooSmall', 'ShardglassQuorumLost'],
     goodFrom: [0, 1],
     queries: [
       {

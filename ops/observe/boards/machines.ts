@@ -135,6 +135,20 @@ export const MACHINES: Row = {
     ),
     panelOf(
       {
+        title: 'Groups at risk',
+        question: 'Would the failure of one zone stop a group?',
+        alerts: [
+          'ShardglassMajorityInOneZone',
+          'ShardglassTooFewZones',
+          'ShardglassGroupUnmanaged',
+        ],
+        description: 'Groups that depend on one zone, or that have a replica without an agent.',
+        unit: 'count',
+      },
+      [maxBy('risk, zone', inCluster('groups_at_risk')), '{{risk}} {{zone}}'],
+    ),
+    panelOf(
+      {
         title: 'Kept directories',
         emptyWhile: 'no directory is kept',
         question: 'Which machine keeps data that only an operator deletes?',

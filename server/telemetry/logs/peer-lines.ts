@@ -88,9 +88,9 @@ function managedLine(note: PeerNote, line: Line): Line {
   const { text, fields } = line
   if (note.status === 421 && text.includes(ADDRESSES))
     return info('a connection went to the former address of a replica', fields)
-  if (note.status === 409 || note.detail === ID_IN_USE.detail)
+  if (note.status === ID_IN_USE.status)
     return warn(
-      'two processes have one replica id: its agent stops the one that was replaced',
+      'two processes have one replica id, as when a replaced replica has not stopped yet',
       fields,
     )
   if (!text.includes(ADDRESSES)) return line

@@ -12,6 +12,7 @@ export const MACHINE_SERIES_MAX = 256
 
 export const MACHINE_STATES = ['active', 'decommissioning', 'retired'] as const
 export const WORK_STATES = ['running', 'waiting', 'blocked'] as const
+export const PLACEMENT_RISKS = ['one-zone', 'few-zones', 'no-agent'] as const
 const STEP_OPS = [
   'place',
   'found',
@@ -50,6 +51,11 @@ export const FLEET_FAMILIES = {
     MASTERS,
     'For a silent machine: replicas that no other machine can take, if any',
     { machine },
+  ),
+  groups_at_risk: gauge(
+    MASTERS,
+    'Groups that would not survive the zone (few-zones: no placement would), or that lack an agent',
+    { risk: PLACEMENT_RISKS, zone: { bound: 'name of a zone', max: MACHINE_SERIES_MAX } },
   ),
   machine_is_drained: gauge(MASTERS, '1 for a machine that is drained', { machine }),
   machine_applicants: gauge(

@@ -1,5 +1,6 @@
 // The sources of the metrics on machines and the controller, read from the leader's fleet view.
 
+import type { Config } from '../../shardmaster/config.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
 import type { Obstacle } from '../../shardmaster/fleet/report.ts'
 import { PURPOSES } from '../../shardmaster/fleet/step.ts'
@@ -18,6 +19,7 @@ import {
 } from './families-fleet.ts'
 import { by, cachedFor, type Sample, type SampleSource, type SourcesOf } from './metric-sources.ts'
 import { type NamedCounts, named } from './named-counts.ts'
+import { placementRisks } from './placement-risks.ts'
 
 /** Long enough for all families of a scrape to show the same view. */
 const VIEW_CACHE_MS = 50
@@ -26,6 +28,7 @@ const VIEW_CACHE_MS = 50
 export function fleetSources(
   view: () => FleetView | null,
   steps: NamedCounts,
+  config: () => Config | null = () => null,
 ): SourcesOf<keyof typeof FLEET_FAMILIES> {
   const cached = cachedFor(VIEW_CACHE_MS, view)
   const of =
@@ -68,6 +71,10 @@ export function fleetSources(
     machine_stranded_replicas: byMachine((machine, fleet) =>
       isSilent(machine) ? strandedReplicas(machine, fleet, Date.now()) || null : null,
     ),
+    groups_at_risk: of(({ machines }) => {
+      const latest = config()
+      return latest === null ? [] : placementRisks(latest, machines).slice(0, MACHINE_SERIES_MAX)
+    }),
     machine_is_drained: byMachine(({ drainedUntil }) => (drainedUntil > Date.now() ? 1 : null)),
     machine_applicants: of(applicantsOf),
     machine_free_bytes: byMachine(({ last }) => last?.freeBytes ?? null),

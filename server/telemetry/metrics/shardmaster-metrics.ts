@@ -60,7 +60,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
     master_changes_total: () => named(events.changes, ['op', 'result']),
     master_shards_moved_total: () => events.movedShards,
     ...balancerSources(() => numbers.balancer?.() ?? null),
-    ...fleetSources(() => numbers.fleet?.() ?? null, events.steps),
+    ...fleetSources(() => numbers.fleet?.() ?? null, events.steps, config),
   }
   return { kind: 'shardmaster', sources }
 }

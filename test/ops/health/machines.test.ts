@@ -259,6 +259,22 @@ test('replicas that time out on running machines get no advice to start or recov
   assert.match(it.watch().at(-1)!.headline, /Group 1 is down.* timed out on .* a blocked port\./)
 })
 
+test('a majority in one zone is a warning if the machines allow better, and else a note', () => {
+  for (const [zones, expected] of [
+    ['a,b,c,a', /^Good: [^\n]*$/],
+    [',,,', /^Good: [^\n]*$/],
+    ['a,a,b,c', /^Warning: A failure of zone a would stop 3 of the groups/],
+    ['a,a,b,b', /^Good: .*\nNote: A failure of zone a would stop 3 of the groups/],
+    ['a,b', /^Good: .*\nNote: Repair leaves 2 of the groups alone/],
+  ] as const) {
+    const it = deployment(3)
+    const changes = zones.split(',').map((zone, at) => [`m${at + 1}`, { zone }])
+    const fleet = fleetOf(changes.length, {}, Object.fromEntries(changes))
+    it.set(/shardmaster-m1/, fleetGauges(fleet, it.cluster.config))
+    assert.match(verdictText(it.watch().at(-1)!), expected)
+  }
+})
+
 test('a first start whose shardmasters are late gets no advice to recover', () => {
   const it = deployment(3)
   it.fail(/shardmaster/)

@@ -36,8 +36,14 @@ export function fleetOf(count: number, fields = {}, changes = {}): FleetView {
 }
 
 /** What the shardmasters' leader exports about this fleet: series without the prefix → value. */
-export function fleetGauges(fleet: FleetView | null): Record<string, number> {
-  const sources = Object.entries(fleetSources(() => fleet, new NamedCounts()))
+export function fleetGauges(fleet: FleetView | null, config = null): Record<string, number> {
+  const sources = Object.entries(
+    fleetSources(
+      () => fleet,
+      new NamedCounts(),
+      () => config,
+    ),
+  )
   return Object.fromEntries(
     sources.flatMap(([name, source]) => {
       const read = source()

@@ -116,6 +116,30 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     fires: { what: 'a copy of its folder runs', series: applicant('refused'), at: '2m' },
     spares: { what: 'it was decommissioned', series: applicant('retired'), at: '2m' },
   },
+  ...Object.entries({
+    ShardglassMajorityInOneZone: leader('groups_at_risk', 'risk="one-zone", zone="a"'),
+    ShardglassTooFewZones: leader('groups_at_risk', 'risk="few-zones", zone="a"'),
+    ShardglassGroupUnmanaged: leader('groups_at_risk', 'risk="no-agent"'),
+  }).map(([alert, series]) => ({
+    alert,
+    stepSeconds: 60,
+    fires: { what: 'it lasts', series: { [series]: '2x20' }, at: '17m' },
+    spares: { what: 'replicas have moved', series: { [series]: '2x5 stale' }, at: '17m' },
+  })),
+  {
+    alert: 'ShardglassGroupTooSmall',
+    stepSeconds: 60,
+    fires: {
+      what: 'it has one replica',
+      series: { [of('up')]: '1x20', [of('paxos_members')]: '1x20' },
+      at: '17m',
+    },
+    spares: {
+      what: 'one of three is scraped',
+      series: { [of('up')]: '1x20', [of('paxos_members')]: '3x20' },
+      at: '17m',
+    },
+  },
   {
     alert: 'ShardglassDataKept',
     fires: { what: 'it was forgotten', series: { [KEPT]: '1x100' }, at: '2m' },
