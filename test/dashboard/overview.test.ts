@@ -6,6 +6,7 @@ import { suite } from 'uvu'
 import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
 import { trafficOf } from '../../dashboard/model/traffic.ts'
 import { REDIRECTS } from '../../dashboard/redirects.ts'
+import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { puts, SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
 import { fleetOf } from '../support/dashboard/simulated-fleet.ts'
@@ -140,6 +141,28 @@ test('load counts for the group that owns the shard, whichever node received it'
   const shard = site.rig.cluster.config.shards.indexOf(2)
   await site.run(4, { ...puts(10), [`shard_operations_total{shard="${shard}"}`]: 10 })
   assert.match(await textOf('/overview/-/groups'), /Ops\/s.* kv1-m\d 0 8.* kv2-m\d 20 8/)
+})
+
+test('a machine that waits with an empty volume is not called unreachable', async () => {
+  const waiting = { name: 'm2', nodes: [], awaited: 'admission', reason: 'its disk is new' }
+  site.rig.cluster.source.waiting = async () => [waiting]
+  site.kill('m2')
+  await site.run(3)
+  const { findings } = site.rig.dashboard.services.reader.health.verdict()
+  assert.deepEqual(
+    findings.map(({ condition }) => condition),
+    ['EmptyVolume'],
+  )
+  assert.match(await machines(), /m2 .*waits with an empty volume/)
+})
+
+test("the dashboard's own machine is never unreachable", async () => {
+  const { reader } = site.rig.dashboard.services
+  reader.options.ownUrl = urlAt(site.rig.cluster.fleet.machines[1], 'dashboard')
+  site.kill('m2')
+  await site.run(3)
+  assert.match(reader.health.verdict().headline, /^The agent of machine m2 /)
+  assert.match(await machines(), /m2 .*2 nodes are down/)
 })
 
 test('a drained machine that runs is healthy', async () => {

@@ -10,6 +10,7 @@ import { machines, machineTable } from '../../../ops/shardctl/machines.ts'
 import { add, replace } from '../../../ops/shardctl/members.ts'
 import { repairAfter, repairStatus, steer } from '../../../ops/shardctl/repair.ts'
 import { CODE, codeOf } from '../../../ops/shardctl/session.ts'
+import { workLines } from '../../../ops/views/machine-text.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
@@ -143,6 +144,16 @@ test('a wait for retirement outlasts an election, and ends on an undo or a timeo
     assert.equal([code, made], [expected, [{ op: 'decommission', name: 'm1' }]])
     assert.match(err, text)
   }
+})
+
+test('groups that wait for the same reason share one line', () => {
+  const work = ['a', 'b', 'a'].map((reason, gid) => ({
+    state: 'waiting',
+    purpose: 'even-out',
+    gid,
+    reason,
+  }))
+  assert.equal(workLines({ work }), ['waiting (even-out): a', 'waiting (even-out): b'])
 })
 
 test('a new group gets the id that its preview chose', async () => {

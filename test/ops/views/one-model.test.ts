@@ -7,7 +7,7 @@ import { groupsOf } from '../../../dashboard/model/groups.ts'
 import { sentence } from '../../../dashboard/model/machines.ts'
 import { previewOf } from '../../../dashboard/model/preview.ts'
 import { stopBlockers } from '../../../dashboard/model/stop-check.ts'
-import { plan } from '../../../ops/shardctl/config.ts'
+import { allNodes, plan } from '../../../ops/shardctl/config.ts'
 import { drainReplicas } from '../../../ops/shardctl/drain.ts'
 import { leader } from '../../../ops/shardctl/leader.ts'
 import { memberTable } from '../../../ops/shardctl/member-table.ts'
@@ -109,6 +109,20 @@ test('both find a leader that is pending removal', async () => {
   states = ['leads']
   places = own.with(0, '')
   assert.equal(await agreedLeader(), 0)
+})
+
+test('status omits a replaced replica that a flag names, but no other node that is down', async () => {
+  states = ['down', 'leads', 'down', 'down']
+  const query = async () => ({ ...joined, addresses: { 1: own.with(0, '') } })
+  const { views } = await allNodes({
+    ...session,
+    givenMasters: [],
+    shardmasters: { ...shardmasters, query },
+  })
+  assert.deepEqual(
+    views.map(({ url }) => url),
+    urls.slice(1),
+  )
 })
 
 test('both agree on whether a join is safe', async () => {

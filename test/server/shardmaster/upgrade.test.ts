@@ -68,6 +68,27 @@ test('the upgrade status names replicas that lack the newest cluster version', (
   assert.equal(cluster.view().waitsFor, [])
 })
 
+test('a replaced replica is waited for only while it votes', () => {
+  const cluster = new Cluster()
+  const { group } = cluster
+  const { rules } = group
+  const tell = (version: number, ...members: readonly MemberRules[]) =>
+    group.first.receive(
+      { gid: 1, replica: 1 },
+      { type: 'groupRules', gid: 1, rules: version, members },
+    )
+  group.rules = { ...rules, current: RULES[NEWEST - 1] }
+  tell(NEWEST - 1, knowing(0, null), knowing(1, NEWEST))
+  group.change({ op: 'address', gid: 1, servers: ['', 'http://g1:2', 'http://g1:3'] })
+  assert.equal(
+    cluster.view().waitsFor.map(({ replica }) => replica),
+    [0, 2],
+  )
+  tell(NEWEST - 1, knowing(1, NEWEST), knowing(2, NEWEST))
+  assert.equal(cluster.view().waitsFor, [])
+  assert.is(cluster.finish({ gid: 1, replica: 0 }), 'upgrade', 'a script may still name it')
+})
+
 test('an upgrade begins by itself an hour after the last replica was upgraded', () => {
   const cluster = new Cluster()
   cluster.report([NEWEST, null])
