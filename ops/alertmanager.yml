@@ -107,7 +107,7 @@ inhibit_rules:
     target_matchers: ['alertname =~ "ShardglassDiskFilling|ShardglassStoreBehind|ShardglassFsyncSlow|ShardglassReplicaNotReady"']
     equal: [cluster, role, group, replica]
   # CPU starvation makes everything else appear slow.
-  - source_matchers: ['alertname =~ "ShardglassProcessorStarved|ShardglassEventLoopSaturated"']
+  - source_matchers: ['alertname =~ "ShardglassProcessorStarved|ShardglassEventLoopSaturated"', 'role !~ "archive|dashboard"']
     target_matchers: ['alertname =~ "ShardglassSlowRequests|ShardglassPeerSlow|ShardglassFsyncSlow|ShardglassApplyBehind|ShardglassLeaderFlapping|ShardglassDuellingProposers"']
     equal: [cluster]
   # A slow disk makes its replica slow to accept.
@@ -175,7 +175,7 @@ inhibit_rules:
     target_matchers: ['alertname =~ "ShardglassPeerSlow|ShardglassReplicaLagging|ShardglassReplicaSilent|ShardglassLeaderFlapping|ShardglassTwoLeaders|ShardglassDuellingProposers|ShardglassOverloaded"']
     equal: [cluster, role, group]
   # Requests that depend on a failed or stalled replica are slow, or time out.
-  - source_matchers: ['alertname =~ "ShardglassProcessFrozen|ShardglassDiskSlow|ShardglassReplicaDown"']
+  - source_matchers: ['alertname =~ "ShardglassProcessFrozen|ShardglassDiskSlow|ShardglassReplicaDown"', 'role !~ "archive|dashboard"']
     target_matchers: ['alertname =~ "ShardglassErrorBudgetBurns|ShardglassErrorBudgetLeaks|ShardglassSlowRequests"']
     equal: [cluster]
   # Requests are refused while space or data is missing.
@@ -187,9 +187,13 @@ inhibit_rules:
     target_matchers: ['alertname =~ "ShardglassShardNoOwner|ShardglassConfigBehind|ShardglassHandoffStuck|ShardglassMasterUnreachable"']
     equal: [cluster]
   # Time spent waiting for a CPU counts as busy.
-  - source_matchers: ['alertname =~ "ShardglassProcessorStarved"']
+  - source_matchers: ['alertname =~ "ShardglassProcessorStarved"', 'role !~ "archive|dashboard"']
     target_matchers: ['alertname =~ "ShardglassEventLoopSaturated"']
     equal: [cluster]
+  # The same holds within the archive or the dashboard.
+  - source_matchers: ['alertname =~ "ShardglassProcessorStarved"']
+    target_matchers: ['alertname =~ "ShardglassEventLoopSaturated"']
+    equal: [cluster, role, group, replica]
   # Retries make the keys of a contended transaction hot.
   - source_matchers: ['alertname =~ "ShardglassContendedKey"']
     target_matchers: ['alertname =~ "ShardglassHotKey"']
