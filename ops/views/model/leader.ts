@@ -40,9 +40,13 @@ export function leadersIn(nodes: readonly Observed[]): readonly NodeStatus[] {
 
 /** The status that speaks for a group: its leader's, or else the one that has applied the most. */
 export function newestStatusOf(gid: number, nodes: readonly Observed[]): NodeStatus | undefined {
-  const live = respondingIn(gid, nodes)
-  const byApplied = live.toSorted((a, b) => b.status.slots.applied - a.status.slots.applied)
-  return (leaderOf(gid, live) ?? byApplied[0])?.status
+  return leaderOf(gid, nodes)?.status ?? mostAppliedOf(gid, nodes)
+}
+
+/** The status of the group's responding replica that has applied the most. */
+export function mostAppliedOf(gid: number, nodes: readonly Observed[]): NodeStatus | undefined {
+  const statuses = respondingIn(gid, nodes).map(({ status }) => status)
+  return statuses.sort((one, other) => other.slots.applied - one.slots.applied)[0]
 }
 
 /** Ballots, written `round.replica`, order the claims within a log. A recovery begins another. */

@@ -3,7 +3,7 @@
 // would appear to have no spare voter or no leader.
 
 import { type ConfigView, placesOf } from '../../../server/client/clerk.ts'
-import { newestStatusOf, type Observed } from './leader.ts'
+import { mostAppliedOf, type Observed } from './leader.ts'
 
 type ClusterState = {
   readonly config: Pick<ConfigView, 'addresses'> | null
@@ -22,8 +22,8 @@ export function leaversOf(gid: number, { config, recent, nodes }: ClusterState):
   const places = config?.addresses?.[gid]
   if (places === undefined) return []
   const own = nodes.filter(({ status }) => status?.gid === gid)
-  // A removed replica may never learn of its removal, so only the newest status counts.
-  const voters = newestStatusOf(gid, own)?.members ?? []
+  // A removed replica may never learn of its removal, and may even claim to lead.
+  const voters = mostAppliedOf(gid, own)?.members ?? []
   const leavers = voters.filter(({ replica }) => !places[replica])
   return leavers.flatMap(({ replica, incarnation }) => {
     const url =

@@ -55,8 +55,16 @@ test("the dashboard's drain also moves leadership, and refuses a second machine"
     url: cluster.url(cluster.numberOf(host), 'dashboard'),
     token: cluster.token,
   })
-  const drain = (number: number, period: string) =>
-    pages.submit(`/reconfigure/machines?op=drain&name=${cluster.host(number)}&for=${period}`)
+  const pathOf = (number: number, period: string) =>
+    `/reconfigure/machines?op=drain&name=${cluster.host(number)}&for=${period}`
+  const drain = (number: number, period: string) => pages.submit(pathOf(number, period))
+  // Once one machine is drained, the preview for a second offers no form.
+  let drainSecond = null
+  const isOpen = async () => {
+    drainSecond = await pages.open(pathOf(1, '5min')).catch(() => null)
+    return drainSecond !== null
+  }
+  await until('machine 1 may be drained', isOpen, PATIENCE_MS)
   const first = (await statusAt(2, 1)).role === 'leader' ? 2 : 3
   // On a slow machine the handover may take longer than the dashboard waits.
   const isDrained = async () => (await drain(first, '5min').catch(() => null))?.status === 303
@@ -65,7 +73,7 @@ test("the dashboard's drain also moves leadership, and refuses a second machine"
     const { role, isDraining } = await statusAt(first, gid)
     assert.ok(isDraining && role !== 'leader', `group ${gid}: ${role}`)
   }
-  const second = await drain(1, '5min')
+  const second = await drainSecond()
   assert.is(second.status, 409)
   assert.match(second.body, 'must not stop')
   assert.is((await drain(first, '0')).status, 303)

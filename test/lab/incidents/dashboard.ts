@@ -47,10 +47,15 @@ export class Pages {
 
   /** Opens a confirmation page, and submits its form. */
   async submit(path: string) {
+    return (await this.open(path))()
+  }
+
+  /** Opens a confirmation page. Returns a function that submits its form. */
+  async open(path: string) {
     const main = (await this.get(path)).split('<main')[1]
     const fields = [...main.matchAll(/type="hidden" name="(\w+)" value="(.*?)"/g)]
     const form = new URLSearchParams(fields.map(([, name, value]) => [name, value]))
-    return this.send(/action="(.*?)"/.exec(main)[1], form)
+    return () => this.send(/action="(.*?)"/.exec(main)[1], form)
   }
 
   /** Logs in when asked to, as after a restart of the dashboard. */
