@@ -258,9 +258,9 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "Machine {{ $labels.machine }} is silent, and no group or service depends on it"
+          summary: "Machine {{ $labels.machine }} is unreachable, and no group or service depends on it"
           description: "It is a spare, or its replicas were repaired elsewhere. Repair cannot use it."
-          action: "Start it again, or run shardctl machine decommission {{ $labels.machine }}."
+          action: "Start it again unless a recovery has given it up, or run shardctl machine decommission {{ $labels.machine }}."
           panel: "overview: Unreachable machines"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassunusedmachinesilent"
       - alert: ShardglassMachineWaiting
@@ -451,10 +451,60 @@ groups:
           severity: warning
         annotations:
           summary: "The controller stands still, so nothing is repaired"
-          description: "Half or more of the machines with voters are silent, or a restore is unfinished."
+          description: "Half or more of the machines with voters are unreachable, or a restore is unfinished."
           action: "Run shardctl repair status for the reason."
           panel: "overview: State of the controller"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontrollerstandstill"
+  - name: shardglass-placement
+    rules:
+      - alert: ShardglassMajorityInOneZone
+        expr: |
+          max by (cluster, zone) ((shardglass_groups_at_risk{risk="one-zone"} unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster) cluster:shardglass_starting:max
+        for: 900s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A failure of zone {{ $labels.zone }} would stop {{ $value }} of the groups"
+          description: "Half or more of their replicas are there, as after the repair of another zone."
+          action: "Restore or add machines in the other zones; the controller then spreads the groups."
+          panel: "overview: Groups at risk"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassmajorityinonezone"
+      - alert: ShardglassTooFewZones
+        expr: |
+          max by (cluster, zone) ((shardglass_groups_at_risk{risk="few-zones"} unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster) cluster:shardglass_starting:max
+        for: 900s
+        labels:
+          severity: info
+        annotations:
+          summary: "A failure of zone {{ $labels.zone }} would stop {{ $value }} of the groups"
+          description: "The machines are in too few zones for any placement to survive that."
+          action: "Add machines in another zone."
+          panel: "overview: Groups at risk"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasstoofewzones"
+      - alert: ShardglassGroupUnmanaged
+        expr: |
+          max by (cluster, zone) ((shardglass_groups_at_risk{risk="no-agent"} unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster) cluster:shardglass_starting:max
+        for: 900s
+        labels:
+          severity: info
+        annotations:
+          summary: "Repair leaves {{ $value }} of the groups alone, because a replica has no agent"
+          description: "Its address is not that of a registered machine."
+          action: "Add that machine, or move the replica with shardctl members replace."
+          panel: "overview: Groups at risk"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassgroupunmanaged"
+      - alert: ShardglassGroupTooSmall
+        expr: |
+          count by (cluster) (max by (cluster, role, group) ((shardglass_paxos_members unless on (cluster, role, group, replica, instance) up == 0) > 0) < 3 and group:shardglass_replicas:count < 3)
+        for: 900s
+        labels:
+          severity: info
+        annotations:
+          summary: "With fewer than 3 replicas, {{ $value }} of the groups can tolerate no failure"
+          description: "Such a group stops whenever one of its replicas does."
+          action: "Add replicas with shardctl members add."
+          panel: "overview: Fault tolerance of the weakest group"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassgrouptoosmall"
   - name: shardglass-releases
     rules:
       - alert: ShardglassReleasesDiffer
