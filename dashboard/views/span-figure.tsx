@@ -5,6 +5,7 @@ import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
 import { durationFormat, lengthOf } from '../../ops/views/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { type ChangeRow, changeRows } from '../model/change-trace.ts'
 import { eventPhases, handoffPhases, instancePhases, type Phase } from '../model/phases.ts'
 import { replayOf } from '../model/replay.ts'
 import { theGroup } from '../recorder/states.ts'
@@ -26,11 +27,11 @@ type Props = {
 }
 
 /** A span or a phase, with `from` and `to` in µs since 1970. */
-type Row = Phase & { readonly depth: number; readonly span?: ArchivedSpan }
+type Row = ChangeRow & { readonly span?: ArchivedSpan }
 
 export function SpanFigure(props: Props) {
   const { spans } = props
-  const rows = [...pauseRows(spans), ...spanRows(props)]
+  const rows = changeRows(spans) ?? [...pauseRows(spans), ...spanRows(props)]
   const start = Math.min(...spans.map(({ startMicros }) => startMicros))
   const total = lengthOf(spans)
   return (
@@ -63,7 +64,7 @@ function Line({
   const { span, from, to, tone, depth, node = '' } = row
   const duration = durationFormat(total)
   const label = visible(cut(row.label, 100))
-  const href = span === undefined ? null : replayLink(span)
+  const href = span === undefined ? (row.href ?? null) : replayLink(span)
   const ticks = (span?.events ?? [])
     .filter(({ atMicros }) => from < atMicros && atMicros < to)
     .slice(0, TICKS_MAX)

@@ -48,6 +48,7 @@ const RARE_NAMES: ReadonlySet<string> = new Set([
   SPAN.election,
   SPAN.leadership,
   SPAN.members,
+  SPAN.action,
   SPAN.change,
   SPAN.fleet,
   SPAN.reconfiguration,
@@ -129,11 +130,11 @@ export function admit(
 function headroom(name: ReservedClass, span: OtlpSpan): number {
   switch (name) {
     case 'rare': {
-      // Handoffs, lost elections and refused changes can come by the thousand.
+      // Handoffs, actions, lost elections and refused changes can come by the thousand.
       const outcome = textAt(span.attributes, ATTR.outcome) ?? 'ok'
       const isAttempt = span.name === SPAN.election || span.name === SPAN.change
       const isLost = isAttempt && outcome !== 'won' && outcome !== 'ok'
-      return isLost || span.name === SPAN.handoff ? 0.25 : 0
+      return isLost || span.name === SPAN.handoff || span.name === SPAN.action ? 0.25 : 0
     }
     case 'failed':
       return span.name === SPAN.request || span.name === SPAN.accept ? 0.25 : 0

@@ -23,9 +23,10 @@ type Event = ArchivedSpan['events'][number]
 
 /** All steps of these spans, oldest first. */
 export function stepsOf(spans: readonly ArchivedSpan[], style: Style): readonly Step[] {
+  const hasOneShard = new Set(spans.map(({ attributes }) => attributes[ATTR.shard])).size === 1
   return spans
     .flatMap(span => {
-      if (span.name === SPAN.handoff) return handoffSteps(span)
+      if (span.name === SPAN.handoff) return handoffSteps(span, hasOneShard)
       return span.name === SPAN.atomic ? atomicSteps(span, style) : plainSteps(span, style)
     })
     .sort((one, other) => one.atMicros - other.atMicros)
@@ -169,7 +170,8 @@ function acceptanceText(of: ArchivedSpan['attributes'], outcome: string, style: 
 }
 
 /** Returns the steps of one side, source or destination, of a shard's handoff. */
-function handoffSteps(span: ArchivedSpan): readonly Step[] {
+function handoffSteps(span: ArchivedSpan, isOnlyShard: boolean): readonly Step[] {
+  const prefix = isOnlyShard ? '' : `shard ${String(span.attributes[ATTR.shard])}: `
   let parts = 0
   return span.events.map(event => {
     if (event.name === EVENT.chunk) parts += 1
@@ -178,7 +180,7 @@ function handoffSteps(span: ArchivedSpan): readonly Step[] {
       atMicros,
       sinceMicros: atMicros,
       actor: actorOf(span),
-      text: handoffText(span, event, parts),
+      text: prefix + handoffText(span, event, parts),
     }
   })
 }

@@ -32,7 +32,7 @@ export const SPAN = {
    * One group's progress through one configuration: received, logged, and all handoffs complete.
    */
   reconfiguration: 'shardkv.reconfiguration',
-  /** One side of a shard's handoff, named by `shardglass.side`. Both sides are in one trace. */
+  /** One side of a shard's handoff, named by `shardglass.side`; in its configuration's trace. */
   handoff: 'shardkv.handoff',
   /**
    * One shard's part of a transaction across groups. Coordinator and participants are in one trace.
@@ -40,6 +40,8 @@ export const SPAN = {
   atomic: 'shardkv.atomic',
   /** A join, leave or move, on the shardmaster that decided it. */
   change: 'shardmaster.change',
+  /** A form that was posted to the dashboard; in the trace of the configuration that it led to. */
+  action: 'dashboard.action',
   /** One client request on the node that received it. */
   request: 'request',
   /** A leader's periodic report of the shards that its group serves. */
@@ -303,11 +305,6 @@ function logMark(log: LogName): string {
   return latest.mark
 }
 
-/** One trace for a shard's move, into which both groups write. */
-export function handoffTraceId(cluster: string, config: number, shard: number): string {
-  return digest('handoff', cluster, config, shard).slice(0, 32)
-}
-
 /**
  * One trace for a transaction across groups, derived from its request id. The span id is the
  * coordinator's.
@@ -320,7 +317,7 @@ export function atomicIds(
   return { traceId, spanId: spanIdOf(`atomic/${traceId}`) }
 }
 
-/** One trace for a configuration: the change that made it, and each group's progress through it. */
+/** One trace for a configuration: the click and the change, each group's progress, the handoffs. */
 export function configTraceId(cluster: string, config: number): string {
   return digest('config', cluster, config).slice(0, 32)
 }

@@ -4,7 +4,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { PeerTokens } from '../../network/transport.ts'
 import { ArchiveConnection, type ArchiveUrl, type OnStamp } from './archive-connection.ts'
-import { type Resource, resourceAttributes, SCOPE } from './resource.ts'
+import { type Author, resourceAttributes, SCOPE } from './resource.ts'
 import { SpanEncoder } from './span-encoder.ts'
 import type { Sender } from './span-export.ts'
 import type { Queued } from './span-queue.ts'
@@ -20,7 +20,7 @@ const SLICE_SPANS = 64
 
 export function archiveSender(
   receiver: ArchiveReceiver,
-  resource: Resource,
+  resource: Author,
   onStamp?: OnStamp,
   connection: ArchiveConnection = new ArchiveConnection(receiver.url, receiver.peerTokens),
 ): Sender {

@@ -1,10 +1,10 @@
-// The spans of a handoff, one for each side. Both sides compute the same trace id from the
-// configuration and shard. Each span begins when its group adopts the configuration. The source's
-// span (side `giver`) ends when it has deleted the shard, and the destination's (`taker`) when it
-// serves the shard.
+// The spans of a handoff, one for each side, below the change that made its configuration. Each
+// span begins when its group adopts the configuration. The source's span (side `giver`) ends when
+// it has deleted the shard, and the destination's (`taker`) when it serves the shard.
 
 import type { ShardkvEvent } from '../../shardkv/event.ts'
-import { ATTR, EVENT, handoffTraceId, SPAN, spanIdOf } from '../otlp/span-model.ts'
+import { ATTR, EVENT, SPAN, spanIdOf } from '../otlp/span-model.ts'
+import { changeIds } from './configurations.ts'
 import type { HeldSpans } from './held-spans.ts'
 import { type Attributes, type AttributeValue, made, type SpanEvent } from './span.ts'
 import type { SpanContext } from './span-context.ts'
@@ -171,14 +171,14 @@ export class Handoffs {
     if (how.isOld) return
     const { context } = this
     const { side, config, shard, start, events } = move
-    const traceId = handoffTraceId(context.cluster, config, shard)
+    const { traceId, spanId: parentSpanId } = changeIds(context.cluster, config)
     this.held.emit(
       made({
         name: SPAN.handoff,
         kind: side === 'giver' ? 'client' : 'server',
         traceId,
-        spanId: spanIdOf(`handoff/${traceId}/${side}/${context.author}`),
-        parentSpanId: null,
+        spanId: spanIdOf(`handoff/${traceId}/${shard}/${side}/${context.author}`),
+        parentSpanId,
         start,
         end: Math.max(start, events.at(-1)?.at ?? start),
         status: 'ok',

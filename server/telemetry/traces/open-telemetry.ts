@@ -1,4 +1,4 @@
-// The only file that uses the OpenTelemetry SDK. It converts spans to the SDK's, with their
+// A node's only use of the OpenTelemetry SDK. It converts spans to the SDK's, with their
 // existing ids and times, and lets its serializers build the request. It is loaded only if a
 // collector is configured, since the SDK costs startup time and memory. The archive gets the same
 // spans from span-encoder.ts.
@@ -29,7 +29,7 @@ import { describe, type Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
 import { allowedHeaders, checkHeaders, type Encoding } from './otel-environment.ts'
-import { type Resource, resourceAttributes, SCOPE } from './resource.ts'
+import { type Author, resourceAttributes, SCOPE } from './resource.ts'
 import type { Span } from './span.ts'
 import type { Sender } from './span-export.ts'
 import type { Queued } from './span-queue.ts'
@@ -38,7 +38,7 @@ const SERIALIZERS = { json: JsonTraceSerializer, protobuf: ProtobufTraceSerializ
 const TYPES = { json: 'application/json', protobuf: 'application/x-protobuf' } as const
 
 export type CollectorOptions = {
-  readonly resource: Resource
+  readonly resource: Author
   readonly encoding: Encoding
   readonly log: Log
   readonly onReload: Lifecycle['onReload']
@@ -124,7 +124,7 @@ function validateCertificates(options: SecureContextOptions): void {
 
 const compress = promisify(gzip)
 
-function spanMaker(resource: Resource): SpanMaker {
+function spanMaker(resource: Author): SpanMaker {
   const maker = new SpanMaker()
   const provider = new tracing.BasicTracerProvider({
     resource: resources

@@ -7,7 +7,7 @@ import type { Log } from '../../process/log.ts'
 import type { ArchiveConnection, ArchiveUrl, OnStamp } from './archive-connection.ts'
 import { type ArchiveReceiver, archiveSender } from './archive-sender.ts'
 import { collectorIn, type Encoding, isDisabled } from './otel-environment.ts'
-import type { Resource } from './resource.ts'
+import type { Author } from './resource.ts'
 import { type ExportOptions, type Sender, SpanExport } from './span-export.ts'
 
 export type Receiver =
@@ -49,7 +49,7 @@ const COLLECTOR_BATCH_SPANS = 128
 const COLLECTOR_SILENCES_MAX = 8
 
 export function openExports(
-  options: ReceiverOptions & { readonly resource: Resource },
+  options: ReceiverOptions & { readonly resource: Author },
 ): Promise<readonly SpanExport[]> {
   const { resource, log, waits } = options
   const exports = receiversOf(options).map(async receiver => {
@@ -69,7 +69,7 @@ function nameOf(receiver: Receiver): string {
 
 async function senderTo(
   receiver: Receiver,
-  resource: Resource,
+  resource: Author,
   { log, onStamp, spanConnection, signal, onReload = () => undefined }: ReceiverOptions,
 ): Promise<Sender> {
   if (receiver.type === 'archive') return archiveSender(receiver, resource, onStamp, spanConnection)

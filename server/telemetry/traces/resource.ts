@@ -11,16 +11,23 @@ export type Resource = {
   readonly version: string
 }
 
+/** Any process that writes spans. A dashboard belongs to no group. */
+export type Author =
+  | Resource
+  | (Pick<Resource, 'cluster' | 'name' | 'version'> & { readonly kind: 'dashboard' })
+
 /** Name of the instrumentation scope. */
 export const SCOPE = 'shardglass'
 
-export function resourceAttributes(resource: Resource): Attributes {
+export function resourceAttributes(resource: Author): Attributes {
   return {
     'service.namespace': resource.cluster,
     'service.name': resource.kind,
     'service.version': resource.version,
     'service.instance.id': resource.name,
-    'shardglass.group': resource.gid,
-    'shardglass.replica': resource.replica,
+    ...(resource.kind !== 'dashboard' && {
+      'shardglass.group': resource.gid,
+      'shardglass.replica': resource.replica,
+    }),
   }
 }

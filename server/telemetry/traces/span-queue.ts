@@ -111,6 +111,7 @@ export function emptySpanCounters(): SpanCounters {
     [SPAN.handoff]: none(),
     [SPAN.atomic]: none(),
     [SPAN.change]: none(),
+    [SPAN.action]: none(),
     [SPAN.request]: none(),
     [SPAN.ownership]: none(),
     [SPAN.configuration]: none(),

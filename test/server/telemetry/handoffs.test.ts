@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../../server/base/contract.ts'
 import { RULES } from '../../../server/base/rules.ts'
-import { configTraceId, handoffTraceId } from '../../../server/telemetry/otlp/span-model.ts'
+import { configTraceId } from '../../../server/telemetry/otlp/span-model.ts'
 import { DirectedShards, KEYS } from '../../support/core/directed-shards.ts'
 import { SpanCollector, steps, WALL_MS } from '../../support/traces/span-collector.ts'
 
@@ -37,7 +37,7 @@ test('source and destination record every step of a move into one trace that any
   const [giver, taker] = moved()
   const [given] = giver?.named('shardkv.handoff') ?? []
   const [taken] = taker?.named('shardkv.handoff') ?? []
-  assert.is(given?.traceId, handoffTraceId('test', 2, 0))
+  assert.is(given?.traceId, configTraceId('test', 2))
   assert.is(taken?.traceId, given?.traceId)
   assert.is.not(taken?.spanId, given?.spanId)
   assert.is(steps(given).join(' '), 'frozen chunk acknowledged released swept')

@@ -1,6 +1,7 @@
 // Spans as a node's exporter writes them: instances with six events each, handoffs, elections, requests,
 // as the SDK's own objects, so that its serializers make the bodies.
 
+import { createHash } from 'node:crypto'
 import { SpanKind, SpanStatusCode, TraceFlags } from '@opentelemetry/api'
 import { JsonTraceSerializer, ProtobufTraceSerializer } from '@opentelemetry/otlp-transformer'
 import { type Resource, resourceFromAttributes } from '@opentelemetry/resources'
@@ -8,7 +9,6 @@ import type { ReadableSpan, TimedEvent } from '@opentelemetry/sdk-trace-base'
 import {
   ATTR,
   EVENT,
-  handoffTraceId,
   instanceIds,
   SPAN,
   spanIdOf,
@@ -152,7 +152,9 @@ export type HandoffFields = {
 /** Both sides of a shard's move. */
 export function handoffSpans(fields: HandoffFields): readonly ReadableSpan[] {
   const { config, shard, from, to, startMicros } = fields
-  const traceId = handoffTraceId(CLUSTER, config, shard)
+  // Up to release 0.4.0 each handoff has a trace of its own.
+  const name = `handoff/${CLUSTER}/${config}/${shard}`
+  const traceId = createHash('sha256').update(name).digest('hex').slice(0, 32)
   const shared = {
     [ATTR.shard]: shard,
     [ATTR.config]: config,
