@@ -11,6 +11,7 @@ import type { Auth } from '../server/http/gate/auth.ts'
 import { listenerOf } from '../server/http/listener.ts'
 import type { HttpServerOptions } from '../server/http/server.ts'
 import type { Log } from '../server/process/log.ts'
+import type { ReceiverOptions } from '../server/telemetry/traces/receivers.ts'
 import { Dashboard } from './app.ts'
 import { Assets } from './assets.ts'
 import { Audit } from './auth/audit.ts'
@@ -24,6 +25,7 @@ import { ACTIONS, PAGES } from './pages.ts'
 import { ReaderToken } from './recorder/reader-token.ts'
 import { createRecording } from './recorder/recording.ts'
 import { Clients, type Services } from './services.ts'
+import { ActionTracer } from './tracing/action-tracer.ts'
 
 export type AssemblyOptions = Omit<
   Options,
@@ -37,6 +39,8 @@ export type AssemblyOptions = Omit<
    * Returns the token with which the dashboard polls the cluster; null if it has none of its own.
    */
   readonly ownToken?: () => string | null
+  /** Without peer tokens, the spans of actions do not go to the archive. */
+  readonly peerTokens?: ReceiverOptions['peerTokens'] | null
   readonly log?: Log
   /** Replaces the network in tests. */
   readonly source?: ClusterSource
@@ -99,7 +103,15 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     grafana: options.grafana,
   }
   const address = new URL(advertise)
+  const { peerTokens } = options
+  const hasArchive = Boolean(options.archive ?? options.servicesFile)
+  const receivers: ReceiverOptions =
+    peerTokens && hasArchive
+      ? { archive, peerTokens, log }
+      : { archive: null, peerTokens: () => [''], log }
+  const tracer = new ActionTracer({ receivers, reader, name: address.host, nowMs, onFault })
   const app = new Dashboard({
+    tracer,
     auth,
     services,
     sessions,
@@ -123,6 +135,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     http: { app: httpApp(app, auth, onFault), ...NO_PEERS, hasPeers: false },
     close: async () => {
       app.endStreams()
+      await tracer.close()
       await recording.close()
       await Promise.all([reader.close(), services.clients.close(), services.connections.close()])
       services.audit.close()

@@ -74,6 +74,11 @@ export function htmlResponse(status: number, text: string): Response {
   return new Response(text, { status, headers: { 'content-type': 'text/html; charset=utf-8' } })
 }
 
+/** Whether htmx asks for a page or action, to show the response inside the current page. */
+export function isInPlace({ headers }: Request): boolean {
+  return headers.has('hx-request')
+}
+
 export function json(value: unknown, status = 200): Response {
   return new Response(JSON.stringify(value), { status, headers: { 'content-type': JSON_TYPE } })
 }

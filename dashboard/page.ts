@@ -5,6 +5,7 @@
 import { ShardglassError } from '../server/client/clerk.ts'
 import type { Role } from '../server/http/gate/auth.ts'
 import type { Session } from './auth/session.ts'
+import type { StartedChange } from './model/started-change.ts'
 import type { Services } from './services.ts'
 import type { Html } from './views/html.ts'
 
@@ -14,6 +15,10 @@ export type PageContext = {
   /** Values of the parameters in the page's path template. */
   readonly params: Readonly<Record<string, string>>
   readonly query: URLSearchParams
+  /** Whether htmx shows the response inside another page. */
+  readonly isInPlace: boolean
+  /** The W3C traceparent of an action's span, if the action is traced. */
+  readonly traceParent?: string | undefined
 }
 
 /** Returned instead of a model: an HTTP status and an error message for the user. */
@@ -74,7 +79,8 @@ export type Action = {
 }
 
 export type Outcome =
-  | { readonly type: 'go'; readonly to: string }
+  /** Redirects. An action that was sent in place follows its `change` there instead. */
+  | { readonly type: 'go'; readonly to: string; readonly change?: StartedChange }
   /** Renders `body` as a page of `section`. */
   | {
       readonly type: 'show'

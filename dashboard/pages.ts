@@ -8,6 +8,7 @@ import { comparePage, configPage, configs } from './pages/configs.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
 import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
 import { instancePage } from './pages/instances.tsx'
+import { joiningPage } from './pages/joining.tsx'
 import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
 import { fleetAction, fleetPlanPage } from './pages/machine-actions.tsx'
@@ -41,6 +42,7 @@ export const PAGES: readonly AnyPage[] = [
   machinesPage,
   machinePage,
   fleetPlanPage,
+  joiningPage,
   nodesPage,
   networkPage,
   shardsPage,

@@ -47,6 +47,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const dashboard = createDashboard({
     ...options,
     auth: tokens.auth,
+    peerTokens,
     ownToken:
       readerTokenFile === null
         ? () => peerTokens && dashboardToken(peerTokens()[0])

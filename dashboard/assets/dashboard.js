@@ -30,6 +30,7 @@
     failedAt = 0
   })
   // Ignore responses that come from a proxy instead of the dashboard, such as its login page.
+  // The error of a live fragment is ignored too: the fragment stays, and the next poll retries.
   body.addEventListener('htmx:before:response', event => {
     const { headers } = event.detail.ctx.response
     const isStream = headers.get('content-type')?.startsWith('text/event-stream')
@@ -65,7 +66,6 @@
   setInterval(() => {
     show()
     const isQuiet = !isLive() && Date.now() - startedAt > POLL_MS
-    if (isQuiet && !document.hidden && document.getElementById('live') !== null)
-      htmx.trigger(body, 'poll')
+    if (isQuiet && !document.hidden) htmx.trigger(body, 'poll')
   }, POLL_MS)
 })()

@@ -38,6 +38,8 @@ export type KeyOperation = {
   readonly ttl?: string
   /** Whether a put keeps the key's current expiry. */
   readonly keepTtl?: boolean
+  /** A W3C traceparent, under which the node traces the operation. */
+  readonly traceParent?: string | undefined
 }
 
 export const TIMEOUT_MS = 5_000
@@ -92,6 +94,7 @@ function requestOf(operation: KeyOperation, token: string): Exchange {
   const { op, key, value, condition, ttl, keepTtl } = operation
   const headers: Record<string, string> = { authorization: `Bearer ${token}` }
   if (op === 'get') headers['shardglass-timeout-ms'] = String(NODE_TIMEOUT_MS)
+  if (operation.traceParent !== undefined) headers.traceparent = operation.traceParent
   if (condition === '*') headers['if-none-match'] = '*'
   else if (condition !== undefined && condition !== '') headers['if-match'] = `"${condition}"`
   let place = `?key=${encodeURIComponent(key)}`

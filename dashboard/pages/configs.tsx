@@ -6,12 +6,14 @@ import { lengthOf } from '../../ops/views/time-scale.ts'
 import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { HandoffsAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import { configTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { ArchiveResult } from '../model/archive-result.ts'
 import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
 import { groupsOf, isOutgoing } from '../model/groups.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { type CancelResult, cancelResultOf, type Move, movesOf } from '../model/moves.ts'
+import { clusterOf } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
 import { ignoredOf, type SearchFields, searchOf } from '../model/search.ts'
@@ -95,12 +97,12 @@ export const configs = page<ConfigsModel>({
         </p>
       </div>
       {part('moves')}
+      {search !== null && <Ignored fields={ignoredOf(query)} />}
+      {part('history')}
       <div class="filters">
         {hasRole(session, 'reader') && <HandoffSearch fields={search ?? {}} />}
         <CompareForm latest={latest} />
       </div>
-      {search !== null && <Ignored fields={ignoredOf(query)} />}
-      {part('history')}
     </>
   ),
   parts: {
@@ -287,6 +289,8 @@ type ConfigModel = {
   readonly archived: ArchiveResult<HandoffsAnswer> | null
   /** Set if this configuration requests a cancellation. */
   readonly cancellation: CancelResult | null
+  /** The trace of the change and its handoffs; null until a node has named the cluster. */
+  readonly traceId: string | null
 }
 
 export const configPage = page<ConfigModel>({
@@ -309,8 +313,10 @@ export const configPage = page<ConfigModel>({
     const diff = before === undefined ? null : diffOf(before, config)
     const handoffs = context.services.reader.handoffs.list()
     const hasHandoffs = diff !== null && diff.moved.length > 0 && config.cause.op !== 'cancelled'
+    const cluster = clusterOf(view.nodes)
     return {
       ...{ config, latest, diff },
+      traceId: cluster === null ? null : configTraceId(cluster, num),
       moves: movesOf(handoffs, view).filter(({ open }) => open.some(one => one.config === num)),
       archived: hasHandoffs ? await searchHandoffs(context, { config: num }) : null,
       cancellation:
@@ -422,6 +428,11 @@ function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
       {safe.map(name => (
         <Notice level="note">{`${name} has left and no longer holds any shards: it is safe to stop its processes.`}</Notice>
       ))}
+      {canPlan && props.traceId !== null && (
+        <p class="trace-summary">
+          <a href={`/traces/${props.traceId}`}>Trace of this change</a>
+        </p>
+      )}
       {moving.length === 0 ? null : (
         <Panel
           title="Handoffs"

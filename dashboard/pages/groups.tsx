@@ -14,6 +14,7 @@ import { latestChanges, type Observation } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
 import { type Action, jsonPage, Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
+import { ChangeForm, Changes } from '../views/change-editor.tsx'
 import { ChangeList } from '../views/change-list.tsx'
 import { Findings } from '../views/findings.tsx'
 import { bytes, micros, plural, ranges, time, whole } from '../views/format.ts'
@@ -174,20 +175,22 @@ function Members(props: { readonly group: GroupView; readonly isManaged: boolean
           The controller replaces a lost replica by itself: see <a href="/machines">Machines</a>.
         </p>
       )}
-      <form class="stack" method="get" action="/reconfigure/plan">
-        <input type="hidden" name="op" value="address" />
-        <input type="hidden" name="gid" value={gid} />
-        <label>
-          Replica addresses in id order. Add a line to add a replica; replace a line with - to
-          remove one.
-          <textarea name="servers" required rows={places.length + 1} spellcheck={false}>
-            {addressesText(places)}
-          </textarea>
-        </label>
-        <div class="buttons">
-          <button type="submit">Plan the change</button>
-        </div>
-      </form>
+      <Changes>
+        <ChangeForm class="stack">
+          <input type="hidden" name="op" value="address" />
+          <input type="hidden" name="gid" value={gid} />
+          <label>
+            Replica addresses in id order. Add a line to add a replica; replace a line with - to
+            remove one.
+            <textarea name="servers" required rows={places.length + 1} spellcheck={false}>
+              {addressesText(places)}
+            </textarea>
+          </label>
+          <div class="buttons">
+            <button type="submit">Plan the change</button>
+          </div>
+        </ChangeForm>
+      </Changes>
     </Panel>
   )
 }

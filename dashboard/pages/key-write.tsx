@@ -36,7 +36,8 @@ export const writeAction: Action = {
       return showRejection(context, key, { text: operation.problem, status: 400, draft })
     if (operation.op === 'delete' && !isConfirmed(form)) return confirmDelete(context, operation)
     const what = `${operation.op} of a key of ${sizeOf(key)}`
-    const work = async () => runKeyOperation(operation, await keyAccessOf(context))
+    const traced = { ...operation, traceParent: context.traceParent }
+    const work = async () => runKeyOperation(traced, await keyAccessOf(context))
     const result = await services.audit.around(session.grant.name, what, work, resultOf)
     if (result.problem === null) {
       services.written.note(key, operation.op === 'delete' ? null : result.version, result.place)

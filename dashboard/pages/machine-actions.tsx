@@ -5,6 +5,7 @@ import type { ActionResult } from '../../server/client/fleet.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
 import { drainEffect, drainNodes } from '../model/machine-drain.ts'
 import { sentence } from '../model/machines.ts'
+import { digestOf, isOutdated, SHOWN_FIELD } from '../model/shown-plan.ts'
 import { stopBlockers } from '../model/stop-check.ts'
 import { type Action, errorText, Missing, type Outcome, page } from '../page.ts'
 import type { Services } from '../services.ts'
@@ -14,6 +15,7 @@ import { visible } from '../views/html.ts'
 import { Notice } from '../views/layout.tsx'
 
 const APPLY_PATH = `${FLEET_PLAN_PATH}/apply`
+const OUTDATED = 'The placement differs from its preview. Nothing was changed; preview it again.'
 
 type PlanModel = ActionResult & { readonly action: FormAction }
 
@@ -39,16 +41,19 @@ export const fleetPlanPage = page<PlanModel>({
       return new Missing(error.status ?? 503, `${sentence(error.detail)} Nothing was changed.`)
     }
   },
-  view: ({ action, effects, warnings, gid }, { session, query }) => (
+  view: ({ action, effects, warnings, gid }, { session, query, isInPlace }) => (
     <Confirmation
       title={visible(`${titleOf(action)}?`)}
       heading="What will happen"
       isDangerous={action.op === 'decommission' || warnings.length > 0}
       action={APPLY_PATH}
-      fields={ACTION_FIELDS.map(name => [
-        name,
-        name === 'gid' ? String(gid ?? '') : (query.get(name) ?? ''),
-      ])}
+      isInPlace={isInPlace}
+      fields={[
+        ...ACTION_FIELDS.map(
+          name => [name, name === 'gid' ? String(gid ?? '') : (query.get(name) ?? '')] as const,
+        ),
+        [SHOWN_FIELD, digestOf(effects)],
+      ]}
       yes={visible(titleOf(action))}
       back="/machines"
       session={session}
@@ -87,7 +92,13 @@ export const fleetAction: Action = {
     const refusal = await drainRefusal(services, action)
     if (refusal !== null) return failed(409, refusal)
     const { shardmasters } = services.clients.of(session.token)
+    const after = services.reader.view.config?.num ?? 0
     try {
+      if (action.op === 'addGroup' && form.has(SHOWN_FIELD)) {
+        // The shardmasters choose the machines anew, and accept a group that exists already.
+        const { effects } = await shardmasters.changeMachines(action, { isPreview: true })
+        if (isOutdated(form, effects)) return failed(412, OUTDATED)
+      }
       await services.audit.around(session.grant.name, actionText(action), async () => {
         if (action.op === 'drain') await drainNodes({ shardmasters, token: session.token }, action)
         await shardmasters.changeMachines(action)
@@ -97,7 +108,8 @@ export const fleetAction: Action = {
       return failed(error.status ?? 503, errorText(error))
     }
     await services.reader.refresh()
-    return { type: 'go', to: '/machines' }
+    if (action.op !== 'addGroup' || action.gid === null) return { type: 'go', to: '/machines' }
+    return { type: 'go', to: '/machines', change: { type: 'joining', gid: action.gid, after } }
   },
 }
 
@@ -107,7 +119,9 @@ function failed(status: number, text: string): Outcome {
       <h1>Request failed</h1>
       <Notice level="warn">{visible(text)}</Notice>
       <p>
-        <a href="/machines">Back</a>
+        <a class="back" href="/machines">
+          Back
+        </a>
       </p>
     </>
   )

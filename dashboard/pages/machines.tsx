@@ -13,6 +13,7 @@ import { clusterOf } from '../model/node-status.ts'
 import { rangeOf } from '../model/time-range.ts'
 import { Missing, page } from '../page.ts'
 import type { Services } from '../services.ts'
+import { Changes } from '../views/change-editor.tsx'
 import { AddGroup, FleetForm } from '../views/fleet-forms.tsx'
 import { ago, bytes, plural, time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
@@ -114,7 +115,9 @@ function Controls({ fleet }: { readonly fleet: FleetView }) {
           </label>
         </FleetForm>
       </Panel>
-      <AddGroup />
+      <Changes>
+        <AddGroup />
+      </Changes>
     </div>
   )
 }

@@ -3,7 +3,6 @@
 
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { Session } from '../auth/session.ts'
 import {
   changeOf,
   changeText,
@@ -14,8 +13,10 @@ import {
 } from '../model/change-form.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { type Preview, previewOf } from '../model/preview.ts'
+import { effectsOf, isOutdated } from '../model/shown-plan.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { CancelMoves } from '../views/cancel-moves.tsx'
+import { ChangeForm, Changes } from '../views/change-editor.tsx'
 import { AddGroup } from '../views/fleet-forms.tsx'
 import { bytes, plural, whole } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
@@ -83,18 +84,20 @@ export const reconfigure = page<ReconfigureModel>({
           No configuration loaded yet: no shardmaster is responding, so no changes can be made.
         </Notice>
       ) : null}
-      <p class="dim">
-        Every change is previewed first; nothing moves until you apply it. The cluster keeps serving
-        during a change.
-      </p>
-      <div class="halves">
-        {model.isManaged ? <AddGroup /> : <Join {...model} />}
-        <Leave {...model} />
-      </div>
-      <Move {...model} />
-      <Balance {...model} />
-      {model.isManaged && <Join {...model} />}
-      <CancelMoves groups={model.groups} />
+      <Changes>
+        <p class="dim">
+          Every change is previewed first; nothing moves until you apply it. The cluster keeps
+          serving during a change.
+        </p>
+        <div class="halves">
+          {model.isManaged ? <AddGroup /> : <Join {...model} />}
+          <Leave {...model} />
+        </div>
+        <Move {...model} />
+        <Balance {...model} />
+        {model.isManaged && <Join {...model} />}
+        <CancelMoves groups={model.groups} />
+      </Changes>
     </>
   ),
 })
@@ -111,7 +114,7 @@ function Join({ spares, isManaged }: ReconfigureModel) {
       title={isManaged ? 'Join a group that runs without agents' : 'Add a group'}
       note="it takes its share of the shards"
     >
-      <form class="stack" method="get" action="/reconfigure/plan">
+      <ChangeForm class="stack">
         <input type="hidden" name="op" value="join" />
         <label>
           Group
@@ -124,7 +127,7 @@ function Join({ spares, isManaged }: ReconfigureModel) {
           </textarea>
         </label>
         <div class="buttons">
-          <button class="primary" type="submit">
+          <button class="primary" type="submit" name="contact" value="yes">
             Plan the join
           </button>
           <span class="dim">
@@ -133,7 +136,7 @@ function Join({ spares, isManaged }: ReconfigureModel) {
               : `Running as spare: ${spares.map(({ gid }) => `group ${gid}`).join(', ')}.`}
           </span>
         </div>
-      </form>
+      </ChangeForm>
     </Panel>
   )
 }
@@ -142,7 +145,7 @@ function Leave({ groups, isManaged }: ReconfigureModel) {
   const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
   return (
     <Panel title="Remove a group" note="its shards go to the others first">
-      <form class="stack" method="get" action="/reconfigure/plan">
+      <ChangeForm class="stack">
         <input type="hidden" name="op" value="leave" />
         <label>
           Group
@@ -159,7 +162,7 @@ function Leave({ groups, isManaged }: ReconfigureModel) {
             Plan the removal
           </button>
         </div>
-      </form>
+      </ChangeForm>
       {groups
         .filter(({ gid, isMember, hasLeft }) => gid > 0 && !isMember && hasLeft)
         .map(group => (
@@ -180,7 +183,7 @@ function Move({ groups, shards, selected }: ReconfigureModel) {
       title="Move shards"
       note={`up to ${whole(MOVES_MAX)} at a time; a later join or leave rebalances unpinned shards`}
     >
-      <form method="get" action="/reconfigure/plan">
+      <ChangeForm>
         <input type="hidden" name="op" value="move" />
         <div class="row">
           <label>
@@ -214,7 +217,7 @@ function Move({ groups, shards, selected }: ReconfigureModel) {
         {shards.length > CHECKBOXES_MAX ? null : (
           <ShardCheckboxes shards={shards} selected={selected} />
         )}
-      </form>
+      </ChangeForm>
     </Panel>
   )
 }
@@ -223,7 +226,7 @@ function Balance({ groups }: ReconfigureModel) {
   const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
   return (
     <Panel title="Rebalance" note="the fewest moves that roughly balance the groups">
-      <form class="row" method="get" action="/reconfigure/plan">
+      <ChangeForm class="row">
         <input type="hidden" name="op" value="balance" />
         <label>
           Balance by
@@ -242,7 +245,7 @@ function Balance({ groups }: ReconfigureModel) {
         <button class="primary" type="submit" disabled={members.length < 2}>
           Plan the moves
         </button>
-      </form>
+      </ChangeForm>
     </Panel>
   )
 }
@@ -287,15 +290,27 @@ export const planPage = page<PlanModel>({
   title: ({ preview }) => (preview === null ? 'No plan' : `Plan: ${changeText(preview.wish)}`),
   async load(context) {
     const change = parseChange(context.query)
-    return typeof change === 'string' ? { preview: null, problem: change } : planOf(context, change)
+    if (typeof change === 'string') return { preview: null, problem: change }
+    if (mayContact(context, change)) return planOf(context, change)
+    return { preview: null, problem: 'Press “Plan the join” to contact these servers.' }
   },
-  view: ({ preview, problem }, { session }) =>
-    preview === null ? (
-      <NoPlan problem={problem ?? ''} />
-    ) : (
-      <PreviewView preview={preview} session={session} />
-    ),
+  view({ preview, problem }, context) {
+    if (preview !== null) return <PreviewView preview={preview} context={context} />
+    // A form that is being edited is often incomplete, which is no cause for alarm.
+    if (context.isInPlace) return <Notice level="note">{visible(problem ?? '')}</Notice>
+    return <NoPlan problem={problem ?? ''} />
+  },
 })
+
+/**
+ * The preview of a join sends the user's token to the servers. A half-typed address may be that of
+ * a stranger, so only a submitted form may name an address that the dashboard does not poll.
+ */
+function mayContact({ services, query, isInPlace }: PageContext, change: RequestedChange): boolean {
+  if (change.op !== 'join' || !isInPlace || query.has('contact')) return true
+  const known = new Set(services.reader.view.nodes.map(({ url }) => url))
+  return change.servers.every(url => known.has(url))
+}
 
 /** Previews a change. A rejection by the shardmasters becomes the `problem` that the page shows. */
 async function planOf(context: PageContext, change: RequestedChange): Promise<PlanModel> {
@@ -318,13 +333,22 @@ async function preview(
   return previewOf(change, { view, shardmasters, probe })
 }
 
-function NoPlan({ problem }: { readonly problem: string }) {
+function NoPlan({
+  problem,
+  isUnknown = false,
+}: {
+  readonly problem: string
+  readonly isUnknown?: boolean
+}) {
   return (
     <>
-      <h1>This cannot be planned</h1>
+      <h1>{isUnknown ? 'The outcome is unknown' : 'This cannot be planned'}</h1>
       <Notice level="bad">{visible(problem)}</Notice>
       <p>
-        <a href="/reconfigure">Back</a>; nothing was changed.
+        {isUnknown ? <a href="/configs">Check the configurations</a> : 'Nothing was changed.'}{' '}
+        <a class="back" href="/reconfigure">
+          Back
+        </a>
       </p>
     </>
   )
@@ -344,9 +368,10 @@ export const applyAction: Action = {
       )
     const { preview: fresh, problem } = await planOf(context, change)
     if (fresh === null) return showPage(409, <NoPlan problem={problem ?? ''} />)
-    if (fresh.base !== base) return stalePlan(fresh, base, context.session)
+    if (fresh.base !== base || isOutdated(form, effectsOf(fresh)))
+      return stalePlan(fresh, base, context)
     if (fresh.obstacles.length > 0)
-      return showPage(409, <PreviewView preview={fresh} session={context.session} />)
+      return showPage(409, <PreviewView preview={fresh} context={context} />)
     if (
       fresh.danger !== null &&
       (form.get('confirm') ?? '').trim() !== confirmationOf(fresh.wish)
@@ -355,7 +380,7 @@ export const applyAction: Action = {
         400,
         <PreviewView
           preview={fresh}
-          session={context.session}
+          context={context}
           notice={`Type “${confirmationOf(fresh.wish)}” to confirm; nothing was changed.`}
         />,
       )
@@ -379,18 +404,24 @@ async function apply(
       config => `configuration ${config.num}`,
     )
     await services.reader.refresh()
-    return { type: 'go', to: `/configs/${num}` }
+    return { type: 'go', to: `/configs/${num}`, change: { type: 'decided', config: num } }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
     const isUnknown = error.outcome === 'unknown'
-    const effect = isUnknown ? 'It may still take effect' : 'Nothing was changed'
-    return showPage(error.status ?? 503, <NoPlan problem={`${error.detail}. ${effect}.`} />)
+    return showPage(
+      error.status ?? 503,
+      <NoPlan problem={errorText(error)} isUnknown={isUnknown} />,
+    )
   }
 }
 
-function stalePlan(fresh: Preview, base: number, session: Session): Outcome {
-  const notice = `The plan was made on configuration ${base}, and ${fresh.base} is the latest now. Nothing was changed; the updated plan is shown below.`
-  return showPage(412, <PreviewView preview={fresh} session={session} notice={notice} />)
+function stalePlan(fresh: Preview, base: number, context: PageContext): Outcome {
+  const cause =
+    fresh.base === base
+      ? 'The effect of this change differs from its preview.'
+      : `The plan was made on configuration ${base}, and ${fresh.base} is the latest now.`
+  const notice = `${cause} Nothing was changed; the updated plan is shown below.`
+  return showPage(412, <PreviewView preview={fresh} context={context} notice={notice} />)
 }
 
 function showPage(status: number, body: Html): Outcome {

@@ -9,8 +9,10 @@ import type { CookieOptions } from '../auth/cookie.ts'
 import type { LoginLink } from '../auth/login-link.ts'
 import type { Session, Sessions } from '../auth/session.ts'
 import type { LiveStreams } from '../live.ts'
+import type { StartedChange } from '../model/started-change.ts'
 import type { Action, AnyPage } from '../page.ts'
 import type { Services } from '../services.ts'
+import type { ActionTracer } from '../tracing/action-tracer.ts'
 import type { Responses } from '../views/responses.tsx'
 
 export type DashboardOptions = {
@@ -25,6 +27,7 @@ export type DashboardOptions = {
   /** Accepted values of the Host header, with port. Loopback hosts are always accepted. */
   readonly ownHosts: readonly string[]
   readonly loginLink: LoginLink | null
+  readonly tracer: ActionTracer
   /** Receives unexpected errors, which indicate a bug in the dashboard. */
   readonly onFault: (error: unknown) => void
 }
@@ -41,6 +44,10 @@ export type Env = {
     session: Session
     /** Set by the guard `ownForm`. */
     form: URLSearchParams
+    /** Set by `traced`, before an action. */
+    traceParent: string | undefined
+    /** Set by an action that has started a reconfiguration. */
+    change: StartedChange | undefined
   }
 }
 

@@ -2,7 +2,7 @@
 // event stream of all its fragments at `PATH/-/live`.
 
 import { Hono } from 'hono'
-import { htmlResponse, json, redirect } from '../exchange.ts'
+import { isInPlace, json, redirect } from '../exchange.ts'
 import { type AnyPage, type LoadedPage, loadPage, Missing, type PageContext } from '../page.ts'
 import { redirectOf } from '../redirects.ts'
 import { jsonUrl, partOf, streamUrl } from '../views/part.tsx'
@@ -61,7 +61,13 @@ function visitOf(site: Site, request: Request, page: AnyPage): Visit {
   if (last !== undefined && path.endsWith('.json')) {
     params[last] = (params[last] ?? '').replace(/\.json$/, '')
   }
-  const context = { services: site.services, session: request.var.session, params, query }
+  const context = {
+    services: site.services,
+    session: request.var.session,
+    params,
+    query,
+    isInPlace: isInPlace(request.req.raw),
+  }
   return { site, request, page, context, url: path.replace(/\/-\/[a-z]+$/, '') + search }
 }
 
@@ -88,6 +94,7 @@ async function whole(visit: Visit): Promise<Response> {
       jsonHref: jsonUrl(url),
     }
     const body = model.view(context, name => partOf(model, name, context, url))
+    if (context.isInPlace) return site.responses.inPlace(200, body)
     return site.responses.html(200, frame, body)
   })
 }
@@ -100,10 +107,7 @@ function fragment(visit: Visit): Promise<Response> {
     if (!page.partNames.includes(name)) {
       return responses.error(request, 404, 'The page has no such part.')
     }
-    const response = htmlResponse(200, await responses.rendered(partOf(model, name, context, url)))
-    // This header lets dashboard.js distinguish our response from a proxy's error or login page.
-    response.headers.set('shardglass-part', name)
-    return response
+    return responses.part(name, partOf(model, name, context, url))
   })
 }
 

@@ -1,6 +1,7 @@
 // The form that cancels moves, shown only while shards are moving.
 
 import { type GroupView, isOutgoing } from '../model/groups.ts'
+import { ChangeForm } from './change-editor.tsx'
 import { plural } from './format.ts'
 import { Panel } from './layout.tsx'
 
@@ -11,7 +12,7 @@ export function CancelMoves({ groups }: { readonly groups: readonly Pick<GroupVi
   for (const { peer } of moves) counts.set(peer, (counts.get(peer) ?? 0) + 1)
   return (
     <Panel title="Cancel moves" note="shards that are not handed over yet stay at their source">
-      <form class="row" method="get" action="/reconfigure/plan">
+      <ChangeForm class="row">
         <input type="hidden" name="op" value="cancel" />
         <label>
           Destination
@@ -36,7 +37,7 @@ export function CancelMoves({ groups }: { readonly groups: readonly Pick<GroupVi
         <button class="primary" type="submit">
           Plan the cancellation
         </button>
-      </form>
+      </ChangeForm>
     </Panel>
   )
 }

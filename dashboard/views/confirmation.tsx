@@ -3,6 +3,7 @@
 import type { Child } from 'hono/jsx'
 import type { Session } from '../auth/session.ts'
 import type { Fields } from '../model/key-form.ts'
+import { applying } from './change-editor.tsx'
 import { Csrf, Panel } from './layout.tsx'
 
 /** The field that is added when the form is resubmitted as confirmed. */
@@ -16,6 +17,7 @@ export function Confirmation(props: {
   readonly title: string
   readonly heading?: string
   readonly isDangerous?: boolean
+  readonly isInPlace?: boolean
   readonly action: string
   readonly fields: Fields
   /** The label of the confirming button. */
@@ -26,13 +28,13 @@ export function Confirmation(props: {
   readonly children?: Child
 }) {
   const { title, action, fields, yes, back, session, children } = props
-  const { heading = 'This cannot be undone', isDangerous = true } = props
+  const { heading = 'This cannot be undone', isDangerous = true, isInPlace = false } = props
   return (
     <>
       <h1>{title}</h1>
       <Panel title={heading} class={isDangerous ? 'danger' : ''}>
         {children}
-        <form method="post" action={action}>
+        <form {...applying(action, isInPlace)}>
           <Csrf session={session} />
           {[...fields, [CONFIRMED_FIELD, 'yes'] as const].map(([name, value]) => (
             <input type="hidden" name={name} value={value} />
@@ -41,7 +43,7 @@ export function Confirmation(props: {
             <button class={isDangerous ? 'danger' : 'primary'} type="submit">
               {yes}
             </button>
-            <a class="button" href={back}>
+            <a class="button back" href={back}>
               Cancel
             </a>
           </div>

@@ -2,6 +2,7 @@
 
 import type { Child } from 'hono/jsx'
 import type { FormAction } from '../model/fleet-form.ts'
+import { ChangeForm } from './change-editor.tsx'
 import { Panel } from './layout.tsx'
 
 export const FLEET_PLAN_PATH = '/reconfigure/machines'
@@ -28,12 +29,14 @@ export function AddGroup() {
   return (
     <Panel title="Add a group" note="it takes its share of the shards">
       <p class="dim">The cluster picks the machines, starts the replicas and joins the group.</p>
-      <FleetForm op="addGroup" button="Add a group">
+      <ChangeForm class="row" action={FLEET_PLAN_PATH}>
+        <input type="hidden" name="op" value="addGroup" />
         <label>
           Replicas (empty: the usual number)
           <input name="size" inputmode="numeric" size={4} />
         </label>
-      </FleetForm>
+        <button type="submit">Add a group…</button>
+      </ChangeForm>
     </Panel>
   )
 }

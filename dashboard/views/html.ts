@@ -19,7 +19,7 @@ export function withBasePath(html: string, base: string): string {
   return base === '' ? html : html.replace(ADDRESS, `$1="${base}/`)
 }
 
-const ADDRESS = /(\s(?:href|src|action|hx-get|hx-sse:connect))="\/(?!\/)/g
+const ADDRESS = /(\s(?:href|src|action|hx-get|hx-post|hx-sse:connect))="\/(?!\/)/g
 
 /** Marks a string as markup, which is not escaped. Never pass untrusted text. */
 export function markup(text: string): Html {

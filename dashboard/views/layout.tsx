@@ -32,8 +32,6 @@ const HTMX_CONFIG = JSON.stringify({
   // Keep an opened <details> element open when its part is updated.
   morphIgnore: ['data-htmx-powered', 'open'],
   history: false,
-  // On an error, keep the part's current content; the next poll retries.
-  noSwap: [204, 304, '4xx', '5xx'],
 })
 
 export function Frame(options: FrameOptions) {

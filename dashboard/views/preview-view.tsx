@@ -1,17 +1,19 @@
 // Shows the preview of a change: its moves, their size and cost, and the form that applies it.
 
-import type { Session } from '../auth/session.ts'
 import { changeText, confirmationOf, fieldsOf } from '../model/change-form.ts'
 import type { Preview } from '../model/preview.ts'
+import { digestOf, effectsOf, SHOWN_FIELD } from '../model/shown-plan.ts'
+import type { PageContext } from '../page.ts'
+import { applying } from './change-editor.tsx'
 import { bytes, plural, ranges, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Csrf, GroupTag, Notice, Panel, Table } from './layout.tsx'
 
-type Props = { readonly preview: Preview; readonly session: Session; readonly notice?: string }
+type Props = { readonly preview: Preview; readonly context: PageContext; readonly notice?: string }
 
 const MOVES_SHOWN = 200
 
-export function PreviewView({ preview, session, notice }: Props) {
+export function PreviewView({ preview, context, notice }: Props) {
   const { wish, moves, obstacles, warnings, explanation } = preview
   const isEmpty = wish.op === 'moves' && wish.moves.length === 0
   return (
@@ -48,7 +50,7 @@ export function PreviewView({ preview, session, notice }: Props) {
           <Balance preview={preview} />
         </Panel>
       </div>
-      {obstacles.length > 0 || isEmpty ? null : <Apply preview={preview} session={session} />}
+      {obstacles.length > 0 || isEmpty ? null : <Apply preview={preview} context={context} />}
       <Moves moves={moves} />
     </>
   )
@@ -156,7 +158,7 @@ function Balance({ preview }: { readonly preview: Preview }) {
   )
 }
 
-function Apply({ preview, session }: { readonly preview: Preview; readonly session: Session }) {
+function Apply({ preview, context: { session, isInPlace } }: Props) {
   const { wish, moves, base, danger } = preview
   if (session.grant.role !== 'admin') {
     return <Notice level="note">Applying this plan requires an admin token.</Notice>
@@ -168,12 +170,13 @@ function Apply({ preview, session }: { readonly preview: Preview; readonly sessi
       : `${changeText(wish)}: ${plural(moves.length, 'shard moves', 'shards move')}`
   return (
     <Panel title="Apply" class={isFinal ? 'danger' : ''}>
-      <form class="stack" method="post" action="/reconfigure/apply">
+      <form class="stack" {...applying('/reconfigure/apply', isInPlace)}>
         <Csrf session={session} />
         {fieldsOf(wish).map(([name, value]) => (
           <input type="hidden" name={name} value={value} />
         ))}
         <input type="hidden" name="base" value={base} />
+        <input type="hidden" name={SHOWN_FIELD} value={digestOf(effectsOf(preview))} />
         <label>
           Reason, recorded in the configuration
           <input name="reason" maxlength={200} autocomplete="off" />
@@ -193,7 +196,9 @@ function Apply({ preview, session }: { readonly preview: Preview; readonly sessi
           <button class={isFinal ? 'danger' : 'primary'} type="submit">
             {effect.charAt(0).toUpperCase() + effect.slice(1)}
           </button>
-          <a href="/reconfigure">Back</a>
+          <a class="back" href="/reconfigure">
+            Back
+          </a>
         </div>
       </form>
     </Panel>

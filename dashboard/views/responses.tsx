@@ -4,16 +4,16 @@
 import type { Assets } from '../assets.ts'
 import { Refused } from '../auth/login-page.tsx'
 import type { Session } from '../auth/session.ts'
-import { htmlResponse, json } from '../exchange.ts'
+import { htmlResponse, isInPlace, json } from '../exchange.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import { clusterOf } from '../model/node-status.ts'
 import type { Section } from '../page.ts'
-import { type Html, rendered, withBasePath } from './html.ts'
-import { Frame } from './layout.tsx'
+import { type Html, markup, rendered, withBasePath } from './html.ts'
+import { Frame, Notice } from './layout.tsx'
 
 /** What an error response needs of Hono's context. There is no session before the login's guard. */
 type Request = {
-  readonly req: { readonly path: string }
+  readonly req: { readonly path: string; readonly raw: globalThis.Request }
   readonly var: { readonly session?: Session }
 }
 
@@ -31,6 +31,21 @@ export class Responses {
 
   async rendered(piece: Html): Promise<string> {
     return withBasePath(await rendered(piece), this.options.base)
+  }
+
+  /** A fragment for htmx. */
+  async part(name: string, piece: Html, status = 200): Promise<Response> {
+    const response = htmlResponse(status, await this.rendered(piece))
+    // This header lets dashboard.js distinguish our response from a proxy's error or login page.
+    response.headers.set('shardglass-part', name)
+    return response
+  }
+
+  /** A page's body for a panel of another page, with its headings below that of the panel. */
+  async inPlace(status: number, body: Html): Promise<Response> {
+    const html = await rendered(body)
+    const lowered = html.replace(/(?<=<\/?h)[12]\b/g, level => String(Number(level) + 2))
+    return this.part('plan', markup(lowered), status)
   }
 
   async notAllowed(request: Request, allow: string): Promise<Response> {
@@ -51,6 +66,8 @@ export class Responses {
     if (path.endsWith('.json')) return json({ error: text }, status)
     if (path.includes('/-/'))
       return htmlResponse(status, await this.rendered(<Refused text={text} />))
+    if (isInPlace(request.req.raw))
+      return this.inPlace(status, <Notice level="warn">{text}</Notice>)
     return this.html(status, { title: titleOf(status), session, section }, <Refused text={text} />)
   }
 

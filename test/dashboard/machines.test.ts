@@ -228,7 +228,7 @@ test('every action is previewed, applied as it was shown, and audited', async ()
     assert.equal((await apply(fields)).headers.get('location'), '/machines')
     assert.deepEqual(
       sent.map(([, isPreview]) => isPreview),
-      action.op === 'drain' ? [true, true, false] : [true, false],
+      ['drain', 'addGroup'].includes(action.op) ? [true, true, false] : [true, false],
     )
     assert.deepEqual(sent.at(-1)[0], action)
     const [{ who, what, result }] = rig.dashboard.services.audit.newest(1)

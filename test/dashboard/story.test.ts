@@ -64,6 +64,8 @@ function loads(text: RegExp, tab = page) {
   })
 }
 
+const LATE = /deadline|has no quorum|servers respond, but/
+
 async function plans(button: RegExp) {
   await page.waitForURL(/\/reconfigure\/plan/)
   await loads(button)
@@ -82,9 +84,28 @@ function applies(submit: () => Promise<void>, tab = page) {
       submit(),
     ])
     if (response.status() !== 409) return true
-    assert.match(await tab.innerText('main'), /deadline|has no quorum|servers respond, but/)
+    assert.match(await tab.innerText('main'), LATE)
     await tab.goto(plan)
     await loads(/Reason, recorded in the configuration/, tab)
+    return false
+  })
+}
+
+/** Like `plans` and `applies`, for a plan that is shown below its form. */
+async function appliesInPlace(planButton: RegExp, submit: () => Promise<void>) {
+  const responseTo = async (url: RegExp, act: () => Promise<void>) => {
+    const [response] = await Promise.all([page.waitForResponse(url), act()])
+    await page.locator('.plan:focus, #changes h2:focus').waitFor()
+    return response
+  }
+  await page.locator('.change form[data-htmx-powered]').first().waitFor()
+  await until('the plan is applied', async () => {
+    await responseTo(/\/plan\?/, () =>
+      page.getByRole('button', { name: planButton }).press('Enter'),
+    )
+    const isOffered = (await page.locator('.plan form').count()) > 0
+    if (isOffered && (await responseTo(/\/apply$/, submit)).status() !== 409) return true
+    assert.match(await bodyText(), LATE)
     return false
   })
 }
@@ -117,15 +138,25 @@ test('the link logs in, and the overview is live', async () => {
 
 test('group 3 joins after a preview, and its shards arrive', async () => {
   await page.getByRole('link', { name: 'Reconfigure' }).click()
-  await press(/Plan the join/)
-  await plans(/Join group 3: 21 shards move/)
-  await sees(/21 shards; fewer than 21 cannot balance the groups/)
-  await applies(async () => {
+  await appliesInPlace(/Plan the join/, async () => {
+    await sees(/21 shards; fewer than 21 cannot balance the groups/)
     await page.getByLabel(/Reason/).fill('more room')
     await press(/Join group 3: 21 shards move/)
   })
-  await page.waitForURL(/\/configs\/3$/)
   await settled()
+  const trace = page.getByRole('link', { name: 'Trace of this change' })
+  const traceUrl = site.url + (await trace.getAttribute('href'))
+  await until('the archive has the trace', async () => (await page.request.get(traceUrl)).ok())
+  await trace.click()
+  await page.waitForURL(/\/traces\//)
+  await loads(/click by test.*join: configuration 3/s)
+  await until('the trace has every handoff', async () => {
+    await page.reload()
+    return (await page.locator('.waterfall a[href^="/handoffs/3/"]').count()) === 21
+  })
+  assert.equal(await axeFindings(page), [])
+  await page.getByRole('link', { name: 'join: configuration 3' }).click()
+  await page.waitForURL(/\/configs\/3$/)
   assert.match(await bodyText(), /join of group 3 by test \(more room\)/)
   await page.getByRole('link', { name: 'Overview' }).click()
   await page.locator('.map .cell.g3').nth(20).waitFor()
@@ -139,10 +170,8 @@ test('a shard is moved from the map', async () => {
   await page.waitForURL(/\/reconfigure\?shard=\d+$/)
   assert.is(await page.locator('input[name=shard]:checked').count(), 1)
   await page.locator('select[name=gid]').last().selectOption({ label: 'group 3' })
-  await press(/Plan the move/)
-  await plans(/Move shard \d+ to group 3: 1 shard moves/)
-  await applies(() => press(/Move shard \d+ to group 3: 1 shard moves/))
-  await page.waitForURL(/\/configs\/4$/)
+  await appliesInPlace(/Plan the move/, () => press(/Move shard \d+ to group 3: 1 shard moves/))
+  await sees(/Configuration 4/)
   await settled()
 })
 
@@ -372,15 +401,12 @@ test('a shard can be moved by keyboard alone', async () => {
   await page.keyboard.type('5')
   await page.keyboard.press('Tab')
   await page.keyboard.type('group 3')
-  await page.keyboard.press('Tab')
-  await page.keyboard.press('Tab')
-  await page.keyboard.press('Enter')
-  await plans(/Move shard 5/)
-  await applies(async () => {
+  await tabTo(page, 'button:text("Plan the move")')
+  await appliesInPlace(/Plan the move/, async () => {
+    await sees(/Move shard 5/)
     await tabTo(page, 'form[action="/reconfigure/apply"] button')
     await page.keyboard.press('Enter')
   })
-  await page.waitForURL(/\/configs\/\d+$/)
   await settled()
 })
 

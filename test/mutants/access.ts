@@ -113,6 +113,20 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: AUTH, test: 'a replaced token' },
   },
   {
+    name: 'half-typed-address-gets-the-token',
+    file: 'dashboard/pages/reconfigure.tsx',
+    find: 'return change.servers.every(url => known.has(url))',
+    replace: 'return known.size > 0',
+    by: { file: 'test/dashboard/changes.test.ts', test: 'still being typed' },
+  },
+  {
+    name: 'preview-confirms-other-effects',
+    file: 'dashboard/model/shown-plan.ts',
+    find: 'form.get(SHOWN_FIELD) !== digestOf(effects)',
+    replace: "form.get(SHOWN_FIELD) === ''",
+    by: { file: 'test/dashboard/changes.test.ts', test: 'the effects that it showed' },
+  },
+  {
     name: 'stream-outlives-its-token',
     file: 'server/http/exchange.ts',
     find: 'if (grant === null) return true',

@@ -28,6 +28,8 @@ export class DashboardRig {
   readonly cluster: Simulated
   dashboard: AssembledDashboard
   ownToken: string | null = null
+  /** Takes effect at a restart. */
+  peerTokens: (() => readonly [string]) | null = null
   private readonly create: () => AssembledDashboard
   readonly faults: unknown[] = []
   nowMs = 1_700_000_000_000
@@ -55,6 +57,7 @@ export class DashboardRig {
           ...{ auth: this.auth, advertise, shardmasters: MASTERS, nodes },
           ...{ archive, grafana: null, data: this.folder, tokensFile: this.tokensFile },
           nowMs: () => this.nowMs,
+          peerTokens: this.peerTokens,
           ownToken: () => this.ownToken,
           onFault: error => void this.faults.push(error),
           loginLink: new LoginLink({ url: advertise, file: this.linkFile, tokenFile }),

@@ -63,6 +63,7 @@ export const CI: readonly string[] = [
   'test/cluster/transaction-reads.test.ts',
   'test/cluster/watch-outages.test.ts',
   'test/cluster/watch.test.ts',
+  'test/dashboard/changes-browser.test.ts',
   'test/dashboard/clients.test.ts',
   'test/dashboard/head.test.ts',
   'test/dashboard/network.test.ts',
