@@ -158,6 +158,14 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassClockOffset"']
     target_matchers: ['alertname =~ "ShardglassClientRefused"']
     equal: [cluster, host]
+  # Refusals count among the failures of their token.
+  - source_matchers: ['alertname =~ "ShardglassClientRefused"']
+    target_matchers: ['alertname =~ "ShardglassClientRejected|ShardglassClientFailing"']
+    equal: [cluster, token]
+  # No lock is renewed and no listing continues in an unavailable group.
+  - source_matchers: ['alertname =~ "ShardglassQuorumLost|ShardglassNoLeader"']
+    target_matchers: ['alertname =~ "ShardglassClientDropped|ShardglassWatchBehind"']
+    equal: [cluster]
   # Heavy loss also breaks some of the connections between two hosts.
   - source_matchers: ['alertname =~ "ShardglassLinkLossy"']
     target_matchers: ['alertname =~ "ShardglassLinkBroken|ShardglassLinkSlow"']
@@ -221,4 +229,8 @@ inhibit_rules:
   # The same errors, over a longer window.
   - source_matchers: ['alertname =~ "ShardglassErrorBudgetBurns"']
     target_matchers: ['alertname =~ "ShardglassErrorBudgetLeaks"']
+    equal: [cluster]
+  # Whatever fails the cluster's requests fails those of its clients.
+  - source_matchers: ['alertname =~ "ShardglassQuorumLost|ShardglassNoLeader|ShardglassWatchesExhausted|ShardglassCertificateExpired|ShardglassShardsUnassigned|ShardglassHandoffStuck|ShardglassLinkBroken|ShardglassLinkLossy|ShardglassLinkSlow|ShardglassProcessFrozen|ShardglassDiskSlow|ShardglassReplicaDown|ShardglassDiskFull|ShardglassDataMissing|ShardglassRecoveryStuck|ShardglassHotKey|ShardglassContendedKey|ShardglassOverloaded|ShardglassRestoreUnfinished|ShardglassShardsLost"']
+    target_matchers: ['alertname =~ "ShardglassClientFailing"']
     equal: [cluster]

@@ -607,6 +607,58 @@ groups:
           action: "Give it a new token with shardctl token create, or stop it; shardctl clients {{ $labels.token }} shows its address."
           panel: "overview: Refused clients"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassclientrefused"
+      - alert: ShardglassClientRejected
+        expr: |
+          (sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.5 or sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.05 and sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) >= 10)
+          and max by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) - min by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) >= 5
+          unless sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended"} unless on (cluster, role, group, replica, instance) up == 0)) >= 10
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests of the client {{ $labels.token }} are rejected"
+          description: "Retrying them does not help. Other clients are not affected."
+          action: "Correct the application; shardctl clients {{ $labels.token }} shows the operation."
+          panel: "overview: Failing clients"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassclientrejected"
+      - alert: ShardglassClientFailing
+        expr: |
+          sum by (cluster, token) ((shardglass_client_recent_failures unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.5
+          and max by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) - min by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) >= 5
+          unless sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.5
+        for: 60s
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests of the client {{ $labels.token }} fail"
+          description: "Its timeout is too short, or the keys that it uses are unavailable."
+          action: "Compare its timeout with the latency in shardctl clients, and run shardctl trace slow."
+          panel: "overview: Failing clients"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassclientfailing"
+      - alert: ShardglassClientDropped
+        expr: |
+          sum by (cluster, token, cause) ((shardglass_client_recent_drops unless on (cluster, role, group, replica, instance) up == 0)) > 0
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The client {{ $labels.token }} was too slow to keep a watch, a response or a lock: {{ $labels.cause }}"
+          description: "It has to start over. Other clients are not affected."
+          action: "Make the application read faster, or ask for fewer keys."
+          panel: "overview: Cut-offs and lost locks"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassclientdropped"
+      - alert: ShardglassWatchBehind
+        expr: |
+          max by (cluster, token) ((shardglass_client_watch_lag_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 10
+        for: 30s
+        labels:
+          severity: warning
+        annotations:
+          summary: "A watch of the client {{ $labels.token }} is {{ $value | humanizeDuration }} behind"
+          description: "The application acts on old values, and will be cut off unless it catches up."
+          action: "Make the application read faster, or watch a narrower prefix."
+          panel: "overview: Watch lag by client"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasswatchbehind"
       - alert: ShardglassUnknownTokens
         expr: |
           sum by (cluster) ((shardglass_client_refusals_per_second{reason="unknown"} unless on (cluster, role, group, replica, instance) up == 0)) >= 2

@@ -3,6 +3,7 @@
 
 import { machineOf, type Scraped } from '../../ops/health/scrape.ts'
 import { leadersIn } from '../../ops/views/model/leader.ts'
+import type { EndingClass } from '../../server/http/clients/endings.ts'
 import { GAP_MS } from '../views/svg.ts'
 import { peakUsage, type UsageRow, usageOf } from './machine-usage.ts'
 import { isResponding, type NodeView } from './node-status.ts'
@@ -18,6 +19,10 @@ export type Point = {
   readonly failed: number | null
   /** Requests per second that were refused because of their token. */
   readonly refused: number | null
+  /** Failures per second of the remaining classes. */
+  readonly rejected: number | null
+  readonly unserved: number | null
+  readonly dropped: number | null
   /** Decided Paxos instances per second. */
   readonly instances: number | null
   /** The median request latency in seconds; null without requests. */
@@ -33,6 +38,7 @@ export type Point = {
 
 const EMPTY_POINT: Omit<Point, 'at'> = {
   ...{ requests: null, failed: null, instances: null, p50: null, p99: null, sync: null },
+  ...{ rejected: null, unserved: null, dropped: null },
   ...{ refused: null, keys: null, bytes: null, logBytes: null },
 }
 
@@ -210,11 +216,20 @@ function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScra
   const refused = pairs.map(({ before, after }) => Math.max(0, after.refused - before.refused))
   const leader = leadersIn(members)[0] ?? members[0]?.status
   const shards = leader?.machine.shards ?? []
+  const rateOf = (kind: EndingClass): number | null => {
+    const counts = pairs.map(({ before, after }) =>
+      Math.max(0, (after.failures[kind] ?? 0) - (before.failures[kind] ?? 0)),
+    )
+    return pairs.length === 0 ? null : sum(counts) / elapsed
+  }
   return {
     at: now.at,
     requests: pairs.length === 0 ? null : sum(requests) / elapsed,
     failed: pairs.length === 0 ? null : sum(failed) / elapsed,
     refused: pairs.length === 0 ? null : sum(refused) / elapsed,
+    rejected: rateOf('rejected'),
+    unserved: rateOf('unserved'),
+    dropped: rateOf('dropped'),
     instances: Math.max(0, now.decided - last.decided) / elapsed,
     p50: quantile(
       0.5,

@@ -2,6 +2,7 @@
 // in server/telemetry/metrics/metric-catalog.ts.
 
 import { parseLabels, sampleParser } from '../../ops/health/exposition.ts'
+import { classOf, type EndingClass, isEnding } from '../../server/http/clients/endings.ts'
 import type { Usage } from '../../server/process/system-usage.ts'
 import { FAILURE_CODES, REFUSAL_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 
@@ -20,6 +21,8 @@ export type Scrape = {
   readonly failed: number
   /** The requests that were refused because of their token. */
   readonly refused: number
+  /** The failures of known tokens by class, including those that no response reports. */
+  readonly failures: Readonly<Partial<Record<EndingClass, number>>>
   /** The part of `requests` and `failed` that were batches. */
   readonly batches: Counts
   /** The operations inside those batches. */
@@ -45,6 +48,7 @@ const FAILED: ReadonlySet<string | undefined> = new Set(FAILURE_CODES)
 const REFUSED: ReadonlySet<string | undefined> = new Set(REFUSAL_CODES)
 const BATCHED = 'shardglass_batch_operations_total'
 const REQUESTS = 'shardglass_requests_total'
+const FAILURES = 'shardglass_client_failures_total'
 const LATENCY = 'shardglass_request_duration_seconds_bucket'
 const BY_SHARD = 'shardglass_shard_operations_total'
 const SYNC = 'shardglass_wal_sync_duration_seconds_bucket'
@@ -60,6 +64,7 @@ const MEMORY = ['used', 'capacity'].map(part => `shardglass_system_memory_${part
 export const DRAWN_SAMPLES: readonly string[] = [
   REQUESTS,
   BATCHED,
+  FAILURES,
   LATENCY,
   SYNC,
   BY_SHARD,
@@ -73,25 +78,39 @@ export function scrapeOf(text: string): Scrape {
   const all = { requests: 0, failed: 0 }
   const [batches, batched] = [{ ...all }, { ...all }]
   let refused = 0
+  const failures: Partial<Record<EndingClass, number>> = {}
   const latency = new Map<number, number>()
   const sync = new Map<number, number>()
   const shards = new Map<number, number>()
   const unlabelled = new Map<string, number>()
   for (const { name, labelText, value } of parseSamples(text)) {
-    const { op, code, le, shard } = parseLabels(labelText)
+    const { op, code, le, shard, cause = '' } = parseLabels(labelText)
     if (name === REQUESTS) {
       // Health checks, status requests and scrapes are not client traffic.
       if (op === 'other') continue
       count(all, code, value)
       if (op === 'batch') count(batches, code, value)
       if (REFUSED.has(code)) refused += value
+    } else if (name === FAILURES) {
+      const kind = isEnding(cause) ? classOf(cause) : 'unserved'
+      failures[kind] = (failures[kind] ?? 0) + value
     } else if (name === BATCHED) count(batched, code, value)
     else if (name === LATENCY) addTo(latency, le, value)
     else if (name === SYNC) addTo(sync, le, value)
     else if (name === BY_SHARD) addTo(shards, shard, value)
     else unlabelled.set(name, value)
   }
-  return { ...all, refused, batches, batched, latency, sync, shards, ...resourcesOf(unlabelled) }
+  return {
+    ...all,
+    refused,
+    failures,
+    batches,
+    batched,
+    latency,
+    sync,
+    shards,
+    ...resourcesOf(unlabelled),
+  }
 }
 
 function count(counts: Counts, code: string | undefined, value: number): void {

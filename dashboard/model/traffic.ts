@@ -11,7 +11,11 @@ export type TrafficPoint = {
   readonly failed: number | null
   /** Requests that were refused because of their token. */
   readonly refused: number | null
-  /** Failed and refused requests together. */
+  /** Failures of the remaining classes (server/http/clients/endings.ts). */
+  readonly rejected: number | null
+  readonly unserved: number | null
+  readonly dropped: number | null
+  /** The failures of all classes together. */
   readonly errors: number | null
   readonly p50: number | null
   readonly p99: number | null
@@ -33,13 +37,20 @@ export function trafficOf(sample: Sample, gid: number | null): TrafficPoint {
   }
   const failed = of(clients, 'failed', sum)
   const refused = of(sample, 'refused', sum)
+  const others = {
+    rejected: of(clients, 'rejected', sum),
+    unserved: of(clients, 'unserved', sum),
+    dropped: of(clients, 'dropped', sum),
+  }
+  const errors = sum([failed, refused, ...Object.values(others)].map(rate => rate ?? 0))
   return {
     since: sample.since,
     at: sample.at,
     requests: of(clients, 'requests', sum),
     failed,
     refused,
-    errors: failed === null ? refused || null : failed + (refused ?? 0),
+    ...others,
+    errors: failed === null ? errors || null : errors,
     p50: of(clients, 'p50', max),
     p99: of(clients, 'p99', max),
     probe: of(sample, 'probe', max),

@@ -2,15 +2,21 @@
 // `?token=NAME`, the details of one client.
 
 import type { Finding } from '../../ops/health/verdict.ts'
-import { loadText, memoryText, percentText, refusalText } from '../../ops/views/client-text.ts'
+import {
+  causeText,
+  loadText,
+  memoryText,
+  percentText,
+  refusalText,
+} from '../../ops/views/client-text.ts'
 import type { Client, ClientList, ClientQuery, LockList } from '../../ops/views/clients.ts'
-import { CLIENT_ORDERS } from '../../ops/views/clients.ts'
+import { CLIENT_ORDERS, failuresOf } from '../../ops/views/clients.ts'
 import { hasRole } from '../auth/gate.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'
 import { Missing, type PageContext, page } from '../page.ts'
-import { ClientTable, LastUsed } from '../views/client-table.tsx'
+import { ClientTable, LastUsed, Watches } from '../views/client-table.tsx'
 import { Findings } from '../views/findings.tsx'
-import { ago, bytes, plural, short, whole } from '../views/format.ts'
+import { ago, bytes, plural, short } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
 import { Locks } from '../views/lock-panel.tsx'
@@ -140,7 +146,8 @@ function Traffic(model: ClientsModel) {
 }
 
 function Details({ client, nowMs }: { readonly client: Client; readonly nowMs: number }) {
-  const { requests, share, refused, errors, p50, p99, lastRefusal: last } = client
+  const { requests, share, refused, p50, p99, lastRefusal: last, lastFailure } = client
+  const errors = failuresOf(client)
   return (
     <dl class="facts">
       <dt>Sent</dt>
@@ -155,6 +162,12 @@ function Details({ client, nowMs }: { readonly client: Client; readonly nowMs: n
       </dd>
       <dt>Errors</dt>
       <dd class={errors > 0 ? 'bad' : ''}>{`${short(errors)}/s`}</dd>
+      <dt>Last error</dt>
+      <dd>
+        {lastFailure === null
+          ? 'none seen'
+          : `${lastFailure.op}, ${ago(lastFailure.at, nowMs)}: ${causeText(lastFailure.cause)}`}
+      </dd>
       <dt>Latency</dt>
       <dd>
         {p50 === null || p99 === null
@@ -164,7 +177,9 @@ function Details({ client, nowMs }: { readonly client: Client; readonly nowMs: n
       <dt>Data</dt>
       <dd>{`${bytes(client.bytesIn)}/s in, ${bytes(client.bytesOut)}/s out`}</dd>
       <dt>Watches</dt>
-      <dd>{whole(client.watches)}</dd>
+      <dd>
+        <Watches {...client} />
+      </dd>
       <dt>Last used</dt>
       <dd>
         <LastUsed at={client.lastUsedAt} nowMs={nowMs} />

@@ -15,6 +15,7 @@ export const EVENT_KINDS = [
   'membership',
   'machine',
   'backup',
+  'client',
   'recorder',
 ] as const
 

@@ -2,6 +2,7 @@
 // not anybody is logged in.
 
 import type { Finding } from '../../ops/health/verdict.ts'
+import { heavyClient } from '../../ops/views/client-text.ts'
 import { lastBackupOf } from '../../ops/views/last-backup.ts'
 import type { Log } from '../../server/process/log.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
@@ -10,6 +11,7 @@ import { Changes } from './changes.ts'
 import { Episodes } from './episodes.ts'
 import { EventLog, type TimelineEvent } from './event-log.ts'
 import { causesIn, FindingLines, stateOf } from './findings.ts'
+import { HeavyClients } from './heavy-clients.ts'
 import { RETENTION_MS } from './journal.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
@@ -40,6 +42,7 @@ export class Recorder {
   private readonly findingLines: FindingLines
   /** The findings of the last health check, without those about the dashboard itself. */
   private causes: readonly Finding[] = []
+  private readonly heavyClients = new HeavyClients()
   private isDirty = false
   private polledAt: number | null
   private sampledAt: number
@@ -128,6 +131,7 @@ export class Recorder {
       ...outages(prober.results),
       ...unresponsiveNodes(groupsOf(reader.view).flatMap(({ replicas }) => replicas)),
       ...moves(reader.handoffs.list()),
+      ...this.heavyClients.statesOf(heavyClient(reader.health.clients()), now),
       ...recorderTrouble(this.problem),
     ]
     this.episodes.update(states, now)

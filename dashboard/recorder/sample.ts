@@ -23,6 +23,9 @@ const MERGES = {
   /** The fraction of probes that failed. */
   probeFailed: 'mean',
   refused: 'mean',
+  rejected: 'mean',
+  unserved: 'mean',
+  dropped: 'mean',
 } as const
 
 export type Measurement = keyof typeof MERGES

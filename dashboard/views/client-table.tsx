@@ -1,7 +1,13 @@
 // The table of clients, whose headings sort it.
 
 import { percentText } from '../../ops/views/client-text.ts'
-import type { Client, ClientOrder, ClientQuery } from '../../ops/views/clients.ts'
+import {
+  type Client,
+  type ClientOrder,
+  type ClientQuery,
+  failuresOf,
+  WATCH_BEHIND_SECONDS,
+} from '../../ops/views/clients.ts'
 import { ago, bytes, short, whole } from './format.ts'
 import { Time } from './layout.tsx'
 
@@ -24,6 +30,11 @@ export function ClientLink({ name }: { readonly name: string }) {
 
 export function LastUsed({ at, nowMs }: { readonly at: number | null; readonly nowMs: number }) {
   return at === null ? <span class="dim">not seen</span> : <Time ms={at} text={ago(at, nowMs)} />
+}
+
+export function Watches({ watches, watchLagSeconds: lag }: Client) {
+  const text = `${whole(watches)}${lag < 1 ? '' : `, up to ${whole(Math.round(lag))} s behind`}`
+  return <span class={lag > WATCH_BEHIND_SECONDS ? 'bad' : ''}>{text}</span>
 }
 
 export function ClientTable(props: {
@@ -60,7 +71,8 @@ export function ClientTable(props: {
 }
 
 function Row({ client, nowMs }: { readonly client: Client; readonly nowMs: number }) {
-  const { name, requests, share, refused, errors, p99, lastRefusal } = client
+  const { name, requests, share, refused, p99, lastRefusal, lastFailure } = client
+  const errors = failuresOf(client)
   return (
     <tr>
       <th scope="row">
@@ -75,11 +87,16 @@ function Row({ client, nowMs }: { readonly client: Client; readonly nowMs: numbe
         {refused > 0 && <small>{`${lastRefusal?.reason} `}</small>}
         {short(refused)}
       </td>
-      <td class={errors > 0 ? 'num bad' : 'num dim'}>{short(errors)}</td>
+      <td class={errors > 0 ? 'num bad' : 'num dim'}>
+        {errors > 0 && lastFailure && <small>{`${lastFailure.cause} `}</small>}
+        {short(errors)}
+      </td>
       <td class="num minor">{p99 === null ? '–' : short(1000 * p99)}</td>
       <td class="num minor">{bytes(client.bytesIn)}</td>
       <td class="num minor">{bytes(client.bytesOut)}</td>
-      <td class="num minor">{whole(client.watches)}</td>
+      <td class="num minor">
+        <Watches {...client} />
+      </td>
       <td class="num minor">
         <LastUsed at={client.lastUsedAt} nowMs={nowMs} />
       </td>

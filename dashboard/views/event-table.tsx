@@ -17,6 +17,7 @@ export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   membership: 'Membership',
   machine: 'Machines',
   backup: 'Backup',
+  client: 'Heavy client',
   recorder: 'Recording',
 }
 

@@ -50,6 +50,7 @@ const LANES: readonly (readonly [string, readonly EventKind[]])[] = [
   ['Elections', ['election']],
   ['Nodes', ['node', 'restart']],
   ['Changes', ['config', 'move', 'membership', 'machine']],
+  ['Heavy clients', ['client']],
   ['Backups', ['backup']],
   ['Not recorded', ['recorder']],
 ]

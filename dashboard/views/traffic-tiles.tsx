@@ -1,5 +1,6 @@
 // The overview's answer to "are clients well?": requests, errors and latency, each with its trend.
 
+import { FAILURE_CLASSES } from '../../server/http/clients/endings.ts'
 import type { TrafficPoint } from '../model/traffic.ts'
 import { micros, short } from './format.ts'
 import { Chart, peakOf } from './plot.tsx'
@@ -32,7 +33,11 @@ export function TrafficTiles({ traffic, at }: TrafficProps) {
         title="Errors"
         figure="errors"
         unit={rate}
-        href={now?.refused ? '/clients' : '/timeline?from=15m'}
+        href={
+          now?.errors && now.errors !== now.failed
+            ? `/clients?sort=${now.refused ? 'refused' : 'errors'}`
+            : '/timeline?from=15m'
+        }
         detail={errorDetail(now)}
         isBad={Boolean(now?.errors || now?.probeFailed)}
       />
@@ -50,8 +55,7 @@ export function TrafficTiles({ traffic, at }: TrafficProps) {
 
 function errorDetail(now: TrafficPoint | undefined): string {
   const causes = [
-    now?.failed && `${rate(now.failed)} failed`,
-    now?.refused && `${rate(now.refused)} refused`,
+    ...FAILURE_CLASSES.map(kind => now?.[kind] && `${rate(now[kind])} ${kind}`),
     // A dead group counts no errors, so only the probes show that its clients fail.
     now?.probeFailed && `${Math.ceil(100 * now.probeFailed)} % of probes fail`,
   ]

@@ -1,30 +1,43 @@
 // The busiest clients of one scrape, and the texts of the findings that name a client.
 
 import {
+  FAILURE_WINDOW_SECONDS,
   OTHER_CLIENTS,
   REFUSAL_REASONS,
   UNKNOWN_CLIENT,
 } from '../../server/http/clients/client-report.ts'
-import { figureText } from '../../server/telemetry/keys/key-report.ts'
-import { refusalText, shareText } from '../views/client-text.ts'
+import {
+  classOf,
+  type EndingClass,
+  endingsOf,
+  isEnding,
+} from '../../server/http/clients/endings.ts'
+import { figureText, topBy } from '../../server/telemetry/keys/key-report.ts'
+import {
+  type ClientLoad,
+  causeText,
+  heavyClient,
+  percentText,
+  refusalText,
+} from '../views/client-text.ts'
 import { durationText } from '../views/format.ts'
 import type { Detail, Evidence, Observation } from './evidence.ts'
 import type { Explanation } from './explanations.ts'
 import type { Finding } from './verdict.ts'
 
 /** Rates are per second. `requests` are the accepted ones, and `share` is of all accepted ones. */
-export type TopClient = {
-  readonly name: string
-  readonly requests: number
-  readonly share: number
+export type TopClient = ClientLoad & {
   readonly refused: number
   readonly errors: number
   /** In seconds, at the node where it is highest. */
   readonly p99: number | null
 }
 
-/** A client dominates the load when it reaches both. */
-const DOMINANT = { share: 0.6, requests: 20 } as const
+const FAILING_CONDITIONS = [
+  'ShardglassClientRefused',
+  'ShardglassClientRejected',
+  'ShardglassClientFailing',
+]
 
 const LOAD_CONDITIONS = [
   'ShardglassOverloaded',
@@ -41,15 +54,19 @@ export function topClients(details: Observation['details']): readonly TopClient[
     new Map(details(detail).map(({ labels, value }) => [labels.token ?? '', value]))
   const [requests, refused] = [byToken('clientRequests'), byToken('clientRefusals')]
   const [errors, latency] = [byToken('clientErrors'), byToken('clientLatency')]
-  const total = [...requests.values()].reduce((sum, rate) => sum + rate, 0)
-  return [...new Set([...requests.keys(), ...refused.keys()])]
+  const [failures, bytes] = [byToken('clientFailures'), byToken('clientBytes')]
+  const [total, totalBytes] = [sumOf(requests.values()), sumOf(bytes.values())]
+  return [...new Set([requests, refused, failures, bytes].flatMap(rates => [...rates.keys()]))]
     .filter(name => name !== OTHER_CLIENTS)
     .map(name => ({
       name,
       requests: requests.get(name) ?? 0,
       share: (requests.get(name) ?? 0) / (total || 1),
       refused: refused.get(name) ?? 0,
-      errors: errors.get(name) ?? 0,
+      bytes: bytes.get(name) ?? 0,
+      byteShare: (bytes.get(name) ?? 0) / (totalBytes || 1),
+      // Nodes before 0.5.0 report only the failures that are the cluster's fault.
+      errors: Math.max(errors.get(name) ?? 0, failures.get(name) ?? 0),
       p99: latency.get(name) ?? null,
     }))
     .sort((one, other) => other.requests + other.refused - one.requests - one.refused)
@@ -57,12 +74,8 @@ export function topClients(details: Observation['details']): readonly TopClient[
 
 /** Appends a sentence on the client that sends most of the cluster's load, if one does. */
 export function withTopClient(text: string, { details }: Observation): string {
-  const top = topClients(details).find(
-    ({ share, requests }) => share >= DOMINANT.share && requests >= DOMINANT.requests,
-  )
-  return top === undefined
-    ? text
-    : `${text} The client ${shareText(top)} See shardctl clients ${top.name}.`
+  const top = heavyClient(topClients(details))
+  return top === null ? text : `${text} The client ${top.text} See shardctl clients ${top.name}.`
 }
 
 /** Names the dominant client in a finding that load may have caused. */
@@ -70,6 +83,48 @@ export function namingTopClient(finding: Finding, observation: Observation): Fin
   if (!LOAD_CONDITIONS.includes(finding.condition)) return finding
   // The sentence leads the action, because a change of the text is a new event on the timeline.
   return { ...finding, action: `${withTopClient('', observation)} ${finding.action}`.trim() }
+}
+
+/** Names a failing client in the first line, also when a cause or a graver finding leads. */
+export function namingFailingClient(ranked: readonly Finding[]): readonly Finding[] {
+  const first = ranked.find(({ level }) => level !== 'note')
+  const failing = [...ranked, ...ranked.flatMap(({ symptoms }) => symptoms)].find(({ condition }) =>
+    FAILING_CONDITIONS.includes(condition),
+  )
+  if (failing === undefined || failing === first) return ranked
+  return ranked.map(one =>
+    one === first ? { ...one, action: `${one.action} Client ${failing.text}`.trim() } : one,
+  )
+}
+
+/** Explains a token's failures of these classes by their most frequent cause. */
+export function clientFailures(
+  verb: string,
+  classes: readonly EndingClass[],
+): (evidence: Evidence) => Explanation {
+  const causes: readonly string[] = endingsOf(...classes)
+  return ({ series, observation: { details } }) => {
+    const { token } = series.labels
+    const own = details('recentFailures').filter(
+      ({ labels }) => labels.token === token && causes.includes(labels.cause ?? ''),
+    )
+    const cause = topBy(own, one => one.value, 1)[0]?.labels.cause
+    if (cause === undefined) return {}
+    const count = `${sumOf(own.map(one => one.value))} in ${FAILURE_WINDOW_SECONDS} s`
+    return {
+      text: `${token}: ${percentText(series.value)} of its requests ${verb}, ${count}: ${causeText(cause)}.`,
+      ...(isEnding(cause) &&
+        classOf(cause) === 'refused' && {
+          action: 'Give it a suitable token with shardctl token create, or stop it.',
+        }),
+    }
+  }
+}
+
+export function clientDropped({ series: { labels } }: Evidence): Explanation {
+  const text = `${labels.token}: ${causeText(labels.cause ?? '')}.`
+  if (labels.cause !== 'lock-lost') return { text }
+  return { text, action: 'Give its locks a longer TTL, or find what pauses the application.' }
 }
 
 export function clientRefused({ series: { labels, value }, observation }: Evidence): Explanation {
@@ -95,4 +150,8 @@ export function lockStuck(evidence: Evidence): Explanation {
   return {
     text: `A lock in shard ${shard.value} has been ${held}, and ${value} clients wait for it.`,
   }
+}
+
+function sumOf(values: Iterable<number>): number {
+  return [...values].reduce((sum, value) => sum + value, 0)
 }

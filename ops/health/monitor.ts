@@ -4,7 +4,13 @@
 import { NODE_FIGURES } from '../observe/node-figures.ts'
 import { plural } from '../views/format.ts'
 import { Names } from '../views/names.ts'
-import { namingTopClient, type TopClient, topClients, withTopClient } from './client-findings.ts'
+import {
+  namingFailingClient,
+  namingTopClient,
+  type TopClient,
+  topClients,
+  withTopClient,
+} from './client-findings.ts'
 import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
 import { DETAIL_QUERIES, type Observation } from './evidence.ts'
@@ -64,7 +70,7 @@ export class HealthMonitor {
     }
     return verdictOf(
       at,
-      all.map(one => namingTopClient(one, observation)),
+      namingFailingClient(all.map(one => namingTopClient(one, observation))),
       withTopClient(allWellText(observation), observation),
     )
   }

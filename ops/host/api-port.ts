@@ -143,15 +143,16 @@ export class ApiPort {
     if (kind === 'keys' && (await this.serveHere(path, incoming, outgoing))) return
     if (kind !== null && (await this.proxy.forward(call, targets[kind]))) return
     const wanted = kind === 'shardmasters' ? 'shardmaster' : 'key/value node'
-    if (kind === null) return this.refuse(call, notHere(targets))
+    // Only a replica's counters are scraped, so one of them counts the wrong path for its client.
+    if (kind === null) return this.refuse(call, notHere(targets), this.options.replicas.first?.app)
     // A load balancer can give the client's next connection to another machine. While only the
     // shardmasters are down, that would cost a handshake per retry and gain nothing.
     if (this.options.replicas.readyFor('') === null) outgoing.shouldKeepAlive = false
     this.refuse(call, problem('not-ready', `this machine reaches no ${wanted}`))
   }
 
-  private refuse(call: Call, refusal: Problem): void {
-    const exchange = new NodeExchange(call, this.app.shared)
+  private refuse(call: Call, refusal: Problem, { shared }: HttpApp = this.app): void {
+    const exchange = new NodeExchange(call, shared)
     exchange.begin(null)
     exchange.respond(refusal)
   }

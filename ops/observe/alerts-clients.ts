@@ -1,7 +1,17 @@
-// Alerts on single clients: their tokens and their locks. They name tokens, but never keys.
+// Alerts on single clients: their tokens, failures, watches and locks. They name tokens, but never keys.
 
-import { CLIENT_WINDOW_SECONDS } from '../../server/http/clients/client-report.ts'
-import { clientRefused, lockStuck } from '../health/client-findings.ts'
+import {
+  CLIENT_WINDOW_SECONDS,
+  STREAK,
+  WATCH_BEHIND_SECONDS,
+} from '../../server/http/clients/client-report.ts'
+import { type EndingClass, endingsOf } from '../../server/http/clients/endings.ts'
+import {
+  clientDropped,
+  clientFailures,
+  clientRefused,
+  lockStuck,
+} from '../health/client-findings.ts'
 import type { Alert } from './alert.ts'
 import { GROUP_LABELS } from './recording-rules.ts'
 
@@ -13,6 +23,27 @@ const REFUSED = {
   severity: 'warning',
   panel: ['overview', 'Refused clients'],
 } as const
+
+/** The nodes have already waited for these conditions to last. */
+const OF_CLIENT = {
+  forSeconds: 60,
+  findingSeconds: 0,
+  kind: 'workload',
+  severity: 'warning',
+  page: '/clients?token={{ $labels.token }}',
+} as const
+
+const BY_TOKEN = 'by (cluster, token)'
+const REQUESTS = `sum ${BY_TOKEN} (shardglass_client_recent_requests)`
+const AGE = 'shardglass_client_failure_age_seconds'
+const IS_STREAK = `max ${BY_TOKEN} (${AGE}) - min ${BY_TOKEN} (${AGE}) >= ${STREAK.secondsMin}`
+/** ShardglassClientRefused covers a token that is refused every other second. */
+const UNLESS_REFUSED = `unless ${failures('refused')} >= 10`
+const REJECTED_SHARE = `${failures('rejected', 'refused')} / ${REQUESTS}`
+
+function failures(...classes: readonly EndingClass[]): string {
+  return `sum ${BY_TOKEN} (shardglass_client_recent_failures{cause=~"${endingsOf(...classes).join('|')}"})`
+}
 
 export const TOKEN_ALERTS: readonly Alert[] = [
   {
@@ -29,6 +60,57 @@ export const TOKEN_ALERTS: readonly Alert[] = [
       'Give it a new token with shardctl token create, or stop it; shardctl clients {{ $labels.token }} shows its address.',
     page: '/clients?token={{ $labels.token }}',
     explain: clientRefused,
+  },
+  {
+    ...OF_CLIENT,
+    name: 'ShardglassClientRejected',
+    // The lower share catches an application that mostly reads, and whose every write is rejected.
+    expr: `(${REJECTED_SHARE} > 0.5 or ${REJECTED_SHARE} > 0.05 and ${failures('rejected')} >= 10)\nand ${IS_STREAK}\n${UNLESS_REFUSED}`,
+    impact: 'failing',
+    summary:
+      '{{ $value | humanizePercentage }} of the requests of the client {{ $labels.token }} are rejected',
+    description: 'Retrying them does not help. Other clients are not affected.',
+    action: 'Correct the application; shardctl clients {{ $labels.token }} shows the operation.',
+    explain: clientFailures('are rejected', ['rejected', 'refused']),
+    panel: ['overview', 'Failing clients'],
+  },
+  {
+    ...OF_CLIENT,
+    name: 'ShardglassClientFailing',
+    expr: `sum ${BY_TOKEN} (shardglass_client_recent_failures) / ${REQUESTS} > 0.5\nand ${IS_STREAK}\nunless ${REJECTED_SHARE} > 0.5`,
+    impact: 'failing',
+    kind: 'symptom',
+    summary:
+      '{{ $value | humanizePercentage }} of the requests of the client {{ $labels.token }} fail',
+    description: 'Its timeout is too short, or the keys that it uses are unavailable.',
+    action:
+      'Compare its timeout with the latency in shardctl clients, and run shardctl trace slow.',
+    explain: clientFailures('fail', ['failed', 'unserved', 'rejected', 'refused']),
+    panel: ['overview', 'Failing clients'],
+  },
+  {
+    ...OF_CLIENT,
+    name: 'ShardglassClientDropped',
+    expr: 'sum by (cluster, token, cause) (shardglass_client_recent_drops) > 0',
+    forSeconds: 0,
+    impact: 'slow',
+    summary:
+      'The client {{ $labels.token }} was too slow to keep a watch, a response or a lock: {{ $labels.cause }}',
+    description: 'It has to start over. Other clients are not affected.',
+    action: 'Make the application read faster, or ask for fewer keys.',
+    explain: clientDropped,
+    panel: ['overview', 'Cut-offs and lost locks'],
+  },
+  {
+    ...OF_CLIENT,
+    name: 'ShardglassWatchBehind',
+    expr: `max ${BY_TOKEN} (shardglass_client_watch_lag_seconds) > ${WATCH_BEHIND_SECONDS}`,
+    forSeconds: 30,
+    impact: 'slow',
+    summary: 'A watch of the client {{ $labels.token }} is {{ $value | humanizeDuration }} behind',
+    description: 'The application acts on old values, and will be cut off unless it catches up.',
+    action: 'Make the application read faster, or watch a narrower prefix.',
+    panel: ['overview', 'Watch lag by client'],
   },
   {
     ...REFUSED,

@@ -30,7 +30,7 @@ export const ERRORS: readonly Name[] = [
   'ShardglassErrorBudgetLeaks',
 ]
 
-export const CAUSES: readonly Inhibition[] = [
+const DECLARED: readonly Inhibition[] = [
   {
     why: 'A group without quorum also has no leader, and replicas that are down or not voting.',
     causes: ['ShardglassQuorumLost'],
@@ -348,6 +348,18 @@ export const CAUSES: readonly Inhibition[] = [
     matches: isRefusedByClock,
   },
   {
+    why: 'Refusals count among the failures of their token.',
+    causes: ['ShardglassClientRefused'],
+    effects: ['ShardglassClientRejected', 'ShardglassClientFailing'],
+    equal: ['cluster', 'token'],
+  },
+  {
+    why: 'No lock is renewed and no listing continues in an unavailable group.',
+    causes: ['ShardglassQuorumLost', 'ShardglassNoLeader'],
+    effects: ['ShardglassClientDropped', 'ShardglassWatchBehind'],
+    equal: CLUSTER,
+  },
+  {
     why: 'Heavy loss also breaks some of the connections between two hosts.',
     causes: ['ShardglassLinkLossy'],
     effects: ['ShardglassLinkBroken', 'ShardglassLinkSlow'],
@@ -496,6 +508,25 @@ export const CAUSES: readonly Inhibition[] = [
     why: 'The same errors, over a longer window.',
     causes: ['ShardglassErrorBudgetBurns'],
     effects: ['ShardglassErrorBudgetLeaks'],
+    equal: CLUSTER,
+  },
+]
+
+const CAUSES_OF_ERRORS = DECLARED.filter(({ effects }) =>
+  effects.includes('ShardglassErrorBudgetBurnsFast'),
+).flatMap(({ causes }) => causes)
+
+export const CAUSES: readonly Inhibition[] = [
+  ...DECLARED,
+  {
+    why: "Whatever fails the cluster's requests fails those of its clients.",
+    causes: [
+      ...new Set(CAUSES_OF_ERRORS),
+      'ShardglassOverloaded',
+      'ShardglassRestoreUnfinished',
+      'ShardglassShardsLost',
+    ],
+    effects: ['ShardglassClientFailing'],
     equal: CLUSTER,
   },
 ]

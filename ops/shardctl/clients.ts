@@ -5,10 +5,18 @@ import {
   CLIENT_LIMIT_MAX,
   CLIENT_ORDERS,
   type ClientOrder,
+  failuresOf,
 } from '../../server/http/clients/client-report.ts'
 import { escaped } from '../../server/process/log.ts'
 import { figureText } from '../../server/telemetry/keys/key-report.ts'
-import { heldText, loadText, memoryText, percentText, refusalText } from '../views/client-text.ts'
+import {
+  causeText,
+  heldText,
+  loadText,
+  memoryText,
+  percentText,
+  refusalText,
+} from '../views/client-text.ts'
 import type { Client, ClientList, LockList, Usage } from '../views/clients.ts'
 import { columns } from '../views/cluster-view.ts'
 import { bytesText, durationText } from '../views/format.ts'
@@ -108,10 +116,18 @@ function clientsText(list: ClientList, isDetailed: boolean): string {
   return [
     loadText(list),
     ...refusals,
+    ...list.clients.flatMap(client => troubleOf(client, isDetailed)),
     '',
     columns([HEAD, ...list.clients.map(rowOf)]),
     `means of the last ${list.seconds} s${list.hasMore ? '; --limit, --sort or --search shows other clients' : ''}`,
   ].join('\n')
+}
+
+function troubleOf(client: Client, isDetailed: boolean): readonly string[] {
+  const { name, lastFailure: last, watchLagSeconds: lag } = client
+  const lines = lag < 1 ? [] : [`${name}: a watch is ${durationText(lag * 1e6)} behind.`]
+  if (last === null || (failuresOf(client) === 0 && !isDetailed)) return lines
+  return [`${name}: ${causeText(last.cause)}; last: ${last.op}, ${agoText(last.at)}.`, ...lines]
 }
 
 function rowOf(client: Client): readonly string[] {
@@ -120,7 +136,7 @@ function rowOf(client: Client): readonly string[] {
     figureText(client.requests),
     percentText(client.share),
     figureText(client.refused),
-    figureText(client.errors),
+    figureText(failuresOf(client)),
     client.p99 === null ? '-' : durationText(client.p99 * 1e6),
     bytesText(Math.round(client.bytesIn)),
     bytesText(Math.round(client.bytesOut)),

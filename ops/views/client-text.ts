@@ -1,10 +1,11 @@
 // Sentences about clients and locks, shared by findings, `shardctl` and the dashboard.
 
 import type { ClientRefusal } from '../../server/http/clients/client-report.ts'
+import { ENDINGS, isEnding } from '../../server/http/clients/endings.ts'
 import type { LockRow } from '../../server/telemetry/clients/lock-report.ts'
-import { figureText } from '../../server/telemetry/keys/key-report.ts'
+import { figureText, topBy } from '../../server/telemetry/keys/key-report.ts'
 import type { ClientList, Usage } from './clients.ts'
-import { durationText, plural } from './format.ts'
+import { bytesText, durationText, plural } from './format.ts'
 
 /** `04:20 UTC`, with the date unless that is today's. */
 function momentText(ms: number, nowMs: number): string {
@@ -27,8 +28,45 @@ export function refusalText(
   }[reason]
 }
 
+/** A cause of failure in words, with the name under which the reference lists it. */
+export function causeText(cause: string): string {
+  return isEnding(cause) ? `${ENDINGS[cause][1]} (${cause})` : cause
+}
+
+/** The bytes that are taken to cost the cluster as much as one request. */
+const REQUEST_BYTES = 4_096
+/** A client dominates when it reaches both: a share of the requests or bytes, and a load. */
+const DOMINANT = { share: 0.6, load: 20 } as const
+
+/** Rates are per second, and each share is of all clients. */
+export type ClientLoad = {
+  readonly name: string
+  readonly requests: number
+  readonly share: number
+  readonly bytes: number
+  readonly byteShare: number
+}
+
+/** `load` is in requests per second, or their equivalent in bytes. */
+export type HeavyClient = { readonly name: string; readonly load: number; readonly text: string }
+
+/** The client with most of the requests or that with most of the bytes, whichever weighs more. */
+export function heavyClient(clients: readonly ClientLoad[]): HeavyClient | null {
+  const candidates = clients.flatMap(client => {
+    const { name, requests, share, bytes, byteShare } = client
+    const text = `${name} transfers ${bytesText(Math.round(bytes))}/s, ${percentText(byteShare)} of all bytes.`
+    return [
+      ...(share >= DOMINANT.share ? [{ name, load: requests, text: shareText(client) }] : []),
+      ...(byteShare >= DOMINANT.share ? [{ name, load: bytes / REQUEST_BYTES, text }] : []),
+    ]
+  })
+  return topBy(candidates, one => one.load, 1).find(one => one.load >= DOMINANT.load) ?? null
+}
+
 /** The answer to "which client causes this load?", as far as the listed clients give it. */
 export function loadText({ clients, requests, seconds }: ClientList): string {
+  const heavy = heavyClient(clients)
+  if (heavy !== null) return heavy.text
   if (requests === 0) return `No requests in the last ${seconds} s.`
   const top = clients.find(({ share }) => share > 0.5)
   return top === undefined
@@ -36,7 +74,7 @@ export function loadText({ clients, requests, seconds }: ClientList): string {
     : shareText(top)
 }
 
-export function shareText({
+function shareText({
   name,
   share,
   requests,

@@ -2,6 +2,7 @@
 
 import type { NodeCall } from '../../server/client/call-node.ts'
 import {
+  bytesOf,
   CLIENT_LIMIT,
   CLIENT_LIMIT_MAX,
   CLIENT_WINDOW_SECONDS,
@@ -24,7 +25,12 @@ import {
 import { groupBy } from '../health/promql/series.ts'
 import { type Coverage, readReports } from './node-reports.ts'
 
-export { CLIENT_ORDERS, type ClientOrder } from '../../server/http/clients/client-report.ts'
+export {
+  CLIENT_ORDERS,
+  type ClientOrder,
+  failuresOf,
+  WATCH_BEHIND_SECONDS,
+} from '../../server/http/clients/client-report.ts'
 
 type Call = Omit<NodeCall, 'path'>
 
@@ -38,6 +44,9 @@ export type ClientQuery = {
 export type Client = Omit<ClientRow, 'latency'> & {
   /** The client's share of all requests to the cluster, 0 to 1. */
   readonly share: number
+  /** Per second, in and out, and their share of all clients' bytes. */
+  readonly bytes: number
+  readonly byteShare: number
   /** In seconds; null without a timed request. */
   readonly p50: number | null
   readonly p99: number | null
@@ -73,6 +82,7 @@ export async function readClients(
     'count clients',
   )
   const requests = reports.reduce((sum, report) => sum + report.requests, 0)
+  const bytes = reports.reduce((sum, report) => sum + (report.bytes ?? bytesOf(report.clients)), 0)
   const byName = groupBy(
     reports.flatMap(report => report.clients),
     row => row.name,
@@ -90,6 +100,8 @@ export async function readClients(
     clients: rows.slice(0, query.limit).map(({ latency, ...row }) => ({
       ...row,
       share: row.requests / (requests || 1),
+      bytes: bytesOf([row]),
+      byteShare: bytesOf([row]) / (bytes || 1),
       p50: latencyOf({ latency }, 0.5),
       p99: latencyOf({ latency }, 0.99),
     })),

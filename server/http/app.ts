@@ -211,9 +211,9 @@ function admissionProblem(
   if (foreign !== null) return foreign
   const grant = grantFor(shared, route, exchange)
   if (grant !== null && isProblem(grant)) return grant
+  exchange.grant = grant
   const query = parseQuery(exchange.search, route.query ?? [])
   if (isProblem(query)) return query
-  exchange.grant = grant
   exchange.query = query
   return exchange.mayChange ? partialBodyProblem(exchange) : null
 }

@@ -4,6 +4,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import { parseRetried, RETRIED_HEADER } from '../client/retry-report.ts'
+import type { Ending } from './clients/endings.ts'
 import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'
 import { BODIES_BYTES_MAX, RESPONSE_TIMEOUT_MS } from './gate/bounds.ts'
 import { Cors } from './gate/cors.ts'
@@ -68,6 +69,8 @@ const REVOKED = problem('unauthorized', 'the token was revoked or changed during
 export abstract class Exchange implements Caller {
   protected abstract readonly socketAddress: string
   abstract readonly connection: object | null
+  /** The connection has closed, so no response can reach the client. */
+  abstract readonly isClientGone: boolean
   readonly method: string
   /** The request target as it was received: nothing decoded, nothing normalised. */
   readonly target: string
@@ -82,8 +85,10 @@ export abstract class Exchange implements Caller {
   op: RequestOp = 'other'
   /** How many requests this one counts as for its client: a batch counts by operation. */
   operations = 1
-  /** How many operations the cluster failed, if they have results of their own. */
-  failedOperations: number | null = null
+  /** The problems of the operations, if these have results of their own. */
+  operationProblems: readonly Problem[] | null = null
+  /** What the client's counters record in place of the response's error code. */
+  ending: Ending | null = null
   /** When the request began, in ms of `performance.now()`. */
   startedAt = 0
   /** When the request's body was complete, on the same clock. */
@@ -149,6 +154,11 @@ export abstract class Exchange implements Caller {
     this.shared.traffic.begun += 1
   }
 
+  /** Counts, for the request's client, an ending that no response reports. */
+  note(ending: Ending): void {
+    if (this.op !== 'other') this.shared.traffic.clients.note(this, ending)
+  }
+
   /** Sends the response, adding CORS headers. Must be called exactly once. */
   respond(result: HttpResponse | Problem): void {
     const response = 'code' in result ? this.responseOf(result) : result
@@ -191,7 +201,8 @@ export abstract class Exchange implements Caller {
         : await Promise.race([work(signal), afterCleanup(signal)])
       if (!this.isStillGranted()) control.abort(REVOKED)
       if (!signal.aborted) return result
-      this.abandon()
+      const left = this.shared.isClosing ? 'node-closing' : 'wait-cancelled'
+      this.abandon(signal.reason === REVOKED ? 'token-ended' : left)
       const outcome = 'code' in result ? result.outcome : 'unknown'
       return { ...(signal.reason === REVOKED ? this.lostGrant() : CLOSING), outcome }
     } finally {
@@ -298,8 +309,11 @@ export abstract class Exchange implements Caller {
   }
 
   /** Ends the exchange without counting a response, as when the client has disconnected. */
-  protected abandon(): void {
-    if (this.isCounted) this.shared.traffic.ended += 1
+  protected abandon(ending: Ending): void {
+    if (this.isCounted) {
+      this.shared.traffic.ended += 1
+      this.note(ending)
+    }
     this.isCounted = false
     this.releaseBody()
   }

@@ -108,6 +108,7 @@ export class HostReads {
 }
 
 class BatchedRead extends Exchange {
+  readonly isClientGone = false
   protected readonly socketAddress: string
   readonly connection: object | null
   private readonly batch: Exchange

@@ -37,6 +37,10 @@ export class NodeExchange extends Exchange {
     return this.incoming.socket
   }
 
+  get isClientGone(): boolean {
+    return this.outgoing.destroyed
+  }
+
   header(name: string): string | undefined {
     const value = this.incoming.headers[name]
     return typeof value === 'string' ? value : undefined
@@ -70,7 +74,7 @@ export class NodeExchange extends Exchange {
     }
     incoming.on('data', onData).on('end', onEnd)
     incoming.on('error', ignored).on('close', () => {
-      if (!incoming.complete) this.abandon()
+      if (!incoming.complete) this.abandon('abandoned')
     })
   }
 
@@ -104,7 +108,7 @@ export class NodeExchange extends Exchange {
   private sendLarge(body: string | Uint8Array | Body): void {
     const { outgoing } = this
     if (this.method === 'HEAD') return this.sendSmall(null)
-    sendBody(outgoing, body, this.shared).then(
+    sendBody(outgoing, body, this.shared, this).then(
       () => outgoing.destroyed || this.sendSmall(null),
       error => outgoing.destroy(error),
     )
@@ -120,7 +124,7 @@ export class NodeExchange extends Exchange {
       if (this.incoming.headers.expect !== undefined) endSoon(outgoing)
     } else if (body === null) outgoing.end()
     else outgoing.end(body) // Node omits the body for HEAD
-    if (outgoing.writableLength > 0) closeIfUnread(outgoing, this.shared.responseTimeoutMs)
+    if (outgoing.writableLength > 0) closeIfUnread(outgoing, this.shared.responseTimeoutMs, this)
   }
 
   private stream(response: HttpResponse, stream: EventStream): void {
@@ -128,17 +132,18 @@ export class NodeExchange extends Exchange {
     const control = new AbortController()
     shared.traffic.streams.add(control)
     if (stream.isInternal) shared.traffic.internalStreams.add(control)
-    const watcher = this.op === 'watch' ? shared.traffic.clients.of(this.grant) : null
+    const client = this.op === 'other' ? null : shared.traffic.clients.of(this.grant)
+    const watcher = this.op === 'watch' ? client : null
     if (watcher !== null) watcher.watches += 1
     const unsubscribe = shared.auth.onChange(() => {
-      if (!this.isStillGranted()) outgoing.destroy()
+      if (!this.isStillGranted()) this.breakOff()
     })
     outgoing.on('close', () => control.abort())
     outgoing.writeHead(response.status, headersOf(response))
     outgoing.flushHeaders()
     if (this.method === 'HEAD' || shared.isClosing) control.abort()
-    pump(outgoing, stream.events(control.signal), shared, watcher, () => this.isStillGranted())
-      .catch(error => outgoing.destroy(error))
+    this.pump(stream.events(control.signal), client)
+      .catch(error => this.breakOff(error))
       .finally(() => {
         unsubscribe()
         watcher?.onWatchEnded()
@@ -146,6 +151,26 @@ export class NodeExchange extends Exchange {
         shared.traffic.internalStreams.delete(control)
         outgoing.end()
       })
+  }
+
+  private async pump(
+    events: AsyncIterable<string | Body>,
+    client: ClientCounters | null,
+  ): Promise<void> {
+    for await (const event of events) {
+      if (this.outgoing.destroyed) return
+      if (!this.isStillGranted())
+        throw new Error('its token has expired, or was revoked or changed')
+      client?.onStreamed(byteLength(event))
+      await sendBody(this.outgoing, event, this.shared, this)
+      // The next event of a watch that was cut off may be a reset, which would count it again.
+      if (this.isClientGone) return
+    }
+  }
+
+  private breakOff(error?: Error): void {
+    if (!this.isClientGone) this.note(this.isStillGranted() ? 'stream-broken' : 'token-ended')
+    this.outgoing.destroy(error)
   }
 
   private reject(rejection: Problem, done: (body: Problem) => void): void {
@@ -180,24 +205,12 @@ function endSoon(outgoing: ServerResponse): void {
   outgoing.on('close', () => clearTimeout(timer))
 }
 
-async function pump(
-  outgoing: ServerResponse,
-  events: AsyncIterable<string | Body>,
-  shared: ExchangeShared,
-  watcher: ClientCounters | null,
-  isGranted: () => boolean,
-): Promise<void> {
-  for await (const event of events) {
-    if (outgoing.destroyed) return
-    if (!isGranted()) throw new Error('its token has expired, or was revoked or changed')
-    watcher?.onStreamed(byteLength(event))
-    await sendBody(outgoing, event, shared)
-  }
-}
-
 /** Closes the connection of a client that does not read the end of its response. */
-function closeIfUnread(outgoing: ServerResponse, unreadMs: number): void {
-  const timer = setTimeout(() => outgoing.destroy(), unreadMs)
+function closeIfUnread(outgoing: ServerResponse, unreadMs: number, exchange: Exchange): void {
+  const timer = setTimeout(() => {
+    exchange.note('unread')
+    outgoing.destroy()
+  }, unreadMs)
   outgoing.on('close', () => clearTimeout(timer))
 }
 

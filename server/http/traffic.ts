@@ -5,6 +5,7 @@ import { assert } from '../base/assert.ts'
 import { ExemplarHistogram, LATENCY_SECONDS } from '../base/histogram.ts'
 import { OPERATION_NAMES } from '../base/operations.ts'
 import { ClientTable, type RefusedRequest } from './clients/client-table.ts'
+import { classOf, type Ending } from './clients/endings.ts'
 import type { HttpResponse } from './exchange.ts'
 import type { Grant } from './gate/auth.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
@@ -54,21 +55,6 @@ export type BatchOpName = (typeof BATCH_OPS)[number]
 export const RESPONSE_CODES: readonly string[] = ['ok', ...PROBLEM_CODES]
 const CODE_INDEXES = new Map(RESPONSE_CODES.map((code, index) => [code, index]))
 
-/** Problems that are the cluster's fault: a valid request was not served. Alerts count them. */
-export const FAILURES: readonly ProblemCode[] = [
-  'internal',
-  'no-leader',
-  'no-group',
-  'shard-moving',
-  'overloaded',
-  'not-ready',
-  'timeout',
-  'disk-full',
-]
-
-/** Problems that refuse a request because of its token. */
-export const REFUSALS: readonly ProblemCode[] = ['unauthorized', 'forbidden', 'too-many-requests']
-
 /** Problems that result from running the operation, and so count towards its latency. */
 const RESULT_CODES = new Set(['no-such-key', 'condition-failed'])
 
@@ -79,7 +65,11 @@ type Codes = Float64Array
 type EndedRequest = RefusedRequest & {
   readonly grant: Grant | null
   readonly operations: number
-  readonly failedOperations: number | null
+  readonly operationProblems: readonly { readonly code: ProblemCode }[] | null
+  readonly ending: Ending | null
+  readonly isClientGone: boolean
+  readonly mayChange: boolean
+  readonly path: string
   readonly op: RequestOp
   /** ms of `performance.now()`. */
   readonly startedAt: number
@@ -106,7 +96,7 @@ export type WatchBacklog = {
  */
 export function codeOfBatch(codes: ReadonlySet<ProblemCode | undefined>): ProblemCode | undefined {
   const all = [...codes]
-  const failure = all.find(code => code !== undefined && FAILURES.includes(code))
+  const failure = all.find(code => code !== undefined && classOf(code) === 'failed')
   return (
     failure ?? (all.some(code => code === undefined || RESULT_CODES.has(code)) ? undefined : all[0])
   )
@@ -126,7 +116,7 @@ export class Traffic {
   /** reason → `reset` events sent to watches. */
   readonly watchResets = new Map<string, number>()
   readonly watches = new Set<{ backlog(): WatchBacklog }>()
-  readonly clients = new ClientTable()
+  readonly clients: ClientTable
   readonly responses: ResponseBudget
   bytesIn = 0
   bytesOut = 0
@@ -151,6 +141,7 @@ export class Traffic {
     this.inProcess = inProcess.add(this)
     this.responses = responses
     this.gid = gid
+    this.clients = new ClientTable(gid !== 0)
     this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))
   }
 
@@ -162,7 +153,7 @@ export class Traffic {
     this.bytesIn += heldBytes
     this.bytesOut += bytesOut
     count(this.codes.get(op), problem)
-    if (problem === undefined || !REFUSALS.includes(problem))
+    if (problem === undefined || classOf(problem) !== 'refused')
       this.countClient(request, problem, bytesOut, nowMs)
     else this.clients.refuse(request, problem === 'forbidden', nowMs)
     if (problem !== undefined && !RESULT_CODES.has(problem)) return
@@ -179,20 +170,57 @@ export class Traffic {
     bytesOut: number,
     nowMs: number,
   ): void {
+    if (request.grant === null) return this.countUnrouted(request, problem, nowMs)
     const client = this.clients.of(request.grant)
     if (client === null) return
     client.advance(nowMs)
     client.usedAt = nowMs
     // Status requests and scrapes are no load, and a redirected request is counted where it ends.
-    if (request.op === 'other' || problem === 'wrong-group') return
+    if (request.op === 'other' || (problem === 'wrong-group' && !request.operationProblems)) return
     const { totals } = client
     totals.requests += request.operations
     totals.bytesIn += request.heldBytes
     totals.bytesOut += bytesOut
     if (problem === undefined || RESULT_CODES.has(problem)) {
       if (isTimed(request.op)) client.latency.add((nowMs - request.startedAt) / 1000)
-    } else if (FAILURES.includes(problem))
-      totals.errors += request.failedOperations ?? request.operations
+    }
+    if (problem !== undefined || request.operationProblems?.length || request.isClientGone)
+      this.countFailures(request, problem, nowMs)
+  }
+
+  /** Counts each operation at most once. One that has not failed is abandoned if its client is gone. */
+  private countFailures(
+    request: EndedRequest,
+    problem: ProblemCode | undefined,
+    nowMs: number,
+  ): void {
+    const { operations, operationProblems } = request
+    const endings = operationProblems?.map(({ code }) => code) ?? [request.ending ?? problem]
+    const each = operationProblems ? 1 : operations
+    let left = operations
+    for (const ending of endings) {
+      if (ending === undefined || classOf(ending) === 'expected') continue
+      this.clients.note(request, ending, each, nowMs)
+      left -= each
+    }
+    if (request.isClientGone) this.clients.note(request, 'abandoned', left, nowMs)
+  }
+
+  /** Counts a request that was rejected before its token was checked, as for a wrong path. */
+  private countUnrouted(
+    request: EndedRequest,
+    problem: ProblemCode | undefined,
+    nowMs: number,
+  ): void {
+    if (problem === undefined || classOf(problem) !== 'rejected') return
+    // Tools read routes to learn a node's kind and release.
+    if (problem === 'not-found' && !request.mayChange && request.path.startsWith('/v1/')) return
+    const grant = this.clients.tokens?.entryOf(request) ?? null
+    const client = this.clients.of(grant)
+    if (client === null) return
+    client.advance(nowMs)
+    client.totals.requests += 1
+    this.clients.note({ grant, op: request.op }, problem, 1, nowMs)
   }
 
   /** Counts a request that Node's parser rejected. */

@@ -7,7 +7,7 @@ import type { HttpServer, HttpServerOptions } from '../http/server.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
 import { monotonicMicros } from '../process/clock.ts'
 import { version } from '../process/version.ts'
-import { refusalLines } from '../telemetry/logs/client-lines.ts'
+import { failureLines, refusalLines } from '../telemetry/logs/client-lines.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
@@ -61,6 +61,7 @@ export class NodeProcess {
     )
     this.telemetry.traffic.clients.tokens = this.credentials.tokens
     this.telemetry.traffic.clients.onRefusal = refusalLines(run.log)
+    this.telemetry.traffic.clients.onFailure = failureLines(run.log)
   }
 
   /**

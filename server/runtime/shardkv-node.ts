@@ -127,6 +127,8 @@ export async function startShardkv(
     run,
   )
   assert(app !== undefined, 'a node that listens has its routes')
+  const { clients } = app.shared.traffic
+  locks.onLost = name => clients.note({ grant: { name }, op: 'lock' }, 'lock-lost')
   run.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
   const known = { node, options, addresses, found, hasJoined, run }

@@ -43,6 +43,7 @@ async function keepSending() {
   while (!stop.signal.aborted) {
     await call(`${cluster.access.url}/v1/batch`, secretOf('checkout'), 'POST', { ops })
     await put('billing')
+    await call(`${cluster.access.url}/v1/kv/a?ttl=soon`, secretOf('tenant-1'), 'PUT', 1)
     await new Promise(resolve => setTimeout(resolve, 1_000))
   }
 }
@@ -113,6 +114,14 @@ test('the page names the busiest client, a refused one, and the holder of a lock
   await shows('/clients?sort=size', /Sort by one of/)
 })
 
+test('a client whose requests are rejected is named with the cause', async () => {
+  await shows('/clients?sort=errors', /Last used tenant-1 .* bad-request/)
+  await shows(
+    '/clients?token=tenant-1',
+    /tenant-1: \d+ % of its requests are rejected.* Last error put, .*: invalid key/,
+  )
+})
+
 test('a monitor sees the names of tokens, but not those of locks', async () => {
   await shows('/clients', /checkout .* need the role reader/, secretOf('prometheus'))
   assert.not.match(await textOf('/clients.json', secretOf('prometheus')), 'nightly')
@@ -144,7 +153,7 @@ test('the keyboard searches, sorts and opens a client', () =>
   }))
 
 test('the pages pass axe and fit a phone', async () => {
-  await checkPages(rig, ['/clients', '/clients?token=billing', KEY_PAGE, '/settings?search=r'])
+  await checkPages(rig, ['/clients', '/clients?token=tenant-1', KEY_PAGE, '/settings?search=r'])
   assert.equal(rig.faults, [])
 })
 

@@ -55,6 +55,33 @@ test('refused requests are errors, also at the shardmasters and on the timeline'
   assert.match(await textOf('/timeline?from=5m&view=groups'), /g1 g2 Requests peak 541\/s/)
 })
 
+test('failures of every class are errors', async () => {
+  await site.run(4, {
+    'client_failures_total{cause="too-large"}': 8,
+    'client_failures_total{cause="abandoned"}': 2,
+    'client_failures_total{cause="lock-lost"}': 1,
+  })
+  assert.match(await traffic(), /Errors 22\/s 16\/s rejected, 4\/s unserved, 2\/s dropped/)
+})
+
+test('bytes outweigh small requests, and past heavy clients stay on the timeline', async () => {
+  const gauges = site.rig.cluster.metrics.get(site.urls[1][0])
+  gauges['client_requests_per_second{token="chatty"}'] = 23
+  for (const mebibytes of [3.7, 4.5, 40, 0]) {
+    gauges['client_throughput_bytes{token="importer"}'] = mebibytes * 2 ** 20
+    await site.run(4)
+  }
+  const { events } = await (await get('/timeline.json?kind=client')).json()
+  assert.deepEqual(
+    events.map(({ text, endedAt }) => [text, endedAt === null]),
+    [
+      ['chatty sends 100 % of the 23 requests/s.', true],
+      ['importer transfers 40.0 MiB/s, 100 % of all bytes.', false],
+      ['importer transfers 3.70 MiB/s, 100 % of all bytes.', false],
+    ],
+  )
+})
+
 test('a sample of an earlier release, which has no refusals, keeps its errors', () => {
   const { requests, errors, refused } = trafficOf({ groups: { 1: [10, 2] } }, null)
   assert.deepEqual([requests, errors, refused], [10, 2, null])

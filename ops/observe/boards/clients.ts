@@ -38,6 +38,65 @@ export const TOKENS: Row = {
     },
     {
       ...SHARED,
+      title: 'Failing clients',
+      question: 'Which client fails, and why?',
+      description: 'Failed requests in the last 20 s.',
+      unit: 'count',
+      alerts: ['ShardglassClientRejected', 'ShardglassClientFailing'],
+      queries: [
+        {
+          expr: sumBy('token, cause', selected('client_recent_failures')),
+          legend: '{{token}}: {{cause}}',
+          emptyWhile: 'no request fails',
+        },
+      ],
+    },
+    {
+      ...SHARED,
+      title: 'Bytes by client',
+      question: 'Which client moves the data?',
+      description: 'Bodies of requests and responses, with the events of watches.',
+      unit: 'bytesPerSecond',
+      queries: [
+        {
+          expr: topOf('token', sumBy('token', selected('client_throughput_bytes'))),
+          legend: '{{token}}',
+        },
+      ],
+    },
+    {
+      ...SHARED,
+      title: 'Watch lag by client',
+      question: 'Which watcher falls behind?',
+      description: 'The age of the oldest change that a watch has not read.',
+      unit: 'seconds',
+      alerts: ['ShardglassWatchBehind'],
+      queries: [
+        {
+          expr: `max by (token) (${selected('client_watch_lag_seconds')})`,
+          legend: '{{token}}',
+          emptyWhile: 'every watch keeps up',
+        },
+      ],
+    },
+    {
+      ...SHARED,
+      title: 'Cut-offs and lost locks',
+      question: 'Which client was too slow?',
+      description:
+        'Watches and responses that were cut off, and locks that were lost, in the last 20 s.',
+      unit: 'count',
+      alerts: ['ShardglassClientDropped'],
+      queries: [
+        {
+          expr: sumBy('token, cause', selected('client_recent_drops')),
+          legend: '{{token}}: {{cause}}',
+          emptyWhile: 'every client keeps up',
+        },
+      ],
+    },
+    {
+      ...SHARED,
       title: 'Tokens that expire soon',
       question: 'Which token must be replaced?',
       description: 'The time left for long-lived tokens that expire within 14 days.',

@@ -2,22 +2,39 @@
 // request in each period, and a rate is the growth since the oldest copy within the window. So a
 // request allocates nothing, and an idle client costs no time.
 
+import { assert } from '../../base/assert.ts'
 import { Histogram, LATENCY_SECONDS } from '../../base/histogram.ts'
 import {
   CLIENT_WINDOW_SECONDS,
+  type ClientFailure,
   type ClientRates,
   type ClientRefusal,
   type ClientRow,
+  FAILURE_WINDOW_SECONDS,
   ratesOf,
+  STREAK,
 } from './client-report.ts'
+import { classOf, type Ending } from './endings.ts'
 
 const PERIODS = 5
 const PERIOD_MS = (1000 * CLIENT_WINDOW_SECONDS) / PERIODS
+const FAILURE_PERIODS = (1000 * FAILURE_WINDOW_SECONDS) / PERIOD_MS
 
 type Checkpoint = {
   readonly period: number
   readonly totals: ClientRates
   readonly latency: readonly number[]
+  /** The failures within the period. */
+  causes: Map<Ending, number> | null
+}
+
+/** A client's requests and failures within FAILURE_WINDOW_SECONDS. */
+export type RecentCalls = {
+  readonly name: string
+  readonly requests: number
+  readonly causes: ReadonlyMap<Ending, number>
+  /** Seconds since the first and the last failure of the current streak. */
+  readonly ages: { readonly first: number; readonly last: number } | null
 }
 
 /** Times are ms of `performance.now()`. */
@@ -27,6 +44,11 @@ export class ClientCounters {
   watches = 0
   usedAt: number | null = null
   lastRefusal: ClientRefusal | null = null
+  lastFailure: ClientFailure | null = null
+  /** The open streams of key watches. */
+  readonly subscriptions = new Set<{ readonly behindMs: number }>()
+  private streakAt = 0
+  private failedAt = Number.NEGATIVE_INFINITY
   /** The latest period in which anything was counted. */
   period = -1
   private readonly checkpoints: Checkpoint[] = []
@@ -36,8 +58,51 @@ export class ClientCounters {
     const period = Math.floor(nowMs / PERIOD_MS)
     if (period <= this.period) return
     this.period = period
-    this.checkpoints.push({ period, totals: { ...this.totals }, latency: [...this.latency.counts] })
-    if (this.checkpoints.length > PERIODS) this.checkpoints.shift()
+    this.checkpoints.push({
+      period,
+      totals: { ...this.totals },
+      latency: [...this.latency.counts],
+      causes: null,
+    })
+    if (this.checkpoints.length > FAILURE_PERIODS) this.checkpoints.shift()
+  }
+
+  /** Adds failures to the recent calls. Call `advance` first. */
+  addRecent(cause: Ending, count: number, nowMs: number): void {
+    const current = this.checkpoints.at(-1)
+    assert(current !== undefined, 'a period has begun')
+    current.causes ??= new Map()
+    current.causes.set(cause, (current.causes.get(cause) ?? 0) + count)
+    if (classOf(cause) === 'dropped') return
+    if (!this.isInStreak(nowMs)) this.streakAt = nowMs
+    this.failedAt = nowMs
+  }
+
+  get keepsFailing(): boolean {
+    return this.failedAt - this.streakAt >= 1000 * STREAK.secondsMin
+  }
+
+  get watchLagSeconds(): number {
+    let most = 0
+    for (const { behindMs } of this.subscriptions) most = Math.max(most, behindMs)
+    return Math.round(most) / 1000
+  }
+
+  /** Null if the client has been idle. */
+  recent(name: string, nowMs: number): RecentCalls | null {
+    const first = firstPeriodAt(nowMs, FAILURE_PERIODS)
+    if (this.period < first && !this.isInStreak(nowMs)) return null
+    const periods = this.checkpoints.filter(({ period }) => period >= first)
+    const causes = new Map<Ending, number>()
+    for (const [cause, count] of periods.flatMap(one => [...(one.causes ?? [])]))
+      causes.set(cause, (causes.get(cause) ?? 0) + count)
+    const requests = this.totals.requests - (periods[0] ?? this).totals.requests
+    const ages = { first: (nowMs - this.streakAt) / 1000, last: (nowMs - this.failedAt) / 1000 }
+    return { name, requests, causes, ages: this.isInStreak(nowMs) ? ages : null }
+  }
+
+  private isInStreak(nowMs: number): boolean {
+    return nowMs - this.failedAt < 1000 * STREAK.gapSeconds
   }
 
   /** Counts bytes of a streamed response. */
@@ -52,11 +117,11 @@ export class ClientCounters {
   }
 
   isActive(nowMs: number): boolean {
-    return this.period >= firstPeriodAt(nowMs)
+    return this.period >= firstPeriodAt(nowMs) || this.watchLagSeconds > 0
   }
 
   row(name: string, nowMs: number): ClientRow {
-    const { totals, watches, lastRefusal } = this
+    const { totals, watches, lastRefusal, lastFailure, watchLagSeconds } = this
     const first = firstPeriodAt(nowMs)
     const seconds = (nowMs - first * PERIOD_MS) / 1000
     const start = this.checkpoints.find(({ period }) => period >= first)
@@ -70,10 +135,12 @@ export class ClientCounters {
       watches,
       lastUsedAt: usedAt === null ? null : Math.round(Date.now() - nowMs + usedAt),
       lastRefusal,
+      lastFailure,
+      watchLagSeconds,
     }
   }
 }
 
-function firstPeriodAt(nowMs: number): number {
-  return Math.floor(nowMs / PERIOD_MS) - PERIODS + 1
+function firstPeriodAt(nowMs: number, periods: number = PERIODS): number {
+  return Math.floor(nowMs / PERIOD_MS) - periods + 1
 }

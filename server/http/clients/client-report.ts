@@ -4,6 +4,12 @@ import { LATENCY_SECONDS } from '../../base/histogram.ts'
 
 /** Rates and latencies cover at most this long. */
 export const CLIENT_WINDOW_SECONDS = 10
+/** Counts of failures cover at most this long, so that they include a client that calls rarely. */
+export const FAILURE_WINDOW_SECONDS = 20
+/** Failures form a streak until they pause for `gapSeconds`. A shorter one than `secondsMin` is a burst. */
+export const STREAK = { secondsMin: 5, gapSeconds: 60 } as const
+/** A watch is behind once a change has waited this long for its client. */
+export const WATCH_BEHIND_SECONDS = 10
 export const CLIENT_LIMIT = 100
 export const CLIENT_LIMIT_MAX = 2_000
 
@@ -17,7 +23,11 @@ export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 
 /** `requests` includes the `refused` ones, and the `errors`, which the cluster failed to serve. */
 export const CLIENT_RATES = ['requests', 'refused', 'errors', 'bytesIn', 'bytesOut'] as const
-export type ClientRates = Record<(typeof CLIENT_RATES)[number], number>
+/** `otherFailures` are of the classes `rejected`, `unserved` and `dropped` (endings.ts). */
+export type ClientRates = Record<(typeof CLIENT_RATES)[number] | 'otherFailures', number>
+
+/** `at` is in ms since 1970, and `cause` names a row of endings.ts. */
+export type ClientFailure = { readonly at: number; readonly cause: string; readonly op: string }
 
 /** Times are ms since 1970. */
 export type ClientRefusal = {
@@ -38,6 +48,20 @@ export type ClientRow = Readonly<ClientRates> & {
   /** When a request with the token was last accepted, in ms since 1970. */
   readonly lastUsedAt: number | null
   readonly lastRefusal: ClientRefusal | null
+  /** The latest failure other than a refusal. */
+  readonly lastFailure: ClientFailure | null
+  /** How far the slowest watch is behind. */
+  readonly watchLagSeconds: number
+}
+
+/** The bytes per second of the clients together, in and out. */
+export function bytesOf(rows: readonly ClientRates[]): number {
+  return rows.reduce((sum, row) => sum + row.bytesIn + row.bytesOut, 0)
+}
+
+/** All failures per second, except for refusals. */
+export function failuresOf({ errors, otherFailures }: ClientRates): number {
+  return errors + otherFailures
 }
 
 export const CLIENT_ORDERS = [...CLIENT_RATES, 'p99', 'watches', 'lastUsedAt', 'name'] as const
@@ -45,8 +69,10 @@ export type ClientOrder = (typeof CLIENT_ORDERS)[number]
 
 /** Sorts by name, or with the highest value first. */
 export function sortClients(rows: readonly ClientRow[], order: ClientOrder): readonly ClientRow[] {
-  const scoreOf = (row: ClientRow): number =>
-    order === 'name' ? 0 : ((order === 'p99' ? latencyOf(row, 0.99) : row[order]) ?? 0)
+  const scoreOf = (row: ClientRow): number => {
+    if (order === 'errors') return failuresOf(row)
+    return order === 'name' ? 0 : ((order === 'p99' ? latencyOf(row, 0.99) : row[order]) ?? 0)
+  }
   return rows
     .map(row => ({ row, score: scoreOf(row) }))
     .sort((one, other) => other.score - one.score || (one.row.name < other.row.name ? -1 : 1))
@@ -73,6 +99,7 @@ export function sumClients(name: string, rows: readonly ClientRow[]): ClientRow 
   const sum = (read: (row: ClientRow) => number): number =>
     rows.reduce((total, row) => total + read(row), 0)
   const refusals = rows.flatMap(({ lastRefusal }) => lastRefusal ?? [])
+  const failures = rows.flatMap(({ lastFailure }) => lastFailure ?? [])
   return {
     name,
     ...ratesOf(rate => sum(row => row[rate])),
@@ -80,6 +107,8 @@ export function sumClients(name: string, rows: readonly ClientRow[]): ClientRow 
     watches: sum(row => row.watches),
     lastUsedAt: rows.reduce((last, row) => Math.max(last, row.lastUsedAt ?? 0), 0) || null,
     lastRefusal: refusals.sort((one, other) => other.at - one.at)[0] ?? null,
+    lastFailure: failures.sort((one, other) => other.at - one.at)[0] ?? null,
+    watchLagSeconds: rows.reduce((most, row) => Math.max(most, row.watchLagSeconds), 0),
   }
 }
 
@@ -88,6 +117,7 @@ export function ratesOf(read: (rate: keyof ClientRates) => number): ClientRates 
     requests: read('requests'),
     refused: read('refused'),
     errors: read('errors'),
+    otherFailures: read('otherFailures'),
     bytesIn: read('bytesIn'),
     bytesOut: read('bytesOut'),
   }

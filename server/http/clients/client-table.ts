@@ -4,8 +4,9 @@
 
 import { type TokenEntry, tokenState } from '../../base/tokens.ts'
 import { type Caller, DASHBOARD_GRANT, type Grant, PEER_GRANT } from '../gate/auth.ts'
-import { ClientCounters } from './client-counters.ts'
+import { ClientCounters, type RecentCalls } from './client-counters.ts'
 import { type ClientRefusal, type ClientRow, UNKNOWN_CLIENT } from './client-report.ts'
+import { classOf, type Ending } from './endings.ts'
 
 /** More than the valid tokens of a cluster and a tokens file. The longest idle name makes room. */
 export const CLIENTS_MAX = 4_096
@@ -20,17 +21,45 @@ export type RefusedRequest = Pick<Caller, 'authorization' | 'remoteAddress'> & {
   readonly op: string
 }
 
+/** Who made a request. `grant` is null without a valid token. */
+export type Sender = { readonly grant: Pick<Grant, 'name'> | null; readonly op: string }
+
 export class ClientTable {
   /** When counting began, in ms since 1970. */
   readonly since = Date.now()
   tokens: KnownTokens | null = null
   onRefusal: ((name: string, refusal: ClientRefusal, count: number) => void) | null = null
+  onFailure: ((name: string, cause: Ending, client: ClientCounters) => void) | null = null
+  /** The failures of all known tokens since the start. */
+  readonly failures = new Map<Ending, number>()
   private readonly byName = new Map<string, ClientCounters>()
+  private readonly servesKeys: boolean
+
+  /**
+   * Of a shardmaster's requests, only refusals are among the recent calls. An operator's rejected
+   * change is no failing application, and the queries between a Clerk's retries are no successes.
+   */
+  constructor(servesKeys = true) {
+    this.servesKeys = servesKeys
+  }
 
   /** Null on public routes, and for the cluster's own processes. */
-  of(grant: Grant | null): ClientCounters | null {
+  of(grant: Sender['grant']): ClientCounters | null {
     if (!grant || grant === PEER_GRANT || grant === DASHBOARD_GRANT) return null
     return this.named(grant.name)
+  }
+
+  /** Counts an ending if it is a failure. The request itself is counted with its response. */
+  note({ grant, op }: Sender, cause: Ending, count = 1, nowMs = performance.now()): void {
+    const kind = classOf(cause)
+    const client = kind === 'expected' ? null : this.of(grant)
+    if (grant === null || client === null || count === 0) return
+    client.advance(nowMs)
+    this.addFailures(client, cause, count, nowMs)
+    if (kind === 'refused') return
+    client.totals[kind === 'failed' ? 'errors' : 'otherFailures'] += count
+    client.lastFailure = { at: Date.now(), cause, op }
+    this.onFailure?.(grant.name, cause, client)
   }
 
   /** Counts a 403 if `isForbidden`, and otherwise a 401 or 429. */
@@ -47,6 +76,8 @@ export class ClientTable {
     client.advance(nowMs)
     client.totals.requests += 1
     client.totals.refused += 1
+    if (entry !== undefined)
+      this.addFailures(client, isForbidden ? 'forbidden' : 'unauthorized', 1, nowMs)
     const endedAt = hasEnded ? (entry?.revoked?.at ?? entry?.expiresAt ?? null) : null
     const reason = state === 'valid' ? 'forbidden' : state
     client.lastRefusal = { at, reason, endedAt, op, address }
@@ -63,10 +94,24 @@ export class ClientTable {
     return active.map(([name, client]) => client.row(name, nowMs))
   }
 
+  /** The recent calls of the known tokens. */
+  recent(nowMs = performance.now()): readonly RecentCalls[] {
+    return [...this.byName].flatMap(([name, client]) => {
+      const calls = name === UNKNOWN_CLIENT ? null : client.recent(name, nowMs)
+      if (calls === null) return []
+      return this.servesKeys ? calls : { ...calls, requests: 0 }
+    })
+  }
+
   /** The bytes of all request and response bodies of a client. */
   bytesOf(name: string): number {
     const { bytesIn = 0, bytesOut = 0 } = this.byName.get(name)?.totals ?? {}
     return bytesIn + bytesOut
+  }
+
+  private addFailures(client: ClientCounters, cause: Ending, count: number, nowMs: number): void {
+    this.failures.set(cause, (this.failures.get(cause) ?? 0) + count)
+    if (this.servesKeys || classOf(cause) === 'refused') client.addRecent(cause, count, nowMs)
   }
 
   private named(name: string): ClientCounters {

@@ -7,7 +7,7 @@
 
 import type { Socket } from 'node:net'
 import type { HttpApp, Router } from '../app.ts'
-import type { ExchangeShared } from '../exchange.ts'
+import type { Exchange, ExchangeShared } from '../exchange.ts'
 import type { Body } from '../responses/body.ts'
 import { sendBody } from '../responses/sender.ts'
 import { Intake } from './intake.ts'
@@ -149,11 +149,11 @@ class PlainConnection implements PlainChannel {
     this.onSent()
   }
 
-  sendLarge(head: string, body: string | Uint8Array | Body): void {
+  sendLarge(head: string, body: string | Uint8Array | Body, exchange: Exchange): void {
     const { socket } = this
     if (!socket.writable) return
     socket.write(head, 'latin1')
-    sendBody(socket, body, this.shared).then(
+    sendBody(socket, body, this.shared, exchange).then(
       () => socket.writable && this.onSent(),
       error => socket.destroy(error),
     )

@@ -41,7 +41,7 @@ export interface PlainChannel {
   sendSoon(text: string): void
   send(head: string, body: string | Uint8Array): void
   /** Sends a body in chunks, as fast as the client reads. */
-  sendLarge(head: string, body: string | Uint8Array | Body): void
+  sendLarge(head: string, body: string | Uint8Array | Body, exchange: Exchange): void
 }
 
 /** Returns null if Node must parse the request. `known` is an earlier head, reused if identical. */
@@ -145,6 +145,10 @@ export class PlainExchange extends Exchange {
     return this.channel.socket.remoteAddress ?? ''
   }
 
+  get isClientGone(): boolean {
+    return !this.channel.socket.writable
+  }
+
   header(name: string): string | undefined {
     return this.head.fields.get(name)
   }
@@ -167,7 +171,7 @@ export class PlainExchange extends Exchange {
     // On an API port the exchange has moved to a replica, but the connection is the port's.
     const head = headOf(response, length, this.channel.shared.isClosing)
     if (body === null) this.channel.sendSoon(head)
-    else if (body instanceof Body || length > CHUNK_BYTES) this.channel.sendLarge(head, body)
+    else if (body instanceof Body || length > CHUNK_BYTES) this.channel.sendLarge(head, body, this)
     else if (length > PLAIN_TEXT_BYTES_MAX) this.channel.send(head, body)
     else if (typeof body !== 'string') this.channel.sendSoon(head + textOf(body))
     // ASCII needs no encoding. That keeps the refusals of an overloaded node cheap.

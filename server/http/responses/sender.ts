@@ -2,7 +2,7 @@
 // under TLS as a copy for each connection, so only one chunk is written ahead.
 
 import type { Writable } from 'node:stream'
-import type { ExchangeShared } from '../exchange.ts'
+import type { Exchange, ExchangeShared } from '../exchange.ts'
 import { Body, CHUNK_BYTES } from './body.ts'
 
 type Shared = Pick<ExchangeShared, 'traffic' | 'responseTimeoutMs'>
@@ -12,11 +12,12 @@ export async function sendBody(
   sink: Writable,
   content: string | Uint8Array | Body,
   shared: Shared,
+  exchange?: Exchange,
 ): Promise<void> {
   const budget = shared.traffic.responses
   const startedAt = performance.now()
   if (typeof content === 'string' && content.length <= CHUNK_BYTES) {
-    return sink.write(content) ? undefined : drained(sink, startedAt, shared)
+    return sink.write(content) ? undefined : drained(sink, startedAt, shared, exchange)
   }
   const body = content instanceof Body ? content : new Body([bytesOf(content)])
   const turn = () => new Promise<void>(resolve => budget.chunks.run(resolve))
@@ -25,7 +26,7 @@ export async function sendBody(
     await turn()
     for (const chunk of body.chunks()) {
       if (sink.destroyed || sink.writableEnded) return
-      if (!sink.write(chunk)) await drained(sink, startedAt, shared)
+      if (!sink.write(chunk)) await drained(sink, startedAt, shared, exchange)
       await turn()
     }
   } finally {
@@ -38,7 +39,12 @@ function bytesOf(content: string | Uint8Array): Uint8Array {
 }
 
 /** Waits for the client to read. Closes the connection if it does not, or the budget needs room. */
-function drained(sink: Writable, startedAt: number, shared: Shared): Promise<void> {
+function drained(
+  sink: Writable,
+  startedAt: number,
+  shared: Shared,
+  exchange?: Exchange,
+): Promise<void> {
   const { blocked } = shared.traffic.responses
   return new Promise(resolve => {
     const end = (): void => {
@@ -48,6 +54,7 @@ function drained(sink: Writable, startedAt: number, shared: Shared): Promise<voi
       resolve()
     }
     const close = (): void => {
+      exchange?.note('unread')
       sink.destroy()
       end()
     }

@@ -29,7 +29,7 @@ import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { withinBudget } from '../responses/reservation.ts'
 import { contentHeaders, type Route } from '../route.ts'
-import { type BatchOpName, codeOfBatch, FAILURES } from '../traffic.ts'
+import { type BatchOpName, codeOfBatch } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
 import {
   BATCH_OPERATION,
@@ -111,11 +111,10 @@ async function handleBatch(
 
 /** Notes the outcomes for the client's counters, and returns the code under which the batch counts. */
 function countOutcomes(exchange: Exchange, batch: BatchRun): Pick<HttpResponse, 'problem'> {
-  exchange.failedOperations = 0
+  exchange.operationProblems = batch.problems
   for (const { code } of batch.problems) {
     // The client sends a redirected operation again, to a node that counts it.
     if (code === 'wrong-group') exchange.operations -= 1
-    else if (FAILURES.includes(code)) exchange.failedOperations += 1
   }
   const code = codeOfBatch(batch.codes)
   return code === undefined ? {} : { problem: code }

@@ -87,7 +87,13 @@ export class Watches {
   open(exchange: Exchange, cursor: string): HttpResponse | Problem {
     const watched = watchedBy(this.options, exchange, cursor)
     if (isProblem(watched)) return watched
-    const sources = { ...this.sourcesOf(watched), open: this.options.traffic.watches }
+    const { watches, clients } = this.options.traffic
+    const sources: WatchSources = {
+      ...this.sourcesOf(exchange, watched),
+      open: watches,
+      ofClient: clients.of(exchange.grant)?.subscriptions,
+      onTrouble: ending => exchange.note(ending),
+    }
     const events = (signal: AbortSignal) => keyEvents(sources, watched, signal)
     return { status: 200, headers: STREAM_HEADERS, body: { events } }
   }
@@ -100,7 +106,7 @@ export class Watches {
     const watched = watchedBy(this.options, exchange, cursor)
     if (isProblem(watched)) return watched
     return exchange.wait(signal => {
-      const sources = this.sourcesOf(watched)
+      const sources = this.sourcesOf(exchange, watched)
       this.linger(shardToFollow(sources, watched))
       return readChanges(sources, watched, { ...routing, waitMs, signal })
     })
@@ -113,7 +119,7 @@ export class Watches {
     return new KeyListener(this.feed, key, shard, signal)
   }
 
-  private sourcesOf({ prefix, isExact }: Watched): WatchSources {
+  private sourcesOf(exchange: Exchange, { prefix, isExact }: Watched): WatchSources {
     const { options, feed } = this
     const { watchResets } = options.traffic
     const shardOf = (key: ByteString): number => options.describe(key).shard
@@ -128,7 +134,10 @@ export class Watches {
         ),
       permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
       hasOldNodes: () => this.hasOldNodes(),
-      onReset: reason => watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1),
+      onReset: reason => {
+        watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1)
+        exchange.note(`watch-${reason}`)
+      },
     }
   }
 

@@ -27,6 +27,10 @@ export type WatchSources = ListingSources & {
   readonly onReset: (reason: ResetReason) => void
   /** The set of open watches, read by metrics. */
   readonly open?: Set<Pick<Subscription, 'backlog'>>
+  /** The open watches of the same token. */
+  readonly ofClient?: Set<Pick<Subscription, 'behindMs'>> | undefined
+  /** A page has no such listener, because its response reports the trouble. */
+  readonly onTrouble?: (ending: 'watch-stalled' | 'watch-isolated') => void
   readonly heartbeatMs?: number
   readonly cutOffMs?: number
   readonly tickMs?: number
@@ -102,7 +106,7 @@ class Watch {
   }
 
   async *events(signal: AbortSignal): AsyncGenerator<WatchOutput> {
-    const { feed, shardOf, onReset, open } = this.sources
+    const { feed, shardOf, onReset, open, ofClient } = this.sources
     const { prefix, isExact, after, hasListing, ping } = this.watched
     // Send something at once, so that the client and any proxies see that the stream is open.
     yield `retry: 1000\n: changes\n\n${ping}`
@@ -112,6 +116,7 @@ class Watch {
       const subscription = new Subscription(feed, prefix, isExact ? shardOf(prefix) : null)
       this.subscription = subscription
       open?.add(subscription)
+      ofClient?.add(subscription)
       try {
         const origin = this.begin(subscription, reason === null ? after : null)
         if (reason !== null) {
@@ -132,19 +137,24 @@ class Watch {
       } finally {
         subscription.end()
         open?.delete(subscription)
+        ofClient?.delete(subscription)
       }
     }
   }
 
   onTick(): WatchOutput | null {
-    const { feed, cutOffMs = CUT_OFF_MS } = this.sources
+    const { feed, onTrouble, cutOffMs = CUT_OFF_MS } = this.sources
     const { ping } = this.watched
     if (this.subscription === null) return ping
-    if (feed.msSinceReply > cutOffMs) return null
+    if (feed.msSinceReply > cutOffMs) {
+      onTrouble?.('watch-isolated')
+      return null
+    }
     const detail = stallOf(this.subscription) ?? this.listing?.problem ?? null
     if (detail !== null) {
       this.isCurrentDue = true
       const isDue = this.stalledTicks++ % STALLED_TICKS === 0
+      if (isDue) onTrouble?.('watch-stalled')
       return isDue ? [{ name: 'stalled', data: { detail }, cursor: null }] : ping
     }
     this.stalledTicks = 0
@@ -188,7 +198,9 @@ class Watch {
       const isAdvanced = !isCurrent && Number.isFinite(currentAt) && subscription.passed > passed
       passed = subscription.passed
       if (changes.length > 0) {
+        subscription.onSending()
         yield [{ name: 'changes', changes, cursor }, ...current]
+        subscription.onSent()
         await subscription.accumulate()
       } else if (isAdvanced) yield [{ name: 'advanced', data: {}, cursor }]
       else yield isCurrent ? current : ''

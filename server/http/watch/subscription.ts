@@ -5,6 +5,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
+import { WATCH_BEHIND_SECONDS } from '../clients/client-report.ts'
 import type { WatchBacklog } from '../traffic.ts'
 import { CatchUp, type CatchUpClient } from './catch-up.ts'
 import type { ClusterFeed } from './cluster-feed.ts'
@@ -40,6 +41,8 @@ export class Subscription implements Listener, CatchUpClient {
   private fedBytes = 0
   /** When the oldest waiting change was buffered, ms. */
   private bufferedAt = 0
+  /** `bufferedAt` of the changes that are being written to the client. */
+  private sendingSince: number | null = null
   private failure: Error | null = null
   private catchUp: CatchUp | null = null
   /** shard → version, for shards in which the client is ahead of the feed. */
@@ -94,7 +97,23 @@ export class Subscription implements Listener, CatchUpClient {
     const lagMs = bytes === 0 ? 0 : performance.now() - this.bufferedAt
     if (this.stalledShards > 0) return { state: 'stalled', bytes, lagMs }
     const isLive = failure === null && this.lastKey === null && this.isLive
-    return { state: isLive ? 'live' : 'catching-up', bytes, lagMs }
+    const isBehind = this.behindMs > 1000 * WATCH_BEHIND_SECONDS
+    return { state: isLive && !isBehind ? 'live' : 'catching-up', bytes, lagMs }
+  }
+
+  /** The age of the oldest change that the client's connection has not accepted. */
+  get behindMs(): number {
+    const since = this.sendingSince ?? (this.bytes === 0 ? null : this.bufferedAt)
+    return since === null ? 0 : performance.now() - since
+  }
+
+  /** Call it right after `take`. The taken changes count towards `behindMs` until `onSent`. */
+  onSending(): void {
+    this.sendingSince = this.bufferedAt
+  }
+
+  onSent(): void {
+    this.sendingSince = null
   }
 
   get stalledShards(): number {

@@ -5,6 +5,7 @@
 import * as z from 'zod'
 import { textOf } from '../../base/bytes.ts'
 import {
+  bytesOf,
   CLIENT_LIMIT,
   CLIENT_LIMIT_MAX,
   CLIENT_ORDERS,
@@ -110,6 +111,7 @@ function listClients(table: ClientTable, { query }: Exchange): HttpResponse | Pr
   return jsonResponse({
     since: table.since,
     requests: all.reduce((sum, row) => sum + row.requests, 0),
+    bytes: bytesOf(all),
     hasMore: rows.length > limit,
     clients: sortClients(rows, order).slice(0, limit),
   })

@@ -12,6 +12,9 @@ const client = z.object({
   requests: rate.describe('per second; each operation of a batch counts'),
   refused: rate,
   errors: rate,
+  otherFailures: rate.default(0).describe('per second: rejected, unserved or dropped'),
+  lastFailure: z.object({ at: time, cause: z.string(), op: z.string() }).nullable().default(null),
+  watchLagSeconds: z.number().default(0),
   bytesIn: rate,
   bytesOut: rate,
   latency: z.array(rate).describe('in buckets up to 0.25 ms, 0.5 ms, … 4.096 s, and above'),
@@ -31,6 +34,7 @@ const client = z.object({
 export const CLIENTS_BODY = z.object({
   since,
   requests: rate.describe('per second, of all clients, whether listed or not'),
+  bytes: rate.optional().describe('per second, in and out, of all clients'),
   hasMore: z.boolean(),
   clients: z.array(client),
 })

@@ -16,6 +16,8 @@ import { byUrgency, ELECTION_NAME, type LockRow, STUCK_LOCK } from './lock-repor
 /** The bound on holders, and that on waiters. At the bound, the half renewed longest ago is dropped. */
 export const LEASES_MAX = 10_000
 const WAITERS_NAMED_MAX = 10
+/** A holder's loss goes unnoticed once so many later holders have let the same lock expire. */
+const UNRELEASED_MAX = 4
 
 type KeyWrite = Pick<WriteRequest, 'key' | 'write' | 'condition'>
 
@@ -28,9 +30,13 @@ type Lease = {
   readonly isAgeExact: boolean
   renewedAt: number | null
   expiresAt: number
+  /** The versions of the key's latest holders that have not released it, oldest first. */
+  readonly unreleased: number[]
 }
 
 export class LockActivity {
+  /** Called with a token's name when it renews or releases a lock that has expired. */
+  onLost: ((token: string) => void) | null = null
   /** A released lock stays as an expired lease, which tells when its queue last moved. */
   private readonly holders = new Map<ByteString, Lease>()
   private readonly waiters = new Map<ByteString, Lease>()
@@ -91,10 +97,12 @@ export class LockActivity {
   }
 
   private onReply(
-    { key, write }: KeyWrite,
+    { key, write, condition }: KeyWrite,
     reply: ShardkvReply | null | undefined,
     requester?: Requester,
   ): void {
+    const isMissed = reply?.type === 'conditionFailed' || reply?.type === 'noSuchKey'
+    if (isMissed && condition.type === 'ifVersion') this.onMissed(key, condition.version, requester)
     // A replayed reply describes the past.
     if (reply?.type !== 'ok' || reply.isReplayed === true) return
     const now = this.nowMs()
@@ -103,6 +111,8 @@ export class LockActivity {
     const known = leases.get(isWaiter ? key : idOf(key))
     const expiresAt = now + ttlOf(write)
     if (write.op === 'delete' || known?.version === reply.version) {
+      if (write.op === 'delete' && known?.unreleased.at(-1) === known?.version)
+        known?.unreleased.pop()
       if (known !== undefined) Object.assign(known, { renewedAt: now, expiresAt })
       return
     }
@@ -118,7 +128,20 @@ export class LockActivity {
       isAgeExact: isNew,
       renewedAt: isNew ? null : now,
       expiresAt,
+      // A renewal at another version means that the key was rewritten, and has not expired.
+      unreleased: [
+        ...(known?.unreleased.filter(one => one !== known.version || isNew) ?? []),
+        reply.version,
+      ].slice(-UNRELEASED_MAX),
     })
+  }
+
+  private onMissed(key: ByteString, version: number, requester?: Requester): void {
+    const lease = this.holders.get(idOf(key))
+    if (lease === undefined || !lease.unreleased.includes(version)) return
+    if (lease.version === version && lease.expiresAt > this.nowMs()) return
+    lease.unreleased.splice(lease.unreleased.indexOf(version), 1)
+    if (requester?.tokenName) this.onLost?.(requester.tokenName)
   }
 
   /** A lock's id → its waiters, the longest waiting first. Drops the entries that have ended. */

@@ -1,23 +1,28 @@
 // The sources of families-clients.ts.
 
 import { type TokenEntry, tokenState } from '../../base/tokens.ts'
+import type { RecentCalls } from '../../http/clients/client-counters.ts'
 import {
   type ClientRow,
+  failuresOf,
   latencyOf,
   OTHER_CLIENTS,
   UNKNOWN_CLIENT,
 } from '../../http/clients/client-report.ts'
 import type { ClientTable } from '../../http/clients/client-table.ts'
+import { classOf, type Ending } from '../../http/clients/endings.ts'
 import type { LockActivity } from '../clients/lock-activity.ts'
 import { topBy } from '../keys/key-report.ts'
 import {
+  CAUSE_SERIES_MAX,
   type CLIENT_FAMILIES,
+  COMPARED_TOKENS_MAX,
   EXPIRY_WARNING_DAYS,
   type LOCK_FAMILIES,
   SHORT_LIVED_DAYS,
   TOKEN_SERIES_MAX,
 } from './families-clients.ts'
-import { cachedFor, type Sample, type SourcesOf } from './metric-sources.ts'
+import { by, cachedFor, type Sample, type SourcesOf } from './metric-sources.ts'
 
 /** How long a reading is cached, so that all metrics of one scrape share it. */
 const READING_MS = 50
@@ -38,7 +43,13 @@ export function clientSources(table: ClientTable): SourcesOf<keyof typeof CLIENT
   }
   const accepted: Score = row => row.requests - row.refused
   const refused: Score = row => row.refused
+  const lag: Score = row => row.watchLagSeconds
   return {
+    ...recentSources(table),
+    client_failures_total: () => by('cause', [...table.failures]),
+    client_failures_per_second: () => withRest(failuresOf),
+    client_watch_lag_seconds: () => samplesOf(top(lag), lag),
+    client_throughput_bytes: () => withRest(row => row.bytesIn + row.bytesOut),
     client_requests_per_second: () => withRest(accepted),
     client_errors_per_second: () => withRest(row => row.errors),
     client_refusals_per_second: () =>
@@ -59,6 +70,54 @@ export function clientSources(table: ClientTable): SourcesOf<keyof typeof CLIENT
         secondsOf(entry.expiresAt),
       ),
   }
+}
+
+type Causes = readonly (readonly [Ending, number])[]
+type Tally = RecentCalls & { readonly failures: Causes; readonly drops: Causes }
+
+function recentSources(
+  table: ClientTable,
+): SourcesOf<`client_recent_${'failures' | 'requests' | 'drops'}` | 'client_failure_age_seconds'> {
+  const all = cachedFor(READING_MS, () => table.recent().map(tallyOf))
+  // Ranked by share, so that the stray failures of busy tokens cannot displace a quiet one.
+  const urgency = ({ ages, failures, requests }: Tally): number =>
+    ages === null ? 0 : 1 + totalOf(failures) / (requests + 1)
+  const failing = (): readonly Tally[] => topBy(all(), urgency, TOKEN_SERIES_MAX)
+  return {
+    client_recent_failures: () => failing().flatMap(one => causeSamples(one.name, one.failures)),
+    client_recent_requests: () => {
+      const busiest = topBy(all(), one => one.requests, COMPARED_TOKENS_MAX)
+      const byName = new Map([...failing(), ...busiest].map(one => [one.name, one]))
+      return samplesOf([...byName.values()].slice(0, COMPARED_TOKENS_MAX), one => one.requests)
+    },
+    client_failure_age_seconds: () =>
+      failing().flatMap(({ name: token, ages }) =>
+        Object.entries<number>(ages ?? {}).map(([edge, value]) => ({
+          labels: { token, edge },
+          value,
+        })),
+      ),
+    client_recent_drops: () =>
+      topBy(all(), one => totalOf(one.drops), TOKEN_SERIES_MAX).flatMap(one =>
+        causeSamples(one.name, one.drops),
+      ),
+  }
+}
+
+function tallyOf(calls: RecentCalls): Tally {
+  const failures = [...calls.causes].filter(([cause]) => classOf(cause) !== 'dropped')
+  const drops = [...calls.causes].filter(([cause]) => classOf(cause) === 'dropped')
+  // A watch can fail long after its request was counted.
+  return { ...calls, failures, drops, requests: Math.max(calls.requests, totalOf(failures)) }
+}
+
+function totalOf(causes: Causes): number {
+  return causes.reduce((sum, [, count]) => sum + count, 0)
+}
+
+function causeSamples(token: string, causes: Causes): readonly Sample[] {
+  const main = topBy(causes, ([, count]) => count, CAUSE_SERIES_MAX)
+  return main.map(([cause, value]) => ({ labels: { token, cause }, value }))
 }
 
 export function lockSources(locks: LockActivity): SourcesOf<keyof typeof LOCK_FAMILIES> {

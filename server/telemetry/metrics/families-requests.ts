@@ -1,14 +1,7 @@
 // Metrics of the requests to a node's HTTP API, and their outcomes.
 
-import {
-  BATCH_OPS,
-  FAILURES,
-  GROUP_OPS,
-  isTimed,
-  REFUSALS,
-  REQUEST_OPS,
-  RESPONSE_CODES,
-} from '../../http/traffic.ts'
+import { endingsOf } from '../../http/clients/endings.ts'
+import { BATCH_OPS, GROUP_OPS, isTimed, REQUEST_OPS, RESPONSE_CODES } from '../../http/traffic.ts'
 import {
   counter,
   GROUPS,
@@ -21,8 +14,8 @@ import {
   withZeros,
 } from './metric-family.ts'
 
-export const FAILURE_CODES: readonly string[] = FAILURES
-export const REFUSAL_CODES: readonly string[] = REFUSALS
+export const FAILURE_CODES: readonly string[] = endingsOf('failed')
+export const REFUSAL_CODES: readonly string[] = endingsOf('refused')
 
 const ON_MASTERS = [
   'config',

@@ -91,3 +91,13 @@ export const EXIT_MEANINGS = {
   refused: 'Refused: token, conflict, unknown group, or a value that is too large.',
   unwritten: 'The result could not be written to standard output.',
 }
+
+export const CLASS_MEANINGS = {
+  expected: 'An answer that a correct application gets from a healthy cluster.',
+  refused: 'The token does not allow the request.',
+  rejected: 'The request is wrong. Correct the application.',
+  failed: 'The cluster did not serve a valid request. Only this class uses the error budget.',
+  unserved:
+    "A valid call or watch did not complete, as through contention, a recovery or the client's own timeout.",
+  dropped: 'The client was too slow to keep a watch, a response or a lock.',
+}

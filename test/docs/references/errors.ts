@@ -4,8 +4,10 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { CODE } from '../../../ops/shardctl/session.ts'
+import { classOf, ENDINGS } from '../../../server/http/clients/endings.ts'
 import { PROBLEM_CODES, problem, statusOf } from '../../../server/http/gate/problem.ts'
 import {
+  CLASS_MEANINGS,
   CLERK_MEANINGS,
   EXIT_MEANINGS,
   HTTP_MEANINGS,
@@ -31,17 +33,36 @@ export function errorCodesPage(): string {
     '## HTTP',
     'Errors are `application/problem+json`, whose `type` is `urn:shardglass:` plus the code.',
     table(
-      ['status', 'code', 'cause and remedy'],
+      ['status', 'code', '[class](#classes)', 'cause and remedy'],
       explained(HTTP_MEANINGS, PROBLEM_CODES).map(([name, meaning]) => [
         String(statusOf(problem(name, ''))),
         code(name),
+        classOf(name),
         meaning,
       ]),
     ),
     '## Clerk',
     'A `ShardglassError` has one of the codes above, `http-STATUS` for an error response that did ' +
       'not come from a Shardglass node, or one of these:',
-    table(['code', 'meaning'], rows(CLERK_MEANINGS, clerkCodes)),
+    table(
+      ['code', 'class', 'meaning'],
+      explained(CLERK_MEANINGS, clerkCodes).map(([name, text]) => [
+        code(name),
+        classOf(name),
+        text,
+      ]),
+    ),
+    '## Endings without an error code',
+    'Metrics, logs and findings use these names beside the codes.',
+    table(
+      ['name', 'class', 'meaning'],
+      Object.entries(ENDINGS)
+        .filter(([name]) => ![...PROBLEM_CODES, ...clerkCodes].includes(name))
+        .map(([name, row]) => [code(name), ...row]),
+    ),
+    '## Classes',
+    'Every class but `expected` is a failure, and [counts for its token](../on-call/clients.md).',
+    table(['class', 'meaning'], rows(CLASS_MEANINGS, Object.keys(ENDINGS).map(classOf))),
     '## shardctl',
     'With [`--json`](shardctl.md#handle-errors-in-scripts), a line on standard error has one of ' +
       'the codes above, or one of these:',

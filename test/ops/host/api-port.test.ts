@@ -304,6 +304,16 @@ test("a relayed request reaches an unready node with the caller's token, and no 
   assert.equal((await ask(relayed(node, '/echo'))).seen, ['/echo', null, false])
 })
 
+test('a replica counts a wrong path at the port for its token', async () => {
+  const { ask, add, api } = await machine()
+  add(1)
+  const { clients } = api.options.replicas.first.app.shared.traffic
+  clients.tokens = { entryOf: () => ({ name: 'web' }) }
+  await ask('/kv/a', 'PUT')
+  await ask('/v1/status')
+  assert.equal([...clients.failures], [['not-found', 1]])
+})
+
 test("the probe for rollouts is referred to the agent's port", async () => {
   const { status, detail } = await (await machine()).ask('/readyz/rollout')
   assert.is(status, 404)

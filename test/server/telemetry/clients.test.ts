@@ -25,7 +25,7 @@ function send(traffic, name, at, { problem, ...more } = {}) {
     startedAt: at - 1,
     heldBytes: 8,
   }
-  traffic.end({ ...request, operations: 1, failedOperations: null, ...more }, { problem }, 16, at)
+  traffic.end({ ...request, operations: 1, operationProblems: null, ...more }, { problem }, 16, at)
 }
 
 test('rates cover the window, and leave out redirects and scrapes', () => {
@@ -35,7 +35,7 @@ test('rates cover the window, and leave out redirects and scrapes', () => {
     send(traffic, 'web', at, {
       op: 'batch',
       operations: 9,
-      failedOperations: 2,
+      operationProblems: [{ code: 'timeout' }, { code: 'no-such-key' }, { code: 'no-leader' }],
       problem: 'timeout',
     })
     send(traffic, 'web', at, { problem: 'wrong-group' })
@@ -64,8 +64,9 @@ test('metrics name a heavy and a refused token that come after thousands, and no
   const rows = clients.activeRows(8_000)
   assert.is(rows.length, CLIENTS_MAX)
   clients.activeRows = () => rows
+  clients.recent = () => []
   const sources = clientSources(clients)
-  for (const [name, read] of Object.entries(sources)) assert.ok(read().length <= 9, name)
+  for (const [name, read] of Object.entries(sources)) assert.ok([...read()].length <= 9, name)
   assert.equal(sources.client_requests_per_second()[0], { labels: { token: 'heavy' }, value: 10 })
   assert.equal(sources.client_bytes_total()[0], { labels: { token: 'heavy' }, value: 80 * 24 })
   assert.is(sources.client_latency_p99_seconds()[0].value.toFixed(3), '0.001')
@@ -76,6 +77,23 @@ test('metrics name a heavy and a refused token that come after thousands, and no
   assert.equal(sources.token_ended_timestamp_seconds(), [
     { labels: { token: 'billing' }, value: 5 },
   ])
+})
+
+test('a quiet token that fails is reported among hundreds with stray failures, in few series', () => {
+  const traffic = new Traffic()
+  for (let id = 0; id < 300; id++) {
+    send(traffic, `app-${id}`, 1_000, { operations: 1_000 })
+    for (const problem of ['timeout', 'conflict', 'too-large', 'given-up'])
+      send(traffic, `app-${id}`, 1_000, { problem })
+  }
+  send(traffic, 'cron', 1_000, { problem: 'too-large' })
+  assert.equal(traffic.clients.recent(61_000), [])
+  const recent = traffic.clients.recent(19_000)
+  traffic.clients.recent = () => recent
+  const sources = clientSources(traffic.clients)
+  for (const [name, read] of Object.entries(sources)) assert.ok([...read()].length <= 32, name)
+  assert.equal(sources.client_recent_failures()[0].labels, { token: 'cron', cause: 'too-large' })
+  assert.equal(sources.client_recent_requests()[0], { labels: { token: 'cron' }, value: 1 })
 })
 
 /** A lock that `holder` took at time 0, and so many waiters. */
@@ -116,6 +134,26 @@ test('a lock is stuck once three clients have waited 15 s, unless it elects a le
       { key: name, shard: 7, ...held, waiting: waiters, waiters: ['waiter'], isStuck },
     ])
   }
+})
+
+test('a lock is lost once, and only if it expired under its holder', () => {
+  const { clock, locks, write } = queued('job', 0)
+  const lost = []
+  locks.onLost = token => lost.push(token)
+  const miss = (tokenName, version) => {
+    const request = {
+      type: 'write',
+      key: 'job',
+      write: { op: 'delete' },
+      condition: { type: 'ifVersion', version },
+    }
+    locks.observe(request, { tokenName })({ type: 'conditionFailed' })
+  }
+  miss('early', 1)
+  clock.ms = 61_000
+  for (const op of ['put', 'delete']) write(op, 'job', 'next', 2)
+  for (const version of [1, 1, 2, 3]) miss(`holder ${version}`, version)
+  assert.equal(lost, ['holder 1'])
 })
 
 test('a long queue that moves is not stuck, and dead waiters leave it', () => {

@@ -13,7 +13,45 @@ const ofToken = (what: string, name: string, values: string) => ({
   at: '6m',
 })
 
+/** Of 200 requests, `count` fail over `seconds`. */
+const failures = (what: string, cause: string, count: number, seconds = 30) => ({
+  what,
+  series: {
+    [of('client_recent_failures', {}, `token="billing", cause="${cause}"`)]: `${count}x99`,
+    [of('client_recent_requests', {}, 'token="billing"')]: '200x99',
+    [of('client_failure_age_seconds', {}, 'token="billing", edge="first"')]: `${seconds}x99`,
+    [of('client_failure_age_seconds', {}, 'token="billing", edge="last"')]: '0x99',
+  },
+  at: '2m',
+})
+
 export const TOKEN_CASES: readonly AlertCase[] = [
+  {
+    alert: 'ShardglassClientRejected',
+    fires: failures('every write of a reader', 'too-large', 20),
+    spares: failures('a stray value', 'too-large', 3),
+    sparesToo: failures('a burst', 'too-large', 200, 1),
+  },
+  {
+    alert: 'ShardglassClientFailing',
+    fires: failures('a short timeout', 'abandoned', 150),
+    spares: failures('an election', 'no-leader', 40),
+    sparesToo: failures('rejections', 'too-large', 200),
+  },
+  {
+    alert: 'ShardglassClientDropped',
+    fires: {
+      what: 'a cut-off',
+      series: { [of('client_recent_drops', {}, 'token="billing", cause="unread"')]: '1x99' },
+      at: '2m',
+    },
+    spares: failures('an old cursor', 'watch-expired', 1),
+  },
+  {
+    alert: 'ShardglassWatchBehind',
+    fires: ofToken('a slow reader', 'client_watch_lag_seconds', '43x99'),
+    spares: ofToken('throttled events', 'client_watch_lag_seconds', '1x99'),
+  },
   {
     alert: 'ShardglassClientRefused',
     fires: refusals('an application with an expired token', 'expired', '80x99'),

@@ -65,6 +65,7 @@ export const CI: readonly string[] = [
   'test/cluster/watch.test.ts',
   'test/dashboard/changes-browser.test.ts',
   'test/dashboard/clients.test.ts',
+  'test/ops/health/applications.test.ts',
   'test/dashboard/head.test.ts',
   'test/dashboard/network.test.ts',
   'test/dashboard/overview-browser.test.ts',
