@@ -43,9 +43,14 @@ function appOf(site: Site): Hono<Env> {
   app.use(securityHeaders, ownHeaders(cookie.base))
   // Prometheus bypasses the proxy, so its Host is not checked. The route ignores cookies.
   app.route('/', metricsRoutes(site))
+  if (site.partnerRoutes !== undefined) app.route('/', site.partnerRoutes)
 
   app.use(ownHost(site), knownMethod(site), ownOrigin(site))
   app.all('/healthz', () => json({ status: 'ok' }))
+  // Agents forward to the dashboard that is ready, and to a standby only if none is.
+  app.get('/readyz', () =>
+    site.services.recorder.isStandby ? json({ status: 'standby' }, 503) : json({ status: 'ok' }),
+  )
   app.all('/assets/*', request => {
     const found = assets.response(request.req.path, request.req.header('accept-encoding') ?? '')
     return found ?? responses.error(request, 404, 'There is no such file.')

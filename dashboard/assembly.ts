@@ -1,6 +1,6 @@
 // Assembles the dashboard, for its process and for tests.
 
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { readStatus } from '../ops/views/cluster-view.ts'
 import { Connections } from '../server/client/connections.ts'
@@ -25,11 +25,12 @@ import { ACTIONS, PAGES } from './pages.ts'
 import { ReaderToken } from './recorder/reader-token.ts'
 import { createRecording } from './recorder/recording.ts'
 import { Clients, type Services } from './services.ts'
+import { Pairing, type PairingOptions } from './standby/pairing.ts'
 import { ActionTracer } from './tracing/action-tracer.ts'
 
 export type AssemblyOptions = Omit<
   Options,
-  'listen' | 'linkTokenFile' | 'linkFile' | 'peerTokenFile' | 'readerTokenFile'
+  'listen' | 'peerUrl' | 'linkTokenFile' | 'linkFile' | 'peerTokenFile' | 'readerTokenFile'
 > & {
   readonly auth: Auth
   readonly onFault: (error: unknown) => void
@@ -39,6 +40,8 @@ export type AssemblyOptions = Omit<
    * Returns the token with which the dashboard polls the cluster; null if it has none of its own.
    */
   readonly ownToken?: () => string | null
+  /** How to find the cluster's other dashboards; absent if this is the only one. */
+  readonly partners?: Pick<PairingOptions, 'ownUrl' | 'urls' | 'peerTokens'> | undefined
   /** Without peer tokens, the spans of actions do not go to the archive. */
   readonly peerTokens?: ReceiverOptions['peerTokens'] | null
   readonly log?: Log
@@ -52,6 +55,7 @@ export type AssembledDashboard = {
   readonly app: Dashboard
   readonly services: Services
   readonly sessions: Sessions
+  readonly pairing: Pairing | undefined
   /** Options for the HTTP server. Nodes use the same server, so the same limits apply. */
   readonly http: Omit<HttpServerOptions, 'host' | 'port'>
   close(): Promise<void>
@@ -69,9 +73,10 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
       (await readStatus(url, { token: own, timeoutMs: 1_000 })).status !== null,
   })
   const token = () => readerToken.current()
-  const { currentShardmasters = () => shardmasters } = options
-  const reader = new ClusterReader({
-    ownUrl: advertise,
+  const { currentShardmasters = () => shardmasters, partners } = options
+  const ownUrl = partners?.ownUrl ?? advertise
+  const reader: ClusterReader = new ClusterReader({
+    ownUrl,
     shardmasters,
     currentShardmasters,
     archive,
@@ -79,12 +84,16 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     token,
     nowMs,
     onFault,
+    isStandby: (): boolean => recording.recorder.isStandby,
     ...source,
   })
   const recording = createRecording({
     folder: join(options.data, 'history'),
     reader,
     token: readerToken,
+    ownUrl: partners?.ownUrl ?? null,
+    advertise,
+    uncopied: (): number => pairing?.failover.uncopied ?? 0,
     isProbing: options.source === undefined,
     nowMs,
     onFault,
@@ -102,6 +111,8 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     tokensFile: options.tokensFile,
     grafana: options.grafana,
   }
+  const pairing =
+    partners && new Pairing({ ...services, ...partners, auth, sessions, log, onFault })
   const address = new URL(advertise)
   const { peerTokens } = options
   const hasArchive = Boolean(options.archive ?? options.servicesFile)
@@ -120,11 +131,12 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     assets: new Assets(),
     metrics: recording.metrics,
     cookie: {
-      name: `shardglass_${cookieId(options.data)}`,
+      name: `shardglass_${cookieId(options)}`,
       isSecure: address.protocol === 'https:',
       base: address.pathname.replace(/\/+$/, ''),
     },
-    ownHosts: hostsOf(address),
+    ownHosts: [address, new URL(ownUrl)].flatMap(hostsOf),
+    partnerRoutes: pairing?.routes,
     loginLink: options.loginLink,
     onFault,
   })
@@ -132,9 +144,11 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     app,
     services,
     sessions,
-    http: { app: httpApp(app, auth, onFault), ...NO_PEERS, hasPeers: false },
+    pairing,
+    http: { app: httpApp(app, pairing, options), ...NO_PEERS, hasPeers: false },
     close: async () => {
       app.endStreams()
+      await pairing?.close()
       await tracer.close()
       await recording.close()
       await Promise.all([reader.close(), services.clients.close(), services.connections.close()])
@@ -144,17 +158,19 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
 }
 
 /**
- * A persistent random id for the cookie's name. Browsers share cookies among all ports of a host,
+ * A persistent id for the cookie's name. Browsers share cookies among all ports of a host,
  * and with port forwarding every cluster is at localhost, so dashboards with the same cookie name
- * would end each other's sessions.
+ * would end each other's sessions. The dashboards of one cluster share theirs.
  */
-function cookieId(folder: string): string {
-  return createOnce(join(folder, 'name'), () => randomBytes(8).toString('hex'))
+function cookieId({ cluster, data }: AssemblyOptions): string {
+  if (cluster) return createHash('sha256').update(cluster).digest('hex').slice(0, 16)
+  return createOnce(join(data, 'name'), () => randomBytes(8).toString('hex'))
 }
 
-function httpApp(app: Dashboard, auth: Auth, onFault: (error: unknown) => void) {
+function httpApp(app: Dashboard, pairing: Pairing | undefined, { auth, onFault }: AssemblyOptions) {
+  const serve = listenerOf(app.hono.fetch, onFault)
   return {
-    listener: listenerOf(app.hono.fetch, onFault),
+    listener: pairing?.inFrontOf(serve) ?? serve,
     routes: [],
     shared: newShared({ auth, onFault }),
     endStreams: () => app.endStreams(),

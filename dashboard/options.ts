@@ -4,16 +4,18 @@
 import { join } from 'node:path'
 import { localCluster } from '../ops/local/defaults.ts'
 import { ensureSecrets } from '../ops/local/setup.ts'
+import { advertisedUrl } from '../ops/observe/dashboard-url.ts'
 import { SERVER_FLAGS } from '../server/http/server-flags.ts'
 import {
   formatHostPort,
+  identifier,
   listKind,
-  parseBaseUrl,
   parseUrl,
   path,
   valueKind,
 } from '../server/process/flag-values.ts'
 import { checkFlags, flag, readFlags, toggle, type Warn } from '../server/process/flags.ts'
+import { Refusal } from '../server/process/lifecycle.ts'
 import { schemeOf, type TlsOptions } from '../server/tls/tls-flags.ts'
 import type { KnownNode } from './model/cluster-reader.ts'
 
@@ -21,6 +23,9 @@ export type Options = TlsOptions & {
   readonly listen: { readonly host: string; readonly port: number }
   /** The base URL at which browsers reach the dashboard. */
   readonly advertise: string
+  /** The base URL under which the services file lists this dashboard. */
+  readonly peerUrl: string | null
+  readonly cluster: string | null
   readonly shardmasters: readonly string[]
   readonly nodes: readonly KnownNode[]
   readonly archive: string | null
@@ -44,9 +49,15 @@ export const DASHBOARD_FLAGS = {
   ...SERVER_FLAGS,
   advertise: flag(
     '<url>',
-    'base URL at which browsers reach the dashboard (default: http(s)://LISTEN)',
-    valueKind('an http:// or https:// URL with only a host and a path', parseAdvertised).optional(),
+    'base URL at which browsers reach the dashboard (default: --peer-url, or http(s)://LISTEN)',
+    advertisedUrl.optional(),
   ),
+  peerUrl: flag(
+    '<url>',
+    'its own base URL in --services-file, to share logins and history with the others there',
+    optionalUrl,
+  ),
+  cluster: flag('<id>', 'cluster id; names the login cookie', identifier.nullable().default(null)),
   shardmasters: flag(
     '<list>',
     'base URLs of the shardmasters',
@@ -91,8 +102,12 @@ export function dashboardOptions(argv: readonly string[], warn: Warn = console.e
     return local()
   }
   const options = checkFlags(DASHBOARD_FLAGS, given)
+  if (options.peerUrl && !(options.cluster && options.servicesFile && options.peerTokenFile))
+    throw new Refusal('--peer-url needs --cluster, --services-file and --peer-token-file')
   const advertise =
-    options.advertise ?? new URL(`${schemeOf(options)}://${formatHostPort(options.listen)}`).origin
+    options.advertise ??
+    options.peerUrl ??
+    new URL(`${schemeOf(options)}://${formatHostPort(options.listen)}`).origin
   return { ...options, advertise, linkFile: join(options.data, 'login.link') }
 }
 
@@ -103,6 +118,8 @@ function local(): Options {
   return {
     listen: { host: '127.0.0.1', port: ports.dashboard },
     advertise: `http://127.0.0.1:${ports.dashboard}`,
+    peerUrl: null,
+    cluster: null,
     shardmasters,
     nodes: nodes.map(({ name, url }) => ({ name, url })),
     archive: `http://127.0.0.1:${ports.archive}`,
@@ -115,12 +132,6 @@ function local(): Options {
     linkTokenFile: files.adminToken,
     linkFile: cluster.loginLink,
   }
-}
-
-function parseAdvertised(text: string): string | null {
-  if (parseBaseUrl(text) === null) return null
-  const { username, password, pathname, href } = new URL(text)
-  return username === '' && password === '' && /^[\w./~-]*$/.test(pathname) ? parseUrl(href) : null
 }
 
 function parseNodes(text: string): KnownNode[] | null {

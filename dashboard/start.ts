@@ -5,6 +5,7 @@ import { type Following, followCluster } from '../ops/membership/follow-cluster.
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../server/credentials/reloaded-file.ts'
 import { readSecret } from '../server/credentials/secrets.ts'
+import { followServices, urlsOf } from '../server/credentials/services-file.ts'
 import { dashboardToken } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
@@ -31,7 +32,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     { isPeer: options.peerTokenFile !== null && options.tlsCa !== undefined },
     lifecycle,
   )
-  const { peerTokenFile, readerTokenFile } = options
+  const { peerTokenFile, readerTokenFile, peerUrl } = options
   const tokens = new AcceptedTokens(options.tokensFile, () => [], lifecycle)
   const peerTokens = peerTokenFile === null ? null : followPeerTokens(peerTokenFile, lifecycle)
   if (peerTokens === null) {
@@ -44,9 +45,12 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const onFault = (error: unknown): void => {
     lifecycle.log('error', 'a request failed unexpectedly', { error: describe(error) })
   }
+  const services = followServices(options.servicesFile)
+  const urls = (): readonly string[] => urlsOf(services(), 'dashboard')
   const dashboard = createDashboard({
     ...options,
     auth: tokens.auth,
+    partners: peerUrl && peerTokens ? { ownUrl: peerUrl, urls, peerTokens } : undefined,
     peerTokens,
     ownToken:
       readerTokenFile === null
@@ -60,18 +64,20 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
       options.linkTokenFile === null
         ? null
         : new LoginLink({
-            url: options.advertise,
+            url: peerUrl ?? options.advertise,
             file: options.linkFile,
             tokenFile: options.linkTokenFile,
           }),
   })
-  following = await followCluster(`dashboard ${options.advertise}`, tokens, {
+  following = await followCluster(`dashboard ${peerUrl ?? options.advertise}`, tokens, {
     folder: options.data,
     shardmasters: options.shardmasters,
     nodes: options.nodes.map(({ url }) => url),
     credential: () => peerTokens?.()[0] ?? dashboard.sessions.readingToken('admin'),
     log: lifecycle.log,
   })
+  // A rollout goes on once the port responds, so the logins must be here by then.
+  await dashboard.pairing?.start()
   const server = await startHttpServer({ ...options.listen, ...dashboard.http }).catch(cause => {
     const { host, port } = options.listen
     throw new Refusal(`cannot listen on ${host}:${port}`, { cause })

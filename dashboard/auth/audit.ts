@@ -1,15 +1,25 @@
 // The audit log of changes made through the dashboard, one JSON object per line. One line is
 // written before a change is attempted and another after it, so no change goes unrecorded. Values
-// and tokens are never logged.
+// and tokens are never logged. The log also holds the lines of the cluster's other dashboards.
 
 import { randomBytes } from 'node:crypto'
-import { closeSync, fsyncSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  fstatSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname } from 'node:path'
 import * as z from 'zod'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { isDiskFull } from '../recorder/journal.ts'
+import { Feed } from '../standby/feed.ts'
 
-const auditEntry = z.object({
+/** One line of the log. */
+export const AUDIT_ENTRY = z.looseObject({
   id: z.string(),
   /** When the line was written, ms since 1970. */
   at: z.number(),
@@ -19,21 +29,32 @@ const auditEntry = z.object({
   result: z.string(),
 })
 
-export type AuditEntry = Readonly<z.infer<typeof auditEntry>>
+export type AuditEntry = Readonly<z.infer<typeof AUDIT_ENTRY>>
 
-/** `newest` parses only this many bytes at the end of the log. */
-const READ_BYTES = 512 * 1024
+/** A start reads only this many bytes at the end of the log. */
+const READ_BYTES = 16 * 2 ** 20
+/** The newest lines, which are shown and which another dashboard copies. */
+const LINES_MAX = 50_000
 
 export class Audit {
+  readonly lines = new Feed<AuditEntry>(LINES_MAX, ({ at }) => at)
+  /** Resolves when the other dashboard has the lines and the logins, or has failed to respond. */
+  share: (() => Promise<void>) | null = null
   private readonly file: number
-  private readonly path: string
   private readonly nowMs: () => number
+  /** Whether the file may end in a partial line. */
+  private mayBeTorn: boolean
 
   constructor(path: string, nowMs: () => number) {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
-    this.path = path
     this.nowMs = nowMs
-    this.file = openSync(path, 'a', 0o600)
+    this.file = openSync(path, 'a+', 0o600)
+    const { size } = fstatSync(this.file)
+    const tail = Buffer.alloc(Math.min(size, READ_BYTES))
+    readSync(this.file, tail, 0, tail.length, size - tail.length)
+    const texts = tail.toString('utf8').split('\n')
+    this.mayBeTorn = texts.at(-1) !== ''
+    for (const line of texts.flatMap(text => entryOf(text) ?? [])) this.lines.set(keyOf(line), line)
   }
 
   /** Runs `work`, logging a line before and after. An error is logged and rethrown. */
@@ -44,13 +65,13 @@ export class Audit {
     resultOf: (value: T) => string = () => 'done',
   ): Promise<T> {
     const id = randomBytes(8).toString('hex')
-    this.write({ id, at: this.nowMs(), who, what, result: 'begun' })
+    await this.log({ id, at: this.nowMs(), who, what, result: 'begun' })
     try {
       const value = await work()
-      this.write({ id, at: this.nowMs(), who, what, result: resultOf(value) })
+      await this.log({ id, at: this.nowMs(), who, what, result: resultOf(value) })
       return value
     } catch (error) {
-      this.write({ id, at: this.nowMs(), who, what, result: failureText(error) })
+      await this.log({ id, at: this.nowMs(), who, what, result: failureText(error) })
       throw error
     }
   }
@@ -59,42 +80,59 @@ export class Audit {
    * Logs a login or logout. Ignores a full disk, so that an operator can still log in to
    * investigate. Changes, in contrast, fail if they cannot be logged.
    */
-  noteSession(who: string, what: 'log in' | 'log out'): void {
-    try {
-      this.write({
-        id: randomBytes(8).toString('hex'),
-        at: this.nowMs(),
-        who,
-        what,
-        result: 'done',
-      })
-    } catch (error) {
-      if (!isDiskFull(error)) throw error
-    }
+  async noteSession(who: string, what: 'log in' | 'log out'): Promise<void> {
+    const id = randomBytes(8).toString('hex')
+    this.writeIfRoom([{ id, at: this.nowMs(), who, what, result: 'done' }])
+    await this.share?.()
+  }
+
+  /** Adds the lines of another dashboard that are missing. Returns false if the disk is full. */
+  merge(copies: readonly AuditEntry[]): boolean {
+    const { lines } = this
+    const missing = copies.filter(line => !lines.get(keyOf(line)) && !lines.isTooOld(line))
+    return missing.length === 0 || this.writeIfRoom(missing)
   }
 
   /** The latest entries, newest first, each with its start time and final result. */
   newest(count: number): readonly AuditEntry[] {
-    const text = readFileSync(this.path)
-    const lines = text
-      .subarray(Math.max(0, text.length - READ_BYTES))
-      .toString('utf8')
-      .split('\n')
     const byId = new Map<string, AuditEntry>()
-    for (const line of lines) {
-      const entry = entryOf(line)
-      if (entry !== null) byId.set(entry.id, { ...entry, at: byId.get(entry.id)?.at ?? entry.at })
+    for (const line of this.lines.values()) {
+      const other = byId.get(line.id) ?? line
+      const [first, last] = line.result === 'begun' ? [line, other] : [other, line]
+      byId.set(line.id, { ...last, at: first.at })
     }
-    return [...byId.values()].slice(-count).reverse()
+    return [...byId.values()]
+      .sort((one, other) => one.at - other.at)
+      .slice(-count)
+      .reverse()
   }
 
   close(): void {
     closeSync(this.file)
   }
 
-  private write(entry: AuditEntry): void {
-    writeFileSync(this.file, `${JSON.stringify(entry)}\n`)
+  private async log(line: AuditEntry): Promise<void> {
+    this.write([line])
+    await this.share?.()
+  }
+
+  private writeIfRoom(lines: readonly AuditEntry[]): boolean {
+    try {
+      this.write(lines)
+      return true
+    } catch (error) {
+      if (!isDiskFull(error)) throw error
+      return false
+    }
+  }
+
+  private write(lines: readonly AuditEntry[]): void {
+    const start = this.mayBeTorn ? '\n' : ''
+    this.mayBeTorn = true
+    writeFileSync(this.file, start + lines.map(line => `${JSON.stringify(line)}\n`).join(''))
     fsyncSync(this.file)
+    this.mayBeTorn = false
+    for (const line of lines) this.lines.set(keyOf(line), line)
   }
 }
 
@@ -104,6 +142,10 @@ export function failureText(error: unknown): string {
   return `refused: ${error.detail}${open}`
 }
 
+function keyOf({ id, result }: AuditEntry): string {
+  return `${id} ${result === 'begun'}`
+}
+
 function entryOf(line: string): AuditEntry | null {
   let value: unknown
   try {
@@ -111,5 +153,5 @@ function entryOf(line: string): AuditEntry | null {
   } catch {
     return null // a partial line, cut by READ_BYTES or by a crash
   }
-  return auditEntry.safeParse(value).data ?? null
+  return AUDIT_ENTRY.safeParse(value).data ?? null
 }

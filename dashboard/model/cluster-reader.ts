@@ -49,6 +49,8 @@ export type ClusterReaderOptions = {
   readonly token: () => string | null
   readonly nowMs: () => number
   readonly onFault: (error: unknown) => void
+  /** Whether another dashboard records, so that rare polls are enough. */
+  readonly isStandby?: () => boolean
   /** Timeout of one status request. */
   readonly timeoutMs?: number
   /** Replaces the network, so that tests can simulate large clusters. */
@@ -86,6 +88,8 @@ const STATUS_TIMEOUT_MS = 1_000
 const WATCHED_MS = 1_000
 /** The poll interval while no page is open; the recorder still needs polls. */
 const UNWATCHED_MS = 5_000
+/** The poll interval of a standby, which must know the nodes when it takes over. */
+const STANDBY_MS = 60_000
 /** The cluster counts as watched for this long after a page's last request. */
 const WATCH_EXPIRY_MS = 12_000
 /** How long a page waits for a poll before it shows the last view. */
@@ -222,7 +226,8 @@ export class ClusterReader {
   private schedule(): void {
     if (this.isClosed || this.timer !== null || this.polling !== null) return
     const isWatched = this.options.nowMs() - this.watchedAt < WATCH_EXPIRY_MS
-    const delay = isWatched ? WATCHED_MS : UNWATCHED_MS
+    const unwatchedMs = this.options.isStandby?.() ? STANDBY_MS : UNWATCHED_MS
+    const delay = isWatched ? WATCHED_MS : unwatchedMs
     this.timer = setTimeout(() => {
       this.timer = null
       if (this.options.token() !== null) void this.poll()

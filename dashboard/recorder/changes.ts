@@ -20,7 +20,7 @@ import { electionText, GROUP_STATE, groupStateOf, votersText } from './group-cha
 import { RETENTION_MS } from './journal.ts'
 
 /** The state at the last poll, against which the next poll is compared. */
-const BASELINE = z.object({
+export const BASELINE = z.object({
   /** Each node's process, by base URL. */
   nodes: z.record(
     z.string(),
@@ -47,9 +47,10 @@ const CONFIG_KINDS: Readonly<Record<string, EventKind>> = {
 }
 
 export class Changes {
+  /** A standby replaces it with the recorder's. */
+  baseline: z.infer<typeof BASELINE>
   private readonly log: EventLog
   private readonly path: string
-  private readonly baseline: z.infer<typeof BASELINE>
   private saved = ''
   private lastBackup: TimelineEvent | undefined
   /** URL → uptime at the last poll. */
@@ -59,7 +60,13 @@ export class Changes {
     this.log = log
     this.path = join(folder, 'baseline.json')
     this.baseline = readBaseline(this.path)
-    this.lastBackup = log.between(0).find(({ id }) => id.startsWith('backup'))
+    this.resume()
+  }
+
+  /** Continues from the event log, to which another dashboard may have added. */
+  resume(): void {
+    this.uptimes.clear()
+    this.lastBackup = this.log.between(0).find(({ id }) => id.startsWith('backup'))
   }
 
   /**

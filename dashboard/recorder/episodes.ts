@@ -24,7 +24,10 @@ export class Episodes {
   constructor(log: EventLog, stoppedAt: number) {
     this.log = log
     for (const event of log.between(0)) {
-      if (event.endedAt === null) this.latest.set(event.key ?? event.id, event)
+      if (event.endedAt !== null) continue
+      // Two dashboards may each have left an event for one state.
+      const key = event.key ?? event.id
+      this.latest.set(this.latest.has(key) ? event.id : key, event)
     }
     this.cutOff(stoppedAt)
   }
@@ -35,6 +38,14 @@ export class Episodes {
       if (event.endedAt !== null) continue
       this.save(key, { ...event, endedAt: Math.max(at, event.at), isCutOff: true })
     }
+  }
+
+  /** Corrects an event from another dashboard: only the recorder knows what still holds. */
+  onCopied(copy: TimelineEvent): void {
+    const { id, key = id, at, changedAt = at, endedAt } = copy
+    const own = this.latest.get(key)
+    if (own?.id === id) this.log.put(own)
+    else if (endedAt === null) this.log.put({ ...copy, endedAt: changedAt, isCutOff: true })
   }
 
   update(states: readonly State[], now: number): void {

@@ -1,7 +1,9 @@
 // Keeps the timeline's events of the last week, in memory and in an append-only file (journal.ts).
-// An event that changes is written again under its id, and the last line wins.
+// An event that changes is written again under its id, and the last line wins. Between two
+// dashboards, the later change wins.
 
 import * as z from 'zod'
+import { Feed } from '../standby/feed.ts'
 import { Journal, RETENTION_MS } from './journal.ts'
 
 export const EVENT_KINDS = [
@@ -19,7 +21,8 @@ export const EVENT_KINDS = [
   'recorder',
 ] as const
 
-const EVENT = z.object({
+/** An event as it is stored and copied. */
+export const EVENT = z.object({
   id: z.string(),
   at: z.number(),
   /** When the event ended. Absent if the event has no duration; null while it is ongoing. */
@@ -44,6 +47,11 @@ const EVENT = z.object({
   /** What the operator should do about the finding. */
   action: z.string().optional(),
   symptoms: z.array(z.string()).optional(),
+  /** The dashboard that changed the event last, and when. Absent without --peer-url. */
+  by: z.string().optional(),
+  changedAt: z.number().optional(),
+  /** The event is hidden, because another dashboard has recorded the same time. */
+  isWithdrawn: z.boolean().optional(),
 })
 
 export type TimelineEvent = Readonly<z.infer<typeof EVENT>>
@@ -54,51 +62,54 @@ const EVENTS_MAX = 50_000
 const AMENDMENT_MS = 300_000
 /** Ongoing events are rewritten this often, so that they survive the deletion of old files. */
 const REFRESH_MS = 6 * 3_600_000
+/** The ids of events from the shardmasters' own history, which are equal at all dashboards. */
+const SHARED_IDS = /^(?:config|machine)\//
 
 export class EventLog {
   readonly journal: Journal<TimelineEvent>
-  /** The events by id, least recently changed first. */
-  private readonly byId = new Map<string, TimelineEvent>()
+  readonly feed = new Feed<TimelineEvent>(EVENTS_MAX, endOf)
+  private readonly ownUrl: string | null
   private readonly amended = new Set<TimelineEvent['id']>()
   private readonly nowMs: () => number
   private savedAt: number
   private refreshedAt: number
 
-  constructor(folder: string, nowMs: () => number) {
+  constructor(folder: string, nowMs: () => number, ownUrl: string | null = null) {
+    this.ownUrl = ownUrl
     const bytesMax = 16 * 2 ** 20
     this.journal = new Journal({
       folder,
       name: 'events-v1',
-      schema: EVENT,
+      schema: EVENT.loose(),
       bytesMax,
       isSynced: true,
     })
     this.nowMs = nowMs
     this.savedAt = nowMs()
     this.refreshedAt = nowMs()
-    for (const event of this.journal.load(nowMs() - RETENTION_MS)) this.remember(event)
+    for (const event of this.journal.load(nowMs() - RETENTION_MS)) this.feed.set(event.id, event)
   }
 
   has(id: string): boolean {
-    return this.byId.has(id)
+    return this.feed.get(id) !== undefined
   }
 
   put(event: TimelineEvent): void {
-    this.remember(event)
-    this.journal.append(this.nowMs(), event)
+    this.store(this.stamped(event))
   }
 
   /** Like `put`, for an event that changes often: the write is deferred by up to five minutes. */
   amend(event: TimelineEvent): void {
-    this.remember(event)
+    this.feed.set(event.id, this.stamped(event))
     this.amended.add(event.id)
   }
 
   /** The events that overlap the range, newest first. */
   between(from: number, to = Number.POSITIVE_INFINITY): readonly TimelineEvent[] {
     const start = Math.max(from, this.nowMs() - RETENTION_MS)
-    return [...this.byId.values()]
-      .filter(event => event.at <= to && endOf(event) >= start)
+    return this.feed
+      .values()
+      .filter(event => !event.isWithdrawn && event.at <= to && endOf(event) >= start)
       .sort((one, other) => one.at - other.at)
       .reverse()
   }
@@ -108,24 +119,55 @@ export class EventLog {
     if (Math.abs(now - this.savedAt) >= AMENDMENT_MS) this.saveAmendments()
     if (Math.abs(now - this.refreshedAt) < REFRESH_MS) return
     this.refreshedAt = now
-    for (const event of [...this.byId.values()]) {
+    for (const event of this.feed.values()) {
       if (event.endedAt === null) this.put(event)
-      else if (endOf(event) < now - RETENTION_MS) this.byId.delete(event.id)
+      else if (endOf(event) < now - RETENTION_MS) this.feed.delete(event.id)
     }
   }
 
   saveAmendments(): void {
     this.savedAt = this.nowMs()
-    for (const event of [...this.amended].flatMap(id => this.byId.get(id) ?? [])) this.put(event)
+    for (const event of [...this.amended].flatMap(id => this.feed.get(id) ?? [])) this.store(event)
     this.amended.clear()
   }
 
-  private remember(event: TimelineEvent): void {
-    this.byId.delete(event.id)
-    this.byId.set(event.id, event)
-    if (this.byId.size <= EVENTS_MAX) return
-    const [oldest = ''] = this.byId.keys()
-    this.byId.delete(oldest)
+  /** Takes those of another dashboard's events that are newer, and returns them. */
+  merge(copies: readonly TimelineEvent[]): readonly TimelineEvent[] {
+    const taken: TimelineEvent[] = []
+    for (const copy of copies) {
+      const known = this.feed.get(copy.id)
+      const isNews =
+        known === undefined
+          ? !this.feed.isTooOld(copy) && endOf(copy) >= this.nowMs() - RETENTION_MS
+          : (copy.changedAt ?? 0) > (known.changedAt ?? 0)
+      if (!isNews) continue
+      this.store(copy)
+      // Both dashboards may have given one id to what they saw, and each withdraws only its own.
+      if (copy.isWithdrawn && known?.by === this.ownUrl && !known.isWithdrawn) this.put(known)
+      else taken.push(copy)
+    }
+    return taken
+  }
+
+  /** Hides what this dashboard has observed from `since` on. */
+  withdraw(since: number): void {
+    for (const event of this.between(since)) {
+      const { id, at, by } = event
+      if (by === this.ownUrl && at >= since && !SHARED_IDS.test(id))
+        this.put({ ...event, endedAt: at, isWithdrawn: true })
+    }
+  }
+
+  private store(event: TimelineEvent): void {
+    this.feed.set(event.id, event)
+    this.journal.append(this.nowMs(), event)
+  }
+
+  /** A change is dated after the one that it replaces, whatever the two clocks say. */
+  private stamped(event: TimelineEvent): TimelineEvent {
+    if (this.ownUrl === null) return event
+    const changedAt = Math.max(this.nowMs(), (this.feed.get(event.id)?.changedAt ?? 0) + 1)
+    return { ...event, by: this.ownUrl, changedAt }
   }
 }
 

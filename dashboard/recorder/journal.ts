@@ -25,7 +25,7 @@ export type JournalOptions<T> = {
 }
 
 type Segment = { readonly startedAt: number; bytes: number }
-type Line = { readonly at: number; readonly text: string }
+type Line = { readonly at: number; readonly text: string; readonly isLate: boolean }
 
 export class Journal<T> {
   /** Why the last write failed; null after a successful write. */
@@ -59,12 +59,12 @@ export class Journal<T> {
 
   /**
    * Buffers a record for the next `flush`. A full buffer drops new records, which preserves the
-   * start of an incident.
+   * start of an incident. `isLate` says that the record's segment may hold later ones.
    */
-  append(at: number, record: T): void {
+  append(at: number, record: T, isLate = false): void {
     if (this.pendingBytes >= PENDING_BYTES_MAX) return
     const text = `${JSON.stringify(record)}\n`
-    this.pending.push({ at: Math.floor(at), text })
+    this.pending.push({ at: Math.floor(at), text, isLate })
     this.pendingBytes += text.length
   }
 
@@ -100,13 +100,23 @@ export class Journal<T> {
    * range. A segment that was deleted meanwhile counts as empty.
    */
   async *read(from: number, to: number): AsyncIterable<readonly T[]> {
-    for (const segment of this.overlapping(from, to)) {
-      const text = await readFile(this.pathOf(segment), 'utf8').catch(error => {
-        if (!isCode(error, 'ENOENT')) this.problem = causeOf(error)
-        return ''
-      })
-      yield this.parse(text)
-    }
+    for (const segment of this.overlapping(from, to)) yield await this.readSegment(segment)
+  }
+
+  /** The newest segment that starts before `time`. `next` is its start, or 0 if it is the oldest. */
+  async segmentBefore(time: number): Promise<{ records: readonly T[]; next: number }> {
+    const index = this.segments.findLastIndex(({ startedAt }) => startedAt < time)
+    const segment = this.segments[index]
+    if (segment === undefined) return { records: [], next: 0 }
+    return { records: await this.readSegment(segment), next: index === 0 ? 0 : segment.startedAt }
+  }
+
+  private async readSegment(segment: Segment): Promise<readonly T[]> {
+    const text = await readFile(this.pathOf(segment), 'utf8').catch(error => {
+      if (!isCode(error, 'ENOENT')) this.problem = causeOf(error)
+      return ''
+    })
+    return this.parse(text)
   }
 
   private overlapping(from: number, to: number): readonly Segment[] {
@@ -127,8 +137,9 @@ export class Journal<T> {
 
   private async write(): Promise<void> {
     for (let [first] = this.pending; first !== undefined; [first] = this.pending) {
-      const segment = this.segmentFor(first.at)
-      const end = this.pending.findIndex(({ at }) => !covers(segment, at))
+      const segment = this.segmentFor(first)
+      const nextAt = this.segments[this.segments.indexOf(segment) + 1]?.startedAt ?? Infinity
+      const end = this.pending.findIndex(({ at }) => !covers(segment, at) || at >= nextAt)
       const lines = this.pending.slice(0, end < 0 ? undefined : end)
       const text = lines.map(line => line.text).join('')
       await this.appendTo(segment, text)
@@ -157,10 +168,12 @@ export class Journal<T> {
   }
 
   /** Finds or starts the segment for `at`. If the clock was set back, it may not be the last. */
-  private segmentFor(at: number): Segment {
+  private segmentFor({ at, isLate }: Line): Segment {
     const index = this.segments.findLastIndex(({ startedAt }) => startedAt <= at)
     const known = this.segments[index]
     if (known !== undefined && covers(known, at)) {
+      // A new segment would hide the later records of this one from `overlapping`.
+      if (isLate) return known
       if (known.bytes < this.options.bytesMax / SEGMENTS || known.startedAt === at) return known
     }
     const segment = { startedAt: at, bytes: 0 }

@@ -11,10 +11,17 @@ import { by } from '../../server/telemetry/metrics/metric-sources.ts'
 import type { Probe, Prober } from './prober.ts'
 import type { Recorder } from './recorder.ts'
 
+export type OwnFacts = {
+  readonly nowMs: () => number
+  readonly advertise: string
+  /** How many other dashboards are listed, but not copied from. */
+  readonly uncopied: () => number
+}
+
 export function ownMetrics(
   prober: Prober,
   recorder: Recorder,
-  nowMs: () => number,
+  { nowMs, advertise, uncopied }: OwnFacts,
 ): MetricRegistry {
   const perGroup = (read: (probe: Probe) => number | null) => () => {
     const values = [...prober.results].flatMap(([gid, probe]) => {
@@ -38,6 +45,9 @@ export function ownMetrics(
     ),
     recorder_is_recording: () => Number(recorder.problem === null),
     recorder_bytes: () => recorder.bytes,
+    recorder_is_standby: () => Number(recorder.isStandby),
+    recorder_uncopied_dashboards: uncopied,
+    dashboard_info: () => [{ labels: { url: advertise }, value: 1 }],
   }
   return createRegistry('dashboard', sources, { isBare: true })
 }

@@ -63,6 +63,12 @@ export class Prober {
     return this.nowMs() - this.startedAt > STALE_MS ? new Map() : this.latest
   }
 
+  /** Drops all results, so that a standby raises no alert with them. */
+  forget(): void {
+    this.latest.clear()
+    this.startedAt = Number.NEGATIVE_INFINITY
+  }
+
   /** Probes all groups if the interval has passed. */
   async probe(view: ClusterView, groups: readonly GroupView[], token: string): Promise<void> {
     const at = this.nowMs()

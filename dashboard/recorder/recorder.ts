@@ -1,5 +1,5 @@
 // Records the cluster's history (timeline events and metric samples) after every poll, whether or
-// not anybody is logged in.
+// not anybody is logged in. A standby only stores what it copies (standby/failover.ts).
 
 import type { Finding } from '../../ops/health/verdict.ts'
 import { heavyClient } from '../../ops/views/client-text.ts'
@@ -7,6 +7,7 @@ import { lastBackupOf } from '../../ops/views/last-backup.ts'
 import type { Log } from '../../server/process/log.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import { groupsOf } from '../model/groups.ts'
+import { hostOf } from '../views/format.ts'
 import { Changes } from './changes.ts'
 import { Episodes } from './episodes.ts'
 import { EventLog, type TimelineEvent } from './event-log.ts'
@@ -16,7 +17,7 @@ import { RETENTION_MS } from './journal.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
 import { rounded, rowOf, type Sample } from './sample.ts'
-import { SampleStore, type Samples } from './sample-store.ts'
+import { type CopiedSamples, SampleStore, type Samples } from './sample-store.ts'
 import { moves, outages, recorderTrouble, unresponsiveNodes } from './states.ts'
 
 export type RecorderOptions = {
@@ -26,7 +27,12 @@ export type RecorderOptions = {
   readonly token: ReaderToken
   readonly nowMs: () => number
   readonly log: Log
+  /** This dashboard's address among several, which makes it start as a standby; else null. */
+  readonly ownUrl: string | null
 }
+
+/** The base URL of the dashboard that has recorded so far, and when it stopped. */
+export type Takeover = { readonly from: string; readonly at: number }
 
 /** Without a scrape for this long, a sample is taken that holds only the probes. */
 const SAMPLE_MS_MAX = 15_000
@@ -34,17 +40,20 @@ const SAMPLE_MS_MAX = 15_000
 const GAP_MS = 30_000
 
 export class Recorder {
+  readonly store: SampleStore
+  readonly eventLog: EventLog
+  readonly changes: Changes
   private readonly options: RecorderOptions
-  private readonly store: SampleStore
-  private readonly eventLog: EventLog
-  private readonly episodes: Episodes
-  private readonly changes: Changes
-  private readonly findingLines: FindingLines
+  /** Null in a standby. */
+  private episodes: Episodes | null = null
+  private findingLines: FindingLines
+  /** When the previous recorder stopped, until the first poll after it. */
+  private takenOverAt: number | null = null
   /** The findings of the last health check, without those about the dashboard itself. */
   private causes: readonly Finding[] = []
   private readonly heavyClients = new HeavyClients()
   private isDirty = false
-  private polledAt: number | null
+  private polledAt: number | null = null
   private sampledAt: number
   /** gid → the prober's counts at the last sample. */
   private probeCounts = new Map<number, { readonly ok: number; readonly failed: number }>()
@@ -57,14 +66,16 @@ export class Recorder {
     const { folder, nowMs } = options
     this.options = options
     this.store = new SampleStore(folder, nowMs())
-    this.eventLog = new EventLog(folder, nowMs)
-    const { lastAt } = this.store
-    this.polledAt = lastAt && Math.max(lastAt, this.eventLog.between(lastAt, nowMs())[0]?.at ?? 0)
+    this.eventLog = new EventLog(folder, nowMs, options.ownUrl)
     this.sampledAt = nowMs()
-    this.episodes = new Episodes(this.eventLog, this.polledAt ?? 0)
     this.changes = new Changes(this.eventLog, folder)
     this.findingLines = new FindingLines(options.log)
+    if (options.ownUrl === null) this.resume(null)
     this.report()
+  }
+
+  get isStandby(): boolean {
+    return this.episodes === null
   }
 
   /** Why the history is incomplete, and the remedy; null while everything is recorded. */
@@ -93,15 +104,58 @@ export class Recorder {
     return this.store.between(from, to, this.options.nowMs())
   }
 
+  /** Starts to record, where the stored history ends. */
+  resume(takeover: Takeover | null): void {
+    const now = this.options.nowMs()
+    const { lastAt } = this.store
+    const storedAt = lastAt && Math.max(lastAt, this.eventLog.between(lastAt, now)[0]?.at ?? 0)
+    this.polledAt = takeover?.at ?? storedAt
+    this.sampledAt = now
+    this.episodes = new Episodes(this.eventLog, this.polledAt ?? 0)
+    this.changes.resume()
+    this.takenOverAt = takeover?.at ?? null
+    if (takeover === null) return
+    const { at, from } = takeover
+    const text = `The dashboard at ${hostOf(this.options.ownUrl ?? '')} took over recording from ${hostOf(from)}.`
+    const id = `takeover@${at}`
+    this.eventLog.put({ id, at, kind: 'recorder', level: 'note', text, href: null, gids: [] })
+    this.isFirstPoll = false
+  }
+
+  /** Stops recording. Ongoing events stay open for the next recorder. */
+  standBy(): void {
+    if (this.isStandby) return
+    this.episodes = null
+    this.causes = []
+    this.findingLines = new FindingLines(this.options.log)
+    this.options.prober.forget()
+  }
+
+  /** Stores another dashboard's records. Resolves to whether the disk took them. */
+  async merge(
+    copy: CopiedSamples & { readonly events: readonly TimelineEvent[] },
+  ): Promise<boolean> {
+    for (const event of this.eventLog.merge(copy.events)) this.episodes?.onCopied(event)
+    await this.store.merge(
+      { ...copy, latest: this.isStandby ? copy.latest : [] },
+      this.options.nowMs(),
+    )
+    await this.flush()
+    return this.journals.every(({ problem }) => problem === null)
+  }
+
   onPoll(): void {
+    if (this.isStandby) return
     const { view, fleet } = this.options.reader
     this.changes.note(view, groupsOf(view), this.noteGap(view.at))
     this.changes.noteFleet(fleet.view?.history ?? [], view)
     this.record(view.at)
+    this.takenOverAt = null
   }
 
   /** Records the findings and the last backup. Called after each scrape of the nodes' metrics. */
   onVerdict(): void {
+    if (this.isStandby || this.takenOverAt !== null) return
     const { reader, nowMs } = this.options
     const backup = lastBackupOf(reader.view.nodes)
     if (backup !== null && backup.at > nowMs() - RETENTION_MS) this.changes.noteBackup(backup.at)
@@ -126,15 +180,17 @@ export class Recorder {
 
   private record(now: number): void {
     const { reader, prober } = this.options
+    const lost = unresponsiveNodes(groupsOf(reader.view).flatMap(({ replicas }) => replicas))
     const states = [
       ...this.causes.map(stateOf),
       ...outages(prober.results),
-      ...unresponsiveNodes(groupsOf(reader.view).flatMap(({ replicas }) => replicas)),
+      // The nodes that are missing at a takeover were lost together with the recorder.
+      ...lost.map(state => ({ ...state, at: this.takenOverAt ?? now })),
       ...moves(reader.handoffs.list()),
       ...this.heavyClients.statesOf(heavyClient(reader.health.clients()), now),
       ...recorderTrouble(this.problem),
     ]
-    this.episodes.update(states, now)
+    this.episodes?.update(states, now)
     this.takeSample(now)
     this.eventLog.tick()
     void this.flush()
@@ -166,7 +222,7 @@ export class Recorder {
     const text = isFirstPoll
       ? 'Nothing was recorded: the dashboard restarted.'
       : 'Nothing was recorded.'
-    this.episodes.cutOff(at)
+    this.episodes?.cutOff(at)
     this.causes = []
     this.eventLog.put({
       id: `gap@${at}`,

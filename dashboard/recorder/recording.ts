@@ -3,7 +3,7 @@
 import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
 import { groupsOf } from '../model/groups.ts'
 import { HostBatches } from '../model/host-batches.ts'
-import { ownMetrics } from './own-metrics.ts'
+import { type OwnFacts, ownMetrics } from './own-metrics.ts'
 import { Prober } from './prober.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
 import { RenewedConnections } from './renewed-connections.ts'
@@ -14,11 +14,12 @@ export type Recording = {
   close(): Promise<void>
 }
 
-type RecordingOptions = Omit<RecorderOptions, 'prober'> & {
-  /** False if statuses are simulated, in which case there are no nodes to probe. */
-  readonly isProbing: boolean
-  readonly onFault: (error: unknown) => void
-}
+type RecordingOptions = Omit<RecorderOptions, 'prober'> &
+  OwnFacts & {
+    /** False if statuses are simulated, in which case there are no nodes to probe. */
+    readonly isProbing: boolean
+    readonly onFault: (error: unknown) => void
+  }
 
 export function createRecording(options: RecordingOptions): Recording {
   const { reader, token, nowMs, onFault } = options
@@ -29,12 +30,12 @@ export function createRecording(options: RecordingOptions): Recording {
     const { view } = reader
     token.note(view.nodes, view.at).catch(onFault)
     const current = token.current()
-    if (options.isProbing && current !== null)
+    if (options.isProbing && !recorder.isStandby && current !== null)
       prober.probe(view, groupsOf(view), current).catch(onFault)
     recorder.onPoll()
   }
   const onVerdict = (): void => recorder.onVerdict()
-  const metrics = ownMetrics(prober, recorder, nowMs)
+  const metrics = ownMetrics(prober, recorder, options)
   reader.health.ownMetrics = () => metrics.scrape('text')
   if (recorder.events(0).length === 0 && recorder.oldestAt === null) reader.health.awaitCluster()
   reader.changes.on('poll', onPoll).on('verdict', onVerdict)

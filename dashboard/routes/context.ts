@@ -1,7 +1,7 @@
 // What the routes share: the dashboard's parts, and the variables that middleware sets on a request.
 
 import type { HttpBindings } from '@hono/node-server'
-import type { Context } from 'hono'
+import type { Context, Hono } from 'hono'
 import type { Auth } from '../../server/http/gate/auth.ts'
 import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
 import type { Assets } from '../assets.ts'
@@ -26,6 +26,8 @@ export type DashboardOptions = {
   readonly cookie: CookieOptions
   /** Accepted values of the Host header, with port. Loopback hosts are always accepted. */
   readonly ownHosts: readonly string[]
+  /** The routes for the cluster's other dashboard, which check their own token. */
+  readonly partnerRoutes: Hono | undefined
   readonly loginLink: LoginLink | null
   readonly tracer: ActionTracer
   /** Receives unexpected errors, which indicate a bug in the dashboard. */

@@ -33,10 +33,10 @@ export function loginRoutes(site: Site): Hono<Env> {
 /** `/logout`, for a session of any role. */
 export function logoutRoutes(site: Site): Hono<Env> {
   const { sessions, services, cookie } = site
-  return new Hono<Env>().post('/logout', ownForm(site), request => {
+  return new Hono<Env>().post('/logout', ownForm(site), async request => {
     const { session } = request.var
     sessions.close(session.id)
-    services.audit.noteSession(session.grant.name, 'log out')
+    await services.audit.noteSession(session.grant.name, 'log out')
     return redirect('/login', { 'set-cookie': endCookie(cookie) })
   })
 }
@@ -66,7 +66,7 @@ async function openSession(
     return refuse(403, 'Login requires a secure connection: open this page with https.')
   }
   const session = sessions.open(token, grant)
-  services.audit.noteSession(grant.name, 'log in')
+  await services.audit.noteSession(grant.name, 'log in')
   return redirect(to, { 'set-cookie': setCookie(cookie, session.id) })
 }
 

@@ -30,6 +30,7 @@ import {
   type AgentIdentity,
   type MachineReport,
   REPORT_EVERY_MS,
+  urlsOf,
 } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { AddedGroups } from './added-groups.ts'
@@ -266,8 +267,11 @@ export class Agent {
     const plan = planMachine(state, { address, directories, isConfirmed })
     if ((await this.children.stopOthers(plan)) > 0) this.reportSoon()
     const isAdmitted = state.assignment !== null && state.refusal === null
-    await this.children.setMember(isAdmitted || plan.replicas.length > 0)
-    await this.closeForwarders(plan.forward)
+    const isMember = isAdmitted || plan.replicas.length > 0
+    await this.children.setMember(isMember)
+    const lacksDashboard = isMember && !plan.services.includes('dashboard')
+    const forwarded = plan.forward.concat(lacksDashboard ? ['dashboard'] : [])
+    await this.closeForwarders(forwarded)
     await this.moveDirectories(plan)
     let isDone = true
     for (const replica of this.addedGroups.admit(plan.replicas, performance.now())) {
@@ -278,7 +282,7 @@ export class Agent {
       if (!this.isStopping && this.children.runService(service)) this.reportSoon()
     if (isDone && !this.isStopping) file.state = withPlanDone(file.state, plan)
     await this.save()
-    await this.openForwarders(plan.forward)
+    await this.openForwarders(forwarded)
     this.purging ??= this.attempt('delete data', () => this.directories.purge()).finally(() => {
       this.purging = null
     })
@@ -385,6 +389,8 @@ export class Agent {
   /** Any key/value node serves any key, so other groups stand in for the port's own. */
   private targetsOf(listener: Listener): readonly string[] {
     if (listener === 'agent' || listener === 'api') return []
+    const services = this.options.file.state.assignment?.services
+    if (listener === 'dashboard' && services !== undefined) return urlsOf(services, listener)
     if (typeof listener === 'string') return [this.urlOf(listener) ?? []].flat()
     const { file } = this.options
     if (listener === 0) return shardmastersOf(file.state).filter(Boolean)

@@ -47,12 +47,16 @@ export class ClientProxy {
 
   /**
    * `urls`: the targets, best first. Resolves to false if none took the request, which has then had
-   * no effect and still needs a response.
+   * no effect and still needs a response. `hasFallback` says that the caller can serve it then.
    */
-  async forward(call: Call, urls: readonly string[]): Promise<boolean> {
+  async forward(
+    call: Call,
+    urls: readonly string[],
+    { hasFallback = false } = {},
+  ): Promise<boolean> {
     if (call.incoming.headers.via?.includes(VIA)) return false
     // Nothing could stand in for the only target, so it may take as long as the client waits.
-    const hasChoice = urls.length > 1
+    const hasChoice = hasFallback || urls.length > 1
     let left = urls
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const url = hasChoice ? (await this.targets.choose(left))?.url : left[0]

@@ -21,6 +21,8 @@ export function readAgentEnv(folder: string, machine: MachineFile): MachineEnv {
   ]
   const overridden = settings.flatMap(({ name, place }) => {
     const flag = flagOf(name)
+    // The variable gives the dashboard's public URL.
+    if (flag === '--advertise') return []
     const names = programs.filter(one => argumentsOf(one).includes(flag)).map(one => one.command)
     if (!PROCESS_VARIABLES.has(name) || names.length === 0) return []
     const hint = flag === '--data' ? '; mount the disk at data/ instead' : ''

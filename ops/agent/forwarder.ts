@@ -1,5 +1,6 @@
 // Forwards clients' requests on the port of a replica or service that has moved away, since programs
 // and bookmarks name addresses. To peers, and to requests about one replica, the port stays dead.
+// Every machine without a dashboard forwards that port, so that any of them leads to one.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
@@ -21,6 +22,7 @@ export type ForwarderOptions = Pick<GateOptions, 'onFault'> &
   }
 
 const MOVED = 'this replica or service has moved to another machine: see shardctl machines'
+const NO_DASHBOARD = 'this machine reaches no dashboard: see shardctl machines'
 const CLOSE_MS = 200
 
 export class Forwarder {
@@ -66,6 +68,6 @@ export class Forwarder {
     if (isWanted && (await this.proxy.forward({ incoming, outgoing }, targets()))) return
     const exchange = new NodeExchange({ incoming, outgoing }, this.app.shared)
     exchange.begin(null)
-    exchange.respond(problem('not-ready', MOVED))
+    exchange.respond(problem('not-ready', listener === 'dashboard' ? NO_DASHBOARD : MOVED))
   }
 }

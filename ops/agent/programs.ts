@@ -68,7 +68,8 @@ export function serviceProgram({ machine, shardmasters }: Surroundings, service:
     }),
     ...commonFlags(machine, service, service),
     ...(service === 'dashboard' && {
-      advertise: urlAt(machine, service),
+      cluster: machine.cluster,
+      'peer-url': urlAt(machine, service),
       'services-file': FILES.services,
     }),
   }

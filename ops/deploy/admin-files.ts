@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { ROOT } from '../local/foreman.ts'
-import { DASHBOARD_URL } from '../observe/dashboard-url.ts'
+import { DASHBOARD_URL, liveDashboardUrl } from '../observe/dashboard-url.ts'
 import { INTERVAL_SECONDS, RULE_FILES } from '../observe/local-prometheus.ts'
 import { ALERTMANAGER, prometheusConfig } from '../observe/prometheus-config.ts'
 import { BACKUP_UNIT } from './backup-job.ts'
@@ -12,8 +12,10 @@ import { endpointUrls, groupUrls, type Plan, serviceUrl } from './plan.ts'
 
 /** Path in the admin folder → content. */
 export function adminFiles(plan: Plan): Record<string, string> {
-  const shipped = (path: string): string =>
-    readFileSync(join(ROOT, path), 'utf8').replaceAll(DASHBOARD_URL, serviceUrl(plan, 'dashboard'))
+  const fallback = serviceUrl(plan, 'dashboard')
+  const live = plan.format === 1 ? fallback : liveDashboardUrl({ cluster: plan.cluster, fallback })
+  const shipped = (path: string, url = fallback): string =>
+    readFileSync(join(ROOT, path), 'utf8').replaceAll(DASHBOARD_URL, url)
   const context = {
     shardmasters: groupUrls(plan, 0).join(),
     endpoints: endpointUrls(plan).join(),
@@ -28,7 +30,7 @@ export function adminFiles(plan: Plan): Record<string, string> {
     'prometheus/prometheus.yml': scrapeConfig(plan),
   }
   for (const name of [...RULE_FILES, 'alertmanager.yml']) {
-    files[`prometheus/${name}`] = shipped(`ops/${name}`)
+    files[`prometheus/${name}`] = shipped(`ops/${name}`, live)
   }
   // Laid out as below /etc/grafana, with Prometheus on its default port.
   for (const name of readdirSync(join(ROOT, 'grafana/dashboards'))) {

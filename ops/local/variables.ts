@@ -13,7 +13,7 @@ import { ROOT } from './foreman.ts'
  * Variables that only the dashboard reads. They are repeated here because ops/ may not import the
  * dashboard's flags; a test compares the two lists.
  */
-const DASHBOARD_ONLY = ['NODES', 'GRAFANA', 'READER_TOKEN_FILE', 'LINK_TOKEN_FILE']
+const DASHBOARD_ONLY = ['NODES', 'GRAFANA', 'PEER_URL', 'READER_TOKEN_FILE', 'LINK_TOKEN_FILE']
 const WITHOUT_FLAG = ['LOG', 'DIRECT_SOCKETS']
 
 export const PROCESS_VARIABLES: ReadonlySet<string> = new Set([

@@ -1,9 +1,16 @@
 // The base URL of the admin dashboard, to which alerts and Grafana panels link.
 
+import { parseBaseUrl, parseUrl, valueKind } from '../../server/process/flag-values.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 
 /** The dashboard of `npm start` with the default ports. */
 export const DASHBOARD_URL = 'http://127.0.0.1:4400'
+
+/** The value of a flag that gives the dashboard's public URL. */
+export const advertisedUrl = valueKind(
+  'an http:// or https:// URL with only a host and a path',
+  parseAdvertised,
+)
 
 /** Returns SHARDGLASS_PAGES, or else `fallback`, without a trailing slash. */
 export function dashboardUrlIn(env: NodeJS.ProcessEnv, fallback: string): string {
@@ -11,4 +18,19 @@ export function dashboardUrlIn(env: NodeJS.ProcessEnv, fallback: string): string
   const isAddress = URL.canParse(given) && /^https?:$/.test(new URL(given).protocol)
   if (!isAddress) throw new Refusal('SHARDGLASS_PAGES must be a URL such as https://keys.example')
   return given.replace(/\/+$/, '')
+}
+
+/**
+ * A Prometheus template for the URL that a running dashboard of the cluster advertises, so that an
+ * alert about a machine does not link to that machine. It fits into a double-quoted YAML string.
+ */
+export function liveDashboardUrl(given: { cluster: string; fallback: string }): string {
+  const query = `query \`shardglass_dashboard_info{cluster='${given.cluster}'}\``
+  return `{{ with ${query} }}{{ . | first | label \`url\` }}{{ else }}${given.fallback}{{ end }}`
+}
+
+function parseAdvertised(text: string): string | null {
+  if (parseBaseUrl(text) === null) return null
+  const { username, password, pathname, href } = new URL(text)
+  return username === '' && password === '' && /^[\w./~-]*$/.test(pathname) ? parseUrl(href) : null
 }

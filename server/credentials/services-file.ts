@@ -17,6 +17,7 @@ const SERVICES = z.object({
   dashboards: z.array(url).exactOptional(),
 })
 
+export { COPIES_PATH, urlsOf } from '../shardmaster/fleet/report.ts'
 export type { ServiceUrls }
 
 const NO_SERVICES: ServiceUrls = { archive: null, dashboard: null }

@@ -478,6 +478,20 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: GATE, test: 'and with its token' },
   },
   {
+    name: 'copied-login-undoes-logout',
+    file: 'dashboard/auth/session.ts',
+    find: 'if (known?.sealed === null) continue',
+    replace: '',
+    by: { file: 'test/dashboard/standby.test.ts', test: 'a logout prevails' },
+  },
+  {
+    name: 'dashboard-copies-for-anyone',
+    file: 'dashboard/standby/routes.ts',
+    find: 'app.use(COPY_PATH, only(partnerToken))',
+    replace: '',
+    by: { file: 'test/dashboard/standby.test.ts', test: 'only a dashboard may copy' },
+  },
+  {
     name: 'login-link-works-twice',
     file: 'dashboard/auth/login-link.ts',
     find: 'if (!isSameSecret(code, this.code)) return null\n    this.renew()',

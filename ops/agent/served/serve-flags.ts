@@ -5,6 +5,7 @@ import { flag, type OptionsOf, repeated } from '../../../server/process/flags.ts
 import { ZONE_CHARS_MAX } from '../../../server/shardmaster/fleet/limits.ts'
 import { INIT_FLAGS } from '../../deploy/deploy-flags.ts'
 import { aliases, basePort, host, joinNames } from '../../deploy/flag-kinds.ts'
+import { advertisedUrl } from '../../observe/dashboard-url.ts'
 
 export const SERVE_FLAGS = {
   join: repeated(
@@ -39,6 +40,11 @@ export const SERVE_FLAGS = {
     valueKind(`up to ${ZONE_CHARS_MAX} characters of A-Z a-z 0-9 . _ -`, text =>
       /^[\w.-]*$/.test(text) && text.length <= ZONE_CHARS_MAX ? text : null,
     ).default(''),
+  ),
+  advertise: flag(
+    '<url>',
+    "base URL at which browsers reach the dashboard through a proxy (default: each machine's own)",
+    advertisedUrl.optional(),
   ),
   aliases: repeated(
     'all',

@@ -30,8 +30,9 @@ export function takeSettings(argv: readonly string[]): ServeOptions {
   const given = readFlags('shardglass serve', SERVE_FLAGS, argv)
   const options = checkFlags(SERVE_FLAGS, given)
   for (const [name, { text }] of given) {
-    // A node has a --join of its own, with another meaning. The log flags apply to all processes.
-    if (name in SERVE_FLAGS) delete env[variableName(name)]
+    // A node has a --join of its own, with another meaning. The log flags apply to all processes,
+    // and --advertise to the dashboard.
+    if (name in SERVE_FLAGS && name !== 'advertise') delete env[variableName(name)]
     else env[variableName(name)] = text
   }
   checkChildren()

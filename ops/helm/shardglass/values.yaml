@@ -44,6 +44,10 @@ service:
   annotations: {}
 clusterDomain: cluster.local
 
+dashboard:
+  # The public URL of your Ingress or proxy for the Service RELEASE-dashboard. Alerts link to it.
+  url: ''
+
 # required: a pod stays pending rather than share a node, or unbalance the zones. Or: preferred.
 spread:
   nodes: required

@@ -17,4 +17,9 @@ export const DASHBOARD_FAMILIES = {
   probe_failing_seconds: gauge(DASHBOARD, 'How long probes of the group have been failing', PROBED),
   recorder_is_recording: gauge(DASHBOARD, '1 if the dashboard records all nodes without a login'),
   recorder_bytes: gauge(DASHBOARD, 'Size of the recorded history on disk'),
+  recorder_is_standby: gauge(DASHBOARD, '1 while the dashboard leaves recording to another'),
+  recorder_uncopied_dashboards: gauge(DASHBOARD, 'Other dashboards whose records it lacks'),
+  dashboard_info: gauge(DASHBOARD, 'Always 1; the label says where browsers reach it', {
+    url: { bound: 'its --advertise', max: 1 },
+  }),
 } as const

@@ -1,6 +1,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { argumentsOf, missesPeer, replicaProgram } from '../../../ops/agent/programs.ts'
+import { dashboardOptions } from '../../../dashboard/options.ts'
+import {
+  argumentsOf,
+  missesPeer,
+  replicaProgram,
+  serviceProgram,
+} from '../../../ops/agent/programs.ts'
 
 const test = suite("the flags of an agent's replicas")
 const [A, B, C, D] = ['a', 'b', 'c', 'd'].map(host => `https://${host}:4101`)
@@ -23,6 +29,16 @@ test('only a replica without data or leader restarts, and only for an id that is
     ['it copies a store', { role: 'stranger', snapshot: { bytes: 1 } }, [A, B, C], false],
   ])
     assert.is(missesPeer({ ...empty, ...status }, startedAs, peers), expected, what)
+})
+
+test("a dashboard advertises the operator's URL, or else its own", () => {
+  const machine = { cluster: 'c', host: 'b', basePort: 4100, bind: null }
+  const [, ...flags] = argumentsOf(serviceProgram({ machine, shardmasters: [A] }, 'dashboard'))
+  assert.is(dashboardOptions(flags).advertise, 'https://b:4400')
+  process.env.SHARDGLASS_ADVERTISE = 'https://example.org/kv'
+  const { advertise, peerUrl } = dashboardOptions(flags)
+  delete process.env.SHARDGLASS_ADVERTISE
+  assert.equal([advertise, peerUrl], ['https://example.org/kv', 'https://b:4400'])
 })
 
 test.run()

@@ -5,6 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { parse, parseAllDocuments } from 'yaml'
 import { SERVE_FLAGS } from '../../../ops/agent/served/serve-flags.ts'
+import { DASHBOARD_URL } from '../../../ops/observe/dashboard-url.ts'
 import { variableNames } from '../../../server/process/flags.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 
@@ -18,7 +19,6 @@ const OPTIONS = [
   'backup.url=s3://bucket/prod,backup.secretName=backup',
   'monitoring.scrape=true,monitoring.secretName=monitor',
 ]
-const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8')
 const specOf = (objects, kind: string) => objects.find(one => one.kind === kind).spec
 
 function render(...settings: readonly string[]) {
@@ -73,8 +73,13 @@ withHelm('a pod gets settings of serve, whole numbers, and no ids that were unse
   assert.not.ok('runAsUser' in securityContext)
 })
 
-withHelm('the rules and dashboards arrive unchanged', () => {
-  const objects = render('monitoring.rules=true,monitoring.grafana=true')
+withHelm('the rules and dashboards arrive with links to the public URL', () => {
+  const url = 'https://example.org/kv'
+  const objects = render(`monitoring.rules=true,monitoring.grafana=true,dashboard.url=${url}`)
+  const { env } = specOf(objects, 'StatefulSet').template.spec.containers[0]
+  assert.is(env.find(({ name }) => name === 'SHARDGLASS_ADVERTISE').value, url)
+  const read = (path: string): string =>
+    readFileSync(join(ROOT, path), 'utf8').replaceAll(DASHBOARD_URL, url)
   const groups = ['recording', 'alerts'].flatMap(name => parse(read(`ops/${name}.yml`)).groups)
   assert.equal(specOf(objects, 'PrometheusRule'), { groups })
   const files = Object.assign({}, ...objects.map(one => one.data))

@@ -18,21 +18,22 @@ const PROGRAMS = {
 } as const
 
 export type ProxyName = keyof typeof PROGRAMS
+type Target = string | readonly string[]
 
 /** Null: it is not installed. */
 export function programOf(name: ProxyName): string | null {
   return PROGRAMS[name].find(path => existsSync(path)) ?? null
 }
 
-class DashboardProxy {
+export class DashboardProxy {
   readonly url: string
   private readonly folder: string
   private readonly child: ChildProcess
   private output = ''
 
-  /** `target`: the dashboard's own address. */
-  static async start(name: ProxyName, target: string): Promise<DashboardProxy> {
-    const [port = 0] = await freePorts(1, { from: 13_000 })
+  /** `target`: the dashboard's own address, or for nginx the addresses of several machines. */
+  static async start(name: ProxyName, target: Target, givenPort?: number): Promise<DashboardProxy> {
+    const port = givenPort ?? (await freePorts(1, { from: 13_000 }))[0]
     const proxy = new DashboardProxy(name, target, port)
     try {
       await until(`${name} serves`, () => proxy.isUp())
@@ -43,11 +44,14 @@ class DashboardProxy {
     }
   }
 
-  private constructor(name: ProxyName, target: string, port: number) {
+  private constructor(name: ProxyName, target: Target, port: number) {
     this.url = `http://127.0.0.1:${port}`
     this.folder = mkdtempSync(join(tmpdir(), `${name}-`))
     const file = join(this.folder, 'config')
-    writeFileSync(file, name === 'nginx' ? nginx(this.folder, port, target) : caddy(port, target))
+    writeFileSync(
+      file,
+      name === 'nginx' ? nginx(this.folder, port, target) : caddy(port, `${target}`),
+    )
     const args =
       name === 'nginx'
         ? ['-p', this.folder, '-c', file, '-e', 'stderr']
@@ -108,7 +112,10 @@ export async function useThrough(
   }
 }
 
-function nginx(folder: string, port: number, target: string): string {
+function nginx(folder: string, port: number, target: Target): string {
+  const isOne = typeof target === 'string'
+  const servers = [target].flat().map(url => `server ${new URL(url).host};`)
+  const balanced = 'https://shardglass; proxy_set_header Host $http_host; proxy_connect_timeout 3s'
   const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
   return `daemon off;
 pid ${folder}/pid;
@@ -116,10 +123,11 @@ events {}
 http {
   access_log off;
   ${temporary.map(name => `${name}_temp_path ${folder}/${name};`).join('\n  ')}
+  upstream shardglass { ${servers.join(' ')} }
   server {
     listen 127.0.0.1:${port};
     location / {
-      proxy_pass ${target};
+      proxy_pass ${isOne ? target : balanced};
     }
   }
 }

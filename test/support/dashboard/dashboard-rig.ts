@@ -3,7 +3,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type AssembledDashboard, createDashboard } from '../../../dashboard/assembly.ts'
+import {
+  type AssembledDashboard,
+  type AssemblyOptions,
+  createDashboard,
+} from '../../../dashboard/assembly.ts'
 import { LoginLink } from '../../../dashboard/auth/login-link.ts'
 import type { KnownNode } from '../../../dashboard/model/cluster-reader.ts'
 import { readTokens } from '../../../server/credentials/tokens-file.ts'
@@ -39,6 +43,7 @@ export class DashboardRig {
     archive: string | null = null,
     nodes: readonly KnownNode[] = [],
     advertise: string = URL_,
+    more: Partial<AssemblyOptions> = {},
   ) {
     this.cluster = cluster
     const tokens = [
@@ -62,6 +67,7 @@ export class DashboardRig {
           onFault: error => void this.faults.push(error),
           loginLink: new LoginLink({ url: advertise, file: this.linkFile, tokenFile }),
           source: this.cluster.source,
+          ...more,
         }),
       )
     this.dashboard = this.create()

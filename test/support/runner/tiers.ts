@@ -230,6 +230,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/served/scaling.test.ts',
     'test/cluster/served/stolen-machine.test.ts',
   ],
+  observers: ['test/cluster/observers/survival.test.ts'],
   upgrades: [
     'test/cluster/recovery/stuck-release.test.ts',
     'test/releases/machines.test.ts',

@@ -86,6 +86,10 @@ spec:
             - name: SHARDGLASS_ALIASES
               value: {{ include "shardglass.aliases" . | quote }}
             {{- end }}
+            {{- with (.Values.dashboard).url }}
+            - name: SHARDGLASS_ADVERTISE
+              value: {{ quote . }}
+            {{- end }}
             {{- include "shardglass.env" .Values.env | indent 12 }}
           ports:
             - { name: agent, containerPort: 4100 }

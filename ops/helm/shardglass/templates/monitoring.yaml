@@ -37,6 +37,8 @@ spec:
 {{- end }}
 
 {{- /* files/ has links to the generated rules and dashboards, which `helm package` resolves. */}}
+{{- $shipped := "http://127.0.0.1:4400" }}
+{{- $pages := (.Values.dashboard).url | default "https://localhost:4400" | trimSuffix "/" }}
 {{- if .Values.monitoring.rules }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -48,7 +50,7 @@ metadata:
 spec:
   groups:
     {{- range list "files/recording.yml" "files/alerts.yml" }}
-    {{- ($.Files.Get . | fromYaml).groups | required (print . " has no rules") | toYaml | nindent 4 }}
+    {{- ($.Files.Get . | replace $shipped $pages | fromYaml).groups | required (print . " has no rules") | toYaml | nindent 4 }}
     {{- end }}
 {{- end }}
 
@@ -62,7 +64,7 @@ metadata:
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{ merge dict $.Values.monitoring.grafanaLabels $labels | toJson }}
 data:
-  shardglass-{{ base $path }}: {{ $.Files.Get $path | mustFromJson | toJson | quote }}
+  shardglass-{{ base $path }}: {{ $.Files.Get $path | replace $shipped $pages | mustFromJson | toJson | quote }}
 {{- else }}
 {{- fail "files/dashboards has no dashboards" }}
 {{- end }}

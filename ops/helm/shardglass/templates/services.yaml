@@ -12,6 +12,20 @@ spec:
   ports:
     - { name: api, port: 4200, targetPort: api }
 ---
+# For browsers. Every machine passes them on to a dashboard. In an outage no machine is ready, and
+# that is when the dashboard is needed.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ .Release.Name }}-dashboard
+  {{- include "shardglass.metadata" . | nindent 2 }}
+spec:
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "shardglass.machineLabels" . | nindent 4 }}
+  ports:
+    - { name: dashboard, port: 4400, targetPort: dashboard, appProtocol: https }
+---
 # For peers and admins: all machines, since a machine needs both to become ready.
 apiVersion: v1
 kind: Service
