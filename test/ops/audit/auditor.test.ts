@@ -194,6 +194,19 @@ test('stamps from before a restart prove nothing', () => {
   assert.equal(found(), [])
 })
 
+test('a shard that moves while its leaders switch between two archives is no overlap', () => {
+  for (let choices = 0; choices < 256; choices++) {
+    const auditors = ['one', 'other'].map(run => new Auditor(run, 0))
+    const leaders = [new Leader(1), new Leader(2)]
+    for (let step = 0; step < 8; step++) {
+      const owner = Number(step === 3 || step === 4)
+      auditor = auditors[(choices >> step) & 1]
+      for (const [at, leader] of leaders.entries()) leader.report(at === owner ? [0] : []).send()
+      assert.equal(found(), [], `${choices}`)
+    }
+  }
+})
+
 test('an audit that starts empty in an old cluster finds nothing, and misses nothing', () => {
   const [one, two] = [new Leader(1), new Leader(2)]
   thrice(() => one.report([0, 1, 2], { slot: 9_000 }).send())

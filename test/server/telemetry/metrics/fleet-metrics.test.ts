@@ -14,6 +14,7 @@ import {
 } from '../../../support/dashboard/simulated-fleet.ts'
 
 const test = suite('metrics of the fleet')
+const BALANCER = { isOn: false, state: 'off', bytesSkew: 0, loadSkew: 0, reclaimableBytes: 0 }
 
 test('a follower, and a cluster without agents, export no series', () => {
   assert.deepEqual(fleetGauges(null), {})
@@ -21,7 +22,7 @@ test('a follower, and a cluster without agents, export no series', () => {
 })
 
 test('every gauge has series, with the labels of the catalog', () => {
-  const fleet = troubledFleet()
+  const fleet = { ...troubledFleet(), balancer: BALANCER }
   Object.assign(fleet.machines[0].last.replicas[0], {
     state: 'stopped',
     observed: null,
@@ -47,6 +48,22 @@ test('every gauge has series, with the labels of the catalog', () => {
       )
       for (const [, label, value] of pairs) assert.ok(labels[label].includes?.(value) ?? true, name)
     }
+  }
+})
+
+test('a second copy of a service counts once it is filled, and while its machine responds', () => {
+  const fleet = { ...fleetOf(3), balancer: BALANCER }
+  const copies = (...filled) => {
+    for (const [at, machine] of fleet.machines.slice(0, 2).entries()) {
+      machine.services = ['archive']
+      machine.last.services = [{ service: 'archive', isRunning: true, copiedFrom: filled[at] }]
+    }
+    return fleetGauges(fleet)['service_copies{service="archive"}']
+  }
+  assert.deepEqual([copies(), copies(['b']), copies(['b'], ['a'])], [1, 1, 2])
+  for (const left of [1, 0]) {
+    fleet.machines[left].silentMs = 60_000
+    assert.equal(copies(['b'], ['a']), left)
   }
 })
 
