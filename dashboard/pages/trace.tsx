@@ -5,6 +5,7 @@ import { type DurationFormat, durationFormat, lengthOf } from '../../ops/views/t
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { queryArchive } from '../model/archive-result.ts'
+import { changeRows } from '../model/change-trace.ts'
 import { Missing, page } from '../page.ts'
 import { analyze, type RequestRow } from '../requests/rows.ts'
 import { clock, plural, time } from '../views/format.ts'
@@ -37,7 +38,8 @@ export const tracePage = page<TraceModel>({
     if (found.value === null)
       return new Missing(
         found.problem === null ? 404 : 503,
-        found.problem ?? 'The archive has no trace with this id. It may have expired.',
+        found.problem ??
+          'The archive has no trace with this id. It may have expired, or not have arrived yet.',
       )
     const { spans } = found.value
     const hasLinks = spans.some(({ name }) => name === SPAN.request || name === SPAN.atomic)
@@ -68,6 +70,8 @@ export const tracePage = page<TraceModel>({
   view({ traceId, spans, instances, request, hadElection }, { services: { reader } }) {
     const all = [...spans, ...instances]
     const duration = durationFormat(lengthOf(all))
+    // In the trace of a change, each handoff's row links to its details.
+    const listed = changeRows(all) === null ? all : all.filter(({ name }) => name !== SPAN.handoff)
     return (
       <>
         <div class="heading-row">
@@ -82,7 +86,7 @@ export const tracePage = page<TraceModel>({
             hadElection={hadElection}
           />
         </Panel>
-        {all.slice(0, SPANS_SHOWN).map(span => (
+        {listed.slice(0, SPANS_SHOWN).map(span => (
           <SpanPanel span={span} duration={duration} />
         ))}
       </>
