@@ -49,7 +49,7 @@ test('a leader pending removal counts for as long as its followers are ready', (
     const members = [0, 1, 2].map(replica => ({ replica, silentMicros: null }))
     const views = [0, 1].map(replica => {
       const status = { gid: 1, replica, role: 'follower', leader: 2, isReady, members }
-      return { url: `at ${replica}`, error: null, status }
+      return { url: `at ${replica}`, error: null, status: statusWith(status) }
     })
     return memberTable({ 1: ['at 0', 'at 1', third] }, views)
   }

@@ -35,7 +35,7 @@ test('every gauge has series, with the labels of the catalog', () => {
   fleet.machines[0].last.relayed = { passed: 2, refused: 1, failed: 0 }
   // With every spare drained, the replicas of m2 are stranded.
   for (const spare of fleet.machines.slice(3)) spare.drainedUntil = Date.now() + 3_600_000
-  const names = Object.keys(fleetGauges(fleet))
+  const names = Object.keys(fleetGauges(fleet, { groups: { 9: ['https://no-agent.example'] } }))
   for (const [family, { labels }] of Object.entries(FLEET_FAMILIES)) {
     if (family === 'controller_steps_total') continue // counted from events
     const own = names.filter(name => name.split('{')[0] === family)
