@@ -80,21 +80,19 @@ export const groupPage = page<GroupModel>({
       {part('tail')}
       {part('events')}
       <div class="halves">
-        {model.group.gid > 0 && part('shards')}
-        <div>
-          {hasRole(context.session, 'admin') && model.group.replicas.length > 1 ? (
-            <StepDown model={model} context={context} />
-          ) : null}
-          {hasRole(context.session, 'admin') && model.group.places.length > 0 ? (
-            <Members group={model.group} isManaged={context.services.reader.fleet.isManaged} />
-          ) : null}
-          {hasRole(context.session, 'admin') ? (
+        {hasRole(context.session, 'admin') && (
+          <div>
+            {model.group.replicas.length > 1 ? <StepDown model={model} context={context} /> : null}
+            {model.group.places.length > 0 ? (
+              <Members group={model.group} isManaged={context.services.reader.fleet.isManaged} />
+            ) : null}
             <p>
               Disks lost for good?{' '}
               <a href={`/groups/${model.group.gid}/recovery`}>Preview a recovery</a>.
             </p>
-          ) : null}
-        </div>
+          </div>
+        )}
+        {part('shards')}
       </div>
     </>
   ),

@@ -86,12 +86,12 @@ export const overview = page<OverviewModel>({
     const remarks = model.notes.map(note => ({ level: 'note', ...note }))
     return { ...model, groups, findings: [...good, ...findings, ...notes, ...remarks] }
   },
-  view: ({ groups }, { session, services }, part) => (
+  view: (_model, { session }, part) => (
     <div class="overview">
       <h1 class="unseen">Overview</h1>
       {part('health')}
       {part('traffic')}
-      {hasRole(session, 'reader') && <TraceLinks groups={groups} reader={services.reader} />}
+      {part('links')}
       <div class="columns">
         <div>
           {part('machines')}
@@ -120,6 +120,8 @@ export const overview = page<OverviewModel>({
     traffic: ({ traffic }, { services }) => (
       <TrafficTiles traffic={traffic} at={services.nowMs()} />
     ),
+    links: ({ groups }, { session, services }) =>
+      hasRole(session, 'reader') ? <TraceLinks groups={groups} reader={services.reader} /> : null,
     machines: ({ machines }) => (
       <Panel
         title="Machines"

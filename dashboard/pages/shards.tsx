@@ -71,7 +71,10 @@ export const shardsPage = page<ShardsModel>({
   parts: {
     keys: ({ top }) => <TopKeys top={top} hasShardColumn={true} />,
     map: ({ cells }) => (
-      <Panel title="Placement" note={plural(cells.length, 'shard')}>
+      <Panel
+        title="Placement"
+        note={cells.length === 0 ? 'no configuration is loaded yet' : plural(cells.length, 'shard')}
+      >
         {shardMap({ cells, href: shard => `/shards/${shard}` })}
       </Panel>
     ),

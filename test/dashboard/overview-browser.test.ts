@@ -52,7 +52,7 @@ const CLIPPED_TABLES = `[...document.querySelectorAll('.scroll')]
 test('the first screen has the content of each page, and no table is clipped', async () => {
   site = new SimulatedDeployment({ machines: 5, groups: 2 })
   await site.run(4, puts(100))
-  await checkPages(site.rig, ['/machines/m4', '/groups/1'])
+  await checkPages(site.rig, ['/machines/m4', '/groups/1', '/shards'])
   await inBrowser(site.rig, async open => {
     const page = await open('/')
     for (const [path, content] of [
