@@ -34,7 +34,7 @@ export function TopKeys(props: Props) {
       {first === undefined ? null : (
         <Notice level="warn">
           {visible(
-            `These figures leave out ${plural(missing.length, 'node')}. ${first.url}: ${first.error}.`,
+            `These figures leave out ${plural(missing.length, 'node')}. ${first.url}: ${first.error.replace(`${first.url}: `, '')}.`,
           )}
         </Notice>
       )}

@@ -130,7 +130,7 @@ function withoutSimulatedAddresses(dashboard: AssembledDashboard): AssembledDash
   const { connections } = dashboard.services
   const exchange = connections.exchange.bind(connections)
   connections.exchange = async (url, ...rest) =>
-    MASTERS.includes(url) || url.endsWith(':4000')
+    MASTERS.includes(url) || url.endsWith(':4000') || url.includes('//127.9.0.')
       ? { type: 'failed', reason: 'unreachable', isDefinite: true, cause: new Error('simulated') }
       : exchange(url, ...rest)
   return dashboard
