@@ -50,7 +50,7 @@ export type Panel = {
   readonly goodFrom?: readonly [warn: number, good: number]
   /** Keep series that are always zero in the legend; by default they are hidden. */
   readonly keepsZeros?: true
-  /** For `number` panels: the text shown instead of "no data". */
+  /** The text shown instead of "no data"; by default from the queries' `emptyWhile`. */
   readonly emptyText?: string
   /** For `table` panels: the first columns, from left to right. Other labels follow. */
   readonly columns?: readonly string[]

@@ -40,7 +40,7 @@ export function panelBuilder(panel: Panel): VisualizationBuilder {
   const unit = UNITS[panel.kind === 'heat' ? 'perSecond' : panel.unit]
   const builder = visualizationOf(panel).unit(unit).thresholds(thresholds(panel))
   if (panel.unit === 'ratio') builder.min(0)
-  const emptyText = emptyTextOf(panel)
+  const emptyText = panel.kind === 'number' ? null : (panel.emptyText ?? emptyTextOf(panel))
   if (emptyText !== null) builder.noValue(emptyText).withOverride(BLANK_CELLS)
   const mappings = [...wordsOf(panel), ...(panel.kind === 'number' ? [missingValue(panel)] : [])]
   return mappings.length === 0 ? builder : builder.mappings(mappings)

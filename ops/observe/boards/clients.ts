@@ -11,6 +11,7 @@ export const TOKENS: Row = {
     {
       ...SHARED,
       title: 'Busiest clients',
+      emptyText: 'Empty without requests',
       question: 'Which client causes the load?',
       description: 'Accepted requests per second. Each operation of a batch counts.',
       unit: 'operationsPerSecond',
@@ -54,6 +55,7 @@ export const TOKENS: Row = {
     {
       ...SHARED,
       title: 'Bytes by client',
+      emptyText: 'Empty without requests',
       question: 'Which client moves the data?',
       description: 'Bodies of requests and responses, with the events of watches.',
       unit: 'bytesPerSecond',

@@ -33,6 +33,7 @@ const panels: readonly Panel[] = [
   {
     ...LINES,
     title: 'Corrupt replicas',
+    emptyText: 'Empty until the replicas have been compared',
     question: 'Which replica has corrupt data?',
     description:
       '1 for a replica that differed in its last consistency check, or keeps a quarantined store.',

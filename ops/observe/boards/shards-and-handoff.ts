@@ -179,6 +179,7 @@ const shards: readonly Panel[] = [
   {
     kind: 'lines',
     title: 'Hottest shards',
+    emptyText: 'Empty without requests, and above 256 shards',
     question: 'Which shards get the load?',
     description: 'The ten shards with the most client operations in the selected time.',
     unit: 'operationsPerSecond',

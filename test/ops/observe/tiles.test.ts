@@ -13,7 +13,6 @@ import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { displayOf, PANELS } from '../../support/observe/grafana-display.ts'
 import { hasPrometheus, Prometheus } from '../../support/observe/prometheus.ts'
 import { filledIn } from '../../support/observe/promql.ts'
-import { promtoolFailures } from '../../support/observe/promtool.ts'
 import { prepare } from '../../support/prepare.ts'
 import { TILES } from './tile-expectations.ts'
 
@@ -178,32 +177,6 @@ test('every tile and state timeline shows a dead group, also with another group 
   await expectRows('Disk full', { 'ok, green': 6, ...down })
   await expectRows('Groups serving each shard', { 'one group, green': 1, 'no group, red': 32 })
   await expectRows('Probe result', { 'ok, green': 2, 'failing, red': 1 })
-})
-
-test('dead replicas keep their names, and shards without a group are in numeric order', async () => {
-  await eventually(() => legendsOf(panel('Leader by replica')), namesIn(0, 1, 2))
-  const { shards } = await get(`${cluster.shardmasterUrls[0]}/v1/config`)
-  const rows = shards.flatMap((gid, shard) =>
-    gid === 2 ? `shard ${String(shard).padStart(3, '0')}` : [],
-  )
-  await eventually(
-    () => legendsOf(panel('Groups serving each shard')),
-    ['all served shards', ...rows],
-  )
-})
-
-test('the table of alerts keeps every label that says what an alert concerns', () => {
-  const subjects = ['machine="m2"', 'token="shop"', 'backup_job="nightly"', 'hosts="a b"']
-  const labels = subjects.map(one => `alertname="ShardglassAny", severity="warning", ${one}`)
-  const series = labels.map(one => [`ALERTS{${one}, alertstate="firing", cluster="c"}`, '1'])
-  const expr = filledIn(panel('Firing alerts').targets[0].expr, { cluster: 'c' })
-  const checks = [
-    { expr, eval_time: '0s', exp_samples: labels.map(one => ({ labels: `{${one}}`, value: 2 })) },
-  ]
-  assert.is(
-    promtoolFailures({ series: Object.fromEntries(series), stepSeconds: 5, rules: [], checks }),
-    '',
-  )
 })
 
 test('the alert panels name the dead group', async () => {

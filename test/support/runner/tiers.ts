@@ -101,6 +101,7 @@ export const CI: readonly string[] = [
   'test/ops/local/supervise.test.ts',
   'test/ops/observe/alertmanager.test.ts',
   'test/ops/observe/every-rule.test.ts',
+  'test/ops/observe/panel-series.test.ts',
   'test/ops/observe/start-prometheus.test.ts',
   'test/ops/observe/tiles.test.ts',
   'test/ops/restore/restore.test.ts',
