@@ -20,7 +20,6 @@ import {
 } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connections.ts'
 import { type FleetView, isSilent } from '../../server/client/fleet.ts'
-import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { hostOf } from '../views/format.ts'
 import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
@@ -164,7 +163,7 @@ export class ClusterReader {
     const { ownUrl = '' } = this.options
     const isOwn =
       ['127.0.0.1', 'localhost', '::1'].includes(hostnameOf(ownUrl)) ||
-      this.fleet.view?.machines.some(one => urlAt(one, 'dashboard') === ownUrl)
+      this.names.isRegistered(ownUrl)
     return isOwn ? this.names.machine(ownUrl) : null
   }
 

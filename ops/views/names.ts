@@ -48,6 +48,11 @@ export class Names {
     return this.machines.get(url) ?? hostnameOf(url)
   }
 
+  /** Whether `url` is that of a node or a service on a machine of the registry. */
+  isRegistered(url: string): boolean {
+    return this.machines.has(url)
+  }
+
   private addMachine(machine: NamedMachine): void {
     for (const listener of ['agent', ...SERVICES] as const)
       this.machines.set(urlAt(machine, listener), machine.name)

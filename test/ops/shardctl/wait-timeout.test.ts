@@ -51,6 +51,7 @@ test('a move is waited for while its one shard comes in for ten minutes', async 
     shardmasters: {
       query: async () => config,
       change: async () => config,
+      members: async () => ({}),
       plan: async () => ({ warnings: [] }),
     },
     isJson: true,
