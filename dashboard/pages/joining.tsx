@@ -49,7 +49,9 @@ export const joiningPage = page<JoiningModel>({
     progress: ({ joined, state }, context) =>
       joined?.part('progress', context) ?? (
         <Notice level="note">
-          {visible(state)} <a href="/machines">Machines</a> lists the controller's steps.
+          <p>
+            {visible(state)} <a href="/machines">Machines</a> lists the controller's steps.
+          </p>
         </Notice>
       ),
     handoffs: ({ joined }, context) => joined?.part('handoffs', context) ?? null,

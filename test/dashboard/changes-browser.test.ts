@@ -89,6 +89,7 @@ test('a group is added on a dark phone, and another removed without scripts', ()
     await page.click('text=Add a group…')
     await page.click(offered('Add group 3'))
     await follows(page, /Adding group 3.*controller's steps/s)
+    await isUsable(page, 'joining-phone')
 
     const plain = await open('/reconfigure', { hasScripts: false })
     await plain.click('text=Plan the removal')
@@ -97,7 +98,6 @@ test('a group is added on a dark phone, and another removed without scripts', ()
 
     rig.decide({ op: 'join', gid: 3 })
     await follows(page, /Trace of this change/)
-    await isUsable(page, 'joined-phone')
     assert.deepEqual(rig.made, [
       { op: 'addGroup', gid: 3, size: 3 },
       { op: 'leave', gid: 1 },
