@@ -11,7 +11,12 @@ export type Clock = {
 }
 
 export const systemClock: Clock = {
-  now: () => ({ micros: monotonicMicros(), wallMs: Date.now() }),
+  now: () => {
+    // Read the wall clock first. Spans use the largest difference between the clocks, which a stall
+    // between the readings would otherwise inflate (telemetry/traces/wall-time.ts).
+    const wallMs = Date.now()
+    return { micros: monotonicMicros(), wallMs }
+  },
   micros: monotonicMicros,
 }
 

@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { systemClock } from '../../../server/process/clock.ts'
 import { WallTime } from '../../../server/telemetry/traces/wall-time.ts'
 
 const test = suite('wall time of traces')
@@ -35,6 +36,19 @@ test('a measured offset is subtracted, and ends when the clock is set right', ()
   note(time, 1e6, 0)
   time.correct({ offsetMs: 40, uncertaintyMs: 2 })
   assert.equal([errorMs(), time.correctionMs], [0, 0])
+})
+
+test('a stall between the readings of the two clocks does not move later spans ahead', () => {
+  const [{ now }, { hrtime }] = [Date, process]
+  const readingsMs = [0, 47, 100, 100]
+  Date.now = () => readingsMs.shift()!
+  process.hrtime = () => [0, readingsMs.shift()! * 1e6]
+  const readings = [systemClock.now(), systemClock.now()]
+  Date.now = now
+  process.hrtime = hrtime
+  const time = new WallTime()
+  for (const reading of readings) time.note(reading)
+  assert.is(time.offset, 0)
 })
 
 test.run()
