@@ -97,6 +97,7 @@ func (r *request) build(ctx context.Context, node *node, wait time.Duration) (*h
 		"If-Match":        r.IfMatch,
 		"If-None-Match":   r.IfNoneMatch,
 	}))
+	traceOf(ctx).addTo(outgoing.Header)
 	if len(r.Body) > 0 { // routes that take a raw value ignore the type
 		outgoing.Header.Set("Content-Type", "application/json")
 	}

@@ -28,7 +28,7 @@ func WithLock(ctx context.Context, name string, ttl time.Duration, work func(con
 	if err != nil {
 		return err
 	}
-	defer lease.release()
+	defer lease.release(ctx)
 	timed, cancel := context.WithDeadline(ctx, lease.sentAt.Load().Add(ttl))
 	defer cancel()
 	held := lease.until(timed, 1)
@@ -42,12 +42,12 @@ func WithRenewedLock(ctx context.Context, name string, ttl time.Duration, work f
 	if err != nil {
 		return err
 	}
-	defer lease.release()
+	defer lease.release(ctx)
 	held := lease.until(ctx, giveUpAfter)
 	defer held.lose()
 	go func() {
 		for sleep(held, lease.left(renewAfter)) {
-			if err := lease.renew(held, 0); hasCode(err, "condition-failed") {
+			if err := lease.renew(untraced(held), 0); hasCode(err, "condition-failed") {
 				held.markLost()
 			} else if err != nil { // any other failure may pass while the lease lasts
 				sleep(held, shorter(time.Second, ttl/8))
@@ -84,7 +84,7 @@ func acquire(ctx context.Context, name string, ttl time.Duration) (*lease, error
 		if err = granted.renew(ctx, ttl/2); err == nil { // nobody knows how long the grant was on its way
 			return granted, nil
 		}
-		granted.release()
+		granted.release(ctx)
 		if time.Now().After(waitEnds) || ctx.Err() != nil || !hasCode(err, "timeout", "condition-failed") {
 			return nil, err
 		}
@@ -112,13 +112,13 @@ func renewal(call Call) request {
 	return request{Call: call, silence: shorter(silenceFirst, call.TTL/8), isEstablished: true}
 }
 
-func (l *lease) release() {
-	tidyUp(Call{Method: "DELETE", Path: "locks", Key: l.name, IfMatch: etagOf(l.version)}, l.left(1))
+func (l *lease) release(ctx context.Context) {
+	tidyUp(ctx, Call{Method: "DELETE", Path: "locks", Key: l.name, IfMatch: etagOf(l.version)}, l.left(1))
 }
 
-func tidyUp(call Call, expiresIn time.Duration) {
+func tidyUp(ctx context.Context, call Call, expiresIn time.Duration) {
 	call.Within = longer(tidyUpMin, shorter(expiresIn, defaultWithin))
-	if _, err := Request(context.Background(), call); err != nil && !hasCode(err, "condition-failed") {
+	if _, err := Request(detached(ctx), call); err != nil && !hasCode(err, "condition-failed") {
 		log.Printf("shardglass: %s is left to expire: %v", call.Key, err)
 	}
 }
@@ -168,7 +168,7 @@ func Register(ctx context.Context, key, address string, ttl time.Duration) error
 		return &Error{Code: "bad-request", Outcome: "not_applied", cause: fmt.Errorf("a TTL of %v is too short to register", ttl)}
 	}
 	// A write that is under way when ctx ends gets time to finish, since only its version can delete it.
-	writing, stop := context.WithCancel(context.Background())
+	writing, stop := context.WithCancel(detached(ctx))
 	defer stop()
 	go func() {
 		select {
@@ -189,13 +189,13 @@ func Register(ctx context.Context, key, address string, ttl time.Duration) error
 		return err
 	}
 	version := versionIn(reply.ETag)
-	defer func() { tidyUp(Call{Method: "DELETE", Path: "kv", Key: key, IfMatch: etagOf(version)}, ttl) }()
+	defer func() { tidyUp(ctx, Call{Method: "DELETE", Path: "kv", Key: key, IfMatch: etagOf(version)}, ttl) }()
 	for started := time.Now(); sleep(ctx, ttl/3-time.Since(started)); {
 		started = time.Now()
-		touched, err := renewal(Call{Method: "POST", Path: "touch", Key: key, IfMatch: etagOf(version), TTL: ttl, Within: ttl}).run(ctx)
+		touched, err := renewal(Call{Method: "POST", Path: "touch", Key: key, IfMatch: etagOf(version), TTL: ttl, Within: ttl}).run(untraced(ctx))
 		if hasCode(err, "condition-failed") || (err == nil && touched.Status == 404) {
 			var written uint64
-			if written, err = CompareAndSet(writing, Entry{Key: key, Value: []byte(address), TTL: ttl}); written != 0 {
+			if written, err = CompareAndSet(untraced(writing), Entry{Key: key, Value: []byte(address), TTL: ttl}); written != 0 {
 				version = written
 			}
 		}

@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 from urllib.error import URLError
 from urllib.parse import urlsplit
 
@@ -36,6 +36,25 @@ class Client(unittest.TestCase):
             self.assertIsNone(get(key))
             put(key, value)
             self.assertEqual(get(key), value)
+
+    def test_a_call_carries_the_given_or_the_active_trace_context(self):
+        def sent():
+            with patch("shardglass.urlopen", wraps=shardglass.urlopen) as urlopen:
+                put("traced", "x")
+            headers = urlopen.call_args[0][3]
+            return headers.get("Traceparent"), headers.get("Tracestate")
+
+        given, api = f"00-{'a' * 32}-{'b' * 16}-01", Mock()
+        span = api.get_current_span().get_span_context()
+        span.configure_mock(trace_id=1, span_id=2, trace_flags=1, **{"trace_state.to_header.return_value": ""})
+        self.assertEqual(sent(), (None, None))
+        with patch.dict("sys.modules", {"opentelemetry.trace": api}):
+            with shardglass.trace_context(given, "a=b"):
+                self.assertEqual(sent(), (given, "a=b"))
+            for ignored in [None, given + "\n", given[:-1] + "0"]:
+                with shardglass.trace_context(ignored):
+                    self.assertEqual(sent(), (None, None))
+            self.assertEqual(sent(), (f"00-{1:032}-{2:016}-01", None))
 
     def test_a_rejection_names_its_cause(self):
         with self.assertRaisesRegex(OSError, "400 .*bad-request"):

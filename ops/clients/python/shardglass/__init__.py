@@ -5,6 +5,7 @@ from ._errors import Error
 from ._keys import Entry, compare_and_set, delete, get, get_entry, list_keys, list_page, put
 from ._leases import lock, register, renewed_lock
 from ._retry import request
+from ._traces import trace_context
 from ._watches import discover, watch
 
 __version__ = "0.5.0"
@@ -23,5 +24,6 @@ __all__ = [
     "register",
     "renewed_lock",
     "request",
+    "trace_context",
     "watch",
 ]

@@ -16,6 +16,7 @@ from typing import Iterator
 from ._errors import Error
 from ._keys import compare_and_set, delete, if_match, put
 from ._retry import SILENCE_SECONDS, Body, Call, bytes_of, log
+from ._traces import trace_context
 
 RENEW_AFTER = 1 / 4  # of the TTL
 GIVE_UP_AFTER = 3 / 4  # of the TTL; the rest is for the work to stop
@@ -116,6 +117,7 @@ def renewed_lock(name: str, ttl: float = 20, wait: float = 300) -> Iterator[tupl
             lost.set()
 
 
+@trace_context(None)  # a thread may inherit the context, and renewals would extend its trace without end
 def _keep_renewing(lease: _Lease, lost: _Lost) -> None:
     while not lost.wait(lease.left(RENEW_AFTER)):
         try:
@@ -140,8 +142,9 @@ def register(key: str, address: Body, stop: threading.Event, ttl: float = 10) ->
         started = time.monotonic()
         try:
             touch = Call("POST", "touch", query, None, if_match(version), [404, 412], ttl, silence, is_established=True)
-            if touch.run().status != 204:
-                version = compare_and_set(key, 0, value, within=ttl, ttl=ttl) or version
+            with trace_context(None):
+                if touch.run().status != 204:
+                    version = compare_and_set(key, 0, value, within=ttl, ttl=ttl) or version
         except Error as error:
             if error.code in ("unauthorized", "forbidden", "bad-request"):
                 raise

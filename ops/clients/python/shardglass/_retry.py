@@ -18,6 +18,7 @@ import shardglass
 from ._connections import Limits, Response
 from ._errors import Error
 from ._responses import KEY_ROUTES, Failure, failure_of_error, failure_of_response
+from ._traces import trace_headers
 
 Body = Union[bytes, bytearray, memoryview, str, IO[bytes], IO[str], Iterable[bytes], None]
 
@@ -83,6 +84,8 @@ class Call:
         own = {name.title(): value for name, value in (self.headers or {}).items()}
         # All attempts share one Idempotency-Key, so a write is applied at most once.
         headers = {"Authorization": f"Bearer {_variable('SHARDGLASS_TOKEN')}", "Idempotency-Key": str(uuid.uuid4())}
+        if "Traceparent" not in own:
+            headers.update(trace_headers())
         if body:  # routes that take a raw value ignore the type
             headers["Content-Type"] = "application/json"
         wait_ends = time.monotonic() + wait
