@@ -7,6 +7,7 @@ import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { queryArchive } from '../model/archive-result.ts'
 import { changeRows } from '../model/change-trace.ts'
 import { Missing, page } from '../page.ts'
+import { isRedirect } from '../requests/explanation.ts'
 import { analyze, type RequestRow } from '../requests/rows.ts'
 import { clock, plural, time } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
@@ -45,14 +46,15 @@ export const tracePage = page<TraceModel>({
     const hasLinks = spans.some(({ name }) => name === SPAN.request || name === SPAN.atomic)
     const linked = hasLinks ? await queryArchive(archive, client => client.request(traceId)) : null
     const { nodes, config } = await services.reader.current()
-    const [longest] = spans
+    const requests = spans
       .filter(({ name }) => name === SPAN.request)
       .sort((one, other) => other.durationMicros - one.durationMicros)
+    const longest = requests.find(request => !isRedirect(request)) ?? requests[0]
     const events = longest === undefined ? [] : services.recorder.events(longest.startMicros / 1000)
     const analysis =
       longest &&
       archive &&
-      (await analyze(longest, { archive, nodes, owners: config?.shards, events }))
+      (await analyze(longest, { archive, nodes, owners: config?.shards, events, spans }))
     // A request that was traced only for being slow names its slot, but may have no link to it.
     const deciding = analysis?.evidence.related.filter(({ name }) => name === SPAN.instance) ?? []
     const related = linked?.value?.instances ?? []

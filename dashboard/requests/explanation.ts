@@ -1,10 +1,12 @@
 // Says in one sentence where a request's time went. It splits the request's span by the client's
 // retries, the node's attempts and the phases of the deciding instance, and names the largest part.
 
+import { waitText } from '../../ops/views/trace-text.ts'
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import type { Phase } from '../model/phases.ts'
 import { theGroup } from '../recorder/states.ts'
+import { instanceFrom } from './request-tree.ts'
 
 /** The inputs for explaining one request. */
 export type Evidence = {
@@ -53,6 +55,9 @@ const CAUSES = new Map(
   ).flatMap(([outcomes, cause]) => outcomes.map((outcome): [string, string] => [outcome, cause])),
 )
 
+/** The statuses of requests that were rejected before they reached a group. */
+const REJECTIONS: ReadonlySet<number | null> = new Set([400, 403, 413, 415])
+
 /** A call that fails faster than this hit a closed port rather than an unresponsive process. */
 const SILENCE_MICROS = 200_000
 
@@ -61,6 +66,7 @@ export function mainCause(evidence: Evidence): Part {
   const { request } = evidence
   const total = request.durationMicros
   const parts = summed([
+    ...waitParts(evidence),
     ...clientParts(evidence),
     ...nodeParts(evidence),
     ...relatedParts(evidence),
@@ -89,7 +95,7 @@ export function requestPhases(evidence: Evidence): readonly Phase[] {
     ...part,
     cause: `the client retried: ${part.cause}`,
   }))
-  const parts = [...retries, ...nodeParts(evidence)]
+  const parts = [...waitParts(evidence), ...retries, ...nodeParts(evidence)]
   const phases: Phase[] = []
   for (const [index, { at, micros, cause }] of parts.entries()) {
     const [previous, isLast] = [phases.at(-1), index === parts.length - 1]
@@ -122,6 +128,8 @@ export function groupOf(request: ArchivedSpan): number | null {
 /** Why the last attempt that a node saw was not served; null if it was. */
 export function failureOf({ attributes, status }: ArchivedSpan): string | null {
   const outcome = String(attributes[ATTR.reason] ?? attributes[ATTR.outcome] ?? 'error')
+  // A follower has redirected a client's first attempt, which shows no lack of a leader.
+  if (outcome === 'notLeader' && status !== 'error') return 'wrongGroup'
   return status === 'error' || CAUSES.has(outcome) ? outcome : null
 }
 
@@ -134,6 +142,17 @@ function partFor(micros: number, outcome: string, gid: number | null): Part {
   const text = CAUSES.get(outcome) ?? `it was refused with ${outcome}`
   const cause = text.replace('{group}', gid === null ? 'a group' : theGroup(gid))
   return { micros, cause, isVague: text === TIMEOUT }
+}
+
+/** Whether the node only sent the client to another node. */
+export function isRedirect(request: ArchivedSpan): boolean {
+  const failure = request.status === 'error' ? null : failureOf(request)
+  return failure === 'wrongGroup' || failure === 'wrong-group'
+}
+
+function waitParts({ request, related }: Evidence): readonly Part[] {
+  const micros = numberIn(request.attributes, ATTR.waited)
+  return micros === null ? [] : [{ micros, cause: `it ${waitText(request, related)}` }]
 }
 
 function clientParts({ request, hadElection }: Evidence): readonly Part[] {
@@ -172,8 +191,6 @@ function attemptsOf({ events }: ArchivedSpan): readonly Attempt[] {
  */
 function nodeParts({ request, nameOf, hadElection }: Evidence): readonly Part[] {
   const attempts = attemptsOf(request)
-  // One slow reply of a follower, after which the leader served it, shows no lack of a leader.
-  const isDetour = !hadElection && attempts.length === 2 && failureOf(request) === null
   const parts: Part[] = []
   for (const [index, { at, micros: took, gid, replica, outcome }] of attempts.entries()) {
     if (!CAUSES.has(outcome)) continue
@@ -181,7 +198,12 @@ function nodeParts({ request, nameOf, hadElection }: Evidence): readonly Part[] 
     const before = parts.at(-1)
     const hasFollowers = attempts.some(one => one.gid === gid && one.outcome === 'notLeader')
     if (outcome === 'wrongGroup' && before !== undefined) parts.push({ ...before, micros, at })
-    else if (outcome === 'notLeader' && isDetour && 2 * took > micros)
+    else if (
+      outcome === 'notLeader' &&
+      !lacksLeader(attempts, gid) &&
+      !(hadElection && micros >= SILENCE_MICROS) &&
+      failureOf(request) !== 'notLeader'
+    )
       parts.push({ ...partFor(micros, 'wrongGroup', gid), at })
     else if (outcome !== 'unreachable') parts.push({ ...partFor(micros, outcome, gid), at })
     else {
@@ -193,7 +215,8 @@ function nodeParts({ request, nameOf, hadElection }: Evidence): readonly Part[] 
     }
   }
   const retried = numberIn(request.attributes, ATTR.retried) ?? 0
-  const micros = parts.reduce((rest, part) => rest - part.micros, request.durationMicros - retried)
+  const busy = request.durationMicros - retried - (numberIn(request.attributes, ATTR.waited) ?? 0)
+  const micros = parts.reduce((rest, part) => rest - part.micros, busy)
   const [failure, gid, last] = [failureOf(request), groupOf(request), parts.at(-1)]
   if (failure === null)
     return [...parts, { micros, cause: executionText(request, gid), isVague: true }]
@@ -201,7 +224,21 @@ function nodeParts({ request, nameOf, hadElection }: Evidence): readonly Part[] 
   return [...parts, wasPausing ? { ...last, micros } : partFor(micros, failure, gid)]
 }
 
+/**
+ * Whether the attempts show a group without a leader. A single `notLeader` does not: every request
+ * that reaches a follower gets one, and goes on to the leader.
+ */
+function lacksLeader(attempts: readonly Attempt[], gid: number): boolean {
+  const misses = ['notLeader', 'unreachable', 'unknown']
+  return attempts.filter(one => one.gid === gid && misses.includes(one.outcome)).length > 1
+}
+
 function executionText({ attributes }: ArchivedSpan, gid: number | null): string {
+  const outcome = String(attributes[ATTR.outcome])
+  if (outcome === 'aborted') return 'it waited until it was aborted'
+  if (REJECTIONS.has(numberIn(attributes, 'http.response.status_code')))
+    return `it was refused with ${outcome}`
+  if (attributes[ATTR.op] === 'watch') return 'it opened the stream'
   if (gid === null) return 'it waited for the groups to respond'
   if (attributes[ATTR.readPath] === 'quorum')
     return `it waited for ${theGroup(gid)} to confirm its leader, or for a lock`
@@ -220,7 +257,7 @@ function relatedParts(evidence: Evidence): readonly Part[] {
     }))
   const instance = related.findLast(({ name }) => name === SPAN.instance)
   if (instance === undefined || failureOf(request) !== null) return waits
-  return [...waits, ...instanceParts(instance, evidence)]
+  return [...waits, ...instanceParts(instanceFrom(instance, request.startMicros), evidence)]
 }
 
 function instanceParts(instance: ArchivedSpan, { nameOf }: Evidence): readonly Part[] {

@@ -2,7 +2,7 @@
 
 import type { ArchiveClient } from '../../ops/archive/client.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
-import { ATTR } from '../../server/telemetry/otlp/span-model.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import type { NodeView } from '../model/node-status.ts'
 import { endOf, type TimelineEvent } from '../recorder/event-log.ts'
 import { theGroup } from '../recorder/states.ts'
@@ -42,6 +42,8 @@ export type RowSources = {
   /** The hash of the key that was searched for. */
   readonly keyHash?: string | null
   readonly events: readonly TimelineEvent[]
+  /** The spans of the request's own trace, which name the holder of a lock. */
+  readonly spans?: readonly ArchivedSpan[]
 }
 
 /**
@@ -108,7 +110,7 @@ function lastRetryOf(span: ArchivedSpan, hash: string, all: readonly ArchivedSpa
 /** Explains one request from its related spans and the events of its time. */
 export async function analyze(
   request: ArchivedSpan,
-  { archive, nodes, owners, events }: RowSources,
+  { archive, nodes, owners, events, spans = [] }: RowSources,
 ): Promise<{ readonly row: RequestRow; readonly evidence: Evidence }> {
   const { attributes, traceId, node, durationMicros: micros, links } = request
   const at = request.startMicros / 1000
@@ -144,7 +146,8 @@ export async function analyze(
       event.at <= at + micros / 1000 + lagMs,
   )
   const findings = meanwhile.filter(({ kind }) => kind === 'finding')
-  const evidence = { request, related, hadElection, nameOf }
+  const lockWaits = spans.filter(({ name }) => name === SPAN.lockWait)
+  const evidence = { request, related: [...related, ...lockWaits], hadElection, nameOf }
   const { cause, micros: causeMicros } = mainCause(evidence)
   const row = {
     ...{ traceId, at, micros, op, node, gid, cause, causeMicros },

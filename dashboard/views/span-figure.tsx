@@ -10,6 +10,7 @@ import { eventPhases, handoffPhases, instancePhases, type Phase } from '../model
 import { replayOf } from '../model/replay.ts'
 import { theGroup } from '../recorder/states.ts'
 import { requestPhases } from '../requests/explanation.ts'
+import { nestedInRequests } from '../requests/request-tree.ts'
 import { plural } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Axis, ClockNote, Grid, percent } from './time-axis.tsx'
@@ -30,8 +31,8 @@ type Props = {
 type Row = ChangeRow & { readonly span?: ArchivedSpan }
 
 export function SpanFigure(props: Props) {
-  const { spans } = props
-  const rows = changeRows(spans) ?? [...pauseRows(spans), ...spanRows(props)]
+  const spans = nestedInRequests(props.spans)
+  const rows = changeRows(spans) ?? [...pauseRows(spans), ...spanRows(spans, props)]
   const start = Math.min(...spans.map(({ startMicros }) => startMicros))
   const total = lengthOf(spans)
   return (
@@ -109,15 +110,8 @@ function pauseRows(spans: readonly ArchivedSpan[]): readonly Row[] {
   return [{ label: 'clients wait', tone: 'blocked', from, to: from + pause, depth: 0 }]
 }
 
-function spanRows(props: Props): readonly Row[] {
+function spanRows(nested: readonly ArchivedSpan[], props: Props): readonly Row[] {
   const holders = lockHolders(props.spans)
-  // An instance has a trace of its own, because it serves many requests.
-  const request = props.spans.findLast(({ name }) => name === SPAN.request)
-  const nested = props.spans.map(span =>
-    request !== undefined && span.name === SPAN.instance
-      ? { ...span, parentSpanId: request.spanId }
-      : span,
-  )
   return inTreeOrder(nested).flatMap(({ span, depth }): Row[] => {
     const { startMicros: from, node } = span
     const below = (phases: readonly Phase[], level: number): Row[] =>
@@ -135,14 +129,14 @@ function spanRows(props: Props): readonly Row[] {
 
 function phasesOf(
   span: ArchivedSpan,
-  { namesOf = NO_NAMES, hadElection = false }: Props,
+  { spans, namesOf = NO_NAMES, hadElection = false }: Props,
 ): readonly Phase[] {
   if (span.name === SPAN.instance) return instancePhases(replayOf(span, namesOf))
   if (span.name === SPAN.handoff) return handoffPhases(span)
   if (span.name !== SPAN.request) return eventPhases(span)
   const nameOf = (gid: number, id: number): string =>
     namesOf(gid, span.startMicros).get(id) ?? `replica ${id} of ${theGroup(gid)}`
-  return requestPhases({ request: span, related: [], hadElection, nameOf })
+  return requestPhases({ request: span, related: spans, hadElection, nameOf })
 }
 
 /** The traces of the transactions that these spans waited for. */

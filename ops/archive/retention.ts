@@ -12,7 +12,7 @@ import {
 } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
-import { textAt } from './lines.ts'
+import { numberAt, textAt } from './lines.ts'
 import { type Extent, extentOf } from './segment-writer.ts'
 
 export type Bounds = {
@@ -78,7 +78,14 @@ export function classOf(span: OtlpSpan): ReservedClass | 'ordinary' {
   if (RARE_NAMES.has(name)) return 'rare'
   if (isFailed(span)) return 'failed'
   // Catch-ups count as slow rather than rare, because a lagging replica produces many of them.
-  return span.durationMicros >= SLOW_MICROS || name === SPAN.catchUp ? 'slow' : 'ordinary'
+  return busyMicros(span) >= SLOW_MICROS || name === SPAN.catchUp ? 'slow' : 'ordinary'
+}
+
+/** The span's duration without a wait for a lock or a change, which lasts as long as clients want. */
+export function busyMicros({ name, durationMicros, attributes }: OtlpSpan): number {
+  if (name === SPAN.lockWait) return 0
+  const waited = name === SPAN.request ? numberAt(attributes, ATTR.waited) : null
+  return Math.max(0, durationMicros - (waited ?? 0))
 }
 
 /**

@@ -11,7 +11,7 @@ import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { cursorText } from './cursor.ts'
 import { archivedSpan, numberAt, textAt } from './lines.ts'
-import { isFailed, SLOW_MICROS } from './retention.ts'
+import { busyMicros, isFailed, SLOW_MICROS } from './retention.ts'
 import type { IsTimeUp, Page, Search } from './search.ts'
 import type { Filter } from './segment-reader.ts'
 
@@ -69,7 +69,7 @@ function matches(span: OtlpSpan, { filter, only, keyHash }: SlowRequests): boole
   if (keyHash !== undefined && !mayHaveKey(span, keyHash)) return false
   if (filter.shard !== undefined && !hasShard(span, filter.shard)) return false
   if (only !== 'slow' && isFailed(span)) return true
-  return only !== 'failed' && span.durationMicros >= (filter.minMicros ?? SLOW_MICROS)
+  return only !== 'failed' && busyMicros(span) >= (filter.minMicros ?? SLOW_MICROS)
 }
 
 function hasShard({ attributes }: OtlpSpan, shard: number): boolean {

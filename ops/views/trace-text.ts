@@ -204,7 +204,16 @@ export function requestText(
   const { traceId, spans, instances, isPartial } = response
   const duration = durationFormat(lengthOf(spans))
   const style = { duration, namesOf }
-  const [first] = spans.filter(({ name }) => name === SPAN.request)
+  const requests = spans.filter(({ name }) => name === SPAN.request)
+  const [first] = requests
+  const waits = requests
+    .filter(({ attributes }) => ATTR.waited in attributes)
+    .map(one => `${duration(Number(one.attributes[ATTR.waited]))}: ${waitText(one, spans)}`)
+  // A leader's span repeats the events of its instance, which is drawn below.
+  const drawn = new Set(instances.map(({ spanId }) => spanId))
+  const own = spans.filter(
+    ({ name, links }) => name !== SPAN.write || !drawn.has(links[0]?.spanId ?? ''),
+  )
   const changes = instances.filter(({ name }) => name === SPAN.atomic)
   const of = first?.attributes ?? {}
   const outcome = String(of[ATTR.outcome] ?? '?')
@@ -224,9 +233,10 @@ export function requestText(
   const parts = [
     escaped(what),
     ...(details.length === 0 ? [] : [escaped(details.join(', '))]),
+    ...waits.map(text => escaped(text)),
     `${timeText(spans[0]?.startMicros ?? 0)}, trace ${traceId}`,
     '',
-    waterfall(stepsOf([...spans, ...changes], style), { width, duration, isActorShown: true }),
+    waterfall(stepsOf([...own, ...changes], style), { width, duration, isActorShown: true }),
   ]
   for (const span of instances.filter(({ name }) => name === SPAN.instance)) {
     const slot = `slot ${String(span.attributes[ATTR.slot] ?? '?')} of group ${span.gid ?? '?'}`
@@ -234,6 +244,15 @@ export function requestText(
   }
   if (isPartial) parts.push('', "the archive's search timed out: some instances may be missing")
   return [...parts, ...clockLines([...spans, ...instances])].join('\n')
+}
+
+/** Says what a request with ATTR.waited waited for. The holder of a lock is found among `spans`. */
+export function waitText(request: ArchivedSpan, spans: readonly ArchivedSpan[]): string {
+  if (request.attributes[ATTR.waitedFor] !== 'lock') return 'waited for a change'
+  const holders = spans
+    .filter(({ name, parentSpanId }) => name === SPAN.lockWait && parentSpanId === request.spanId)
+    .flatMap(({ attributes }) => attributes[ATTR.lockHolder] ?? [])
+  return `waited for a lock held by ${[...new Set(holders)].join(', then ') || 'another client'}`
 }
 
 function clockLines(spans: readonly ArchivedSpan[]): readonly string[] {

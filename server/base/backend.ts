@@ -9,6 +9,8 @@ export type Requester = {
   readonly tokenName: string
   /** How long the caller waits for the reply, in whole ms from now. */
   readonly timeoutMs: number
+  /** The sampled trace contexts of a write, as in client/trace/callers.ts. */
+  readonly callers?: string
 }
 
 /** Accepts requests for the local replica. */

@@ -118,9 +118,16 @@ function pemOf(item: unknown): string {
     : ''
 }
 
+/** Any text is accepted: a context often comes from a stranger's header, and must fail no call. */
+export const TRACE_OPTIONS: OptionChecks = new Map([
+  ['traceParent', isText],
+  ['traceState', isText],
+])
+
 export const CALL_OPTIONS: OptionChecks = new Map([
   ['timeoutMs', isMs],
   ['signal', isSignal],
+  ...TRACE_OPTIONS,
 ])
 
 /** The options common to Clerk and ShardmasterClient. */

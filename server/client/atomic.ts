@@ -31,6 +31,7 @@ import {
 import { type Prefetched, ReadSet } from './read-set.ts'
 import { type Attempt, type CallOptions, CallTime, THROTTLED_PAUSE_MS, untilDone } from './retry.ts'
 import type { Router, Target } from './router.ts'
+import { givenTrace } from './trace/context.ts'
 import { type Check, Transaction } from './transaction.ts'
 
 export type { AtomicOperation, Check, OperationResult, Transaction }
@@ -232,7 +233,8 @@ export async function transact<T>(
   const { timeoutMs, signal } = options
   const time = new CallTime(timeoutMs ?? Number.POSITIVE_INFINITY, signal)
   const retryUntil = performance.now() + (timeoutMs ?? defaultMs)
-  const timeLeft = () => (timeoutMs === undefined ? options : remaining(time))
+  const timeLeft = () =>
+    timeoutMs === undefined ? options : { ...givenTrace(options), ...remaining(time) }
   let commitSentAt = performance.now()
   const send = (checks: readonly Check[], operations: readonly AtomicOperation[]) => {
     if (!time.hasTime()) throw notSent(time)

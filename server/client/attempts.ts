@@ -14,6 +14,7 @@ import { errorOf, isAboutAddress, notUnderstood, ShardglassError } from './probl
 import { type Attempt, type CallOptions, THROTTLED_PAUSE_MS, untilDone } from './retry.ts'
 import { outOfTime } from './retry-budget.ts'
 import type { Router, Target } from './router.ts'
+import type { CallTrace } from './trace/callers.ts'
 
 export type AttemptOptions = {
   readonly token: string
@@ -88,6 +89,7 @@ export class Attempts {
     operation: Operation,
     options: CallOptions,
     lane: Lane,
+    trace: CallTrace | null,
     listener: Listener,
     index = 0,
   ): void {
@@ -99,6 +101,7 @@ export class Attempts {
       hasDefaultTimeout,
     })
     call.lane = lane
+    call.trace = trace
     const target = call.hasTime() ? this.parts.router.target(call.key) : null
     if (target === null) return this.keepTrying(call, null, listener, index)
     const queue = this.queueFor(call, target)

@@ -3,6 +3,7 @@
 import { BATCH_REQUEST_BYTES_MAX, BATCH_REQUEST_OPS_MAX } from '../base/limits.ts'
 import type { Call, Carrier } from './call.ts'
 import { isBatchable, type Operation } from './operation.ts'
+import { CALLERS_BYTES_MAX, callerBytes } from './trace/callers.ts'
 
 /** Queued calls are split over several requests only if each request gets at least this many. */
 export const OPS_SPREAD = 64
@@ -38,6 +39,8 @@ export class Batch implements Carrier {
   isWithdrawn = false
   /** Cancels the HTTP exchange. */
   cancel: (() => void) | null = null
+  /** An upper bound on the size of the header that names the callers. */
+  private callersBytes = 0
   private readonly opsMax: number
   private readonly keys = new Set<string>()
 
@@ -46,6 +49,7 @@ export class Batch implements Carrier {
   }
 
   get isFull(): boolean {
+    if (this.callersBytes > CALLERS_BYTES_MAX) return true
     return this.keys.size >= this.opsMax || this.bytes >= BATCH_BYTES
   }
 
@@ -75,11 +79,15 @@ export class Batch implements Carrier {
     const size = sizeOf(call.operation)
     const isOver = this.isFull || this.bytes + size > BATCH_BYTES || this.keys.has(call.key)
     if (isOver && this.keys.size > 0) return false
+    const calls = call.isRead ? this.reads : this.writes
+    if (call.trace !== null && call.trace !== calls.at(-1)?.trace) {
+      this.callersBytes += callerBytes(call.trace)
+      if (this.callersBytes > CALLERS_BYTES_MAX) return false
+    }
     this.keys.add(call.key)
     this.bytes += size
     call.leave(this)
-    if (call.isRead) this.reads.push(call)
-    else this.writes.push(call)
+    calls.push(call)
     return true
   }
 }

@@ -8,6 +8,7 @@ import type { Lane } from './lanes.ts'
 import type { Numbers } from './numbering.ts'
 import { type KvAnswer, keyBytes, type Operation } from './operation.ts'
 import { CallTime } from './retry.ts'
+import type { CallTrace } from './trace/callers.ts'
 
 /** The outcome of one attempt at one node. */
 export type NodeAnswer =
@@ -55,6 +56,8 @@ export class Call extends CallTime {
   /** The write's request number, which every retry reuses. */
   number = 0
   lane: Lane = 'bulk'
+  /** Null unless the caller has sampled the call. */
+  trace: CallTrace | null = null
   /** The call must be sent by itself from now on. */
   isUnbatched = false
   /** Attempts that got no response, or that timed out at the node. */

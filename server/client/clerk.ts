@@ -54,6 +54,8 @@ import type { CallOptions } from './retry.ts'
 import { Router } from './router.ts'
 import { ShardmasterClient } from './shardmaster-client.ts'
 import { readSizes, type Sizes, type SizesOptions } from './sizes.ts'
+import { type CallTrace, traceHeaders } from './trace/callers.ts'
+import { type TraceFinder, type TraceOptions, traceFinder } from './trace/context.ts'
 import {
   type Counter,
   counterOf,
@@ -104,7 +106,7 @@ export type ClerkOptions = AccessOptions & {
   readonly attemptTimeoutMs?: number
   /** How often the configuration is refreshed in the background, in ms. Default 60,000. */
   readonly refreshMs?: number
-  /** A W3C traceparent. All requests of this Clerk become part of that trace. */
+  /** A W3C traceparent for all requests, except those of calls that have their own. */
   readonly traceParent?: string
 }
 
@@ -169,6 +171,7 @@ export class Clerk {
   private readonly router: Router
   private readonly endRefresh: () => void
   private readonly attempts: Attempts
+  private readonly traceOf: TraceFinder
 
   /** Throws an `ArgumentError` on invalid options. */
   constructor(options: ClerkOptions) {
@@ -178,6 +181,7 @@ export class Clerk {
     const { token, settings: access } = accessOf(options, given)
     const settings = { ...access, relays: new Relays(given) }
     this.options = { ...common, token }
+    this.traceOf = traceFinder(options.traceParent)
     this.connections = new Connections({ perNode: NODE_CONNECTIONS, ...settings })
     this.unbatched = new Connections({ perNode: 64, ...settings })
     this.lockReads = new Connections({ perNode: 64, ...settings })
@@ -238,12 +242,15 @@ export class Clerk {
       pacedAs === undefined
         ? this.attempts
         : new Attempts({ ...this.options, pacedAs }, { router, connections, numbering })
-    const usual = this.sources()
-    const sources = { ...usual, headers: { ...usual.headers, ...pacedHeader(pacedAs) } }
+    const sources = (options: CallOptions): ListSources => {
+      const usual = this.sources(options)
+      return { ...usual, headers: { ...usual.headers, ...pacedHeader(pacedAs) } }
+    }
     return {
-      list: (options = NO_OPTIONS) => listKeys(options, sources),
-      page: options => listPage(options, sources),
-      batch: (operations, options = NO_OPTIONS) => runBatch(attempts, operations, options),
+      list: (options = NO_OPTIONS) => listKeys(options, sources(options)),
+      page: options => listPage(options, sources(options)),
+      batch: (operations, options = NO_OPTIONS) =>
+        runBatch(attempts, operations, options, this.traceOf(options)),
       config: (options = NO_OPTIONS) => router.ready(options),
     }
   }
@@ -274,7 +281,11 @@ export class Clerk {
     options: AtomicOptions = NO_OPTIONS,
   ): Promise<AtomicResult> {
     const { numbering, router } = this
-    return commitAtomic(checks, operations, options, { ...this.sources(), numbering, router })
+    return commitAtomic(checks, operations, options, {
+      ...this.sources(options),
+      numbering,
+      router,
+    })
   }
 
   /**
@@ -295,7 +306,7 @@ export class Clerk {
    * docs/develop/locks.md.
    */
   lock(name: string, options: LockOptions = NO_OPTIONS): Promise<Lock> {
-    const sources = { ...this.sources(), connections: this.lockReads }
+    const sources = { ...this.sources(options), connections: this.lockReads }
     return takeLock(lockStore(name, this.lockWrites, this.router, sources), name, options)
   }
 
@@ -303,7 +314,7 @@ export class Clerk {
   lockInfo(name: string, options: CallOptions = NO_OPTIONS): Promise<LockInfo> {
     return lockInfo(
       this,
-      lockStore(name, this.lockWrites, this.router, this.sources()),
+      lockStore(name, this.lockWrites, this.router, this.sources(options)),
       name,
       options,
     )
@@ -359,7 +370,7 @@ export class Clerk {
   ): Promise<readonly BatchResult[]> {
     checkOptions(options, CALL_OPTIONS)
     if (!Array.isArray(operations)) throw new ArgumentError('operations must be an array')
-    return runBatch(this.attempts, operations, options)
+    return runBatch(this.attempts, operations, options, this.traceOf(options))
   }
 
   /**
@@ -368,12 +379,12 @@ export class Clerk {
    * to each page.
    */
   list(options: ListOptions = NO_OPTIONS): AsyncGenerator<ListedKey> {
-    return listKeys(options, this.sources())
+    return listKeys(options, this.sources(options))
   }
 
   /** Counts the keys that `list` would return. */
   count(options: CountOptions = NO_OPTIONS): Promise<number> {
-    return countKeys(options, this.sources())
+    return countKeys(options, this.sources(options))
   }
 
   /**
@@ -381,7 +392,7 @@ export class Clerk {
    * a few seconds. Needs cluster version 5.
    */
   sizes(options: SizesOptions = NO_OPTIONS): Promise<Sizes> {
-    return readSizes(options, this.sources())
+    return readSizes(options, this.sources(options))
   }
 
   /**
@@ -390,7 +401,7 @@ export class Clerk {
    * closed.
    */
   watch(options: KeyWatchOptions = NO_OPTIONS): AsyncGenerator<KeyEvent> {
-    return watchKeys(options, this.sources())
+    return watchKeys(options, this.sources(options))
   }
 
   /**
@@ -405,11 +416,15 @@ export class Clerk {
     return waitForChange(this, key, version, options)
   }
 
-  private sources(): ListSources {
+  private sources(options: TraceOptions): ListSources {
     const { unbatched: connections, router } = this
     const { timeoutMs = REQUEST_TIMEOUT_MS, token, traceParent } = this.options
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
-    const headers = { authorization: `Bearer ${token}`, ...trace }
+    const headers = {
+      authorization: `Bearer ${token}`,
+      ...trace,
+      ...traceHeaders(this.traceOf(options)),
+    }
     const refresh = () => router.onNodeFailed()
     return { connections, headers, timeoutMs, nodes: call => router.nodes(call), refresh }
   }
@@ -439,7 +454,7 @@ export class Clerk {
   ): Promise<T> {
     const result = new Promise<Result>((resolve, reject) => {
       const operation = build()
-      this.attempts.begin(operation, options, lane ?? laneOf(operation), {
+      this.attempts.begin(operation, options, lane ?? laneOf(operation), this.traceOf(options), {
         onResult: (_, value) => resolve(value),
         onError: (_, error) => reject(error),
       })
@@ -452,6 +467,7 @@ async function runBatch(
   attempts: Attempts,
   operations: readonly Operation[],
   options: CallOptions,
+  trace: CallTrace | null,
 ): Promise<readonly BatchResult[]> {
   const results = new Array<BatchResult>(operations.length)
   let left = results.length
@@ -470,7 +486,7 @@ async function runBatch(
     const listener = { onResult, onError }
     for (const [index, operation] of operations.entries()) {
       try {
-        attempts.begin(operationOfBatch(operation), options, 'bulk', listener, index)
+        attempts.begin(operationOfBatch(operation), options, 'bulk', trace, listener, index)
       } catch (error) {
         onError(index, error)
       }

@@ -19,6 +19,7 @@ import type { Carrier, Relays } from './relay/relays.ts'
 import { explainTls, TlsError } from './tls-error.ts'
 import { TlsPool } from './tls-pool.ts'
 import { TlsSessions } from './tls-sessions.ts'
+import { uninstrumented } from './trace/context.ts'
 
 const KEEP_ALIVE_MS = 30_000
 const PROBE: Exchange = { method: 'GET', path: '/healthz', headers: {} }
@@ -377,7 +378,9 @@ export class ConnectionPool {
     const token =
       headers.authorization === undefined ? undefined : (this.token ?? this.defaults.token)?.()
     const current = token ? { ...headers, authorization: `Bearer ${token.trim()}` } : headers
-    return send({ ...target, method, path: pathPrefix + path, headers: current })
+    return uninstrumented(() =>
+      send({ ...target, method, path: pathPrefix + path, headers: current }),
+    )
   }
 
   /** When an exchange that is silent since `sinceMs` times out, ms of `performance.now()`. */

@@ -6,6 +6,7 @@ import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import { CALL_OPTIONS, checkArgument, checkOptions, isCount, isMs } from './arguments.ts'
 import { TIMER_MS_MAX } from './deadline-list.ts'
 import type { CallOptions } from './retry.ts'
+import { UNTRACED, WAITED_MS } from './trace/context.ts'
 import type { Entry } from './unwrap-result.ts'
 import type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
 
@@ -38,10 +39,12 @@ export async function waitForChange(
   const timer = waitMs > 0 && waitMs <= TIMER_MS_MAX ? setTimeout(end, waitMs) : undefined
   if (call.signal) addAbortListener(call.signal, end)
   try {
-    for (;;) {
-      const entry = await clerk.get(key, call)
+    for (let waitedMs = 0; ; ) {
+      const entry = await clerk.get(key, { ...call, [WAITED_MS]: waitedMs })
       if ((entry?.version ?? 0) !== known || waitMs <= 0 || signal.aborted) return entry
-      await untilOther(clerk.watch({ key, signal }), known)
+      const since = performance.now()
+      await untilOther(clerk.watch({ key, signal, ...UNTRACED }), known)
+      waitedMs = performance.now() - since
     }
   } finally {
     clearTimeout(timer)

@@ -7,6 +7,7 @@ import { TIMER_MS_MAX } from './deadline-list.ts'
 import type { LockStore } from './lock-store.ts'
 import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
+import { type TraceOptions, UNTRACED } from './trace/context.ts'
 
 export type LeasedKey = { readonly key: string; readonly version: number; readonly ttlMs: number }
 
@@ -71,6 +72,7 @@ export class HeldLock {
   private readonly leased: LeasedKey
   private readonly ended = new AbortController()
   private readonly entry: LeasedKey | null
+  private readonly trace: TraceOptions
   private dequeued: Promise<void> | null = null
   /** Gives the ms since the last successful write or renewal of the lock's key was sent. */
   private sinceRenewal: () => number
@@ -78,19 +80,21 @@ export class HeldLock {
 
   /**
    * `sinceSent` gives the ms since the key was written. `entry` is the holder's queue entry, if it
-   * had to wait.
+   * had to wait. `trace` applies to the release.
    */
   constructor(
     store: LockStore,
     leased: LeasedKey,
     sinceSent: () => number,
     entry: LeasedKey | null,
+    trace: TraceOptions = {},
   ) {
     this.version = leased.version
     this.store = store
     this.leased = leased
     this.sinceRenewal = sinceSent
     this.entry = entry
+    this.trace = trace
     if (entry !== null)
       void sleep(ENTRY_KEPT_MS, undefined, { ref: false }).then(() => this.dequeue())
     void this.keepRenewing()
@@ -129,17 +133,22 @@ export class HeldLock {
   }
 
   private async delete(): Promise<void> {
-    const { store, leased, isHeld } = this
+    const { store, leased, isHeld, trace } = this
     this.ended.abort()
-    if (isHeld) await Promise.all([deleteKey(store, leased), this.dequeue()])
-    else await deleteKey(store, leased, { timeoutMs: LOST_RELEASE_MS }).catch(() => undefined)
+    if (isHeld) await Promise.all([deleteKey(store, leased, trace), this.dequeue()])
+    else
+      await deleteKey(store, leased, { timeoutMs: LOST_RELEASE_MS, ...trace }).catch(
+        () => undefined,
+      )
   }
 
   /** Deletes the holder's queue entry. Never rejects: an entry that cannot be deleted expires. */
   private async dequeue(): Promise<void> {
     const { store, entry } = this
     if (entry === null) return
-    this.dequeued ??= deleteKey(store, entry, { timeoutMs: entry.ttlMs }).catch(() => undefined)
+    this.dequeued ??= deleteKey(store, entry, { timeoutMs: entry.ttlMs, ...UNTRACED }).catch(
+      () => undefined,
+    )
     await this.dequeued
   }
 
@@ -150,7 +159,9 @@ export class HeldLock {
       const timeoutMs = this.remainingMs
       if (timeoutMs === 0) return
       const sinceSent = stopwatch()
-      const isRenewed = await renewKey(store, leased, { timeoutMs, signal }).catch(() => null)
+      const isRenewed = await renewKey(store, leased, { timeoutMs, signal, ...UNTRACED }).catch(
+        () => null,
+      )
       if (isRenewed === true) this.sinceRenewal = sinceSent
       if (isRenewed === false) this.ended.abort()
     }

@@ -20,13 +20,15 @@ import {
 } from './lock-lease.ts'
 import type { LockStore } from './lock-store.ts'
 import { ShardglassError } from './problem.ts'
-import { backoffMs } from './retry.ts'
+import { backoffMs, type CallOptions } from './retry.ts'
+import { type TraceOptions, UNTRACED, WAITED_MS } from './trace/context.ts'
 
 /** One call of `Clerk.lock`. Its three signals end the call in stages, in this order. */
 export type LockRequest = {
   readonly name: string
   readonly value: string
   readonly ttlMs: number
+  readonly trace: TraceOptions
   /** Aborted when the caller stops waiting for other clients. The first attempt continues. */
   readonly waiting: AbortSignal
   /** Aborted when the caller no longer wants the lock. */
@@ -66,13 +68,15 @@ export class LockWaiter {
    * Call options without a practical timeout, so that a write is retried under one request number
    * until it has an outcome.
    */
-  private readonly persistently: { readonly timeoutMs: number; readonly signal: AbortSignal }
+  private readonly persistently: CallOptions
   private entry: Entry | null = null
+  /** When the wait began that the next write reports, in ms of `performance.now()`. */
+  private waitingSince: number | null = null
 
   constructor(store: LockStore, request: LockRequest) {
     this.store = store
     this.request = request
-    this.persistently = { timeoutMs: TIMER_MS_MAX, signal: request.writing }
+    this.persistently = { timeoutMs: TIMER_MS_MAX, signal: request.writing, ...request.trace }
   }
 
   /**
@@ -141,6 +145,7 @@ export class LockWaiter {
    * neither expired nor cancelled: for a queue entry, that means that its waiter got the lock.
    */
   private async untilAbsent(key: string, signal: AbortSignal): Promise<boolean> {
+    this.waitingSince ??= performance.now()
     let value: string | null = null
     for await (const event of this.store.watch(key, signal)) {
       // After a reset the key is sent again, unless it was deleted in the meantime.
@@ -168,7 +173,7 @@ export class LockWaiter {
       else return this.remove(leased).then(() => null)
     }
     if (wanted.aborted || sinceSent() >= ttlMs) return this.remove(leased).then(() => null)
-    return new HeldLock(this.store, leased, sinceSent, this.handOverEntry())
+    return new HeldLock(this.store, leased, sinceSent, this.handOverEntry(), this.request.trace)
   }
 
   private async enqueue(): Promise<void> {
@@ -189,7 +194,7 @@ export class LockWaiter {
       // Add jitter, so that waiters that arrived together do not renew in bursts.
       await untilRenewal(entry.ttlMs * (0.75 + Math.random() / 2), signal)
       if (signal.aborted) return
-      const isRenewed = await renewKey(this.store, entry, { signal }).catch(() => null)
+      const isRenewed = await renewKey(this.store, entry, { signal, ...UNTRACED }).catch(() => null)
       if (isRenewed !== false) continue
       this.written.delete(entry.key)
       entry.ended.abort()
@@ -209,7 +214,12 @@ export class LockWaiter {
     if (entry === null) return
     const { key, ttlMs } = entry
     // Without the condition, this would put an entry that has expired back into the queue.
-    const options = { condition: { ifVersion: entry.version }, ttlMs, timeoutMs: ttlMs }
+    const options = {
+      condition: { ifVersion: entry.version },
+      ttlMs,
+      timeoutMs: ttlMs,
+      ...this.endWait(),
+    }
     try {
       const put = await this.store.clerk.put(key, CANCELLED, options).catch(falseIfConditionFailed)
       if (put === false) this.written.delete(key)
@@ -219,9 +229,21 @@ export class LockWaiter {
     }
   }
 
+  /** The trace options of a write, which reports the wait before it. */
+  private endWait(): TraceOptions {
+    const waitedMs = this.waitingSince === null ? 0 : performance.now() - this.waitingSince
+    this.waitingSince = null
+    return { ...this.request.trace, [WAITED_MS]: waitedMs }
+  }
+
   /** Creates a key with a TTL. Resolves to null if the key exists already. */
   private async create(key: string, ttlMs: number): Promise<LeasedKey | null> {
-    const options = { condition: { ifAbsent: true }, ttlMs, ...this.persistently } as const
+    const options = {
+      condition: { ifAbsent: true },
+      ttlMs,
+      ...this.persistently,
+      ...this.endWait(),
+    } as const
     this.written.add(key)
     try {
       const { version } = await this.store.clerk.put(key, this.request.value, options)

@@ -14,6 +14,7 @@ import { LockWaiter } from './lock-waiter.ts'
 import { keyBytes } from './operation.ts'
 import { ShardglassError } from './problem.ts'
 import type { CallOptions } from './retry.ts'
+import { givenTrace } from './trace/context.ts'
 
 /**
  * The options of `Clerk.lock`. `timeoutMs` is how long to wait for the lock, and 0 tries once. By
@@ -77,7 +78,8 @@ export async function takeLock(
   keyBytes(name)
   const { ttlMs = LOCK_TTL_MS, value = randomUUID(), signal } = options
   const deadline = new LockDeadline(options, store.graceMs ?? GRACE_MS)
-  const waiter = new LockWaiter(store, { name, value, ttlMs, ...deadline.signals })
+  const trace = givenTrace(options)
+  const waiter = new LockWaiter(store, { name, value, ttlMs, trace, ...deadline.signals })
   const mayQueue = !deadline.signals.waiting.aborted
   const arrival = mayQueue ? inCallOrder(store.clerk, name, () => waiter.arrive()) : waiter.arrive()
   try {
@@ -85,7 +87,10 @@ export async function takeLock(
     if (lock !== null) return lock
     const failure = notAcquired(waiter, signal?.aborted === true)
     if (!(failure instanceof LockHeldError)) throw failure
-    const explained = explainHeld(failure, store, name, deadline.signals.wanted)
+    const explained = explainHeld(failure, store, name, {
+      ...trace,
+      signal: deadline.signals.wanted,
+    })
     throw (await Promise.race([explained, deadline.over])) ?? failure
   } catch (error) {
     throw error instanceof ShardglassError && waiter.written.size > 0 ? error.asUnknown() : error
@@ -126,9 +131,9 @@ async function explainHeld(
   failure: LockHeldError,
   { clerk }: LockStore,
   name: string,
-  signal: AbortSignal,
+  options: CallOptions,
 ): Promise<LockHeldError> {
-  const holder = await clerk.get(name, { signal }).catch(() => null)
+  const holder = await clerk.get(name, options).catch(() => null)
   if (holder === null || typeof holder.ttlMs === 'number') return failure
   const detail = `the lock was not acquired: ${NOT_A_LOCK}`
   return new LockHeldError({ code: failure.code, detail, outcome: failure.outcome })

@@ -6,6 +6,7 @@ import type { PendingHandoff } from '../shardmaster/holdings.ts'
 import type { FormerOwners, Owner } from './former-owners.ts'
 import { ShardglassError } from './problem.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
+import { UNTRACED } from './trace/context.ts'
 
 /** The pause between two lookups. When a group is simply down, all its clients look in vain. */
 const PAUSE_MS = 500
@@ -55,7 +56,7 @@ export class MoveSources {
     if (this.shardmasters === null || performance.now() < this.nextAt) return
     this.nextAt = Number.POSITIVE_INFINITY
     try {
-      this.handoffs = await this.shardmasters.handoffs({ timeoutMs: TIMEOUT_MS })
+      this.handoffs = await this.shardmasters.handoffs({ timeoutMs: TIMEOUT_MS, ...UNTRACED })
       for (const { from: gid, to, shards, servers } of this.handoffs) {
         if (!this.failures.has(to) || servers.length === 0) continue
         this.formerOwners.onFound({ gid, servers }, shards, performance.now())

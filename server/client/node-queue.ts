@@ -10,6 +10,7 @@ import { type Answer, BYTES_PER_MS_MIN, type Connections } from './connections.t
 import { LANES } from './lanes.ts'
 import { type Numbering, sessionHeaders } from './numbering.ts'
 import { batchAnswers, batchRequest, singleAnswer, singleRequest } from './operation.ts'
+import { callersHeaders } from './trace/callers.ts'
 
 /** The most requests in flight: enough to hide a round trip. More would only shrink the batches. */
 const REQUESTS_MAX = 4
@@ -171,7 +172,8 @@ export class NodeQueue {
     const nodeMs = this.nodeTimeoutMs(calls, request.body?.length ?? 0)
     const timeout = { 'shardglass-timeout-ms': String(nodeMs) }
     const retried = calls.find(({ retries }) => retries !== null)?.retries?.headers()
-    const all = { ...headers(), ...timeout, ...retried, ...request.headers, ...session }
+    const traced = callersHeaders(calls)
+    const all = { ...headers(), ...traced, ...timeout, ...retried, ...request.headers, ...session }
     const limits = {
       ...this.limitsOf(calls),
       ...(isSingle && { signal: only.signal }),

@@ -6,6 +6,7 @@ import { addAbortListener, removeAbortListener } from './abort-listeners.ts'
 import { DeadlineList, TIMER_MS_MAX, type Timed } from './deadline-list.ts'
 import { ShardglassError } from './problem.ts'
 import { RetryReport } from './retry-report.ts'
+import type { TraceOptions } from './trace/context.ts'
 
 const BACKOFF_MS_MIN = 10
 /**
@@ -21,7 +22,7 @@ const IMMEDIATE_RETRIES_MAX = 3
 /** The pause after a 429. */
 export const THROTTLED_PAUSE_MS = 1_000
 
-export type CallOptions = {
+export type CallOptions = TraceOptions & {
   /** The time limit for all attempts together, in ms. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number
   /** Ends the call with the code `aborted`. A write that was already sent may still be applied. */

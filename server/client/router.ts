@@ -17,6 +17,7 @@ import { noGroup, type Problem, ShardglassError } from './problem.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from './retry.ts'
 import { RetryBudget } from './retry-budget.ts'
 import type { ShardmasterClient } from './shardmaster-client.ts'
+import { UNTRACED } from './trace/context.ts'
 
 /** Where to send a request. For endpoints, which forward it, `gid` is 0. */
 export type Target = Owner & { readonly shard: number; readonly base: string }
@@ -144,7 +145,8 @@ export class Router {
    * endpoints for lack of one. Throws ShardglassError.
    */
   async ready(options: CallOptions): Promise<ConfigView | null> {
-    if (this.config !== null || !this.fallback.isPossible) return this.latest(options)
+    if (this.config !== null || !this.fallback.isPossible)
+      return this.latest({ ...options, ...UNTRACED })
     const time = new CallTime(options.timeoutMs ?? REQUEST_TIMEOUT_MS, options.signal)
     const isReady = (): boolean => this.config !== null || this.fallback.servers.length > 0
     return untilDone(time, async (): Promise<Attempt<ConfigView | null>> => {
@@ -360,7 +362,7 @@ export class Router {
 
   private async queryConfig(shardmasters: ShardmasterClient): Promise<ShardglassError | null> {
     try {
-      this.adopt(await shardmasters.query(-1, { timeoutMs: REFRESH_TIMEOUT_MS }))
+      this.adopt(await shardmasters.query(-1, { timeoutMs: REFRESH_TIMEOUT_MS, ...UNTRACED }))
       return null
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error

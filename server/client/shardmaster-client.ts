@@ -46,6 +46,8 @@ import { Relays } from './relay/relays.ts'
 import { type Attempt, type CallOptions, CallTime, moreInformative, untilDone } from './retry.ts'
 import { ShardmasterDiscovery } from './shardmaster-discovery.ts'
 import { TokenCalls } from './token-calls.ts'
+import { traceHeaders } from './trace/callers.ts'
+import { type TraceFinder, traceFinder } from './trace/context.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 import { type ConfigWatchOptions, watchConfigs } from './watch.ts'
 
@@ -58,7 +60,7 @@ export type ShardmasterClientOptions = AccessOptions & {
   readonly attemptTimeoutMs?: number
   /** Other nodes, which are asked for the shardmasters' addresses if no shardmaster responds. */
   readonly endpoints?: readonly string[]
-  /** A W3C traceparent. All requests of this client become part of that trace. */
+  /** A W3C traceparent for all requests, except those of calls that have their own. */
   readonly traceParent?: string
 }
 
@@ -107,6 +109,7 @@ export class ShardmasterClient {
   private readonly options: ShardmasterClientOptions
   /** The headers that are sent with every request. */
   private readonly headers: Readonly<Record<string, string>>
+  private readonly traceOf: TraceFinder
   private readonly connections: Connections
   private readonly numbering = new Numbering()
   private readonly places: ShardmasterDiscovery
@@ -123,6 +126,7 @@ export class ShardmasterClient {
     this.connections = new Connections({ perNode: 4, relays, ...settings })
     this.places = new ShardmasterDiscovery(this.options.shardmasters)
     this.places.nodes = endpoints
+    this.traceOf = traceFinder(traceParent)
     const trace = traceParent === undefined ? {} : { traceparent: traceParent }
     this.headers = { ...trace, authorization: `Bearer ${token}` }
   }
@@ -376,7 +380,7 @@ export class ShardmasterClient {
     decode: (value: unknown) => T | null,
   ): Promise<T> {
     const isWrite = request.method !== 'GET' && !/(dryRun|preview)=true/.test(request.path)
-    const headers = { ...request.headers, ...this.headers }
+    const headers = { ...request.headers, ...this.headers, ...traceHeaders(this.traceOf(options)) }
     const timeoutMs = options.timeoutMs ?? this.options.timeoutMs ?? REQUEST_TIMEOUT_MS
     const attemptMs = options.attemptMs ?? this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS
     const time = new CallTime(timeoutMs, options.signal)

@@ -2,15 +2,16 @@
 // the next node resumes from the last cursor.
 
 import { isRecord } from '../base/json.ts'
-import { checkOptions, isFunction, isSignal, isText } from './arguments.ts'
+import { checkOptions, isFunction, isSignal, isText, TRACE_OPTIONS } from './arguments.ts'
 import type { Exchange } from './connections.ts'
 import type { ServerEvent } from './events.ts'
 import { Failover, throwIfFinal } from './failover.ts'
 import { decodeKey, type ListSources, queryOf } from './list.ts'
 import { keyBytes } from './operation.ts'
 import { ShardglassError } from './problem.ts'
+import type { TraceOptions } from './trace/context.ts'
 
-export type KeyWatchOptions = {
+export type KeyWatchOptions = TraceOptions & {
   /** Watch the keys with this prefix. */
   readonly prefix?: string
   /** Watch this key instead of a prefix. */
@@ -69,6 +70,7 @@ const OPTIONS = new Map([
   ['list', (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')],
   ['onStalled', isFunction],
   ['signal', isSignal],
+  ...TRACE_OPTIONS,
 ])
 /**
  * The longest path and query of a GET. A longer URL may not pass a proxy, so the cursor is then

@@ -4,6 +4,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import { parseRetried, RETRIED_HEADER } from '../client/retry-report.ts'
+import type { CallTrace } from '../client/trace/callers.ts'
 import type { Ending } from './clients/endings.ts'
 import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'
 import { BODIES_BYTES_MAX, RESPONSE_TIMEOUT_MS } from './gate/bounds.ts'
@@ -17,9 +18,11 @@ import {
   problemResponse,
 } from './gate/problem.ts'
 import { NO_QUERY, type Query, splitTarget } from './gate/target.ts'
-import type { RequestSummary, RequestTrace } from './request-trace.ts'
+import type { HttpFacts, RequestSummary, RequestTrace } from './request-trace.ts'
 import type { Body } from './responses/body.ts'
 import type { Route } from './route.ts'
+import { defaultSummary } from './spans/default-summary.ts'
+import { type BatchCaller, childTraceOf } from './spans/sampled-calls.ts'
 import { type RequestOp, Traffic } from './traffic.ts'
 
 export type HttpResponse = {
@@ -50,6 +53,7 @@ export type EventStream = {
 
 export const EMPTY = Buffer.alloc(0)
 const NO_HEADERS: readonly string[] = []
+const NO_CALLERS: readonly BatchCaller[] = []
 
 /**
  * The response to an unexpected exception. Its outcome is unknown, because the request may have
@@ -95,10 +99,21 @@ export abstract class Exchange implements Caller {
   protected bodyReadAt = 0
   /** Bytes of the request body that count against BODIES_BYTES_MAX until the response. */
   heldBytes = 0
+  /** How long the request has waited for a lock or a change, which does not make it slow. */
+  waitedMs = 0
+  /** The key of a lock or a wait, for its span. */
+  subject: Pick<RequestSummary, 'key' | 'shard' | 'gid'> | null = null
+  /** The sampled callers of a shared batch. */
+  batchCallers = NO_CALLERS
   protected shared: ExchangeShared
   private route: Route | null = null
   /** Whether `shared.traffic` currently counts the request as in flight. */
   private isCounted = false
+  /** Whether the request was offered to the tracer. */
+  private isOffered = false
+  /** Set if the request's span is kept. */
+  private httpFacts: HttpFacts | null = null
+  private knownChildTrace: CallTrace | null = null
 
   constructor(shared: ExchangeShared, method: string, target: string) {
     const { path, query } = splitTarget(target)
@@ -134,6 +149,16 @@ export abstract class Exchange implements Caller {
     return this.isCounted
   }
 
+  get isTraceable(): boolean {
+    return this.shared.trace !== undefined
+  }
+
+  /** The context for spans below the request's own; null unless its caller has sampled it. */
+  get childTrace(): CallTrace | null {
+    if (this.isTraceable) this.knownChildTrace ??= childTraceOf(this)
+    return this.knownChildTrace
+  }
+
   /** Gives the request to another app of the process, before it begins. */
   moveTo(shared: ExchangeShared): void {
     this.shared = shared
@@ -161,11 +186,24 @@ export abstract class Exchange implements Caller {
 
   /** Sends the response, adding CORS headers. Must be called exactly once. */
   respond(result: HttpResponse | Problem): void {
-    const response = 'code' in result ? this.responseOf(result) : result
+    const plain = 'code' in result ? this.responseOf(result) : result
+    const response = this.isOffered ? plain : this.withDefaultSpan(plain)
+    if (this.httpFacts !== null) this.httpFacts.status = response.status
     const origin = this.header('origin')
     const { cors } = this.shared
     if (origin === undefined || !cors.allows(origin)) return this.send(response)
     this.send({ ...response, headers: [...response.headers, ...cors.headersFor(origin)] })
+  }
+
+  /** Offers an authenticated request to the tracer if it concerns keys, or its caller sampled it. */
+  private withDefaultSpan(response: HttpResponse): HttpResponse {
+    const { route, isCounted } = this
+    if (route === null || this.grant === null) return response
+    if ((route.scope !== 'key' || this.op === 'other') && this.childTrace === null) return response
+    const outcome = isCounted ? (response.problem ?? 'ok') : 'aborted'
+    const isFailed = isCounted && response.status >= 500
+    const headers = this.traced(isFailed, () => defaultSummary(this, route, outcome))
+    return { ...response, headers: [...response.headers, ...headers] }
   }
 
   private responseOf(result: Problem): HttpResponse {
@@ -207,6 +245,8 @@ export abstract class Exchange implements Caller {
       return { ...(signal.reason === REVOKED ? this.lostGrant() : CLOSING), outcome }
     } finally {
       unsubscribe()
+      // A lock counts only its time in the queue (locks/gateway-keys.ts).
+      if (this.op !== 'lock') this.waitedMs = performance.now() - this.bodyReadAt
       traffic.waits.delete(control)
       watcher?.onWatchEnded()
     }
@@ -242,27 +282,31 @@ export abstract class Exchange implements Caller {
    */
   traced(isFailed: boolean, summarize: () => RequestSummary, isAlways = false): readonly string[] {
     const { trace } = this.shared
-    const { bodyReadAt: startedAt } = this
-    const incomingParent = traceParentOf(this)
-    let traceParent = incomingParent
+    const { bodyReadAt: startedAt, waitedMs } = this
+    let traceParent = traceParentOf(this)
+    this.isOffered = true
     if (trace) {
       const now = performance.now()
       const report = this.header(RETRIED_HEADER)
       const retried = report === undefined ? null : parseRetried(report)
+      const sampledBy = this.batchCallers[0]?.traceParent ?? traceParent
       const isKept =
         isAlways ||
-        trace.isKept(startedAt, now, isFailed, incomingParent) ||
+        trace.isKept(startedAt + waitedMs, now, isFailed, sampledBy) ||
         (retried !== null &&
           trace.isRetryKept(now - startedAt + retried.waitedMs, now, summarize()))
       if (isKept) {
+        this.httpFacts = { method: this.method, route: this.route?.path ?? '', status: null }
         const request = {
           startedAt,
-          traceParent: incomingParent,
+          traceParent,
           traceState: traceStateOf(this),
           isFailed,
           tokenName: this.grant?.name,
+          childTrace: this.childTrace,
+          http: this.httpFacts,
         }
-        traceParent = trace.keep({ ...summarize(), ...request, retried })
+        traceParent = trace.keep({ ...summarize(), ...request, retried, waitedMs })
       }
     }
     if (traceParent === null) return NO_HEADERS

@@ -4,7 +4,9 @@
 
 import type { ByteString } from '../base/bytes.ts'
 import type { Retried } from '../client/retry-report.ts'
+import type { CallTrace } from '../client/trace/callers.ts'
 import type { RequestId } from '../replica/session.ts'
+import type { BatchCaller } from './spans/sampled-calls.ts'
 
 /** One attempt to run a request at one replica. */
 export type Attempt = {
@@ -28,6 +30,20 @@ export type CompletedRequest = RequestSummary & {
   readonly tokenName?: string | undefined
   /** The client's report of its earlier attempts. */
   readonly retried?: Retried | null
+  /** Names the span if the caller has sampled the request, and has the wait that it reports. */
+  readonly childTrace?: CallTrace | null
+  /** How long this node has waited for a lock or a change. */
+  readonly waitedMs?: number
+  readonly http?: HttpFacts
+}
+
+/** `route` is a path template, and so has no key. `status` is set with the response. */
+export type HttpFacts = { readonly method: string; readonly route: string; status: number | null }
+
+/** One caller's part of a shared batch. */
+export type CallSummary = RequestSummary & {
+  readonly caller: BatchCaller
+  readonly isFailed: boolean
 }
 
 /** The span attributes that a route supplies when it responds. */
@@ -40,6 +56,10 @@ export type RequestSummary = {
   readonly shard: number | null
   /** The keys of a batch or transaction. */
   readonly keys?: () => readonly { readonly key: ByteString; readonly shard: number }[]
+  /** The number of operations in a batch. */
+  readonly operations?: number
+  /** The sampled calls that share a batch. Each gets a span in its caller's trace. */
+  readonly calls?: readonly CallSummary[]
   /** For a batch: the error code of an operation that was not served. */
   readonly reason?: string | undefined
   readonly config: number | null

@@ -3,7 +3,8 @@
 //
 //   u32 length of the rest | u32 0 | u8 kind | call id | the request or reply (CallForm)
 //
-// From wire version 6 on, a call of its own kind has the requester before the request.
+// From wire version 6 on, a call of its own kind has the requester before the request. The
+// requester's callers, if any, follow the request, where earlier releases skip them.
 // The kind numbers continue those of the Paxos messages in frame.ts.
 
 import type { Requester } from '../base/backend.ts'
@@ -51,6 +52,7 @@ function encode<T>(
   const writer = new ByteWriter().u32(0).u32(0).u8(kind).uint(id)
   if (requester) writeRequester(writer, requester)
   form.write(writer, value)
+  if (requester?.callers) writer.byteString(requester.callers)
   const frame = writer.done()
   frame.writeUInt32LE(frame.length - PREFIX, 0)
   return frame
@@ -71,11 +73,23 @@ export function decodeCallFrame<Request, Reply>(
   const reader = new ByteReader(bytes)
   reader.skip(PREFIX + 1)
   const id = reader.uint()
-  const requester = kind === CALL_WITH_REQUESTER ? readRequester(reader) : null
   const frame: CallFrame<Request, Reply> = isCall
-    ? { type: 'call', id, request: form.request.read(reader), ...(requester && { requester }) }
+    ? readCall(reader, form.request, id, kind === CALL_WITH_REQUESTER)
     : { type: 'callReply', id, reply: form.reply.read(reader) }
   if (onSkipped === null) reader.end()
   else if (reader.remaining > 0) onSkipped(frame.type)
   return frame
+}
+
+function readCall<Request>(
+  reader: ByteReader,
+  form: Form<Request>,
+  id: number,
+  hasRequester: boolean,
+): CallFrame<Request, never> {
+  if (!hasRequester) return { type: 'call', id, request: form.read(reader) }
+  const requester = readRequester(reader)
+  const request = form.read(reader)
+  if (reader.remaining === 0) return { type: 'call', id, request, requester }
+  return { type: 'call', id, request, requester: { ...requester, callers: reader.byteString() } }
 }

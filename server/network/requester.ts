@@ -3,16 +3,19 @@
 
 import type { Requester } from '../base/backend.ts'
 import { type ByteReader, type ByteWriter, DecodeError } from '../base/bytes.ts'
-import { object, type Schema, text, uint } from '../base/schema.ts'
+import { object, optional, type Schema, text, uint } from '../base/schema.ts'
+import { CALLERS_BYTES_MAX } from '../client/trace/callers.ts'
 
 /** The first wire version whose frames carry a requester. */
 export const REQUESTER_WIRE = 6
 export const REQUESTER_HEADER = 'shardglass-requester'
+export const REQUESTER_CALLERS_HEADER = 'shardglass-requester-callers'
 const NAME_LENGTH_MAX = 64
 
 export const requesterSchema: Schema<Requester> = object<Requester>({
   tokenName: text(NAME_LENGTH_MAX),
   timeoutMs: uint,
+  callers: optional(text(CALLERS_BYTES_MAX)),
 })
 
 export function writeRequester(writer: ByteWriter, { tokenName, timeoutMs }: Requester): void {
@@ -25,12 +28,20 @@ export function readRequester(reader: ByteReader): Requester {
   return { tokenName, timeoutMs: reader.uint() }
 }
 
-export function requesterHeader({ tokenName, timeoutMs }: Requester): Record<string, string> {
-  return { [REQUESTER_HEADER]: `${timeoutMs};${tokenName}` }
+export function requesterHeader({
+  tokenName,
+  timeoutMs,
+  callers,
+}: Requester): Record<string, string> {
+  return {
+    [REQUESTER_HEADER]: `${timeoutMs};${tokenName}`,
+    ...(callers && { [REQUESTER_CALLERS_HEADER]: callers }),
+  }
 }
 
 /** Returns undefined if the header is absent or invalid. */
-export function parseRequester(header: unknown): Requester | undefined {
+export function parseRequester(header: unknown, callers?: unknown): Requester | undefined {
   const [, ms, tokenName] = /^(\d{1,9});(.{0,64})$/.exec(String(header)) ?? []
-  return tokenName === undefined ? undefined : { tokenName, timeoutMs: Number(ms) }
+  if (tokenName === undefined) return undefined
+  return { tokenName, timeoutMs: Number(ms), ...(typeof callers === 'string' && { callers }) }
 }

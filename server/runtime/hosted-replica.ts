@@ -315,7 +315,7 @@ export class HostedReplica<Request, Reply> {
       pacer: pacerOf(run),
       overloaded,
       admission,
-      observe: this.parts.observe,
+      observe: this.parts.createObserver?.(this.process.tracing?.callers),
       notLeader: leader => ({ type: 'notLeader', leader }),
       node: { kind, cluster: options.cluster, version, commit },
       appliedSlot: () => core.applied,

@@ -17,6 +17,7 @@ import type { ArchiveLink } from '../telemetry/history/archive-link.ts'
 import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
 import type { Counted } from '../telemetry/node-telemetry.ts'
 import type { EventSink } from '../telemetry/telemetry.ts'
+import type { CallerSpans } from '../telemetry/traces/caller-spans.ts'
 import type { Addresses } from './discovery/addresses.ts'
 import type { JoinResult } from './discovery/join.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
@@ -44,7 +45,10 @@ export type NodeParts<Request, Reply> = {
   /** The reply to a request that the replica has no capacity to queue. */
   readonly overloaded: Reply
   readonly admission?: AdmissionPolicy<Request, Reply>
-  readonly observe?: RequestObserver<Request, Reply | GroupReply>
+  /** `spans` is undefined if the node is not traced. */
+  readonly createObserver?: (
+    spans: CallerSpans | undefined,
+  ) => RequestObserver<Request, Reply | GroupReply>
   readonly addresses: Addresses
   /** What --join discovered; null without that flag. */
   readonly found: JoinResult | null

@@ -6,6 +6,7 @@ import { followServices } from '../credentials/services-file.ts'
 import { createShardkvApp, type HttpApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
+import type { RequestObserver } from '../node/host-options.ts'
 import type { Running } from '../process/lifecycle.ts'
 import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
@@ -18,6 +19,7 @@ import { topRoute } from '../telemetry/keys/top-route.ts'
 import { cachedFor } from '../telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../telemetry/metrics/shardkv-metrics.ts'
 import { READING_MS } from '../telemetry/node-telemetry.ts'
+import type { CallerSpans } from '../telemetry/traces/caller-spans.ts'
 import { startAddressPolling } from './discovery/address-poller.ts'
 import { Addresses } from './discovery/addresses.ts'
 import { startAutoJoin } from './discovery/auto-join.ts'
@@ -71,7 +73,7 @@ export async function startShardkv(
       overloaded: { type: 'overloaded' },
       admission: SHARDKV_ADMISSION,
       observeWrites: observer => machine.observeWrites(observer),
-      observe: (request, requester) => locks.observe(request, requester),
+      createObserver: spans => observerOf(locks, spans),
       onEvents: events => locks.onEvents(events),
       ownMetrics: ({ traffic, events, nowMicros }) =>
         shardkvSources({
@@ -172,4 +174,20 @@ function startTasks(of: {
     tasks.push(startAddressRegistration({ gid, options, node, addresses, masters, found, log }))
   }
   return tasks
+}
+
+function observerOf(
+  locks: LockActivity,
+  spans: CallerSpans | undefined,
+): RequestObserver<ShardkvRequest, ShardkvReply> {
+  const holderOf = locks.holderOf.bind(locks)
+  return (request, requester) => {
+    const ofLocks = locks.observe(request, requester)
+    const ofSpans = requester?.callers && spans?.observe(request, requester.callers, holderOf)
+    if (!ofSpans) return ofLocks
+    return reply => {
+      ofLocks?.(reply)
+      ofSpans(reply)
+    }
+  }
 }

@@ -127,6 +127,33 @@ for (const [sentence, ...evidence] of [
       [400, 50, 'ok'],
     ]),
   ],
+  [
+    '400 of 450 ms: it was redirected between nodes',
+    request(450, [
+      [0, 1, 'wrongGroup', 2],
+      [1, 9, 'notLeader'],
+      [400, 50, 'ok'],
+    ]),
+  ],
+  [
+    '3 of 3 ms: it was redirected between nodes',
+    request(3, [], { outcome: 'notLeader', slot: null }),
+  ],
+  ['590 of 600 ms: it waited for a change', request(600, [], { op: 'wait', waitedMs: 590 })],
+  [
+    '500 of 600 ms: it waited for a lock held by another client',
+    request(600, [], { op: 'lock', waitedMs: 500 }),
+    instance(1, 90, 95),
+  ],
+  [
+    '2 of 2 ms: it was refused with too-large',
+    request(2, [], { outcome: 'too-large', slot: null, http: { status: 413 } }),
+  ],
+  [
+    '90 of 110 ms: kv1c was syncing it to disk',
+    request(600, [], { startedAt: 490 }),
+    instance(500, 90, 595),
+  ],
   ['600 of 600 ms: it waited for the leader of group 1', request(600), instance(1, 1, 3)],
   [
     '800 of 900 ms: another transaction had locked a key in shard 4',

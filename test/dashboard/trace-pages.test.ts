@@ -15,6 +15,7 @@ const [REPLAY, HANDOFF, TRACE] = [
   '/handoffs/2/1',
   `/traces/${traceIdOf(1)}`,
 ]
+const APPLICATION = `/traces/${traceIdOf(20)}`
 let rig: DashboardRig
 let cookie = ''
 
@@ -126,6 +127,18 @@ test("a request's trace has its phases, and its Paxos instance even without a li
   assert.match(text, /waiting for a quorum 44.0 ms .* syncing to disk kv1b 31.0 ms/)
 })
 
+test('a wait names the holder of its lock, and a slot is below each of its writes, from their start', async () => {
+  const text = await textOf(APPLICATION)
+  assert.match(text, /210 of 290 ms: it waited for a lock held by shop\./)
+  assert.deepEqual(text.match(/(?:put|delete|get|slot 7 of group 1) kv1a [\d.]+/g), [
+    'put kv1a 290.0',
+    'slot 7 of group 1 kv1a 82.0',
+    'delete kv1a 65.0',
+    'slot 7 of group 1 kv1a 72.0',
+    'get kv1a 5.0',
+  ])
+})
+
 test('merged pages redirect with their query, and keep their JSON forms', async () => {
   for (const [path, target, list] of [
     ['/instances', '/traces?name=paxos.instance', 'instances'],
@@ -168,6 +181,7 @@ test('the pages pass axe on a desktop and a dark phone, and work by keyboard', a
     REPLAY,
     HANDOFF,
     TRACE,
+    APPLICATION,
     '/requests',
     '/configs',
     '/traces?name=paxos.instance',

@@ -2,8 +2,13 @@
 // at. Error messages do not echo values from the request.
 
 import { createHash } from 'node:crypto'
-import { CLIENT_OUTSTANDING_MAX, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import {
+  BATCH_REQUEST_OPS_MAX,
+  CLIENT_OUTSTANDING_MAX,
+  REQUEST_TIMEOUT_MS,
+} from '../../base/limits.ts'
 import type { Numbering } from '../../client/numbering.ts'
+import { formatCaller, TRACE_STATE } from '../../client/trace/callers.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { Condition } from '../../shardkv/kv/operation.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
@@ -14,8 +19,6 @@ import { type Problem, problem } from './problem.ts'
 /** Captures the version, the ids, the flags, and any fields that later versions append. */
 const TRACE_PARENT =
   /^(?!ff)([0-9a-f]{2})-((?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16})-([0-9a-f]{2})(-.*)?$/
-/** Matches a valid `tracestate`. The W3C standard requires propagating up to 512 characters. */
-const TRACE_STATE = /^[\t -~]{1,512}$/
 
 /** The gateway options that a request's headers select. */
 export type RoutingOptions = {
@@ -24,6 +27,8 @@ export type RoutingOptions = {
   readonly deadlineMs: number
   /** The name of the client's token, by which admission shares a leader's capacity. */
   readonly tokenName?: string
+  /** Set if the client has sampled the request: see `Requester`. */
+  readonly callers?: string
 }
 
 export function routingOf(exchange: Exchange): RoutingOptions | Problem {
@@ -31,8 +36,11 @@ export function routingOf(exchange: Exchange): RoutingOptions | Problem {
   if (typeof isDirect !== 'boolean') return isDirect
   const deadlineMs = deadlineOf(exchange)
   if (typeof deadlineMs !== 'number') return deadlineMs
-  const { grant } = exchange
-  return grant ? { isDirect, deadlineMs, tokenName: grant.name } : { isDirect, deadlineMs }
+  const { grant, childTrace } = exchange
+  if (!grant) return { isDirect, deadlineMs }
+  const routing = { isDirect, deadlineMs, tokenName: grant.name }
+  if (!childTrace) return routing
+  return { ...routing, callers: formatCaller(childTrace, BATCH_REQUEST_OPS_MAX) }
 }
 
 /** Parses `Shardglass-Direct`, with which a client says that it does its own routing. */

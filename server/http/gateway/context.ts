@@ -56,6 +56,8 @@ export type ExecuteOptions = {
   readonly mayHaveRun?: boolean
   /** The name of the client's token. A request without one bypasses admission. */
   readonly tokenName?: string | undefined
+  /** As in `Requester`. */
+  readonly callers?: string | undefined
 }
 
 /**

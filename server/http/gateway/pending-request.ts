@@ -4,6 +4,7 @@
 
 import type { Requester, Unreachable } from '../../base/backend.ts'
 import type { Timed } from '../../client/deadline-list.ts'
+import { CALLERS_BYTES_MAX } from '../../client/trace/callers.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
 import { mayHaveEffect, type RetryDecision } from './retry-decision.ts'
@@ -40,6 +41,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   private readonly context: Context<Request, Reply>
   private readonly onOutcome: OnOutcome<Reply>
   private readonly tokenName: string | undefined
+  private readonly callers: string | undefined
   private isInFlight = true
   /** An attempt has ended without showing whether it had an effect. */
   private mayHaveRun: boolean
@@ -66,6 +68,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     this.request = request
     this.isDirect = options.isDirect
     this.tokenName = options.tokenName
+    this.callers = options.callers
     this.mayHaveRun = options.mayHaveRun === true
     this.startedAt = context.nowMs()
     this.attemptStartedAt = this.startedAt
@@ -87,9 +90,12 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
 
   /** The requester of the attempt in flight, which by default lasts until the deadline. */
   requester(timeoutMs = this.deadlineAt - this.attemptStartedAt): Requester | undefined {
-    const { tokenName } = this
+    const { tokenName, callers } = this
     if (tokenName === undefined) return undefined
-    return { tokenName, timeoutMs: Math.max(1, Math.round(timeoutMs)) }
+    const requester = { tokenName, timeoutMs: Math.max(1, Math.round(timeoutMs)) }
+    // A peer would take a longer list for a damaged frame.
+    if (!callers || callers.length > CALLERS_BYTES_MAX) return requester
+    return this.context.rules.mayChange(this.request) ? { ...requester, callers } : requester
   }
 
   /** Ends the attempt in flight, and records it for the trace. */

@@ -10,6 +10,7 @@ import { takeLock } from '../../client/lock.ts'
 import { stopwatch } from '../../client/lock-lease.ts'
 import type { LockStore } from '../../client/lock-store.ts'
 import { ShardglassError } from '../../client/problem.ts'
+import { WAITED_MS } from '../../client/trace/context.ts'
 import { conditionError } from '../../client/unwrap-result.ts'
 import type { Condition } from '../../shardkv/kv/operation.ts'
 import type { GatewayKeys } from './gateway-keys.ts'
@@ -77,13 +78,13 @@ export class Acquisition {
       watch: (key, signal) => watches.events(keys, key, signal),
       clerk: {
         get: key => keys.get(key),
-        put: async (key, value, { ttlMs, condition }) => {
+        put: async (key, value, { ttlMs, condition, [WAITED_MS]: waitedMs = 0 }) => {
           const write = { op: 'put', value: Buffer.from(value), ttlMs } as const
           const expected: Condition =
             'ifVersion' in condition
               ? { type: 'ifVersion', version: condition.ifVersion }
               : { type: 'ifAbsent' }
-          let version = await keys.write(key, write, expected)
+          let version = await keys.write(key, write, expected, Math.round(waitedMs))
           if (key === name) version ??= (await this.resume())?.version ?? null
           if (version === null) throw conditionError(null)
           return { version }

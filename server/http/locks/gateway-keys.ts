@@ -6,9 +6,11 @@ import { LIST_KEYS_MAX } from '../../base/limits.ts'
 import type { ListedKey } from '../../client/list.ts'
 import { keyBytes } from '../../client/operation.ts'
 import { ShardglassError } from '../../client/problem.ts'
+import { formatCaller } from '../../client/trace/callers.ts'
 import type { Entry } from '../../client/unwrap-result.ts'
 import type { Condition, KeyRequest, Write } from '../../shardkv/kv/operation.ts'
 import { singleReply } from '../../shardkv/wire/reply.ts'
+import type { Exchange } from '../exchange.ts'
 import { assignId, type RoutingOptions, TOO_MANY_WRITES } from '../gate/headers.ts'
 import { isProblem, type Problem, statusOf } from '../gate/problem.ts'
 import { rangeOf, readPage } from '../routes/key-pages.ts'
@@ -17,8 +19,14 @@ import { countRun, type KvRoutesOptions, replyProblem } from '../routes/kv-repli
 export class GatewayKeys {
   readonly routing: RoutingOptions
   private readonly options: KvRoutesOptions
+  private readonly exchange: Pick<Exchange, 'childTrace' | 'waitedMs'>
 
-  constructor(options: KvRoutesOptions, routing: RoutingOptions) {
+  constructor(
+    options: KvRoutesOptions,
+    routing: RoutingOptions,
+    exchange: GatewayKeys['exchange'],
+  ) {
+    this.exchange = exchange
     this.options = options
     this.routing = { ...routing, isDirect: false }
   }
@@ -27,13 +35,24 @@ export class GatewayKeys {
     return this.run({ type: 'get', key: keyBytes(key), consistency: 'linearizable' })
   }
 
-  /** Resolves to the key's version, or to null if the condition does not hold. */
-  async write(key: string, write: Write, condition: Condition): Promise<number | null> {
+  /**
+   * Resolves to the key's version, or to null if the condition does not hold. `waitedMs` is the wait
+   * for the lock that this write ends.
+   */
+  async write(
+    key: string,
+    write: Write,
+    condition: Condition,
+    waitedMs = 0,
+  ): Promise<number | null> {
+    this.exchange.waitedMs += waitedMs
     const request = { type: 'write', key: keyBytes(key), write, condition } as const
     const assigned = assignId(this.options.numbering, null)
     if (assigned === null) throw failureOf(TOO_MANY_WRITES)
     const { session, release } = assigned
-    return (await this.run({ ...request, session }).finally(release))?.version ?? null
+    const { childTrace } = this.exchange
+    const callers = childTrace ? formatCaller({ ...childTrace, waitedMs }, 1) : ''
+    return (await this.run({ ...request, session }, callers).finally(release))?.version ?? null
   }
 
   /** Restarts the TTL of a key that only this request renews. False: the key is gone. */
@@ -76,9 +95,9 @@ export class GatewayKeys {
     }
   }
 
-  private async run(request: KeyRequest): Promise<Entry | null> {
+  private async run(request: KeyRequest, callers = ''): Promise<Entry | null> {
     const { gateway, describe, traffic } = this.options
-    const outcome = await gateway.call(request, this.routing)
+    const outcome = await gateway.call(request, { ...this.routing, callers })
     const reply = singleReply(outcome.reply)
     const isRead = request.type === 'get'
     const location = describe(request.key)

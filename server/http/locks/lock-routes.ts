@@ -60,7 +60,9 @@ function routesOf(
     const denied = exchange.grant === null ? null : keyProblem(exchange.grant, key)
     const routing = denied ?? routingOf(exchange)
     if (isProblem(routing)) return routing
-    const keys = new GatewayKeys(options, routing)
+    const { shard, group: gid } = options.describe(key)
+    exchange.subject = { key, shard, gid }
+    const keys = new GatewayKeys(options, routing, exchange)
     return handler({ exchange, name: textOf(key), keys }).catch(problemOf)
   }
   const inPath = (exchange: Exchange) => handle(exchange, keyInPath(exchange.path, `${PATH}/`))

@@ -20,6 +20,7 @@ import {
   problemBody,
   statusOf,
 } from '../gate/problem.ts'
+import type { BatchCaller } from '../spans/sampled-calls.ts'
 import { BatchTrace } from './batch-trace.ts'
 import type { BatchOp } from './kv-batch.ts'
 import { countRun, type KvRoutesOptions, replyProblem, shedProblem } from './kv-replies.ts'
@@ -35,6 +36,9 @@ export type BatchSettings = {
   readonly hasKey: boolean
   /** The client takes one refusal for all operations, as every Clerk does. Others expect results. */
   readonly isRefusedWhole?: boolean
+  /** The trace context of the whole batch, as in `Requester`. `batchCallers` take precedence. */
+  readonly callers?: string | undefined
+  readonly batchCallers?: readonly BatchCaller[]
 }
 
 /** An operation and its index in the batch. */
@@ -62,7 +66,7 @@ export class BatchRun {
   readonly problems: Problem[] = []
   /** Set in place of the results if admission refused the whole batch. */
   refusal: Problem | null = null
-  readonly trace = new BatchTrace()
+  readonly trace: BatchTrace
   private readonly options: KvRoutesOptions
   private readonly settings: BatchSettings
   private valueBytes = 0
@@ -71,6 +75,7 @@ export class BatchRun {
   constructor(options: KvRoutesOptions, settings: BatchSettings) {
     this.options = options
     this.settings = settings
+    this.trace = new BatchTrace(settings.batchCallers ?? [])
   }
 
   /** Resolves when every operation has its result. */
@@ -124,7 +129,9 @@ export class BatchRun {
     const isAlone = chains.length === 1 || (isRead ? this.isFull : session === null)
     const { reply, isDefinite } = isAlone
       ? { reply: null, isDefinite: !mayHaveRun }
-      : await this.call(this.requestOf(chains), mayHaveRun)
+      : await this.call(this.requestOf(chains), mayHaveRun, () =>
+          chains.map(({ first }) => first.index),
+        )
     const shedMs = reply?.type === 'overloaded' ? reply.retryAfterMs : undefined
     if (shedMs !== undefined && isDefinite) return this.refuse(chains, shedProblem(shedMs))
     const isLast = !isAlone && (isDirect || shedMs !== undefined || performance.now() >= deadlineAt)
@@ -227,17 +234,24 @@ export class BatchRun {
             session: { ...session, number: session.number + index },
           },
       mayHaveRun,
+      () => [index],
     )
     return this.resultOf(op, { ...result, reply: singleReply(result.reply) })
   }
 
-  private async call(request: ShardkvRequest, mayHaveRun = false): Promise<CallResult<KeysReply>> {
+  /** `indexes` returns the positions in the batch of the request's operations. */
+  private async call(
+    request: ShardkvRequest,
+    mayHaveRun: boolean,
+    indexes: () => readonly number[],
+  ): Promise<CallResult<KeysReply>> {
     const { isDirect, deadlineAt, tokenName } = this.settings
     const sentAt = performance.now()
     const deadlineMs = Math.max(1, deadlineAt - sentAt)
-    const routing = { isDirect, deadlineMs, mayHaveRun, tokenName }
+    const callers = this.trace.callersOf(indexes) ?? this.settings.callers
+    const routing = { isDirect, deadlineMs, mayHaveRun, tokenName, callers }
     const outcome = await this.options.gateway.call(request, routing)
-    this.trace.onOutcome(request, outcome, sentAt)
+    this.trace.onOutcome(request, outcome, sentAt, indexes)
     const { reply, isDefinite } = outcome
     const isOfKeys =
       reply?.type !== 'listed' &&
@@ -260,8 +274,7 @@ export class BatchRun {
     }
     this.problems.push(opResult)
     const status = statusOf(opResult)
-    if (status >= 500 || status === 421)
-      this.trace.unserved ??= { key: op.key, code: opResult.code }
+    this.trace.onProblem(index, { key: op.key, code: opResult.code, status })
     const members = problemBody(
       this.settings.hasKey && op.write !== null ? forAttempt(opResult) : opResult,
       op.write !== null,

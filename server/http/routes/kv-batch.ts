@@ -29,6 +29,7 @@ import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { withinBudget } from '../responses/reservation.ts'
 import { contentHeaders, type Route } from '../route.ts'
+import { batchCallersOf } from '../spans/sampled-calls.ts'
 import { type BatchOpName, codeOfBatch } from '../traffic.ts'
 import { BatchRun } from './batch-run.ts'
 import {
@@ -73,6 +74,7 @@ async function handleBatch(
   const rejection = batchProblem(exchange.grant, ops, given)
   if (rejection !== null) return rejection
   exchange.operations = ops.length
+  exchange.batchCallers = batchCallersOf(exchange, ops.length)
   const hasWrites = ops.some(op => op.write !== null)
   const assigned = hasWrites ? assignId(options.numbering, given, ops.length) : null
   const session = assigned === null ? null : boundTo(assigned.session, ops)
@@ -84,14 +86,15 @@ async function handleBatch(
     session,
     hasKey: given !== null,
     isRefusedWhole: isCompact,
+    callers: routing.callers,
+    batchCallers: exchange.batchCallers,
   })
   await batch.run(ops).finally(() => assigned?.release())
-  if (batch.refusal !== null) return batch.refusal
-  const { results, isFailed } = batch
-  const outcome = isFailed ? 'partial' : 'ok'
-  const trace = exchange.traced(isFailed, () => {
-    return { op: 'batch', outcome, ...batch.trace.summary(ops, options.describe) }
-  })
+  const { results, isFailed, refusal } = batch
+  const trace = exchange.traced(isFailed || refusal !== null, () =>
+    batch.trace.summary(ops, options.describe, refusal),
+  )
+  if (refusal !== null) return refusal
   const headers = withReplayHeader(exchange, batch.isReplayed, trace)
   const counted = countOutcomes(exchange, batch)
   if (!isCompact) {

@@ -37,8 +37,10 @@ export class WaitingReads {
   }
 
   handle(read: Read): Problem | Promise<Result> {
-    const { exchange } = read
+    const { exchange, key } = read
+    const { shard, group: gid } = this.options.describe(key)
     exchange.op = 'wait'
+    exchange.subject = { key, shard, gid }
     const waitMs = waitMsOf(exchange)
     if (typeof waitMs !== 'number') return waitMs
     if ((exchange.query.get('consistency') ?? 'linearizable') !== 'linearizable') {
@@ -97,7 +99,7 @@ export class WaitingReads {
     return { ...result, body: new Body([piece]) }
   }
 
-  private get({ key, routing }: Read): Promise<KeyReply | null> {
+  private get({ key, routing: { callers: _, ...routing } }: Read): Promise<KeyReply | null> {
     const { traffic, describe } = this.options
     const id = JSON.stringify(routing) + key
     const send = async (): Promise<KeyReply | null> => {

@@ -18,7 +18,7 @@ import {
 } from '../identity.ts'
 import { answersTo, messageSchema } from '../messages.ts'
 import { refusedNote } from '../reachability.ts'
-import { parseRequester, REQUESTER_HEADER } from '../requester.ts'
+import { parseRequester, REQUESTER_CALLERS_HEADER, REQUESTER_HEADER } from '../requester.ts'
 import { admits, ROLLED_BACK } from '../rollback-detection.ts'
 import type { TransportContext } from '../transport.ts'
 import { POST_BODY_BYTES_MAX, postedAnswerSchema } from './posts.ts'
@@ -121,7 +121,7 @@ export class PostReceiver<Request, Reply> {
     if (request === null) return refusal(400, 'this request needs a newer release')
     countReceived(counters, 'call', text.length)
     const timeoutMs = timeoutOf(headers['shardglass-timeout'])
-    const requester = parseRequester(headers[REQUESTER_HEADER])
+    const requester = parseRequester(headers[REQUESTER_HEADER], headers[REQUESTER_CALLERS_HEADER])
     const reply = await this.calls.run(timeoutMs, request, hello.from, onCall, requester)
     if (isUnreachable(reply)) return refusal(504, `no reply in ${timeoutMs} ms`)
     const body = encodeJson(schema.reply, reply)

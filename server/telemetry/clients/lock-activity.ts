@@ -18,6 +18,7 @@ export const LEASES_MAX = 10_000
 const WAITERS_NAMED_MAX = 10
 /** A holder's loss goes unnoticed once so many later holders have let the same lock expire. */
 const UNRELEASED_MAX = 4
+const TERMS_MAX = 8
 
 type KeyWrite = Pick<WriteRequest, 'key' | 'write' | 'condition'>
 
@@ -28,6 +29,8 @@ type Lease = {
   readonly version: number
   readonly since: number
   readonly isAgeExact: boolean
+  /** The latest tokens that had the key, oldest first. */
+  readonly terms: readonly Pick<Lease, 'token' | 'since'>[]
   renewedAt: number | null
   expiresAt: number
   /** The versions of the key's latest holders that have not released it, oldest first. */
@@ -75,6 +78,19 @@ export class LockActivity {
     }
   }
 
+  /** The token that held a lock for most of the last `ms`. `key` may be an entry of its queue. */
+  holderOf(key: ByteString, ms: number): string | null {
+    const id = isHiddenEntry(key, '') ? key.slice(0, key.lastIndexOf(QUEUE_INFIX)) : idOf(key)
+    const now = this.nowMs()
+    const terms = this.holders.get(id)?.terms ?? []
+    const heldMs = new Map<string | null, number>()
+    for (const [at, { token, since }] of terms.entries()) {
+      const overlap = (terms[at + 1]?.since ?? now) - Math.max(since, now - ms)
+      if (overlap >= 0) heldMs.set(token, (heldMs.get(token) ?? 0) + overlap)
+    }
+    return [...heldMs].sort(([, one], [, other]) => other - one)[0]?.[0] ?? null
+  }
+
   /** The locks that have waiters, the most urgent first. Their keys are byte strings. */
   awaited(): readonly LockRow[] {
     return this.rows(this.queues())
@@ -120,9 +136,12 @@ export class LockActivity {
     // Copy the key: it may be a slice of its request, and would keep the whole request alive.
     const copy = Buffer.from(key, 'latin1').toString('latin1')
     const isNew = write.op === 'put'
+    const token = requester?.tokenName || null
+    const terms = known?.terms ?? []
     leases.set(isWaiter ? copy : idOf(copy), {
       key: copy,
-      token: requester?.tokenName || null,
+      token,
+      terms: known?.token === token ? terms : [...terms, { token, since: now }].slice(-TERMS_MAX),
       version: reply.version,
       since: now,
       isAgeExact: isNew,

@@ -54,6 +54,10 @@ export const SPAN = {
   checksum: 'audit.checksum',
   /** A step of the controller, an operator's action on machines, or a machine's admission. */
   fleet: 'shardmaster.fleet',
+  /** A sampled write at its leader, with the events of its instance; in the caller's trace. */
+  write: 'shardkv.write',
+  /** A sampled caller's wait for a client's lock; in the caller's trace. */
+  lockWait: 'shardkv.lock_wait',
 } as const
 
 export const AUDIT_CHECKS = ['quorum', 'ownership', 'configuration', 'state', 'handoff'] as const
@@ -140,6 +144,11 @@ export const ATTR = {
   retried: 'shardglass.retried_us',
   /** The main error of those earlier attempts. */
   retryCause: 'shardglass.retry_cause',
+  /** The time for which a request waited on purpose, and for what: `lock` or `change`. */
+  waited: 'shardglass.waited_us',
+  waitedFor: 'shardglass.waited_for',
+  /** The name of the token that held the lock for most of a wait. */
+  lockHolder: 'shardglass.lock.holder',
   /** How a read was served: `quorum`, `lease`, `stale` or `log`. */
   readPath: 'shardglass.read_path',
   attempts: 'shardglass.attempts',

@@ -3,6 +3,7 @@
 // number.
 
 import { createHmac } from 'node:crypto'
+import { idsOf } from '../../client/trace/callers.ts'
 import {
   type Attempt,
   type CompletedRequest,
@@ -14,6 +15,7 @@ import { formatBallot } from '../../paxos/ballot.ts'
 import { ATTR, atomicIds, EVENT, instanceIds, SPAN } from '../otlp/span-model.ts'
 import type { Instances } from './instances.ts'
 import {
+  type Attributes,
   type AttributeValue,
   randomSpanId,
   randomTraceId,
@@ -110,19 +112,30 @@ export class RequestSpans implements RequestTrace {
     return (isServed ? this.servedRetries : this.refusedRetries).take(1, now)
   }
 
-  keep({ keys, ...request }: CompletedRequest): string {
+  keep({ calls = [], ...request }: CompletedRequest): string {
+    const { startedAt, tokenName, http } = request
+    const callers = calls.map(({ caller: { traceParent, traceState, childTrace }, ...call }) => {
+      const own = { startedAt, tokenName, traceParent, traceState, childTrace }
+      return idsOf(this.emit({ ...call, ...own, ...(http && { http }) }, []))
+    })
+    return this.emit(request, callers)
+  }
+
+  private emit({ keys, ...request }: CompletedRequest, callers: Span['links']): string {
     const [, traceId = randomTraceId(), parentSpanId = null] =
       TRACE_PARENT.exec(request.traceParent ?? '') ?? []
-    const spanId = randomSpanId()
+    const { childTrace } = request
+    const spanId = childTrace ? idsOf(childTrace.traceParent).spanId : randomSpanId()
     const { context } = this.options
-    const endedAt = context.clock()
-    const tookMs = this.now() - request.startedAt + (request.retried?.waitedMs ?? 0)
-    const startedAt = endedAt - tookMs * 1000
+    // Convert the time at once: by the export, the clock offset may differ from that of the slot.
+    const endedAt = context.time.of(context.clock())
+    const tookMs = this.now() - request.startedAt + clientMsOf(request)
+    const startedAt = Math.round(endedAt - tookMs * 1000)
     const isTroubled = request.isFailed || tookMs > this.options.slowMs
     const ofKeys = keys !== undefined && isTroubled ? this.keyAttributes(keys()) : {}
     // Build the span lazily: the linked instance may be recorded only at the end of this turn.
     const span = (): Span =>
-      this.span(request, { traceId, spanId, parentSpanId, startedAt, endedAt }, ofKeys)
+      this.span(request, { traceId, spanId, parentSpanId, startedAt, endedAt }, ofKeys, callers)
     const source: SpanSource = { name: SPAN.request, isOrdinary: false, span }
     context.spans(source)
     return `00-${traceId}-${spanId}-01`
@@ -138,11 +151,12 @@ export class RequestSpans implements RequestTrace {
       readonly endedAt: number
     },
     ofKeys: Readonly<Record<string, AttributeValue>>,
+    callers: Span['links'],
   ): Span {
-    const { time } = this.options.context
-    const { traceId, spanId, parentSpanId, startedAt, endedAt } = ids
-    const start = time.of(startedAt)
-    const receivedAt = start + 1000 * (request.retried?.waitedMs ?? 0)
+    const { cluster } = this.options.context
+    const isError = request.isFailed || isRefusedRetry(request)
+    const { traceId, spanId, parentSpanId, startedAt: start, endedAt: end } = ids
+    const receivedAt = start + 1000 * clientMsOf(request)
     return {
       name: SPAN.request,
       kind: 'server',
@@ -152,11 +166,16 @@ export class RequestSpans implements RequestTrace {
       // The caller's tracestate applies only if the span continues the caller's trace.
       ...(parentSpanId !== null && request.traceState ? { traceState: request.traceState } : {}),
       start,
-      end: time.of(endedAt),
-      status: request.isFailed || isRefusedRetry(request) ? 'error' : 'ok',
-      attributes: { ...this.attributes(request), ...ofKeys },
+      end,
+      status: isError ? 'error' : 'ok',
+      attributes: {
+        ...this.attributes(request),
+        ...ofKeys,
+        ...waitAttributes(request),
+        ...conventionalAttributes(request, cluster, isError),
+      },
       events: request.attempts.map(attempt => eventOf(receivedAt, attempt)),
-      links: this.links(request),
+      links: [...this.links(request), ...callers],
     }
   }
 
@@ -215,6 +234,35 @@ export class RequestSpans implements RequestTrace {
 
   hash(key: string, secret = this.options.keySecret()): string {
     return createHmac('sha256', secret).update(key, 'latin1').digest('hex').slice(0, 16)
+  }
+}
+
+/** The time that the client spent before this request, with which the span begins. */
+function clientMsOf({ retried, childTrace }: CompletedRequest): number {
+  return (retried?.waitedMs ?? 0) + (childTrace?.waitedMs ?? 0)
+}
+
+function waitAttributes({ op, waitedMs = 0, childTrace }: CompletedRequest): Attributes {
+  const micros = Math.floor(1000 * (waitedMs + (childTrace?.waitedMs ?? 0)))
+  if (micros === 0) return {}
+  const isRead = op === 'get' || op === 'wait' || op === 'changes'
+  return { [ATTR.waited]: micros, [ATTR.waitedFor]: isRead ? 'change' : 'lock' }
+}
+
+/** OpenTelemetry's semantic conventions, except `url.*` and `db.query.*`, which would hold keys. */
+function conventionalAttributes(
+  { op, operations, outcome, reason, http }: CompletedRequest,
+  cluster: string,
+  isError: boolean,
+): Attributes {
+  return {
+    'db.system.name': 'shardglass',
+    'db.namespace': cluster,
+    'db.operation.name': op,
+    ...(operations !== undefined && { 'db.operation.batch.size': operations }),
+    ...(http && { 'http.request.method': http.method, 'http.route': http.route }),
+    ...(http && http.status !== null && { 'http.response.status_code': http.status }),
+    ...(isError && { 'error.type': reason ?? outcome }),
   }
 }
 

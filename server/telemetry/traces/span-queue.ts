@@ -42,6 +42,8 @@ export const MANY: ReadonlySet<SpanName> = new Set([
   SPAN.instance,
   SPAN.accept,
   SPAN.request,
+  SPAN.write,
+  SPAN.lockWait,
   SPAN.ownership,
   SPAN.comparison,
 ])
@@ -113,6 +115,8 @@ export function emptySpanCounters(): SpanCounters {
     [SPAN.change]: none(),
     [SPAN.action]: none(),
     [SPAN.request]: none(),
+    [SPAN.write]: none(),
+    [SPAN.lockWait]: none(),
     [SPAN.ownership]: none(),
     [SPAN.configuration]: none(),
     [SPAN.comparison]: none(),

@@ -9,7 +9,7 @@ import type { Route } from '../../http/route.ts'
 import type { ClockOffset } from '../../network/links/report.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { every } from '../../process/aligned-timer.ts'
-import { monotonicMicros } from '../../process/clock.ts'
+import { monotonicMicros, systemClock } from '../../process/clock.ts'
 import type { Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { ArchiveLink } from '../history/archive-link.ts'
@@ -17,6 +17,7 @@ import { WriteRecorder } from '../history/write-recorder.ts'
 import { SPAN } from '../otlp/span-model.ts'
 import type { EventSink } from '../telemetry.ts'
 import type { ArchiveConnection, ArchiveUrl } from './archive-connection.ts'
+import { CallerSpans } from './caller-spans.ts'
 import { markCorrected } from './clock-mark.ts'
 import { EventSpans } from './event-spans.ts'
 import { isDisabled } from './otel-environment.ts'
@@ -68,6 +69,7 @@ export type TraceCounters = {
 export type Tracing = {
   readonly onEvents: EventSink
   readonly requests: RequestTrace
+  readonly callers: CallerSpans
   readonly routes: readonly Route[]
   /** Shifts later spans to the cluster's time. */
   correctClock(offset: ClockOffset): void
@@ -95,6 +97,8 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
       for (const one of exports) one.add(isAsIs ? source : markCorrected(source, correctionMs))
     },
   })
+  // A request may end before the replica's first event.
+  context.time.note(systemClock.now())
   const { startedAt = monotonicMicros() - Math.round(process.uptime() * 1e6) } = options
   const events = new EventSpans(context, startedAt)
   const { instances, acceptances, ownership } = events
@@ -119,6 +123,7 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
     },
     history,
     requests,
+    callers: new CallerSpans(context, events),
     routes: traceRoutes({
       events,
       resource,

@@ -46,6 +46,18 @@ test('spans are classified by name, outcome and duration', () => {
   }
 })
 
+test('a wait for a lock or a change does not make a request slow', () => {
+  const classAfter = (waited: number) =>
+    classOf(
+      storedSpan('ordinary', 0, {
+        name: 'request',
+        durationMicros: 9e6,
+        attributes: [ATTR.waited, waited],
+      }),
+    )
+  assert.equal([8.99e6, 8e6].map(classAfter), ['ordinary', 'slow'])
+})
+
 test('after ordinary instances have filled the archive several times, the first election is there', () => {
   const startMicros = rig.nowMs * 1000
   const left = plant()

@@ -311,4 +311,23 @@ test('the locks of Clerks and of HTTP clients are listed with holder and queue, 
     await until('no watches', async () => (await rowOf('worker')).watches === 0)
   }))
 
+test('a wait is blamed on the token that held the lock for most of it', () => {
+  let now = 0
+  const locks = new LockActivity(
+    () => 1,
+    () => now,
+  )
+  const put = {
+    type: 'write',
+    key: 'l',
+    write: { op: 'put', ttlMs: 1e4 },
+    condition: { type: 'ifAbsent' },
+  }
+  for (const [tokenName, ms] of [['shop', 900], ...new Array(20).fill(['billing', 5])]) {
+    locks.observe(put, { tokenName })({ type: 'ok', version: now + 1 })
+    now += ms
+  }
+  assert.equal([1_000, 150].map(ms => locks.holderOf('l', ms)).join(), 'shop,billing')
+})
+
 test.run()

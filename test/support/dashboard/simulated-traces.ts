@@ -115,6 +115,29 @@ const REQUESTS = [
   ),
 ]
 
+/** One trace of an application: a put that waited for a lock, a delete in the same slot, and a get. */
+const DECIDED = { [ATTR.outcome]: 'ok', [ATTR.decidedGroup]: 1, [ATTR.decidedSlot]: 7 }
+const WAITED = { [ATTR.waited]: 210_000, [ATTR.waitedFor]: 'lock' }
+const APPLICATION = [
+  span({ id: 20, name: SPAN.request, ms: 290 }, { ...DECIDED, ...WAITED, [ATTR.op]: 'put' }, []),
+  span({ id: 21, name: SPAN.lockWait, ms: 210 }, { [ATTR.lockHolder]: 'shop' }, []),
+  span({ id: 22, name: SPAN.write, startMs: 215, ms: 70 }, DECIDED, []),
+  span(
+    { id: 23, name: SPAN.request, startMs: 225, ms: 65 },
+    { ...DECIDED, [ATTR.op]: 'delete' },
+    [],
+  ),
+  span(
+    { id: 24, name: SPAN.request, startMs: 295, ms: 5 },
+    { ...DECIDED, [ATTR.op]: 'get', [ATTR.readPath]: 'lease' },
+    [],
+  ),
+].map(one => ({
+  ...archivedSpan(one),
+  traceId: traceIdOf(20),
+  parentSpanId: one.name === SPAN.request ? null : traceIdOf(20).slice(16),
+}))
+
 export function rigWithTraces(): DashboardRig {
   const cluster = simulated(16, 2)
   const { config } = cluster
@@ -133,7 +156,9 @@ export function rigWithTraces(): DashboardRig {
     spans: () => found({ spans: [] }),
     request: () => found({ instances: [] }),
     trace: (id: string) =>
-      found({ spans: REQUESTS.map(archivedSpan).filter(one => one.traceId === id) }),
+      found({
+        spans: [...REQUESTS.map(archivedSpan), ...APPLICATION].filter(one => one.traceId === id),
+      }),
     slowRequests: () => found({ requests: REQUESTS.map(archivedSpan) }),
     instance: () => found({ spans: [archivedSpan(INSTANCE)] }),
     instances: () => found({ instances: [instanceLine(INSTANCE)] }),

@@ -98,6 +98,8 @@ test('a forwarding node retries a refused request that has time left', async () 
 test('the header of a POST carries the requester', () => {
   const requester = { tokenName: 'app@eu.1', timeoutMs: 700 }
   assert.equal(parseRequester(Object.values(requesterHeader(requester))[0]), requester)
+  const traced = { ...requester, callers: '1;00-ab' }
+  assert.equal(parseRequester(...Object.values(requesterHeader(traced))), traced)
   for (const header of [undefined, '', 'x;app']) assert.is(parseRequester(header), undefined)
 })
 
