@@ -1,6 +1,7 @@
 // The calls in a request that their callers have sampled. The ids of their spans are chosen before
 // the request runs, so that the leader can write its spans below them.
 
+import { randomUUID } from 'node:crypto'
 import {
   CALLERS_HEADER,
   type CallTrace,
@@ -10,7 +11,6 @@ import {
   type TracedRange,
   WAITED_HEADER,
 } from '../../client/trace/callers.ts'
-import { randomSpanId } from '../../telemetry/traces/span.ts'
 import type { Exchange } from '../exchange.ts'
 import { traceParentOf, traceStateOf } from '../gate/headers.ts'
 import { isSampledByCaller } from '../request-trace.ts'
@@ -37,5 +37,7 @@ export function batchCallersOf(exchange: Exchange, operations: number): readonly
 
 function childOf({ traceParent, traceState, waitedMs }: CallTrace): CallTrace {
   const { traceId } = idsOf(traceParent)
-  return { traceParent: `00-${traceId}-${randomSpanId()}-01`, traceState, waitedMs }
+  // Node draws UUIDs from a pool, which makes them cheaper than eight random bytes.
+  const spanId = randomUUID().slice(19).replace('-', '')
+  return { traceParent: `00-${traceId}-${spanId}-01`, traceState, waitedMs }
 }
