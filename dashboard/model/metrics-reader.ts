@@ -2,8 +2,8 @@
 // `/metrics`. Keeps one point per group and scrape in memory, for 15 minutes.
 
 import { machineOf, type Scraped } from '../../ops/health/scrape.ts'
+import type { EndingClass } from '../../ops/views/clients.ts'
 import { leadersIn } from '../../ops/views/model/leader.ts'
-import type { EndingClass } from '../../server/http/clients/endings.ts'
 import { GAP_MS } from '../views/svg.ts'
 import { peakUsage, type UsageRow, usageOf } from './machine-usage.ts'
 import { isResponding, type NodeView } from './node-status.ts'

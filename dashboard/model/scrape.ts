@@ -2,7 +2,7 @@
 // in server/telemetry/metrics/metric-catalog.ts.
 
 import { parseLabels, sampleParser } from '../../ops/health/exposition.ts'
-import { classOf, type EndingClass, isEnding } from '../../server/http/clients/endings.ts'
+import { classOf, type EndingClass, isEnding } from '../../ops/views/clients.ts'
 import type { Usage } from '../../server/process/system-usage.ts'
 import { FAILURE_CODES, REFUSAL_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 

@@ -1,7 +1,7 @@
 // Turns the client that dominates the load into a state of the timeline (episodes.ts).
 
 import type { HeavyClient } from '../../ops/views/client-text.ts'
-import { CLIENT_WINDOW_SECONDS } from '../../server/http/clients/client-report.ts'
+import { CLIENT_WINDOW_SECONDS } from '../../ops/views/clients.ts'
 import type { State } from './episodes.ts'
 
 /** An event keeps its first figures, so a load that changes by this factor starts another. */

@@ -27,10 +27,17 @@ import { type Coverage, readReports } from './node-reports.ts'
 
 export {
   CLIENT_ORDERS,
+  CLIENT_WINDOW_SECONDS,
   type ClientOrder,
   failuresOf,
   WATCH_BEHIND_SECONDS,
 } from '../../server/http/clients/client-report.ts'
+export {
+  classOf,
+  type EndingClass,
+  FAILURE_CLASSES,
+  isEnding,
+} from '../../server/http/clients/endings.ts'
 
 type Call = Omit<NodeCall, 'path'>
 
