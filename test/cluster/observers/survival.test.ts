@@ -119,8 +119,8 @@ async function writeAndDelete(): Promise<void> {
     { op: 'put', value: 'v' },
     { op: 'delete', sure: 'yes' },
   ]) {
-    const { headers, body } = await visit(proxy.url, '/keys', { key, ...form })
-    assert.match(headers.location ?? `${body}`, `did=${form.op}`)
+    const { headers, body } = await visit(proxy.url, '/keys', { key, condition: 'any', ...form })
+    assert.match(headers.location ?? '', `did=${form.op}`, `${body}`)
   }
   await checkEverywhere()
 }
