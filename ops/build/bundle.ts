@@ -5,7 +5,7 @@
 
 import { copyFile, readFile, realpath } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
-import { type BuildOptions, build, type Plugin } from 'esbuild'
+import { type BuildOptions, build, type Plugin, transform } from 'esbuild'
 import { keepReachableDeclarations } from './declarations.ts'
 import { withoutDocComments } from './doc-comments.ts'
 import { withStableShapes } from './stable-shapes.ts'
@@ -49,6 +49,12 @@ const packages: Plugin = {
   },
 }
 
+/** Shortens the local names of a bundled package's module. Top-level names stay, for stack traces. */
+async function minified(path: string): Promise<string> {
+  const options = { minifyIdentifiers: true, target: 'node20' }
+  return (await transform(await readFile(path, 'utf8'), options)).code
+}
+
 /**
  * Transforms our own modules. `import.meta.url` is rewritten to the module's original location, so
  * that relative paths still resolve from a bundle.
@@ -59,7 +65,7 @@ function modules(dist: string): Plugin {
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
         const relativePath = relative(dist, path)
-        if (relativePath.startsWith('..')) return null
+        if (relativePath.startsWith('..')) return { contents: await minified(path) }
         const text = withStableShapes(withoutDocComments(await readFile(path, 'utf8')))
         const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
         return { contents: text.replaceAll('import.meta.url', originalUrl) }
@@ -101,6 +107,7 @@ await build({
   splitting: true,
   // Names stay, for stack traces. Lines stay short, since Node prints that of an uncaught error.
   minifyWhitespace: true,
+  minifySyntax: true,
   lineLimit: 400,
   chunkNames: 'shared/[name]-[hash]',
   // Bundled CommonJS packages load Node's modules with `require`.

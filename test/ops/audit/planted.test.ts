@@ -118,7 +118,7 @@ test('a healthy cluster passes all five checks', async () => {
 
 test('two groups that serve one shard are found', async () => {
   await plant('two-owners', [
-    [/if\(\s*holder===\s*self\d*\)\s*return"leave";/, 'if (after.num < 3) $&'],
+    [/holder===\s*self\d*\?\s*"leave":/, 'after.num < 3 && $&'],
     [/holder===\s*0\?\s*"begin":/, 'after.num >= 3 || $&'],
   ])
   await cluster.shardmasters().move(0, 2)
