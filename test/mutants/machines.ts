@@ -304,4 +304,11 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     replace: 'gids.length === 0 && keys < 0',
     by: { file: CHANGE, test: 'the last group cannot leave' },
   },
+  {
+    name: 'upgrade-skips-a-leaving-voter',
+    file: 'server/shardmaster/upgrade.ts',
+    find: ' || members.some(({ replica }) => replica === id)',
+    replace: '',
+    by: { file: 'test/server/shardmaster/upgrade.test.ts', test: 'only while it votes' },
+  },
 ]

@@ -254,6 +254,7 @@ test('a watcher that stops reading is behind, and its cut-off is counted and log
       {
         frozen: [behind, 60_000, open('frozen', 'prefix=w/')],
         paused: [behind, 60_000, open('paused', 'key=w/a&list=false')],
+        stalled: [behind, 60_000, open('stalled', 'prefix=w&list=false')],
         prompt: [null, 60_000, open('prompt', 'prefix=quiet/')],
       },
       () => site.repeat(100, turn => turn < 50 && write('PUT /v1/kv/w/a', { body })),
@@ -262,8 +263,9 @@ test('a watcher that stops reading is behind, and its cut-off is counted and log
     await until('the reset', () => site.lines.includes('clientDropped paused watch-too-slow'))
     // The node closes an unread connection after a minute.
     if (!isFullSize) return
-    await until('the cut-off', () => site.lines.includes('clientDropped frozen unread'))
-    assert.deepEqual([await site.failures('watch-too-slow'), await site.failures('unread')], [1, 1])
+    for (const name of ['frozen', 'stalled'])
+      await until('the cut-off', () => site.lines.includes(`clientDropped ${name} unread`))
+    assert.deepEqual([await site.failures('watch-too-slow'), await site.failures('unread')], [1, 2])
   }))
 
 test('a client with few requests and many bytes is named, whether it writes, reads or lists', () =>
