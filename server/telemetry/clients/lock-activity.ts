@@ -19,6 +19,8 @@ const WAITERS_NAMED_MAX = 10
 /** A holder's loss goes unnoticed once so many later holders have let the same lock expire. */
 const UNRELEASED_MAX = 4
 const TERMS_MAX = 8
+/** A waiter that gives up and is back within this time has waited throughout. */
+const RETURN_MS = 5_000
 
 type KeyWrite = Pick<WriteRequest, 'key' | 'write' | 'condition'>
 
@@ -35,6 +37,8 @@ type Lease = {
   expiresAt: number
   /** The versions of the key's latest holders that have not released it, oldest first. */
   readonly unreleased: number[]
+  /** Of a holder: the latest waiters that gave up on it, and have not come back. */
+  quitters?: Lease[]
 }
 
 export class LockActivity {
@@ -80,7 +84,7 @@ export class LockActivity {
 
   /** The token that held a lock for most of the last `ms`. `key` may be an entry of its queue. */
   holderOf(key: ByteString, ms: number): string | null {
-    const id = isHiddenEntry(key, '') ? key.slice(0, key.lastIndexOf(QUEUE_INFIX)) : idOf(key)
+    const id = isHiddenEntry(key, '') ? lockOf(key) : idOf(key)
     const now = this.nowMs()
     const terms = this.holders.get(id)?.terms ?? []
     const heldMs = new Map<string | null, number>()
@@ -93,7 +97,7 @@ export class LockActivity {
 
   /** The locks that have waiters, the most urgent first. Their keys are byte strings. */
   awaited(): readonly LockRow[] {
-    return this.rows(this.queues())
+    return this.rows(this.queues()).filter(({ waiting }) => waiting > 0)
   }
 
   /** Also lists the locks that were renewed. A key that was only created with a TTL need not be one. */
@@ -126,6 +130,9 @@ export class LockActivity {
     const leases = isWaiter ? this.waiters : this.holders
     const known = leases.get(isWaiter ? key : idOf(key))
     const expiresAt = now + ttlOf(write)
+    const holder = isWaiter ? this.holders.get(lockOf(key)) : undefined
+    if (write.op === 'delete' && known && holder && holder.since <= known.since)
+      holder.quitters = [...quittersOf(holder, now), known].slice(-WAITERS_NAMED_MAX)
     if (write.op === 'delete' || known?.version === reply.version) {
       if (write.op === 'delete' && known?.unreleased.at(-1) === known?.version)
         known?.unreleased.pop()
@@ -138,12 +145,14 @@ export class LockActivity {
     const isNew = write.op === 'put'
     const token = requester?.tokenName || null
     const terms = known?.terms ?? []
+    const earlier = quittersOf(holder, now).find(one => one.token === token)
+    if (holder && earlier) holder.quitters = quittersOf(holder, now).filter(one => one !== earlier)
     leases.set(isWaiter ? copy : idOf(copy), {
       key: copy,
       token,
       terms: known?.token === token ? terms : [...terms, { token, since: now }].slice(-TERMS_MAX),
       version: reply.version,
-      since: now,
+      since: earlier?.since ?? now,
       isAgeExact: isNew,
       renewedAt: isNew ? null : now,
       expiresAt,
@@ -168,10 +177,12 @@ export class LockActivity {
     const now = this.nowMs()
     const queues = new Map<ByteString, Lease[]>()
     for (const [key, waiter] of this.waiters) {
-      const id = key.slice(0, key.lastIndexOf(QUEUE_INFIX))
-      if (waiter.expiresAt <= now) this.waiters.delete(key)
-      else if (queues.has(id)) queues.get(id)?.push(waiter)
-      else queues.set(id, [waiter])
+      const id = lockOf(key)
+      const queue = queues.get(id) ?? []
+      if (waiter.expiresAt > now) queue.push(waiter)
+      if (waiter.expiresAt > now || quittersOf(this.holders.get(id), now).includes(waiter))
+        queues.set(id, queue)
+      else this.waiters.delete(key)
     }
     return queues
   }
@@ -188,7 +199,10 @@ export class LockActivity {
     if (shard === null) return null
     const holder = last !== undefined && last.expiresAt > now ? last : null
     const since = holder?.since ?? Math.max(queue[0]?.since ?? now, last?.expiresAt ?? 0)
-    const blockedSince = Math.max(since, queue[STUCK_LOCK.waiters - 1]?.since ?? now)
+    const blocked = [...queue, ...quittersOf(last, now)].sort((a, b) => a.since - b.since)
+    const blockedSince = Math.max(since, blocked[STUCK_LOCK.waiters - 1]?.since ?? now)
+    const isStuck = now - blockedSince >= 1000 * STUCK_LOCK.seconds && !ELECTION_NAME.test(key)
+    const waiters = isStuck ? blocked : queue
     return {
       key,
       shard,
@@ -196,11 +210,23 @@ export class LockActivity {
       version: holder?.version ?? null,
       heldSeconds: Math.round(now - since) / 1000,
       isAgeExact: holder?.isAgeExact ?? false,
-      waiting: queue.length,
-      waiters: [...new Set(queue.flatMap(({ token }) => token ?? []))].slice(0, WAITERS_NAMED_MAX),
-      isStuck: now - blockedSince >= 1000 * STUCK_LOCK.seconds && !ELECTION_NAME.test(key),
+      waiting: waiters.length,
+      waiters: [...new Set(waiters.flatMap(({ token }) => token ?? []))].slice(
+        0,
+        WAITERS_NAMED_MAX,
+      ),
+      isStuck,
     }
   }
+}
+
+function quittersOf(holder: Lease | undefined, now: number): Lease[] {
+  if (holder?.quitters === undefined || holder.expiresAt <= now) return []
+  return holder.quitters.filter(({ expiresAt }) => now - expiresAt < RETURN_MS)
+}
+
+function lockOf(entry: ByteString): ByteString {
+  return entry.slice(0, entry.lastIndexOf(QUEUE_INFIX))
 }
 
 /** A lock's name as the keys of its queue contain it: a very long one is shortened. */

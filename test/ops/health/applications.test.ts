@@ -226,6 +226,17 @@ test('deadlines that are too short, and locks that are lost, are named', () =>
     })
   }))
 
+test('a lock whose waiters keep timing out is named by its holder', () =>
+  Site.run(site =>
+    site.rehearse({
+      hoarder: [
+        /lock .* held by hoarder/,
+        200,
+        send => times(4, () => send('POST /v1/locks/job?ttl=600&wait=2')),
+      ],
+    }),
+  ))
+
 test('in an outage the cause leads, and the first line still names the client', () =>
   Site.run(async site => {
     const patient = { headers: { 'shardglass-timeout-ms': 2_000, 'if-none-match': '"0"' } }

@@ -136,6 +136,26 @@ test('a lock is stuck once three clients have waited 15 s, unless it elects a le
   }
 })
 
+test('short waits for one holder add up, unless they are few or far apart', () => {
+  for (const [callers, pauseMs, isStuck] of [
+    [4, 500, true],
+    [2, 500, false],
+    [4, 6_000, false],
+  ]) {
+    const { clock, locks, write } = queued('job', 0)
+    for (; clock.ms < 20_000; clock.ms += pauseMs) {
+      const entries = Array.from({ length: callers }, () => newEntryKey('job'))
+      for (const key of entries) write('put', key, 'hasty', 2)
+      clock.ms += 2_000
+      assert.is(locks.awaited()[0].isStuck, isStuck && clock.ms >= 15_000)
+      for (const key of entries) write('delete', key, 'hasty', 3)
+    }
+    assert.is(locks.awaited()[0]?.waiting, isStuck ? callers : undefined)
+    clock.ms += 5_000
+    assert.equal(locks.awaited(), [])
+  }
+})
+
 test('a lock is lost once, and only if it expired under its holder', () => {
   const { clock, locks, write } = queued('job', 0)
   const lost = []
