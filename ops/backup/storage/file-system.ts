@@ -1,6 +1,6 @@
 // Backups in this machine's file system.
 
-import { createReadStream, realpathSync, statSync } from 'node:fs'
+import { createReadStream, existsSync, realpathSync, statSync } from 'node:fs'
 import { link, mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../../server/credentials/secrets.ts'
@@ -66,4 +66,9 @@ function openChain(path: string): OpenChain {
       await Promise.allSettled([rmdir(path)])
     },
   }
+}
+
+/** Whether the file system has a file or a folder at this path. */
+export function existsLocally(path: string): boolean {
+  return existsSync(path)
 }

@@ -1,12 +1,11 @@
 // Finds the storage that a backup's path belongs to.
 
-import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { givenPath, type Invocation, invocation } from '../../../server/process/invocation.ts'
 import { checkedUrl, isBucketUrl } from '../s3/address.ts'
 import { BucketStorage } from '../s3/bucket-storage.ts'
 import { S3Client } from '../s3/client.ts'
-import { FILE_SYSTEM } from './file-system.ts'
+import { existsLocally, FILE_SYSTEM } from './file-system.ts'
 import type { Storage } from './storage.ts'
 
 /** Each command has its own variables, and so its own endpoint and credentials. */
@@ -31,7 +30,7 @@ export function givenSource(text: string): string {
 }
 
 export function isShadowed(text: string): boolean {
-  return isBucketUrl(text) && existsSync(givenPath(text))
+  return isBucketUrl(text) && existsLocally(givenPath(text))
 }
 
 export function storageOf(path: string): Storage {
