@@ -120,7 +120,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     peerTokens && hasArchive
       ? { archive, peerTokens, log }
       : { archive: null, peerTokens: () => [''], log }
-  const tracer = new ActionTracer({ receivers, reader, name: address.host, nowMs, onFault })
+  const tracer = new ActionTracer({ receivers, reader, name: new URL(ownUrl).host, nowMs, onFault })
   const app = new Dashboard({
     tracer,
     auth,

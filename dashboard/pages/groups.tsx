@@ -4,6 +4,7 @@ import type { Finding } from '../../ops/health/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { replicaNames } from '../../ops/views/replica-names.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
+import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { addressesText } from '../model/change-form.ts'
@@ -250,12 +251,19 @@ function phaseText(phase: string, peer: number): string {
 function Timeline({ result: { value } }: { readonly result: ArchiveResult<TimelineAnswer> }) {
   if (value === null) return null
   if (value.entries.length === 0) return <Empty>Nothing yet.</Empty>
+  // The entry of a leader's term tells of its end.
+  const dated = value.entries.map(entry => ({
+    ...entry,
+    ms: (entry.startMicros + (entry.name === SPAN.leadership ? entry.durationMicros : 0)) / 1000,
+    text: entry.text.startsWith(entry.node) ? entry.text : `${entry.node}: ${entry.text}`,
+  }))
+  dated.sort((one, other) => other.ms - one.ms)
   return (
     <ul class="events">
-      {value.entries.map(entry => (
+      {dated.map(entry => (
         <li>
-          <Time ms={entry.startMicros / 1000} text={time(entry.startMicros / 1000).slice(5)} />{' '}
-          <a href={`/traces/${entry.traceId}`}>{visible(`${entry.node}: ${entry.text}`)}</a>{' '}
+          <Time ms={entry.ms} text={time(entry.ms).slice(5)} />{' '}
+          <a href={`/traces/${entry.traceId}`}>{visible(entry.text)}</a>{' '}
           <span class="dim">{micros(entry.durationMicros)}</span>
         </li>
       ))}

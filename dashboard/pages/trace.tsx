@@ -2,12 +2,12 @@
 
 import { replicaNames } from '../../ops/views/replica-names.ts'
 import { type DurationFormat, durationFormat, lengthOf } from '../../ops/views/time-scale.ts'
+import { mainRequest } from '../../ops/views/trace-text.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { queryArchive } from '../model/archive-result.ts'
 import { changeRows } from '../model/change-trace.ts'
 import { Missing, page } from '../page.ts'
-import { isRedirect } from '../requests/explanation.ts'
 import { analyze, type RequestRow } from '../requests/rows.ts'
 import { clock, plural, time } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
@@ -46,10 +46,7 @@ export const tracePage = page<TraceModel>({
     const hasLinks = spans.some(({ name }) => name === SPAN.request || name === SPAN.atomic)
     const linked = hasLinks ? await queryArchive(archive, client => client.request(traceId)) : null
     const { nodes, config } = await services.reader.current()
-    const requests = spans
-      .filter(({ name }) => name === SPAN.request)
-      .sort((one, other) => other.durationMicros - one.durationMicros)
-    const longest = requests.find(request => !isRedirect(request)) ?? requests[0]
+    const longest = mainRequest(spans)
     const events = longest === undefined ? [] : services.recorder.events(longest.startMicros / 1000)
     const analysis =
       longest &&
@@ -73,11 +70,13 @@ export const tracePage = page<TraceModel>({
     const all = [...spans, ...instances]
     const duration = durationFormat(lengthOf(all))
     // In the trace of a change, each handoff's row links to its details.
-    const listed = changeRows(all) === null ? all : all.filter(({ name }) => name !== SPAN.handoff)
+    const isChange = changeRows(all) !== null
+    const listed = isChange ? all.filter(({ name }) => name !== SPAN.handoff) : all
+    const title = isChange ? 'Trace of a change' : 'Trace'
     return (
       <>
         <div class="heading-row">
-          <h1>{request === null ? 'Trace' : `Trace: ${operationText(request)}`}</h1>
+          <h1>{request === null ? title : `Trace: ${operationText(request)}`}</h1>
           <span class="mono dim">{traceId}</span>
         </div>
         {request !== null && <RequestSummary {...request} />}

@@ -53,7 +53,7 @@ export function moves(handoffs: readonly TrackedHandoff[]): readonly State[] {
     const [only] = own.length === 1 ? own : []
     const what = only
       ? `Shard ${only.shard} was moving from group ${only.from} to group ${only.to}`
-      : `${plural(own.length, 'shard')} were moving`
+      : `${plural(own.length, 'shard')} were still moving`
     return {
       key: `move/${config}`,
       kind: 'move',

@@ -144,12 +144,6 @@ function partFor(micros: number, outcome: string, gid: number | null): Part {
   return { micros, cause, isVague: text === TIMEOUT }
 }
 
-/** Whether the node only sent the client to another node. */
-export function isRedirect(request: ArchivedSpan): boolean {
-  const failure = request.status === 'error' ? null : failureOf(request)
-  return failure === 'wrongGroup' || failure === 'wrong-group'
-}
-
 function waitParts({ request, related }: Evidence): readonly Part[] {
   const micros = numberIn(request.attributes, ATTR.waited)
   return micros === null ? [] : [{ micros, cause: `it ${waitText(request, related)}` }]

@@ -7,7 +7,8 @@ export function shardsIn(words: readonly string[], max: number): readonly number
     const match = /^(\d{1,7})(?:[-–](\d{1,7}))?$/.exec(word)
     if (match === null) return 'Shards are numbers, or ranges such as 3-7.'
     const [first, last] = [Number(match[1]), Number(match[2] ?? match[1])]
-    if (last < first || last - first >= max) return `At most ${max} shards can be moved at once.`
+    if (last < first) return `The range ${word} is reversed: write ${last}-${first}.`
+    if (last - first >= max) return `At most ${max} shards can be moved at once.`
     for (let shard = first; shard <= last; shard++) found.add(shard)
   }
   if (found.size === 0) return 'Choose at least one shard.'

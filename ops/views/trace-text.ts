@@ -205,7 +205,7 @@ export function requestText(
   const duration = durationFormat(lengthOf(spans))
   const style = { duration, namesOf }
   const requests = spans.filter(({ name }) => name === SPAN.request)
-  const [first] = requests
+  const main = mainRequest(spans)
   const waits = requests
     .filter(({ attributes }) => ATTR.waited in attributes)
     .map(one => `${duration(Number(one.attributes[ATTR.waited]))}: ${waitText(one, spans)}`)
@@ -215,12 +215,12 @@ export function requestText(
     ({ name, links }) => name !== SPAN.write || !drawn.has(links[0]?.spanId ?? ''),
   )
   const changes = instances.filter(({ name }) => name === SPAN.atomic)
-  const of = first?.attributes ?? {}
+  const of = main?.attributes ?? {}
   const outcome = String(of[ATTR.outcome] ?? '?')
   const what =
-    first === undefined
+    main === undefined
       ? 'a trace'
-      : `${String(of[ATTR.op] ?? 'request')}: ${outcome} after ${duration(first.durationMicros)}`
+      : `${String(of[ATTR.op] ?? 'request')}: ${outcome} after ${duration(main.durationMicros)}`
   const details = [
     detail(of[ATTR.token], 'token '),
     detail(of[ATTR.shard], 'shard '),
@@ -244,6 +244,19 @@ export function requestText(
   }
   if (isPartial) parts.push('', "the archive's search timed out: some instances may be missing")
   return [...parts, ...clockLines([...spans, ...instances])].join('\n')
+}
+
+/** The request that heads a trace: its longest, if possible not one that was only redirected. */
+export function mainRequest(spans: readonly ArchivedSpan[]): ArchivedSpan | undefined {
+  const requests = spans
+    .filter(({ name }) => name === SPAN.request)
+    .sort((one, other) => other.durationMicros - one.durationMicros)
+  return requests.find(request => !isRedirect(request)) ?? requests[0]
+}
+
+function isRedirect({ status, attributes }: ArchivedSpan): boolean {
+  const outcome = attributes[ATTR.reason] ?? attributes[ATTR.outcome]
+  return status !== 'error' && ['notLeader', 'wrongGroup', 'wrong-group'].includes(`${outcome}`)
 }
 
 /** Says what a request with ATTR.waited waited for. The holder of a lock is found among `spans`. */

@@ -49,7 +49,7 @@ test('a form that is not complete says what is missing', () => {
     [{ op: 'join', gid: '3', servers: ' ' }, /address of each replica/],
     [{ op: 'move', gid: '3' }, /at least one shard/],
     [{ op: 'move', gid: '3', shards: 'x' }, /numbers, or ranges/],
-    [{ op: 'move', gid: '3', shards: '9-3' }, /At most 1000/],
+    [{ op: 'move', gid: '3', shards: '9-3' }, /reversed/],
     [{ op: 'move', gid: '3', shards: '0-9999999' }, /At most 1000/],
     [{ op: 'moves', moves: '3:1 4' }, /not complete/],
     [{ op: 'constructor', gid: '3' }, /join, leave or move/],

@@ -7,6 +7,7 @@ import { bytesText, durationText, timeText } from '../../../ops/views/format.ts'
 import {
   handoffText,
   instanceText,
+  mainRequest,
   requestText,
   slowestPart,
 } from '../../../ops/views/trace-text.ts'
@@ -318,6 +319,19 @@ test('figures have a unit and three digits that matter', () => {
   assert.is(bytesText(512), '512 B')
   assert.is(bytesText(2 * 1024 ** 3), '2.00 GiB')
   assert.is(timeText(MICROS), '2026-11-25 10:42:01.123456 UTC')
+})
+
+test('a trace is headed by its longest request that was not redirected', () => {
+  const spans = [
+    [9, 'wrong-group'],
+    [1, 'noSuchKey'],
+    [5, 'ok'],
+  ].map(([durationMicros, outcome]) => ({
+    name: 'request',
+    durationMicros,
+    attributes: { 'shardglass.outcome': outcome },
+  }))
+  assert.ok(mainRequest(spans) === spans[2])
 })
 
 test.run()
