@@ -192,7 +192,8 @@ function ended(isAborted: boolean, mayHaveRun: boolean, last: ShardglassError | 
   // A lookup of the configuration has attempts of its own.
   const attempt =
     last?.code === 'timeout' && last.cause instanceof ShardglassError ? last.cause : last
-  const why = attempt === null ? '' : `; the last attempt: ${attempt.message}`
+  const unsent = isAborted ? '' : ` before an attempt, which needs over ${ATTEMPT_MS_MIN} ms`
+  const why = attempt === null ? unsent : `; the last attempt: ${attempt.message}`
   const detail = (isAborted ? 'aborted by the caller' : 'deadline exceeded') + why
   const code = isAborted ? 'aborted' : 'timeout'
   return new ShardglassError({ code, detail, outcome, status: last?.status ?? null, cause: last })
