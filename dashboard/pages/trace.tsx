@@ -40,7 +40,7 @@ export const tracePage = page<TraceModel>({
       return new Missing(
         found.problem === null ? 404 : 503,
         found.problem ??
-          'The archive has no trace with this id. It may have expired, or not have arrived yet.',
+          'The archive has no trace with this id. It may have expired, not have arrived yet, or be only in an archive that is down.',
       )
     const { spans } = found.value
     const hasLinks = spans.some(({ name }) => name === SPAN.request || name === SPAN.atomic)

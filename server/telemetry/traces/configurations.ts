@@ -78,14 +78,17 @@ export class Configurations {
     const members = this.members.get(config)
     if (members !== undefined) events.unshift(members)
     if (heardAt !== undefined) events.unshift({ name: EVENT.heard, at: heardAt, attributes: {} })
-    const traceId = configTraceId(context.cluster, config)
+    const change = changeIds(context.cluster, config)
+    // A new group adopts all earlier configurations, and would stretch their traces by any time.
+    const takesPart = gained + lost > 0
+    const traceId = takesPart ? change.traceId : randomTraceId()
     this.held.emit(
       made({
         name: SPAN.reconfiguration,
         kind: 'internal',
         traceId,
         spanId: spanIdOf(`reconfiguration/${traceId}/${context.author}`),
-        parentSpanId: changeSpanId(traceId),
+        parentSpanId: takesPart ? change.spanId : null,
         start: Math.min(heardAt ?? at, members?.at ?? at, at),
         end: Math.max(at, end),
         status: 'ok',
@@ -97,7 +100,7 @@ export class Configurations {
           [ATTR.outcome]: 'ok',
         },
         events,
-        links: [],
+        links: takesPart ? [] : [change],
       }),
     )
   }

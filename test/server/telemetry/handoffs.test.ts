@@ -119,6 +119,8 @@ test("members that were logged ahead are a step of their configuration's span", 
   leader.tell([{ type: 'configAdopted', ...about, digest: '', gained: 0, lost: 0 }], 1_000_000)
   leader.tell([{ type: 'configSettled', ...about }], 2_000_000)
   assert.is(steps(leader.named('shardkv.reconfiguration')[0]).join(' '), 'members adopted settled')
+  const [{ traceId, links }] = leader.named('shardkv.reconfiguration')
+  assert.is.not(links[0].traceId, traceId, 'a group whose shards stay only links to the change')
 })
 
 test('commands replayed after a restart are not traced again', () => {
