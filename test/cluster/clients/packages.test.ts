@@ -59,8 +59,8 @@ test('each package passes its own tests against shardglass dev', async () => {
     shell('python3 -m unittest -v', PYTHON_PACKAGE, variables),
     shell('go test -v -vet=off -timeout=5m', GO_MODULE, variables),
   ])
-  assert.match(python, /^Ran 22 tests.*\n\nOK$/m)
-  assert.is(go.match(/^--- PASS/gm).length, 16, go)
+  assert.match(python, /^Ran 23 tests.*\n\nOK$/m)
+  assert.is(go.match(/^--- PASS/gm).length, 17, go)
   assert.ok(read('ops/clients/python/test_shardglass.py').includes(pageOf('python').setUp))
   assert.ok(read('ops/clients/go/shardglass_test.go').includes(pageOf('go').setUp))
 })

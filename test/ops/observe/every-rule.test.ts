@@ -9,6 +9,7 @@ import { DASHBOARD_URL } from '../../../ops/observe/dashboard-url.ts'
 import { RECORDING_GROUPS, RECORDINGS } from '../../../ops/observe/recording-rules.ts'
 import { alertsText, recordingsText } from '../../../ops/observe/rules-text.ts'
 import { durationOf } from '../../../server/base/duration.ts'
+import { classOf, ENDINGS } from '../../../server/http/clients/endings.ts'
 import { PROBLEM_CODES, problem, problemResponse } from '../../../server/http/gate/problem.ts'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
 import { CASES } from '../../support/observe/alert-cases.ts'
@@ -40,6 +41,12 @@ const LISTS = {
     all: valuesOf('trace_spans_total', 'result'),
     omitted: ['exported', 'thinned'],
   },
+  'shardglass_client_recent_failures cause': {
+    all: Object.keys(ENDINGS),
+    // A rule lists each of its classes whole.
+    omittedBy: (listed: string[]) =>
+      Object.keys(ENDINGS).filter(ending => !listed.map(classOf).includes(classOf(ending))),
+  },
   'shardglass_requests_total code': {
     all: PROBLEM_CODES.filter(isServerError),
     // Contention between clients, a restore (which has its own alert), and a refused defragmentation.
@@ -55,7 +62,7 @@ test('a list of label values in a rule omits only what it is meant to', () => {
         const list = LISTS[`${metric} ${label}`]
         assert.ok(list, `${name ?? record} lists values of ${label}: use !~, or add a row`)
         const omitted = list.all.filter(value => !new RegExp(`^(?:${pattern})$`).test(value))
-        assert.equal(omitted, list.omitted, name ?? record)
+        assert.equal(omitted, list.omitted ?? list.omittedBy(pattern.split('|')), name ?? record)
         seen.add(`${metric} ${label}`)
       }
     }
