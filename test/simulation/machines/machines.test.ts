@@ -58,7 +58,7 @@ test('a machine that comes back late keeps its data until its group is at full s
 test('all groups and services return to full strength after the death of a machine', async () => {
   const counters = await play({}, async ({ site }) => site.machines[0].switchOff())
   assert.is(counters.get('step: place, to repair'), 2)
-  assert.is(counters.get('step: serve'), 2)
+  assert.is(counters.get('step: serve'), 4, 'each service gets a second copy and a successor')
 })
 
 test('the controller comes to rest when the replicas cannot be divided evenly', async () => {
