@@ -170,7 +170,7 @@ test('a shard is moved from the map', async () => {
   await page.waitForURL(/\/reconfigure\?shard=\d+$/)
   assert.is(await page.locator('input[name=shard]:checked').count(), 1)
   await page.locator('select[name=gid]').last().selectOption({ label: 'group 3' })
-  await appliesInPlace(/Plan the move/, () => press(/Move shard \d+ to group 3: 1 shard moves/))
+  await appliesInPlace(/Plan the move$/, () => press(/Move shard \d+ to group 3: 1 shard moves/))
   await sees(/Configuration 4/)
   await settled()
 })
@@ -402,7 +402,7 @@ test('a shard can be moved by keyboard alone', async () => {
   await page.keyboard.press('Tab')
   await page.keyboard.type('group 3')
   await tabTo(page, 'button:text("Plan the move")')
-  await appliesInPlace(/Plan the move/, async () => {
+  await appliesInPlace(/Plan the move$/, async () => {
     await sees(/Move shard 5/)
     await tabTo(page, 'form[action="/reconfigure/apply"] button')
     await page.keyboard.press('Enter')
