@@ -124,7 +124,8 @@ test('a large file gets a map of at least four times its size', () => {
 })
 
 test('a thread that dies fails its stores, and the others end with their last store', async () => {
-  await workers[0].terminate()
+  // An invalid start makes the thread throw. `terminate` inside a call of LMDB aborts the process.
+  await new Promise(resolve => workers[0].once('exit', resolve).postMessage(null))
   assert.is(failures.length, 1)
   await closeAll(neighbours)
   assert.equal([threads.stores, workers[1].threadId], [0, -1])
