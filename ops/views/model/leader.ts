@@ -1,4 +1,4 @@
-// Who leads a group. This folder is the one model by which shardctl and the dashboard judge a
+// A group's leader. This folder is the one model by which shardctl and the dashboard judge a
 // cluster: pure functions of the statuses that they have read.
 
 import type { NodeStatus } from '../node-status.ts'

@@ -21,7 +21,7 @@ export type Strength = {
   readonly voters: readonly number[] | null
   /** The ids of the voters that work. */
   readonly healthy: readonly number[]
-  /** Those of `healthy` that are pending removal. */
+  /** The replicas of `healthy` that are pending removal. */
   readonly leavers: readonly number[]
   /** The number of voters. A learner counts only once it has been promoted. */
   readonly size: number

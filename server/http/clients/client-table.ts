@@ -21,7 +21,7 @@ export type RefusedRequest = Pick<Caller, 'authorization' | 'remoteAddress'> & {
   readonly op: string
 }
 
-/** Who made a request. `grant` is null without a valid token. */
+/** The sender of a request. `grant` is null without a valid token. */
 export type Sender = { readonly grant: Pick<Grant, 'name'> | null; readonly op: string }
 
 export class ClientTable {

@@ -37,7 +37,7 @@ type Lease = {
   expiresAt: number
   /** The versions of the key's latest holders that have not released it, oldest first. */
   readonly unreleased: number[]
-  /** Of a holder: the latest waiters that gave up on it, and have not come back. */
+  /** The latest waiters that gave up on this holder, and have not come back. */
   quitters?: Lease[]
 }
 
