@@ -1,9 +1,9 @@
 // The nodes' part of draining a machine, by the same steps as `shardctl machine drain`.
 
-import { drainReplicas, undrainReplicas } from '../../ops/shardctl/drain.ts'
-import { machineNamed } from '../../ops/shardctl/fleet.ts'
-import { replicasFor } from '../../ops/shardctl/machine-drain.ts'
-import type { ReplicaAccess } from '../../ops/shardctl/replicas.ts'
+import { replicasFor } from '../../ops/shardctl/machines/drain.ts'
+import { machineNamed } from '../../ops/shardctl/machines/fleet.ts'
+import { drainReplicas, undrainReplicas } from '../../ops/shardctl/members/drain.ts'
+import type { ReplicaAccess } from '../../ops/shardctl/members/replicas.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { FleetAction } from '../../server/client/fleet.ts'
 

@@ -237,7 +237,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'removed-before-others-have-its-past',
-    file: 'ops/shardctl/members.ts',
+    file: 'ops/shardctl/members/members.ts',
     find: '?.slots.durable',
     replace: '?.slots.decided',
     by: { file: 'test/ops/shardctl/members.test.ts', test: 'is needed until' },

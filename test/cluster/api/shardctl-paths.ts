@@ -5,7 +5,7 @@ import { isUtf8 } from 'node:buffer'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Command, CommanderError } from 'commander'
-import { addKeyCommands } from '../../../ops/shardctl/key-commands.ts'
+import { addKeyCommands } from '../../../ops/shardctl/keys/commands.ts'
 import { CODE, type Session, UsageError } from '../../../ops/shardctl/session.ts'
 import {
   bytesOf,

@@ -387,9 +387,9 @@ const LOCAL_CLOCK = {
   'ops/backup/s3/client.ts': [3, "signs requests, until the server's clock corrects it"],
   'ops/backup/storage/file-system.ts': [1, "the age of another host's unfinished file"],
   'ops/backup/snapshot.ts': [1, 'versions decide'],
-  'ops/shardctl/backup-jobs.ts': [1, 'only printed'],
-  'ops/shardctl/backup-source.ts': [1, 'only printed'],
-  'ops/shardctl/restore.ts': [1, 'checks the form of --at'],
+  'ops/shardctl/backup/jobs.ts': [1, 'only printed'],
+  'ops/shardctl/backup/source.ts': [1, 'only printed'],
+  'ops/shardctl/restore/restore.ts': [1, 'checks the form of --at'],
 }
 
 test("backups and restores read this machine's wall clock only where it decides nothing", () => {

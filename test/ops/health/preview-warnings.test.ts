@@ -9,7 +9,7 @@ import { ALERTS } from '../../../ops/observe/alert-rules.ts'
 const test = suite('warnings of previews')
 
 const FOLDERS = ['server/shardmaster', 'ops/views/model', 'ops/recovery']
-const FILES = ['ops/deploy/founding.ts', 'ops/deploy/evict.ts', 'ops/shardctl/members.ts']
+const FILES = ['ops/deploy/founding.ts', 'ops/deploy/evict.ts', 'ops/shardctl/members/members.ts']
 
 /** A part of a warning → the alerts on the state that it announces. */
 const LASTING = {

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { deleteKeys } from '../../../ops/shardctl/delete-prefix.ts'
+import { deleteKeys } from '../../../ops/shardctl/keys/delete-prefix.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
 import { BULK_KEYS } from '../../../server/client/bulk-keys.ts'
 import { Clerk, type ListOptions, ShardglassError } from '../../../server/client/clerk.ts'

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type FileOptions, pairsIn } from '../../../ops/shardctl/import-files.ts'
+import { type FileOptions, pairsIn } from '../../../ops/shardctl/import/files.ts'
 
 const test = suite('files to import')
 

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { learnerLines, memberTable } from '../../../ops/shardctl/member-table.ts'
+import { learnerLines, memberTable } from '../../../ops/shardctl/members/table.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
 const test = suite('the table of members')

@@ -2,9 +2,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { survivalIn } from '../../../ops/shardctl/member-plan.ts'
-import { add, remove, replace } from '../../../ops/shardctl/members.ts'
-import { recover } from '../../../ops/shardctl/recover.ts'
+import { add, remove, replace } from '../../../ops/shardctl/members/members.ts'
+import { survivalIn } from '../../../ops/shardctl/members/plan.ts'
+import { recover } from '../../../ops/shardctl/recovery/recover.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'

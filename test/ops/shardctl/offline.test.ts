@@ -3,7 +3,7 @@
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Job } from '../../../ops/shardctl/job.ts'
+import { Job } from '../../../ops/shardctl/keys/job.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 const test = suite('shardctl without a cluster')

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { status } from '../../../ops/shardctl/config.ts'
 import type { Session } from '../../../ops/shardctl/session.ts'
+import { status } from '../../../ops/shardctl/shards/config.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { statusJson } from '../../support/dashboard/node-views.ts'
 

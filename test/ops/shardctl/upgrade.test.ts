@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { finish } from '../../../ops/shardctl/maintenance/upgrade.ts'
 import { CODE } from '../../../ops/shardctl/session.ts'
-import { finish } from '../../../ops/shardctl/upgrade.ts'
 import { simulated } from '../../support/dashboard/simulated-nodes.ts'
 
 const test = suite('shardctl upgrade finish')

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { jobOf, recordBackup } from '../../../ops/shardctl/backup-report.ts'
+import { jobOf, recordBackup } from '../../../ops/shardctl/backup/report.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'

@@ -1,0 +1,94 @@
+// Reads from the shardmasters what `shardctl backup` needs besides keys: the cluster's identity,
+// its configuration and its tokens.
+
+import * as z from 'zod'
+import { NO_TOKENS, type TokenList } from '../../../server/base/tokens.ts'
+import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
+import type { Connections } from '../../../server/client/connections.ts'
+import { noGroup } from '../../../server/client/problem.ts'
+import { TOKEN_LIST } from '../../../server/credentials/token-sync.ts'
+import { CaptureError } from '../../backup/capture/port.ts'
+import type { ClusterClock } from '../../backup/cluster-clock.ts'
+import { isStill, originOf } from '../../backup/origin.ts'
+import type { Origin } from '../../backup/records.ts'
+import type { Description, SourceCluster } from '../../backup/source.ts'
+import { AdminCalls, jsonPost } from '../../restore/admin-calls.ts'
+import { readStatus } from '../../views/cluster-view.ts'
+import type { Session } from '../session.ts'
+
+const EXPORT = z.object({
+  cluster: z.string(),
+  identity: z.object({ id: z.string(), bornAt: z.int() }).nullable(),
+  tokens: TOKEN_LIST,
+})
+const REFUSED = [401, 403]
+/** A short timeout comes first, so that one unreachable node costs little. */
+const STATUS_TIMEOUTS_MS = [500, 2_000]
+
+type Parts = {
+  readonly connections: Connections
+  readonly clock: ClusterClock
+  readonly onWarning: (text: string) => void
+}
+
+export class HttpSourceCluster implements SourceCluster {
+  private readonly session: Session
+  private readonly parts: Parts
+  private readonly calls: AdminCalls
+  private lacksExport = false
+
+  constructor(session: Session, parts: Parts) {
+    this.session = session
+    this.parts = parts
+    this.calls = new AdminCalls(session)
+  }
+
+  async describe(signal: AbortSignal): Promise<Description> {
+    const { shardmasters, givenMasters, token, timeoutMs } = this.session
+    const { clock, connections } = this.parts
+    const config = await shardmasters.query(-1, { signal }).catch(error => {
+      const isOutage = error instanceof ShardglassError && !REFUSED.includes(error.status ?? 0)
+      throw isOutage ? new CaptureError(error.message, { cause: error }) : error
+    })
+    if (Object.keys(config.groups).length === 0) {
+      const cause = noGroup('the cluster has no group to back up')
+      throw new CaptureError(cause.message, { cause })
+    }
+    const urls = [...givenMasters, ...nodesOf(config).slice(0, 3)]
+    const [cluster] = await Promise.all([
+      clusterName(urls, token),
+      clock.measure(connections, urls, timeoutMs),
+    ])
+    if (cluster === undefined) throw new CaptureError('no node reports the name of the cluster')
+    return { config, origin: originOf(cluster, config) }
+  }
+
+  async tokens(origin: Origin, signal: AbortSignal): Promise<TokenList> {
+    const { 0: urls = [] } = await this.session.shardmasters.members({ signal })
+    try {
+      const response = await this.calls.post(urls, () => jsonPost('/v1/tokens/export', {}))
+      const { cluster, identity, tokens } = EXPORT.parse(response)
+      if (isStill(origin, { cluster, ...(identity && { identity }) })) return tokens
+      throw new Error('the shardmasters belong to another cluster now')
+    } catch (error) {
+      if (!(error instanceof ShardglassError && error.status === 404)) throw error
+      if (!this.lacksExport)
+        this.parts.onWarning('tokens are not backed up: a shardmaster runs a release before 0.4.0')
+      this.lacksExport = true
+      return NO_TOKENS
+    }
+  }
+
+  close(): Promise<void> {
+    return this.calls.close()
+  }
+}
+
+async function clusterName(urls: readonly string[], token: string): Promise<string | undefined> {
+  for (const timeoutMs of STATUS_TIMEOUTS_MS) {
+    const views = await Promise.all(urls.map(url => readStatus(url, { token, timeoutMs })))
+    const name = views.find(({ status }) => status !== null)?.status?.cluster
+    if (name !== undefined) return name
+  }
+  return undefined
+}

@@ -1,0 +1,81 @@
+// Declares `shardctl backup` and its job subcommands: arguments, flags and help.
+
+import type { Command } from 'commander'
+import { reserveOutput, streamAt } from '../../../server/process/standard-output.ts'
+import { type Run, UsageError } from '../session.ts'
+import type { BackupFlags } from './backup.ts'
+import type { JobFlags } from './report.ts'
+
+const HELP = `
+A backup is the state of the whole cluster at one instant. It needs a backup or admin token.
+
+Examples:
+  shardctl backup nightly.backup
+  shardctl backup nightly.backup --encrypt-to age1… --job nightly
+  restic backup --stdin-from-command -- shardctl backup - --no-record && shardctl backup record
+  shardctl backup --follow backups --keep 30d
+  shardctl backup --follow s3://BUCKET/prod    # reads the AWS_* variables`
+
+export function addBackupCommand(program: Command, run: Run): Command {
+  const backup = program
+    .command('backup [file]')
+    .description('back up the cluster to a file, to s3://BUCKET/FILE, or to standard output with -')
+    .option('--rate <bytes>', 'scan at most this much per second, such as 20MB')
+    .option('--allow-lost', 'back up shards that a recovery has lost as empty')
+    .option(
+      '--encrypt-to <key>',
+      'encrypt to an age public key, or to those in a file; may be repeated',
+      (key, earlier: string[] = []) => [...earlier, key],
+    )
+    .option(
+      '--follow <dir>',
+      'back up continuously into a folder or s3://BUCKET/FOLDER, until stopped',
+    )
+    .option('--every <duration>', 'with --follow: time between restore points (default: 5s)')
+    .option('--full-every <duration>', 'with --follow: time between full backups (default: 24h)')
+    .option('--keep <duration>', 'with --follow: how far back restores can go (default: 7d)')
+    .option('--no-record', 'do not tell the cluster; run backup record after the upload')
+    .addHelpText('after', HELP)
+    .action(
+      run(async (session, file: string | undefined, flags: BackupFlags) => {
+        const target = file && targetOf(file)
+        return (await import('./backup.ts')).backup(session, target, flags)
+      }),
+    )
+  addJobCommands(withJob(backup), run)
+  return backup
+}
+
+function addJobCommands(backup: Command, run: Run): void {
+  const jobs = () => import('./jobs.ts')
+  // `record` reads the options of `backup`: commander gives a flag to the parent if both have it.
+  withJob(backup.command('record'))
+    .description('tell the cluster that a backup made with --no-record is now stored')
+    .action(run(async session => (await jobs()).record(session, backup.opts<JobFlags>())))
+  backup
+    .command('jobs')
+    .description("list each job's last backup, size, restore points and deadline")
+    .action(run(async session => (await jobs()).list(session)))
+  backup
+    .command('retire <job>')
+    .description('stop expecting backups of a job')
+    .action(run(async (session, job: string) => (await jobs()).retire(session, job)))
+}
+
+function withJob(command: Command): Command {
+  return command
+    .option('--job <name>', 'each job has its own deadline (default: follow, scheduled or manual)')
+    .option(
+      '--alert-after <duration>',
+      "when the job's next backup is overdue, or never (default: 26h; with --follow: 15min)",
+    )
+}
+
+/** Returns `-` if the file is standard output under any name, such as /dev/stdout. */
+function targetOf(file: string): string {
+  const stream = file === '-' ? 'stdout' : streamAt(file)
+  if (stream === null) return file
+  if (stream === 'stderr') throw new UsageError(`${file} is standard error, where messages go`)
+  reserveOutput()
+  return '-'
+}

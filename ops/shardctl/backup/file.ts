@@ -1,0 +1,95 @@
+// `shardctl backup FILE`: one backup into a file or a pipe.
+
+import { invocation } from '../../../server/process/invocation.ts'
+import { Capture } from '../../backup/capture/capture.ts'
+import { ClusterReplaced } from '../../backup/capture/port.ts'
+import { extentOfFile } from '../../backup/extent.ts'
+import { BackupWriter } from '../../backup/file-writer.ts'
+import { isEncrypted } from '../../backup/inspection.ts'
+import { clusterText, isStill } from '../../backup/origin.ts'
+import type { Origin } from '../../backup/records.ts'
+import { isOtherFile, keepIfIrreplaceable } from '../../backup/replacement.ts'
+import { Contents } from '../../backup/source.ts'
+import { storageOf } from '../../backup/storage/location.ts'
+import { plural } from '../../views/format.ts'
+import { CODE, say, show, UsageError } from '../session.ts'
+import { type BackupJob, resultOf, textOf } from './job.ts'
+
+export async function toFile(job: BackupJob, path: string): Promise<number> {
+  const { session, source, interrupted: signal } = job
+  const isPiped = path === '-'
+  if (!isPiped) await checkDestination(job, path)
+  const { origin, config } = await source.cluster.describe(signal)
+  const contents = new Contents()
+  contents.addTokens(await source.cluster.tokens(origin, signal))
+  const writing = { ...source, signal }
+  const file = isPiped
+    ? BackupWriter.toStream(invocation().stdout, origin, writing)
+    : await BackupWriter.toFile(path, origin, writing)
+  const capture: Capture = new Capture({
+    ...source,
+    config,
+    port: source.portWith(signal),
+    write: records => {
+      source.onScan(capture)
+      return contents.write(file, records)
+    },
+  })
+  try {
+    const cut = await capture.cut()
+    await recheckCluster(job, origin, contents)
+    const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, puts: contents.puts })
+    if (kept !== null)
+      source.onWarning(`the earlier ${path} ${kept.reason}: it is kept as ${kept.path}`)
+    const keys = source.recipients?.length ?? 0
+    if (!isPiped && kept === null && keys === 0 && (await isEncrypted(path)))
+      source.onWarning(`the earlier ${path} was encrypted, and this backup is not`)
+    const finished = { origin, cut, written: await contents.finish(file, cut), isFull: true }
+    job.onFinished(async () => extentOfFile(finished))
+    const result = {
+      file: path,
+      ...resultOf(finished),
+      ...capture.counts,
+      ...(kept && { kept: kept.path }),
+    }
+    if (isPiped) say(session.isJson ? JSON.stringify(result) : textOf(finished))
+    else {
+      const encryption = keys === 0 ? 'not encrypted' : `encrypted to ${plural(keys, 'key')}`
+      show(session, result, `${textOf(finished)}\nwrote ${path}, ${encryption}`)
+    }
+    return CODE.ok
+  } finally {
+    await file.abort()
+  }
+}
+
+async function checkDestination(job: BackupJob, path: string): Promise<void> {
+  const storage = storageOf(path)
+  await storage.prepareWrites(path, { signal: job.interrupted, onWarning: job.source.onWarning })
+  if (await storage.isFolder(path)) {
+    throw new UsageError(`${path} is a directory: give a file, or use --follow ${path}`)
+  }
+  if (await isOtherFile(path)) {
+    throw new UsageError(`${path} exists and is not a backup: give another name, or remove it`)
+  }
+}
+
+/**
+ * Rechecks the cluster's identity and tokens, since a scan may take hours. If the shardmasters have
+ * gone down meanwhile, the backup is still good.
+ */
+async function recheckCluster(job: BackupJob, origin: Origin, contents: Contents): Promise<void> {
+  const { source, interrupted: signal } = job
+  try {
+    const { origin: now } = await source.cluster.describe(signal)
+    if (!isStill(origin, now)) {
+      throw new ClusterReplaced(
+        `the cluster became ${clusterText(now)} during the backup: start it again`,
+      )
+    }
+    contents.addTokens(await source.cluster.tokens(origin, signal))
+  } catch (error) {
+    if (error instanceof ClusterReplaced || !(error instanceof Error) || signal.aborted) throw error
+    source.onWarning(`the tokens are as of the start of the backup: ${error.message}`)
+  }
+}

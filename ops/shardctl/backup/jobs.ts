@@ -1,0 +1,69 @@
+// `shardctl backup record`, `jobs` and `retire`: the deadlines by which the cluster expects each
+// job's next backup.
+
+import { isoOf } from '../../backup/snapshot.ts'
+import { AdminCalls, jsonPost } from '../../restore/admin-calls.ts'
+import { columns, nodeViews } from '../../views/cluster-view.ts'
+import { bytesText, durationText } from '../../views/format.ts'
+import { lastBackupOf } from '../../views/last-backup.ts'
+import { CODE, type Session, show } from '../session.ts'
+import { type JobFlags, jobName, jobOf, recordBackup } from './report.ts'
+
+export async function record(session: Session, flags: JobFlags): Promise<number> {
+  const job = jobOf(flags)
+  const calls = new AdminCalls(session)
+  const isNamed = await recordBackup(session, calls, job).finally(() => calls.close())
+  const alertAfterMs = isNamed ? job.alertAfterMs : job.unnamedAfterMs
+  const whose = isNamed ? `of job ${job.job}` : 'without its job, which needs cluster version 4'
+  const due =
+    alertAfterMs === 0 ? 'no deadline' : `the next is due within ${spanText(alertAfterMs)}`
+  show(
+    session,
+    { job: isNamed ? job.job : null, alertAfterMs },
+    `recorded a backup ${whose}; ${due}`,
+  )
+  return CODE.ok
+}
+
+export async function retire(session: Session, name: string): Promise<number> {
+  const job = jobName(name)
+  const { 0: urls = [] } = await session.shardmasters.members()
+  const calls = new AdminCalls(session)
+  const request = jsonPost('/v1/backup-jobs/retire', { job })
+  await calls.post(urls, () => request).finally(() => calls.close())
+  show(session, { job, retired: true }, `retired job ${job}; it returns if it makes another backup`)
+  return CODE.ok
+}
+
+export async function list(session: Session): Promise<number> {
+  const { 0: urls = [] } = await session.shardmasters.members()
+  const views = await nodeViews(urls.filter(Boolean), session.token)
+  if (views.every(({ status }) => status === null)) throw new Error('no shardmaster responds')
+  const nowMs = Date.now()
+  const jobs = (lastBackupOf(views)?.jobs ?? []).map(({ name, at, alertAfterMs, extent }) => ({
+    name,
+    at: isoOf(at),
+    alertAfterMs,
+    isOverdue: alertAfterMs > 0 && nowMs > at + alertAfterMs,
+    bytes: extent?.bytes ?? null,
+    restorable: extent === undefined ? null : { from: isoOf(extent.from), to: isoOf(extent.to) },
+  }))
+  const rows = jobs.map(({ name, at, alertAfterMs, isOverdue, bytes, restorable }) => [
+    name,
+    at,
+    bytes === null ? '-' : bytesText(bytes),
+    restorable === null ? '-' : [...new Set([restorable.from, restorable.to])].join(' to '),
+    alertAfterMs === 0 ? 'never' : spanText(alertAfterMs),
+    isOverdue ? 'overdue' : 'ok',
+  ])
+  const table = columns([
+    ['JOB', 'LAST BACKUP', 'SIZE', 'RESTORE POINTS', 'ALERT AFTER', 'STATE'],
+    ...rows,
+  ])
+  show(session, { jobs }, jobs.length === 0 ? 'no backup job is recorded' : table)
+  return CODE.ok
+}
+
+function spanText(ms: number): string {
+  return durationText(1000 * ms)
+}

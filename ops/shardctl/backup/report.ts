@@ -1,0 +1,138 @@
+// Tells the shardmasters about finished backups, for the alert on their age. A report that fails
+// does not fail the backup, and a slow one does not delay the next cut.
+
+import { durationOf } from '../../../server/base/duration.ts'
+import { ShardglassError } from '../../../server/client/clerk.ts'
+import { invocation } from '../../../server/process/invocation.ts'
+import {
+  type BackupExtent,
+  JOB_NAME,
+  JOB_NAME_RULE,
+} from '../../../server/shardmaster/last-backup.ts'
+import { AdminCalls, jsonPost } from '../../restore/admin-calls.ts'
+import { type Session, sayFailure, UsageError } from '../session.ts'
+
+export type JobFlags = {
+  readonly job?: string
+  readonly alertAfter?: string
+  /** False with `--no-record`. */
+  readonly record?: boolean
+  readonly follow?: string
+  readonly every?: string
+}
+
+/**
+ * A backup job and its deadline (0 for none). `unnamedAfterMs` is sent instead to an older cluster
+ * that keeps one deadline for all backups, which a manual backup must not switch off.
+ */
+type Job = { readonly job: string; readonly alertAfterMs: number; readonly unnamedAfterMs: number }
+
+const SCHEDULED_DEADLINE_MS = 26 * 3_600_000
+const FOLLOW_DEADLINE_MS = 15 * 60_000
+
+/** The statuses that mean "no backup jobs": from an older release, or below cluster version 4. */
+const NO_JOBS_STATUSES = [404, 409]
+
+/** Finds what the job holds now; null if unknown. */
+export type MeasureExtent = () => Promise<BackupExtent | null>
+
+export class BackupReporter {
+  private readonly session: Session
+  private readonly job: Job | null
+  private readonly calls: AdminCalls
+  private pending: Promise<void> | null = null
+  /** A backup that finished while a report was in flight. */
+  private next: MeasureExtent | null = null
+  private isFailing = false
+
+  constructor(session: Session, flags: JobFlags) {
+    if (flags.record === false && (flags.job ?? flags.alertAfter) !== undefined) {
+      throw new UsageError(
+        'with --no-record, give --job and --alert-after to backup record instead',
+      )
+    }
+    this.session = session
+    this.job = flags.record === false ? null : jobOf(flags)
+    this.calls = new AdminCalls(session)
+  }
+
+  report(measure: MeasureExtent): void {
+    this.next = measure
+    if (this.job !== null) this.pending ??= this.send(this.job)
+  }
+
+  /** Waits for the report in flight, if any. */
+  async close(): Promise<void> {
+    await this.pending
+    await this.calls.close()
+  }
+
+  private async send(job: Job): Promise<void> {
+    try {
+      while (this.next !== null) {
+        const measure = this.next
+        this.next = null
+        await recordBackup(this.session, this.calls, job, await measure())
+      }
+      this.isFailing = false
+    } catch (error) {
+      const cause = error instanceof Error ? error.message : String(error)
+      const detail = `the backup is complete, but the cluster has not recorded it: ${cause}`
+      const failure = { code: 'not-recorded', detail, outcome: 'unknown' } as const
+      if (!this.isFailing) sayFailure(failure, this.session.isJson)
+      this.isFailing = true
+    }
+    this.pending = null
+  }
+}
+
+/**
+ * Derives the job's name and deadline from the flags. A backup typed at a terminal is not expected
+ * to be repeated, so by default it gets no deadline.
+ */
+export function jobOf(flags: JobFlags, isAtTerminal = invocation().stdin.isTTY === true): Job {
+  const isFollowing = flags.follow !== undefined
+  const { job = isFollowing ? 'follow' : isAtTerminal ? 'manual' : 'scheduled' } = flags
+  const unnamedAfterMs =
+    flags.alertAfter === undefined ? defaultDeadlineMs(flags) : alertAfterMsOf(flags.alertAfter)
+  const hasDeadline = job !== 'manual' || flags.alertAfter !== undefined
+  return { job: jobName(job), alertAfterMs: hasDeadline ? unnamedAfterMs : 0, unnamedAfterMs }
+}
+
+/** The default deadline. With `--follow`, it allows two missed cuts, however far apart they are. */
+function defaultDeadlineMs({ follow, every = '0s' }: JobFlags): number {
+  if (follow === undefined) return SCHEDULED_DEADLINE_MS
+  return Math.max(FOLLOW_DEADLINE_MS, 3 * Math.round((durationOf(every) ?? 0) / 1000))
+}
+
+export function jobName(text: string): string {
+  if (JOB_NAME.test(text)) return text
+  throw new UsageError(`the name of a job must be ${JOB_NAME_RULE}, not "${text}"`)
+}
+
+/** Reports a backup to the shardmasters. Resolves to whether they recorded it under its job. */
+export async function recordBackup(
+  session: Pick<Session, 'shardmasters'>,
+  calls: AdminCalls,
+  { job, alertAfterMs, unnamedAfterMs }: Job,
+  extent: BackupExtent | null = null,
+): Promise<boolean> {
+  const { 0: urls = [] } = await session.shardmasters.members()
+  try {
+    await calls.post(urls, () =>
+      jsonPost('/v1/backup-jobs', { job, alertAfterMs, ...(extent && { extent }) }),
+    )
+    return true
+  } catch (error) {
+    const status = error instanceof ShardglassError ? error.status : null
+    if (!NO_JOBS_STATUSES.includes(status ?? 0)) throw error
+  }
+  await calls.post(urls, () => jsonPost('/v1/last-backup', { alertAfterMs: unnamedAfterMs }))
+  return false
+}
+
+function alertAfterMsOf(text: string): number {
+  const ms = Math.round((durationOf(text) ?? 0) / 1000)
+  if (text === 'never' || (ms > 0 && Number.isSafeInteger(ms))) return ms
+  throw new UsageError(`--alert-after must be never, or a duration such as 8d, not "${text}"`)
+}

@@ -1,0 +1,65 @@
+// `shardctl key-history`: who wrote or deleted a key, and when.
+
+import type { Command } from 'commander'
+import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../../server/base/limits.ts'
+import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
+import { escaped } from '../../../server/process/log.ts'
+import { columns } from '../../views/cluster-view.ts'
+import { configOrNull } from '../observe/top.ts'
+import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../session.ts'
+
+type Flags = { readonly limit: string; readonly before?: string }
+
+const HEAD = ['TIME (UTC)', 'OPERATION', 'TOKEN', 'VERSION', 'INSTANCE']
+
+export function addKeyHistoryCommand(program: Command, run: Run): void {
+  program
+    .command('key-history <key>')
+    .description('show who wrote or deleted a key, and when')
+    .option(
+      '--limit <n>',
+      `writes to show, up to ${KEY_HISTORY_LIMIT_MAX}`,
+      String(KEY_HISTORY_LIMIT),
+    )
+    .option('--before <version>', 'only writes below this version')
+    .action(run(keyHistory))
+}
+
+async function keyHistory(session: Session, key: string, flags: Flags): Promise<number> {
+  const { limit, before = null } = flags
+  if (wholeNumber(limit, '--limit', 1) > KEY_HISTORY_LIMIT_MAX) {
+    throw new UsageError(`--limit must be at most ${KEY_HISTORY_LIMIT_MAX}`)
+  }
+  if (before !== null) wholeNumber(before, '--before', 1)
+  const config = session.isKnown.shardmasters ? await configOrNull(session) : null
+  const urls = config === null ? session.knownNodes : nodesOf(config)
+  if (urls.length === 0) throw new Error('no group has joined')
+  // Loaded on demand: other commands should not wait for zod.
+  const view = await import('../../views/key-history.ts')
+  const call = { token: session.token, timeoutMs: session.timeoutMs / 2 }
+  const found = await view.readKeyHistory(urls, { key, limit, before }, call)
+  if ('problem' in found) throw new ShardglassError({ ...found.problem, outcome: 'not_applied' })
+  const { isNewest, ...history } = found
+  const writes = history.entries.filter(entry => entry.type === 'write')
+  const cells = writes.map(write => [
+    view.millisecondText(write.atMs),
+    view.operationText(write),
+    escaped(view.tokenText(write)),
+    String(write.version ?? '-'),
+    `${write.gid}/${write.slot}`,
+  ])
+  const [head, ...rows] = columns([HEAD, ...cells]).split('\n')
+  const lines = [
+    ...(isNewest ? [escaped(view.summaryText(history)), ''] : []),
+    ...(writes.length > 0 ? [head] : []),
+    ...history.entries.map(entry =>
+      entry.type === 'gap' ? `GAP: ${view.gapText(entry)}` : rows.shift(),
+    ),
+    ...(history.entries.length > 0 ? [''] : []),
+    ...(history.next === null ? [] : [`older:   repeat with --before ${history.next}`]),
+    ...writes.slice(0, 1).map(({ gid, slot }) => `replay:  shardctl trace instance ${gid}/${slot}`),
+    `history: ${view.reachText(history)}`,
+  ]
+  show(session, history, lines.join('\n'))
+  return CODE.ok
+}

@@ -1,0 +1,102 @@
+// shardctl's commands that read many keys: list and export.
+
+import type { ListedKey, ListOptions } from '../../../server/client/clerk.ts'
+import { invocation } from '../../../server/process/invocation.ts'
+import { escaped } from '../../../server/process/log.ts'
+import { reserveOutput, syncOutput, writeOutput } from '../../../server/process/standard-output.ts'
+import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
+import { jsonValue } from './keys.ts'
+
+/** A key range: `from` is inclusive, `to` exclusive. */
+export type RangeFlags = {
+  readonly from?: string
+  readonly to?: string
+  readonly skipLost?: boolean
+  readonly snapshot?: boolean
+}
+
+export type ListFlags = RangeFlags & {
+  readonly count?: boolean
+  readonly reverse?: boolean
+  readonly delimiter?: string
+  readonly limit?: string
+}
+
+/** Output is buffered up to this size: one write per line would dominate the run time. */
+const OUTPUT_CHARS = 16 * 1024
+
+export async function list(
+  session: Session,
+  prefix: string | undefined,
+  { count: isCounted, limit, ...range }: ListFlags,
+): Promise<number> {
+  const options = optionsOf(prefix, range)
+  if (isCounted === true) {
+    if (limit !== undefined) throw new UsageError('--count and --limit exclude each other')
+    const count = await session.clerk.count(options)
+    show(session, { count }, String(count))
+    return CODE.ok
+  }
+  const limited = limit === undefined ? {} : { limit: wholeNumber(limit, '--limit') }
+  await print(session.clerk.list({ ...options, ...limited }), ({ key, version, isFolder }) => {
+    if (session.isJson) return JSON.stringify({ key, version, isFolder })
+    // A key must not inject control sequences into a terminal.
+    return invocation().stdout.isTTY ? escaped(key) : key
+  })
+  return CODE.ok
+}
+
+/**
+ * Prints one JSON line per key: `{"key", "value"}`, or `{"key", "base64"}` if the value is not
+ * UTF-8. `ttl` is the remaining time in seconds.
+ */
+export async function exportKeys(
+  session: Session,
+  prefix: string | undefined,
+  range: RangeFlags,
+): Promise<number> {
+  await printExport(session.clerk.list({ ...optionsOf(prefix, range), values: true }))
+  return CODE.ok
+}
+
+function optionsOf(prefix: string | undefined, { snapshot, ...range }: RangeFlags): ListOptions {
+  return { prefix: prefix ?? '', ...range, ...(snapshot && { consistency: 'snapshot' }) }
+}
+
+export type ExportedKey = Pick<ListedKey, 'key' | 'value' | 'ttlMs'>
+
+export async function printExport(
+  keys: AsyncIterable<ExportedKey> | Iterable<ExportedKey>,
+): Promise<void> {
+  reserveOutput()
+  const count = await print(keys, ({ key, value, ttlMs }) => {
+    const ttl = ttlMs === null ? {} : { ttl: ttlMs / 1000 }
+    return JSON.stringify({ key, ...jsonValue(value ?? Buffer.alloc(0)), ...ttl })
+  })
+  syncOutput()
+  say(`${count} keys`)
+}
+
+/** Prints one line per key and returns the count. Waits for a slow reader, to bound memory. */
+async function print<Key>(
+  keys: AsyncIterable<Key> | Iterable<Key>,
+  lineOf: (key: Key) => string,
+): Promise<number> {
+  let count = 0
+  let text = ''
+  try {
+    for await (const key of keys) {
+      count += 1
+      text += `${lineOf(key)}\n`
+      if (text.length < OUTPUT_CHARS) continue
+      const batch = text
+      text = ''
+      await writeOutput(batch)
+    }
+  } catch (error) {
+    invocation().stdout.write(text)
+    throw error
+  }
+  await writeOutput(text)
+  return count
+}

@@ -1,0 +1,49 @@
+// `shardctl watch`: prints a line per change until interrupted. Stalls go to standard error.
+
+import type { KeyEvent } from '../../../server/client/clerk.ts'
+import { escaped } from '../../../server/process/log.ts'
+import { writeOutput } from '../../../server/process/standard-output.ts'
+import { CODE, type Session, say } from '../session.ts'
+import { jsonValue } from './keys.ts'
+
+export async function watch(
+  session: Session,
+  prefix: string | undefined,
+  flags: { readonly after?: string; readonly key?: string; readonly list?: boolean },
+): Promise<number> {
+  let isStalled = false
+  let isFirst = flags.after === undefined
+  const onStalled = (detail: string): void => {
+    isStalled = true
+    if (session.isJson) say(JSON.stringify({ type: 'stalled', detail }))
+    else say(`shardctl: the watch is stalled and keeps retrying: ${escaped(detail)}`)
+  }
+  for await (const event of session.clerk.watch({ prefix: prefix ?? '', ...flags, onStalled })) {
+    if (!session.isJson && event.type === 'reset' && !isFirst) {
+      say(`shardctl: reset (${escaped(event.reason)}): ${escaped(event.detail)}`)
+    }
+    if (!session.isJson && event.type === 'current' && isStalled) {
+      say('shardctl: the watch has caught up')
+      isStalled = false
+    }
+    isFirst = false
+    const line = session.isJson ? JSON.stringify(jsonOf(event)) : textOf(event)
+    if (line !== null) await writeOutput(`${line}\n`)
+  }
+  return CODE.ok
+}
+
+function jsonOf(event: KeyEvent): object {
+  if (event.type !== 'put') return event
+  const { value, ...others } = event
+  return { ...others, ...jsonValue(value) }
+}
+
+/** Returns null for the events that only `--json` prints. */
+function textOf(event: KeyEvent): string | null {
+  if (event.type === 'delete') {
+    return `${escaped(event.key)} ${event.version} ${event.isExpired ? 'expired' : 'deleted'}`
+  }
+  if (event.type !== 'put') return null
+  return `${escaped(event.key)} ${event.version} ${escaped(event.value.toString())}`
+}

@@ -1,0 +1,45 @@
+// `shardctl machines`: one row per machine, then the applicants and the controller's work.
+
+import { escaped } from '../../../server/process/log.ts'
+import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
+import { columns } from '../../views/cluster-view.ts'
+import {
+  applicantLines,
+  certificateText,
+  contactText,
+  controllerText,
+  freeSpaceText,
+  replicasText,
+  servicesText,
+  stateText,
+  workLines,
+} from '../../views/machine-text.ts'
+import { CODE, type Session, show } from '../session.ts'
+import { readFleet, whyNoMachines } from './fleet.ts'
+
+const HEAD = ['NAME', 'ZONE', 'STATE', 'CONTACT', 'REPLICAS', 'SERVICES', 'FREE', 'CERTIFICATE']
+
+export async function machines(session: Session): Promise<number> {
+  const fleet = await readFleet(session)
+  const text =
+    fleet.machines.length === 0
+      ? [await whyNoMachines(session), ...applicantLines(fleet).map(escaped)].join('\n')
+      : machineTable(fleet, Date.now())
+  show(session, fleet, text)
+  return CODE.ok
+}
+
+export function machineTable(fleet: FleetView, nowMs: number): string {
+  const rows = fleet.machines.map(machine => [
+    escaped(machine.name),
+    escaped(machine.zone) || '-',
+    stateText(machine, nowMs),
+    contactText(machine),
+    replicasText(machine),
+    servicesText(machine),
+    freeSpaceText(machine),
+    certificateText(machine, nowMs),
+  ])
+  const below = [...applicantLines(fleet), controllerText(fleet), ...workLines(fleet)]
+  return [columns([HEAD, ...rows]), '', ...below.map(escaped)].join('\n')
+}

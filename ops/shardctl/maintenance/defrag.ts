@@ -1,0 +1,82 @@
+// `shardctl defrag`: returns the free pages of stores to the file system, one replica at a time.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Command } from 'commander'
+import { callNode } from '../../../server/client/call-node.ts'
+import { failure } from '../../../server/client/connections.ts'
+import { errorOf, readProblem, ShardglassError } from '../../../server/client/problem.ts'
+import { columns, readStatus } from '../../views/cluster-view.ts'
+import { mebibytes } from '../../views/disk-text.ts'
+import { CODE, codeOf, type Run, type Session, say, show, UsageError } from '../session.ts'
+
+type Target = { readonly replica: string; readonly url: string }
+type Sizes = { readonly beforeBytes: number; readonly afterBytes: number }
+type Result = Target & (Sizes | { readonly error: string })
+
+const POLL_MS = 200
+
+export function addDefragCommand(program: Command, run: Run): void {
+  program
+    .command('defrag [target]')
+    .description('return free space to the file system: of all replicas, a GROUP or GROUP/REPLICA')
+    .action(run((session, target: string | undefined) => defrag(session, target)))
+}
+
+async function defrag(session: Session, wanted: string | undefined): Promise<number> {
+  const results: Result[] = []
+  let code: number = CODE.ok
+  for (const target of await targetsOf(session, wanted)) {
+    if (!session.isJson) say(`defragmenting ${target.replica}`)
+    try {
+      await start(session, target)
+      results.push({ ...target, ...(await finished(session, target)) })
+    } catch (error) {
+      if (!(error instanceof ShardglassError)) throw error
+      results.push({ ...target, error: error.message })
+      code = Math.max(code, codeOf(error))
+    }
+  }
+  const rows = results.map(result => [result.replica, result.url, resultText(result)])
+  show(session, { replicas: results }, columns([['REPLICA', 'ADDRESS', 'STORE'], ...rows]))
+  return code
+}
+
+async function targetsOf(session: Session, wanted: string | undefined): Promise<readonly Target[]> {
+  const targets = Object.entries(await session.shardmasters.members()).flatMap(([gid, urls]) =>
+    urls
+      .map((url, id) => ({ replica: `${gid}/${id}`, url }))
+      .filter(({ replica, url }) => url !== '' && [undefined, gid, replica].includes(wanted)),
+  )
+  if (targets.length > 0) return targets
+  throw new UsageError(`there is no group or replica ${wanted}: see shardctl members`)
+}
+
+async function start({ token, timeoutMs }: Session, { url }: Target): Promise<void> {
+  const answer = await callNode(url, { method: 'POST', path: '/v1/defrag', token, timeoutMs })
+  if (answer.type === 'failed') throw failure(answer, true, url)
+  const { status, body } = answer
+  if (status === 404) throw failed('its release cannot defragment: upgrade it')
+  if (status !== 200) throw errorOf(readProblem(status, body), status, true)
+}
+
+/** Waits for as long as the replica reports that it is copying. */
+async function finished({ token, timeoutMs }: Session, { url }: Target): Promise<Sizes> {
+  for (;;) {
+    await sleep(POLL_MS)
+    const { status, error } = await readStatus(url, { token, timeoutMs })
+    if (status === null) throw failed(`it stopped responding (${error})`)
+    const run = status.disk?.defrag ?? null
+    if (run === null) throw failed('it was restarted')
+    if (run.state === 'failed') throw failed(run.error)
+    if (run.state === 'done') return { beforeBytes: run.beforeBytes, afterBytes: run.afterBytes }
+  }
+}
+
+function failed(detail: string): ShardglassError {
+  return new ShardglassError({ code: 'failed', detail, outcome: 'unknown' })
+}
+
+function resultText(result: Result): string {
+  if ('error' in result) return result.error
+  return `${mebibytes(result.beforeBytes)} -> ${mebibytes(result.afterBytes)}`
+}

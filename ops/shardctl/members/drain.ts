@@ -1,0 +1,116 @@
+// `shardctl drain`: moves leadership off some replicas and decides whether they may stop. The
+// replicas are marked as drained before the final quorum check, so of two concurrent drains at
+// least one sees the other.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import { stopObstacle } from '../../views/model/stop.ts'
+import { CODE, type Session, show } from '../session.ts'
+import {
+  allReplicas,
+  nameOf,
+  postTo,
+  type Replica,
+  type ReplicaAccess,
+  select,
+  withStatus,
+} from './replicas.ts'
+
+const POLL_MS = 200
+
+export async function drain(
+  session: Session,
+  node: string,
+  flags: { readonly undo?: boolean },
+): Promise<number> {
+  const all = await allReplicas(session)
+  const draining = select(all, node)
+  const names = draining.map(nameOf)
+  if (flags.undo === true) {
+    await undrainReplicas(session, draining)
+    show(session, { replicas: names }, `${names.join(', ')} may lead again`)
+    return CODE.ok
+  }
+  const reasons = await drainReplicas(session, all, draining)
+  const mayStop = reasons.length === 0
+  const verdict = `${names.join(', ')} ${mayStop ? 'may stop' : 'must not stop'}`
+  show(session, { replicas: names, mayStop, reasons }, [verdict, ...reasons].join('\n  '))
+  return mayStop ? CODE.ok : CODE.notMet
+}
+
+/** Drains some of `all`. Returns why they must not stop, in which case they are left unmarked. */
+export async function drainReplicas(
+  session: ReplicaAccess,
+  all: readonly Replica[],
+  draining: readonly Replica[],
+): Promise<readonly string[]> {
+  const names = draining.map(nameOf)
+  const affected = all.filter(({ gid }) => draining.some(other => other.gid === gid))
+  const reasons = await waitForNoBlockers(session, affected, now => quorumReasons(now, names))
+  return reasons.length > 0 ? reasons : handOver(session, affected, names)
+}
+
+export function undrainReplicas(
+  session: ReplicaAccess,
+  replicas: readonly Replica[],
+): Promise<void> {
+  return mark(session, replicas, '/v1/drain/undo')
+}
+
+async function handOver(
+  session: ReplicaAccess,
+  affected: readonly Replica[],
+  names: readonly string[],
+): Promise<readonly string[]> {
+  const draining = affected.filter(one => names.includes(nameOf(one)))
+  const unmarked = (await withStatus(session, draining)).filter(({ status }) => !status?.isDraining)
+  await mark(session, unmarked, '/v1/drain')
+  const reasons = await waitForNoBlockers(session, affected, now => [
+    ...quorumReasons(now, names),
+    ...leaderReasons(now, names),
+  ])
+  if (reasons.length > 0) await mark(session, unmarked, '/v1/drain/undo')
+  return reasons
+}
+
+async function mark(
+  session: ReplicaAccess,
+  replicas: readonly Replica[],
+  path: string,
+): Promise<void> {
+  for (const replica of replicas.filter(({ status }) => status !== null)) {
+    const error = await postTo(session, replica, path)
+    if (error === null) continue
+    if (error.status !== 404) throw error
+    // Earlier releases cannot be marked as drained, but can step down.
+    if (path === '/v1/drain') await postTo(session, replica, '/v1/leader/step-down')
+  }
+}
+
+/** Polls until no blocker is left or --timeout has passed. Returns the remaining blockers. */
+async function waitForNoBlockers(
+  session: ReplicaAccess,
+  replicas: readonly Replica[],
+  reasonsIn: (now: readonly Replica[]) => readonly string[],
+): Promise<readonly string[]> {
+  const deadline = performance.now() + session.timeoutMs
+  for (;;) {
+    const reasons = reasonsIn(await withStatus(session, replicas))
+    if (reasons.length === 0 || performance.now() >= deadline) return reasons
+    await sleep(POLL_MS)
+  }
+}
+
+/** One sentence for each group that would lack a connected majority without these replicas. */
+function quorumReasons(all: readonly Replica[], draining: readonly string[]): string[] {
+  return [...new Set(all.map(({ gid }) => gid))].flatMap(gid => {
+    const group = all.filter(one => one.gid === gid)
+    const stopping = group.filter(one => draining.includes(nameOf(one))).map(one => one.replica)
+    return stopObstacle(gid, group, stopping) ?? []
+  })
+}
+
+function leaderReasons(all: readonly Replica[], draining: readonly string[]): string[] {
+  return all
+    .filter(one => draining.includes(nameOf(one)) && one.status?.role === 'leader')
+    .map(one => `${nameOf(one)} is still the leader`)
+}

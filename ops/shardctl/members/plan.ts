@@ -1,0 +1,69 @@
+// Previews a membership change against the group's current state.
+
+import type { Change } from '../../../server/shardmaster/operation.ts'
+import {
+  previewSteps,
+  quorumWarning,
+  type Survival,
+  survivalText,
+} from '../../../server/shardmaster/survival.ts'
+import { keepReplaced, type Removal, replacedBy } from '../../../server/shardmaster/undo-replace.ts'
+import { membersOf, nodeViews } from '../../views/cluster-view.ts'
+import { survivalAfter } from '../../views/model/strength.ts'
+import { viewsBehind } from '../../views/reach/views-behind.ts'
+import { warn } from '../confirmation.ts'
+import { CODE, type Session, show } from '../session.ts'
+
+type Wanted = Extract<Change, { readonly op: 'address' }>
+
+/** How many configurations are searched for a replacement that a removal would undo. */
+const HISTORY_LIMIT = 50
+
+/**
+ * The group's fault tolerance before, during and after the change. `before` holds the current base
+ * URLs by replica id.
+ */
+export async function survivalIn(
+  { token }: Session,
+  before: readonly string[],
+  { gid, servers: after }: Wanted,
+): Promise<Survival> {
+  const views = await nodeViews(before.filter(Boolean), token)
+  return survivalAfter({ gid, places: before, replicas: views }, after)
+}
+
+/** Returns `after`, plus any running replica whose unfinished replacement is being removed. */
+export async function keepingReplaced(
+  session: Session,
+  gid: number,
+  { before, after }: Pick<Removal, 'before' | 'after'>,
+): Promise<readonly string[]> {
+  const { shardmasters, token, givenMasters } = session
+  const views = await nodeViews(after.filter(Boolean), token)
+  const voters = views.filter(({ status }) => status?.gid === gid).flatMap(membersOf)
+  const history = await shardmasters.history(HISTORY_LIMIT)
+  const reached = replacedBy({ gid, before, after, voters, history }).map(async ({ id, url }) => {
+    const candidates = await viewsBehind(url === null ? givenMasters : [url], token)
+    const running = candidates.find(({ status }) => status?.gid === gid && status.replica === id)
+    return { id, url: running?.url ?? null }
+  })
+  const { servers, notes } = keepReplaced({ gid, after }, await Promise.all(reached))
+  for (const note of notes) warn(session, note)
+  return servers
+}
+
+export async function planMembers(
+  session: Session,
+  before: readonly string[],
+  wanted: Wanted,
+  isManaged: boolean,
+): Promise<number> {
+  const { base } = await session.shardmasters.plan(wanted)
+  const steps = previewSteps(wanted.gid, { before, after: wanted.servers, isManaged })
+  const survives = await survivalIn(session, before, wanted)
+  const lines = [`on configuration ${base}`, ...steps, survivalText(wanted.gid, survives)]
+  const danger = quorumWarning(wanted.gid, survives)
+  if (danger !== null) warn(session, danger)
+  show(session, { base, steps, survives }, lines.join('\n'))
+  return CODE.ok
+}

@@ -1,0 +1,116 @@
+// Lists the cluster's replicas with their status, and selects some by a command-line argument.
+
+import { callNode } from '../../../server/client/call-node.ts'
+import { failure } from '../../../server/client/connections.ts'
+import { errorOf, readProblem, type ShardglassError } from '../../../server/client/problem.ts'
+import { nodeViews } from '../../views/cluster-view.ts'
+import { leaversIn } from '../../views/model/pending-removals.ts'
+import type { ObservedGroup } from '../../views/model/strength.ts'
+import type { NodeStatus } from '../../views/node-status.ts'
+import { namesOf } from '../names.ts'
+import { type Session, UsageError } from '../session.ts'
+
+/** What it takes to reach the replicas. The dashboard has this too. */
+export type ReplicaAccess = Pick<Session, 'shardmasters' | 'token' | 'timeoutMs'>
+
+export type Replica = {
+  readonly gid: number
+  readonly replica: number
+  readonly url: string
+  /** Null if the replica does not respond. */
+  readonly status: NodeStatus | null
+}
+
+type Group = Omit<ObservedGroup, 'replicas'> & { readonly replicas: readonly Replica[] }
+
+export function nameOf({ gid, replica }: Replica): string {
+  return `${gid}/${replica}`
+}
+
+/** The configured replicas, voters pending removal, and departed groups that still hold shards. */
+export async function allReplicas(session: ReplicaAccess): Promise<readonly Replica[]> {
+  return (await observedGroups(session)).flatMap(({ replicas }) => replicas)
+}
+
+/** The same replicas by group. */
+export async function observedGroups(session: ReplicaAccess): Promise<readonly Group[]> {
+  const groups = await session.shardmasters.members()
+  const listed = await withStatus(session, replicasIn(groups))
+  const all = [...listed, ...(await unlistedReplicas(session, groups, listed))]
+  return [...new Set(all.map(({ gid }) => gid))].map(gid => {
+    const replicas = all.filter(one => one.gid === gid)
+    return { gid, places: groups[gid] ?? replicas.map(({ url }) => url), replicas }
+  })
+}
+
+async function unlistedReplicas(
+  session: ReplicaAccess,
+  groups: Readonly<Record<string, readonly string[]>>,
+  listed: readonly Replica[],
+): Promise<readonly Replica[]> {
+  const awaited = listed.flatMap(({ status }) => status?.machine.shards ?? [])
+  const sources = new Set(awaited.filter(({ phase }) => phase === 'awaited').map(one => one.peer))
+  const isRemoving = listed.some(({ gid, status }) =>
+    status?.members.some(({ replica }) => !groups[gid]?.[replica]),
+  )
+  if (!isRemoving && [...sources].every(gid => gid in groups)) return []
+  const recent = await session.shardmasters.history()
+  const former = Object.assign({}, ...recent.toReversed().map(config => config.groups))
+  const departed = replicasIn(former).filter(({ gid }) => sources.has(gid) && !(gid in groups))
+  const urls = leaversIn({ config: { addresses: groups }, recent, nodes: listed })
+  const leavers = (await nodeViews(urls, session.token)).flatMap(({ url, status }) =>
+    status === null || groups[status.gid]?.[status.replica]
+      ? []
+      : { gid: status.gid, replica: status.replica, url, status },
+  )
+  return [...leavers, ...(await withStatus(session, departed))]
+}
+
+function replicasIn(groups: Readonly<Record<string, readonly string[]>>): readonly Replica[] {
+  return Object.entries(groups)
+    .flatMap(([gid, urls]) => urls.map((url, replica) => ({ gid: Number(gid), replica, url })))
+    .filter(({ url }) => url !== '')
+    .map(place => ({ ...place, status: null }))
+}
+
+export async function withStatus(
+  session: ReplicaAccess,
+  replicas: readonly Replica[],
+): Promise<readonly Replica[]> {
+  const urls = replicas.map(({ url }) => url)
+  const views = await nodeViews(urls, session.token)
+  return replicas.map((replica, index) => ({ ...replica, status: views[index]?.status ?? null }))
+}
+
+/** The replicas that `text` names: a process name, GROUP/REPLICA, a base URL, HOST:PORT, or a whole host. */
+export function select(replicas: readonly Replica[], text: string): readonly Replica[] {
+  const wanted = text.trim().toLowerCase().replace(/\/+$/, '')
+  const known = namesOf(replicas)
+  const found = replicas.filter(replica => {
+    const { host, hostname } = new URL(replica.url)
+    const names = [
+      known.node(replica.url).toLowerCase(),
+      nameOf(replica),
+      replica.url.toLowerCase(),
+      host,
+      hostname,
+    ]
+    return names.includes(wanted) || hostname === `[${wanted}]`
+  })
+  if (found.length > 0) return found
+  throw new UsageError(
+    `no replica matches "${text}": give a name, GROUP/REPLICA, a URL or a host from shardctl members`,
+  )
+}
+
+/** Posts to a replica. Resolves to the error, or to null on success. */
+export async function postTo(
+  { token, timeoutMs }: ReplicaAccess,
+  { url }: Replica,
+  path: string,
+): Promise<ShardglassError | null> {
+  const answer = await callNode(url, { method: 'POST', path, token, timeoutMs })
+  if (answer.type === 'failed') return failure(answer, true, url)
+  const { status, body } = answer
+  return status === 200 ? null : errorOf(readProblem(status, body), status, true)
+}

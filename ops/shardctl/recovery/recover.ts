@@ -1,0 +1,174 @@
+// `shardctl recover`, `reopen` and `abandon`: the commands that accept a loss of data. Each prints
+// its plan, and carries it out only with --yes.
+
+import type { Command } from 'commander'
+import { HISTORY_MAX, SHARDS_MAX } from '../../../server/base/limits.ts'
+import { ShardglassError } from '../../../server/client/problem.ts'
+import { ranges } from '../../../server/telemetry/logs/move-lines.ts'
+import { clusterProcedure } from '../../recovery/cluster-recovery.ts'
+import { requireReach } from '../../recovery/cluster-state.ts'
+import { lostShards, reopenShards } from '../../recovery/group-recovery.ts'
+import { chooseRecovery } from '../../recovery/recovery-choice.ts'
+import { columns, nodeViews } from '../../views/cluster-view.ts'
+import { leaderOf, leadersIn } from '../../views/model/leader.ts'
+import { shardsIn } from '../../views/shard-list.ts'
+import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
+import { allNodes } from '../shards/config.ts'
+import { readmit } from './readmit.ts'
+
+export type RecoverFlags = {
+  readonly from?: string
+  readonly readmit?: string
+  readonly reason?: string
+  readonly yes?: boolean
+}
+
+export function addRecoveryCommands(program: Command, run: Run): void {
+  const command = (usage: string, description: string) =>
+    program
+      .command(usage)
+      .description(description)
+      .option('--yes', 'do it; without it, only print the plan')
+      .option('--reason <text>', 'recorded in the history')
+  command(
+    'recover [gid]',
+    'recover from the loss of most or all disks: the whole cluster, or one group (0: the shardmasters)',
+  )
+    .option(
+      '--from <replica>',
+      'the replica to recover from, such as 1/2; default: the most up to date',
+    )
+    .option('--readmit <name>', 'first let a retired machine in again, to use its directories')
+    .action(run(recover))
+  command('reopen [shards]', 'let lost shards, such as 3,8-11, begin empty; default: all').action(
+    run(reopen),
+  )
+  command(
+    'abandon <gid>',
+    'stop waiting for shards from a group that has left and is gone for good',
+  ).action(run(abandon))
+}
+
+export async function recover(
+  session: Session,
+  name: string | undefined,
+  flags: RecoverFlags,
+): Promise<number> {
+  const gid = name === undefined ? null : wholeNumber(name, 'gid')
+  if (gid === null && flags.from !== undefined) {
+    throw new UsageError('--from needs a group, as in: shardctl recover 1 --from 1/2')
+  }
+  if (flags.readmit !== undefined) {
+    const code = await readmit(session, flags.readmit, flags.yes === true)
+    if (code !== null) return code
+  }
+  const procedure = await (gid === null
+    ? clusterProcedure(session)
+    : chooseRecovery(session, gid, flags.from?.replace(`${gid}/`, ''))
+  ).catch(error => withAdvice(session, error))
+  if (procedure.type === 'refused') throw new UsageError(procedure.detail)
+  const [head = [], ...rows] = procedure.table
+  const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
+  if (!isConfirmed(session, flags, procedure.json, [...table, ...procedure.lines]))
+    return CODE.usage
+  const onDecided = () => {
+    session.hasChanged = true
+  }
+  const onProgress = (text: string) => session.isJson || say(text)
+  const result = await procedure.run({ reason: flags.reason, onDecided, onProgress })
+  if (result.type === 'refused') throw new UsageError(result.detail)
+  if (!session.isJson) say(result.lines.join('\n'))
+  return result.type === 'done' ? CODE.ok : CODE.unavailable
+}
+
+function withAdvice({ entries }: Session, error: unknown): never {
+  if (!(error instanceof ShardglassError) || error.code !== 'timeout') throw error
+  // The silence of one address, which may be a load balancer, says nothing about the cluster.
+  const isCutOff = error.status === null && entries.length === 1 && entries[0]?.startsWith('https:')
+  const advice = isCutOff
+    ? 'Check the address and the network from here, or give the address of another machine'
+    : 'A recovery needs a shardmaster. If none runs, start one that has its data, or all with empty directories (under agents: shardglass refound)'
+  throw new ShardglassError({ ...error, detail: `${error.detail}. ${advice}` })
+}
+
+async function reopen(
+  session: Session,
+  text: string | undefined,
+  flags: RecoverFlags,
+): Promise<number> {
+  const named = text === undefined ? null : shardsIn([text], SHARDS_MAX)
+  if (typeof named === 'string') throw new UsageError(named)
+  const lost = new Set(await lostShards(session))
+  const shards = named?.filter(shard => lost.has(shard)) ?? [...lost]
+  if (shards.length === 0) {
+    const others = lost.size === 0 ? '' : `; lost: ${ranges([...lost])}`
+    show(
+      session,
+      { shards },
+      `no group reports ${named ? 'these shards' : 'a shard'} as lost: nothing changes${others}`,
+    )
+    return CODE.ok
+  }
+  const plan = `Lost shards ${ranges(shards)} begin empty: their keys, locks included, read as absent. If you have a backup, run shardctl restore BACKUP --shard ${ranges(shards)} instead.`
+  if (!isConfirmed(session, flags, { shards }, [plan])) return CODE.usage
+  const left = await reopenShards(session, shards, flags.reason)
+  const outcome =
+    left.length === 0
+      ? 'they are served again'
+      : `shards ${ranges(left)} are still lost: repeat the command once their moves have finished`
+  if (!session.isJson) say(outcome)
+  return left.length === 0 ? CODE.ok : CODE.unavailable
+}
+
+async function abandon(session: Session, name: string, flags: RecoverFlags): Promise<number> {
+  const change = { op: 'abandon', gid: wholeNumber(name, 'gid', 1) } as const
+  await session.shardmasters.plan(change)
+  const { views } = await allNodes(session)
+  await requireReach(session, views)
+  const held = leadersIn(views).flatMap(({ machine }) => machine.shards)
+  const shards = held
+    .filter(({ phase, peer }) => phase === 'awaited' && peer === change.gid)
+    .map(({ shard }) => shard)
+  const plan = [
+    `Shards that only group ${change.gid} has become LOST. Awaited from it now: ${ranges(shards) || 'none'}.`,
+    `If one of its disks exists, run shardctl recover ${change.gid} instead.`,
+    `Switch off first: all replicas of group ${change.gid}.`,
+    ...(await leaderlessFormerGroups(session, change.gid)).map(
+      gid =>
+        `Start first, unless it has handed over all its shards: group ${gid}. It has left and has no leader, so any shard it still holds may be declared LOST.`,
+    ),
+  ]
+  if (!isConfirmed(session, flags, { gid: change.gid, shards }, plan)) return CODE.usage
+  const { num } = await session.shardmasters.change(change, { reason: flags.reason ?? '' })
+  if (!session.isJson)
+    say(`configuration ${num}: shardctl status shows the lost shards in a few seconds`)
+  return CODE.ok
+}
+
+/**
+ * The departed groups without a leader. When a group is abandoned, the search for its shards
+ * assumes that these groups hold nothing.
+ */
+async function leaderlessFormerGroups(
+  session: Session,
+  except: number,
+): Promise<readonly string[]> {
+  const history = await session.shardmasters.history(HISTORY_MAX)
+  const addresses = new Map(history.toReversed().flatMap(({ groups }) => Object.entries(groups)))
+  for (const gid of [String(except), ...Object.keys(history[0]?.groups ?? {})])
+    addresses.delete(gid)
+  const views = await nodeViews([...addresses.values()].flat().filter(Boolean), session.token)
+  return [...addresses.keys()].filter(gid => leaderOf(gid, views) === undefined)
+}
+
+/** Prints the plan, and returns whether --yes was given. */
+function isConfirmed(
+  session: Session,
+  { yes = false }: RecoverFlags,
+  json: unknown,
+  lines: readonly string[],
+): boolean {
+  const how = yes ? [] : ['To proceed, run the same command with --yes']
+  show(session, json, [...lines, ...how].join('\n'))
+  return yes
+}

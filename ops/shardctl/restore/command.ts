@@ -1,0 +1,72 @@
+// Declares `shardctl restore` and `backup check`. Their code is loaded only when they run.
+
+import { type Command, Option } from 'commander'
+import type { CheckFlags } from '../backup/check.ts'
+import type { Output, Run } from '../session.ts'
+import type { RestoreFlags } from './restore.ts'
+
+const HELP = `
+Needs an admin token. An interrupted restore resumes when you run it again.
+
+Examples:
+  shardctl restore nightly.backup
+  shardctl restore backups --at "14:02 UTC" --prefix users/
+  shardctl restore backups --shard 32-39`
+
+export function addRestoreCommand(program: Command, run: Run): void {
+  const others = ['at', 'prefix', 'shard', 'onlyMissing', 'deleteExtra', 'dryRun', 'fromCluster']
+  program
+    .command('restore [backup]')
+    .description(
+      'restore a backup file, folder or s3:// URL, or - for standard input, into an empty cluster',
+    )
+    .option('--at <time>', 'the last cut up to this time, such as "14:02 UTC" or "10min ago"')
+    .option('--from-cluster <identity>', 'which cluster, if the folder has backups of several')
+    .option('--no-tokens', "do not restore the backup's tokens and revocations")
+    .option(
+      '--prefix <text>',
+      'only keys with this prefix, into a live cluster; may be repeated',
+      collect,
+    )
+    .option('--shard <shards>', 'only these shards of a live cluster: 17, or 3,5-7', collect)
+    .option('--only-missing', 'with --prefix or --shard: do not overwrite existing keys')
+    .option('--delete-extra', 'with --prefix or --shard: delete keys that the backup does not have')
+    .option('--yes', 'with --prefix or --shard: do not ask after the preview')
+    .addOption(identityOption())
+    .option('--dry-run', 'check and preview; change nothing')
+    .option('--rate <size>', 'at most this much data per second, such as 20MB')
+    .addOption(
+      new Option('--abandon', 'give up an unfinished restore and discard its data').conflicts(
+        others,
+      ),
+    )
+    .addHelpText('after', HELP)
+    .action(
+      run(async (session, path: string | undefined, flags: RestoreFlags) =>
+        (await import('./restore.ts')).restore(session, path, flags),
+      ),
+    )
+}
+
+export function addBackupCheck(backup: Command, run: Run): void {
+  const check = async (output: Output, path: string, flags: CheckFlags): Promise<number> =>
+    (await import('../backup/check.ts')).check(output, path, flags)
+  backup
+    .command('check <backup>')
+    .description(
+      'verify a backup file, folder or s3:// URL, or - for standard input; needs no cluster',
+    )
+    .addOption(identityOption())
+    .action(run(check, check))
+}
+
+function identityOption(): Option {
+  return new Option(
+    '--identity <file>',
+    'age private keys that open an encrypted backup; may be repeated',
+  ).argParser(collect)
+}
+
+function collect(value: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, value]
+}

@@ -1,0 +1,207 @@
+// `shardctl restore --prefix` and `--shard`: previews what would change in a live cluster, asks for
+// confirmation, and applies the changes.
+
+import { createInterface } from 'node:readline/promises'
+import { SHARDS_MAX } from '../../../server/base/limits.ts'
+import { BULK_KEYS } from '../../../server/client/bulk-keys.ts'
+import { ShardglassError } from '../../../server/client/clerk.ts'
+import { invocation } from '../../../server/process/invocation.ts'
+import { escaped } from '../../../server/process/log.ts'
+import { probe } from '../../../server/shardkv/restore/batch.ts'
+import { isRestoring, RESTORE_IN_PROGRESS } from '../../../server/shardmaster/restore.ts'
+import { ranges } from '../../../server/telemetry/logs/move-lines.ts'
+import type { Snapshot } from '../../backup/snapshot.ts'
+import { Comparison, type Difference, type Selection } from '../../restore/differences.ts'
+import type { HttpTarget } from '../../restore/http-target.ts'
+import { type Applied, applyDifferences, type Policy } from '../../restore/live-keys.ts'
+import { lostAmong, restoreLostShards } from '../../restore/lost-shards.ts'
+import { RestoreError, type Target } from '../../restore/target.ts'
+import { columns } from '../../views/cluster-view.ts'
+import { plural } from '../../views/format.ts'
+import { shardsIn } from '../../views/shard-list.ts'
+import { backupJson, backupText, meter } from '../backup/source.ts'
+import type { Progress } from '../progress.ts'
+import { CODE, type Session, show, UsageError } from '../session.ts'
+
+export type PartFlags = Policy & {
+  readonly prefix?: readonly string[]
+  readonly shard?: readonly string[]
+  readonly yes?: boolean
+  readonly dryRun?: boolean
+}
+
+export type RestoreJob = {
+  readonly session: Session
+  readonly target: HttpTarget
+  readonly snapshot: Snapshot
+  readonly progress: Progress
+  readonly throttle: (bytes: number) => Promise<void>
+}
+
+type Preview = Record<
+  Difference['type'],
+  { readonly action: string; keys: number; readonly examples: string[] }
+>
+
+const EXAMPLES = 3
+/** Listing a prefix in one shard takes about as long as reading this much of a backup. */
+const BYTES_PER_LIST = 256 * 1024
+
+/** The keys that the flags select; null for a restore of the whole cluster. */
+export async function selectionOf(target: Target, flags: PartFlags): Promise<Selection | null> {
+  const { prefix: prefixes = [''], shard } = flags
+  if (flags.prefix?.includes('')) throw new UsageError('--prefix must not be empty')
+  if (flags.prefix === undefined && shard === undefined) {
+    if (!flags.onlyMissing && !flags.deleteExtra) return null
+    throw new UsageError('--only-missing and --delete-extra need --prefix or --shard')
+  }
+  const selected = shard === undefined ? null : shardsIn(shard, SHARDS_MAX)
+  if (typeof selected === 'string')
+    throw new UsageError(`--shard must be like 17 or 3,5-7, not "${shard?.join()}"`)
+  const config = await target.query()
+  const { length, 0: gid = 0 } = config.shards
+  if (isRestoring(config)) throw new RestoreError('conflict', RESTORE_IN_PROGRESS)
+  if (gid === 0) throw new RestoreError('conflict', 'no group has joined yet')
+  if (selected === null) {
+    // This status request fails without an admin token, which every kind of restore requires.
+    await target.send(gid, () => probe(0))
+    return { prefixes, shards: null }
+  }
+  if (selected.some(one => one >= length))
+    throw new UsageError(`--shard: the cluster has shards 0 to ${length - 1}`)
+  const lost = await lostAmong(target, config, selected)
+  if (lost.size > 0 && flags.prefix !== undefined)
+    throw new UsageError('lost shards are restored whole: leave out --prefix')
+  return { prefixes, shards: { config, selected, lost } }
+}
+
+export async function restorePart(
+  job: RestoreJob,
+  selection: Selection,
+  flags: PartFlags,
+): Promise<number> {
+  const { session, target, snapshot, progress } = job
+  const keys = session.clerk[BULK_KEYS]('restore')
+  const listed = await shardByShard(job, selection)
+  const comparison = new Comparison(keys, snapshot, listed, () => target.now())
+  const lost = selection.shards?.lost ?? new Set<number>()
+  try {
+    await comparison.load(meter(progress, 'reading', snapshot.bytes))
+    const preview = await previewOf(counted(comparison, progress, 'comparing'), flags)
+    const result = { backup: backupJson(snapshot), preview, lostShards: [...lost] }
+    if (!session.isJson) show(session, null, previewText(snapshot, preview, lost))
+    const [unmatched] = comparison.unmatched
+    if (unmatched !== undefined) {
+      const hint = 'check its spelling, or choose an earlier backup or --at'
+      throw new RestoreError(
+        'conflict',
+        `the backup has no key with this prefix, "${unmatched}": ${hint}`,
+      )
+    }
+    if (flags.dryRun || !(flags.yes || (await isConfirmed(session)))) {
+      show(session, { restored: false, ...result }, 'nothing was changed')
+      if (flags.dryRun) return CODE.ok
+      throw new UsageError('not confirmed: pass --yes to apply this preview')
+    }
+    const applied = await apply(job, comparison, lost, flags)
+    const total = { ...applied, written: applied.written + preview.lost.keys }
+    show(session, { restored: true, ...total, ...result }, appliedText(total))
+    return CODE.ok
+  } finally {
+    await comparison.close()
+  }
+}
+
+/**
+ * Names every shard if the backup is large, so that each is listed alone. A page over all shards
+ * reads many times the values that it returns.
+ */
+async function shardByShard(
+  { target, snapshot }: RestoreJob,
+  selection: Selection,
+): Promise<Selection> {
+  if (selection.shards !== null) return selection
+  const config = await target.query()
+  const lists = config.shards.length * selection.prefixes.length
+  if (snapshot.bytes < lists * BYTES_PER_LIST) return selection
+  return { ...selection, shards: { config, selected: [...config.shards.keys()], lost: new Set() } }
+}
+
+async function apply(
+  job: RestoreJob,
+  comparison: Comparison,
+  lost: ReadonlySet<number>,
+  policy: Policy,
+): Promise<Applied> {
+  const { session, target, snapshot, progress, throttle } = job
+  try {
+    const onRead = meter(progress, 'restoring lost shards', snapshot.bytes)
+    if (lost.size > 0) await restoreLostShards(target, snapshot, lost, { onRead, throttle })
+    const differences = counted(comparison, progress, 'restoring')
+    const now = (): number => target.now()
+    const keys = session.clerk[BULK_KEYS]('restore')
+    return await applyDifferences(keys, differences, { ...policy, throttle, now })
+  } catch (cause) {
+    const reason = cause instanceof Error ? cause.message : String(cause)
+    const detail = `${reason}; some keys may be restored, and the same command restores the rest`
+    throw new ShardglassError({ code: 'not-restored', outcome: 'unknown', detail, cause })
+  }
+}
+
+async function* counted(
+  comparison: Comparison,
+  progress: Progress,
+  activity: string,
+): AsyncGenerator<Difference> {
+  let count = 0
+  for await (const difference of comparison.differences()) {
+    progress.show(`${activity}: ${plural(++count, 'key')}`)
+    yield difference
+  }
+  progress.clear()
+}
+
+async function previewOf(differences: AsyncIterable<Difference>, policy: Policy): Promise<Preview> {
+  const row = (action: string) => ({ action, keys: 0, examples: [] })
+  const preview: Preview = {
+    lost: row('create'),
+    missing: row('create'),
+    changed: row(policy.onlyMissing ? 'keep' : 'overwrite'),
+    extra: row(policy.deleteExtra ? 'delete' : 'keep'),
+    unchanged: row('keep'),
+    expired: row('skip'),
+  }
+  for await (const { type, key } of differences) {
+    if (++preview[type].keys <= EXAMPLES) preview[type].examples.push(key)
+  }
+  return preview
+}
+
+function previewText(snapshot: Snapshot, preview: Preview, lost: ReadonlySet<number>): string {
+  const rows = Object.entries(preview)
+    .filter(([, { keys }]) => keys > 0)
+    .map(([type, { keys, action, examples }]) => [
+      type,
+      String(keys),
+      action,
+      escaped(examples.join(', ')),
+    ])
+  const table =
+    rows.length === 0 ? 'no keys' : columns([['STATE', 'KEYS', 'ACTION', 'EXAMPLES'], ...rows])
+  const reopened = lost.size === 0 ? '' : `\nlost shards to load and reopen: ${ranges([...lost])}`
+  return `${backupText(snapshot)}\n${table}${reopened}`
+}
+
+function appliedText({ written, deleted, skipped }: Applied): string {
+  const raced = skipped === 0 ? '' : `, ${skipped} skipped because clients wrote them meanwhile`
+  return `${plural(written, 'key')} restored, ${deleted} deleted${raced}`
+}
+
+async function isConfirmed({ isJson }: Session): Promise<boolean> {
+  if (isJson || !invocation().stdin.isTTY || !invocation().stdout.isTTY) return false
+  const lines = createInterface({ input: invocation().stdin, output: invocation().stderr })
+  const closed = new Promise<string>(resolve => lines.once('close', () => resolve('')))
+  const answer = await Promise.race([lines.question('Apply these changes? [y/N] '), closed])
+  lines.close()
+  return /^y(es)?$/i.test(answer.trim())
+}

@@ -1,0 +1,66 @@
+// `shardctl balancer`: turns automatic balancing and defragmentation on or off, and shows its work.
+
+import type { Command } from 'commander'
+import { escaped } from '../../../server/process/log.ts'
+import {
+  type BalancerView,
+  HOLD_MS_MAX,
+  NO_BALANCER_YET,
+} from '../../../server/shardmaster/balancer/settings.ts'
+import { FLEET_HISTORY_MAX } from '../../../server/shardmaster/fleet/limits.ts'
+import type { HistoryEntry } from '../../../server/shardmaster/fleet/step.ts'
+import { conflict, readFleet, showResult } from '../machines/fleet.ts'
+import { historyLines, periodIn } from '../machines/repair.ts'
+import { CODE, type Run, type Session, show, wholeNumber } from '../session.ts'
+
+const OWN_OPS: readonly HistoryEntry['op'][] = ['balancer', 'move', 'defrag']
+
+export function addBalancerCommands(program: Command, run: Run): void {
+  const balancer = program
+    .command('balancer')
+    .description('let the cluster balance shards and return free space by itself')
+  balancer
+    .command('status')
+    .description('show what the balancer does or why it rests, and its recent steps')
+    .option('--limit <n>', 'maximum number of steps', '20')
+    .action(run(status))
+  balancer
+    .command('on')
+    .description('move shards by size and load, and defragment stores, one step at a time')
+    .option('--hold <duration>', 'how long a shard stays after a move by hand; at first 1h')
+    .action(run((session, { hold }: { readonly hold?: string }) => turn(session, true, hold)))
+  balancer
+    .command('off')
+    .description('take no further step; one that has begun still ends')
+    .action(run(session => turn(session, false)))
+}
+
+async function turn(session: Session, isOn: boolean, hold?: string): Promise<number> {
+  const holdMs = hold === undefined ? null : periodIn(hold, '--hold', 0, HOLD_MS_MAX)
+  // Shardmasters of an earlier release would only call the action malformed.
+  await read(session, 0)
+  showResult(session, await session.shardmasters.changeMachines({ op: 'balancer', isOn, holdMs }))
+  return CODE.ok
+}
+
+async function status(session: Session, flags: { readonly limit: string }): Promise<number> {
+  const view = await read(session, wholeNumber(flags.limit, '--limit'))
+  const headline = view.isOn
+    ? `the balancer is on, and ${view.state}`
+    : 'the balancer is off: shardctl balancer on starts it'
+  show(session, view, [headline, escaped(view.reason), ...historyLines(view.history)].join('\n'))
+  return CODE.ok
+}
+
+async function read(
+  session: Session,
+  limit: number,
+): Promise<BalancerView & { readonly history: readonly HistoryEntry[] }> {
+  const { balancer, history } = await readFleet(
+    session,
+    limit === 0 ? 0 : FLEET_HISTORY_MAX,
+    NO_BALANCER_YET,
+  )
+  if (balancer === undefined) throw conflict(NO_BALANCER_YET)
+  return { ...balancer, history: history.filter(({ op }) => OWN_OPS.includes(op)).slice(0, limit) }
+}
