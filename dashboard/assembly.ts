@@ -3,7 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { readStatus } from '../ops/views/cluster-view.ts'
-import { Connections } from '../server/client/connections.ts'
+import { Connections } from '../server/client/connection/connections.ts'
 import { createOnce } from '../server/credentials/secrets.ts'
 import { followArchive } from '../server/credentials/services-file.ts'
 import { newShared } from '../server/http/exchange.ts'

@@ -3,7 +3,7 @@
 import { CircuitBreaker } from '../ops/archive/circuit-breaker.ts'
 import { ArchiveClient } from '../ops/archive/client.ts'
 import { ShardmasterClient } from '../server/client/clerk.ts'
-import type { Connections } from '../server/client/connections.ts'
+import type { Connections } from '../server/client/connection/connections.ts'
 import type { Audit } from './auth/audit.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import { ConfigCache } from './model/config-cache.ts'

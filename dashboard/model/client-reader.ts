@@ -12,7 +12,7 @@ import {
   type Usage,
 } from '../../ops/views/clients.ts'
 import { type Coverage, readReports } from '../../ops/views/node-reports.ts'
-import type { NodeCall } from '../../server/client/call-node.ts'
+import type { NodeCall } from '../../server/client/connection/call-node.ts'
 import type { LockRow } from '../../server/telemetry/clients/lock-report.ts'
 import { type KeyAccess, type KeyResult, nodesFor } from './key-client.ts'
 import { isResponding, type NodeView } from './node-status.ts'

@@ -18,8 +18,8 @@ import {
   ShardglassError,
   ShardmasterClient,
 } from '../../server/client/clerk.ts'
-import { Connections } from '../../server/client/connections.ts'
-import { type FleetView, isSilent } from '../../server/client/fleet.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
+import { type FleetView, isSilent } from '../../server/client/shardmaster/fleet.ts'
 import { hostOf } from '../views/format.ts'
 import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'

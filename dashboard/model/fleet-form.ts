@@ -2,7 +2,7 @@
 
 import { ambiguityOf, durationOf, periodText } from '../../server/base/duration.ts'
 import { GID_MAX, GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
-import type { FleetAction } from '../../server/client/fleet.ts'
+import type { FleetAction } from '../../server/client/shardmaster/fleet.ts'
 import { plural } from '../views/format.ts'
 import { wholeParam } from './params.ts'
 

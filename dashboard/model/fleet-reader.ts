@@ -1,7 +1,7 @@
 // Keeps the shardmasters' latest view of the machines, for the Machines page and the timeline.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { FleetView } from '../../server/client/fleet.ts'
+import type { FleetView } from '../../server/client/shardmaster/fleet.ts'
 
 /** A cluster without machines is asked only this often. */
 const UNMANAGED_MS = 10_000

@@ -1,8 +1,8 @@
 // Reads the sizes of the folders on one page of the key list, with the viewer's token.
 
 import { REQUEST_TIMEOUT_MS } from '../../server/base/limits.ts'
+import { readSizes, type Sizes } from '../../server/client/bulk/sizes.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { readSizes, type Sizes } from '../../server/client/sizes.ts'
 import { type KeyAccess, nodesFor } from './key-client.ts'
 
 export type FolderSizes = Sizes | { readonly problem: string }

@@ -3,13 +3,13 @@
 // response, and leaves them when it is missing from one. Lone nodes and earlier releases name none.
 
 import * as z from 'zod'
-import { jsonOf } from '../../server/client/call-node.ts'
+import { jsonOf } from '../../server/client/connection/call-node.ts'
 import type {
   Answer,
   Connections,
   Exchange,
   ExchangeLimits,
-} from '../../server/client/connections.ts'
+} from '../../server/client/connection/connections.ts'
 import { HOST_HEADER, HOST_READS_PATH, isHostRead } from '../../server/client/monitoring.ts'
 
 /** Base URL → the ids of the replica's host and run. */

@@ -2,7 +2,7 @@
 // configuration and slot that served the request.
 
 import { nodesOf } from '../../server/client/clerk.ts'
-import type { Answer, Connections, Exchange } from '../../server/client/connections.ts'
+import type { Answer, Connections, Exchange } from '../../server/client/connection/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { isResponding } from './node-status.ts'

@@ -2,7 +2,7 @@
 // does not have them yet. A node that fails contributes nothing.
 
 import * as z from 'zod'
-import type { Connections } from '../../server/client/connections.ts'
+import type { Connections } from '../../server/client/connection/connections.ts'
 import {
   type ArchivedSpan,
   type InstanceLine,

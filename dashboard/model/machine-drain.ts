@@ -5,7 +5,7 @@ import { machineNamed } from '../../ops/shardctl/machines/fleet.ts'
 import { drainReplicas, undrainReplicas } from '../../ops/shardctl/members/drain.ts'
 import type { ReplicaAccess } from '../../ops/shardctl/members/replicas.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { FleetAction } from '../../server/client/fleet.ts'
+import type { FleetAction } from '../../server/client/shardmaster/fleet.ts'
 
 type Drain = Extract<FleetAction, { op: 'drain' }>
 

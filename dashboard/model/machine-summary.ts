@@ -2,7 +2,7 @@
 
 import type { Finding } from '../../ops/health/verdict.ts'
 import { stateText } from '../../ops/views/machine-text.ts'
-import { isSilent, type MachineView } from '../../server/client/fleet.ts'
+import { isSilent, type MachineView } from '../../server/client/shardmaster/fleet.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import type { GroupView } from './groups.ts'
 import type { Level } from './health.ts'

@@ -9,7 +9,7 @@ import {
   repairDelayMs,
   strandedReplicas,
   type Work,
-} from '../../server/client/fleet.ts'
+} from '../../server/client/shardmaster/fleet.ts'
 import { bytes, plural } from '../views/format.ts'
 import type { GroupView } from './groups.ts'
 import type { Level } from './health.ts'

@@ -5,7 +5,7 @@ import { type Risks, risksOf } from '../../ops/views/model/change.ts'
 import { strengthOf, survivalAfter } from '../../ops/views/model/strength.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
-import { movesOfChange, type PlanView } from '../../server/client/config-decode.ts'
+import { movesOfChange, type PlanView } from '../../server/client/shardmaster/config-decode.ts'
 import { problemOfMembers } from '../../server/shardmaster/member-changes.ts'
 import {
   isManaged,

@@ -3,7 +3,11 @@
 
 import { hasJobRole } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { Delivery, ListedToken, NewToken } from '../../server/client/token-calls.ts'
+import type {
+  Delivery,
+  ListedToken,
+  NewToken,
+} from '../../server/client/shardmaster/token-calls.ts'
 import { changeTokens, readTokens } from '../../server/credentials/tokens-file.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import type { Session } from '../auth/session.ts'

@@ -1,7 +1,7 @@
 // The Keys page: lists keys, and shows one key's value, location and history, with a form to edit it.
 
 import { type HistoryResult, readKeyHistory } from '../../ops/views/key-history.ts'
-import { isGeneratedLabel } from '../../server/client/lock-info.ts'
+import { isGeneratedLabel } from '../../server/client/locks/info.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import { type KeyLock, lockOfKey } from '../model/client-reader.ts'

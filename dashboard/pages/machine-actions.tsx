@@ -1,7 +1,7 @@
 // Changes of the fleet: the shardmasters' preview of an action, and its confirmation.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { ActionResult } from '../../server/client/fleet.ts'
+import type { ActionResult } from '../../server/client/shardmaster/fleet.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
 import { drainEffect, drainNodes } from '../model/machine-drain.ts'
 import { sentence } from '../model/machines.ts'

@@ -2,7 +2,7 @@
 
 import { distinctWork } from '../../ops/views/machine-text.ts'
 import { periodText } from '../../server/base/duration.ts'
-import type { FleetView, HistoryEntry, MachineView } from '../../server/client/fleet.ts'
+import type { FleetView, HistoryEntry, MachineView } from '../../server/client/shardmaster/fleet.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import { groupsOf } from '../model/groups.ts'

@@ -3,7 +3,7 @@
 import { memoryText } from '../../ops/views/client-text.ts'
 import { ROLES, type Role, TOKEN_NAME, takesPrefix } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { Delivery, ListedToken } from '../../server/client/token-calls.ts'
+import type { Delivery, ListedToken } from '../../server/client/shardmaster/token-calls.ts'
 import type { AuditEntry } from '../auth/audit.ts'
 import type { Session } from '../auth/session.ts'
 import { usageOf } from '../model/client-reader.ts'

@@ -2,7 +2,7 @@
 // finishes it. Finishing rules out a rollback, so it needs a typed confirmation.
 
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
+import { isFinished, type UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'

@@ -3,8 +3,8 @@
 
 import { probeKeyIn, shardOfKey } from '../../ops/views/key-shards.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
+import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import { TlsError } from '../../server/client/tls-error.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
 import type { HostBatches } from '../model/host-batches.ts'

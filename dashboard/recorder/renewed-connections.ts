@@ -6,7 +6,7 @@ import {
   Connections,
   type Exchange,
   type ExchangeLimits,
-} from '../../server/client/connections.ts'
+} from '../../server/client/connection/connections.ts'
 
 /** Longer than any probe. A TLS handshake for each probe would cost more than the probe itself. */
 const RENEW_MS = 12_000

@@ -1,7 +1,7 @@
 // Asks the nodes for the hash under which a key appears in traces.
 
 import * as z from 'zod'
-import { callNode, jsonOf } from '../../server/client/call-node.ts'
+import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
 import type { NodeAccess } from '../model/live-instances.ts'
 import { isResponding, type NodeView } from '../model/node-status.ts'
 

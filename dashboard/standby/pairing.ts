@@ -4,7 +4,7 @@
 import type { RequestListener } from 'node:http'
 import type { Hono } from 'hono'
 import { type Call, ClientProxy } from '../../ops/agent/client-proxy.ts'
-import { Connections } from '../../server/client/connections.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
 import type { Auth } from '../../server/http/gate/auth.ts'
 import { every } from '../../server/process/aligned-timer.ts'
 import { processTls } from '../../server/tls/process-tls.ts'

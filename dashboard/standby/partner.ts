@@ -3,8 +3,8 @@
 
 import { createHmac } from 'node:crypto'
 import * as z from 'zod'
-import { callNode, jsonOf } from '../../server/client/call-node.ts'
-import type { Answer, Connections } from '../../server/client/connections.ts'
+import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
+import type { Answer, Connections } from '../../server/client/connection/connections.ts'
 import { COPY, type Cursor, FIRST_CURSOR } from './copies.ts'
 
 export const COPY_PATH = '/standby/v1/copy'

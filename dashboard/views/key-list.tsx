@@ -1,7 +1,7 @@
 // Reads and shows one page of the key listing.
 
 import { caveatsOf, keysText, marked } from '../../ops/views/sizes-text.ts'
-import { decodePage, type ListedKey, pagePath, queryOf } from '../../server/client/list.ts'
+import { decodePage, type ListedKey, pagePath, queryOf } from '../../server/client/bulk/list.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { type FolderSizes, readFolderSizes } from '../model/folder-sizes.ts'
 import { type KeyAccess, NODE_TIMEOUT_MS, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'

@@ -2,7 +2,7 @@
 
 import { heldText } from '../../ops/views/client-text.ts'
 import type { LockList } from '../../ops/views/clients.ts'
-import { isGeneratedLabel } from '../../server/client/lock-info.ts'
+import { isGeneratedLabel } from '../../server/client/locks/info.ts'
 import type { KeyLock } from '../model/client-reader.ts'
 import { keyUrl } from '../model/key-form.ts'
 import { ClientLink } from './client-table.tsx'

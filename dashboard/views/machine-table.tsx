@@ -1,7 +1,11 @@
 // Machines as a table, zone by zone.
 
 import { certificateText, contactText, stateText } from '../../ops/views/machine-text.ts'
-import { type FleetView, isSilent, type MachineView } from '../../server/client/fleet.ts'
+import {
+  type FleetView,
+  isSilent,
+  type MachineView,
+} from '../../server/client/shardmaster/fleet.ts'
 import { type MachineSummary, naturally, runningNames } from '../model/machine-summary.ts'
 import { CLOCK_OFFSET_MS_MIN, medianOffsetMs, troublesOf } from '../model/machines.ts'
 import { bytes, plural, seconds } from './format.ts'

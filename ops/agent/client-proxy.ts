@@ -4,8 +4,8 @@
 // A request goes to a second target only if it was not sent, or only reads. So none runs twice.
 
 import type { Agent, ClientRequest, IncomingMessage, ServerResponse } from 'node:http'
-import { requestFor } from '../../server/client/connect.ts'
-import { ConnectionPool } from '../../server/client/connections.ts'
+import { requestFor } from '../../server/client/connection/connect.ts'
+import { ConnectionPool } from '../../server/client/connection/connections.ts'
 import { RELAY_HEADER } from '../../server/client/relay/protocol.ts'
 import { type Auth, FORWARDED_FOR } from '../../server/http/gate/auth.ts'
 import { hasNoBody } from '../../server/http/node-exchange.ts'

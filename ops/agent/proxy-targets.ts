@@ -1,7 +1,7 @@
 // Tells the proxy which of its targets can serve. A write cannot be taken back once it is sent, so
 // a target must have answered `/readyz` just before. Without requests, nothing is probed.
 
-import { Connections, type Exchange } from '../../server/client/connections.ts'
+import { Connections, type Exchange } from '../../server/client/connection/connections.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 
 /** Marks a forwarded request. Two machines with outdated addresses could otherwise form a loop. */

@@ -1,7 +1,7 @@
 // Sends an agent's report to whichever shardmaster responds.
 
-import { jsonOf } from '../../server/client/call-node.ts'
-import { type Answer, Connections } from '../../server/client/connections.ts'
+import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { type Answer, Connections } from '../../server/client/connection/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import { fromJson } from '../../server/shardmaster/config-schema.ts'

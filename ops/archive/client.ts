@@ -3,9 +3,9 @@
 // With several archives it asks all of them, and merges their responses (merged/).
 
 import type { z } from 'zod'
-import { Connections } from '../../server/client/connections.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
+import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import { TlsError } from '../../server/client/tls-error.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { type AuditReport, auditReport, type Violation, violation } from '../audit/report.ts'
 import { identityOf } from '../audit/violations.ts'

@@ -2,7 +2,7 @@
 // use it, so that a wrong clock on the machine that runs them neither misdates a cut nor expires a
 // key.
 
-import type { Answer, Connections } from '../../server/client/connections.ts'
+import type { Answer, Connections } from '../../server/client/connection/connections.ts'
 
 /**
  * One node's clock offset: its wall time minus this process's monotonic time lies between `low` and

@@ -4,7 +4,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
+import { ShardmasterClient } from '../../server/client/shardmaster/client.ts'
 import { checkFlags, type FlagTable, flagName } from '../../server/process/flags.ts'
 import { type Lifecycle, Refusal, type Running } from '../../server/process/lifecycle.ts'
 import { NodeRun } from '../../server/runtime/node-run.ts'

@@ -1,9 +1,9 @@
 // Corrects a verdict for what its observer cannot reach. The alert rules take every silent process
 // for a dead one, and would advise a recovery of a healthy cluster.
 
-import { callNode } from '../../server/client/call-node.ts'
+import { callNode } from '../../server/client/connection/call-node.ts'
+import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import { TlsError } from '../../server/client/tls-error.ts'
 import { REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
 import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'

@@ -1,8 +1,8 @@
 // Reads the `/metrics` of the cluster's processes.
 
-import { callNode, type NodeCall } from '../../server/client/call-node.ts'
+import { callNode, type NodeCall } from '../../server/client/connection/call-node.ts'
+import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { FAMILIES_HEADER } from '../../server/client/monitoring.ts'
-import { TlsError } from '../../server/client/tls-error.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { hostnameOf } from '../views/names.ts'
 

@@ -2,8 +2,8 @@
 // configuration and the registry, which only admins and admitted machines change. A caller's text
 // selects one of them, and is never dialled itself.
 
-import { jsonOf } from '../../server/client/call-node.ts'
-import { decodeOrNull } from '../../server/client/config-decode.ts'
+import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { decodeOrNull } from '../../server/client/shardmaster/config-decode.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
 import { urlOfTarget } from '../observe/target-file.ts'

@@ -3,7 +3,7 @@
 // node has its table of routes.
 
 import { isRecord } from '../../server/base/json.ts'
-import { jsonOf } from '../../server/client/call-node.ts'
+import { jsonOf } from '../../server/client/connection/call-node.ts'
 import type { HttpResponse } from '../../server/http/exchange.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'

@@ -29,7 +29,7 @@ export async function answeringNodes(listeners: readonly Listener[]): Promise<re
 /** The nodes that are not ready (no leader, not caught up, or not there). */
 export async function unreadyNodes(nodes: readonly Addressed[]): Promise<readonly Addressed[]> {
   // Imported lazily, so that the port check before a start does not pay for loading the client.
-  const { callNode } = await import('../../server/client/call-node.ts')
+  const { callNode } = await import('../../server/client/connection/call-node.ts')
   const call = { path: '/readyz', timeoutMs: CONNECT_MS }
   const responses = await Promise.all(nodes.map(({ url }) => callNode(url, call)))
   return nodes.filter((_, index) => {

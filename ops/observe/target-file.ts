@@ -4,8 +4,8 @@
 
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { isRecord } from '../../server/base/json.ts'
-import { callNode, jsonOf } from '../../server/client/call-node.ts'
-import { isPlainAllowed } from '../../server/client/connect.ts'
+import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
+import { isPlainAllowed } from '../../server/client/connection/connect.ts'
 import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/targets-route.ts'
 
 export type TargetFile = {

@@ -2,9 +2,9 @@
 // linearizable read, so it then takes what a survivor has applied.
 
 import { HISTORY_MAX } from '../../server/base/limits.ts'
-import type { ConfigView } from '../../server/client/config-decode.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
-import type { ShardmasterClient } from '../../server/client/shardmaster-client.ts'
+import type { ShardmasterClient } from '../../server/client/shardmaster/client.ts'
+import type { ConfigView } from '../../server/client/shardmaster/config-decode.ts'
 import { placesOf } from '../../server/shardmaster/config.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'

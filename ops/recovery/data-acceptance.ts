@@ -4,8 +4,8 @@
 // data.
 
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
-import type { ConfigView } from '../../server/client/config-decode.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
+import type { ConfigView } from '../../server/client/shardmaster/config-decode.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config.ts'
 import { isTransientRejection } from '../../server/shardmaster/recovery-guard.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'

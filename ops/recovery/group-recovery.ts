@@ -3,8 +3,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { GROUP_SILENT_MS } from '../../server/base/limits.ts'
-import { callNode } from '../../server/client/call-node.ts'
-import { failure } from '../../server/client/connections.ts'
+import { callNode } from '../../server/client/connection/call-node.ts'
+import { failure } from '../../server/client/connection/connections.ts'
 import { errorOf, readProblem } from '../../server/client/problem.ts'
 import { nodesOf } from '../../server/shardmaster/config.ts'
 import { withReplica } from '../../server/shardmaster/member-changes.ts'

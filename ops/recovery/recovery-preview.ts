@@ -1,7 +1,7 @@
 // Previews a forced recovery: the replica to recover from, the outcome for each shard, and the
 // replicas to switch off. A pure function of the nodes' statuses and the configurations.
 
-import type { ConfigView } from '../../server/client/config-decode.ts'
+import type { ConfigView } from '../../server/client/shardmaster/config-decode.ts'
 import { isSupersededBy } from '../../server/paxos/forced-recovery.ts'
 import { groupUrlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'

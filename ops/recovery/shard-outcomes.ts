@@ -3,7 +3,7 @@
 // (server/shardkv/recovery/).
 
 import { isRecord } from '../../server/base/json.ts'
-import type { ConfigView } from '../../server/client/config-decode.ts'
+import type { ConfigView } from '../../server/client/shardmaster/config-decode.ts'
 import type { HeldShard, NodeStatus } from '../views/node-status.ts'
 
 export type ShardOutcomes = {

@@ -1,7 +1,7 @@
 // Adds the status and metrics of each node, the machines, and the archive's data to a support report.
 
-import { callNode } from '../../server/client/call-node.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
+import { callNode } from '../../server/client/connection/call-node.ts'
 import { CLIENT_LIMIT_MAX } from '../../server/http/clients/client-report.ts'
 import { FLEET_HISTORY_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { ArchiveClient } from '../archive/client.ts'

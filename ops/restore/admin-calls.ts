@@ -1,11 +1,11 @@
 // Sends the requests of backups and restores that the client library does not offer. Each request
 // is safe to repeat, and is tried at one replica after the other.
 
-import { jsonOf } from '../../server/client/call-node.ts'
-import { Connections, type Exchange, failure } from '../../server/client/connections.ts'
-import { PROBE_AFTER_MS } from '../../server/client/liveness.ts'
+import { type Attempt, CallTime, untilDone } from '../../server/client/calls/retry.ts'
+import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { Connections, type Exchange, failure } from '../../server/client/connection/connections.ts'
+import { PROBE_AFTER_MS } from '../../server/client/connection/liveness.ts'
 import { errorOf, readProblem } from '../../server/client/problem.ts'
-import { type Attempt, CallTime, untilDone } from '../../server/client/retry.ts'
 import { BATCHES_MAX } from './batch-window.ts'
 
 export type Post = Omit<Exchange, 'method'> & { readonly isWrite: boolean }

@@ -10,9 +10,9 @@ import {
   ShardglassError,
   type ShardmasterClient,
 } from '../../server/client/clerk.ts'
-import { decodeConfig } from '../../server/client/config-decode.ts'
-import { Connections } from '../../server/client/connections.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
 import { notUnderstood } from '../../server/client/problem.ts'
+import { decodeConfig } from '../../server/client/shardmaster/config-decode.ts'
 import {
   type RestoreBatch,
   type RestoreStatus,

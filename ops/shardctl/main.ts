@@ -1,7 +1,7 @@
 // One run of shardctl: parses the arguments, runs the command, and gives the exit code.
 
 import { type Command, CommanderError } from 'commander'
-import { withOwnDefaults } from '../../server/client/connection-defaults.ts'
+import { withOwnDefaults } from '../../server/client/connection/defaults.ts'
 import { type Call, invocation, invoke } from '../../server/process/invocation.ts'
 import { codeAfterOutput, OutputClosed, watchOutput } from '../../server/process/standard-output.ts'
 import { declareCommands } from './commands.ts'

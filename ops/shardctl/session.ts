@@ -8,9 +8,9 @@ import {
   plainRuleFor,
   setPlainRule,
   setTlsConnector,
-} from '../../server/client/connect.ts'
-import { connectionDefaults } from '../../server/client/connection-defaults.ts'
-import { setProcessToken } from '../../server/client/connections.ts'
+} from '../../server/client/connection/connect.ts'
+import { setProcessToken } from '../../server/client/connection/connections.ts'
+import { connectionDefaults } from '../../server/client/connection/defaults.ts'
 import { Relays } from '../../server/client/relay/relays.ts'
 import { reloadedFile } from '../../server/credentials/reloaded-file.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'

@@ -1,6 +1,6 @@
 // The clients and locks of a cluster, summed over the nodes' reports below `/v1/clients`.
 
-import type { NodeCall } from '../../server/client/call-node.ts'
+import type { NodeCall } from '../../server/client/connection/call-node.ts'
 import {
   bytesOf,
   CLIENT_LIMIT,

@@ -1,8 +1,8 @@
 // Reads the status of many nodes, and derives voters, handoff progress and the table of
 // `shardctl status` from the results.
 
-import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
-import { TlsError } from '../../server/client/tls-error.ts'
+import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
+import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { diskFindings } from './disk-text.ts'
 import { isOutgoing } from './model/change.ts'
 import { leaderOf } from './model/leader.ts'

@@ -1,6 +1,6 @@
 // Fetches the history of a key from a node, and words it for shardctl and the dashboard.
 
-import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
+import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import {
   type HistoryGap,

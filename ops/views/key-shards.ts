@@ -1,8 +1,8 @@
 // Maps a key to its shard, and finds a probe key that falls into a given set of shards.
 
 import { PROBE_KEY_SUFFIX } from '../../server/base/probe-key.ts'
+import { keyBytes } from '../../server/client/calls/operation.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { keyBytes } from '../../server/client/operation.ts'
 import { shardOf } from '../../server/shardmaster/config.ts'
 
 const ASCII = 128

@@ -2,7 +2,7 @@
 // page and `shardctl network`.
 
 import * as z from 'zod'
-import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
+import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
 import {
   CLOCK_OFFSET_MS_MAX,
   type ClockOffset,

@@ -1,8 +1,8 @@
 // Reads one JSON report from each of several nodes, for figures that are summed over a cluster.
 
 import type * as z from 'zod'
-import { callNode, jsonOf, type NodeCall } from '../../server/client/call-node.ts'
-import { failure } from '../../server/client/connections.ts'
+import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
+import { failure } from '../../server/client/connection/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 
 export type Coverage = {

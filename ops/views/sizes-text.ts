@@ -1,6 +1,6 @@
 // Says how far the sizes of folders can be trusted, for shardctl and the dashboard.
 
-import type { Size, Sizes } from '../../server/client/sizes.ts'
+import type { Size, Sizes } from '../../server/client/bulk/sizes.ts'
 import { plural } from './format.ts'
 
 /** The keys of a size, with `~` and three significant digits if it is an estimate. */

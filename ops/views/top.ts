@@ -3,7 +3,7 @@
 // moves.
 
 import * as z from 'zod'
-import type { NodeCall } from '../../server/client/call-node.ts'
+import type { NodeCall } from '../../server/client/connection/call-node.ts'
 import {
   addStats,
   contentionOf,

@@ -3,7 +3,7 @@
 // highest one supported.
 
 import type { Address } from '../../server/base/contract.ts'
-import { isFinished, type UpgradeState } from '../../server/client/upgrade-state.ts'
+import { isFinished, type UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
 import { columns, type NodeView } from './cluster-view.ts'
 import { leaderOf } from './model/leader.ts'
 

@@ -1,5 +1,5 @@
 // Recognises the keys `NAME/.waiters/ID`, which a Clerk writes to queue for the lock NAME
-// (client/lock-keys.ts). Nodes leave these keys out of lists and watches, so that applications see
+// (client/locks/keys.ts). Nodes leave these keys out of lists and watches, so that applications see
 // only their own.
 
 import { type ByteString, fnv1a } from './bytes.ts'

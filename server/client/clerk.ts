@@ -21,18 +21,10 @@ import {
   commitAtomic,
   type Transaction,
   transact,
-} from './atomic.ts'
-import { Attempts } from './attempts.ts'
-import { casOf, operationOf, operationOfBatch } from './build-operation.ts'
-import { BULK_KEYS, type BulkKeys, pacedHeader } from './bulk-keys.ts'
-import { type AccessOptions, accessOf } from './client-access.ts'
-import { CommitTurns } from './commit-turns.ts'
-import type { ConfigView } from './config-decode.ts'
-import { Connections } from './connections.ts'
-import { type DeletePrefixOptions, deletePrefix } from './delete-prefix.ts'
-import { servesKeys } from './fallback.ts'
-import { type WaitOptions, waitForChange } from './key-wait.ts'
-import { type Lane, laneOf } from './lanes.ts'
+} from './atomic/atomic.ts'
+import { CommitTurns } from './atomic/commit-turns.ts'
+import { BULK_KEYS, type BulkKeys, pacedHeader } from './bulk/bulk-keys.ts'
+import { type DeletePrefixOptions, deletePrefix } from './bulk/delete-prefix.ts'
 import {
   type CountOptions,
   countKeys,
@@ -41,21 +33,15 @@ import {
   type ListSources,
   listKeys,
   listPage,
-} from './list.ts'
-import { type Lock, type LockOptions, takeLock } from './lock.ts'
-import { type LockInfo, lockInfo } from './lock-info.ts'
-import { type LockStore, lockStore } from './lock-store.ts'
-import { NODE_CONNECTIONS } from './node-queue.ts'
-import { Numbering } from './numbering.ts'
-import type { Operation, Result, WriteCondition } from './operation.ts'
-import { ShardglassError } from './problem.ts'
-import { Relays } from './relay/relays.ts'
-import type { CallOptions } from './retry.ts'
-import { Router } from './router.ts'
-import { ShardmasterClient } from './shardmaster-client.ts'
-import { readSizes, type Sizes, type SizesOptions } from './sizes.ts'
-import { type CallTrace, traceHeaders } from './trace/callers.ts'
-import { type TraceFinder, type TraceOptions, traceFinder } from './trace/context.ts'
+} from './bulk/list.ts'
+import { readSizes, type Sizes, type SizesOptions } from './bulk/sizes.ts'
+import { Attempts } from './calls/attempts.ts'
+import { casOf, operationOf, operationOfBatch } from './calls/build-operation.ts'
+import { type Lane, laneOf } from './calls/lanes.ts'
+import { NODE_CONNECTIONS } from './calls/node-queue.ts'
+import { Numbering } from './calls/numbering.ts'
+import type { Operation, Result, WriteCondition } from './calls/operation.ts'
+import type { CallOptions } from './calls/retry.ts'
 import {
   type Counter,
   counterOf,
@@ -64,8 +50,22 @@ import {
   keyExisted,
   versionOf,
   writtenOf,
-} from './unwrap-result.ts'
-import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch-keys.ts'
+} from './calls/unwrap-result.ts'
+import { type AccessOptions, accessOf } from './connection/client-access.ts'
+import { Connections } from './connection/connections.ts'
+import { type LockInfo, lockInfo } from './locks/info.ts'
+import { type Lock, type LockOptions, takeLock } from './locks/lock.ts'
+import { type LockStore, lockStore } from './locks/store.ts'
+import { ShardglassError } from './problem.ts'
+import { Relays } from './relay/relays.ts'
+import { servesKeys } from './routing/fallback.ts'
+import { Router } from './routing/router.ts'
+import { ShardmasterClient } from './shardmaster/client.ts'
+import type { ConfigView } from './shardmaster/config-decode.ts'
+import { type CallTrace, traceHeaders } from './trace/callers.ts'
+import { type TraceFinder, type TraceOptions, traceFinder } from './trace/context.ts'
+import { type WaitOptions, waitForChange } from './watch/key-wait.ts'
+import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch/watch-keys.ts'
 
 export { nodesOf, placesOf } from '../shardmaster/config.ts'
 export { ArgumentError } from './arguments.ts'
@@ -76,24 +76,24 @@ export type {
   Check,
   OperationResult,
   Transaction,
-} from './atomic.ts'
-export type { ConfigView, PlanView } from './config-decode.ts'
-export { type DeletePrefixOptions, PartialDeleteError } from './delete-prefix.ts'
-export type { WaitOptions } from './key-wait.ts'
-export type { CountOptions, ListedKey, ListOptions } from './list.ts'
-export type { Lock, LockOptions } from './lock.ts'
-export type { LockClient, LockInfo } from './lock-info.ts'
-export type { Operation, Result, WriteCondition } from './operation.ts'
+} from './atomic/atomic.ts'
+export { type DeletePrefixOptions, PartialDeleteError } from './bulk/delete-prefix.ts'
+export type { CountOptions, ListedKey, ListOptions } from './bulk/list.ts'
+export type { FolderSize, Size, Sizes, SizesOptions } from './bulk/sizes.ts'
+export type { Operation, Result, WriteCondition } from './calls/operation.ts'
+export type { CallOptions } from './calls/retry.ts'
+export type { Counter, Entry } from './calls/unwrap-result.ts'
+export type { LockClient, LockInfo } from './locks/info.ts'
+export type { Lock, LockOptions } from './locks/lock.ts'
 export { type ErrorCode, hasCode, type Outcome, ShardglassError } from './problem.ts'
-export type { CallOptions } from './retry.ts'
 export {
   type ChangeOptions,
   ShardmasterClient,
   type ShardmasterClientOptions,
-} from './shardmaster-client.ts'
-export type { FolderSize, Size, Sizes, SizesOptions } from './sizes.ts'
-export type { Counter, Entry } from './unwrap-result.ts'
-export type { KeyEvent, KeyWatchOptions } from './watch-keys.ts'
+} from './shardmaster/client.ts'
+export type { ConfigView, PlanView } from './shardmaster/config-decode.ts'
+export type { WaitOptions } from './watch/key-wait.ts'
+export type { KeyEvent, KeyWatchOptions } from './watch/watch-keys.ts'
 
 export type ClerkOptions = AccessOptions & {
   /** Base URLs of shardmasters or API ports. Requests then go to each key's group, directly if possible. */

@@ -6,7 +6,7 @@ import type { RequestListener } from 'node:http'
 import type { HttpBindings } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { type Context, Hono } from 'hono'
-import { Numbering } from '../client/numbering.ts'
+import { Numbering } from '../client/calls/numbering.ts'
 import {
   type Exchange,
   type ExchangeShared,

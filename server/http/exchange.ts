@@ -3,7 +3,7 @@
 // is a plain value whose body may be a stream.
 
 import { STATUS_CODES } from 'node:http'
-import { parseRetried, RETRIED_HEADER } from '../client/retry-report.ts'
+import { parseRetried, RETRIED_HEADER } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
 import type { Ending } from './clients/endings.ts'
 import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'

@@ -3,7 +3,7 @@
 // timestamp.
 
 import type { ByteString } from '../base/bytes.ts'
-import type { Retried } from '../client/retry-report.ts'
+import type { Retried } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
 import type { RequestId } from '../replica/session.ts'
 import type { BatchCaller } from './spans/sampled-calls.ts'

@@ -4,8 +4,8 @@
 
 import type { Server, Socket } from 'node:net'
 import { createServer, type TLSSocket } from 'node:tls'
-import { certificateFault, TLS_PREFIX, TLS_REQUIRED } from '../client/tls-error.ts'
-import { SESSION_MS } from '../client/tls-sessions.ts'
+import { certificateFault, TLS_PREFIX, TLS_REQUIRED } from '../client/connection/tls-error.ts'
+import { SESSION_MS } from '../client/connection/tls-sessions.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import { requiresTls } from '../tls/tls-flags.ts'
 import { problemText } from './exchange.ts'

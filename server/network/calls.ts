@@ -6,7 +6,7 @@ import type { Requester, Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { PEER_CALLS_MAX } from '../base/limits.ts'
-import { DeadlineList, type Timed } from '../client/deadline-list.ts'
+import { DeadlineList, type Timed } from '../client/calls/deadline-list.ts'
 import type { PeerLink } from './link.ts'
 
 export const WITHOUT_EFFECT: Unreachable = { type: 'unreachable', isDefinite: true }

@@ -5,7 +5,7 @@
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { PEER_START_MS } from '../base/limits.ts'
-import { TlsError } from '../client/tls-error.ts'
+import { TlsError } from '../client/connection/tls-error.ts'
 import type { PeerFailure } from './counters.ts'
 import { addressKey, type PeerHeaders, type Range, type Versions } from './identity.ts'
 

@@ -5,7 +5,7 @@
 
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { IS_NODE } from '../client/connect.ts'
+import { IS_NODE } from '../client/connection/connect.ts'
 
 /** Each byte that is transferred leaves a few bytes of garbage. */
 const COLLECT_BYTES = 3 * 1024 * 1024

@@ -1,5 +1,5 @@
 // The schema of a configuration, shared by all its readers: peer messages, the log and the store
-// (decode.ts), and clients (client/config-decode.ts).
+// (decode.ts), and clients (client/shardmaster/config-decode.ts).
 
 import { assert } from '../base/assert.ts'
 import { MESSAGE_TEXT_MAX, SHARDS_MAX } from '../base/limits.ts'

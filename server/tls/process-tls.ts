@@ -1,7 +1,12 @@
 // TLS is a setting of the whole process. Once it is started, every listener and every outgoing
 // connection uses it, so that no caller can forget to.
 
-import { ANY_PLAIN, plainRuleFor, setPlainRule, setTlsConnector } from '../client/connect.ts'
+import {
+  ANY_PLAIN,
+  plainRuleFor,
+  setPlainRule,
+  setTlsConnector,
+} from '../client/connection/connect.ts'
 import { every } from '../process/aligned-timer.ts'
 import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { TlsContext, type TlsRole } from './tls-context.ts'

@@ -3,7 +3,7 @@
 
 import { Duplex } from 'node:stream'
 import { connect, createServer, type SecureContextOptions, type TLSSocket } from 'node:tls'
-import { serverNameError } from '../client/connect.ts'
+import { serverNameError } from '../client/connection/connect.ts'
 
 /** The result of the handshake. */
 export type Handshake = {

@@ -10,7 +10,7 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls'
-import type { TlsConnector } from '../client/connect.ts'
+import type { TlsConnector } from '../client/connection/connect.ts'
 import { describe } from '../process/lifecycle.ts'
 import { transient } from '../process/transient.ts'
 import {

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Connections } from '../../server/client/connections.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { changeLeader } from '../support/cluster/make-leader.ts'
 import { settled } from '../support/cluster/settled.ts'

@@ -5,7 +5,7 @@ import { HandoffTracker } from '../../dashboard/model/handoff-tracker.ts'
 import { previewOf } from '../../dashboard/model/preview.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { withPins } from '../../server/client/config-decode.ts'
+import { withPins } from '../../server/client/shardmaster/config-decode.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 

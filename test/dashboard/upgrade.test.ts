@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import type { UpgradeState } from '../../server/client/upgrade-state.ts'
+import type { UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { MASTERS, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 

@@ -220,7 +220,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'client-keeps-its-first-token',
-    file: 'server/client/client-access.ts',
+    file: 'server/client/connection/client-access.ts',
     find: 'if (check(next) === null) value = next',
     replace: '',
     by: { file: RELOADED_FILE, test: 'a client follows' },
@@ -363,7 +363,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'connection-handed-over-across-cas',
-    file: 'server/client/tls-pool.ts',
+    file: 'server/client/connection/tls-pool.ts',
     find: ' || !wasOpenedWith(socket, settings)',
     replace: '',
     by: { file: SLOW_NODES, test: 'a connection is handed to no Clerk' },
@@ -377,14 +377,14 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'dials-session-outlives-the-ca',
-    file: 'server/client/tls-sessions.ts',
+    file: 'server/client/connection/tls-sessions.ts',
     find: 'this.sessions = new Map()',
     replace: '',
     by: { file: SESSIONS, test: 'the client drops the CA' },
   },
   {
     name: 'dials-session-outlives-the-server-certificate',
-    file: 'server/client/tls-sessions.ts',
+    file: 'server/client/connection/tls-sessions.ts',
     find: 'Math.min(expiresAt, ',
     replace: 'Math.min(',
     by: { file: SESSIONS, test: 'a session does not outlive' },
@@ -405,7 +405,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'learnt-address-lowers-the-scheme',
-    file: 'server/client/connect.ts',
+    file: 'server/client/connection/connect.ts',
     find: '(processRule ?? mayBePlain)(address)',
     replace: 'true',
     by: { file: 'test/server/tls/learnt-addresses.test.ts', test: 'the error names the option' },

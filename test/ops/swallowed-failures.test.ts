@@ -10,7 +10,7 @@ import { planOf } from '../../dashboard/model/plan.ts'
 import { Journal } from '../../dashboard/recorder/journal.ts'
 import { listKeys } from '../../dashboard/views/key-list.tsx'
 import { explained } from '../../ops/shardctl/restore/restore.ts'
-import { Connections } from '../../server/client/connections.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
 import { openStartCounts, STARTS_FILE } from '../../server/node/start-counts.ts'
 import { refusal, scriptedNode } from '../server/client/scripted-node.ts'
 

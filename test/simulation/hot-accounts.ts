@@ -2,7 +2,7 @@
 // client that only reads. Times are virtual: they count the network and the disks, but no CPU.
 
 import { RULES } from '../../server/base/rules.ts'
-import { conflictPauseMs } from '../../server/client/conflict-backoff.ts'
+import { conflictPauseMs } from '../../server/client/atomic/conflict-backoff.ts'
 import type { Item } from '../../server/shardkv/kv/operation.ts'
 import { Random } from '../support/random.ts'
 import { Scenario } from './backup/scenario.ts'

@@ -1,7 +1,7 @@
 // Calls the agents' ports of the machines in `--join`, and no other address.
 
-import { jsonOf } from '../../../server/client/call-node.ts'
-import { type Answer, Connections } from '../../../server/client/connections.ts'
+import { jsonOf } from '../../../server/client/connection/call-node.ts'
+import { type Answer, Connections } from '../../../server/client/connection/connections.ts'
 import { readProblem } from '../../../server/client/problem.ts'
 import type { PeerTokens } from '../../../server/network/transport.ts'
 import type { Delivery, Reply } from './round.ts'

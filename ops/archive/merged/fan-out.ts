@@ -2,8 +2,8 @@
 // it shows that it runs. One that does not is left out, provided that another has responded.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { callNode } from '../../../server/client/call-node.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { TIMED_OUT } from '../circuit-breaker.ts'
 import type { Found } from '../client.ts'
 

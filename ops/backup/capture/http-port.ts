@@ -1,10 +1,10 @@
 // Implements Port (port.ts), the I/O and clocks of a backup, with HTTP and real time.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Answer, Connections } from '../../../server/client/connections.ts'
-import { PROBE_AFTER_MS } from '../../../server/client/liveness.ts'
+import type { Answer, Connections } from '../../../server/client/connection/connections.ts'
+import { PROBE_AFTER_MS } from '../../../server/client/connection/liveness.ts'
 import { errorOf, readProblem } from '../../../server/client/problem.ts'
-import type { ShardmasterClient } from '../../../server/client/shardmaster-client.ts'
+import type { ShardmasterClient } from '../../../server/client/shardmaster/client.ts'
 import { BACKUP_PATH, decodeResult } from '../../../server/shardkv/backup/protocol.ts'
 import { randomTraceId } from '../../../server/telemetry/traces/span.ts'
 import type { ClusterClock } from '../cluster-clock.ts'

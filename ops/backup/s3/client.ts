@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { backoffMs } from '../../../server/client/retry.ts'
+import { backoffMs } from '../../../server/client/calls/retry.ts'
 import { durationText } from '../../views/format.ts'
 import type { Supervision } from '../storage/storage.ts'
 import { addressOf } from './address.ts'

@@ -3,7 +3,7 @@
 import { existsSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { durationOf } from '../../../server/base/duration.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { exitCodeOfSignal, givenPath, invocation } from '../../../server/process/invocation.ts'
 import { isOutOfRoom } from '../../../server/storage/log/files.ts'
 import { httpPort } from '../../backup/capture/http-port.ts'

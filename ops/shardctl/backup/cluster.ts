@@ -4,7 +4,7 @@
 import * as z from 'zod'
 import { NO_TOKENS, type TokenList } from '../../../server/base/tokens.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
-import type { Connections } from '../../../server/client/connections.ts'
+import type { Connections } from '../../../server/client/connection/connections.ts'
 import { noGroup } from '../../../server/client/problem.ts'
 import { TOKEN_LIST } from '../../../server/credentials/token-sync.ts'
 import { CaptureError } from '../../backup/capture/port.ts'

@@ -4,7 +4,7 @@
 
 import { hostname } from 'node:os'
 import type { Clerk, Lock, LockClient } from '../../../server/client/clerk.ts'
-import { NOT_A_LOCK } from '../../../server/client/lock.ts'
+import { NOT_A_LOCK } from '../../../server/client/locks/lock.ts'
 import { exitCodeOfSignal, invocation, STOP_SIGNALS } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { CODE, type Session, say, show, UsageError } from '../session.ts'

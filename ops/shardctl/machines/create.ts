@@ -3,8 +3,8 @@
 // Each step follows from what the cluster shows, so runs may overlap, and one resumes another.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { jsonOf } from '../../../server/client/call-node.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { jsonOf } from '../../../server/client/connection/call-node.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { readProblem, ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { BALANCED_SHARDS_MAX } from '../../../server/shardmaster/balancer/balancer.ts'

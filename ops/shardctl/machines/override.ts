@@ -2,7 +2,7 @@
 // machine's agent itself, since the dead group may be the shardmasters.
 
 import { list, object } from '../../../server/base/schema.ts'
-import { callNode, jsonOf } from '../../../server/client/call-node.ts'
+import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
 import { errorOf, readProblem, ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { fromJson, words } from '../../../server/shardmaster/config-schema.ts'

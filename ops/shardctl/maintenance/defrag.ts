@@ -2,8 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { callNode } from '../../../server/client/call-node.ts'
-import { failure } from '../../../server/client/connections.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
+import { failure } from '../../../server/client/connection/connections.ts'
 import { errorOf, readProblem, ShardglassError } from '../../../server/client/problem.ts'
 import { columns, readStatus } from '../../views/cluster-view.ts'
 import { mebibytes } from '../../views/disk-text.ts'

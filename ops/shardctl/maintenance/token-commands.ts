@@ -3,7 +3,7 @@
 import { type Command, Option } from 'commander'
 import { SECOND } from '../../../server/base/duration.ts'
 import { ROLES, type Role } from '../../../server/base/tokens.ts'
-import type { ListedToken } from '../../../server/client/token-calls.ts'
+import type { ListedToken } from '../../../server/client/shardmaster/token-calls.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { requireWholeOutput } from '../../../server/process/standard-output.ts'
 import { memoryText } from '../../views/client-text.ts'

@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardglassError } from '../../../server/client/clerk.ts'
-import { isFinished, type UpgradeState } from '../../../server/client/upgrade-state.ts'
+import { isFinished, type UpgradeState } from '../../../server/client/shardmaster/upgrade-state.ts'
 import { splitList } from '../../../server/process/arguments.ts'
 import type { NodeView } from '../../views/cluster-view.ts'
 import {

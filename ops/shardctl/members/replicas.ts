@@ -1,7 +1,7 @@
 // Lists the cluster's replicas with their status, and selects some by a command-line argument.
 
-import { callNode } from '../../../server/client/call-node.ts'
-import { failure } from '../../../server/client/connections.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
+import { failure } from '../../../server/client/connection/connections.ts'
 import { errorOf, readProblem, type ShardglassError } from '../../../server/client/problem.ts'
 import { nodeViews } from '../../views/cluster-view.ts'
 import { leaversIn } from '../../views/model/pending-removals.ts'

@@ -1,7 +1,7 @@
 // `shardctl members scheme https`: changes only the scheme of every replica's address.
 
 import { placesOf } from '../../../server/client/clerk.ts'
-import { ANY_PLAIN, setPlainRule } from '../../../server/client/connect.ts'
+import { ANY_PLAIN, setPlainRule } from '../../../server/client/connection/connect.ts'
 import { nodeViews } from '../../views/cluster-view.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from '../session.ts'
 

@@ -1,6 +1,6 @@
 // Finds the trace archive of a cluster with agents, in which it may move to another machine.
 
-import { callNode } from '../../../server/client/call-node.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
 import { newestTargets, urlOfTarget } from '../../observe/target-file.ts'
 import type { Session } from '../session.ts'
 

@@ -3,7 +3,7 @@
 
 import { createInterface } from 'node:readline/promises'
 import { SHARDS_MAX } from '../../../server/base/limits.ts'
-import { BULK_KEYS } from '../../../server/client/bulk-keys.ts'
+import { BULK_KEYS } from '../../../server/client/bulk/bulk-keys.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'

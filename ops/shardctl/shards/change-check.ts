@@ -2,8 +2,8 @@
 // and a move may be the only way to relieve a fuller disk.
 
 import { isRecord } from '../../../server/base/json.ts'
-import { callNode } from '../../../server/client/call-node.ts'
 import type { PlanView } from '../../../server/client/clerk.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { parseBaseUrl } from '../../../server/shardmaster/base-url.ts'

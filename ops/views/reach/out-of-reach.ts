@@ -2,9 +2,9 @@
 // a load balancer may have no way to them: only API ports relay, and releases before 0.5.0 have none.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { callNode, jsonOf } from '../../../server/client/call-node.ts'
-import { decodeOrNull } from '../../../server/client/config-decode.ts'
+import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
 import { RelayError } from '../../../server/client/relay/relays.ts'
+import { decodeOrNull } from '../../../server/client/shardmaster/config-decode.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { fleetView } from '../../../server/shardmaster/fleet/schema.ts'
 import { GROUP_IDS_HEADER } from '../../../server/shardmaster/fleet/view.ts'

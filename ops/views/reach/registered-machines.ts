@@ -1,7 +1,7 @@
 // The registry of machines, for observers of a cluster that may have lost its quorum.
 
-import { callNode, jsonOf } from '../../../server/client/call-node.ts'
-import { decodeOrNull } from '../../../server/client/config-decode.ts'
+import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
+import { decodeOrNull } from '../../../server/client/shardmaster/config-decode.ts'
 import { fleetView } from '../../../server/shardmaster/fleet/schema.ts'
 import { GROUP_IDS_HEADER } from '../../../server/shardmaster/fleet/view.ts'
 import type { NamedMachine } from '../names.ts'

@@ -1,7 +1,7 @@
 // Reads the status of given addresses, some of which may be API ports and so no nodes themselves.
 
-import { callNode, jsonOf } from '../../../server/client/call-node.ts'
-import { decodeMembers } from '../../../server/client/config-decode.ts'
+import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
+import { decodeMembers } from '../../../server/client/shardmaster/config-decode.ts'
 import { type NodeView, nodeViews } from '../cluster-view.ts'
 
 /** A machine may first wait for shardmasters that are frozen. */

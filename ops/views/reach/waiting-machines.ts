@@ -1,7 +1,7 @@
 // Finds the served machines that run with an empty volume. Their replicas' ports are closed as on a
 // dead machine, and shardmasters without a quorum know nothing of them, so each is asked itself.
 
-import { callNode } from '../../../server/client/call-node.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
 import { readProblem } from '../../../server/client/problem.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { AWAITS_ADMISSION, NO_CLUSTER } from '../../agent/founding/waiting-signs.ts'

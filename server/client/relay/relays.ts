@@ -4,9 +4,9 @@
 //
 // A request takes a second way only if it had no effect, or only reads. So none runs twice.
 
-import type { Answer } from '../connections.ts'
+import type { Answer } from '../connection/connections.ts'
+import { explainTls, TlsError } from '../connection/tls-error.ts'
 import { readProblem } from '../problem.ts'
-import { explainTls, TlsError } from '../tls-error.ts'
 import { RELAY_HEADER, relayedBase } from './protocol.ts'
 
 type Failure = Extract<Answer, { type: 'failed' }>

@@ -18,7 +18,7 @@ export const ROUND_CALLS_MAX = 8
 export const REQUEST_TIMEOUT_MS_MAX = 60_000
 /**
  * How many request numbers may be outstanding in one lane. A lane is a client name under which the
- * node numbers writes that arrive without an id (client/numbering.ts). Each lane costs a session in
+ * node numbers writes that arrive without an id (client/calls/numbering.ts). Each lane costs a session in
  * every shard that it writes to, so fewer lanes are better. A session stores four times this many
  * replies.
  */

@@ -7,7 +7,7 @@ import {
   CLIENT_OUTSTANDING_MAX,
   REQUEST_TIMEOUT_MS,
 } from '../../base/limits.ts'
-import type { Numbering } from '../../client/numbering.ts'
+import type { Numbering } from '../../client/calls/numbering.ts'
 import { formatCaller, TRACE_STATE } from '../../client/trace/callers.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { Condition } from '../../shardkv/kv/operation.ts'

@@ -4,7 +4,7 @@
 // never change.
 
 import { createHash } from 'node:crypto'
-import { isGeneratedName } from '../../client/numbering.ts'
+import { isGeneratedName } from '../../client/calls/numbering.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { fingerprintOf } from '../../shardkv/kv/operation.ts'
 import type { BatchOp } from '../../shardkv/wire/batch-form.ts'

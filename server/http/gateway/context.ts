@@ -1,7 +1,7 @@
 // The gateway's options and callbacks, and the context that all its requests share.
 
 import type { Backend, PeerCaller } from '../../base/backend.ts'
-import type { DeadlineList } from '../../client/deadline-list.ts'
+import type { DeadlineList } from '../../client/calls/deadline-list.ts'
 import type { AdmissionPolicy } from '../../node/admission/admission.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { GroupHints } from './group-hints.ts'

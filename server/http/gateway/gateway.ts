@@ -32,7 +32,7 @@
 // may have taken effect, and group-hints.ts what requests have learned about other groups.
 
 import type { Unreachable } from '../../base/backend.ts'
-import { DeadlineList } from '../../client/deadline-list.ts'
+import { DeadlineList } from '../../client/calls/deadline-list.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { ExecuteOptions, GatewayOptions, GatewayRules, OnOutcome } from './context.ts'
 import { Forwarder } from './forwarder.ts'

@@ -3,7 +3,7 @@
 // a final reply makes the outcome definite again.
 
 import type { Requester, Unreachable } from '../../base/backend.ts'
-import type { Timed } from '../../client/deadline-list.ts'
+import type { Timed } from '../../client/calls/deadline-list.ts'
 import { CALLERS_BYTES_MAX } from '../../client/trace/callers.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'

@@ -1,7 +1,7 @@
 // The gateway's two waits: the backoff between rounds, and the polling of the local replica while
 // another replica of the group is being called.
 
-import type { DeadlineList, Timed } from '../../client/deadline-list.ts'
+import type { DeadlineList, Timed } from '../../client/calls/deadline-list.ts'
 import { BACKOFF_MS_MAX, BACKOFF_MS_MIN, LOCAL_CHECK_MS } from '../gate/bounds.ts'
 
 /** Exponential backoff with jitter: between half of the current ceiling and all of it. */

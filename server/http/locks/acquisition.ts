@@ -6,12 +6,12 @@
 // may overlap at different nodes, so none of them deletes such a lock: another attempt may already
 // have reported it to the client.
 
-import { takeLock } from '../../client/lock.ts'
-import { stopwatch } from '../../client/lock-lease.ts'
-import type { LockStore } from '../../client/lock-store.ts'
+import { conditionError } from '../../client/calls/unwrap-result.ts'
+import { stopwatch } from '../../client/locks/lease.ts'
+import { takeLock } from '../../client/locks/lock.ts'
+import type { LockStore } from '../../client/locks/store.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import { WAITED_MS } from '../../client/trace/context.ts'
-import { conditionError } from '../../client/unwrap-result.ts'
 import type { Condition } from '../../shardkv/kv/operation.ts'
 import type { GatewayKeys } from './gateway-keys.ts'
 import type { LockWatches } from './lock-watches.ts'

@@ -4,8 +4,8 @@
 // the waiter is woken when the release is submitted, and the two share one round of the log. Waking
 // too early is harmless: the put is conditional.
 
-import { keyBytes } from '../../client/operation.ts'
-import type { KeyEvent } from '../../client/watch-keys.ts'
+import { keyBytes } from '../../client/calls/operation.ts'
+import type { KeyEvent } from '../../client/watch/watch-keys.ts'
 import type { Watches } from '../routes/kv-watch.ts'
 import type { EncodedChange } from '../watch/event-text.ts'
 import type { GatewayKeys } from './gateway-keys.ts'

@@ -4,7 +4,7 @@
 // queried again.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { SIZES_NEED_UPGRADE } from '../../client/sizes.ts'
+import { SIZES_NEED_UPGRADE } from '../../client/bulk/sizes.ts'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'
 import type { ListRequest } from '../../shardkv/kv/operation.ts'
 import type { ListedReply } from '../../shardkv/wire/reply.ts'

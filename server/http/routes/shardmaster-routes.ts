@@ -10,7 +10,7 @@ import {
   MESSAGE_TEXT_MAX,
   REASON_LENGTH_MAX,
 } from '../../base/limits.ts'
-import type { Numbering } from '../../client/numbering.ts'
+import type { Numbering } from '../../client/calls/numbering.ts'
 import type { RequestId } from '../../replica/session.ts'
 import { parseBaseUrl } from '../../shardmaster/base-url.ts'
 import type { Config } from '../../shardmaster/config.ts'

@@ -4,7 +4,7 @@
 import { textOf } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX } from '../../base/limits.ts'
 import { machineProblem } from '../../base/machine-problem.ts'
-import type { Sizes } from '../../client/sizes.ts'
+import type { Sizes } from '../../client/bulk/sizes.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { routingOf } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'

@@ -11,7 +11,7 @@
 // are too high, and keep those that are too low.
 
 import { type ByteString, textOf } from '../../base/bytes.ts'
-import type { FolderSize, Size, Sizes } from '../../client/sizes.ts'
+import type { FolderSize, Size, Sizes } from '../../client/bulk/sizes.ts'
 import type { Folders } from '../../shardkv/kv/list-order.ts'
 import {
   type FolderCount,

@@ -3,8 +3,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hasJobRole, newsFor, TOKEN_BATCH_MAX } from '../../base/tokens.ts'
-import { jsonOf } from '../../client/call-node.ts'
-import { type Answer, Connections } from '../../client/connections.ts'
+import { jsonOf } from '../../client/connection/call-node.ts'
+import { type Answer, Connections } from '../../client/connection/connections.ts'
 import { readProblem } from '../../client/problem.ts'
 import {
   NAMES_MAX,

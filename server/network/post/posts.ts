@@ -12,7 +12,7 @@ import {
   PEER_POSTS_MAX,
 } from '../../base/limits.ts'
 import { object, type Schema } from '../../base/schema.ts'
-import { type Answer, Connections } from '../../client/connections.ts'
+import { type Answer, Connections } from '../../client/connection/connections.ts'
 import { monotonicMicros } from '../../process/clock.ts'
 import { countReceived, countSent, type PeerFailure, skippingOf } from '../counters.ts'
 import { decodeJson, encodeJson } from '../frame.ts'

@@ -2,7 +2,7 @@
 // connection may have died unnoticed, so a replacement is dialled meanwhile.
 
 import { PEER_SILENT_MS } from '../../base/limits.ts'
-import { HANDSHAKE_TIMEOUT_MS } from '../../client/connect.ts'
+import { HANDSHAKE_TIMEOUT_MS } from '../../client/connection/connect.ts'
 import type { PeerFailure } from '../counters.ts'
 import { CHANNEL_PATH, checkOpened, type Dialled, refusedDial } from '../dial.ts'
 import { peerHeaders } from '../identity.ts'

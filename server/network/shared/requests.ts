@@ -1,7 +1,7 @@
 // Sends a transport's single HTTP requests, such as probes, over shared connections. They then need
 // no handshake, and leave no idle socket behind.
 
-import type { Answer, Exchange } from '../../client/connections.ts'
+import type { Answer, Exchange } from '../../client/connection/connections.ts'
 import type { Lane } from '../carrier.ts'
 import { CONNECTION_PATH, type Dialler } from '../dial.ts'
 import { NO_ENDPOINT_STATUS } from './control.ts'

@@ -1,8 +1,8 @@
 // Asks the agent at a machine's address who it is. The shardmasters admit a machine only if this
 // reaches the very agent that has reported.
 
-import { callNode, jsonOf } from '../../client/call-node.ts'
-import { decodeOrNull } from '../../client/config-decode.ts'
+import { callNode, jsonOf } from '../../client/connection/call-node.ts'
+import { decodeOrNull } from '../../client/shardmaster/config-decode.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import type { Verification } from '../../shardmaster/fleet/report.ts'
 import { agentIdentity } from '../../shardmaster/fleet/schema.ts'

@@ -3,7 +3,7 @@
 // connections. So the new node waits, and reports why, until the old one is gone.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Connections } from '../../client/connections.ts'
+import { Connections } from '../../client/connection/connections.ts'
 import type { Identity } from '../../node/identity.ts'
 import type { Log } from '../../process/log.ts'
 

@@ -2,11 +2,11 @@
 // (addresses.ts).
 
 import { isRecord } from '../../base/json.ts'
-import { callNode, jsonOf } from '../../client/call-node.ts'
-import { decodeMembers, decodeOrNull } from '../../client/config-decode.ts'
-import type { Answer } from '../../client/connections.ts'
+import { callNode, jsonOf } from '../../client/connection/call-node.ts'
+import type { Answer } from '../../client/connection/connections.ts'
+import { TlsError } from '../../client/connection/tls-error.ts'
 import { readProblem } from '../../client/problem.ts'
-import { TlsError } from '../../client/tls-error.ts'
+import { decodeMembers, decodeOrNull } from '../../client/shardmaster/config-decode.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import { identitySchema } from '../../shardmaster/identity.ts'
 import { KNOWN_CONFIG_HEADER, type MemberAddresses } from './addresses.ts'

@@ -1,8 +1,8 @@
 // The shardmasters' leader calls the agents of silent machines, and gives them its address. A machine
 // that was away, or has lost its disk, may know only shardmasters that have since moved.
 
-import { callNode } from '../../client/call-node.ts'
-import { Connections } from '../../client/connections.ts'
+import { callNode } from '../../client/connection/call-node.ts'
+import { Connections } from '../../client/connection/connections.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'

@@ -4,7 +4,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../base/json.ts'
 import { COPY_IDLE_MS, COPY_PIECE_BYTES } from '../../base/limits.ts'
-import { type Answer, Connections, type ExchangeLimits } from '../../client/connections.ts'
+import {
+  type Answer,
+  Connections,
+  type ExchangeLimits,
+} from '../../client/connection/connections.ts'
 import { PEER_PREFIX } from '../../http/peer-endpoint.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import {

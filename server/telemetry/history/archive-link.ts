@@ -3,8 +3,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
-import { jsonOf } from '../../client/call-node.ts'
-import { type Answer, Connections } from '../../client/connections.ts'
+import { jsonOf } from '../../client/connection/call-node.ts'
+import { type Answer, Connections } from '../../client/connection/connections.ts'
 import { readProblem } from '../../client/problem.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'

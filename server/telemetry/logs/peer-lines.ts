@@ -4,7 +4,7 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
-import { TLS_PREFIX } from '../../client/tls-error.ts'
+import { TLS_PREFIX } from '../../client/connection/tls-error.ts'
 import { ID_IN_USE, type PeerNote } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { error, info, type Line, warn } from './line.ts'

@@ -4,8 +4,8 @@
 import type { Agent, IncomingMessage } from 'node:http'
 import { gunzipSync } from 'node:zlib'
 import { isRecord } from '../../base/json.ts'
-import { requestFor } from '../../client/connect.ts'
-import { explainTls } from '../../client/tls-error.ts'
+import { requestFor } from '../../client/connection/connect.ts'
+import { explainTls } from '../../client/connection/tls-error.ts'
 import type { Sent } from '../traces/span-export.ts'
 import { ProtobufReader } from './protobuf.ts'
 

@@ -3,7 +3,7 @@
 
 import type { IncomingHttpHeaders } from 'node:http'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { ConnectionPool } from '../../client/connections.ts'
+import { ConnectionPool } from '../../client/connection/connections.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
 import { AUDIT_STAMP_HEADER } from '../otlp/span-model.ts'

@@ -3,7 +3,7 @@
 
 import type { Histogram } from '../../base/histogram.ts'
 import type { Attestation } from '../../base/ownership.ts'
-import type { Connections } from '../../client/connections.ts'
+import type { Connections } from '../../client/connection/connections.ts'
 import type { RequestTrace } from '../../http/request-trace.ts'
 import type { Route } from '../../http/route.ts'
 import type { ClockOffset } from '../../network/links/report.ts'

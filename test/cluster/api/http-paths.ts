@@ -3,7 +3,7 @@
 
 import { runKeyOperation } from '../../../dashboard/model/key-client.ts'
 import { operationOf } from '../../../dashboard/model/key-form.ts'
-import type { Connections } from '../../../server/client/connections.ts'
+import type { Connections } from '../../../server/client/connection/connections.ts'
 import { TOKEN } from '../../support/cluster/cluster.ts'
 import { ApiContract } from '../../support/http/api-contract.ts'
 import {

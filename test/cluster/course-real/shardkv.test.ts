@@ -1,6 +1,6 @@
 import * as assert from 'uvu/assert'
 import type { Clerk } from '../../../server/client/clerk.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { TOKEN } from '../../support/cluster/cluster.ts'
 import { SHARDS } from '../../support/cluster/course-cluster.ts'
 import { COURSE_LOSS } from '../../support/network/course-network.ts'

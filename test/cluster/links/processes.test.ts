@@ -3,7 +3,7 @@
 
 import { join } from 'node:path'
 import { suite } from 'uvu'
-import { callNode } from '../../../server/client/call-node.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
 import { benchmark } from '../../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { shardctlSays } from '../../support/cluster/shardctl.ts'

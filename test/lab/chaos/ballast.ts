@@ -1,7 +1,7 @@
 // A client that writes large values so that disks fill. It ignores the responses.
 
-import { Connections } from '../../../server/client/connections.ts'
-import { singleRequest } from '../../../server/client/operation.ts'
+import { singleRequest } from '../../../server/client/calls/operation.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import type { ChaosCluster } from './cluster.ts'
 import { pause } from './command.ts'
 

@@ -3,7 +3,7 @@
 // that only claim to have happened: it must lose something, or the cuts prove nothing.
 
 import { isRecord } from '../../../server/base/json.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { ChaosCluster } from './cluster.ts'
 import { eventually, pause } from './command.ts'
 import type { Room } from './isolation.ts'

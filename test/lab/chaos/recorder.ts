@@ -2,15 +2,15 @@
 // outcome, all on this process's monotonic clock. An operation that may have happened or not stays
 // open for ever, and its client goes on under another name.
 
-import { type Clerk, ShardglassError } from '../../../server/client/clerk.ts'
-import { type Answer, Connections } from '../../../server/client/connections.ts'
 import {
   type Operation as ClientOperation,
   isResult,
   type Result,
   singleAnswer,
   singleRequest,
-} from '../../../server/client/operation.ts'
+} from '../../../server/client/calls/operation.ts'
+import { type Clerk, ShardglassError } from '../../../server/client/clerk.ts'
+import { type Answer, Connections } from '../../../server/client/connection/connections.ts'
 import type { Action, Operation, Outcome } from '../history/history.ts'
 import type { Random } from '../history/random.ts'
 import { pause } from './command.ts'

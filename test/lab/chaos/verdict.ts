@@ -1,8 +1,8 @@
 // What must hold after all faults are repaired: everything is served again, handoffs end, every key
 // reads the same everywhere, and the whole history could be that of a single copy.
 
-import { Connections } from '../../../server/client/connections.ts'
-import { singleRequest } from '../../../server/client/operation.ts'
+import { singleRequest } from '../../../server/client/calls/operation.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { settled } from '../../support/cluster/settled.ts'
 import { checkHistory, type Verdict } from '../history/checker.ts'
 import type { Operation } from '../history/history.ts'

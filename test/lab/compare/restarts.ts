@@ -1,6 +1,6 @@
 // What a replica with a large state needs: memory of its own, and time to start.
 
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { eventually } from '../chaos/command.ts'
 import type { Member } from '../chaos/member.ts'
 import { memoryOf } from './program.ts'

@@ -3,7 +3,7 @@
 // each second, as Prometheus would.
 
 import { INTERVAL_SECONDS } from '../../../ops/observe/local-prometheus.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { TOKEN } from '../../support/cluster/cluster.ts'
 import { settled } from '../../support/cluster/settled.ts'
 import { ChaosCluster } from '../chaos/cluster.ts'

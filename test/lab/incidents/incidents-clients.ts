@@ -2,7 +2,7 @@
 
 import { request } from 'node:https'
 import { join } from 'node:path'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { PATIENCE_MS } from '../../support/cluster/managed.ts'

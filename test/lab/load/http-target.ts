@@ -3,7 +3,7 @@
 // not to be found in its request, as in etcd's, and for batches, one is kept for each key as long as
 // keys are few. Batches are written as the Clerk writes them.
 
-import { batchRequest } from '../../../server/client/operation.ts'
+import { batchRequest } from '../../../server/client/calls/operation.ts'
 import type { LoadOp, LoadPlan } from './plan.ts'
 import { type Caller, keyName, keysOfRequest, sampleValue, type Target } from './target.ts'
 import { Wire } from './wire.ts'

@@ -10,7 +10,7 @@ import { suite } from 'uvu'
 import { RenewedConnections } from '../../../dashboard/recorder/renewed-connections.ts'
 import { createCa } from '../../../ops/deploy/x509.ts'
 import { checkHealth } from '../../../ops/health/check.ts'
-import { setTlsConnector } from '../../../server/client/connect.ts'
+import { setTlsConnector } from '../../../server/client/connection/connect.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
 

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { deleteKeys } from '../../../ops/shardctl/keys/delete-prefix.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
-import { BULK_KEYS } from '../../../server/client/bulk-keys.ts'
+import { BULK_KEYS } from '../../../server/client/bulk/bulk-keys.ts'
 import { Clerk, type ListOptions, ShardglassError } from '../../../server/client/clerk.ts'
 import { printed } from '../../support/printed.ts'
 

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { oldLeader, upgradeLine, upgradeText } from '../../../ops/views/upgrade-text.ts'
-import type { UpgradeState } from '../../../server/client/upgrade-state.ts'
+import type { UpgradeState } from '../../../server/client/shardmaster/upgrade-state.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
 const test = suite('upgrade text')

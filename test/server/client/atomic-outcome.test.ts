@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { commitAtomic } from '../../../server/client/atomic.ts'
-import { Numbering } from '../../../server/client/numbering.ts'
+import { commitAtomic } from '../../../server/client/atomic/atomic.ts'
+import { Numbering } from '../../../server/client/calls/numbering.ts'
 
 const test = suite('the outcome of a failed transaction')
 

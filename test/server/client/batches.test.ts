@@ -3,7 +3,7 @@
 import { setImmediate as turn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Batches } from '../../../server/client/batches.ts'
+import { Batches } from '../../../server/client/bulk/batches.ts'
 import type { Operation } from '../../../server/client/clerk.ts'
 
 const test = suite('pipelined batches')

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { conflictPauseMs } from '../../../server/client/conflict-backoff.ts'
+import { conflictPauseMs } from '../../../server/client/atomic/conflict-backoff.ts'
 
 const test = suite('conflict backoff')
 const longest = (tries, commitMs, leftMs = 60_000) =>

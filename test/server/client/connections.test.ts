@@ -6,7 +6,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { scriptedNode } from './scripted-node.ts'
 
 const test = suite('connections')

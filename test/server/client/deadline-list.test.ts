@@ -1,7 +1,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DeadlineList, type Timed } from '../../../server/client/deadline-list.ts'
+import { DeadlineList, type Timed } from '../../../server/client/calls/deadline-list.ts'
 import { Random } from '../../support/random.ts'
 
 const test = suite('deadlines of calls')

@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Backlog } from '../../../server/client/backlog.ts'
-import { Call } from '../../../server/client/call.ts'
+import { Backlog } from '../../../server/client/calls/backlog.ts'
+import { Call } from '../../../server/client/calls/call.ts'
+import { RetryBudget } from '../../../server/client/calls/retry-budget.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
-import { RetryBudget } from '../../../server/client/retry-budget.ts'
 import { refusal, scriptedNode } from './scripted-node.ts'
 
 const test = suite('the Clerk under overload')

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Router } from '../../../server/client/router.ts'
-import type { ShardmasterClient } from '../../../server/client/shardmaster-client.ts'
+import { Router } from '../../../server/client/routing/router.ts'
+import type { ShardmasterClient } from '../../../server/client/shardmaster/client.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('a Clerk whose shardmasters are gone')

@@ -1,8 +1,8 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { backoffMs, CallTime, untilDone } from '../../../server/client/calls/retry.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
-import { backoffMs, CallTime, untilDone } from '../../../server/client/retry.ts'
 
 const test = suite('retry')
 

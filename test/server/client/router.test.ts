@@ -4,8 +4,8 @@ import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { problemOf } from '../../../server/client/problem.ts'
-import { Router } from '../../../server/client/router.ts'
-import { ShardmasterClient } from '../../../server/client/shardmaster-client.ts'
+import { Router } from '../../../server/client/routing/router.ts'
+import { ShardmasterClient } from '../../../server/client/shardmaster/client.ts'
 import { configOf, scriptedNode } from './scripted-node.ts'
 
 const test = suite('router')

@@ -2,7 +2,7 @@ import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ShardglassError, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { ShardmasterDiscovery } from '../../../server/client/shardmaster-discovery.ts'
+import { ShardmasterDiscovery } from '../../../server/client/shardmaster/discovery.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { configOf, refusal, type ScriptedNode, scriptedNode } from './scripted-node.ts'
 

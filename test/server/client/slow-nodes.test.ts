@@ -3,11 +3,11 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Call } from '../../../server/client/call.ts'
-import { lockStore } from '../../../server/client/lock-store.ts'
-import { NodeQueue } from '../../../server/client/node-queue.ts'
+import { Call } from '../../../server/client/calls/call.ts'
+import { NodeQueue } from '../../../server/client/calls/node-queue.ts'
+import { lockStore } from '../../../server/client/locks/store.ts'
 import { problemOf } from '../../../server/client/problem.ts'
-import { Router } from '../../../server/client/router.ts'
+import { Router } from '../../../server/client/routing/router.ts'
 
 const test = suite('slow and frozen nodes')
 const SERVERS = ['http://a:1', 'http://b:1', 'http://c:1']

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { type AtomicResult, type Check, transact } from '../../../server/client/atomic.ts'
+import { type AtomicResult, type Check, transact } from '../../../server/client/atomic/atomic.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 
 const test = suite('a transaction whose callback throws')

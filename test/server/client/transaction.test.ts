@@ -2,8 +2,8 @@
 
 import * as assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { transact } from '../../../server/client/atomic.ts'
-import type { Transaction } from '../../../server/client/transaction.ts'
+import { transact } from '../../../server/client/atomic/atomic.ts'
+import type { Transaction } from '../../../server/client/atomic/transaction.ts'
 
 const test = suite('transactions of the Clerk')
 

@@ -3,7 +3,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { newEntryKey } from '../../../server/client/lock-keys.ts'
+import { newEntryKey } from '../../../server/client/locks/keys.ts'
 import { KvNode } from '../../support/http/kv-node.ts'
 import { cursorAt, endClients, Groups } from './watch/groups.ts'
 

@@ -3,7 +3,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from '../../../server/network/dial.ts'
 import { peerHeaders } from '../../../server/network/identity.ts'
 import { FaultyProxy } from '../../support/network/faulty-proxy.ts'

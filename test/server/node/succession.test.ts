@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../../server/base/contract.ts'
 import { SUCCESSION_MS } from '../../../server/base/limits.ts'
-import { DeadlineList } from '../../../server/client/deadline-list.ts'
+import { DeadlineList } from '../../../server/client/calls/deadline-list.ts'
 import { createForwarder } from '../../../server/http/gateway/gateway.ts'
 import {
   FINAL,

@@ -23,9 +23,9 @@ import {
   sign,
   subjectAltName,
 } from '../../../ops/deploy/x509.ts'
-import { callNode } from '../../../server/client/call-node.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
-import { serverNameError, setTlsConnector } from '../../../server/client/connect.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
+import { serverNameError, setTlsConnector } from '../../../server/client/connection/connect.ts'
 import { jsonResponse } from '../../../server/http/route.ts'
 import { Transport } from '../../../server/network/transport.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'

@@ -2,7 +2,7 @@
 // decides who lives.
 
 import { ensureSecrets } from '../../../ops/local/setup.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { built, Child } from './child.ts'
 import { freeBase } from './cluster.ts'
 import { LocalStart } from './local.ts'

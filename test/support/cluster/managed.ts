@@ -6,7 +6,7 @@ import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } fr
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { type Answer, Connections } from '../../../server/client/connections.ts'
+import { type Answer, Connections } from '../../../server/client/connection/connections.ts'
 import { type Listener, portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import {

@@ -1,6 +1,6 @@
 // Sends requests of every kind to every node until stopped, so that dashboards have data to show.
 
-import type { Connections } from '../../../server/client/connections.ts'
+import type { Connections } from '../../../server/client/connection/connections.ts'
 
 type Request = {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
-import { Connections } from '../../../server/client/connections.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import { type TestCluster, TOKEN } from './cluster.ts'
 import { settled } from './settled.ts'
 

@@ -1,7 +1,7 @@
 // The HTTP side of a shardkv node over a map: its app, and a server where one is needed.
 
 import { connect, type Socket } from 'node:net'
-import { DeadlineList } from '../../../server/client/deadline-list.ts'
+import { DeadlineList } from '../../../server/client/calls/deadline-list.ts'
 import { type AppOptions, createShardkvApp, type HttpApp } from '../../../server/http/app.ts'
 import { createAuth, hashToken } from '../../../server/http/gate/auth.ts'
 import { createGateway, keyLocation } from '../../../server/http/routes/kv-replies.ts'

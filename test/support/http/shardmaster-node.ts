@@ -2,7 +2,7 @@
 // state machine, whose log is decided at once.
 
 import type { Backend, NodeStatus } from '../../../server/base/backend.ts'
-import { DeadlineList } from '../../../server/client/deadline-list.ts'
+import { DeadlineList } from '../../../server/client/calls/deadline-list.ts'
 import { type AppOptions, createShardmasterApp, type HttpApp } from '../../../server/http/app.ts'
 import { createAuth } from '../../../server/http/gate/auth.ts'
 import {

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ArchiveClient } from '../../../ops/archive/client.ts'
-import { type Answer, Connections } from '../../../server/client/connections.ts'
+import { type Answer, Connections } from '../../../server/client/connection/connections.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../../dist/ops/start-archive.js', import.meta.url))

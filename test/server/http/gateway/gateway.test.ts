@@ -1,7 +1,7 @@
 import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DeadlineList } from '../../../../server/client/deadline-list.ts'
+import { DeadlineList } from '../../../../server/client/calls/deadline-list.ts'
 import { ATTEMPT_TIMEOUT_MS } from '../../../../server/http/gate/bounds.ts'
 import type { Attempt } from '../../../../server/http/request-trace.ts'
 import { createGateway } from '../../../../server/http/routes/kv-replies.ts'

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DeadlineList } from '../../../../server/client/deadline-list.ts'
+import { DeadlineList } from '../../../../server/client/calls/deadline-list.ts'
 import { createGateway } from '../../../../server/http/routes/kv-replies.ts'
 import { useVirtualTime } from '../../../support/steady-clock.ts'
 

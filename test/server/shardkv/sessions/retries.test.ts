@@ -8,7 +8,7 @@ import {
   SESSION_FORGET_MS,
   SESSION_IDLE_MS,
 } from '../../../../server/base/limits.ts'
-import { Numbering } from '../../../../server/client/numbering.ts'
+import { Numbering } from '../../../../server/client/calls/numbering.ts'
 import { hashToken } from '../../../../server/http/gate/auth.ts'
 import { DirectedGroup } from '../../../support/core/directed-group.ts'
 import { DirectedShards, type Session } from '../../../support/core/directed-shards.ts'

@@ -1,0 +1,330 @@
+// Lists and counts the keys of the whole cluster in byte order, page by page. Any node of a group
+// can assemble a page from all groups.
+
+import { isRecord } from '../../base/json.ts'
+import { SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
+import { CALL_OPTIONS, checkOptions, isCount, isText } from '../arguments.ts'
+import {
+  type Attempt,
+  abortedRead,
+  type CallOptions,
+  CallTime,
+  THROTTLED_PAUSE_MS,
+  untilDone,
+} from '../calls/retry.ts'
+import { type Answer, type Connections, failure } from '../connection/connections.ts'
+import { PROBE_AFTER_MS } from '../connection/liveness.ts'
+import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from '../problem.ts'
+import type { NodesOptions } from '../routing/router.ts'
+
+export type ListOptions = CallOptions & {
+  /** Only keys with this prefix. */
+  readonly prefix?: string
+  /** Inclusive lower bound. */
+  readonly from?: string
+  /** Exclusive upper bound. */
+  readonly to?: string
+  /** Only what is listed after this key or folder. Pass the last one received to resume. */
+  readonly after?: string
+  /** List from the highest key down. Needs cluster version 4. */
+  readonly reverse?: boolean
+  /**
+   * List keys that contain this text after the prefix as folders: one entry for all keys that are
+   * equal up to the delimiter. Needs cluster version 4.
+   */
+  readonly delimiter?: string
+  /**
+   * `snapshot` reads the whole range at one instant. It fails with `too-large` beyond 10,000 keys
+   * or 8 MiB, and needs cluster version 4. By default each key is read at its own moment.
+   */
+  readonly consistency?: 'linearizable' | 'snapshot'
+  /** Only keys of this shard. */
+  readonly shard?: number
+  /** The maximum number of keys. */
+  readonly limit?: number
+  /** Whether to fetch the values too. Default false. */
+  readonly values?: boolean
+  /** Skip shards whose data was lost in a disaster. Otherwise the call fails with `shard-lost`. */
+  readonly skipLost?: boolean
+}
+
+export type CountOptions = Omit<ListOptions, 'limit'>
+
+/** `value` is null unless the option `values` was set. */
+export type ListedKey = {
+  readonly key: string
+  readonly version: number
+  readonly value: Buffer | null
+  /** Remaining TTL; null if the key does not expire. */
+  readonly ttlMs: number | null
+  /** Set on a folder. Its `key` ends with the delimiter, its version is 0, and it has no value. */
+  readonly isFolder?: true
+}
+
+/** `next` is the key after which the next page starts, or null at the end. */
+export type Page = { readonly keys: readonly ListedKey[]; readonly next: string | null }
+
+/** The nodes, connections and headers that lists and watches use. */
+export type ListSources = {
+  readonly connections: Connections
+  readonly headers: Readonly<Record<string, string>>
+  readonly timeoutMs: number
+  /** If set, a node that stays silent for this long is given up. Doubles with each attempt. */
+  readonly silenceMs?: number
+  /**
+   * Set if `nodes` returns only the next node to try, so that other nodes may remain after a
+   * failure.
+   */
+  readonly isPartial?: true
+  /** The base URLs of the nodes, as currently known. */
+  nodes(options: NodesOptions): Promise<readonly string[]>
+  /** Called after a node has failed, since its group may have left. */
+  refresh(): void
+}
+
+const PAGE_KEYS = 1_000
+/**
+ * The deadline given to a node starts at this value and grows by it with each attempt. It starts
+ * short so that a frozen node leaves time to try others.
+ */
+const NODE_TIMEOUT_STEP_MS = 2_000
+const NODE_TIMEOUT_MS_MAX = 30_000
+/** The longest timeout that a node accepts. */
+const LONG_TIMEOUT_MS_MAX = 60_000
+const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
+const NO_GROUP = noGroup('no group has joined')
+const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
+const isConsistency = (value: unknown) =>
+  value === 'linearizable' || value === 'snapshot' ? null : "'linearizable' or 'snapshot'"
+const COUNT_OPTIONS = new Map([
+  ...CALL_OPTIONS,
+  ['prefix', isText],
+  ['from', isText],
+  ['to', isText],
+  ['after', isText],
+  ['reverse', isFlag],
+  ['delimiter', isText],
+  ['shard', isCount],
+  ['values', isFlag],
+  ['consistency', isConsistency],
+  ['skipLost', isFlag],
+])
+const LIST_OPTIONS = new Map([...COUNT_OPTIONS, ['limit', isCount]])
+
+/** Yields the selected keys, fetching one page at a time. `options.timeoutMs` applies per page. */
+export async function* listKeys(
+  options: ListOptions,
+  sources: ListSources,
+): AsyncGenerator<ListedKey> {
+  checkOptions(options, LIST_OPTIONS)
+  const { signal } = options
+  let { after = '', limit: left = Number.POSITIVE_INFINITY } = options
+  while (left > 0) {
+    const limit = Math.min(left, options.consistency === 'snapshot' ? SNAPSHOT_KEYS_MAX : PAGE_KEYS)
+    const page = await listPage({ ...options, after, limit }, sources)
+    for (const key of page.keys) {
+      if (signal?.aborted === true) throw abortedRead()
+      yield key
+    }
+    if (page.next === null) return
+    after = page.next
+    left -= page.keys.length
+  }
+}
+
+/** Reads the first page of the selected keys. */
+export function listPage(options: ListOptions, sources: ListSources): Promise<Page> {
+  const { after = '', limit = PAGE_KEYS, values = false, shard } = options
+  const path = pagePath({ ...selectionOf(options, after), limit, values })
+  const time = new CallTime(options.timeoutMs ?? sources.timeoutMs, options.signal)
+  return fetchPage({ path, shard }, sources, time, decodePage)
+}
+
+type Counted = { readonly count: number; readonly next: string | null }
+
+/** Counts without transferring the keys. `options.timeoutMs` applies to each request. */
+export async function countKeys(options: CountOptions, sources: ListSources): Promise<number> {
+  checkOptions(options, COUNT_OPTIONS)
+  const { timeoutMs = sources.timeoutMs, signal } = options
+  let count = 0
+  let { after = '' } = options
+  for (;;) {
+    const path = pagePath({ ...selectionOf(options, after), count: true })
+    const part = await fetchPage(
+      { path, shard: options.shard },
+      sources,
+      new CallTime(timeoutMs, signal),
+      decodeCount,
+    )
+    count += part.count
+    if (part.next === null) return count
+    after = part.next
+  }
+}
+
+/** The parameters that a list and a count share. */
+function selectionOf(options: CountOptions, after: string): Parameters<typeof pagePath>[0] {
+  const { prefix = '', from = '', to = '', shard = '', delimiter = '' } = options
+  const { skipLost = false, reverse = false } = options
+  const consistency = options.consistency === 'snapshot' ? 'snapshot' : ''
+  return { prefix, from, to, after, shard, delimiter, skipLost, reverse, consistency }
+}
+
+/** The path and query of a page. Parameters that are '' are omitted. */
+export function pagePath({
+  skipLost = false,
+  reverse = false,
+  ...parameters
+}: {
+  readonly prefix: string
+  readonly from?: string
+  readonly to?: string
+  readonly after: string
+  readonly shard?: number | ''
+  readonly limit?: number
+  readonly values?: boolean
+  readonly count?: true
+  readonly consistency?: 'snapshot' | ''
+  readonly reverse?: boolean
+  readonly delimiter?: string
+  readonly skipLost?: boolean
+}): string {
+  // Send these flags only if they are true: nodes of earlier releases reject the parameters.
+  const flags = { ...(skipLost && { skipLost }), ...(reverse && { reverse }) }
+  return `/v1/keys?${queryOf({ ...parameters, ...flags })}`
+}
+
+/** Builds a query string. URLSearchParams would encode a space as +, which nodes reject. */
+export function queryOf(parameters: Readonly<Record<string, string | number | boolean>>): string {
+  const given = Object.entries(parameters).filter(([, value]) => value !== '')
+  return given.map(([name, value]) => `${name}=${encodeURIComponent(value)}`).join('&')
+}
+
+/**
+ * The index of the node that a new request tries first: the one after the last node that failed.
+ * Each request advances its own copy of the index, so concurrent requests skip no node.
+ */
+let firstTurn = 0
+
+type PageCall = {
+  readonly path: string
+  readonly shard: number | undefined
+  /** The node gets all the time that is left, and is probed while it works. */
+  readonly isLong?: boolean
+  /** The error text with which the call ends once no node has known the route. */
+  readonly ifUnknown?: string
+}
+
+/** Gets a path from any node, and tries the next one after a failure. */
+export function fetchPage<T>(
+  { path, shard, isLong = false, ifUnknown }: PageCall,
+  sources: ListSources,
+  time: CallTime,
+  decode: (body: Buffer) => T | null,
+): Promise<T> {
+  const { connections, headers } = sources
+  let { silenceMs: silenceMsMax = Number.POSITIVE_INFINITY } = sources
+  let nodeTimeoutMs = 0
+  let turn = firstTurn
+  let probeMs = PROBE_AFTER_MS
+  let unknowing = 0
+  return untilDone(time, async (): Promise<Attempt<T>> => {
+    const nodes = await sources.nodes({ ...time.remaining(), shard })
+    const timeoutMs = Math.max(1, time.leftMs())
+    const base = nodes[turn % nodes.length]
+    if (base === undefined) {
+      sources.refresh()
+      return { type: 'again', error: NO_GROUP }
+    }
+    nodeTimeoutMs = Math.min(timeoutMs, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS, NODE_TIMEOUT_MS_MAX)
+    if (isLong) nodeTimeoutMs = Math.min(timeoutMs, LONG_TIMEOUT_MS_MAX)
+    const silenceMs = Math.min(silenceMsMax, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS / 4)
+    silenceMsMax *= 2
+    const limits = { timeoutMs, silenceMs, signal: time.signal, ...(isLong && { probeMs }) }
+    probeMs += PROBE_AFTER_MS
+    const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(nodeTimeoutMs)) }
+    const answer = await connections.exchange(base, { method: 'GET', path, headers: own }, limits)
+    const step = interpret(answer, base, decode)
+    if (step.type !== 'again') return step
+    if (step.error.code === 'not-found') unknowing += 1
+    if (ifUnknown !== undefined && unknowing >= nodes.length) {
+      const { code, outcome, status } = step.error
+      return {
+        type: 'failed',
+        error: new ShardglassError({ code, outcome, status, detail: ifUnknown }),
+      }
+    }
+    turn += 1
+    firstTurn = turn
+    sources.refresh()
+    return step
+  })
+}
+
+function interpret<T>(
+  answer: Answer,
+  base: string,
+  decode: (body: Buffer) => T | null,
+): Attempt<T> {
+  if (answer.type === 'failed') {
+    const error = failure(answer, false, base)
+    return { type: answer.reason === 'aborted' ? 'failed' : 'again', error }
+  }
+  const { status, body } = answer
+  if (status !== 200) {
+    const problem = readProblem(status, body)
+    const error = errorOf(problem, status, false)
+    // A node of the first release has no such route, but another node may.
+    if (!RETRIED.has(status) && status !== 404) return { type: 'failed', error }
+    const waitMs = status === 429 ? THROTTLED_PAUSE_MS : (problem.retryAfterMs ?? 0)
+    return { type: 'again', error, waitMs }
+  }
+  const value = decode(body)
+  if (value !== null) return { type: 'done', value }
+  return { type: 'failed', error: notUnderstood(base, status, false) }
+}
+
+/** Parses a page or a count, and its cursor `next`; null if the body is malformed. */
+function decodePart(body: Buffer) {
+  let part: unknown
+  try {
+    part = JSON.parse(body.toString('utf8'))
+  } catch {
+    return null
+  }
+  if (!isRecord(part)) return null
+  const { next } = part
+  return next === null || typeof next === 'string' ? { part, next } : null
+}
+
+function decodeCount(body: Buffer): Counted | null {
+  const { part, next } = decodePart(body) ?? {}
+  if (next === undefined || isCount(part?.count) !== null) return null
+  return { count: Number(part?.count), next }
+}
+
+/** Decodes a page of keys; null if the body is malformed. */
+export function decodePage(body: Buffer): Page | null {
+  const { part, next } = decodePart(body) ?? {}
+  if (next === undefined || !Array.isArray(part?.keys)) return null
+  const keys: ListedKey[] = []
+  for (const one of part.keys) {
+    const key = decodeKey(one)
+    if (key === null) return null
+    keys.push(key)
+  }
+  return { keys, next }
+}
+
+/** Decodes one listed key; null if the entry is malformed. */
+export function decodeKey(one: unknown): ListedKey | null {
+  if (!isRecord(one) || typeof one.key !== 'string' || isCount(one.version) !== null) return null
+  const ttlMs = typeof one.ttl === 'number' ? one.ttl * 1000 : null
+  const key = { key: one.key, version: Number(one.version), value: decodeValue(one.value), ttlMs }
+  return one.isFolder === true ? { ...key, isFolder: true } : key
+}
+
+export function decodeValue(value: unknown): Buffer | null {
+  if (typeof value === 'string') return Buffer.from(value, 'utf8')
+  return isRecord(value) ? Buffer.from(String(value.base64), 'base64') : null
+}

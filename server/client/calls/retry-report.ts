@@ -1,0 +1,48 @@
+// Builds and parses the header `Shardglass-Retried: 7012; no-leader`. It states how many ms a call
+// has taken before this attempt, and the error that cost most of that time. Without the header, the
+// node that finally serves the call would see a fast request, and trace nothing.
+
+import type { ShardglassError } from '../problem.ts'
+
+export const RETRIED_HEADER = 'shardglass-retried'
+const WAITED_MS_MAX = 600_000
+
+export type Retried = { readonly waitedMs: number; readonly cause: string }
+
+export class RetryReport {
+  /** When the call began, in ms of `performance.now()`. */
+  private readonly startedAt: number
+  private readonly msByCause = new Map<string, number>()
+  private last: { readonly at: number; readonly cause: string } | null = null
+
+  constructor(startedAt: number) {
+    this.startedAt = startedAt
+  }
+
+  /** Records a failed attempt. */
+  add({ code, status }: ShardglassError): void {
+    const at = performance.now()
+    let cause = status === null && code === 'timeout' ? 'unreachable' : code
+    // Count a redirect towards the previous failure: it often points back to the node that failed.
+    if (code === 'wrong-group') cause = this.last?.cause ?? code
+    const ms = at - (this.last?.at ?? this.startedAt)
+    this.msByCause.set(cause, (this.msByCause.get(cause) ?? 0) + ms)
+    this.last = { at, cause }
+  }
+
+  headers(): Readonly<Record<string, string>> {
+    const [worst] = [...this.msByCause].sort((one, other) => other[1] - one[1])
+    // Prefer `no-leader` to `unreachable`: when replicas are dead, most attempts get no response,
+    // but a surviving replica's response names the real cause.
+    const isLeaderless = worst?.[0] === 'unreachable' && this.msByCause.has('no-leader')
+    const cause = isLeaderless ? 'no-leader' : worst?.[0]
+    const text = `${Math.round(performance.now() - this.startedAt)}; ${cause}`
+    return parseRetried(text) === null ? {} : { [RETRIED_HEADER]: text }
+  }
+}
+
+/** Parses the header. An invalid header yields null, and never fails a request. */
+export function parseRetried(header: string): Retried | null {
+  const [, ms, cause] = /^(\d{1,10}); ?([a-z-]{1,32})$/.exec(header) ?? []
+  return cause === undefined ? null : { waitedMs: Math.min(Number(ms), WAITED_MS_MAX), cause }
+}

@@ -1,0 +1,109 @@
+// The calls of `ShardmasterClient.tokens`, which manage access tokens. All need the admin role.
+
+import { createHash, randomBytes } from 'node:crypto'
+import { isRecord } from '../../base/json.ts'
+import type { Role, TokenEntry, TokenState } from '../../base/tokens.ts'
+import { CALL_OPTIONS, checkOptions, isObject } from '../arguments.ts'
+import type { CallOptions } from '../calls/retry.ts'
+import type { Exchange } from '../connection/connections.ts'
+
+export type NewToken = {
+  readonly name: string
+  readonly role: Role
+  readonly prefix?: string | undefined
+  /** If omitted, the token does not expire. */
+  readonly ttlMs?: number | undefined
+}
+
+export type ListedToken = Omit<TokenEntry, 'hash'> & {
+  readonly state: TokenState
+  readonly source: 'cluster' | 'file'
+}
+
+/**
+ * Which processes have confirmed saving a token change. The unconfirmed ones apply the change once
+ * they reach a shardmaster.
+ */
+export type Delivery = {
+  readonly confirmed: readonly string[]
+  readonly unconfirmed: readonly string[]
+}
+
+/** Sends a request to the shardmasters, with retries, and decodes the JSON of the response. */
+export type Call = <T>(
+  request: Exchange,
+  options: CallOptions & { readonly attemptMs?: number },
+  decode: (value: unknown) => T | null,
+) => Promise<T>
+
+/** The timeout of one attempt. It allows for a shardmaster waiting up to 2 s for confirmations. */
+const ATTEMPT_MS = 4_000
+/** Ignoring one of these would grant more than the caller meant, or act instead of trying. */
+const LIMITING = ['role', 'prefix', 'ttlMs', 'dryRun']
+
+export class TokenCalls {
+  private readonly call: Call
+
+  constructor(call: Call) {
+    this.call = call
+  }
+
+  /** Lists the tokens, without their secrets. */
+  async list(options: CallOptions = {}): Promise<readonly ListedToken[]> {
+    const request = { method: 'GET', path: '/v1/tokens', headers: {} } as const
+    return this.call(request, callOptionsOf(options), value =>
+      isRecord(value) && Array.isArray(value.tokens) ? value.tokens : null,
+    )
+  }
+
+  /**
+   * Creates a token and resolves to its secret. The secret is generated here; only its hash is
+   * sent.
+   */
+  async create(
+    wanted: NewToken,
+    options: CallOptions = {},
+  ): Promise<Delivery & { readonly token: string }> {
+    const token = randomBytes(32).toString('hex')
+    const hash = createHash('sha256').update(token).digest('hex')
+    return { token, ...(await this.post('/v1/tokens', { ...wanted, hash }, options, LIMITING)) }
+  }
+
+  /** Revokes a token. `force` allows revoking the last admin token. */
+  revoke(
+    name: string,
+    { force = false, ...options }: CallOptions & { readonly force?: boolean } = {},
+  ): Promise<Delivery> {
+    return this.post('/v1/tokens/revoke', { name, force }, options, ['dryRun'])
+  }
+
+  private async post(
+    path: string,
+    body: object,
+    options: CallOptions,
+    refused: readonly string[],
+  ): Promise<Delivery> {
+    const known = callOptionsOf(options, refused)
+    const headers = { 'content-type': 'application/json' }
+    const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
+    return this.call(request, { ...known, attemptMs: ATTEMPT_MS }, value => {
+      const { confirmed, unconfirmed } = isRecord(value) ? value : {}
+      const isValid = Array.isArray(confirmed) && Array.isArray(unconfirmed)
+      return isValid ? { confirmed, unconfirmed } : null
+    })
+  }
+}
+
+/**
+ * Unlike other calls, these ignore an unknown option unless it is `refused`. Programs share one
+ * object, such as `{ reason }`, with the changes of configuration.
+ */
+function callOptionsOf(options: CallOptions, refused: readonly string[] = []): CallOptions {
+  if (!isObject(options)) checkOptions(options, CALL_OPTIONS)
+  const isChecked = (name: string): boolean => CALL_OPTIONS.has(name) || refused.includes(name)
+  const checked = Object.fromEntries(
+    Object.entries(options).filter(([name, value]) => isChecked(name) && (value ?? null) !== null),
+  )
+  checkOptions(checked, CALL_OPTIONS)
+  return checked
+}
