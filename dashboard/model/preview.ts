@@ -6,14 +6,14 @@ import { strengthOf, survivalAfter } from '../../ops/views/model/strength.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { movesOfChange, type PlanView } from '../../server/client/shardmaster/config-decode.ts'
-import { problemOfMembers } from '../../server/shardmaster/member-changes.ts'
+import { problemOfMembers } from '../../server/shardmaster/members/member-changes.ts'
 import {
   isManaged,
   previewSteps,
   quorumWarning,
   survivalText,
-} from '../../server/shardmaster/survival.ts'
-import { keepReplaced, replacedBy } from '../../server/shardmaster/undo-replace.ts'
+} from '../../server/shardmaster/members/survival.ts'
+import { keepReplaced, replacedBy } from '../../server/shardmaster/members/undo-replace.ts'
 import { changeOf, type PlannedChange, type RequestedChange } from './change-form.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
@@ -114,7 +114,7 @@ function fixedMovesOf(plan: PlanView, isPinned: boolean): PlannedChange {
 }
 
 /**
- * Matches the plan's summary of its moves (shardmaster/plan.ts). The preview shows a table instead.
+ * Matches the plan's summary of its moves (shardmaster/changes/plan.ts). The preview shows a table instead.
  */
 const SIZE_OF_MOVE = /^moves \d+ shards? \(/
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import * as z from 'zod'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
-import { parseBaseUrl } from '../../server/shardmaster/base-url.ts'
+import { parseBaseUrl } from '../../server/shardmaster/config/base-url.ts'
 import { GROUP_PORTS, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 

@@ -4,7 +4,7 @@ import { jsonOf } from '../../server/client/connection/call-node.ts'
 import { type Answer, Connections } from '../../server/client/connection/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import { describe } from '../../server/process/lifecycle.ts'
-import { fromJson } from '../../server/shardmaster/config-schema.ts'
+import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import type { MachineReport, Orders } from '../../server/shardmaster/fleet/report.ts'
 import { orders as ordersSchema } from '../../server/shardmaster/fleet/schema.ts'
 

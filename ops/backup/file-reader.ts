@@ -17,7 +17,7 @@ import {
   uint,
 } from '../../server/base/schema.ts'
 import { collectAfter } from '../../server/process/young-garbage.ts'
-import { identitySchema } from '../../server/shardmaster/identity.ts'
+import { identitySchema } from '../../server/shardmaster/config/identity.ts'
 import { plural } from '../views/format.ts'
 import { decompressed } from './compression.ts'
 import { decrypted, payloadOf } from './encryption/decrypt.ts'

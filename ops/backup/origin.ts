@@ -1,5 +1,5 @@
 // Decides which cluster a backup belongs to. Names and addresses get reused, so the cluster's
-// identity decides (server/shardmaster/identity.ts), and the name only if there is no identity.
+// identity decides (server/shardmaster/config/identity.ts), and the name only if there is no identity.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { Origin } from './records.ts'

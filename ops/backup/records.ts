@@ -11,9 +11,9 @@ import {
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../server/base/limits.ts'
 import { list, object, uint } from '../../server/base/schema.ts'
 import { type TokenList, tokenEntry } from '../../server/base/tokens.ts'
-import type { Partitioner } from '../../server/shardmaster/config.ts'
-import { fromJson } from '../../server/shardmaster/config-schema.ts'
-import type { ClusterIdentity } from '../../server/shardmaster/identity.ts'
+import type { Partitioner } from '../../server/shardmaster/config/config.ts'
+import type { ClusterIdentity } from '../../server/shardmaster/config/identity.ts'
+import { fromJson } from '../../server/shardmaster/config/schema.ts'
 
 /** The cluster that was backed up. */
 export type Origin = {

@@ -2,7 +2,7 @@
 
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { GROUP_PORTS } from '../../server/shardmaster/fleet/ports.ts'
-import { criticalZones } from '../../server/shardmaster/survival.ts'
+import { criticalZones } from '../../server/shardmaster/members/survival.ts'
 
 /** A group's machines, by replica id. */
 export type FoundedGroup<Machine> = { readonly gid: number; readonly members: readonly Machine[] }

@@ -1,7 +1,7 @@
 // The findings about links and clocks. All faulty links of one kind fold into one sentence.
 
 import { hostnameOf } from '../../server/network/links/report.ts'
-import { type Cut, connectedSpare } from '../../server/shardmaster/connectivity.ts'
+import { type Cut, connectedSpare } from '../../server/shardmaster/members/connectivity.ts'
 import type { LINK_QUERIES } from '../observe/link-queries.ts'
 import { durationText } from '../views/format.ts'
 import {

@@ -4,7 +4,7 @@
 import { GROUP_SILENT_MS } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
 import type { ActionResult } from '../../server/shardmaster/fleet/step.ts'
-import { isTransientRejection } from '../../server/shardmaster/recovery-guard.ts'
+import { isTransientRejection } from '../../server/shardmaster/recovery/guard.ts'
 import type { ClusterAccess } from './cluster-state.ts'
 import { acceptanceProcedure, emptyLines, emptyOutcomes, leadersIn } from './data-acceptance.ts'
 import { poll } from './group-recovery.ts'

@@ -4,7 +4,7 @@ import { type ByteString, textOf } from '../../server/base/bytes.ts'
 import { isHiddenEntry } from '../../server/base/lock-entries.ts'
 import type { Clerk, ConfigView, ListedKey } from '../../server/client/clerk.ts'
 import type { RestoreEntry } from '../../server/shardkv/restore/batch.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { entryOf, type Source } from './replay.ts'
 import { SortedEntries } from './sorted-entries.ts'
 

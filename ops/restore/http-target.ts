@@ -19,7 +19,7 @@ import {
   restoreStatus,
   writeBatch,
 } from '../../server/shardkv/restore/batch.ts'
-import { fromJson } from '../../server/shardmaster/config-schema.ts'
+import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import { ClusterClock } from '../backup/cluster-clock.ts'
 import { AdminCalls, type Credentials, jsonPost, type Post } from './admin-calls.ts'
 import type { Target } from './target.ts'

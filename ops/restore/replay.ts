@@ -14,7 +14,7 @@ import {
   type RestoreStatus,
   writeEntry,
 } from '../../server/shardkv/restore/batch.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import type { Cut, KeyRecord } from '../backup/records.ts'
 import type { Snapshot } from '../backup/snapshot.ts'
 import { BatchWindow } from './batch-window.ts'

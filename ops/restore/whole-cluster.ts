@@ -4,7 +4,7 @@
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { RestoreStatus } from '../../server/shardkv/restore/batch.ts'
-import { isRestoring, type RestoreChange } from '../../server/shardmaster/restore.ts'
+import { isRestoring, type RestoreChange } from '../../server/shardmaster/recovery/restore.ts'
 import { clusterKey } from '../backup/origin.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { confirmed, type Pace, replay, type Source } from './replay.ts'

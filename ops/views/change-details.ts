@@ -3,7 +3,7 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { placesOf } from '../../server/shardmaster/config.ts'
+import { placesOf } from '../../server/shardmaster/config/config.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 
 /**

@@ -1,7 +1,7 @@
 // Finds the broken links within a group, for every check of whether a replica may stop.
 
 import { isFailing, provesCut } from '../../server/network/links/report.ts'
-import type { Cut } from '../../server/shardmaster/connectivity.ts'
+import type { Cut } from '../../server/shardmaster/members/connectivity.ts'
 import type { NodeStatus } from './node-status.ts'
 
 /**

@@ -3,7 +3,7 @@
 import { PROBE_KEY_SUFFIX } from '../../server/base/probe-key.ts'
 import { keyBytes } from '../../server/client/calls/operation.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 
 const ASCII = 128
 /** With this many candidate keys, a given shard is missed with a probability of e^-20. */

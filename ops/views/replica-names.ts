@@ -2,7 +2,7 @@
 // replica may have moved since, so the id is looked up in the configuration of the span's time.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
-import { placesOf } from '../../server/shardmaster/config.ts'
+import { placesOf } from '../../server/shardmaster/config/config.ts'
 import type { Names } from './names.ts'
 import type { NodeStatus } from './node-status.ts'
 

@@ -110,7 +110,7 @@ export type Rules = {
   readonly touchPassesChecks: boolean
   /** Leaders serve snapshot reads (shardkv/snapshot/), and a transaction may contain a get. */
   readonly readsAtOnce: boolean
-  /** Groups receive and log configurations as deltas (shardmaster/config-delta.ts). */
+  /** Groups receive and log configurations as deltas (shardmaster/config/delta.ts). */
   readonly hasConfigDeltas: boolean
   /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
   readonly machinesMax: number

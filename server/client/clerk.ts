@@ -67,7 +67,7 @@ import { type TraceFinder, type TraceOptions, traceFinder } from './trace/contex
 import { type WaitOptions, waitForChange } from './watch/key-wait.ts'
 import { type KeyEvent, type KeyWatchOptions, watchKeys } from './watch/watch-keys.ts'
 
-export { nodesOf, placesOf } from '../shardmaster/config.ts'
+export { nodesOf, placesOf } from '../shardmaster/config/config.ts'
 export { ArgumentError } from './arguments.ts'
 export type {
   AtomicOperation,

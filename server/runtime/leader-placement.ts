@@ -5,8 +5,8 @@
 
 import type { ReplicaStatus } from '../base/contract.ts'
 import { canLead, TRANSFER_VERSION } from '../http/routes/leader-routes.ts'
-import type { Config } from '../shardmaster/config.ts'
-import { preferredLeaders } from '../shardmaster/preferred-leaders.ts'
+import type { Config } from '../shardmaster/config/config.ts'
+import { preferredLeaders } from '../shardmaster/config/preferred-leaders.ts'
 
 export type PlacementOptions = {
   readonly status: () => ReplicaStatus

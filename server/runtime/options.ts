@@ -28,7 +28,7 @@ import {
   type Warn,
 } from '../process/flags.ts'
 import { Refusal } from '../process/lifecycle.ts'
-import { MACHINE_ID } from '../shardmaster/seats.ts'
+import { MACHINE_ID } from '../shardmaster/config/seats.ts'
 import type { TlsRole } from '../tls/tls-context.ts'
 import { requiresTls, schemeOf, TLS_FLAGS, type TlsOptions } from '../tls/tls-flags.ts'
 

@@ -8,8 +8,8 @@ import { RULES } from '../base/rules.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { ticketOf } from '../shardkv/recovery/ticket.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'
-import { NEEDS_VERSION_3 } from '../shardmaster/recovery.ts'
-import { RETRY_HINT } from '../shardmaster/recovery-guard.ts'
+import { RETRY_HINT } from '../shardmaster/recovery/guard.ts'
+import { NEEDS_VERSION_3 } from '../shardmaster/recovery/recovery.ts'
 
 /** Sends a request to the shardmasters' leader. Resolves to null if no reply came. */
 export type CallShardmasters = (request: ShardmasterRequest) => Promise<ShardmasterReply | null>

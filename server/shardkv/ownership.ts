@@ -1,7 +1,7 @@
 // Lists the shards that a group serves now, so that the audit can detect a shard served twice.
 
 import { AUDITED_SHARDS_MAX, type Ownership } from '../base/ownership.ts'
-import { ownershipAt } from '../shardmaster/config-digest.ts'
+import { ownershipAt } from '../shardmaster/config/digest.ts'
 import { isServed } from './shard.ts'
 import type { GroupState } from './state.ts'
 

@@ -12,7 +12,7 @@
 // At cluster version 0 the configuration itself freezes the shard, and the copy follows.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
-import type { Config } from '../shardmaster/config.ts'
+import type { Config } from '../shardmaster/config/config.ts'
 import { COUNTINGS, LEGACY_SAMPLE, NONE_COUNTED, type ShardCounts } from './kv/shard-counts.ts'
 
 /**

@@ -12,7 +12,7 @@ import {
 } from '../base/limits.ts'
 import type { MachineContext } from '../base/machine.ts'
 import { encodeCommand } from './command.ts'
-import type { Partitioner } from './config.ts'
+import type { Partitioner } from './config/config.ts'
 import type { ShardmasterReply } from './operation.ts'
 import { previewExpiry } from './sessions.ts'
 import type { ShardmasterState } from './state.ts'

@@ -27,7 +27,7 @@ import {
   servers,
   shardMoves,
   words,
-} from './config-schema.ts'
+} from './config/schema.ts'
 import { NO_FLEET_YET } from './fleet/limits.ts'
 import {
   actionResult,
@@ -50,8 +50,8 @@ import type {
   UpgradeView,
 } from './operation.ts'
 import { rebuildPlan } from './rebuild/messages.ts'
-import { RECOVERY_VARIANTS } from './recovery-change.ts'
-import { restoreChangeFields } from './restore.ts'
+import { RECOVERY_VARIANTS } from './recovery/change.ts'
+import { restoreChangeFields } from './recovery/restore.ts'
 import { tokenAction } from './tokens.ts'
 
 export const client = text(CLIENT_ID_LENGTH_MAX, /^[A-Za-z0-9._-]+$/)

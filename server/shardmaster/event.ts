@@ -2,7 +2,7 @@
 // that it applies. In all events, `isLeader` says whether the emitting replica was the leader, and
 // `loggedMs` is the wall time at which the leader logged the command.
 
-import type { Cause } from './config.ts'
+import type { Cause } from './config/config.ts'
 import type { HistoryEntry } from './fleet/step.ts'
 
 export type ShardmasterEvent =

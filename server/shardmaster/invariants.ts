@@ -2,7 +2,7 @@
 // strict assertions: the latest configuration comes from the store.
 
 import { assert } from '../base/assert.ts'
-import type { Config } from './config.ts'
+import type { Config } from './config/config.ts'
 
 export function assertSuccessor(before: Config, after: Config): void {
   const { num, shards, holders, pinned = [] } = after

@@ -7,7 +7,8 @@ import type { Applied } from '../base/machine.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { lookUp, remember } from '../replica/session.ts'
-import { applyChange, type ChangeResult, recordCancelled } from './change.ts'
+import { applyChange, type ChangeResult, recordCancelled } from './changes/change.ts'
+import { countMoves } from './changes/rebalance.ts'
 import {
   type ChangeCommand,
   type Command,
@@ -17,20 +18,12 @@ import {
   fingerprintOf,
   type Outcome,
 } from './command.ts'
-import { type Config, initialConfig } from './config.ts'
-import { digestOf } from './config-digest.ts'
-import { isFlagUsed, setFlagUsed } from './empty-start.ts'
+import { type Config, initialConfig } from './config/config.ts'
+import { digestOf } from './config/digest.ts'
+import { ConfigHistory } from './config/history.ts'
 import type { ShardmasterEvent } from './event.ts'
 import { applyFleetCommand, applyRebuild } from './fleet/apply.ts'
 import { FleetState } from './fleet/state.ts'
-import { ConfigHistory } from './history.ts'
-import {
-  applyMeet,
-  forgetIncarnation,
-  readIncarnation,
-  replaceIncarnation,
-  restoreIncarnation,
-} from './incarnations.ts'
 import { assertSuccessor } from './invariants.ts'
 import {
   applyJobReport,
@@ -40,7 +33,14 @@ import {
   writeLastBackup,
 } from './last-backup.ts'
 import type { ShardmasterReply } from './operation.ts'
-import { countMoves } from './rebalance.ts'
+import { isFlagUsed, setFlagUsed } from './recovery/empty-start.ts'
+import {
+  applyMeet,
+  forgetIncarnation,
+  readIncarnation,
+  replaceIncarnation,
+  restoreIncarnation,
+} from './recovery/incarnations.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
 import { type TokenAction, TokenTable } from './tokens.ts'
 

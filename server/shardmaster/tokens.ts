@@ -15,7 +15,7 @@ import {
   tokenState,
   withFileTokens,
 } from '../base/tokens.ts'
-import { fromJson } from './config-schema.ts'
+import { fromJson } from './config/schema.ts'
 
 export type TokenAction =
   | { readonly op: 'create'; readonly entry: TokenEntry; readonly actor: string }

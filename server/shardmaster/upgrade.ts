@@ -7,7 +7,7 @@ import type { Address, Sender } from '../base/contract.ts'
 import { RULES_ASK_MS, UPGRADE_WAIT_MS } from '../base/limits.ts'
 import type { MachineContext, MemberRules } from '../base/machine.ts'
 import { RULES, type Rules } from '../base/rules.ts'
-import type { ConfigHistory } from './history.ts'
+import type { ConfigHistory } from './config/history.ts'
 import type { UpgradeMessage } from './message.ts'
 import type { GroupUpgrade, ShardmasterReply, UpgradeView } from './operation.ts'
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { TestCluster } from '../support/cluster/cluster.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { until } from '../support/until.ts'

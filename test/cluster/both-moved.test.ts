@@ -3,7 +3,7 @@
 
 import { suite } from 'uvu'
 import { isRecord } from '../../server/base/json.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { GENEROUS_MS, replaced } from '../support/cluster/replaced.ts'
 import { prepare } from '../support/prepare.ts'

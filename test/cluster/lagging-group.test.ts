@@ -3,7 +3,7 @@
 import { renameSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { placesOf, shardOf } from '../../server/shardmaster/config.ts'
+import { placesOf, shardOf } from '../../server/shardmaster/config/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { GENEROUS_MS } from '../support/cluster/replaced.ts'
 import { settled } from '../support/cluster/settled.ts'

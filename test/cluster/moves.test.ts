@@ -4,7 +4,7 @@
 import { rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Clerk, ListOptions } from '../../server/client/clerk.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { TestCluster } from '../support/cluster/cluster.ts'
 import { prepare } from '../support/prepare.ts'
 

@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process'
 import { get } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { type ClusterNode, type TestCluster, TOKEN } from '../support/cluster/cluster.ts'
 
 const KEYS = 1_000

@@ -353,7 +353,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lives-any-group-with-the-gid',
-    file: 'server/shardmaster/incarnations.ts',
+    file: 'server/shardmaster/recovery/incarnations.ts',
     find: "return before !== '' && !isSurvivor",
     replace: 'return false',
     by: {

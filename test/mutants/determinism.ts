@@ -168,7 +168,7 @@ export const DETERMINISM_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'latest-configuration-not-as-stored',
-    file: 'server/shardmaster/history.ts',
+    file: 'server/shardmaster/config/history.ts',
     find: 'this.newest = decodeConfig(encoded)',
     replace: 'this.newest = config',
     by: { file: 'test/server/shardmaster/history.test.ts', test: 'the same bytes' },

@@ -146,7 +146,7 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'seat-kept-at-another-address',
-    file: 'server/shardmaster/seats.ts',
+    file: 'server/shardmaster/config/seats.ts',
     find: 'places[replica] === urls[replica]',
     replace: 'true',
     by: { file: 'test/server/shardmaster/seats.test.ts', test: 'keeps those of unchanged URLs' },
@@ -292,14 +292,14 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'data-without-a-group-forgotten',
-    file: 'server/shardmaster/change.ts',
+    file: 'server/shardmaster/changes/change.ts',
     find: '(former[shard] ?? 0)',
     replace: '0',
     by: { file: CHANGE, test: 'last holder of a shard' },
   },
   {
     name: 'last-group-leaves-with-data',
-    file: 'server/shardmaster/change.ts',
+    file: 'server/shardmaster/changes/change.ts',
     find: 'gids.length === 0 && keys > 0',
     replace: 'gids.length === 0 && keys < 0',
     by: { file: CHANGE, test: 'the last group cannot leave' },

@@ -41,7 +41,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gid-again-with-its-past',
-    file: 'server/shardmaster/history.ts',
+    file: 'server/shardmaster/config/history.ts',
     find: 'if (joins === 0 || (joins === 1 && isPresent)) return 0',
     replace: 'if (joins >= 0) return 0',
     by: {
@@ -51,7 +51,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'recovery-of-a-living-group',
-    file: 'server/shardmaster/recovery-guard.ts',
+    file: 'server/shardmaster/recovery/guard.ts',
     find: '?? since) > since',
     replace: '?? since) < 0',
     by: { file: 'test/server/shardmaster/recovery.test.ts', test: 'is refused while the group' },
@@ -290,7 +290,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cancel-forced-on-a-running-group',
-    file: 'server/shardmaster/holdings.ts',
+    file: 'server/shardmaster/polls/holdings.ts',
     find: 'reports.has(gid)',
     replace: 'false',
     by: { file: SHARDMASTER_CANCEL, test: 'force is refused' },
@@ -383,14 +383,14 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebalance-not-minimal',
-    file: 'server/shardmaster/rebalance.ts',
+    file: 'server/shardmaster/changes/rebalance.ts',
     find: '[true, false]',
     replace: '[false, true]',
     by: { file: 'test/server/shardmaster/rebalance.test.ts', test: 'leaves an even assignment' },
   },
   {
     name: 'gid-reused',
-    file: 'server/shardmaster/change.ts',
+    file: 'server/shardmaster/changes/change.ts',
     find: 'if (!rules.movesMany) {',
     replace: 'if (gid < 0) {',
     by: { file: 'test/server/shardmaster/change.test.ts', test: 'never comes back' },
@@ -407,14 +407,14 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'moves-made-in-part',
-    file: 'server/shardmaster/change.ts',
+    file: 'server/shardmaster/changes/change.ts',
     find: 'for (const { shard, gid } of moves) {',
     replace: 'for (const { shard, gid } of moves.slice(0, 1)) {',
     by: { file: MOVES, test: 'several shards go to their groups' },
   },
   {
     name: 'pinned-shard-moved-by-a-join',
-    file: 'server/shardmaster/change.ts',
+    file: 'server/shardmaster/changes/change.ts',
     find: 'rebalance(latest.shards, gidsOf(fields.groups), pinned)',
     replace: 'rebalance(latest.shards, gidsOf(fields.groups))',
     by: { file: MOVES, test: 'a pinned shard stays' },
@@ -428,14 +428,14 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'config-delta-unverified',
-    file: 'server/shardmaster/config-delta.ts',
+    file: 'server/shardmaster/config/delta.ts',
     find: '=== checksum ? next : null',
     replace: '=== checksum ? next : next',
     by: { file: DELTAS, test: 'a damaged delta' },
   },
   {
     name: 'config-delta-of-another-history',
-    file: 'server/shardmaster/config-delta.ts',
+    file: 'server/shardmaster/config/delta.ts',
     find: ' && reader.uint() === config.at',
     replace: '',
     by: { file: DELTAS, test: 'another history' },
@@ -456,7 +456,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rebuild-takes-a-number-for-its-contents',
-    file: 'server/shardmaster/witnesses.ts',
+    file: 'server/shardmaster/recovery/witnesses.ts',
     find: '?.at ?? at) !== at',
     replace: '?.at ?? at) < 0',
     by: { file: REBUILD, test: 'a rolled-back shardmaster' },
@@ -486,7 +486,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-reissues-versions',
-    file: 'server/shardmaster/restore.ts',
+    file: 'server/shardmaster/recovery/restore.ts',
     find: 'Math.max(latest.epoch ?? 0, version)',
     replace: 'latest.epoch ?? 0',
     by: { file: WHOLE_CLUSTER, test: 'versions are far above' },

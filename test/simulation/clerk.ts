@@ -11,7 +11,7 @@ import type {
   WriteRequest,
 } from '../../server/shardkv/kv/operation.ts'
 import type { ListedReply, ShardkvReply } from '../../server/shardkv/wire/reply.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import {
   type Action,
   type Condition,

@@ -1,7 +1,7 @@
 // Sets up a large simulated cluster in one configuration. With a join for each group, every replica would replay as
 // many configurations as there are groups, which takes far longer than any measurement.
 
-import { ConfigHistory } from '../../server/shardmaster/history.ts'
+import { ConfigHistory } from '../../server/shardmaster/config/history.ts'
 import type { Cluster } from './cluster.ts'
 
 /**

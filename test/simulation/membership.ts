@@ -1,7 +1,7 @@
 // The requested voters of each group, in runs that change them. Replicas beyond the initial ones
 // are spares until they are added, and removed replicas keep running without a vote.
 
-import { idsOf } from '../../server/shardmaster/config.ts'
+import { idsOf } from '../../server/shardmaster/config/config.ts'
 import type { Random } from '../support/random.ts'
 import type { Cluster } from './cluster.ts'
 import type { AnyNode } from './node.ts'

@@ -1,8 +1,8 @@
 // Reads the configurations in a shardmaster's message for the checkers, whether they are whole or deltas.
 
 import type { Message } from '../../server/base/contract.ts'
-import type { Config } from '../../server/shardmaster/config.ts'
-import { applyDeltas } from '../../server/shardmaster/config-delta.ts'
+import type { Config } from '../../server/shardmaster/config/config.ts'
+import { applyDeltas } from '../../server/shardmaster/config/delta.ts'
 import { Violation } from './world.ts'
 
 export class SentConfigs {

@@ -16,7 +16,7 @@ import {
 } from '../../server/shardkv/keyspace.ts'
 import { countChange, NONE_COUNTED } from '../../server/shardkv/kv/shard-counts.ts'
 import { decodeShard, isServed } from '../../server/shardkv/shard.ts'
-import type { Config } from '../../server/shardmaster/config.ts'
+import type { Config } from '../../server/shardmaster/config/config.ts'
 import type { AnyNode } from './node.ts'
 import { SentConfigs } from './sent-configs.ts'
 import { Violation, type World } from './world.ts'

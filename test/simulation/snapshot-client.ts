@@ -8,7 +8,7 @@ import {
   SnapshotReader,
 } from '../../server/shardkv/snapshot/reader.ts'
 import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 import type { Cluster } from './cluster.ts'
 
 const ATTEMPT_MS = 250

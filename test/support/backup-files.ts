@@ -3,7 +3,7 @@
 import { BackupWriter } from '../../ops/backup/file-writer.ts'
 import type { BackupRecord, Cut, Origin } from '../../ops/backup/records.ts'
 import type { Snapshot } from '../../ops/backup/snapshot.ts'
-import { shardOf } from '../../server/shardmaster/config.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
 
 export const ORIGIN: Origin = { cluster: 'old', shards: 5, partitioner: 'hash' }
 /** Of every shard at the cut. */

@@ -7,7 +7,7 @@
 // passed around as text.
 
 import { FENCE_MS_MAX } from '../../../server/shardkv/backup/protocol.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type { BackupRecord, Cut } from '../records.ts'
 import { committedWrites, fenceAndRelease, type Instant } from './cut.ts'
 import type { Group } from './group.ts'

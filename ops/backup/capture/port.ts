@@ -2,7 +2,7 @@
 // real time; the simulation supplies its own.
 
 import type { BackupRequest, BackupResult } from '../../../server/shardkv/backup/protocol.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 
 export type NoResponse = { readonly type: 'silent'; readonly cause: string }
 

@@ -3,7 +3,7 @@
 // quorum.
 
 import type { GroupReport } from '../../../server/shardkv/backup/protocol.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import { Group } from './group.ts'
 import { type Holders, holdersOf } from './holders.ts'
 import { ClusterReplaced, type Port } from './port.ts'

@@ -2,15 +2,19 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConfigView, placesOf, ShardglassError } from '../../../server/client/clerk.ts'
-import { parseBaseUrl } from '../../../server/shardmaster/base-url.ts'
+import { parseBaseUrl } from '../../../server/shardmaster/config/base-url.ts'
 import { findPortIndex, runningAt, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import {
   editMembers,
   idsOnlyIn,
   isDurableOnMajority,
   type MemberEdit,
-} from '../../../server/shardmaster/member-changes.ts'
-import { isManaged, quorumWarning, survivalText } from '../../../server/shardmaster/survival.ts'
+} from '../../../server/shardmaster/members/member-changes.ts'
+import {
+  isManaged,
+  quorumWarning,
+  survivalText,
+} from '../../../server/shardmaster/members/survival.ts'
 import {
   incomingBytes,
   membersOf,

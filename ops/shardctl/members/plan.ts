@@ -1,13 +1,17 @@
 // Previews a membership change against the group's current state.
 
-import type { Change } from '../../../server/shardmaster/operation.ts'
 import {
   previewSteps,
   quorumWarning,
   type Survival,
   survivalText,
-} from '../../../server/shardmaster/survival.ts'
-import { keepReplaced, type Removal, replacedBy } from '../../../server/shardmaster/undo-replace.ts'
+} from '../../../server/shardmaster/members/survival.ts'
+import {
+  keepReplaced,
+  type Removal,
+  replacedBy,
+} from '../../../server/shardmaster/members/undo-replace.ts'
+import type { Change } from '../../../server/shardmaster/operation.ts'
 import { membersOf, nodeViews } from '../../views/cluster-view.ts'
 import { survivalAfter } from '../../views/model/strength.ts'
 import { viewsBehind } from '../../views/reach/views-behind.ts'

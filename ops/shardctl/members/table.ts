@@ -1,7 +1,7 @@
 // The output of `shardctl members`: each replica's state and each group's fault tolerance.
 
 import type { ConfigView } from '../../../server/client/clerk.ts'
-import { cutsText } from '../../../server/shardmaster/connectivity.ts'
+import { cutsText } from '../../../server/shardmaster/members/connectivity.ts'
 import { columns, type NodeView, slotOf } from '../../views/cluster-view.ts'
 import { leaderOf } from '../../views/model/leader.ts'
 import { strengthOf } from '../../views/model/strength.ts'

@@ -3,7 +3,7 @@
 import type { Command } from 'commander'
 import { type ConfigView, ShardglassError } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
-import { placesOf } from '../../../server/shardmaster/config.ts'
+import { placesOf } from '../../../server/shardmaster/config/config.ts'
 import {
   FIGURES,
   figureText,

@@ -3,7 +3,7 @@
 
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { exitCodeOfSignal, invocation } from '../../../server/process/invocation.ts'
-import { isRestoring } from '../../../server/shardmaster/restore.ts'
+import { isRestoring } from '../../../server/shardmaster/recovery/restore.ts'
 import { isNamedBy } from '../../backup/lineage.ts'
 import { clusterText } from '../../backup/origin.ts'
 import { RateLimit } from '../../backup/rate-limit.ts'

@@ -1,8 +1,8 @@
 // Whether a join, a leave or a move is safe, given which nodes respond. The shardmasters' plan
 // assumes that all do.
 
-import { parseBaseUrl } from '../../../server/shardmaster/base-url.ts'
-import { spareOf } from '../../../server/shardmaster/survival.ts'
+import { parseBaseUrl } from '../../../server/shardmaster/config/base-url.ts'
+import { spareOf } from '../../../server/shardmaster/members/survival.ts'
 import { plural } from '../format.ts'
 import type { HeldShard, NodeStatus } from '../node-status.ts'
 import { newestStatusOf } from './leader.ts'

@@ -1,7 +1,11 @@
 // Whether replicas may stop. The voters that stay must be ready, undrained and directly connected.
 
-import { connectedSpare, cutsAmong, cutsText } from '../../../server/shardmaster/connectivity.ts'
-import { spareOf } from '../../../server/shardmaster/survival.ts'
+import {
+  connectedSpare,
+  cutsAmong,
+  cutsText,
+} from '../../../server/shardmaster/members/connectivity.ts'
+import { spareOf } from '../../../server/shardmaster/members/survival.ts'
 import { cutsIn } from '../group-cuts.ts'
 import { Names } from '../names.ts'
 import { leaderOf, type Observed, respondingIn } from './leader.ts'

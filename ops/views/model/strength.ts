@@ -2,8 +2,12 @@
 // removal has no configured address, so it may be known only through its peers.
 
 import { ELECTION_TIMEOUT_MAX_MS } from '../../../server/base/limits.ts'
-import { type Cut, connectedSpare } from '../../../server/shardmaster/connectivity.ts'
-import { isVoting, type Survival, survivalOf } from '../../../server/shardmaster/survival.ts'
+import { type Cut, connectedSpare } from '../../../server/shardmaster/members/connectivity.ts'
+import {
+  isVoting,
+  type Survival,
+  survivalOf,
+} from '../../../server/shardmaster/members/survival.ts'
 import { confirmedCutsIn, cutsIn } from '../group-cuts.ts'
 import type { NodeStatus } from '../node-status.ts'
 import { leaderOf, newestStatusOf, type Observed, respondingIn } from './leader.ts'

@@ -2,7 +2,7 @@
 // lock's key, like the writes, so they never wait for a node of another group or for one that is
 // known to be unresponsive.
 
-import { shardOf } from '../../shardmaster/config.ts'
+import { shardOf } from '../../shardmaster/config/config.ts'
 import { type ListedKey, type ListSources, listKeys, queryOf } from '../bulk/list.ts'
 import { keyBytes } from '../calls/operation.ts'
 import type { CallOptions } from '../calls/retry.ts'

@@ -3,7 +3,7 @@
 // forward each request at extra cost. So a busy client stays with the source until it is
 // redirected. A wrong guess costs only one attempt.
 
-import { placesOf } from '../../shardmaster/config.ts'
+import { placesOf } from '../../shardmaster/config/config.ts'
 import type { ConfigView } from '../shardmaster/config-decode.ts'
 
 /**

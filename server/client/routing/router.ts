@@ -6,7 +6,7 @@ import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timer
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
-import { nodesOf, shardOf } from '../../shardmaster/config.ts'
+import { nodesOf, shardOf } from '../../shardmaster/config/config.ts'
 import { TIMER_MS_MAX } from '../calls/deadline-list.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
 import { RetryBudget } from '../calls/retry-budget.ts'

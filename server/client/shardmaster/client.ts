@@ -7,8 +7,8 @@ import { FLEET_HISTORY_DEFAULT } from '../../shardmaster/fleet/limits.ts'
 import { actionResult, fleetView } from '../../shardmaster/fleet/schema.ts'
 import type { ActionResult, FleetAction } from '../../shardmaster/fleet/step.ts'
 import { type FleetView, GROUP_IDS_HEADER } from '../../shardmaster/fleet/view.ts'
-import type { PendingHandoff } from '../../shardmaster/holdings.ts'
 import type { Change } from '../../shardmaster/operation.ts'
+import type { PendingHandoff } from '../../shardmaster/polls/holdings.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,

@@ -3,7 +3,8 @@
 import { DecodeError } from '../../base/bytes.ts'
 import { isRecord } from '../../base/json.ts'
 import type { Schema } from '../../base/schema.ts'
-import type { Config, ShardMove } from '../../shardmaster/config.ts'
+import { pinnedBalance } from '../../shardmaster/changes/pinned-balance.ts'
+import type { Config, ShardMove } from '../../shardmaster/config/config.ts'
 import {
   addresses,
   fromJson,
@@ -11,10 +12,9 @@ import {
   pendingHandoffs,
   placement,
   shardMoves,
-} from '../../shardmaster/config-schema.ts'
-import type { PendingHandoff } from '../../shardmaster/holdings.ts'
+} from '../../shardmaster/config/schema.ts'
 import type { Plan } from '../../shardmaster/operation.ts'
-import { pinnedBalance } from '../../shardmaster/pinned-balance.ts'
+import type { PendingHandoff } from '../../shardmaster/polls/holdings.ts'
 
 /** A numbered assignment of shards to groups. `cause` is the change that led to it, for display. */
 export type ConfigView = Placement & {

@@ -1,7 +1,7 @@
 // Tracks the shardmasters' addresses. They come from the client's options, from configurations,
 // and, if all shardmasters have moved unnoticed, from other nodes.
 
-import { nodesOf } from '../../shardmaster/config.ts'
+import { nodesOf } from '../../shardmaster/config/config.ts'
 import type { ConfigView } from './config-decode.ts'
 
 /**

@@ -1,10 +1,10 @@
 // `POST /v1/config/recover`. A group that finds its data missing, for example after its directories
-// were emptied, refuses to serve (shardmaster/empty-start.ts). With this route an operator lets it
+// were emptied, refuses to serve (shardmaster/recovery/empty-start.ts). With this route an operator lets it
 // continue with its current directories.
 
 import * as z from 'zod'
 import { GID_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'
-import type { RecoveryChange } from '../../shardmaster/recovery-change.ts'
+import type { RecoveryChange } from '../../shardmaster/recovery/change.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readJson } from '../gate/json.ts'

@@ -5,7 +5,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Backend } from '../../base/backend.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { BACKOFF_MS_MAX, HEARTBEAT_COMMENT_MS, STREAMS_MAX } from '../gate/bounds.ts'

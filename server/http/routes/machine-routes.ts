@@ -3,7 +3,7 @@
 
 import * as z from 'zod'
 import { DecodeError } from '../../base/bytes.ts'
-import { fromJson } from '../../shardmaster/config-schema.ts'
+import { fromJson } from '../../shardmaster/config/schema.ts'
 import {
   FLEET_HISTORY_DEFAULT,
   FLEET_HISTORY_MAX,

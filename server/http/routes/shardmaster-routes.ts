@@ -12,16 +12,16 @@ import {
 } from '../../base/limits.ts'
 import type { Numbering } from '../../client/calls/numbering.ts'
 import type { RequestId } from '../../replica/session.ts'
-import { parseBaseUrl } from '../../shardmaster/base-url.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import { pinnedBalance } from '../../shardmaster/changes/pinned-balance.ts'
+import { parseBaseUrl } from '../../shardmaster/config/base-url.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { GROUP_IDS_HEADER, withHighGroupsApart } from '../../shardmaster/fleet/view.ts'
 import type {
   AnyChange,
   ShardmasterReply,
   ShardmasterRequest,
 } from '../../shardmaster/operation.ts'
-import { pinnedBalance } from '../../shardmaster/pinned-balance.ts'
-import { BACKUP_ID, BACKUP_VERSION_MAX, RESTORE_STEPS } from '../../shardmaster/restore.ts'
+import { BACKUP_ID, BACKUP_VERSION_MAX, RESTORE_STEPS } from '../../shardmaster/recovery/restore.ts'
 import { processTls } from '../../tls/process-tls.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { type Grant, PEER_GRANT } from '../gate/auth.ts'

@@ -1,7 +1,7 @@
 // Tells which of the processes that have followed the cluster's tokens were since taken out of the
 // cluster. A change of the tokens does not wait for them.
 
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { urlAt } from '../../shardmaster/fleet/ports.ts'
 import type { MachineRecord, Registry } from '../../shardmaster/fleet/registry.ts'
 

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { type TokenEntry, withFileTokens } from '../../base/tokens.ts'
 import type { SyncPosition, SyncRequest } from '../../credentials/token-sync.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import type { TokenTable } from '../../shardmaster/tokens.ts'
 
 type Report = SyncRequest & { readonly receivedAt: number }

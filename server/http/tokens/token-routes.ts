@@ -16,7 +16,7 @@ import {
   SYNC_REQUEST,
   type SyncRequest,
 } from '../../credentials/token-sync.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { isFullAdmin, JOB_ROLES_REFUSAL, type TokenAction } from '../../shardmaster/tokens.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { hashToken, newToken } from '../gate/auth.ts'

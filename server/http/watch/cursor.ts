@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto'
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib'
 import { ByteReader, type ByteString, ByteWriter } from '../../base/bytes.ts'
 import { KEY_BYTES_MAX, WATCH_SHARDS_MAX } from '../../base/limits.ts'
-import type { ClusterIdentity } from '../../shardmaster/identity.ts'
+import type { ClusterIdentity } from '../../shardmaster/config/identity.ts'
 
 /** The history that versions belong to. Versions of different origins cannot be compared. */
 export type Origin = {

@@ -19,8 +19,8 @@ import type { Address } from '../../base/contract.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
-import { type Config, placesOf } from '../../shardmaster/config.ts'
-import type { ClusterIdentity } from '../../shardmaster/identity.ts'
+import { type Config, placesOf } from '../../shardmaster/config/config.ts'
+import type { ClusterIdentity } from '../../shardmaster/config/identity.ts'
 
 /** A header rather than a query parameter, which nodes of earlier releases would reject. */
 export const KNOWN_CONFIG_HEADER = 'shardglass-known-config'

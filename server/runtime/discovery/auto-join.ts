@@ -4,7 +4,7 @@
 
 import type { Log } from '../../process/log.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
-import { RESTORE_IN_PROGRESS } from '../../shardmaster/restore.ts'
+import { RESTORE_IN_PROGRESS } from '../../shardmaster/recovery/restore.ts'
 import type { ShardkvOptions } from '../options.ts'
 import { type Addresses, idsIn } from './addresses.ts'
 import type { ShardmasterTransport } from './shardmaster-calls.ts'

@@ -8,7 +8,7 @@ import { TlsError } from '../../client/connection/tls-error.ts'
 import { readProblem } from '../../client/problem.ts'
 import { decodeMembers, decodeOrNull } from '../../client/shardmaster/config-decode.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
-import { identitySchema } from '../../shardmaster/identity.ts'
+import { identitySchema } from '../../shardmaster/config/identity.ts'
 import { KNOWN_CONFIG_HEADER, type MemberAddresses } from './addresses.ts'
 
 export type Caller = { readonly cluster: string; readonly peerTokenFile: string }

@@ -6,7 +6,7 @@ import { isIPv6 } from 'node:net'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { readTextFile } from '../../process/text-file.ts'
-import { type Config, nodesOf } from '../../shardmaster/config.ts'
+import { type Config, nodesOf } from '../../shardmaster/config/config.ts'
 
 type Sources = {
   /** The items of `--join-hosts`. */

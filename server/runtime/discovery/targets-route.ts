@@ -5,7 +5,7 @@
 
 import type { ServiceUrls } from '../../credentials/services-file.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
-import { type Config, placesOf } from '../../shardmaster/config.ts'
+import { type Config, placesOf } from '../../shardmaster/config/config.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
 import { urlsOf } from '../../shardmaster/fleet/report.ts'
 import { idsIn } from './addresses.ts'

@@ -1,9 +1,9 @@
-// The log commands that adopt a configuration, whole or as a delta (shardmaster/config-delta.ts).
+// The log commands that adopt a configuration, whole or as a delta (shardmaster/config/delta.ts).
 
 import { assert } from '../../base/assert.ts'
 import type { Rules } from '../../base/rules.ts'
-import type { Config } from '../../shardmaster/config.ts'
-import { applyDelta, deltaOf, isBaseOf } from '../../shardmaster/config-delta.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
+import { applyDelta, deltaOf, isBaseOf } from '../../shardmaster/config/delta.ts'
 import type { Command } from '../wire/command.ts'
 
 type WholeAdoption = Extract<Command, { type: 'config' | 'configExcept' }>

@@ -1,5 +1,5 @@
 // Tracks whether the group's data is missing: the shardmasters have another incarnation of the
-// group on record (shardmaster/incarnations.ts). Only the leader polls them, so it notifies its
+// group on record (shardmaster/recovery/incarnations.ts). Only the leader polls them, so it notifies its
 // followers. Each replica must then fail its readiness check and name the cause to its clients.
 
 import type { MachineContext } from '../../base/machine.ts'

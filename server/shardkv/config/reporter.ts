@@ -5,7 +5,7 @@
 // be repaired.
 
 import type { MachineContext } from '../../base/machine.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import type { GroupReport, ReportedShard, Reservation } from '../../shardmaster/rebuild/messages.ts'
 import { isAwaited, isFrozenForHandoff, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'

@@ -2,7 +2,7 @@
 // configuration, or else from the number of shardmasters that the process was started with.
 
 import type { Address } from '../../base/contract.ts'
-import { idsOf } from '../../shardmaster/config.ts'
+import { idsOf } from '../../shardmaster/config/config.ts'
 import type { GroupState } from '../state.ts'
 
 export class ShardmasterRotation {

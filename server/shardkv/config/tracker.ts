@@ -8,10 +8,10 @@ import type { Sender } from '../../base/contract.ts'
 import { CONFIG_POLL_REPEAT_MS, CONFIG_POLL_TIMEOUT_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { Rules } from '../../base/rules.ts'
-import { withHolders } from '../../shardmaster/cancel.ts'
-import { isPresent } from '../../shardmaster/change.ts'
-import type { Config } from '../../shardmaster/config.ts'
-import { applyDeltas, canBeBase } from '../../shardmaster/config-delta.ts'
+import { withHolders } from '../../shardmaster/changes/cancel.ts'
+import { isPresent } from '../../shardmaster/changes/change.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
+import { applyDeltas, canBeBase } from '../../shardmaster/config/delta.ts'
 import { Cancellations } from '../handoff/cancellations.ts'
 import type { RateEstimator } from '../handoff/rate-estimator.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
@@ -66,7 +66,7 @@ export class ConfigTracker {
   private checkedAt = 0
 
   /**
-   * The shardmasters have another incarnation of this group on record: shardmaster/incarnations.ts.
+   * The shardmasters have another incarnation of this group on record: shardmaster/recovery/incarnations.ts.
    */
   isDataMissing = false
   /** A recovery has replaced this group's log by another. */
@@ -349,7 +349,7 @@ export function canAdopt(
   if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false
   if (state.isDiscardingRestore) return false
   if (next.cause.op === 'rebuild') return rules.rebuildsHistory && next.num > (config?.num ?? -1)
-  // The shardmasters choose a group's first configuration: shardmaster/history.ts and
+  // The shardmasters choose a group's first configuration: shardmaster/config/history.ts and
   // incarnations.ts.
   if (config === null) return next.num === 0 || rules.movesMany
   if (next.num !== config.num + 1) return false

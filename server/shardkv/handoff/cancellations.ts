@@ -1,13 +1,13 @@
 // Cancels moves, on the source's leader. The source first logs a `cancel` command, after which it
 // never hands the shard over in that move. It then reports the cancellation to the shardmasters
-// until a configuration records it (shardmaster/cancel.ts). The source acts on all known
+// until a configuration records it (shardmaster/changes/cancel.ts). The source acts on all known
 // configurations, adopted or not, because the move itself may block their adoption.
 
 import { CANCEL_SHARDS_MAX, CONFIG_POLL_REPEAT_MS, HANDOFF_STALL_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { type CancelledHandoff, selectionOf } from '../../shardmaster/cancel.ts'
-import { isPresent } from '../../shardmaster/change.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import { type CancelledHandoff, selectionOf } from '../../shardmaster/changes/cancel.ts'
+import { isPresent } from '../../shardmaster/changes/change.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
 import { isOutgoing, isSending, isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'

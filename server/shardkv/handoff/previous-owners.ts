@@ -3,7 +3,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { PREVIOUS_OWNERS_KEY } from '../keyspace.ts'
 
 export class PreviousOwners {

@@ -1,5 +1,5 @@
 // Estimates how fast this group hands off shards, so that the shardmasters can forecast how long a
-// rebalancing will take (shardmaster/forecast.ts). Copies are slower beside busy clients, so busy
+// rebalancing will take (shardmaster/changes/forecast.ts). Copies are slower beside busy clients, so busy
 // and idle rates are averaged separately. Until a shard has moved, the busy pause is derived from
 // the group's round-trip time for a slot.
 

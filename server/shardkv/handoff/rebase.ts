@@ -6,8 +6,8 @@
 
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import type { Config } from '../../shardmaster/config.ts'
-import { decodeConfig, encodeConfig } from '../../shardmaster/decode.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
+import { decodeConfig, encodeConfig } from '../../shardmaster/config/decode.ts'
 import type { Reservation } from '../../shardmaster/rebuild/messages.ts'
 import { ABSENT, isFrozenForHandoff, isSending, isWhole, type ShardState } from '../shard.ts'
 

@@ -2,8 +2,8 @@
 // so all its moves from the cancelled one up to that configuration are void. A group skips the void
 // moves that it has not begun, and undoes the others when it adopts that configuration.
 
-import { cancelledIn } from '../../shardmaster/cancel.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import { cancelledIn } from '../../shardmaster/changes/cancel.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { ABSENT, isAwaited, isOutgoing, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 

@@ -1,5 +1,5 @@
 // Measures the request rate of each shard, so that the shardmasters can balance load
-// (shardmaster/balance.ts). Every replica counts the requests that it applies or serves, but only
+// (shardmaster/changes/balance.ts). Every replica counts the requests that it applies or serves, but only
 // the leader's rates are reported. Also emits events for a sample of the keys, and for conflicts.
 
 import type { ByteString } from '../../base/bytes.ts'

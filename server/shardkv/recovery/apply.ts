@@ -5,7 +5,7 @@
 
 import { assert, isStrict, unreachable } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { ABSENT, isServed, isWhole, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ShardOutcome } from './event.ts'

@@ -4,7 +4,7 @@
 
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import type { Lock, LockTable } from '../atomic/lock-table.ts'
 import type { Task, TaskResult } from '../atomic/task.ts'
 import { isWhole } from '../shard.ts'

@@ -9,9 +9,9 @@
 
 import type { Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { cancelledIn } from '../../shardmaster/cancel.ts'
-import { gidsOf } from '../../shardmaster/change.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import { cancelledIn } from '../../shardmaster/changes/cancel.ts'
+import { gidsOf } from '../../shardmaster/changes/change.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
 import { isSending, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'

@@ -7,7 +7,7 @@
 // repeats its handoffs, and locator.ts ends those that cannot be repeated.
 
 import type { MachineContext } from '../../base/machine.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import { mayResume } from './apply.ts'

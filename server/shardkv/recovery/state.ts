@@ -3,7 +3,7 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 
 export type RecoveryState = {
-  /** The floor for key versions, which keeps lost writes' versions unused: shardmaster/epoch.ts. */
+  /** The floor for key versions, which keeps lost writes' versions unused: shardmaster/config/epoch.ts. */
   readonly epoch: number
   /** The configuration that decided this group's last recovery; 0 if there was none. */
   readonly config: number

@@ -3,7 +3,7 @@
 import type { ByteReader } from '../../base/bytes.ts'
 import { SHARDS_MAX } from '../../base/limits.ts'
 import { list, uint, union, variant } from '../../base/schema.ts'
-import { fromJson } from '../../shardmaster/config-schema.ts'
+import { fromJson } from '../../shardmaster/config/schema.ts'
 import { type Handoff, handoffs } from './messages.ts'
 
 export type RecoveryStep =

@@ -4,7 +4,7 @@
 import { assert } from '../../base/assert.ts'
 import { RULES } from '../../base/rules.ts'
 import type { RecoveryTicket } from '../../paxos/forced-recovery.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { encodeCommand } from '../wire/command.ts'
 
 export function ticketOf({ num, epoch = 0, cause }: Config): RecoveryTicket {

@@ -32,7 +32,7 @@ import {
 } from '../../base/schema.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../../replica/session-label.ts'
 import { client, label, leader, number, session } from '../../shardmaster/calls.ts'
-import { gid, servers } from '../../shardmaster/config-schema.ts'
+import { gid, servers } from '../../shardmaster/config/schema.ts'
 import { backupResult, backupStep } from '../backup/protocol.ts'
 import type { Folders } from '../kv/list-order.ts'
 import {

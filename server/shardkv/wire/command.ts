@@ -8,8 +8,8 @@
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { StoreEntry } from '../../base/store.ts'
-import type { Config } from '../../shardmaster/config.ts'
-import { decodeConfig, encodeConfig } from '../../shardmaster/decode.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
+import { decodeConfig, encodeConfig } from '../../shardmaster/config/decode.ts'
 import {
   type Finished,
   readFinished,

@@ -22,8 +22,8 @@ import {
 } from '../../base/schema.ts'
 import type { StoreEntry } from '../../base/store.ts'
 import { storeEntries, storeKey } from '../../paxos/message.ts'
-import type { Config } from '../../shardmaster/config.ts'
-import { cancelledHandoffs, config } from '../../shardmaster/config-schema.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
+import { cancelledHandoffs, config } from '../../shardmaster/config/schema.ts'
 
 /** How much of a shard a group holds; `keys` and `bytes` (keys and values) count data alone. */
 export type ShardSize = {
@@ -143,7 +143,7 @@ type Poll = {
   readonly at?: number
   /** The polling group, set when a shardmaster forwards the poll to its leader. */
   readonly gid?: number
-  /** The incarnation of the group's data: shardmaster/incarnations.ts. */
+  /** The incarnation of the group's data: shardmaster/recovery/incarnations.ts. */
   readonly life?: string
   /** The group may start empty even if another incarnation is on record. */
   readonly isNew?: boolean
@@ -158,7 +158,7 @@ type Poll = {
 type Configs = {
   readonly after: number
   readonly configs: readonly Config[]
-  /** Sent in place of `configs`, which is then empty: shardmaster/config-delta.ts. */
+  /** Sent in place of `configs`, which is then empty: shardmaster/config/delta.ts. */
   readonly deltas?: readonly Uint8Array[]
   readonly latest: number
   readonly data?: 'other' | 'lost'
@@ -212,7 +212,7 @@ export const SHARDKV_MESSAGES = {
    * The response to a poll: consecutive configurations from `after` + 1 on. `latest` is the newest
    * that the shardmaster has applied.
    *
-   * `data` is set if another incarnation of the group is on record (shardmaster/incarnations.ts).
+   * `data` is set if another incarnation of the group is on record (shardmaster/recovery/incarnations.ts).
    * `other`: the group gets no configurations. `lost`: the group starts with the first of
    * `configs`, without its earlier data.
    */

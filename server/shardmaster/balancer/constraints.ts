@@ -1,6 +1,6 @@
 // The conditions under which the balancer transfers shards between a pair of groups.
 
-import type { ShardSize } from '../sizes.ts'
+import type { ShardSize } from '../changes/sizes.ts'
 import { footprintOf, type Room } from './disks.ts'
 import { type Constraint, type Exchange, narrows, type Pair, type Scale } from './transfer.ts'
 

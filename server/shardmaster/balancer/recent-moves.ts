@@ -2,9 +2,9 @@
 // configurations, so a new leader knows them too.
 
 import type { StoreReader } from '../../base/store.ts'
-import type { Config } from '../config.ts'
+import type { Config } from '../config/config.ts'
+import type { ConfigHistory } from '../config/history.ts'
 import { CONTROLLER } from '../fleet/step.ts'
-import type { ConfigHistory } from '../history.ts'
 import { HOLD_MS_MAX } from './settings.ts'
 
 const REMEMBERED_MS = HOLD_MS_MAX

@@ -2,9 +2,9 @@
 // one. Each transfer narrows the gap between the two, so with steady weights the steps end.
 
 import { assert } from '../../base/assert.ts'
-import { sumByGroup } from '../balance.ts'
-import { gidsOf } from '../change.ts'
-import type { Config } from '../config.ts'
+import { sumByGroup } from '../changes/balance.ts'
+import { gidsOf } from '../changes/change.ts'
+import type { Config } from '../config/config.ts'
 
 /** A group is even within this fraction of its share. */
 const TOLERANCE = 0.15

@@ -2,7 +2,7 @@
 // skew lasts, or is one phase of a daily pattern. Only the leader has this history.
 
 import { HOUR, MINUTE } from '../../base/duration.ts'
-import type { ShardSize } from '../sizes.ts'
+import type { ShardSize } from '../changes/sizes.ts'
 
 export const EVIDENCE_HOURS = 24
 /** A sample stands for at most this long, so that time without reports is no evidence. */

@@ -11,7 +11,7 @@
 import type { Now } from '../../base/contract.ts'
 import { periodText } from '../../base/duration.ts'
 import type { Rules } from '../../base/rules.ts'
-import { parseBaseUrl } from '../base-url.ts'
+import { parseBaseUrl } from '../config/base-url.ts'
 import { predecessorsOf, relabel } from './admit.ts'
 import type { FleetCommand } from './command.ts'
 import { APPLICANT_SILENT_MS, APPLICANTS_MAX, NO_FLEET_YET } from './limits.ts'

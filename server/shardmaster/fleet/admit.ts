@@ -1,7 +1,7 @@
 // The record that a machine gets when it is admitted. admission.ts decides when that is.
 
 import type { Rules } from '../../base/rules.ts'
-import { placesOf } from '../config.ts'
+import { placesOf } from '../config/config.ts'
 import type { Application, FleetCommandOf } from './command.ts'
 import { type AssignedReplica, type MachineRecord, SERVICES } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'

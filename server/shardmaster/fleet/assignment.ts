@@ -1,7 +1,7 @@
 // The assignment in an agent's orders: its record, and the addresses that its processes need.
 
 import type { Rules } from '../../base/rules.ts'
-import { placesOf } from '../config.ts'
+import { placesOf } from '../config/config.ts'
 import { RETIRED_IDS_MAX } from './limits.ts'
 import { urlAt } from './ports.ts'
 import type { MachineRecord, Service } from './registry.ts'

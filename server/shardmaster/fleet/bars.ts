@@ -5,7 +5,7 @@
 // A name or a host that an active machine has is not barred: that machine may come back with a new
 // disk, and several machines may share a host.
 
-import { parseBaseUrl } from '../base-url.ts'
+import { parseBaseUrl } from '../config/base-url.ts'
 import { urlAt } from './ports.ts'
 import type { Bar, MachineRecord } from './registry.ts'
 

@@ -2,8 +2,8 @@
 // applying one checks it again against the replicated state alone.
 
 import { flag, list, nullable, object, optional, uint, union, variant } from '../../base/schema.ts'
-import { words } from '../config-schema.ts'
-import { type ClusterIdentity, identitySchema } from '../identity.ts'
+import { type ClusterIdentity, identitySchema } from '../config/identity.ts'
+import { words } from '../config/schema.ts'
 import type { MachineAddress } from './registry.ts'
 import type { MachineReport } from './report.ts'
 import {

@@ -5,7 +5,7 @@
 //       ── its group is at full strength ──▶ delete ── the agent reports it gone ──▶ forgotten
 
 import { assert } from '../../base/assert.ts'
-import { isDurableOnMajority } from '../member-changes.ts'
+import { isDurableOnMajority } from '../members/member-changes.ts'
 import { foundersOf } from './controller-groups.ts'
 import type { Round } from './controller-round.ts'
 import {

@@ -3,7 +3,7 @@
 // voter until then if it responds (paxos/promotion.ts).
 
 import { assert, isStrict } from '../../base/assert.ts'
-import { withReplica } from '../member-changes.ts'
+import { withReplica } from '../members/member-changes.ts'
 import type { Round } from './controller-round.ts'
 import type { Group, Machine, Seat } from './controller-survey.ts'
 import type { Need } from './placement.ts'

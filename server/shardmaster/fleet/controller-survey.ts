@@ -2,8 +2,8 @@
 // groups, from which the controller and the previews decide.
 
 import type { Now } from '../../base/contract.ts'
-import { parseBaseUrl } from '../base-url.ts'
-import { type Config, placesOf } from '../config.ts'
+import { parseBaseUrl } from '../config/base-url.ts'
+import { type Config, placesOf } from '../config/config.ts'
 import { findPortIndex, portOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineRecord, Registry, Service } from './registry.ts'
 import type { Contact, MachineReport, ReplicaObservation } from './report.ts'

@@ -15,7 +15,7 @@
 // each quorum. It never forces a recovery, and never moves a replica of a group that has no leader.
 
 import { assert } from '../../base/assert.ts'
-import { isRestoring } from '../restore.ts'
+import { isRestoring } from '../recovery/restore.ts'
 import { balance } from './controller-balance.ts'
 import { cleanUp } from './controller-cleanup.ts'
 import { follow, join } from './controller-groups.ts'

@@ -4,7 +4,7 @@
 import { REASON_LENGTH_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { Balancer } from '../balancer/balancer.ts'
-import { type Guards, identityToPropose, refusalOfChange } from '../change-gate.ts'
+import { type Guards, identityToPropose, refusalOfChange } from '../changes/gate.ts'
 import { encodeCommand } from '../command.ts'
 import type { ShardmasterReply } from '../operation.ts'
 import { stepSceneOf } from './apply.ts'

@@ -2,8 +2,8 @@
 // the controller never touches a group without a majority. The group then serves nothing until an
 // operator accepts the loss (../incarnations.ts). Directories that turn up are set aside and kept.
 
-import { placesOf } from '../config.ts'
-import { RETRY_HINT } from '../recovery-guard.ts'
+import { placesOf } from '../config/config.ts'
+import { RETRY_HINT } from '../recovery/guard.ts'
 import { heirsOf } from './controller-repair.ts'
 import {
   type ControllerInputs,

@@ -18,7 +18,7 @@ import {
   variant,
 } from '../../base/schema.ts'
 import { BALANCER_STATES, type BalancerView } from '../balancer/settings.ts'
-import { gid, servers, shardMoves, words } from '../config-schema.ts'
+import { gid, servers, shardMoves, words } from '../config/schema.ts'
 import {
   APPLICANTS_MAX,
   FLEET_HISTORY_MAX,

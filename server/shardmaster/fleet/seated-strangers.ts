@@ -4,8 +4,8 @@
 // A seat's URL gives its machine's base port if the group's port index is known, and the reverse.
 
 import type { Rules } from '../../base/rules.ts'
-import { parseBaseUrl } from '../base-url.ts'
-import { type Config, placesOf } from '../config.ts'
+import { parseBaseUrl } from '../config/base-url.ts'
+import { type Config, placesOf } from '../config/config.ts'
 import { GROUP_PORTS, portOf } from './ports.ts'
 import type { AssignedReplica, MachineRecord } from './registry.ts'
 import type { Scene } from './step-effects.ts'

@@ -20,9 +20,9 @@ import {
 } from '../../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../base/store.ts'
 import { BALANCER_OFF, type BalancerSettings, type OrderedDefrag } from '../balancer/settings.ts'
-import { parseBaseUrl } from '../base-url.ts'
-import type { Config } from '../config.ts'
-import { fromJson, words } from '../config-schema.ts'
+import { parseBaseUrl } from '../config/base-url.ts'
+import type { Config } from '../config/config.ts'
+import { fromJson, words } from '../config/schema.ts'
 import { barOn, withBars } from './bars.ts'
 import { urlAt } from './ports.ts'
 import {

@@ -3,9 +3,9 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { Rules } from '../../base/rules.ts'
-import { parseBaseUrl } from '../base-url.ts'
-import type { ChangeResult } from '../change.ts'
-import type { Config } from '../config.ts'
+import type { ChangeResult } from '../changes/change.ts'
+import { parseBaseUrl } from '../config/base-url.ts'
+import type { Config } from '../config/config.ts'
 import type { Change } from '../operation.ts'
 import { MACHINE_REPLICAS_MAX, NO_FREE_PORT, NO_HIGH_GIDS_YET } from './limits.ts'
 import { findPortIndex, freePortIndex, GROUP_PORTS, runningAt, urlAt } from './ports.ts'

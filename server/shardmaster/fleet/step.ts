@@ -1,7 +1,7 @@
 // The steps by which the controller and operators change the fleet. Each is a command in the
 // shardmasters' log, and leaves a history entry. Machines are named by id.
 
-import type { ShardMove } from '../config.ts'
+import type { ShardMove } from '../config/config.ts'
 import type { Service } from './registry.ts'
 
 /** The actor of the controller's steps and configurations. */

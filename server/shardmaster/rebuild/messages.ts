@@ -14,8 +14,8 @@ import {
   text,
   uint,
 } from '../../base/schema.ts'
-import type { Config } from '../config.ts'
-import { addresses, config, gid, words } from '../config-schema.ts'
+import type { Config } from '../config/config.ts'
+import { addresses, config, gid, words } from '../config/schema.ts'
 
 /** The configuration number that the shardmasters of incarnation `by` are about to use. */
 export type Reservation = { readonly num: number; readonly by: string }

@@ -1,8 +1,8 @@
 // Infers from the groups' reports where each shard's data is. A wrong result only costs an extra
 // move, because groups trust their own records (shardkv/handoff/rebase.ts).
 
-import { gidsOf } from '../change.ts'
-import type { Config } from '../config.ts'
+import { gidsOf } from '../changes/change.ts'
+import type { Config } from '../config/config.ts'
 import type { GroupReport, ReportedShard } from './messages.ts'
 
 export type Reports = ReadonlyMap<number, GroupReport>

@@ -2,11 +2,11 @@
 // reports, and the configurations with which the history then continues.
 
 import { RULES } from '../../base/rules.ts'
-import { gidsOf } from '../change.ts'
-import type { Config, ShardMove } from '../config.ts'
-import { UNKNOWN_INCARNATION } from '../incarnations.ts'
-import { countShards } from '../rebalance.ts'
-import { seatsAfter } from '../seats.ts'
+import { gidsOf } from '../changes/change.ts'
+import { countShards } from '../changes/rebalance.ts'
+import type { Config, ShardMove } from '../config/config.ts'
+import { seatsAfter } from '../config/seats.ts'
+import { UNKNOWN_INCARNATION } from '../recovery/incarnations.ts'
 import type { GroupReport, PlannedGroup, RebuildPlan } from './messages.ts'
 import { hasData, type Placement, type Reports } from './placement.ts'
 

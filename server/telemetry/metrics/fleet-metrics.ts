@@ -1,6 +1,6 @@
 // The sources of the metrics on machines and the controller, read from the leader's fleet view.
 
-import type { Config } from '../../shardmaster/config.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
 import type { Obstacle } from '../../shardmaster/fleet/report.ts'
 import { PURPOSES } from '../../shardmaster/fleet/step.ts'

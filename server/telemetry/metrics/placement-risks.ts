@@ -1,10 +1,10 @@
 // Finds the lasting risks in where a cluster with agents has its replicas. Previews warn of them, but
 // a repair or an ignored warning brings them about all the same.
 
-import { type Config, placesOf } from '../../shardmaster/config.ts'
+import { type Config, placesOf } from '../../shardmaster/config/config.ts'
 import { groupBy } from '../../shardmaster/fleet/controller-survey.ts'
 import type { MachineRecord } from '../../shardmaster/fleet/registry.ts'
-import { criticalZones, spareOf } from '../../shardmaster/survival.ts'
+import { criticalZones, spareOf } from '../../shardmaster/members/survival.ts'
 import type { PLACEMENT_RISKS } from './families-fleet.ts'
 import type { Sample } from './metric-sources.ts'
 

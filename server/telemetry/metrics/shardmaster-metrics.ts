@@ -2,11 +2,11 @@
 // machines.
 
 import type { BalancerView } from '../../shardmaster/balancer/settings.ts'
-import type { Config } from '../../shardmaster/config.ts'
+import { countShards } from '../../shardmaster/changes/rebalance.ts'
+import type { Config } from '../../shardmaster/config/config.ts'
 import type { FleetView } from '../../shardmaster/fleet/view.ts'
 import type { BackupJob, LastBackup } from '../../shardmaster/last-backup.ts'
-import { countShards } from '../../shardmaster/rebalance.ts'
-import { isRestoring } from '../../shardmaster/restore.ts'
+import { isRestoring } from '../../shardmaster/recovery/restore.ts'
 import { balancerSources } from './balancer-metrics.ts'
 import { fleetSources } from './fleet-metrics.ts'
 import { MEMBER_SERIES_MAX, OWNER_SERIES_MAX } from './metric-family.ts'

@@ -2,7 +2,7 @@
 // it. The trace id is computed from the configuration's number, so no context has to be propagated.
 
 import type { ShardkvEvent } from '../../shardkv/event.ts'
-import type { Cause } from '../../shardmaster/config.ts'
+import type { Cause } from '../../shardmaster/config/config.ts'
 import type { ShardmasterEvent } from '../../shardmaster/event.ts'
 import { ATTR, configTraceId, EVENT, SPAN, spanIdOf, type TraceIds } from '../otlp/span-model.ts'
 import type { HeldSpans } from './held-spans.ts'

@@ -3,7 +3,7 @@
 
 import * as assert from 'uvu/assert'
 import { DEFAULT_SETTINGS, type Settings } from '../../../server/paxos/settings.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type { Change, ShardmasterReply } from '../../../server/shardmaster/operation.ts'
 import { checkHistory } from '../../lab/history/checker.ts'
 import type { Action, Operation, Outcome } from '../../lab/history/history.ts'

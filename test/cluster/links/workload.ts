@@ -9,7 +9,7 @@ import { ClusterClock } from '../../../ops/backup/cluster-clock.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { TOKEN, until } from '../../support/cluster/cluster.ts'
 
 export const SHARDS = 3

@@ -4,7 +4,7 @@
 import { renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
 

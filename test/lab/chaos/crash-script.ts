@@ -20,7 +20,7 @@ import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { monotonicMicros } from '../../../server/process/clock.ts'
 import { createReplica, type GroupReplica } from '../../../server/replica/replica.ts'
 import { readApplied } from '../../../server/replica/store-meta.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import { createShardmasterMachine } from '../../../server/shardmaster/machine.ts'
 import type {
   Change,

@@ -3,7 +3,7 @@
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { Connections } from '../../../server/client/connection/connections.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { type ClusterNode, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { damage } from '../../support/storage/damage.ts'
 import { pause } from '../chaos/command.ts'

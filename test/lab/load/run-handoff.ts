@@ -6,7 +6,7 @@
 import { columns } from '../../../ops/views/cluster-view.ts'
 import { CONFIG_POLL_MS } from '../../../server/base/limits.ts'
 import type { ShardmasterClient } from '../../../server/client/clerk.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import type { Change, Plan } from '../../../server/shardmaster/operation.ts'
 import { costOf } from '../../support/cluster/process-cost.ts'
 import { inTransit } from '../../support/cluster/settled.ts'

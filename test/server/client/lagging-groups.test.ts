@@ -7,7 +7,7 @@ import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
 

@@ -9,7 +9,7 @@ import { keyBytes } from '../../../server/client/calls/operation.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { newEntryKey, queuePrefix } from '../../../server/client/locks/keys.ts'
 import { takeLock } from '../../../server/client/locks/lock.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { until } from '../../support/until.ts'
 

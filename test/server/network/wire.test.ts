@@ -327,7 +327,7 @@ test('no message outgrows what the first release takes', async () => {
     'paxos/message.ts',
     'replica/message.ts',
     'shardkv/wire/message.ts',
-    'shardmaster/config-schema.ts',
+    'shardmaster/config/schema.ts',
     'shardkv/wire/calls.ts',
     'shardmaster/calls.ts',
   ]

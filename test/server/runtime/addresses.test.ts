@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
 import { fetchMembers } from '../../../server/runtime/discovery/fetch-members.ts'
-import { initialConfig } from '../../../server/shardmaster/config.ts'
+import { initialConfig } from '../../../server/shardmaster/config/config.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
 
 const test = suite('replica addresses')

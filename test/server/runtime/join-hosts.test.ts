@@ -5,7 +5,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { isAllowedHost } from '../../../server/http/routes/shardmaster-routes.ts'
 import { followHosts } from '../../../server/runtime/discovery/join-hosts.ts'
-import { initialConfig } from '../../../server/shardmaster/config.ts'
+import { initialConfig } from '../../../server/shardmaster/config/config.ts'
 
 const test = suite('hosts of new replicas')
 const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))

@@ -1,7 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LeaderPlacement } from '../../../server/runtime/leader-placement.ts'
-import { preferredLeaders } from '../../../server/shardmaster/preferred-leaders.ts'
+import { preferredLeaders } from '../../../server/shardmaster/config/preferred-leaders.ts'
 
 const test = suite('leader placement')
 const on = (hosts: string) =>

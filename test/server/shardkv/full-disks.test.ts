@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
-import { applyChange, recordCancelled } from '../../../server/shardmaster/change.ts'
+import { applyChange, recordCancelled } from '../../../server/shardmaster/changes/change.ts'
 import { ledGroup } from '../../support/core/directed-group.ts'
 import { DirectedShards } from '../../support/core/directed-shards.ts'
 

@@ -5,8 +5,12 @@ import * as assert from 'uvu/assert'
 import { RULES, type Rules } from '../../../server/base/rules.ts'
 import { canAdopt } from '../../../server/shardkv/config/tracker.ts'
 import { GroupState } from '../../../server/shardkv/state.ts'
-import { type Cause, type Config, initialConfig } from '../../../server/shardmaster/config.ts'
-import { ConfigHistory } from '../../../server/shardmaster/history.ts'
+import {
+  type Cause,
+  type Config,
+  initialConfig,
+} from '../../../server/shardmaster/config/config.ts'
+import { ConfigHistory } from '../../../server/shardmaster/config/history.ts'
 import { TinyStore } from '../../support/storage/tiny-store.ts'
 
 const test = suite('a gid that is used again')

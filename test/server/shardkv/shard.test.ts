@@ -12,7 +12,7 @@ import {
   PHASES,
   type ShardState,
 } from '../../../server/shardkv/shard.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
 import * as fc from '../../support/property.ts'
 
 /** Plain objects, as the code makes them. */

@@ -9,7 +9,7 @@ import {
   initialConfig,
   nodesOf,
   placesOf,
-} from '../../../server/shardmaster/config.ts'
+} from '../../../server/shardmaster/config/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import { after, refusal } from '../../support/core/changes.ts'
 

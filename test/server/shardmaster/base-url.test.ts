@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parseBaseUrl } from '../../../server/shardmaster/base-url.ts'
+import { parseBaseUrl } from '../../../server/shardmaster/config/base-url.ts'
 
 const test = suite('base URL')
 

@@ -1,12 +1,16 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES, type Rules } from '../../../server/base/rules.ts'
-import { applyChange, type ChangeInputs, gidsOf } from '../../../server/shardmaster/change.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
-import { decodeConfig, encodeConfig } from '../../../server/shardmaster/decode.ts'
+import {
+  applyChange,
+  type ChangeInputs,
+  gidsOf,
+} from '../../../server/shardmaster/changes/change.ts'
+import { planChange } from '../../../server/shardmaster/changes/plan.ts'
+import { countMoves, countShards } from '../../../server/shardmaster/changes/rebalance.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
+import { decodeConfig, encodeConfig } from '../../../server/shardmaster/config/decode.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
-import { planChange } from '../../../server/shardmaster/plan.ts'
-import { countMoves, countShards } from '../../../server/shardmaster/rebalance.ts'
 import * as fc from '../../support/property.ts'
 
 const test = suite('change')

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { forecastOf } from '../../../server/shardmaster/forecast.ts'
-import type { Pace } from '../../../server/shardmaster/sizes.ts'
+import { forecastOf } from '../../../server/shardmaster/changes/forecast.ts'
+import type { Pace } from '../../../server/shardmaster/changes/sizes.ts'
 
 const test = suite('forecasts')
 const IDLE = { bytesPerSecond: 100, pauseMicros: 0 }

@@ -5,7 +5,7 @@ import { ByteReader } from '../../../server/base/bytes.ts'
 import type { Address, Event, Message, Send } from '../../../server/base/contract.ts'
 import type { MachineContext, RulesView, Taken } from '../../../server/base/machine.ts'
 import { Pacer } from '../../../server/base/pacer.ts'
-import type { Config, Partitioner } from '../../../server/shardmaster/config.ts'
+import type { Config, Partitioner } from '../../../server/shardmaster/config/config.ts'
 import {
   createShardmasterMachine,
   type ShardmasterMachine,

@@ -1,8 +1,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { initialConfig } from '../../../server/shardmaster/config.ts'
-import { encodeConfig } from '../../../server/shardmaster/decode.ts'
-import { ConfigHistory } from '../../../server/shardmaster/history.ts'
+import { initialConfig } from '../../../server/shardmaster/config/config.ts'
+import { encodeConfig } from '../../../server/shardmaster/config/decode.ts'
+import { ConfigHistory } from '../../../server/shardmaster/config/history.ts'
 import { MemoryStore } from '../../../server/storage/memory.ts'
 
 const test = suite('configuration history')

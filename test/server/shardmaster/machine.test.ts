@@ -3,9 +3,9 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import { countMoves, countShards } from '../../../server/shardmaster/changes/rebalance.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type { Change, ShardmasterRequest } from '../../../server/shardmaster/operation.ts'
-import { countMoves, countShards } from '../../../server/shardmaster/rebalance.ts'
 import { Random } from '../../support/random.ts'
 import { Group } from './group.ts'
 

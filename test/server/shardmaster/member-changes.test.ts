@@ -6,7 +6,7 @@ import {
   editMembers,
   isDurableOnMajority,
   problemOfMembers,
-} from '../../../server/shardmaster/member-changes.ts'
+} from '../../../server/shardmaster/members/member-changes.ts'
 
 const test = suite('changes of members')
 const [A, B, C] = ['a', 'b', 'c'].map(host => `http://${host}:1`)

@@ -1,9 +1,9 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
+import { planChange } from '../../../server/shardmaster/changes/plan.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
-import { planChange } from '../../../server/shardmaster/plan.ts'
 
 const test = suite('plan')
 

@@ -1,6 +1,10 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { countMoves, countShards, rebalance } from '../../../server/shardmaster/rebalance.ts'
+import {
+  countMoves,
+  countShards,
+  rebalance,
+} from '../../../server/shardmaster/changes/rebalance.ts'
 import { benchmark } from '../../support/benchmark.ts'
 import * as fc from '../../support/property.ts'
 import { sized } from '../../support/size.ts'

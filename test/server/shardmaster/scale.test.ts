@@ -9,9 +9,9 @@ import {
   HISTORY_BYTES_MAX,
   SHARDS_MAX,
 } from '../../../server/base/limits.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
-import { encodeConfig } from '../../../server/shardmaster/decode.ts'
-import { countMoves, rebalance } from '../../../server/shardmaster/rebalance.ts'
+import { countMoves, rebalance } from '../../../server/shardmaster/changes/rebalance.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
+import { encodeConfig } from '../../../server/shardmaster/config/decode.ts'
 import { benchmark } from '../../support/benchmark.ts'
 import { Group } from './group.ts'
 

@@ -3,8 +3,8 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
-import { initialConfig } from '../../../server/shardmaster/config.ts'
-import { decodeConfig, encodeConfig } from '../../../server/shardmaster/decode.ts'
+import { initialConfig } from '../../../server/shardmaster/config/config.ts'
+import { decodeConfig, encodeConfig } from '../../../server/shardmaster/config/decode.ts'
 import * as changes from '../../support/core/changes.ts'
 import { VirtualCluster } from '../../support/core/virtual-cluster.ts'
 

@@ -2,7 +2,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { previewSteps, survivalOf, survivalText } from '../../../server/shardmaster/survival.ts'
+import {
+  previewSteps,
+  survivalOf,
+  survivalText,
+} from '../../../server/shardmaster/members/survival.ts'
 
 const test = suite('what a group survives')
 

@@ -8,7 +8,7 @@ import {
   decodeResult,
   encodeResult,
 } from '../../../server/shardkv/backup/protocol.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import { type BackupRead, Replay } from '../../lab/history/backups.ts'
 import type { AsyncWorld } from '../async-world.ts'
 import type { Cluster } from '../cluster.ts'

@@ -4,7 +4,7 @@
 import { CaptureError } from '../../../ops/backup/capture/port.ts'
 import { prefixRange } from '../../../server/base/store.ts'
 import { dataKey, decodeVersioned } from '../../../server/shardkv/keyspace.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type { Cluster } from '../cluster.ts'
 import type { Site } from '../operator/site.ts'
 import { Terminal } from '../operator/terminal.ts'

@@ -3,7 +3,7 @@
 
 import { isSupersededBy, rootLogId } from '../../../server/paxos/forced-recovery.ts'
 import type { Membership } from '../../../server/paxos/message.ts'
-import { placesOf } from '../../../server/shardmaster/config.ts'
+import { placesOf } from '../../../server/shardmaster/config/config.ts'
 import { Violation } from '../world.ts'
 import type { Replica } from './replica.ts'
 import type { Site } from './site.ts'

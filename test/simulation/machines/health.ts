@@ -1,7 +1,7 @@
 // Finds why a cluster of machines is not as the controller should leave it, judged from inside machines and replicas.
 
 import { wasRecovered } from '../../../server/paxos/forced-recovery.ts'
-import { gidsOf } from '../../../server/shardmaster/change.ts'
+import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import type { Machine } from './machine.ts'
 import type { Site } from './site.ts'

@@ -3,7 +3,7 @@
 import type { Event, Message } from '../../../server/base/contract.ts'
 import { newMembersIn } from '../../../server/paxos/batch.ts'
 import type { Member, Membership } from '../../../server/paxos/message.ts'
-import { type Config, placesOf } from '../../../server/shardmaster/config.ts'
+import { type Config, placesOf } from '../../../server/shardmaster/config/config.ts'
 import { CALM } from '../network.ts'
 import { Violation } from '../world.ts'
 import { SECOND } from './options.ts'

@@ -1,8 +1,8 @@
 // What an operator does to a cluster of machines on an ordinary day, beside its faults. A command may be refused, or
 // end with an unknown outcome.
 
-import { gidsOf } from '../../../server/shardmaster/change.ts'
-import { editMembers, type MemberEdit } from '../../../server/shardmaster/member-changes.ts'
+import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
+import { editMembers, type MemberEdit } from '../../../server/shardmaster/members/member-changes.ts'
 import { Random } from '../../support/random.ts'
 import type { Faults } from './faults.ts'
 import { presentGids } from './health.ts'

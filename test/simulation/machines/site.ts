@@ -1,7 +1,7 @@
 // The machines of a simulated cluster, and the network between them.
 
 import type { Message } from '../../../server/base/contract.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import type { MachineReport, Orders } from '../../../server/shardmaster/fleet/report.ts'

@@ -2,7 +2,7 @@
 // same shards again, so that groups cannot adopt the later configurations.
 
 import type { Message } from '../../../server/base/contract.ts'
-import { gidsOf } from '../../../server/shardmaster/change.ts'
+import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
 import { Random } from '../../support/random.ts'
 import type { Site } from './site.ts'
 import type { Terminal } from './terminal.ts'

@@ -2,8 +2,8 @@
 
 import { decisionRange, dueRange, lockRange } from '../../../server/shardkv/keyspace.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
-import { gidsOf } from '../../../server/shardmaster/change.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import { hasTypo } from './runbook.ts'
 import type { Site } from './site.ts'
 

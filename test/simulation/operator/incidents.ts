@@ -1,7 +1,7 @@
 // What goes wrong: the operator's mistakes, and losses beyond what a group tolerates.
 
-import { gidsOf } from '../../../server/shardmaster/change.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import { Random } from '../../support/random.ts'
 import type { AnyNode } from '../node.ts'
 import { Violation } from '../world.ts'

@@ -2,8 +2,8 @@
 // runbook. In the end the cluster must be healthy, and complete a join, a move and a leave.
 
 import { RULES } from '../../../server/base/rules.ts'
-import { gidsOf } from '../../../server/shardmaster/change.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
+import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import { Random } from '../../support/random.ts'
 import { followThroughDisasters } from '../backup/through-disasters.ts'

@@ -2,8 +2,8 @@
 
 import { lostIn } from '../../../ops/recovery/group-recovery.ts'
 import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
-import { gidsOf } from '../../../server/shardmaster/change.ts'
-import { type Config, placesOf } from '../../../server/shardmaster/config.ts'
+import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
+import { type Config, placesOf } from '../../../server/shardmaster/config/config.ts'
 import { Random } from '../../support/random.ts'
 import type { Recoveries } from './recoveries.ts'
 import type { Site } from './site.ts'

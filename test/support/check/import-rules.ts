@@ -22,9 +22,7 @@ const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
 const NODE_FILES = ['ops/start-shardkv.ts', 'ops/start-shardmaster.ts', ...LOCAL_DEFAULTS]
 
 /** The checks on a change of replicas, which the shardmasters and the dashboard's preview share. */
-const MEMBERSHIP = ['survival', 'connectivity', 'member-changes', 'undo-replace'].map(
-  name => `server/shardmaster/${name}.ts`,
-)
+const MEMBERSHIP = 'server/shardmaster/members/'
 
 /** What every part may stand on. */
 const GROUND = ['server/base/', 'server/replica/']
@@ -52,7 +50,7 @@ const ARROWS: readonly (readonly [string, readonly string[]])[] = [
   ['docs/examples/', ['docs/examples/']],
   [
     'dashboard/',
-    ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND, ...MEMBERSHIP],
+    ['dashboard/', 'ops/', 'server/client/', ...SERVED, ...PROCESS, ...GROUND, MEMBERSHIP],
   ],
   ['test/', ['test/', 'docs/examples/', 'dashboard/', 'ops/', 'server/']],
 ]

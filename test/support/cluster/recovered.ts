@@ -3,7 +3,7 @@
 
 import * as assert from 'uvu/assert'
 import type { ConfigView } from '../../../server/client/clerk.ts'
-import { placesOf, shardOf } from '../../../server/shardmaster/config.ts'
+import { placesOf, shardOf } from '../../../server/shardmaster/config/config.ts'
 import { type TestCluster, TOKEN, until } from './cluster.ts'
 import { settled } from './settled.ts'
 

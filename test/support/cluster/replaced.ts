@@ -1,6 +1,6 @@
 // Replaces a machine that is gone for good, along with its disk and its address.
 
-import { placesOf } from '../../../server/shardmaster/config.ts'
+import { placesOf } from '../../../server/shardmaster/config/config.ts'
 import { type TestCluster, until } from './cluster.ts'
 
 /** On a machine that has much else to do. */

@@ -2,9 +2,9 @@
 
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
-import { applyChange, type ChangeInputs } from '../../../server/shardmaster/change.ts'
-import type { Config } from '../../../server/shardmaster/config.ts'
-import { decodeConfig, encodeConfig } from '../../../server/shardmaster/decode.ts'
+import { applyChange, type ChangeInputs } from '../../../server/shardmaster/changes/change.ts'
+import type { Config } from '../../../server/shardmaster/config/config.ts'
+import { decodeConfig, encodeConfig } from '../../../server/shardmaster/config/decode.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 
 export const FACTS: ChangeInputs = {

@@ -23,8 +23,8 @@ import { ShardkvMachine } from '../../../server/shardkv/machine.ts'
 import { DEFAULT_SHARDKV_SETTINGS } from '../../../server/shardkv/settings.ts'
 import { type Command, encodeCommand } from '../../../server/shardkv/wire/command.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
-import type { CancelReport } from '../../../server/shardmaster/cancel.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
+import type { CancelReport } from '../../../server/shardmaster/changes/cancel.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
 import { MemoryStore } from '../../../server/storage/memory.ts'
 
 export type Passing = { readonly from: Sender; readonly to: Address; readonly message: Message }

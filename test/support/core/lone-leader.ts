@@ -11,7 +11,7 @@ import { createShardkvMachine, type ShardkvMachine } from '../../../server/shard
 import { DEFAULT_SHARDKV_SETTINGS, type ShardkvSettings } from '../../../server/shardkv/settings.ts'
 import { decodeCommand } from '../../../server/shardkv/wire/command.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
 import { TinyStore } from '../storage/tiny-store.ts'
 import { fixedRules } from './fixed-rules.ts'
 

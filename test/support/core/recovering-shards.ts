@@ -5,7 +5,7 @@ import { RULES } from '../../../server/base/rules.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { ShardkvMachine } from '../../../server/shardkv/machine.ts'
 import { ticketOf } from '../../../server/shardkv/recovery/ticket.ts'
-import { applyRecovery } from '../../../server/shardmaster/recovery.ts'
+import { applyRecovery } from '../../../server/shardmaster/recovery/recovery.ts'
 import { MemoryStore } from '../../../server/storage/memory.ts'
 import { DirectedShards, KEYS } from './directed-shards.ts'
 

@@ -11,7 +11,7 @@ import { createReplica, type GroupReplica } from '../../../server/replica/replic
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
 import { ShardkvMachine } from '../../../server/shardkv/machine.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
 import { EventQueue } from '../../simulation/event-queue.ts'
 import { storeAt } from './directed-shards.ts'
 

@@ -23,7 +23,7 @@ import {
   type RunReply,
   type ShardkvReply,
 } from '../../../server/shardkv/wire/reply.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 
 type Held = { readonly value: Uint8Array; readonly version: number; readonly ttlMs?: number }
 

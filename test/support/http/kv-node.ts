@@ -6,7 +6,7 @@ import { type AppOptions, createShardkvApp, type HttpApp } from '../../../server
 import { createAuth, hashToken } from '../../../server/http/gate/auth.ts'
 import { createGateway, keyLocation } from '../../../server/http/routes/kv-replies.ts'
 import { type HttpServer, startHttpServer } from '../../../server/http/server.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { KvBackend, Peers } from './kv-backend.ts'
 import { ask } from './web-exchange.ts'
 

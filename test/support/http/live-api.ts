@@ -2,7 +2,7 @@
 
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { shardOf } from '../../../server/shardmaster/config.ts'
+import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { until } from '../until.ts'
 import { ApiContract } from './api-contract.ts'
 

@@ -3,7 +3,7 @@
 import type { Message } from '../../../server/base/contract.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
-import { type Config, initialConfig } from '../../../server/shardmaster/config.ts'
+import { type Config, initialConfig } from '../../../server/shardmaster/config/config.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../../server/shardmaster/operation.ts'
 
 const BALLOT = { round: 12, replica: 2, incarnation: '0123456789abcdef' }

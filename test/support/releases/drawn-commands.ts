@@ -7,7 +7,7 @@ import type { Condition, NumberedWrite, Write } from '../../../server/shardkv/kv
 import { probe, writeEntry } from '../../../server/shardkv/restore/batch.ts'
 import { encodeCommand } from '../../../server/shardkv/wire/command.ts'
 import { encodeCommand as encodeMastersCommand } from '../../../server/shardmaster/command.ts'
-import { type Config, shardOf } from '../../../server/shardmaster/config.ts'
+import { type Config, shardOf } from '../../../server/shardmaster/config/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import type { Random } from '../random.ts'
 import { drawFleetCommand } from './drawn-fleet.ts'

@@ -1,7 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { KeyLocations } from '../../../../server/http/routes/kv-replies.ts'
-import { type Config, initialConfig, shardOf } from '../../../../server/shardmaster/config.ts'
+import {
+  type Config,
+  initialConfig,
+  shardOf,
+} from '../../../../server/shardmaster/config/config.ts'
 
 const test = suite('locations of keys')
 

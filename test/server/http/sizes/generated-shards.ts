@@ -5,7 +5,7 @@ import type { StoreRange } from '../../../../server/base/store.ts'
 import type { SizesSource } from '../../../../server/http/sizes/sampler.ts'
 import { dataKey, shardOfStoreKey } from '../../../../server/shardkv/keyspace.ts'
 import { type SizesQuery, sizesIn } from '../../../../server/shardkv/kv/list-sizes.ts'
-import { type Partitioner, shardOf } from '../../../../server/shardmaster/config.ts'
+import { type Partitioner, shardOf } from '../../../../server/shardmaster/config/config.ts'
 
 /** `#` in the pattern is the key's number. Series are given in key order, and must not interleave. */
 export type Series = readonly [

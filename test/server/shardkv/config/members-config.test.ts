@@ -6,7 +6,7 @@ import { RULES } from '../../../../server/base/rules.ts'
 import { KeyLocations } from '../../../../server/http/routes/kv-replies.ts'
 import { Addresses } from '../../../../server/runtime/discovery/addresses.ts'
 import { encodeCommand } from '../../../../server/shardkv/wire/command.ts'
-import { deltaBetween } from '../../../../server/shardmaster/config-delta.ts'
+import { deltaBetween } from '../../../../server/shardmaster/config/delta.ts'
 import { config, LoneLeader } from '../../../support/core/lone-leader.ts'
 
 const test = suite('the members configuration')

@@ -1,9 +1,9 @@
-// A group whose disks were all emptied, as its leader sees it: shardmaster/incarnations.ts has the other side.
+// A group whose disks were all emptied, as its leader sees it: shardmaster/recovery/incarnations.ts has the other side.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../../server/base/rules.ts'
-import { type Config, initialConfig } from '../../../../server/shardmaster/config.ts'
+import { type Config, initialConfig } from '../../../../server/shardmaster/config/config.ts'
 import { LoneLeader } from '../../../support/core/lone-leader.ts'
 
 const test = suite('lost data')

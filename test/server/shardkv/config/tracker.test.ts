@@ -16,7 +16,7 @@ import { RateEstimator } from '../../../../server/shardkv/handoff/rate-estimator
 import { Loads } from '../../../../server/shardkv/load/loads.ts'
 import { GroupState } from '../../../../server/shardkv/state.ts'
 import type { ShardkvReply } from '../../../../server/shardkv/wire/reply.ts'
-import { type Config, initialConfig } from '../../../../server/shardmaster/config.ts'
+import { type Config, initialConfig } from '../../../../server/shardmaster/config/config.ts'
 import { fixedRules } from '../../../support/core/fixed-rules.ts'
 import { TinyStore } from '../../../support/storage/tiny-store.ts'
 

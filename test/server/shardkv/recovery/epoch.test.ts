@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { nextEpoch } from '../../../../server/shardmaster/epoch.ts'
+import { nextEpoch } from '../../../../server/shardmaster/config/epoch.ts'
 import { DirectedShards } from '../../../support/core/directed-shards.ts'
 
 const test = suite('epoch')

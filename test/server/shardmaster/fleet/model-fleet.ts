@@ -1,7 +1,7 @@
 // A fleet without Paxos, for the controller's tests. A group with a majority promotes its learners
 // and removes its former voters within a second, unless a test holds it back.
 
-import { initialConfig } from '../../../../server/shardmaster/config.ts'
+import { initialConfig } from '../../../../server/shardmaster/config/config.ts'
 import { Controller } from '../../../../server/shardmaster/fleet/controller.ts'
 import { urlAt } from '../../../../server/shardmaster/fleet/ports.ts'
 
