@@ -8,12 +8,12 @@ import { add, refresh, remove, replace } from './deploy/commands.ts'
 import { convert } from './deploy/convert.ts'
 import { evict } from './deploy/evict.ts'
 import { init } from './deploy/init.ts'
-import { exportLines } from './deploy/machine-env.ts'
 import { rebuildAdmin } from './deploy/rebuild-admin.ts'
 import { refound } from './deploy/refound.ts'
 import { renew } from './deploy/renew.ts'
 import { run } from './deploy/run.ts'
 import { secret } from './deploy/served/secret.ts'
+import { exportLines } from './provision/machine-env.ts'
 
 const COMMANDS = new Map(
   Object.entries({

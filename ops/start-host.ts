@@ -1,5 +1,5 @@
 // A process that holds several of a machine's shardkv replicas. Only the machine's agent starts it,
-// in the machine's folder, and sends it a plan (host/protocol.ts).
+// in the machine's folder, and sends it a plan (agent/host-protocol.ts).
 
 import { once } from 'node:events'
 import { parseFlags } from '../server/process/flags.ts'
@@ -10,8 +10,8 @@ import { urlAt } from '../server/shardmaster/fleet/ports.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { TLS_FLAGS } from '../server/tls/tls-flags.ts'
 import { FILES, readMachineFile } from './agent/folder.ts'
+import { HOST_PROTOCOL, type HostMessage, type HostOrder } from './agent/host-protocol.ts'
 import { MachineApi } from './host/api-start.ts'
-import { HOST_PROTOCOL, type HostMessage, type HostOrder } from './host/protocol.ts'
 import { ReplicaHost } from './host/replica-host.ts'
 
 /** With the replicas' own time to stop, this stays below the 5 s after which the agent kills. */

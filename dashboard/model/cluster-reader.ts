@@ -3,7 +3,7 @@
 // marked with an error, and keeps its last status together with that status's age.
 
 import { EventEmitter } from 'node:events'
-import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/health/scrape.ts'
+import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/alerts/scrape.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { leaversIn } from '../../ops/views/model/pending-removals.ts'
 import { hostnameOf, Names } from '../../ops/views/names.ts'

@@ -1,8 +1,8 @@
 // Scrapes the metrics of the cluster's processes, evaluates the alert rules of ops/health/, and
 // keeps the verdict: the overall status with its findings.
 
-import type { TopClient } from '../../ops/health/client-findings.ts'
-import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
+import type { TopClient } from '../../ops/alerts/findings/client-findings.ts'
+import { unknown, type Verdict, verdictOf } from '../../ops/alerts/findings/verdict.ts'
 import {
   archiveTargets,
   roleOf,
@@ -10,8 +10,8 @@ import {
   type ScrapeResult,
   serviceTarget,
   type Target,
-} from '../../ops/health/scrape.ts'
-import { unknown, type Verdict, verdictOf } from '../../ops/health/verdict.ts'
+} from '../../ops/alerts/scrape.ts'
+import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
 import { withWaiting } from '../../ops/health/waiting.ts'
 import type { WaitingMachine } from '../../ops/views/reach/waiting-machines.ts'
 import { hostOf, seconds } from '../views/format.ts'

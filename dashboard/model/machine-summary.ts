@@ -1,6 +1,6 @@
 // Each machine with its replicas and its state in a few words. Without agents, a machine is a host.
 
-import type { Finding } from '../../ops/health/verdict.ts'
+import type { Finding } from '../../ops/alerts/findings/verdict.ts'
 import { stateText } from '../../ops/views/machine-text.ts'
 import { isSilent, type MachineView } from '../../server/client/shardmaster/fleet.ts'
 import type { ClusterReader } from './cluster-reader.ts'

@@ -1,7 +1,7 @@
 // Derives the chart series (requests, latency, Paxos instances) from scrapes of the nodes'
 // `/metrics`. Keeps one point per group and scrape in memory, for 15 minutes.
 
-import { machineOf, type Scraped } from '../../ops/health/scrape.ts'
+import { machineOf, type Scraped } from '../../ops/alerts/scrape.ts'
 import type { EndingClass } from '../../ops/views/clients.ts'
 import { leadersIn } from '../../ops/views/model/leader.ts'
 import { GAP_MS } from '../views/svg.ts'

@@ -1,8 +1,14 @@
 // The audit's results: violations with their evidence, what was checked, and what was not seen.
 
-import type { AuditReport, Violation } from '../../ops/audit/report.ts'
-import { isOpen } from '../../ops/audit/violations.ts'
-import { checkCells, slotsText, summaryOf, unseenText, WORDING } from '../../ops/audit/wording.ts'
+import type { AuditReport, Violation } from '../../ops/archive/audit/report.ts'
+import { isOpen } from '../../ops/archive/audit/violations.ts'
+import {
+  checkCells,
+  slotsText,
+  summaryOf,
+  unseenText,
+  WORDING,
+} from '../../ops/archive/audit/wording.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'

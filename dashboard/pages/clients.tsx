@@ -1,7 +1,7 @@
 // The clients of the cluster by the name of their token: load, refusals, watches and locks. With
 // `?token=NAME`, the details of one client.
 
-import type { Finding } from '../../ops/health/verdict.ts'
+import type { Finding } from '../../ops/alerts/findings/verdict.ts'
 import {
   causeText,
   loadText,

@@ -1,6 +1,6 @@
 // The page of one group: its replicas, shards, recent instances and events.
 
-import type { Finding } from '../../ops/health/verdict.ts'
+import type { Finding } from '../../ops/alerts/findings/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { replicaNames } from '../../ops/views/replica-names.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'

@@ -1,6 +1,6 @@
 // The groups with their nodes, worst first, and the measurements that findings are based on.
 
-import type { Finding } from '../../ops/health/verdict.ts'
+import type { Finding } from '../../ops/alerts/findings/verdict.ts'
 import { type GroupView, groupName, groupsOf } from '../model/groups.ts'
 import { type RankedNode, rankNodes } from '../model/node-ranking.ts'
 import { type NodeRow, nodeRows } from '../model/node-rows.ts'

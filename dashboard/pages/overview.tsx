@@ -1,8 +1,8 @@
 // The overview answers "are clients well?": the verdict, the clients' traffic, and then the machines
 // and groups that serve it.
 
-import type { TopClient } from '../../ops/health/client-findings.ts'
-import type { Verdict } from '../../ops/health/verdict.ts'
+import type { TopClient } from '../../ops/alerts/findings/client-findings.ts'
+import type { Verdict } from '../../ops/alerts/findings/verdict.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { ClusterReader, ClusterView } from '../model/cluster-reader.ts'

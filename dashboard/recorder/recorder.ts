@@ -1,7 +1,7 @@
 // Records the cluster's history (timeline events and metric samples) after every poll, whether or
 // not anybody is logged in. A standby only stores what it copies (standby/failover.ts).
 
-import type { Finding } from '../../ops/health/verdict.ts'
+import type { Finding } from '../../ops/alerts/findings/verdict.ts'
 import { heavyClient } from '../../ops/views/client-text.ts'
 import { lastBackupOf } from '../../ops/views/last-backup.ts'
 import type { Log } from '../../server/process/log.ts'

@@ -1,7 +1,7 @@
 // Shows the result of the health check: each root cause with what to do about it and a collapsed
 // list of its symptoms, then the notes.
 
-import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/health/verdict.ts'
+import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/alerts/findings/verdict.ts'
 import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'

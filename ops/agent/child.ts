@@ -4,8 +4,8 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { describe, EXIT } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
-import type { HostMessage, HostOrder } from '../host/protocol.ts'
 import { type Exit, Exits, obstacleIn } from './exits.ts'
+import type { HostMessage, HostOrder } from './host-protocol.ts'
 
 export type ChildOptions = {
   readonly name: string

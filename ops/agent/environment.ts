@@ -2,9 +2,9 @@
 
 import { join } from 'node:path'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
-import type { MachineEnv } from '../deploy/machine-env.ts'
 import { readEnvFile } from '../local/env-file.ts'
 import { flagOf, PROCESS_VARIABLES } from '../local/variables.ts'
+import type { MachineEnv } from '../provision/machine-env.ts'
 import { FILES, type MachineFile } from './folder.ts'
 import { HOSTS_VARIABLE } from './host-count.ts'
 import { argumentsOf, replicaProgram, serviceProgram } from './programs.ts'

@@ -1,9 +1,9 @@
 // The agent's end of one host process: sends it the plan, and waits for its reports.
 
 import type { Log } from '../../server/process/log.ts'
-import { HOST_PROTOCOL, type HostMessage, type HostOrder, type HostPlan } from '../host/protocol.ts'
 import type { Child, ChildOptions } from './child.ts'
 import type { Exit } from './exits.ts'
+import { HOST_PROTOCOL, type HostMessage, type HostOrder, type HostPlan } from './host-protocol.ts'
 
 export type HostHandlers = Required<Pick<ChildOptions, 'onMessage' | 'onExit'>>
 

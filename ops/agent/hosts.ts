@@ -4,11 +4,11 @@
 import type { Log } from '../../server/process/log.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
 import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
-import type { HostMessage, HostPlan } from '../host/protocol.ts'
 import type { Child } from './child.ts'
 import { replicaName } from './directories.ts'
 import { type Exit, Exits } from './exits.ts'
 import { type HostHandlers, HostLink } from './host-link.ts'
+import type { HostMessage, HostPlan } from './host-protocol.ts'
 import { argumentsOf, replicaProgram, type Surroundings } from './programs.ts'
 import { type RunningReplica, SILENT_MS } from './running-replica.ts'
 

@@ -3,9 +3,9 @@
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import type { Route } from '../../server/http/route.ts'
 import { apiRoutes, healthRoutes } from '../../server/http/routes/status-routes.ts'
-import { auditRoutes } from '../audit/routes.ts'
 import { archiveSchemas } from './archive-docs.ts'
 import { type ArchiveRoutesOptions, archiveRoutes } from './archive-routes.ts'
+import { auditRoutes } from './audit/routes.ts'
 import { copyRoutes } from './copies/routes.ts'
 import { historyRoutes } from './history/history-routes.ts'
 

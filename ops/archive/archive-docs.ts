@@ -4,8 +4,8 @@ import * as z from 'zod'
 import type { OperationDoc } from '../../server/http/route.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { AUDIT_STAMP_HEADER } from '../../server/telemetry/otlp/span-model.ts'
-import { auditReport, violation } from '../audit/report.ts'
 import { LIMIT_MAX } from './archive-query.ts'
+import { auditReport, violation } from './audit/report.ts'
 import { TIME_FORMS } from './times.ts'
 
 const SCHEMAS = {

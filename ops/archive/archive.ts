@@ -4,7 +4,7 @@
 import type { Worker } from 'node:worker_threads'
 import type { Log } from '../../server/process/log.ts'
 import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
-import { AuditService } from '../audit/service.ts'
+import { AuditService } from './audit/service.ts'
 import { Feed } from './copies/feed.ts'
 import type { FeedPage } from './copies/page.ts'
 import { NO_HISTORY } from './history/history-store.ts'

@@ -7,8 +7,8 @@ import { Connections } from '../../server/client/connection/connections.ts'
 import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { readProblem } from '../../server/client/problem.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
-import { type AuditReport, auditReport, type Violation, violation } from '../audit/report.ts'
-import { identityOf } from '../audit/violations.ts'
+import { type AuditReport, auditReport, type Violation, violation } from './audit/report.ts'
+import { identityOf } from './audit/violations.ts'
 import type { CircuitBreaker } from './circuit-breaker.ts'
 import {
   mergeAudits,

@@ -2,7 +2,7 @@
 // only handles HTTP, so neither a large batch nor a long search delays other requests.
 
 import { Worker } from 'node:worker_threads'
-import type { Evidence } from '../audit/evidence.ts'
+import type { Evidence } from './audit/evidence.ts'
 import type { FeedCursor, FeedPage } from './copies/page.ts'
 import type { HistoryUsage } from './history/history-store.ts'
 import type { HistoryQuery } from './history/lookup.ts'

@@ -10,7 +10,7 @@ import {
   type OtlpSpan,
   type Received,
 } from '../../server/telemetry/otlp/otlp-span.ts'
-import { evidenceIn } from '../audit/evidence.ts'
+import { evidenceIn } from './audit/evidence.ts'
 import type { FeedPage } from './copies/page.ts'
 import { HistoryStore } from './history/history-store.ts'
 import { decodeJsonSpans } from './otlp-json.ts'

@@ -15,8 +15,8 @@ import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { WRITES_PATH } from '../../server/telemetry/history/write-batch.ts'
 import { readCertificates, toPem } from '../../server/tls/certificates.ts'
+import { type Machine, portIndexesOn } from '../provision/plan.ts'
 import type { DeploymentFolder } from './folder.ts'
-import { type Machine, portIndexesOn } from './plan.ts'
 
 /** An admin token, and the trusted CAs in PEM format. `relays` lead to agents behind one address. */
 export type Access = { readonly token: string; readonly ca: string; readonly relays?: Relays }

@@ -8,7 +8,7 @@ import { readSecret } from '../../server/credentials/secrets.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
 import { issuersOf, readCertificates, toPem } from '../../server/tls/certificates.ts'
-import { createCa, type Issued } from './x509.ts'
+import { createCa, type Issued } from '../provision/x509.ts'
 
 const NEXT_KEY = 'next-ca.key'
 

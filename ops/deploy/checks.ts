@@ -1,8 +1,8 @@
 // What `add` and `replace` refuse, in deployments with and without agents.
 
 import { Refusal } from '../../server/process/lifecycle.ts'
+import { type Machine, machinesOf, type Plan, REPLICAS_MAX } from '../provision/plan.ts'
 import type { DeploymentFolder } from './folder.ts'
-import { type Machine, machinesOf, type Plan, REPLICAS_MAX } from './plan.ts'
 
 /** Returns a group's number of replicas; 0 if there is no such group. */
 export type GroupSize = (gid: number) => number

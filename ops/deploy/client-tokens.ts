@@ -11,9 +11,9 @@ import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { FILES } from '../agent/folder.ts'
 import { FILE_TOKENS_PATH, type FileTokens } from '../agent/token-files.ts'
+import type { Machine, Plan } from '../provision/plan.ts'
 import { adminAccess, callAgent, onEvery, RELOAD_WAIT_MS, untilToken } from './agents.ts'
 import { type DeploymentFolder, TOKENS } from './folder.ts'
-import type { Machine, Plan } from './plan.ts'
 
 /** Allows for an election, since the evicted machine may have led the shardmasters. */
 export const PATIENT = { timeoutMs: 60_000 }

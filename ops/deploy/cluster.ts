@@ -5,9 +5,6 @@ import { connect } from 'node:net'
 import { ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
-import { adminAccess } from './agents.ts'
-import type { DeploymentFolder } from './folder.ts'
-import { firstStartIn } from './machine-files.ts'
 import {
   endpointUrls,
   groupUrls,
@@ -15,7 +12,10 @@ import {
   type ManagedPlan,
   type Plan,
   withFleet,
-} from './plan.ts'
+} from '../provision/plan.ts'
+import { adminAccess } from './agents.ts'
+import type { DeploymentFolder } from './folder.ts'
+import { firstStartIn } from './machine-files.ts'
 
 /** Base URLs by gid and replica id. Gid 0 is the shardmasters, and '' an unused id. */
 export type Members = Readonly<Record<string, readonly string[]>>

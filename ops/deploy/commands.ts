@@ -12,6 +12,18 @@ import {
   MACHINE_SILENT_MS,
   type MachineView,
 } from '../../server/shardmaster/fleet/view.ts'
+import {
+  ADD_FLAGS,
+  type AddOptions,
+  type HostInZone,
+  REFRESH_FLAGS,
+  REMOVE_FLAGS,
+  REPLACE_FLAGS,
+  type ReplaceOptions,
+} from '../provision/deploy-flags.ts'
+import { dealReplicas, foundingWarnings, nextGids } from '../provision/founding.ts'
+import { quoted } from '../provision/machine-env.ts'
+import { gidsOf, groupUrls, type Machine, type ManagedPlan, machineOf } from '../provision/plan.ts'
 import { checkGrowth, checkMajorities, type GroupSize, refuseKnown } from './checks.ts'
 import {
   askCluster,
@@ -21,17 +33,7 @@ import {
   stateOf,
   withCluster,
 } from './cluster.ts'
-import {
-  ADD_FLAGS,
-  type AddOptions,
-  type HostInZone,
-  REFRESH_FLAGS,
-  REMOVE_FLAGS,
-  REPLACE_FLAGS,
-  type ReplaceOptions,
-} from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
-import { dealReplicas, foundingWarnings, nextGids } from './founding.ts'
 import {
   addReplicaLines,
   changeLines,
@@ -40,9 +42,7 @@ import {
   shardctl,
   startLines,
 } from './instructions.ts'
-import { quoted } from './machine-env.ts'
 import { firstStartIn, urlsOf } from './machine-files.ts'
-import { gidsOf, groupUrls, type Machine, type ManagedPlan, machineOf } from './plan.ts'
 import { addUnmanaged, removeUnmanaged, replaceUnmanaged } from './unmanaged/commands.ts'
 
 type KnownState = ClusterState | LastKnownState

@@ -13,6 +13,9 @@ import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { readCertificates } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
+import { EVICT_FLAGS } from '../provision/deploy-flags.ts'
+import { quoted } from '../provision/machine-env.ts'
+import { type Machine, type ManagedPlan, urlOn } from '../provision/plan.ts'
 import { adminAccess, callAgent, onEvery } from './agents.ts'
 import {
   addNextCa,
@@ -24,13 +27,10 @@ import {
 } from './authority.ts'
 import { checkKept, doomedNames, PATIENT, replaceOwnTokens, revokeOthers } from './client-tokens.ts'
 import { type ClusterState, startedIn, stateOf, withCluster } from './cluster.ts'
-import { EVICT_FLAGS } from './deploy-flags.ts'
 import { endEviction, readEviction, refuseDuringEviction, writeEviction } from './eviction-file.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl, unstartedLines } from './instructions.ts'
-import { quoted } from './machine-env.ts'
 import { checkAgents, isPeerTokenPending, replacePeerToken } from './peer-token.ts'
-import { type Machine, type ManagedPlan, urlOn } from './plan.ts'
 import { sendTlsFiles } from './tls-delivery.ts'
 
 type Scope = {

@@ -3,10 +3,17 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { isManaged } from '../agent/folder.ts'
+import { quoted } from '../provision/machine-env.ts'
+import {
+  type Machine,
+  machineOf,
+  machinesOf,
+  type Plan,
+  replicaOn,
+  urlOn,
+} from '../provision/plan.ts'
 import type { Members } from './cluster.ts'
 import { BACKUP_TOKEN_FILE, type DeploymentFolder } from './folder.ts'
-import { quoted } from './machine-env.ts'
-import { type Machine, machineOf, machinesOf, type Plan, replicaOn, urlOn } from './plan.ts'
 
 export type Lines = readonly string[]
 

@@ -8,13 +8,19 @@ import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { withReplica } from '../../server/shardmaster/members/member-changes.ts'
 import { REFOUNDING_PATH, REFOUNDING_STATE, type RefoundingState } from '../agent/refounding.ts'
 import { joinPlaces, machineName } from '../agent/served/own-address.ts'
+import { REFOUND_FLAGS } from '../provision/deploy-flags.ts'
+import {
+  groupUrls,
+  type Machine,
+  type ManagedPlan,
+  machineOf,
+  REPLICAS_MAX,
+} from '../provision/plan.ts'
 import { poll } from '../recovery/group-recovery.ts'
 import { type Access, adminAccess, callAgent, readAccess } from './agents.ts'
 import { withClient } from './cluster.ts'
-import { REFOUND_FLAGS } from './deploy-flags.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl } from './instructions.ts'
-import { groupUrls, type Machine, type ManagedPlan, machineOf, REPLICAS_MAX } from './plan.ts'
 
 /** A machine whose agent responds. */
 export type Reached = RefoundingState & { readonly machine: Machine }

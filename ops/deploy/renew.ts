@@ -8,6 +8,8 @@ import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { issuersOf } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
+import { RENEW_FLAGS } from '../provision/deploy-flags.ts'
+import { type Machine, machinesOf, type Plan } from '../provision/plan.ts'
 import { plural } from '../views/format.ts'
 import { type Access, adminAccess, callAgent, servedAt } from './agents.ts'
 import {
@@ -25,12 +27,10 @@ import {
   type LastKnownState,
   startedIn,
 } from './cluster.ts'
-import { RENEW_FLAGS } from './deploy-flags.ts'
 import { refuseDuringEviction } from './eviction-file.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, unstartedLines } from './instructions.ts'
 import { replacePeerToken } from './peer-token.ts'
-import { type Machine, machinesOf, type Plan } from './plan.ts'
 import { sendTlsFiles } from './tls-delivery.ts'
 
 const AFTER_RENEWAL = {

@@ -13,7 +13,7 @@ import { TlsContext } from '../../server/tls/tls-context.ts'
 import { isManaged } from '../agent/folder.ts'
 import { checkAddress, printWait, runAgent } from '../agent/start.ts'
 import { ROOT, startForeman, stopOnSignal } from '../local/foreman.ts'
-import { readMachineEnv } from './machine-env.ts'
+import { readMachineEnv } from '../provision/machine-env.ts'
 
 const PROCFILE_LINE = /^(?:$|#|[\w-]+:\s*\S)/
 

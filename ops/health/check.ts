@@ -1,15 +1,22 @@
 // Checks a cluster's health by scraping its processes directly, without dashboard or Prometheus.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isNode, newestTargets, urlOfTarget } from '../observe/target-file.ts'
+import { unknown, type Verdict, verdictOf } from '../alerts/findings/verdict.ts'
+import {
+  archiveTargets,
+  hasExpired,
+  roleOf,
+  scrape,
+  selecting,
+  type Target,
+} from '../alerts/scrape.ts'
+import { isNode, newestTargets, urlOfTarget } from '../membership/target-file.ts'
 import { Names } from '../views/names.ts'
 import { type Observer, outOfReach } from '../views/reach/out-of-reach.ts'
 import { registeredMachines } from '../views/reach/registered-machines.ts'
 import { waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
 import { HealthMonitor } from './monitor.ts'
 import { verdictOnEntry, withDoubt, withoutUnreached } from './reach.ts'
-import { archiveTargets, hasExpired, roleOf, scrape, selecting, type Target } from './scrape.ts'
-import { unknown, type Verdict, verdictOf } from './verdict.ts'
 import { verdictOnWaiting, withWaiting } from './waiting.ts'
 
 export type HealthCheckOptions = Observer & {

@@ -5,11 +5,11 @@
 // probation. During probation it must hold between every two scrapes, so that one slow request in
 // the first second does not count for minutes.
 
-import type { Alert } from '../observe/alert.ts'
-import { ALERTS } from '../observe/alert-rules.ts'
-import { RECORDINGS } from '../observe/recording-rules.ts'
-import { Engine, type Query, type Snapshot } from './promql/engine.ts'
-import { type Series, signatureOf } from './promql/series.ts'
+import type { Alert } from '../alerts/alert.ts'
+import { ALERTS } from '../alerts/alert-rules.ts'
+import { RECORDINGS } from '../alerts/recording-rules.ts'
+import { Engine, type Query, type Snapshot } from '../promql/engine.ts'
+import { type Series, signatureOf } from '../promql/series.ts'
 
 const PROBATION_MS = 10_000
 const RECENT_MS = 60_000

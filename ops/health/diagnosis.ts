@@ -1,14 +1,14 @@
 // Turns the conditions (alert rules that currently match; see conditions.ts) into findings: ranked
 // causes, each with its symptoms.
 
-import { anchorOf } from '../observe/alert.ts'
-import { CAUSES, ERRORS, type Inhibition } from '../observe/inhibitions.ts'
+import { anchorOf } from '../alerts/alert.ts'
+import { Evidence, type Observation } from '../alerts/findings/evidence.ts'
+import { hostingMachineOf } from '../alerts/findings/hosts.ts'
+import { type Finding, type Impact, type Level, worstOf } from '../alerts/findings/verdict.ts'
+import { CAUSES, ERRORS, type Inhibition } from '../alerts/inhibitions.ts'
+import { groupBy } from '../promql/series.ts'
 import type { Condition } from './conditions.ts'
-import { Evidence, type Observation } from './evidence.ts'
-import { hostingMachineOf } from './hosts.ts'
-import { groupBy } from './promql/series.ts'
 import { byRank, type Rank, rankOf, worstImpact } from './ranking.ts'
-import { type Finding, type Impact, type Level, worstOf } from './verdict.ts'
 
 export type Diagnosis = {
   readonly findings: readonly Finding[]

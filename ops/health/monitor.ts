@@ -1,24 +1,24 @@
 // Turns successive scrapes into a health verdict. It does no I/O, and never reports as good what it
 // could not check.
 
-import { NODE_FIGURES } from '../observe/node-figures.ts'
-import { plural } from '../views/format.ts'
-import { Names } from '../views/names.ts'
 import {
   namingFailingClient,
   namingTopClient,
   type TopClient,
   topClients,
   withTopClient,
-} from './client-findings.ts'
+} from '../alerts/findings/client-findings.ts'
+import { DETAIL_QUERIES, type Observation } from '../alerts/findings/evidence.ts'
+import { firstGroupAdvice } from '../alerts/findings/explanations.ts'
+import { type Finding, unknown, type Verdict, verdictOf } from '../alerts/findings/verdict.ts'
+import { NODE_FIGURES } from '../alerts/node-figures.ts'
+import { hasExpired, machineOf, roleOf, type Scraped } from '../alerts/scrape.ts'
+import { SnapshotReader } from '../alerts/snapshot-reader.ts'
+import type { Series, Vector } from '../promql/series.ts'
+import { plural } from '../views/format.ts'
+import { Names } from '../views/names.ts'
 import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
-import { DETAIL_QUERIES, type Observation } from './evidence.ts'
-import { firstGroupAdvice } from './explanations.ts'
-import type { Series, Vector } from './promql/series.ts'
-import { hasExpired, machineOf, roleOf, type Scraped } from './scrape.ts'
-import { SnapshotReader } from './snapshot-reader.ts'
-import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
 
 export type NodeFigures = Partial<Record<keyof typeof NODE_FIGURES, Series>>
 

@@ -1,8 +1,8 @@
 // The order of findings: by what clients feel, then by level, then by the alert's kind. Ties keep
 // the order in which the alerts are declared.
 
-import { type Alert, KINDS } from '../observe/alert.ts'
-import { IMPACTS, type Impact, type Level } from './verdict.ts'
+import { type Alert, KINDS } from '../alerts/alert.ts'
+import { IMPACTS, type Impact, type Level } from '../alerts/findings/verdict.ts'
 
 export type Rank = { readonly impact: Impact; readonly level: Level; readonly kind: Alert['kind'] }
 

@@ -4,9 +4,9 @@
 import { callNode } from '../../server/client/connection/call-node.ts'
 import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { readProblem } from '../../server/client/problem.ts'
+import { type Finding, unknown, type Verdict, verdictOf } from '../alerts/findings/verdict.ts'
+import { SCRAPE_TIMEOUT_MS, type Target } from '../alerts/scrape.ts'
 import { REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
-import { SCRAPE_TIMEOUT_MS, type Target } from './scrape.ts'
-import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
 
 const CONDITION = 'OutOfReach'
 

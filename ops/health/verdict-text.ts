@@ -1,7 +1,7 @@
 // Formats a health verdict for a terminal.
 
 import { escaped } from '../../server/process/log.ts'
-import { type Finding, LEVEL_WORDS, type Verdict } from './verdict.ts'
+import { type Finding, LEVEL_WORDS, type Verdict } from '../alerts/findings/verdict.ts'
 
 /** More findings would push the first one off the screen. */
 const LISTED_MAX = 10

@@ -1,9 +1,9 @@
 // Corrects a verdict for served machines that run with an empty volume. The alert rules take them
 // for dead ones, and would advise to start them or to keep them switched off.
 
+import { unreachableText } from '../alerts/findings/machines.ts'
+import { type Finding, unknown, type Verdict, verdictOf } from '../alerts/findings/verdict.ts'
 import { type WaitingMachine, waitingAdvice, waitingText } from '../views/reach/waiting-machines.ts'
-import { unreachableText } from './machines.ts'
-import { type Finding, unknown, type Verdict, verdictOf } from './verdict.ts'
 
 const CONDITION = 'EmptyVolume'
 

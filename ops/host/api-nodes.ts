@@ -6,7 +6,7 @@ import { jsonOf } from '../../server/client/connection/call-node.ts'
 import { decodeOrNull } from '../../server/client/shardmaster/config-decode.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
-import { urlOfTarget } from '../observe/target-file.ts'
+import { urlOfTarget } from '../membership/target-file.ts'
 
 export type OwnNodesOptions = {
   /** The addresses from the host's plan, which need no lookup and so no shardmaster. */

@@ -9,11 +9,11 @@ import type { NodeRun } from '../../server/runtime/node-run.ts'
 import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import { processTls } from '../../server/tls/process-tls.ts'
 import { FILES } from '../agent/folder.ts'
+import type { HostPlan } from '../agent/host-protocol.ts'
 import { listenAddress } from '../agent/programs.ts'
 import { ApiPort } from './api-port.ts'
 import { apiReplicasOf } from './api-replicas.ts'
 import { type ApiTargets, apiTargetsOf } from './api-targets.ts'
-import type { HostPlan } from './protocol.ts'
 
 export class MachineApi {
   private readonly open: (plan: HostPlan) => ApiPort

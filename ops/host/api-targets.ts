@@ -2,7 +2,7 @@
 
 import { GROUP_PORTS, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { replicaName } from '../agent/directories.ts'
-import type { HostPlan } from './protocol.ts'
+import type { HostPlan } from '../agent/host-protocol.ts'
 
 /** Base URLs by the kind of path, best first. */
 export type ApiTargets = Readonly<

@@ -3,7 +3,7 @@
 import { describe } from '../../server/process/lifecycle.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
 import { obstacleIn } from '../agent/exits.ts'
-import type { HostedPlan, HostMessage, HostOrder } from './protocol.ts'
+import type { HostedPlan, HostMessage, HostOrder } from '../agent/host-protocol.ts'
 import { ReplicaSlot } from './replica-slot.ts'
 
 export class ReplicaHost {

@@ -9,10 +9,10 @@ import type { NodeRun } from '../../server/runtime/node-run.ts'
 import { nameOf, shardkvOptions } from '../../server/runtime/options.ts'
 import { type ShardkvNode, startShardkv } from '../../server/runtime/shardkv-node.ts'
 import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
+import type { HostedPlan, HostedReport } from '../agent/host-protocol.ts'
 import { missesPeer } from '../agent/programs.ts'
 import { replicaProblem } from '../agent/readiness/decision.ts'
 import { apiReplicasOf } from './api-replicas.ts'
-import type { HostedPlan, HostedReport } from './protocol.ts'
 
 /** Starts the replica on construction. */
 export class ReplicaSlot {

@@ -1,15 +1,15 @@
 // All files generated from this folder. They are committed, so that Grafana and Prometheus can use
 // them directly; a test regenerates and compares them.
 
+import { ALERT_GROUPS } from '../alerts/alert-rules.ts'
+import { RECORDING_GROUPS } from '../alerts/recording-rules.ts'
 import { localCluster } from '../local/defaults.ts'
-import { ALERT_GROUPS } from './alert-rules.ts'
 import { alertmanagerConfig } from './alertmanager-config.ts'
 import { BOARDS } from './boards/all.ts'
 import { dashboardOf } from './dashboard.ts'
 import { DASHBOARD_URL } from './dashboard-url.ts'
 import { committedPlan } from './local-prometheus.ts'
 import { prometheusConfig } from './prometheus-config.ts'
-import { RECORDING_GROUPS } from './recording-rules.ts'
 import { alertsText, recordingsText } from './rules-text.ts'
 
 /** Returns each file's content by its path. `pages` is the base URL of the admin dashboard. */

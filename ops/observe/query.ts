@@ -4,7 +4,7 @@
 
 import type { FamilyName } from '../../server/telemetry/metrics/metric-catalog.ts'
 import { PREFIX } from '../../server/telemetry/metrics/metric-family.ts'
-import type { RecordedName } from './recording-rules.ts'
+import type { RecordedName } from '../alerts/recording-rules.ts'
 
 /** A Shardglass metric without its prefix, or a series of prom-client or Prometheus. */
 export type SeriesName =

@@ -12,16 +12,16 @@ import {
   type Running,
   runProcess,
 } from '../../server/process/lifecycle.ts'
+import { ALERT_GROUPS } from '../alerts/alert-rules.ts'
+import { RECORDING_GROUPS } from '../alerts/recording-rules.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
 import { ensureSecrets } from '../local/setup.ts'
 import { applyLocalEnv } from '../local/variables.ts'
-import { ALERT_GROUPS } from './alert-rules.ts'
+import { followTargets } from '../membership/target-file.ts'
 import { dashboardUrlIn } from './dashboard-url.ts'
 import { INTERVAL_SECONDS, RULE_FILES, runningPlan } from './local-prometheus.ts'
 import { prometheusConfig } from './prometheus-config.ts'
-import { RECORDING_GROUPS } from './recording-rules.ts'
 import { alertsText, recordingsText } from './rules-text.ts'
-import { followTargets } from './target-file.ts'
 
 const RETENTION = ['--storage.tsdb.retention.time=15d', '--storage.tsdb.retention.size=1GB']
 const NOT_INSTALLED = 'Prometheus is not installed (Debian: apt-get install prometheus)'

@@ -5,7 +5,7 @@
 import { assert } from '../../server/base/assert.ts'
 import { type ByteString, ByteWriter } from '../../server/base/bytes.ts'
 import { type RestoreEntry, readEntries, writeEntry } from '../../server/shardkv/restore/batch.ts'
-import { ScratchFile } from './scratch-file.ts'
+import { ScratchFile } from '../backup/scratch-file.ts'
 
 /** One sorted run in the scratch file: blocks of entries, each preceded by its length. */
 type Run = { readonly start: number; readonly end: number }

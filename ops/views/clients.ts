@@ -22,7 +22,7 @@ import {
   LOCKS_LISTED_MAX,
   type LockRow,
 } from '../../server/telemetry/clients/lock-report.ts'
-import { groupBy } from '../health/promql/series.ts'
+import { groupBy } from '../promql/series.ts'
 import { type Coverage, readReports } from './node-reports.ts'
 
 export {

@@ -12,7 +12,7 @@ import {
   type LinkState,
   type NetworkReport,
 } from '../../server/network/links/report.ts'
-import { groupBy } from '../health/promql/series.ts'
+import { groupBy } from '../promql/series.ts'
 import { naturally } from './link-text.ts'
 import type { Names } from './names.ts'
 

@@ -2,10 +2,10 @@
 // duplicated or dropped, and decoded for an auditor that restarts now and then. It schedules nothing in
 // the world, so a seed runs the same with it and without.
 
+import { Auditor, savedAudit } from '../../ops/archive/audit/auditor.ts'
+import { evidenceIn } from '../../ops/archive/audit/evidence.ts'
+import type { AuditReport } from '../../ops/archive/audit/report.ts'
 import { ProtobufDecoder } from '../../ops/archive/otlp-protobuf.ts'
-import { Auditor, savedAudit } from '../../ops/audit/auditor.ts'
-import { evidenceIn } from '../../ops/audit/evidence.ts'
-import type { AuditReport } from '../../ops/audit/report.ts'
 import type { Event } from '../../server/base/contract.ts'
 import { RULES } from '../../server/base/rules.ts'
 import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'

@@ -11,6 +11,7 @@ import { describe, type Lifecycle } from '../../../server/process/lifecycle.ts'
 import { shardmastersOf } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { type MachineAddress, SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
+import { NO_CLUSTER } from '../../views/reach/waiting-signs.ts'
 import type { Agent, AgentOptions } from '../agent.ts'
 import { Directories } from '../directories.ts'
 import type { FirstStartFile, MachineFile } from '../folder.ts'
@@ -22,7 +23,6 @@ import { type Reply, standingsIn } from './round.ts'
 import { clusterOf, type Volume, withLiveCluster } from './volume.ts'
 import { VolumeFile } from './volume-file.ts'
 import { openWaitingPort } from './waiting-ports.ts'
-import { NO_CLUSTER } from './waiting-signs.ts'
 
 export type AwaitOptions = {
   /** The folder of the machine's data, which exists and is locked. */

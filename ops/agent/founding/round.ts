@@ -11,7 +11,7 @@ import * as z from 'zod'
 import { assert } from '../../../server/base/assert.ts'
 import { BALANCED_SHARDS_MAX } from '../../../server/shardmaster/balancer/balancer.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { dealReplicas } from '../../deploy/founding.ts'
+import { dealReplicas } from '../../provision/founding.ts'
 import {
   clusterOf,
   FOUNDING_MACHINES_MAX,

@@ -10,7 +10,7 @@ import {
   validityFault,
 } from '../../../server/tls/certificates.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
-import { altNamesOf, DAY_MS, type Issued, issueCertificate } from '../../deploy/x509.ts'
+import { altNamesOf, DAY_MS, type Issued, issueCertificate } from '../../provision/x509.ts'
 import { FILES } from '../folder.ts'
 import { bundleOf, type ClusterSecret } from './cluster-secret.ts'
 import type { Volume } from './volume.ts'

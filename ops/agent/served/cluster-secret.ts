@@ -10,7 +10,7 @@ import { RETIRED_TOKENS_MAX } from '../../../server/credentials/peer-tokens.ts'
 import { isCode, readSecret } from '../../../server/credentials/secrets.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { parseKey } from '../../../server/tls/certificates.ts'
-import type { Issued } from '../../deploy/x509.ts'
+import type { Issued } from '../../provision/x509.ts'
 
 const seed = z.string().regex(/^[\w-]{32,512}$/)
 const ca = z.strictObject({ cert: z.string(), key: z.string() }).refine(isKeyPair)

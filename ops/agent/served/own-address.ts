@@ -6,7 +6,7 @@ import { hostname, networkInterfaces } from 'node:os'
 import { formatHostPort } from '../../../server/process/flag-values.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { transient } from '../../../server/process/transient.ts'
-import { BASE_PORT } from '../../deploy/flag-kinds.ts'
+import { BASE_PORT } from '../../provision/flag-kinds.ts'
 import type { MachineFile } from '../folder.ts'
 import type { ServeOptions } from './serve-flags.ts'
 

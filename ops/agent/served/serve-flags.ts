@@ -3,9 +3,9 @@
 import { path, valueKind } from '../../../server/process/flag-values.ts'
 import { flag, type OptionsOf, repeated } from '../../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../../server/shardmaster/fleet/limits.ts'
-import { INIT_FLAGS } from '../../deploy/deploy-flags.ts'
-import { aliases, basePort, host, joinNames } from '../../deploy/flag-kinds.ts'
 import { advertisedUrl } from '../../observe/dashboard-url.ts'
+import { INIT_FLAGS } from '../../provision/deploy-flags.ts'
+import { aliases, basePort, host, joinNames } from '../../provision/flag-kinds.ts'
 
 export const SERVE_FLAGS = {
   join: repeated(

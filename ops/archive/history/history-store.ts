@@ -13,7 +13,7 @@ import {
   decodeBatches,
   type WriteBatch,
 } from '../../../server/telemetry/history/write-batch.ts'
-import { RecentMap } from '../../audit/recent-map.ts'
+import { RecentMap } from '../audit/recent-map.ts'
 import { attemptWrite, isDamage } from '../segment-folder.ts'
 import {
   bytesOf,

@@ -4,8 +4,8 @@ import type {
   ArchivedSpan,
   ArchiveStatus,
 } from '../../../server/telemetry/otlp/archive-responses.ts'
-import type { AuditReport } from '../../audit/report.ts'
-import { identityOf, isOpen } from '../../audit/violations.ts'
+import type { AuditReport } from '../audit/report.ts'
+import { identityOf, isOpen } from '../audit/violations.ts'
 import { uniqueBy } from './lists.ts'
 
 export function spanIdOf({ traceId, spanId }: Pick<ArchivedSpan, 'traceId' | 'spanId'>): string {

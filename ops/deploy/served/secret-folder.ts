@@ -16,7 +16,7 @@ import {
   type ClusterSecret,
   readClusterSecret,
 } from '../../agent/served/cluster-secret.ts'
-import { createCa } from '../x509.ts'
+import { createCa } from '../../provision/x509.ts'
 
 type Key = ClusterSecret['keys'][0]
 

@@ -4,15 +4,15 @@
 import { isIP } from 'node:net'
 import { formatHostPort } from '../../../server/process/flag-values.ts'
 import { type Listener, portOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { processName } from '../../views/names.ts'
-import { GENERATED } from '../machine-files.ts'
 import {
   groupUrls,
   REPLICAS_MAX,
   serviceUrl,
   type UnmanagedMachine,
   type UnmanagedPlan,
-} from '../plan.ts'
+} from '../../provision/plan.ts'
+import { processName } from '../../views/names.ts'
+import { GENERATED } from '../machine-files.ts'
 
 type Flags = Readonly<Record<string, string | number | true>>
 type Process = { readonly name: string; readonly program: string; readonly flags: Flags }

@@ -1,7 +1,7 @@
 // The Grafana row on the links between machines, and their clocks.
 
+import { LINK_QUERIES } from '../../alerts/link-queries.ts'
 import type { Row } from '../board.ts'
-import { LINK_QUERIES } from '../link-queries.ts'
 import { inCluster, maxBy } from '../query.ts'
 
 const KINDS = [

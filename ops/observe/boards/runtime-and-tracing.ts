@@ -1,9 +1,9 @@
 // The board on processes (event loop, memory, network) and on the export of their spans to the
 // archive.
 
+import { withMachine } from '../../alerts/recording-rules.ts'
 import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, quantileOf, rateOf, selected, sumBy } from '../query.ts'
-import { withMachine } from '../recording-rules.ts'
 import { FAULTS } from './faults.ts'
 import { LINKS } from './links.ts'
 

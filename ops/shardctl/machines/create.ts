@@ -17,7 +17,7 @@ import {
   type Progress,
   REPLICAS,
 } from '../../agent/founding/round.ts'
-import { foundingWarnings } from '../../deploy/founding.ts'
+import { foundingWarnings } from '../../provision/founding.ts'
 import { warn } from '../confirmation.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { waitUntilSettled } from '../shards/config.ts'

@@ -1,7 +1,7 @@
 // shardctl audit: the results of the checker that runs in the archive.
 
 import { escaped } from '../../../server/process/log.ts'
-import type { AuditReport, Violation } from '../../audit/report.ts'
+import type { AuditReport, Violation } from '../../archive/audit/report.ts'
 import {
   checkCells,
   counted,
@@ -9,7 +9,7 @@ import {
   summaryOf,
   unseenText,
   WORDING,
-} from '../../audit/wording.ts'
+} from '../../archive/audit/wording.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { timeText } from '../../views/format.ts'
 import { CODE, type Session, show, wholeNumber } from '../session.ts'

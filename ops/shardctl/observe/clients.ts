@@ -91,7 +91,7 @@ function callOf({ token, timeoutMs }: Session): { token: string; timeoutMs: numb
 
 /** Any node can list the others, even while the shardmasters are down. */
 async function nodesOf(session: Session): Promise<Nodes> {
-  const { isNode, newestTargets, urlOfTarget } = await import('../../observe/target-file.ts')
+  const { isNode, newestTargets, urlOfTarget } = await import('../../membership/target-file.ts')
   const seeds = [
     ...(session.isKnown.shardmasters ? session.givenMasters : []),
     ...session.knownNodes,

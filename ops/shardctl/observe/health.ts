@@ -1,7 +1,7 @@
 // `shardctl health`: runs the dashboard's health check directly against the nodes.
 
 import { invocation } from '../../../server/process/invocation.ts'
-import type { Verdict } from '../../health/verdict.ts'
+import type { Verdict } from '../../alerts/findings/verdict.ts'
 import { verdictText } from '../../health/verdict-text.ts'
 import { localCluster } from '../../local/defaults.ts'
 import { CODE, type Session, show } from '../session.ts'

@@ -4,10 +4,10 @@
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { readProblem } from '../../../server/client/problem.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { AWAITS_ADMISSION, NO_CLUSTER } from '../../agent/founding/waiting-signs.ts'
 import type { NodeView } from '../cluster-view.ts'
 import type { NamedMachine } from '../names.ts'
 import { registeredMachines } from './registered-machines.ts'
+import { AWAITS_ADMISSION, NO_CLUSTER } from './waiting-signs.ts'
 
 export type WaitingMachine = {
   /** Its name in the registry, or else the address that was given for it. */

@@ -4,9 +4,9 @@ import type { Command, Option } from 'commander'
 import { DASHBOARD_FLAGS } from '../../../dashboard/options.ts'
 import { SERVE_FLAGS } from '../../../ops/agent/served/serve-flags.ts'
 import { ARCHIVE_FLAGS } from '../../../ops/archive/archive-options.ts'
-import * as deploy from '../../../ops/deploy/deploy-flags.ts'
 import { DEV_FLAGS } from '../../../ops/dev/flags.ts'
 import { LOCAL_CLUSTER_FLAGS, START_FLAGS } from '../../../ops/local/flags.ts'
+import * as deploy from '../../../ops/provision/deploy-flags.ts'
 import { declareCommands } from '../../../ops/shardctl/commands.ts'
 import {
   type Flag,

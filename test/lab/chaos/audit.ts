@@ -1,8 +1,8 @@
 // The product's audit as one more judge of a run. An audit that has checked nothing fails the run too.
 
+import type { AuditReport } from '../../../ops/archive/audit/report.ts'
+import { counted, WORDING } from '../../../ops/archive/audit/wording.ts'
 import { ArchiveClient } from '../../../ops/archive/client.ts'
-import type { AuditReport } from '../../../ops/audit/report.ts'
-import { counted, WORDING } from '../../../ops/audit/wording.ts'
 import type { ChaosCluster } from './cluster.ts'
 import { eventually } from './command.ts'
 

@@ -2,7 +2,7 @@
 // pieces, by several processes at once, and added up.
 
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import type { AuditReport } from '../../../ops/audit/report.ts'
+import type { AuditReport } from '../../../ops/archive/audit/report.ts'
 import { columns } from '../../../ops/views/cluster-view.ts'
 import { auditText } from './audit.ts'
 

@@ -1,7 +1,7 @@
 // One incident from beginning to end: a healthy cluster, the fault, its diagnosis by the overview and by
 // `shardctl health`, the repair, and what the timeline remembers.
 
-import type { Verdict } from '../../../ops/health/verdict.ts'
+import type { Verdict } from '../../../ops/alerts/findings/verdict.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { causesOf } from '../../support/observe/findings.ts'
 import { pause } from '../chaos/command.ts'

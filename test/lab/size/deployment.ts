@@ -3,7 +3,7 @@
 import { execFile, spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
-import { sampleParser } from '../../../ops/health/exposition.ts'
+import { sampleParser } from '../../../ops/alerts/exposition.ts'
 import { decodeStatus, type NodeStatus } from '../../../ops/views/node-status.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { ManagedCluster } from '../../support/cluster/managed.ts'

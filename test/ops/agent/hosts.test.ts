@@ -8,8 +8,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { heapOptions } from '../../../ops/agent/heaps.ts'
 import { hostCount } from '../../../ops/agent/host-count.ts'
+import { HOST_PROTOCOL } from '../../../ops/agent/host-protocol.ts'
 import { Hosts } from '../../../ops/agent/hosts.ts'
-import { HOST_PROTOCOL } from '../../../ops/host/protocol.ts'
 import { memoryLimit, usableCores } from '../../../server/process/cgroup.ts'
 
 const test = suite("an agent's hosts")

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { createCa, DAY_MS, issueCertificate } from '../../../ops/deploy/x509.ts'
+import { createCa, DAY_MS, issueCertificate } from '../../../ops/provision/x509.ts'
 import { isInstalled, shell } from '../../support/languages.ts'
 
 const test = suite('X.509')

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
+import type { Verdict } from '../../../ops/alerts/findings/verdict.ts'
+import { roleOf, type ScrapeResult, serviceTarget } from '../../../ops/alerts/scrape.ts'
 import { HealthMonitor } from '../../../ops/health/monitor.ts'
-import { roleOf, type ScrapeResult, serviceTarget } from '../../../ops/health/scrape.ts'
-import type { Verdict } from '../../../ops/health/verdict.ts'
 import { verdictText } from '../../../ops/health/verdict-text.ts'
 import { processName } from '../../../ops/views/names.ts'
 import { fleetGauges, fleetOf } from '../../support/dashboard/simulated-fleet.ts'

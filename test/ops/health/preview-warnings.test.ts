@@ -4,12 +4,16 @@
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { suite } from 'uvu'
-import { ALERTS } from '../../../ops/observe/alert-rules.ts'
+import { ALERTS } from '../../../ops/alerts/alert-rules.ts'
 
 const test = suite('warnings of previews')
 
 const FOLDERS = ['server/shardmaster', 'ops/views/model', 'ops/recovery']
-const FILES = ['ops/deploy/founding.ts', 'ops/deploy/evict.ts', 'ops/shardctl/members/members.ts']
+const FILES = [
+  'ops/provision/founding.ts',
+  'ops/deploy/evict.ts',
+  'ops/shardctl/members/members.ts',
+]
 
 /** A part of a warning → the alerts on the state that it announces. */
 const LASTING = {

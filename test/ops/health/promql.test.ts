@@ -3,11 +3,11 @@
 import { parser } from '@prometheus-io/lezer-promql'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DETAIL_QUERIES } from '../../../ops/health/evidence.ts'
-import { Engine } from '../../../ops/health/promql/engine.ts'
-import { ALERTS } from '../../../ops/observe/alert-rules.ts'
-import { NODE_FIGURES } from '../../../ops/observe/node-figures.ts'
-import { RECORDINGS } from '../../../ops/observe/recording-rules.ts'
+import { ALERTS } from '../../../ops/alerts/alert-rules.ts'
+import { DETAIL_QUERIES } from '../../../ops/alerts/findings/evidence.ts'
+import { NODE_FIGURES } from '../../../ops/alerts/node-figures.ts'
+import { RECORDINGS } from '../../../ops/alerts/recording-rules.ts'
+import { Engine } from '../../../ops/promql/engine.ts'
 import { hasPromtool, promtoolFailures, snapshotsOf } from '../../support/observe/promtool.ts'
 
 const test = suite('PromQL in process and in Prometheus')

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
+import { roleOf, serviceTarget } from '../../../ops/alerts/scrape.ts'
 import { HealthMonitor } from '../../../ops/health/monitor.ts'
-import { roleOf, serviceTarget } from '../../../ops/health/scrape.ts'
 import { verdictText } from '../../../ops/health/verdict-text.ts'
 import { simulatedScrape } from '../../support/dashboard/simulated-metrics.ts'
 import { simulated } from '../../support/dashboard/simulated-nodes.ts'

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { followTargets, newestTargets } from '../../../ops/observe/target-file.ts'
+import { followTargets, newestTargets } from '../../../ops/membership/target-file.ts'
 import { CONFIG_HEADER } from '../../../server/runtime/discovery/targets-route.ts'
 import { until } from '../../support/until.ts'
 

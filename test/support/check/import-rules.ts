@@ -1,5 +1,5 @@
-// The import rules: the order of the folders of server/, what the other top-level folders may use,
-// and the files through which each library is imported.
+// The import rules: the order of the folders of server/ and ops/, what the other top-level folders
+// may use, and the files through which each library is imported.
 
 import { dirname, join } from 'node:path'
 
@@ -37,7 +37,15 @@ export const SERVER_ORDER: readonly string[] = [
   ...['node', 'http', 'telemetry', 'runtime'],
 ]
 
+/** The same for ops/. Its own files are entry points, which may import from any folder. */
+export const OPS_ORDER: readonly string[] = [
+  ...['build', 'container', 'promql', 'archive', 'views', 'membership'],
+  ...['recovery', 'report', 'backup', 'restore', 'alerts', 'health'],
+  ...['local', 'observe', 'provision', 'agent', 'host', 'dev', 'deploy', 'shardctl'],
+]
+
 const SERVER_FOLDERS = SERVER_ORDER.map(name => `server/${name}/`)
+const OPS_FOLDERS = OPS_ORDER.map(name => `ops/${name}/`)
 
 /** Folder (or file) → prefixes of what it may import from the project. First match counts. */
 const ARROWS: readonly (readonly [string, readonly string[]])[] = [
@@ -46,6 +54,9 @@ const ARROWS: readonly (readonly [string, readonly string[]])[] = [
   ['server/client/', ['server/client/', 'server/shardmaster/', 'server/shardkv/', ...GROUND]],
   ...SERVER_FOLDERS.map((folder, at) => [folder, SERVER_FOLDERS.slice(0, at + 1)] as const),
   ...NODE_FILES.map(file => [file, ['server/', ...LOCAL_DEFAULTS]] as const),
+  ...OPS_FOLDERS.map(
+    (folder, at) => [folder, ['server/', ...OPS_FOLDERS.slice(0, at + 1)]] as const,
+  ),
   ['ops/', ['ops/', 'server/']],
   ['docs/examples/', ['docs/examples/']],
   [
@@ -79,6 +90,9 @@ const DOORS: readonly (readonly [string, readonly string[]])[] = [
 export function arrowFindings({ path, text }: Source): readonly string[] {
   if (path.startsWith('server/') && !SERVER_FOLDERS.some(folder => path.startsWith(folder))) {
     return [`${path}: its folder has no place in SERVER_ORDER (test/support/check/import-rules.ts)`]
+  }
+  if (/^ops\/.+\//.test(path) && !isIn(OPS_FOLDERS, path)) {
+    return [`${path}: its folder has no place in OPS_ORDER (test/support/check/import-rules.ts)`]
   }
   const allowed = ARROWS.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
   const excluded = EXCLUDED.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []

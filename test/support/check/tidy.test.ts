@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { resultOf } from '../../run.ts'
-import { SERVER_ORDER } from './import-rules.ts'
+import { OPS_ORDER, SERVER_ORDER } from './import-rules.ts'
 import { findings, type Source } from './tidy.ts'
 
 const test = suite('tidy')
@@ -65,6 +65,7 @@ test('the import rules between folders are enforced', () => {
     ['server/http/a.ts', '../../ops/b.ts', 1],
     ['ops/a.ts', '../server/http/b.ts', 0],
     ['ops/a.ts', '../test/b.ts', 1],
+    ['ops/shardctl/a.ts', '../start.ts', 1],
     ['docs/examples/a.ts', '../../test/b.ts', 1],
     ['ops/start-shardkv.ts', './views/b.ts', 1],
     ['ops/start-shardkv.ts', './local/setup.ts', 0],
@@ -76,20 +77,24 @@ test('the import rules between folders are enforced', () => {
   }
 })
 
-test('no folder of server/ may import from a later one, not even a type', () => {
-  for (const [at, lower] of SERVER_ORDER.entries()) {
-    for (const upper of SERVER_ORDER.slice(at + 1)) {
-      const [first] = found(`server/${lower}/a.ts`, `import type { B } from '../${upper}/b.ts'\n`)
-      assert.is(first, `server/${lower}/a.ts: may not import server/${upper}/b.ts`)
+for (const [root, order] of Object.entries({ server: SERVER_ORDER, ops: OPS_ORDER })) {
+  test(`no folder of ${root}/ may import from a later one, not even a type`, () => {
+    for (const [at, lower] of order.entries()) {
+      for (const upper of order.slice(at + 1)) {
+        const path = `${root}/${lower}/a.ts`
+        const [first] = found(path, `import type { B } from '../${upper}/b.ts'\n`)
+        assert.is(first, `${path}: may not import ${root}/${upper}/b.ts`)
+      }
     }
-  }
-})
+  })
+}
 
-test('a file of server/ outside the ordered folders is found, even without imports', () => {
+test('a file outside the ordered folders is found, even without imports', () => {
   assert.equal(found('server/runtime/new/a.ts', ''), [])
   for (const path of ['server/cache/a.ts', 'server/nodes/a.ts', 'server/a.ts']) {
     assert.match(found(path, '').join(), 'has no place in SERVER_ORDER')
   }
+  assert.match(found('ops/cache/a.ts', '').join(), 'has no place in OPS_ORDER')
 })
 
 test("the dashboard's model imports no page, neither directly nor through a view", () => {
@@ -111,9 +116,9 @@ test("the dashboard's model imports no page, neither directly nor through a view
   assert.equal(importing('pages.ts', './pages/groups.tsx'), [])
 })
 
-test('ARCHITECTURE.md shows the order that is checked', () => {
+test('ARCHITECTURE.md shows the orders that are checked', () => {
   const page = readFileSync(new URL('../../../ARCHITECTURE.md', import.meta.url), 'utf8')
-  assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/\w+/g), SERVER_ORDER)
+  assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/\w+/g), [...SERVER_ORDER, ...OPS_ORDER])
 })
 
 test('an import cycle is found, but a cycle of type imports is allowed', () => {

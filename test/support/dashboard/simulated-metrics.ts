@@ -1,6 +1,6 @@
 // The `/metrics` of a simulated node: the gauges that follow from the statuses, and what a test adds.
 
-import type { ScrapeResult, Target } from '../../../ops/health/scrape.ts'
+import type { ScrapeResult, Target } from '../../../ops/alerts/scrape.ts'
 import type { NodeStatus } from '../../../ops/views/node-status.ts'
 import type { Simulated } from './simulated-nodes.ts'
 

@@ -8,7 +8,7 @@ import {
   issueCertificate,
   sign,
   subjectAltName,
-} from '../../../ops/deploy/x509.ts'
+} from '../../../ops/provision/x509.ts'
 import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
 
 export function loopbackCertificate(ca: Issued, days = 30): Issued {

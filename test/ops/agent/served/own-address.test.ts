@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { findOwnAddress } from '../../../../ops/agent/served/own-address.ts'
-import { joinNames } from '../../../../ops/deploy/flag-kinds.ts'
+import { joinNames } from '../../../../ops/provision/flag-kinds.ts'
 import { isTransient } from '../../../../server/process/transient.ts'
 
 const test = suite("a served machine's own address")
