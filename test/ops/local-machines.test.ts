@@ -1,15 +1,13 @@
 // `shardglass start --machines 4`, as the README shows it.
 
-import { randomInt } from 'node:crypto'
 import { existsSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { reservePort } from '../../ops/local/ports.ts'
-import { portOf } from '../../server/shardmaster/fleet/ports.ts'
 import { Child } from '../support/cluster/child.ts'
 import { until } from '../support/cluster/cluster.ts'
+import { freeBasePort } from '../support/cluster/machine-ports.ts'
 import { childrenOf, isRunning, PATIENCE_MS, SHARDGLASS } from '../support/cluster/managed.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
 
@@ -22,18 +20,6 @@ test.after(async () => {
   await started.kill('SIGTERM')
   rmSync(folder, { recursive: true, force: true })
 })
-
-async function freeBasePort() {
-  for (;;) {
-    const base = 12_000 + randomInt(4_000)
-    const ports = [0, 1, 2, 3].flatMap(index =>
-      ['agent', 'api', 0, 1, 2, 'archive', 'dashboard'].map(one =>
-        portOf({ basePort: base + 1000 * index }, one),
-      ),
-    )
-    if ((await Promise.all(ports.map(port => reservePort(port)))).every(Boolean)) return base
-  }
-}
 
 const run = (child, ...args) =>
   child.run(['sh', SHARDGLASS, ...args, '--data', data], { NODE: process.execPath })

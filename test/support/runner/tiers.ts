@@ -8,6 +8,7 @@ export const STORIES: readonly string[] = [
   'test/cluster/machines/healing.test.ts',
   'test/cluster/recovery/lost-machines.test.ts',
   'test/dashboard/story.test.ts',
+  'test/docs/tutorial.test.ts',
   'test/ops/deploy/eviction.test.ts',
   'test/ops/local/local-cluster.test.ts',
   'test/ops/package.test.ts',
