@@ -1,9 +1,10 @@
 // A one-time login link, for users who can read the cluster's folder anyway; `npm start` prints it.
 // The link carries a random code, not a token. Using the code replaces the link with a new one.
 
-import { chmodSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
+import { replaceFile } from '../../server/storage/atomic-file.ts'
 import { isDiskFull } from '../recorder/journal.ts'
 import { isSameSecret, secret } from './session.ts'
 
@@ -36,15 +37,12 @@ export class LoginLink {
     const { url, file } = this.options
     this.code = secret()
     mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
-    const temporary = `${file}.${process.pid}`
     try {
-      writeFileSync(temporary, `${url}/login?once=${this.code}\n`, { mode: 0o600 })
-      chmodSync(temporary, 0o600)
-      renameSync(temporary, file)
+      replaceFile(file, `${url}/login?once=${this.code}\n`, { isShared: true })
     } catch (error) {
       if (!isDiskFull(error)) throw error
       // The dashboard runs without a link, and users log in with a token.
-      for (const path of [temporary, file]) rmSync(path, { force: true })
+      rmSync(file, { force: true })
     }
   }
 }

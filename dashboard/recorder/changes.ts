@@ -3,11 +3,12 @@
 // was down are detected too.
 
 import { readFileSync } from 'node:fs'
-import { rename, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as z from 'zod'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { HistoryEntry } from '../../server/client/shardmaster/fleet.ts'
+import { commitDraft } from '../../server/storage/atomic-file.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
@@ -136,7 +137,7 @@ export class Changes {
     if (text === this.saved) return
     try {
       await writeFile(`${this.path}.new`, text, { mode: 0o600 })
-      await rename(`${this.path}.new`, this.path)
+      await commitDraft(`${this.path}.new`, this.path)
       this.saved = text
     } catch {
       // The journals in the same folder report the cause, and the next poll tries again.

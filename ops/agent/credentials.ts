@@ -10,7 +10,7 @@ import { readJson } from '../../server/http/gate/json.ts'
 import { isProblem, problem } from '../../server/http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { describe } from '../../server/process/lifecycle.ts'
-import { syncFolder, writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { replaceFile, syncFolder } from '../../server/storage/atomic-file.ts'
 import { toPem } from '../../server/tls/certificates.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { FILES, MACHINE_FILE, type MachineFile } from './folder.ts'
@@ -109,7 +109,7 @@ async function install({ folder, machine }: Options, { ca, own }: TlsUpdate): Pr
   try {
     const stage = (path: string, text: string | undefined): string => {
       if (text === undefined) return join(folder, path)
-      writeFileAtomically(staged, basename(path), text)
+      replaceFile(join(staged, basename(path)), text)
       return join(staged, basename(path))
     }
     const files = {

@@ -12,7 +12,7 @@ import { jsonOf } from '../../server/client/connection/call-node.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { quarantinedIn } from '../../server/runtime/quarantine.ts'
 import type { Directory } from '../../server/shardmaster/fleet/agent-plan.ts'
-import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { replaceDataFile } from '../../server/storage/atomic-file.ts'
 import { syncDirectory } from '../../server/storage/log/files.ts'
 
 export type DirectoryOnDisk = Directory & { readonly path: string }
@@ -59,7 +59,7 @@ export class Directories {
   }
 
   mark(path: string, { owner, replica, since, epoch }: Marker): void {
-    writeFileAtomically(path, MARKER_FILE, `${JSON.stringify({ owner, replica, since, epoch })}\n`)
+    replaceDataFile(path, MARKER_FILE, `${JSON.stringify({ owner, replica, since, epoch })}\n`)
   }
 
   /** Resolves to the new path, as do the other moves. */

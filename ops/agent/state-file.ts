@@ -1,7 +1,7 @@
 // `data/agent.json`, which holds the machine's id and its last orders, and `data/services.json`.
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, renameSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import * as z from 'zod'
 import { accessProblem } from '../../server/process/file-access.ts'
@@ -12,7 +12,7 @@ import { type AgentState, initialState } from '../../server/shardmaster/fleet/ag
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import type { Assignment } from '../../server/shardmaster/fleet/report.ts'
 import { assignment } from '../../server/shardmaster/fleet/schema.ts'
-import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { moveFile, replaceDataFile } from '../../server/storage/atomic-file.ts'
 import {
   FILES,
   FIRST_START_FILE,
@@ -96,13 +96,13 @@ export class StateFile {
 
   private write(path: string, text: string): void {
     if (this.written.get(path) === text) return
-    writeFileAtomically(join(this.folder, FILES.data), basename(path), text)
+    replaceDataFile(join(this.folder, FILES.data), basename(path), text)
     this.written.set(path, text)
   }
 
   private markFirstStartUsed(log: Log): void {
     try {
-      renameSync(join(this.folder, FILES.firstStart), join(this.folder, FILES.usedFirstStart))
+      moveFile(join(this.folder, FILES.firstStart), join(this.folder, FILES.usedFirstStart))
     } catch (error) {
       const text = `cannot mark ${FILES.firstStart} as used. ${RISK}`
       log('warn', text, { error: describe(error) })

@@ -14,7 +14,7 @@ import { readJson } from '../../server/http/gate/json.ts'
 import { isProblem, problem } from '../../server/http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { describe } from '../../server/process/lifecycle.ts'
-import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { replaceFile } from '../../server/storage/atomic-file.ts'
 import { FILES } from './folder.ts'
 
 export const PEER_TOKEN_PATH = '/v1/agent/peer-token'
@@ -65,9 +65,8 @@ function takeStep(folder: string, step: PeerTokenStep): void {
   const before = readPeerTokens(path)
   const after = tokensAfter(before, step)
   const removed = before.filter(token => !after.includes(token))
-  if (removed.length > 0)
-    writeFileAtomically(folder, FILES.peerToken + RETIRED_SUFFIX, retiredText(path, removed))
-  writeFileAtomically(folder, FILES.peerToken, `${after.join('\n')}\n`)
+  if (removed.length > 0) replaceFile(path + RETIRED_SUFFIX, retiredText(path, removed))
+  replaceFile(path, `${after.join('\n')}\n`)
 }
 
 /** Throws if a step was skipped, which would cut the machine off from the others. */

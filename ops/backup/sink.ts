@@ -3,14 +3,14 @@
 
 import { randomBytes } from 'node:crypto'
 import { constants, openSync, realpathSync, statSync } from 'node:fs'
-import { type FileHandle, open, rename, rm } from 'node:fs/promises'
+import { open, rm } from 'node:fs/promises'
 import { Socket } from 'node:net'
-import { dirname } from 'node:path'
 import type { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { invocation } from '../../server/process/invocation.ts'
 import { syncOutput } from '../../server/process/standard-output.ts'
+import { commitDraft, syncAndClose } from '../../server/storage/atomic-file.ts'
 import type { Cut } from './records.ts'
 
 export type Sink = {
@@ -24,7 +24,6 @@ export type Sink = {
 export const PARTIAL_SUFFIX = '.partial'
 
 const READER_POLL_MS = 50
-const SYNC_UNSUPPORTED = ['EINVAL', 'ENOTSUP', 'ENOSYS']
 
 /** Writes a temporary file beside `path`. `pathOf` gives its final name, in the same directory. */
 export async function fileSink(
@@ -41,10 +40,8 @@ export async function fileSink(
       }
     },
     async commit(cut) {
-      await file.sync()
       await file.close()
-      await rename(partial, pathOf(cut))
-      await syncDirectory(dirname(path))
+      await commitDraft(partial, pathOf(cut))
     },
     async discard() {
       await file.close()
@@ -66,7 +63,7 @@ export function sinkAt(path: string, signal?: AbortSignal): Promise<Sink> {
 
 async function deviceSink(path: string): Promise<Sink> {
   const file = await open(path, 'w')
-  const commit = (): Promise<void> => syncIfSupported(file).finally(() => file.close())
+  const commit = (): Promise<void> => syncAndClose(file)
   return { write: bytes => file.writeFile(bytes), commit, discard: () => file.close() }
 }
 
@@ -104,21 +101,4 @@ export function streamSink(stream: Writable, signal?: AbortSignal): Sink {
   const commit = async (): Promise<void> =>
     stream === invocation().stdout ? syncOutput() : undefined
   return { write, commit, discard: () => Promise.resolve() }
-}
-
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r')
-  await syncIfSupported(directory).finally(() => directory.close())
-}
-
-/**
- * Syncs a file, unless unsupported: most devices, and directories on SMB and some FUSE file
- * systems, cannot be synced.
- */
-async function syncIfSupported(file: FileHandle): Promise<void> {
-  try {
-    await file.sync()
-  } catch (error) {
-    if (!SYNC_UNSUPPORTED.some(code => isCode(error, code))) throw error
-  }
 }

@@ -2,11 +2,11 @@
 // that signs, and next-ca.key that of its successor during a rotation.
 
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { existsSync, renameSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { moveFile, replaceFile } from '../../server/storage/atomic-file.ts'
 import { issuersOf, readCertificates, toPem } from '../../server/tls/certificates.ts'
 import { createCa, type Issued } from '../provision/x509.ts'
 
@@ -39,8 +39,8 @@ export function hasNextCa(admin: string): boolean {
 export function addNextCa(admin: string): void {
   if (hasNextCa(admin)) return
   const { cert, key } = createCa()
-  writeFileAtomically(admin, 'ca.crt', readBundle(admin) + cert)
-  writeFileAtomically(admin, NEXT_KEY, key)
+  replaceFile(join(admin, 'ca.crt'), readBundle(admin) + cert)
+  replaceFile(join(admin, NEXT_KEY), key)
 }
 
 export function readNextCa(admin: string): X509Certificate {
@@ -52,7 +52,7 @@ export function readNextCa(admin: string): X509Certificate {
 
 export function switchToNextCa(admin: string): void {
   readNextCa(admin)
-  renameSync(join(admin, NEXT_KEY), join(admin, 'ca.key'))
+  moveFile(join(admin, NEXT_KEY), join(admin, 'ca.key'))
 }
 
 /** The CA that remains when the old ones are dropped. */
@@ -70,5 +70,5 @@ export function dropOldCas(admin: string, issued: readonly string[]): void {
     existsSync(path) && issuersOf(readCertificates(path), [ca]) === null
   const old = issued.find(isOld)
   if (old !== undefined) throw new Refusal(`${old} is signed by the old CA: run renew first`)
-  writeFileAtomically(admin, 'ca.crt', ca.toString())
+  replaceFile(join(admin, 'ca.crt'), ca.toString())
 }

@@ -2,21 +2,13 @@
 // or a machine.json is written only if it is missing, or on request.
 
 import { X509Certificate } from 'node:crypto'
-import {
-  chmodSync,
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-} from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RETIRED_SUFFIX } from '../../server/credentials/peer-tokens.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { moveFile, replaceFile } from '../../server/storage/atomic-file.ts'
 import { expiryMs } from '../../server/tls/certificates.ts'
 import { FILES, type FirstStartFile, readJsonFile } from '../agent/folder.ts'
 import {
@@ -219,7 +211,7 @@ export class DeploymentFolder {
     if (stored !== undefined && text === previous) return this.offer(path, text)
     if (stored !== undefined && stored !== previous) {
       const file = join(this.path, path)
-      copyFileSync(file, `${file}.bak`)
+      replaceFile(`${file}.bak`, readFileSync(file), { mode: statSync(file).mode & 0o777 })
       this.warnings.add(
         `${file} was edited, or written by an earlier release: that version is now ${basename(file)}.bak`,
       )
@@ -231,8 +223,7 @@ export class DeploymentFolder {
   private offer(path: string, text: string): void {
     if (!path.startsWith('admin/') || this.read(`${path}.new`) === text) return
     const file = join(this.path, path)
-    writeFileAtomically(dirname(file), `${basename(file)}.new`, text)
-    chmodSync(`${file}.new`, 0o644)
+    replaceFile(`${file}.new`, text, { mode: 0o644 })
     this.warnings.add(
       `${file} was edited, or written by an earlier release: compare it with ${basename(file)}.new`,
     )
@@ -243,7 +234,7 @@ export class DeploymentFolder {
     const [stored, file] = [this.read(path), join(this.path, path)]
     if (stored === undefined) return
     if (stored === previous) return rmSync(file)
-    renameSync(file, `${file}.bak`)
+    moveFile(file, `${file}.bak`)
     this.warnings.add(`${file} was edited, and is no longer used: it is now ${basename(file)}.bak`)
   }
 
@@ -259,8 +250,8 @@ export class DeploymentFolder {
     if (stored !== undefined) this.changed.push(path)
     const file = join(this.path, path)
     mkdirSync(dirname(file), { recursive: true, mode: 0o755 })
-    writeFileAtomically(dirname(file), basename(file), text)
-    if (!SECRET.test(path)) chmodSync(file, 0o644)
+    replaceFile(file, text, { isShared: true, ...(!SECRET.test(path) && { mode: 0o644 }) })
+    rmSync(`${file}.new`, { force: true }) // an offer for the previous content
   }
 }
 

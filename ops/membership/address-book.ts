@@ -9,7 +9,7 @@ import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/
 import { Connections } from '../../server/client/connection/connections.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
-import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { replaceFile } from '../../server/storage/atomic-file.ts'
 
 export type AddressBookOptions = {
   readonly folder: string
@@ -147,7 +147,7 @@ export class AddressBook {
     const { folder, shardmasters: flags, log } = this.options
     this.members = members
     try {
-      writeFileAtomically(folder, FILE, `${JSON.stringify({ flags, members })}\n`)
+      replaceFile(join(folder, FILE), `${JSON.stringify({ flags, members })}\n`)
     } catch (error) {
       log('warn', "failed to save the nodes' addresses", { error: describe(error) })
     }

@@ -2,11 +2,12 @@
 // list of the newest configuration. Prometheus's own HTTP discovery would keep the stale list of a
 // shardmaster that is down, and log an error at each attempt.
 
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { isRecord } from '../../server/base/json.ts'
 import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
 import { isPlainAllowed } from '../../server/client/connection/connect.ts'
 import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/targets-route.ts'
+import { replaceFile } from '../../server/storage/atomic-file.ts'
 
 export type TargetFile = {
   readonly path: string
@@ -128,6 +129,5 @@ async function targetsFrom(
 function write(path: string, list: readonly TargetGroup[]): void {
   const text = `${JSON.stringify(list, null, 2)}\n`
   if (existsSync(path) && readFileSync(path, 'utf8') === text) return
-  writeFileSync(`${path}.new`, text)
-  renameSync(`${path}.new`, path)
+  replaceFile(path, text, { mode: 'umask' })
 }

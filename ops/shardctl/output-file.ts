@@ -1,12 +1,12 @@
 // A file that a command builds in a scratch directory. It gets its name only when it is complete.
 
 import { rmSync } from 'node:fs'
-import { lstat, mkdtemp, open, rename } from 'node:fs/promises'
+import { chmod, lstat, mkdtemp } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { givenPath, invocation } from '../../server/process/invocation.ts'
 import { exitBySignal } from '../../server/process/standard-output.ts'
-import { syncDirectory } from '../backup/sink.ts'
+import { commitDraft } from '../../server/storage/atomic-file.ts'
 import { refuseRemote } from './local-path.ts'
 import { UsageError } from './session.ts'
 
@@ -36,9 +36,9 @@ export async function buildFile<T extends object>(
   try {
     const draft = join(scratch, 'draft')
     const result = await build(draft)
-    const bytes = await syncFile(draft)
-    await rename(draft, path)
-    await syncDirectory(dirname(path))
+    await chmod(draft, 0o600)
+    const bytes = (await lstat(draft)).size
+    await commitDraft(draft, path)
     return { ...result, bytes }
   } finally {
     cleanUp()
@@ -55,15 +55,4 @@ async function scratchFor(path: string, force: boolean): Promise<string> {
     const reason = isCode(error, 'ENOENT') ? `${dirname(path)} does not exist` : error.message
     throw new UsageError(`cannot write ${path}: ${reason}`)
   })
-}
-
-async function syncFile(path: string): Promise<number> {
-  const file = await open(path, 'r+')
-  try {
-    await file.chmod(0o600)
-    await file.sync()
-    return (await file.stat()).size
-  } finally {
-    await file.close()
-  }
 }

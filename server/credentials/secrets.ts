@@ -1,19 +1,9 @@
-// Files that hold a secret. Several processes may create one at once, so each writes a temporary
-// file and links it to the name: the first wins and the others read what it wrote.
+// Reads and creates files that hold a secret.
 
-import { randomBytes } from 'node:crypto'
-import {
-  closeSync,
-  constants,
-  fsyncSync,
-  linkSync,
-  openSync,
-  statSync,
-  unlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { constants, statSync } from 'node:fs'
 import { accessProblem, isExposed } from '../process/file-access.ts'
 import { readTextFile } from '../process/text-file.ts'
+import { createFile } from '../storage/atomic-file.ts'
 
 /** Returns the file's trimmed contents. Throws if other users can read the file. */
 export function readSecret(path: string): string {
@@ -32,21 +22,7 @@ export function readSecret(path: string): string {
 export function createOnce(path: string, make: () => string): string {
   const known = readIfThere(path)
   if (known !== null) return known
-  const temporary = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
-  const file = openSync(temporary, 'wx', 0o600)
-  try {
-    writeFileSync(file, `${make()}\n`)
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
-  try {
-    linkSync(temporary, path)
-  } catch (error) {
-    if (!isCode(error, 'EEXIST')) throw error // otherwise another process was first
-  } finally {
-    unlinkSync(temporary)
-  }
+  createFile(path, `${make()}\n`)
   return readSecret(path)
 }
 

@@ -1,21 +1,13 @@
 // Reads, watches and rewrites the file of client tokens. Nodes reload it when it changes, and the
 // dashboard edits it. An unreadable or invalid file leaves the previous tokens in effect.
 
-import { randomBytes } from 'node:crypto'
-import {
-  closeSync,
-  type FSWatcher,
-  fsyncSync,
-  openSync,
-  renameSync,
-  watch,
-  writeFileSync,
-} from 'node:fs'
+import { type FSWatcher, watch } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import * as z from 'zod'
 import { hasJobRole, type TokenRecord } from '../base/tokens.ts'
 import { every } from '../process/aligned-timer.ts'
 import { describe, type Lifecycle } from '../process/lifecycle.ts'
+import { replaceFile } from '../storage/atomic-file.ts'
 import { stampOf } from './reloaded-file.ts'
 import { readSecret } from './secrets.ts'
 import { TOKEN_RECORD } from './token-sync.ts'
@@ -127,21 +119,7 @@ export function changeTokens(
   const next = change(readTokens(path))
   const text = `${JSON.stringify(next, null, 2)}\n`
   decodeTokens(text) // throws rather than write a file that cannot be read back
-  const temporary = `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
-  const file = openSync(temporary, 'wx', 0o600)
-  try {
-    writeFileSync(file, text)
-    fsyncSync(file)
-  } finally {
-    closeSync(file)
-  }
-  renameSync(temporary, path)
-  const folder = openSync(dirname(path), 'r')
-  try {
-    fsyncSync(folder)
-  } finally {
-    closeSync(folder)
-  }
+  replaceFile(path, text, { isShared: true })
 }
 
 /** Watches the folder, because replacing the file would end a watch on the file itself. */

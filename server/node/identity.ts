@@ -16,7 +16,7 @@ import {
   whyNotMade,
 } from '../process/file-access.ts'
 import { transient } from '../process/transient.ts'
-import { writeFileAtomically } from '../storage/atomic-file.ts'
+import { replaceDataFile } from '../storage/atomic-file.ts'
 import { syncDirectory } from '../storage/log/files.ts'
 import { lockFolder } from './identity-lock.ts'
 import { openStartCounts, STARTS_FILE } from './start-counts.ts'
@@ -178,7 +178,7 @@ function writeIdentity(options: DataDirectoryOptions): Identity {
   const { dir, cluster, gid, replica, kind } = options
   const incarnation = randomBytes(8).toString('hex')
   const identity: Identity = { cluster, gid, replica, kind, incarnation }
-  writeFileAtomically(dir, FILE, `${JSON.stringify({ format: FORMAT, ...identity }, null, 2)}\n`)
+  replaceDataFile(dir, FILE, `${JSON.stringify({ format: FORMAT, ...identity }, null, 2)}\n`)
   return identity
 }
 

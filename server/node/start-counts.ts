@@ -8,7 +8,7 @@ import path from 'node:path'
 import { isRecord } from '../base/json.ts'
 import { isCode } from '../credentials/secrets.ts'
 import type { KnownStart, StartCounts } from '../network/transport.ts'
-import { writeFileAtomically } from '../storage/atomic-file.ts'
+import { replaceDataFile } from '../storage/atomic-file.ts'
 
 const FORMAT = 1
 export const STARTS_FILE = 'starts.json'
@@ -19,7 +19,7 @@ export function openStartCounts(dir: string): StartCounts {
   const count = before + 1
   const save = () => {
     const value = { format: FORMAT, count, peers: Object.fromEntries(peers) }
-    writeFileAtomically(dir, STARTS_FILE, `${JSON.stringify(value, null, 2)}\n`)
+    replaceDataFile(dir, STARTS_FILE, `${JSON.stringify(value, null, 2)}\n`)
   }
   save()
   return {

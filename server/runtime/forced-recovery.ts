@@ -12,7 +12,7 @@ import type { Exchange, HttpResponse } from '../http/exchange.ts'
 import { type Problem, problem } from '../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../http/route.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
-import { writeFileAtomically } from '../storage/atomic-file.ts'
+import { replaceDataFile } from '../storage/atomic-file.ts'
 import { callLeader, type ShardmasterTransport } from './discovery/shardmaster-calls.ts'
 import { requestRecovery } from './recovery-request.ts'
 
@@ -45,7 +45,7 @@ function writeMarkerFile(dir: string, formation: string, ticket: RecoveryTicket 
     ticket === null
       ? []
       : [ticket.formation, ticket.rules, base64(ticket.prelude), base64(ticket.command)]
-  writeFileAtomically(dir, FILE, `${[formation, ...more].join('\n')}\n`)
+  replaceDataFile(dir, FILE, `${[formation, ...more].join('\n')}\n`)
 }
 
 export function clearPendingRecovery(dir: string): void {

@@ -1,20 +1,48 @@
-// Writes a small file atomically and durably.
+// Replaces files atomically and durably: a draft is written and synced, then renamed, and the folder
+// is synced. A reader, and a start after a power cut, find the old content or the new one.
 
+import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
-import path from 'node:path'
+import type { FileHandle } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
 import { isOutOfRoom } from './log/files.ts'
 import { reservedBytes, shrinkReserve } from './reserve-file.ts'
 
-/**
- * The space that each retry frees from the reserve file (reserve-file.ts), so that a node can start
- * on a full disk.
- */
-const RELEASED_BYTES = 64 * 1024
+export type ReplaceOptions = {
+  /** The exact permissions, or those of any new file. By default only the owner has access. */
+  readonly mode?: number | 'umask'
+  /**
+   * Whether several processes may write the file at once. Each then has a draft of its own, which a
+   * crash leaves behind. Otherwise the draft is `NAME.new`, which the next write takes over.
+   */
+  readonly isShared?: boolean
+}
 
-export function writeFileAtomically(dir: string, name: string, text: string): void {
+/** The space that each retry frees from the reserve file. */
+const RELEASED_BYTES = 64 * 1024
+/** Most devices, and folders on SMB and some FUSE file systems, cannot be synced. */
+const SYNC_UNSUPPORTED: readonly unknown[] = ['EINVAL', 'ENOTSUP', 'ENOSYS']
+
+/** Blocks for two syncs, so it is for small files that change rarely. */
+export function replaceFile(
+  path: string,
+  content: string | Uint8Array,
+  { mode, isShared = false }: ReplaceOptions = {},
+): void {
+  const draft = isShared ? uniqueDraft(path) : `${path}.new`
+  try {
+    writeDraft(draft, content, mode)
+    moveFile(draft, path)
+  } finally {
+    if (isShared) fs.rmSync(draft, { force: true })
+  }
+}
+
+/** `replaceFile` in a data directory, whose reserve file lets a process start on a full disk. */
+export function replaceDataFile(dir: string, name: string, text: string): void {
   for (;;) {
     try {
-      return replaceFile(dir, name, text)
+      return replaceFile(join(dir, name), text)
     } catch (error) {
       if (!isOutOfRoom(error) || !shrinkReserve(dir, reservedBytes(dir) - RELEASED_BYTES))
         throw error
@@ -22,18 +50,40 @@ export function writeFileAtomically(dir: string, name: string, text: string): vo
   }
 }
 
-/** Writes a temporary file, syncs it, renames it and syncs the folder. */
-function replaceFile(dir: string, name: string, text: string): void {
-  const file = path.join(dir, name)
-  const temporary = fs.openSync(`${file}.new`, 'w', 0o600)
+/** Creates a private file unless it exists. Of several processes that do so at once, one wins. */
+export function createFile(path: string, text: string): void {
+  const draft = uniqueDraft(path)
   try {
-    fs.writeFileSync(temporary, text)
-    fs.fsyncSync(temporary)
+    writeDraft(draft, text, undefined)
+    fs.linkSync(draft, path)
+  } catch (error) {
+    if (codeOf(error) !== 'EEXIST') throw error
   } finally {
-    fs.closeSync(temporary)
+    fs.rmSync(draft, { force: true })
   }
-  fs.renameSync(`${file}.new`, file)
-  syncFolder(dir)
+  syncFolder(dirname(path))
+}
+
+/** Renames a durable file within its folder. */
+export function moveFile(from: string, to: string): void {
+  fs.renameSync(from, to)
+  syncFolder(dirname(to))
+}
+
+/** Gives a draft that the caller has written its final name, without blocking. */
+export async function commitDraft(draft: string, path: string): Promise<void> {
+  const file = await fs.promises.open(draft, 'r+')
+  await file.sync().finally(() => file.close())
+  await fs.promises.rename(draft, path)
+  await syncAndClose(await fs.promises.open(dirname(path), 'r'))
+}
+
+/** Syncs a folder or a device, if it supports that. */
+export function syncAndClose(file: FileHandle): Promise<void> {
+  return file
+    .sync()
+    .catch(ignoreUnsupported)
+    .finally(() => file.close())
 }
 
 /** Makes the names in a folder durable. */
@@ -41,7 +91,38 @@ export function syncFolder(dir: string): void {
   const folder = fs.openSync(dir, 'r')
   try {
     fs.fsyncSync(folder)
+  } catch (error) {
+    ignoreUnsupported(error)
   } finally {
     fs.closeSync(folder)
   }
+}
+
+function writeDraft(
+  draft: string,
+  content: string | Uint8Array,
+  mode: ReplaceOptions['mode'],
+): void {
+  // A leftover would pass on its permissions.
+  if (fs.lstatSync(draft, { throwIfNoEntry: false })?.isFile()) fs.unlinkSync(draft)
+  const file = fs.openSync(draft, 'w', mode === 'umask' ? 0o666 : 0o600)
+  try {
+    if (typeof mode === 'number') fs.fchmodSync(file, mode)
+    fs.writeFileSync(file, content)
+    fs.fsyncSync(file)
+  } finally {
+    fs.closeSync(file)
+  }
+}
+
+function uniqueDraft(path: string): string {
+  return `${path}.${process.pid}.${randomBytes(4).toString('hex')}`
+}
+
+function ignoreUnsupported(error: unknown): void {
+  if (!SYNC_UNSUPPORTED.includes(codeOf(error))) throw error
+}
+
+function codeOf(error: unknown): unknown {
+  return error instanceof Error && 'code' in error ? error.code : null
 }

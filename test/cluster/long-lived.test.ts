@@ -11,7 +11,7 @@ import { createCa } from '../../ops/provision/x509.ts'
 import { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
 import { callNode } from '../../server/client/connection/call-node.ts'
 import { setTlsConnector } from '../../server/client/connection/connect.ts'
-import { writeFileAtomically } from '../../server/storage/atomic-file.ts'
+import { replaceFile } from '../../server/storage/atomic-file.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { PEER_TOKEN, TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { ShardctlProcess } from '../support/cluster/shardctl-process.ts'
@@ -63,7 +63,7 @@ test.after(async () => {
 async function rotateToken(name: string): Promise<void> {
   const { token } = await cluster.shardmasters().tokens.create({ name, role: 'admin' })
   for (const { url } of cluster.nodes) await accepted(url, token)
-  writeFileAtomically(folder, 'job.token', token)
+  replaceFile(join(folder, 'job.token'), token)
 }
 
 const get = (url: string, path: string, token = TOKEN) =>
@@ -190,7 +190,7 @@ const DISTURBANCES = {
     await rotateToken('second')
     await cluster.shardmasters().tokens.revoke('first')
     for (const tokens of [`next-peer-token\n${PEER_TOKEN}`, 'next-peer-token']) {
-      const write = () => writeFileAtomically(cluster.folder, 'peer.token', tokens)
+      const write = () => replaceFile(join(cluster.folder, 'peer.token'), tokens)
       await reloadedAfter('reloaded the peer token', write)
     }
   },

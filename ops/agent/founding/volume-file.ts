@@ -6,7 +6,7 @@ import { basename, join } from 'node:path'
 import * as z from 'zod'
 import { assert } from '../../../server/base/assert.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
-import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { replaceDataFile } from '../../../server/storage/atomic-file.ts'
 import { Directories } from '../directories.ts'
 import { FILES, readJsonFile } from '../folder.ts'
 import { blankVolume, clusterOf, VOLUME, type Volume } from './volume.ts'
@@ -41,7 +41,7 @@ export class VolumeFile {
     if (volume === this.saved) return
     const cluster = clusterOf(this.saved)
     assert(cluster === null || cluster.id === clusterOf(volume)?.id, 'a volume keeps its cluster')
-    writeFileAtomically(this.data, NAME, `${JSON.stringify({ format: 1, volume }, null, 2)}\n`)
+    replaceDataFile(this.data, NAME, `${JSON.stringify({ format: 1, volume }, null, 2)}\n`)
     this.saved = volume
   }
 }

@@ -6,7 +6,7 @@ import { basename, dirname, join } from 'node:path'
 import { RETIRED_SUFFIX } from '../../../server/credentials/peer-tokens.ts'
 import { accessProblem, ownAccount, whyNotMade } from '../../../server/process/file-access.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
-import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { replaceDataFile } from '../../../server/storage/atomic-file.ts'
 import { FILES } from '../folder.ts'
 
 const TLS_FOLDER = dirname(FILES.tlsKey)
@@ -42,7 +42,7 @@ export class Volume {
   write(files: Readonly<Record<string, string>>): boolean {
     const changed = Object.entries(files).filter(([path, text]) => this.read(path) !== text)
     for (const [path, text] of changed)
-      writeFileAtomically(dirname(this.at(path)), basename(path), text)
+      replaceDataFile(dirname(this.at(path)), basename(path), text)
     return changed.length > 0
   }
 

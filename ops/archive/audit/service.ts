@@ -1,11 +1,11 @@
 // Runs the auditor in the archive's process, and keeps its results in the archive's directory.
 
 import { randomBytes } from 'node:crypto'
-import { existsSync, readFileSync, renameSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { Log } from '../../../server/process/log.ts'
-import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { moveFile, replaceFile } from '../../../server/storage/atomic-file.ts'
 import { Auditor, type SavedAudit, savedAudit } from './auditor.ts'
 import type { Evidence } from './evidence.ts'
 import type { AuditReport, Violation } from './report.ts'
@@ -83,7 +83,7 @@ export class AuditService {
     try {
       return savedAudit.parse(JSON.parse(readFileSync(file, 'utf8')))
     } catch {
-      renameSync(file, join(this.folder, UNREADABLE))
+      moveFile(file, join(this.folder, UNREADABLE))
       this.log('warn', 'the audit results are unreadable: starting anew', { keptAs: UNREADABLE })
       return undefined
     }
@@ -97,7 +97,7 @@ export class AuditService {
   private save(): void {
     if (!this.isDirty) return
     try {
-      writeFileAtomically(this.folder, FILE, JSON.stringify(this.auditor.save()))
+      replaceFile(join(this.folder, FILE), JSON.stringify(this.auditor.save()))
       this.isDirty = false
       this.saveProblem = null
     } catch (error) {

@@ -9,7 +9,7 @@ import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { Log } from '../../../server/process/log.ts'
-import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { replaceFile } from '../../../server/storage/atomic-file.ts'
 import type { Archive } from '../archive.ts'
 import { savedViolations } from '../audit/violations.ts'
 import { type FeedCursor, feedCursor, feedPage } from './page.ts'
@@ -79,7 +79,7 @@ export class Copier {
     this.sources.clear()
     await this.connections.close()
     try {
-      if (valid.length > 0) writeFileAtomically(folder, FILE, JSON.stringify(cursors))
+      if (valid.length > 0) replaceFile(join(folder, FILE), JSON.stringify(cursors))
     } catch (error) {
       log('warn', `failed to save ${FILE}`, { reason: describe(error) })
     }

@@ -4,8 +4,9 @@ import { createReadStream, existsSync, realpathSync, statSync } from 'node:fs'
 import { link, mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../../server/credentials/secrets.ts'
+import { syncFolder } from '../../../server/storage/atomic-file.ts'
 import type { Cut } from '../records.ts'
-import { fileSink, sinkAt, syncDirectory } from '../sink.ts'
+import { fileSink, sinkAt } from '../sink.ts'
 import { datedName, partialStem } from './chain-names.ts'
 import type { OpenChain, Storage } from './storage.ts'
 
@@ -36,7 +37,7 @@ export const FILE_SYSTEM: Storage = {
     // A hard link leaves the file in place if the new backup fails after all. FAT and some network
     // file systems have no links, so the file is renamed there.
     await link(from, to).catch(() => rename(from, to))
-    await syncDirectory(dirname(from))
+    syncFolder(dirname(from))
   },
   async remove(paths) {
     for (const path of paths) await rm(path, { force: true })
@@ -56,7 +57,7 @@ function openChain(path: string): OpenChain {
     async create(sequence) {
       if (sequence === 0) {
         await mkdir(path, { recursive: true, mode: 0o700 })
-        await syncDirectory(dirname(path))
+        syncFolder(dirname(path))
       }
       const pathOf = ({ at }: Cut): string => join(path, datedName(sequence, at, 'backup'))
       return { ...(await fileSink(join(path, partialStem(sequence)), pathOf)), pathOf }

@@ -4,13 +4,13 @@
 // its peer token to any holder of a trusted certificate, and a thief can issue those of the old CA.
 
 import { randomBytes } from 'node:crypto'
-import { chmodSync, existsSync, mkdirSync, renameSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { RETIRED_TOKENS_MAX } from '../../../server/credentials/peer-tokens.ts'
 import { createOnce, readSecret } from '../../../server/credentials/secrets.ts'
 import { hashToken, newToken } from '../../../server/http/gate/auth.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
-import { syncFolder, writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { moveFile, replaceFile } from '../../../server/storage/atomic-file.ts'
 import {
   bundleOf,
   type ClusterSecret,
@@ -88,7 +88,7 @@ export class SecretFolder {
     if (step === 2) return { cas: [otherCa, ca] }
     if (step === NEW_KEY_STEP) {
       const token = newToken()
-      writeFileAtomically(this.path, NAMES.nextToken, `${token}\n`)
+      replaceFile(this.at('nextToken'), `${token}\n`)
       return { cas: [ca], keys: [key, keyOf(token)] }
     }
     if (step === 4) {
@@ -100,12 +100,9 @@ export class SecretFolder {
   }
 
   private write(secret: ClusterSecret): void {
-    writeFileAtomically(this.path, NAMES.secret, `${JSON.stringify(secret)}\n`)
-    writeFileAtomically(this.path, NAMES.ca, bundleOf(secret))
-    chmodSync(this.at('ca'), 0o644)
-    if (!this.isNextToken(secret.keys[0])) return
-    renameSync(this.at('nextToken'), this.at('token'))
-    syncFolder(this.path)
+    replaceFile(this.at('secret'), `${JSON.stringify(secret)}\n`)
+    replaceFile(this.at('ca'), bundleOf(secret), { mode: 0o644 })
+    if (this.isNextToken(secret.keys[0])) moveFile(this.at('nextToken'), this.at('token'))
   }
 
   private isNextToken(key: Key | undefined): boolean {

@@ -18,7 +18,7 @@ import type { FollowedPeerTokens } from '../../credentials/peer-tokens.ts'
 import { TOKEN_LIST } from '../../credentials/token-sync.ts'
 import { followTokens, readTokens } from '../../credentials/tokens-file.ts'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
-import { writeFileAtomically } from '../../storage/atomic-file.ts'
+import { replaceDataFile } from '../../storage/atomic-file.ts'
 import { type Auth, bearerToken, type Caller, createAuth, hashToken } from '../gate/auth.ts'
 
 export const COPY_FILE = 'cluster-tokens.json'
@@ -137,7 +137,7 @@ export class AcceptedTokens {
   private saveIn(folder: string): void {
     const copy = { format: 1, cluster: this.cluster, tokens: this.fromCluster }
     try {
-      writeFileAtomically(folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
+      replaceDataFile(folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
       this.copies.set(folder, this.fromCluster)
     } catch (error) {
       if (this.isFailureLogged) return

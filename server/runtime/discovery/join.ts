@@ -6,7 +6,7 @@
 // The flags stay, but the order to replace a replica acts once. If the saved addresses show that the
 // seat has changed hands since this directory last ran, the node does not claim the seat again.
 
-import { readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ReplicaStatus } from '../../base/contract.ts'
@@ -17,6 +17,7 @@ import type { Log } from '../../process/log.ts'
 import { transient } from '../../process/transient.ts'
 import { parseBaseUrl } from '../../shardmaster/config/base-url.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
+import { replaceDataFile } from '../../storage/atomic-file.ts'
 import { advertised, type JoinOptions } from '../options.ts'
 import { idsIn } from './addresses.ts'
 import { fetchMembers } from './fetch-members.ts'
@@ -155,10 +156,7 @@ function replicaIdOf(servers: readonly string[] = [], url: string, given?: numbe
 /** Saves the addresses for the next start. */
 export function saveMembers(data: string | undefined, groups: Groups): void {
   if (data === undefined) return
-  const file = join(data, FILE)
-  const text = `${JSON.stringify({ format: FORMAT, groups }, null, 2)}\n`
-  writeFileSync(`${file}.new`, text, { mode: 0o600 })
-  renameSync(`${file}.new`, file)
+  replaceDataFile(data, FILE, `${JSON.stringify({ format: FORMAT, groups }, null, 2)}\n`)
 }
 
 /**

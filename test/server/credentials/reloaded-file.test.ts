@@ -9,13 +9,13 @@ import { accessOf } from '../../../server/client/connection/client-access.ts'
 import { followPeerTokens } from '../../../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../../../server/credentials/reloaded-file.ts'
 import { readSecret } from '../../../server/credentials/secrets.ts'
-import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { replaceFile } from '../../../server/storage/atomic-file.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('reloaded files')
 const folder = mkdtempSync(join(tmpdir(), 'reloaded-'))
 const path = join(folder, 'token')
-const write = (text: string) => writeFileAtomically(folder, 'token', text)
+const write = (text: string) => replaceFile(join(folder, 'token'), text)
 
 test.after(() => rmSync(folder, { recursive: true }))
 

@@ -15,7 +15,10 @@ const SERVED = [
 ].map(name => `server/http/${name}.ts`)
 
 /** What every process uses, node or not. */
-const PROCESS = ['server/process/', 'server/credentials/', 'server/tls/', 'server/telemetry/']
+const PROCESS = [
+  ...['server/process/', 'server/credentials/', 'server/tls/', 'server/telemetry/'],
+  'server/storage/atomic-file.ts',
+]
 
 const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
 /** All that a node loads from `ops/`. */

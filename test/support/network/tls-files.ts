@@ -9,7 +9,7 @@ import {
   sign,
   subjectAltName,
 } from '../../../ops/provision/x509.ts'
-import { writeFileAtomically } from '../../../server/storage/atomic-file.ts'
+import { replaceFile } from '../../../server/storage/atomic-file.ts'
 
 export function loopbackCertificate(ca: Issued, days = 30): Issued {
   return issueCertificate(ca, '127.0.0.1', { days })
@@ -24,7 +24,7 @@ export function selfSigned(): Issued {
 export function tlsFiles(parent: string, own: Issued, ca: string) {
   const folder = mkdtempSync(join(parent, 'tls-'))
   const write = (texts: Partial<Record<'cert' | 'key' | 'ca', string>>): void => {
-    for (const [name, text] of Object.entries(texts)) writeFileAtomically(folder, name, text)
+    for (const [name, text] of Object.entries(texts)) replaceFile(join(folder, name), text)
   }
   write({ ...own, ca })
   const [tlsCert, tlsKey, tlsCa] = ['cert', 'key', 'ca'].map(name => join(folder, name))
