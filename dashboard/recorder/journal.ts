@@ -1,5 +1,8 @@
 // An append-only series of JSON lines in segment files, bounded by age and size. A damaged line is
 // skipped without affecting the others. While the disk refuses writes, lines wait in memory.
+//
+// A file is named KIND-v1-TIME.jsonl, and covers at most SEGMENT_MS from TIME. All times are ms
+// since 1970. Readers skip unknown members, and files of other versions.
 
 import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { mkdir, open, readFile, rm } from 'node:fs/promises'

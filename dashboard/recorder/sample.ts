@@ -6,7 +6,8 @@ import { peakUsage } from '../model/machine-usage.ts'
 
 /**
  * How each measurement is merged. The order is the stored order, so only append. Latencies keep
- * their peak, so that a spike shows at any scale.
+ * their peak, so that a spike shows at any scale. Requests and instances are per second, and times
+ * in seconds. `sync` is the p99 of fsync. Null means unknown, and readers skip further figures.
  */
 const MERGES = {
   requests: 'mean',

@@ -1,5 +1,11 @@
 // One simulated run, from warm-up over chaos and healing to the final comparison. Everything follows
 // from the options; a run ends with what was counted, or with what was violated.
+//
+// Besides the faults of networks, disks and processes, stores become backlogged, and gets carry the
+// voucher of a random replica. Three seeds of four have a retained log and store copies
+// (catch-up.ts), half have contending transactions (contenders.ts), and most light seeds have
+// relays (relays.ts). The run checks invariants (oracle.ts, shard-oracle.ts) and the clients'
+// histories (test/lab/history/).
 
 import { checkHistory } from '../lab/history/checker.ts'
 import type { Operation } from '../lab/history/history.ts'

@@ -1,5 +1,9 @@
 // What a simulated cluster's replicas send each other: idle, for a put and for a configuration. Sizes are those of the
 // transport's frames. The idle traffic of the same time is subtracted from the other two.
+//
+// Idle timers fire in bursts, so that subtraction adds an error to the four messages of a put. Left
+// out: CPU time, TCP, TLS, pings, clients, forwarding, traces, scrapes, and the traffic of
+// server/runtime/.
 
 import { encodeFrame } from '../support/network/message-frames.ts'
 import { Scenario } from './backup/scenario.ts'

@@ -5,6 +5,11 @@
 // skips. It holds the summary: what pruning and the overwrite checks need to know, in clear text.
 // Being part of the file, the summary survives every copy and rename. Its checksums tie it to the
 // ciphertext for readers without a key, and age's MAC authenticates it for those with one.
+//
+// The stanza follows those of the recipients. Its body is the `Summary` as JSON, padded with
+// spaces, and then the SHA-256 of the header up to the body and of the padded JSON. In an
+// unfinished file the body is all zeros. The file keeps the name *.backup, and readers tell it by
+// its first line.
 
 import { createHash, createHmac, hkdfSync } from 'node:crypto'
 import { CHECKSUM_BYTES, type Header } from '../frames.ts'

@@ -4,6 +4,11 @@
 // cut is made, and a bucket cannot rename. Such a file is therefore SEQUENCE.backup, and counts
 // once the empty SEQUENCE-TIME.cut is beside it. A copy to the usual name could take so long that
 // the cluster's journals overflow.
+//
+// TIME is in UTC. Only a bucket's files of over 16 MiB have the second form, but both are read in
+// folders too. In a folder, a file is written as *.partial with mode 0600, under a name that
+// identifies its host and process. It is then synced and renamed, and never changes. A bucket's
+// *.partial object only marks a chain's writer, and names its multipart upload.
 
 import { createHash } from 'node:crypto'
 import { hostname } from 'node:os'

@@ -4,6 +4,16 @@
 //
 // No message has such a header length (frame.ts). Every other frame belongs to the stream that the
 // last SWITCH in its direction has named, so a message is encoded once for all its receivers.
+//
+// Numbers are little-endian. Unknown kinds are skipped. An invalid message closes its stream, and
+// an invalid control frame the connection. A request for `/peer/channel` has the headers of a
+// single channel's handshake, including the token. Other paths carry probes and calls to the
+// shardmasters.
+//
+// To offer such a connection, the dialler adds `Shardglass-Lane: main` or `bulk` to its upgrade of
+// `/peer/channel`. Releases up to 0.4.0 ignore the header and open a single channel. Later ones
+// respond with two random ids: `Shardglass-Process`, and `Shardglass-Endpoint` for the run of the
+// replica behind that port. `/peer/connection` does the same, but earlier releases refuse it.
 
 import { DecodeError } from '../../base/bytes.ts'
 import { isRecord } from '../../base/json.ts'

@@ -1,6 +1,9 @@
 // The threads that write the files of a host's stores (writer.ts). A thread takes more memory than
 // an idle replica, so the stores share a few. Each store has a channel of its own, and closing it
 // leaves the others alone. A thread ends with its last store.
+//
+// The cost is that a flush may wait for a neighbour's. That delays requests only if the store
+// becomes backlogged (paxos/apply-lag.ts).
 
 import { MessageChannel, type MessagePort, Worker } from 'node:worker_threads'
 import type { WriterOptions, WriterStart } from './file.ts'

@@ -1,5 +1,7 @@
 // `shardctl backup --follow` beside a run, frozen and killed now and then, and a client that writes and touches keys
 // with TTLs. Every file that it leaves must be whole, and one read of all keys (history/backups.ts).
+//
+// The last backup is taken after the faults, so a count of 1 means that none succeeded during them.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

@@ -1,5 +1,15 @@
 // npm run compare: Shardglass beside etcd, Redis and bare servers, on this machine, in turns; prints the
 // ratios beside those that are wanted. Exit code 1 when one is missed.
+//
+// The `deployed` rows need Debian's etcd-server, golang-go and golang-etcd-server-dev. etcd is
+// called by its own Go client, one key per request, and also measured alone (alone.ts). Go's
+// net/http calls our three API ports in turn. We trace every instance, and the CPU time of all our
+// processes counts.
+//
+// In the rows without TLS, wrk calls the leader of one group, and etcd's JSON gateway, which is
+// slower than its own client. `spread` rows call all three nodes, and `groups` and `six` three or
+// all six nodes of two groups. Redis runs with two replicas, `appendfsync always` and `WAIT 1`.
+// Open loops count latency from when a request was due.
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

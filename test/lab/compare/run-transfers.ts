@@ -1,5 +1,8 @@
 // Read-modify-write transfers between accounts: `transact` over two groups, beside the same two
 // reads and one compare-and-swap transaction on etcd's leader. Both sides back off alike.
+//
+// The callers of one Clerk take turns on contended keys, which etcd's callers do not. The fair
+// comparison therefore has a Clerk for each caller.
 
 import { tmpdir } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'

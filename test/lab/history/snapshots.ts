@@ -2,6 +2,9 @@
 // not return counts as read absent, also a key that was first written much later. The snapshot
 // joins the history of transactions as one read-only transaction, and that of each single key as a
 // get.
+//
+// Keys that are deleted or expire are checked only one by one. test/server/shardkv/snapshot/ tests
+// their order across keys.
 
 import type { Operation } from './history.ts'
 import type { TransactionRecord } from './transactions.ts'

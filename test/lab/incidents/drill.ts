@@ -1,5 +1,15 @@
 // One incident from beginning to end: a healthy cluster, the fault, its diagnosis by the overview and by
 // `shardctl health`, the repair, and what the timeline remembers.
+//
+// An incident passes if:
+// - there is no finding before the fault, or after its repair unless it `lingers`;
+// - the overview and `shardctl health` begin with the cause and its remedy, with all symptoms
+//   folded under it. The lab allows 30 s for that, and test/cluster/incidents/ has no such bound;
+// - `shardctl health` exits with 0 exactly when it has no finding;
+// - the timeline has the incident.
+//
+// Findings about CPU starvation and p99 latency may be true of the test machine. They are
+// tolerated, but must not come before the cause.
 
 import type { Verdict } from '../../../ops/alerts/findings/verdict.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'

@@ -1,4 +1,7 @@
 // Incidents of processes, disks and keys, each on a small cluster without agents.
+//
+// `follower-frozen` needs spare CPU: a process that cannot serve its metrics within 5 s is reported
+// as not responding.
 
 import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,7 @@
 // Ordinary operation of a deployment, which must alarm nobody.
+//
+// A run fails on a Critical, on a finding that the operation does not explain, and on any failed
+// request. It needs two free cores.
 
 import { causesOf } from '../../support/observe/findings.ts'
 import { pause } from '../chaos/command.ts'

@@ -1,5 +1,7 @@
 // Builds the image, and drills the Helm chart on a real Kubernetes under a writing client. Fails if
 // a call does, or if a write is lost. Kubernetes runs in a sandbox that ends with this program.
+//
+// Never start its kubelet by hand: as root it changes kernel settings of the whole machine.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import {

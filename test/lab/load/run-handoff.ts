@@ -2,6 +2,8 @@
 // group holds all data, another one joins, and leaves again; puts of random keys go on all the time. In between
 // some shards move there and back while both groups serve, and then one that gets all puts.
 // With --speed, all shards move back and forth, without a client and beside one.
+//
+// Compare only rows in which a similar share of the CPU time was stolen.
 
 import { columns } from '../../../ops/views/cluster-view.ts'
 import { CONFIG_POLL_MS } from '../../../server/base/limits.ts'

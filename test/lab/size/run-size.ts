@@ -1,5 +1,9 @@
 // Measures how the cost of loading, healing, moving and backing up data grows with its size, on four
 // machines with TLS. Fails if the client does, or if a cost more than doubles between two sizes.
+//
+// MB count keys and values once. CPU covers all machines and shardctl, bytes sent are all traffic
+// on loopback, and memory leaves out mapped files. Starts and idle work count too, which weighs on
+// a small size. A light client does not slow bulk work, so it waits for the saturated cores.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'

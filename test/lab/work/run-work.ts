@@ -1,6 +1,9 @@
 // Counts the work of three replicas per put and get, with TLS and tracing. One request is in flight at
 // a time, so no batch forms by chance, and idle work is subtracted. Few keys keep the
 // periodic flush of the store out of the counts.
+//
+// Allocation is counted with V8's optimizer off. On a busy machine the counts of puts vary by 10 %
+// or more, because the third replica gets its entries by a timer.
 
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'

@@ -1,5 +1,28 @@
 // One run with machines: the cluster is founded, and then meets overlapping faults and commands, beside clients. In the
 // end the controller must bring it to full strength and come to rest. The operator helps only where the docs ask for it.
+//
+// A seed has 3 to 7 machines, and up to fourteen faults (faults.ts) and commands (operator.ts). One
+// machine dies while moves are held up (slow-moves.ts). No group loses its last voter. The checks
+// read the replicas, never the controller's view. The violations are:
+//
+//   lost      an acknowledged write is missing, and no preview of a recovery named it
+//   quorum    an agent stops a voter, a membership change costs the majority without a failure,
+//             or a running majority has no leader
+//   data      a directory is deleted while it votes, before its group is at full strength, or
+//             with writes that a recovery lost
+//   seat      a learner is promoted on a machine that its seat does not name, or a replica goes
+//             back to older members
+//   move      while moves are held up, a group stays short of a voter, even one that has left, or
+//             a replaced replica keeps running
+//   room      a replica is moved to a machine that has long been full
+//   retired   a retired machine joins with an empty disk before the operator has admitted it
+//   reboot    a reboot that ends 1.5 s before `repair after`, or before its drain, moves anything
+//   strength  a group changes its size, or in the end lacks a voter, shares a machine or could be
+//             better placed; or a directory is left over
+//   balance   the balancer leaves all shards of a healthy cluster in one group
+//   rest      the controller then takes another step, or still lists work
+//
+// Left out: HTTP, TLS, the agent's files, copies of store files, and the loss of all shardmasters.
 
 import { Random } from '../../support/random.ts'
 import { Ledger } from '../operator/ledger.ts'

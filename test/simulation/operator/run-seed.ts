@@ -1,5 +1,21 @@
 // One run with an operator: rounds of overlapping incidents beside clients and ordinary faults, each followed by the
 // runbook. In the end the cluster must be healthy, and complete a join, a move and a leave.
+//
+// A seed has up to six incidents (incidents.ts). It fails unless:
+// - no shard has two owners, and no configuration number two contents;
+// - no version is issued twice, and a shard's versions never fall;
+// - an acknowledged write is missing only if a preview named its shard or its transaction's
+//   coordinator, or its group lost all disks. A put that the surviving copy has is never lost;
+// - a transaction that was seen in one shard is whole, unless a recovery may have revived it from
+//   the survivor's undecided slots;
+// - a majority that the shardmasters hear is not given up.
+//
+// The operator switches off the replicas that a preview names, and restarts at most one of them on
+// its old disk. It makes no change through empty shardmasters before their rebuild, and waits for
+// groups that are cut off before a second rebuild: either could reuse a configuration number. It
+// abandons a group only while all others have a leader, including those that have left.
+//
+// Left out: HTTP, shardctl, watches, rolled-back directories and older cluster versions.
 
 import { RULES } from '../../../server/base/rules.ts'
 import { gidsOf } from '../../../server/shardmaster/changes/change.ts'

@@ -1,5 +1,13 @@
 // Earlier releases, compiled, from test/releases/COMMIT/build.tar.br. Each is unpacked once below
 // node_modules, where it finds the packages of this checkout. Needs neither git nor a network.
+//
+// To add a release, list its commit here, and pin its row in test/server/base/rules.test.ts. Add
+// its new kinds of data to test/releases/pack-data.ts and its log commands to one-log.test.ts, and
+// run:
+//
+//   mkdir test/releases/COMMIT
+//   node --import tsx test/releases/pack-build.ts COMMIT
+//   node --import tsx test/releases/pack-data.ts COMMIT
 
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
