@@ -1,5 +1,15 @@
 // The single declaration of an alert. It yields the Prometheus rule and, evaluated by ops/health/,
 // the finding on the overview and in `shardctl health`. Its name is its heading in ops/RUNBOOK.md.
+//
+// To add a condition:
+//
+// 1. Declare it in alerts-*.ts, and its causes or symptoms in inhibitions.ts. Give it an `impact`
+//    if clients feel it, and a `managedAction` if agents change the advice. Exclude label values
+//    with `!~` rather than listing them, so that a later operation is covered.
+// 2. Add its runbook entry, and a case in test/support/observe/alert-cases-*.ts. Each case runs
+//    through both promtool and the evaluator in ops/health/promql/, which rejects PromQL that it
+//    does not implement. A new function also needs a row in test/ops/health/promql.test.ts.
+// 3. Run `npm run grafana`. It adds the filter for dead targets to each selector.
 
 import type { Evidence } from './findings/evidence.ts'
 import type { Explanation } from './findings/explanations.ts'

@@ -1,6 +1,7 @@
 // Picks about the same number of operations each second at any load, and all of them on a quiet
 // node. Each pick is weighted by the inverse of its probability, so sums of weights are unbiased
-// estimates.
+// estimates. Over 10 s on a busy node, the standard error is about 3 % for a key with half of the
+// load, and about 22 % for a key with 1 %.
 
 export const SAMPLES_PER_SECOND = 200
 
