@@ -19,7 +19,7 @@ test('alerts link to the runbook page, which has an anchor for each of them', as
   if (loaded instanceof Missing) throw new Error(loaded.text)
   const html = await rendered(loaded.view(nowhere, () => null))
   for (const { name } of ALERTS) assert.match(html, `<h3 id="${anchorOf(name)}">${name}</h3>`)
-  assert.match(html, '<code>npx shardctl status</code>')
+  assert.match(html, '<code>shardctl status</code>')
   assert.not.match(html, /\*\*|```|^#|^- /m)
 })
 

@@ -106,23 +106,17 @@ test('alerts that the runbook names elsewhere exist', () => {
 })
 
 test('commands that the runbook names exist, with their flags', async () => {
-  const commands = [...runbook.matchAll(/npx shardctl ([^`\n#]*)/g)].map(match => match[1]?.trim())
-  const shapes = new Map<string, Set<string>>()
-  for (const command of commands) {
-    const words = command?.split(/\s+/) ?? []
-    const isGroup = ['plan', 'trace'].includes(words[0] ?? '')
-    const name = words.slice(0, isGroup ? 2 : 1).join(' ')
-    const flags = shapes.get(name) ?? new Set()
-    for (const word of words) if (word.startsWith('--')) flags.add(word)
-    shapes.set(name, flags)
+  // A command's name is its words in lower case. Arguments are numbers or in upper case.
+  const commands = [...runbook.matchAll(/shardctl((?: [a-z][a-z-]*)+)([^`\n#]*)/g)]
+  assert.is(commands.length, runbook.split('shardctl ').length - 1)
+  const faults = new Set<string>()
+  for (const [, name, rest] of commands) {
+    const help = await shardctlSays([...name.trim().split(' '), '--help'], {})
+    const expected = [`Usage: shardctl${name}`, ...(rest.match(/--[a-z-]+/g) ?? [])]
+    for (const text of expected) if (!help.includes(text)) faults.add(`shardctl${name}: ${text}`)
   }
-  assert.ok(shapes.size >= 6, [...shapes.keys()].join(', '))
-  for (const [name, flags] of shapes) {
-    const words = name.split(' ')
-    const help = await shardctlSays([...words, '--help'], {})
-    assert.match(help, `Usage: shardctl ${name}`, `there is no shardctl ${name}`)
-    for (const flag of flags) assert.match(help, flag, `shardctl ${name} has no ${flag}`)
-  }
+  assert.ok(commands.length > 0)
+  assert.equal([...faults], [])
 })
 
 test('Procfile.observe is the Procfile with Prometheus beside it', () => {
