@@ -1,6 +1,6 @@
-// Runs the commands of docs/operate/deploy.md from the packed tarball. Machines are loopback addresses with a
-// home folder each, and `scp` is a shell function that copies there. Install scripts are left out, as
-// in package.test.ts.
+// Runs the commands of docs/operate/folders.md from the packed tarball. Machines are loopback
+// addresses with a home folder each, and `scp` is a shell function that copies there. Install
+// scripts are left out, as in package.test.ts.
 
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -169,7 +169,7 @@ step('the tarball installs, and three machines serve a key', async () => {
   const parts = ['package.json', 'dist', 'ops', 'dashboard', 'grafana', 'docs']
   execFileSync('cp', ['-R', ...parts, tree], { cwd: ROOT })
   await sh('cd tree; npm pack --silent --pack-destination ..')
-  await sh(blocks('Install', { page: 'install.md' })[0])
+  await sh(blocks('Install', { page: 'install.md' })[1])
   cpSync(join(ROOT, NATIVE), join(folder, 'global/lib/node_modules/shardglass', NATIVE))
   const [create, , use] = blocks('Create the cluster from folders')
   await sh(create)

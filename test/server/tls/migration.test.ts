@@ -1,4 +1,4 @@
-// One real cluster goes through the procedures of docs/operate/tls.md in order, under the load of one Clerk.
+// One real cluster goes through the procedures of docs/operate/by-hand.md and tls.md, under load.
 
 import { spawnSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'

@@ -9,7 +9,7 @@ export const SCP =
   'scp() { to=homes/$(echo "$3" | tr : /); mkdir -p "$(dirname "$to")"; cp "$1" "$2" "$to"; }'
 
 /** The code blocks in one section of a page in docs/operate/. */
-export function blocks(heading: string, { page = 'deploy.md', language = 'sh' } = {}): string[] {
+export function blocks(heading: string, { page = 'folders.md', language = 'sh' } = {}): string[] {
   const text = readFileSync(join(ROOT, 'docs/operate', page), 'utf8')
   const section = text.split('\n## ').find(one => one.startsWith(`${heading}\n`))
   const pattern = new RegExp(`\`\`\`${language}\\n(.*?)\\n\`\`\``, 'gs')
