@@ -17,7 +17,7 @@ const PAGES = ['.', 'docs', 'ops'].flatMap(folder =>
 const SOURCES = [
   ...['server', 'ops', 'dashboard', 'grafana', 'docs/examples', '.ci'].flatMap(folder =>
     readdirSync(resolve(ROOT, folder), { recursive: true })
-      .filter(name => /\.(?:tsx?|m?js|sh|ya?ml|json)$|^run$/.test(name))
+      .filter(name => /\.(?:tsx?|m?js|py|go|sh|ya?ml|json)$|^run$/.test(name))
       .map(name => resolve(ROOT, folder, name)),
   ),
   ...['Procfile', 'Procfile.observe', 'package.json'].map(name => resolve(ROOT, name)),
@@ -80,8 +80,9 @@ test("every runbook link has its heading, on the dashboard and in the runbook's 
 test('the index lists every page', () => {
   const index = resolve(ROOT, 'docs/README.md')
   const listed = matches(index, /\]\(([^)#]+)/g).map(path => resolve(ROOT, 'docs', path))
+  const signpost = resolve(ROOT, 'docs/trace-archive.md')
   assert.equal(
-    PAGES.filter(page => page !== index && !listed.includes(page)),
+    PAGES.filter(page => ![index, signpost, ...listed].includes(page)),
     [],
   )
 })

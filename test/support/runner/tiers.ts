@@ -119,6 +119,7 @@ export const CI: readonly string[] = [
   'test/releases/archives.test.ts',
   'test/releases/backups.test.ts',
   'test/releases/deployments.test.ts',
+  'test/releases/links.test.ts',
   'test/releases/newer-data.test.ts',
   'test/releases/programs/inputs.test.ts',
   'test/releases/programs/metrics.test.ts',
