@@ -1235,6 +1235,6 @@ groups:
         annotations:
           summary: "The archive rejected {{ $value | humanize }} spans"
           description: "The spans were malformed or exceeded a limit. They may come from another release or an unknown sender."
-          action: "Read the log of the archive for the sender and the reason."
+          action: "Read the reason in the log of the node that sent them."
           panel: "runtime-and-tracing: Archive responses by status"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchiverejects"

@@ -3,11 +3,11 @@
 //
 // To add a condition:
 //
-// 1. Declare it in alerts-*.ts, and its causes or symptoms in inhibitions.ts. Give it an `impact`
+// 1. Declare it in rules/, and its causes or symptoms in inhibitions.ts. Give it an `impact`
 //    if clients feel it, and a `managedAction` if agents change the advice. Exclude label values
 //    with `!~` rather than listing them, so that a later operation is covered.
 // 2. Add its runbook entry, and a case in test/support/observe/alert-cases-*.ts. Each case runs
-//    through both promtool and the evaluator in ops/health/promql/, which rejects PromQL that it
+//    through both promtool and the evaluator in ops/promql/, which rejects PromQL that it
 //    does not implement. A new function also needs a row in test/ops/health/promql.test.ts.
 // 3. Run `npm run grafana`. It adds the filter for dead targets to each selector.
 

@@ -275,7 +275,7 @@ export const TRACE_ALERTS: readonly Alert[] = [
     summary: 'The archive rejected {{ $value | humanize }} spans',
     description:
       'The spans were malformed or exceeded a limit. They may come from another release or an unknown sender.',
-    action: 'Read the log of the archive for the sender and the reason.',
+    action: 'Read the reason in the log of the node that sent them.',
     page: '/traces',
     panel: ['runtime-and-tracing', 'Archive responses by status'],
   },

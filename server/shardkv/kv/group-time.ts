@@ -1,6 +1,7 @@
 // The replicated clock by which keys expire, in ms. The leader logs the last time in the log plus
-// what its monotonic clock has measured since. No wall clock is involved, the clock never runs
-// faster than real time, and it stops while there is no leader. So no key expires early.
+// what its monotonic clock has measured since. No wall clock is involved, and the clock never runs
+// faster than real time, so no key expires early. Time without a leader counts only as far as the
+// next leader has measured it: an outage can extend a TTL.
 
 import { assert, isStrict } from '../../base/assert.ts'
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
