@@ -6,7 +6,7 @@
 
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto'
 import * as z from 'zod'
-import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { jsonOf } from '../../server/base/json.ts'
 import { type Auth, type Grant, type Role, roleProblem } from '../../server/http/gate/auth.ts'
 import { Feed } from '../standby/feed.ts'
 import { derive, seal, unseal } from './seal.ts'

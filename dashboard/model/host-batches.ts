@@ -3,7 +3,7 @@
 // response, and leaves them when it is missing from one. Lone nodes and earlier releases name none.
 
 import * as z from 'zod'
-import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { jsonOf } from '../../server/base/json.ts'
 import type {
   Answer,
   Connections,

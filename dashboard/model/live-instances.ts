@@ -2,6 +2,7 @@
 // does not have them yet. A node that fails contributes nothing.
 
 import * as z from 'zod'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import type { Connections } from '../../server/client/connection/connections.ts'
 import {
   type ArchivedSpan,
@@ -19,14 +20,14 @@ export type NodeAccess = { readonly connections: Connections; readonly token: st
 
 /** The newest instances in the memory of the group's leader, newest first. */
 export async function recentInstances(
-  { connections, token }: NodeAccess,
+  access: NodeAccess,
   group: GroupView,
   limit: number,
 ): Promise<readonly InstanceLine[]> {
   const url = group.leader?.url
   if (url === undefined) return []
-  const call = { url, path: `/v1/instances?limit=${limit}`, token }
-  return (await fetchJson(connections, call, listed))?.instances ?? []
+  const call = { ...access, path: `/v1/instances?limit=${limit}`, timeoutMs: TIMEOUT_MS }
+  return (await callJson(url, call, listed)).value?.instances ?? []
 }
 
 /** The newest slot whose trace the leader has, or else the last decided one. */
@@ -41,37 +42,12 @@ export async function latestSlot(
 
 /** The spans of one slot, from every replica that recently proposed in it. */
 export async function instanceFromNodes(
-  { connections, token }: NodeAccess,
+  access: NodeAccess,
   group: GroupView | undefined,
   slot: number,
 ): Promise<readonly ArchivedSpan[]> {
   const live = group?.replicas.filter(isResponding) ?? []
-  const found = await Promise.all(
-    live.map(({ url }) => {
-      return fetchJson(connections, { url, path: `/v1/instances/${slot}`, token }, instanceAnswer)
-    }),
-  )
-  return found.flatMap(response => response?.spans ?? [])
-}
-
-/** Fetches and validates a JSON response; null if the request failed or the response is invalid. */
-async function fetchJson<T extends z.ZodType>(
-  connections: Connections,
-  { url, path, token }: { readonly url: string; readonly path: string; readonly token: string },
-  schema: T,
-): Promise<z.output<T> | null> {
-  const headers = { authorization: `Bearer ${token}` }
-  const request = { method: 'GET', path, headers } as const
-  const response = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
-  if (response.type !== 'answer' || response.status !== 200) return null
-  const result = schema.safeParse(parsed(response.body))
-  return result.success ? result.data : null
-}
-
-function parsed(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString('utf8'))
-  } catch {
-    return null // rejected by the schema
-  }
+  const call = { ...access, path: `/v1/instances/${slot}`, timeoutMs: TIMEOUT_MS }
+  const found = await Promise.all(live.map(({ url }) => callJson(url, call, instanceAnswer)))
+  return found.flatMap(({ value }) => value?.spans ?? [])
 }

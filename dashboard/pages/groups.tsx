@@ -3,6 +3,7 @@
 import type { Finding } from '../../ops/alerts/findings/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { replicaNames } from '../../ops/views/replica-names.ts'
+import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
@@ -290,12 +291,12 @@ export const stepDownAction: Action = {
         ),
       }
     }
-    const headers = { authorization: `Bearer ${session.token}` }
-    const request = { method: 'POST', path: '/v1/leader/step-down', headers } as const
+    const access = { token: session.token, connections: services.connections, timeoutMs: 3_000 }
     const what = `let ${leader.name} step down from leading ${group.name}`
-    const work = () => services.connections.exchange(leader.url, request, { timeoutMs: 3_000 })
+    const work = () =>
+      callJson(leader.url, { ...access, method: 'POST', path: '/v1/leader/step-down' })
     const response = await services.audit.around(session.grant.name, what, work, resultOf)
-    if (response.type === 'answer' && response.status === 200) {
+    if (response.error === null) {
       await services.reader.refresh()
       return { type: 'go', to: `/groups/${gid}` }
     }
@@ -314,10 +315,10 @@ export const stepDownAction: Action = {
   },
 }
 
-function resultOf(
-  response: Awaited<ReturnType<PageContext['services']['connections']['exchange']>>,
-): string {
-  if (response.type === 'failed')
-    return response.isDefinite ? 'it could not be reached' : 'no answer: it may have stepped down'
-  return response.status === 200 ? 'done' : `it refused with status ${response.status}`
+function resultOf({ error }: CallResult<unknown>): string {
+  if (error === null) return 'done'
+  if (error.fault === 'refused') return `it refused with status ${error.status}`
+  return error.outcome === 'unknown'
+    ? 'no answer: it may have stepped down'
+    : 'it could not be reached'
 }

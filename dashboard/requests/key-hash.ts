@@ -1,7 +1,7 @@
 // Asks the nodes for the hash under which a key appears in traces.
 
 import * as z from 'zod'
-import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import type { NodeAccess } from '../model/live-instances.ts'
 import { isResponding, type NodeView } from '../model/node-status.ts'
 
@@ -25,8 +25,8 @@ export function keyHashOf(
     .filter(isResponding)
     .slice(0, NODES_QUERIED)
     .map(async ({ url }) => {
-      const response = await callNode(url, call)
-      return RESPONSE.parse(response.type === 'answer' ? jsonOf(response.body) : null).hash
+      const { value, error } = await callJson(url, call, RESPONSE)
+      return error === null ? value.hash : Promise.reject(error)
     })
   return Promise.any(hashes).catch(() => null)
 }

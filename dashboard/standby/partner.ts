@@ -3,8 +3,8 @@
 
 import { createHmac } from 'node:crypto'
 import * as z from 'zod'
-import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
-import type { Answer, Connections } from '../../server/client/connection/connections.ts'
+import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
+import type { Connections } from '../../server/client/connection/connections.ts'
 import { COPY, type Cursor, FIRST_CURSOR } from './copies.ts'
 
 export const COPY_PATH = '/standby/v1/copy'
@@ -68,9 +68,9 @@ export class Partner {
     const { cursor = FIRST_CURSOR, hasMore = false } = this.progress ?? {}
     const query = `?cursor=${encodeURIComponent(JSON.stringify(cursor))}`
     const isFilling = hasMore && this.failures === 0
-    const answer = await this.call('GET', query, isFilling ? FILLING_TIMEOUT_MS : TIMEOUT_MS)
-    const reply = answer.type === 'answer' ? REPLY.safeParse(jsonOf(answer.body)).data : undefined
-    if (reply === undefined) {
+    const timeoutMs = isFilling ? FILLING_TIMEOUT_MS : TIMEOUT_MS
+    const { value: reply } = await this.call('GET', query, timeoutMs)
+    if (reply === null) {
       if (this.failures === 0) this.failingSince = startedAt
       this.failures += 1
       return null
@@ -96,10 +96,18 @@ export class Partner {
     return this.options.nowMs() - (this.copied?.at ?? 0) < CURSOR_MS ? this.copied : null
   }
 
-  private call(method: 'GET' | 'POST', query: string, timeoutMs: number): Promise<Answer> {
+  private call(
+    method: 'GET' | 'POST',
+    query: string,
+    timeoutMs: number,
+  ): Promise<CallResult<Reply>> {
     const { connections, peerTokens } = this.options
     const token = partnerToken(peerTokens()[0] ?? '')
-    return callNode(this.url, { method, path: COPY_PATH + query, token, timeoutMs, connections })
+    return callJson(
+      this.url,
+      { method, path: COPY_PATH + query, token, timeoutMs, connections },
+      REPLY,
+    )
   }
 }
 

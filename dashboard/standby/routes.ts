@@ -1,7 +1,7 @@
 // The routes that another dashboard calls (partner.ts), and the one that the machine's agent polls.
 
 import { Hono, type MiddlewareHandler } from 'hono'
-import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { jsonOf } from '../../server/base/json.ts'
 import { COPIES_PATH } from '../../server/credentials/services-file.ts'
 import { bearerToken, dashboardToken } from '../../server/http/gate/auth.ts'
 import { isSameSecret } from '../auth/session.ts'

@@ -2,7 +2,7 @@
 
 import { caveatsOf, keysText, marked } from '../../ops/views/sizes-text.ts'
 import { decodePage, type ListedKey, pagePath, queryOf } from '../../server/client/bulk/list.ts'
-import { readProblem } from '../../server/client/problem.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import { type FolderSizes, readFolderSizes } from '../model/folder-sizes.ts'
 import { type KeyAccess, NODE_TIMEOUT_MS, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
 import { keyUrl } from '../model/key-form.ts'
@@ -59,35 +59,25 @@ async function readList(
 ): Promise<Pick<KeyList, 'keys' | 'next' | 'problem'>> {
   const { connections, token } = access
   const none = { keys: [], next: null }
-  const headers = {
-    authorization: `Bearer ${token}`,
-    'shardglass-timeout-ms': String(NODE_TIMEOUT_MS),
-  }
-  const request = {
-    method: 'GET',
-    path: pagePath({ ...page, limit: PAGE }),
-    headers,
-  } as const
+  const headers = { 'shardglass-timeout-ms': String(NODE_TIMEOUT_MS) }
+  const path = pagePath({ ...page, limit: PAGE })
+  const call = { path, headers, token, connections, timeoutMs: TIMEOUT_MS }
   let timeout: string | null = null
   for (const url of nodesFor(access)) {
-    const response = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
-    if (response.type === 'failed') continue
-    const { status, body } = response
-    if (status !== 200) {
-      const { code, detail } = readProblem(status, body)
-      // This node may be the one that is cut off, so a second one is tried.
-      if (code === 'timeout' && timeout === null) {
-        timeout = `Keys cannot be listed: ${detail}. Keys of other groups can still be looked up.`
-        continue
-      }
-      if (code === 'timeout') break
-      if (code !== 'shard-lost' || page.skipLost) return { ...none, problem: detail }
-      const rest = await readList(access, { ...page, skipLost: true })
-      return { ...rest, problem: rest.problem ?? detail }
+    const { value, error } = await callJson(url, call, decodePage)
+    if (error === null) return { ...value, problem: null }
+    const { status, code, detail } = error
+    if (status === null) continue
+    if (status === 200) return { ...none, problem: 'the node sent an invalid response' }
+    // This node may be the one that is cut off, so a second one is tried.
+    if (code === 'timeout' && timeout === null) {
+      timeout = `Keys cannot be listed: ${detail}. Keys of other groups can still be looked up.`
+      continue
     }
-    const found = decodePage(body)
-    if (found === null) return { ...none, problem: 'the node sent an invalid response' }
-    return { ...found, problem: null }
+    if (code === 'timeout') break
+    if (code !== 'shard-lost' || page.skipLost) return { ...none, problem: detail }
+    const rest = await readList(access, { ...page, skipLost: true })
+    return { ...rest, problem: rest.problem ?? detail }
   }
   return { ...none, problem: timeout ?? 'no shardkv node is responding' }
 }

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ReplicaStatus } from '../../server/base/contract.ts'
 import { isRecord } from '../../server/base/json.ts'
-import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
+import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
 import { serverNameError } from '../../server/client/connection/connect.ts'
-import { type Answer, Connections } from '../../server/client/connection/connections.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
 import { dashboardToken } from '../../server/http/gate/auth.ts'
 import { usableCores } from '../../server/process/cgroup.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
@@ -176,8 +176,7 @@ export class Children {
 
   /** Whether the API port says that it reaches no ready replica, here or on another machine. */
   async reachesNoKeys(): Promise<boolean> {
-    const response = await this.get('api', '/readyz')
-    return response.type === 'answer' && response.status === 503
+    return (await this.get('api', '/readyz')).error?.status === 503
   }
 
   /** The newest recovery epoch that the running replica has shown. */
@@ -296,11 +295,11 @@ export class Children {
     return new Child({ ...options, cwd, env, log, print })
   }
 
-  private get(listener: Listener, path: string, token?: string): Promise<Answer> {
+  private get(listener: Listener, path: string, token?: string): Promise<CallResult<unknown>> {
     const { host, port } = listenAddress(this.options.machine, listener)
     const url = `https://${formatHostPort({ host: LOOPBACK[host] ?? host, port })}`
-    const call = { path, timeoutMs: STATUS_TIMEOUT_MS, connections: this.connections }
-    return callNode(url, { ...call, ...(token !== undefined && { token }) })
+    const { connections } = this
+    return callJson(url, { path, token, timeoutMs: STATUS_TIMEOUT_MS, connections })
   }
 
   private async probeServices(): Promise<void> {
@@ -308,13 +307,9 @@ export class Children {
       const at = performance.now()
       const isKnown = at - (this.copies.get(service)?.at ?? 0) < COPIES_POLL_MS
       if (!exits.isRunning || (isKnown && this.isServing(service))) continue
-      const response = await this.get(
-        service,
-        COPIES_PATH,
-        dashboardToken(this.options.peerToken()),
-      )
-      if (response.type === 'answer') this.servedAt.set(service, performance.now())
-      const body = response.type === 'answer' ? jsonOf(response.body) : null
+      const token = dashboardToken(this.options.peerToken())
+      const { value: body, error } = await this.get(service, COPIES_PATH, token)
+      if (error?.status !== null) this.servedAt.set(service, performance.now())
       const urls = isRecord(body) && Array.isArray(body.copiedFrom) ? body.copiedFrom : []
       this.copies.set(service, { at, urls: urls.map(String) })
     }
@@ -324,9 +319,8 @@ export class Children {
     const [running, child] = [this.replicas.get(0), this.shardmaster]
     if (running === undefined || !child?.exits.isRunning) return
     const { gid, replica } = running.planned
-    const response = await this.get(gid, '/v1/status', dashboardToken(this.options.peerToken()))
-    if (response.type !== 'answer' || response.status !== 200) return
-    const status = jsonOf(response.body)
+    const token = dashboardToken(this.options.peerToken())
+    const { value: status } = await this.get(gid, '/v1/status', token)
     if (!isStatus(status) || status.gid !== gid || status.replica !== replica) return
     running.observed = observe(status)
     running.seen = { problem: replicaProblem(status), at: performance.now() }

@@ -8,7 +8,7 @@
 import fs from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import * as z from 'zod'
-import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { jsonOf } from '../../server/base/json.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { quarantinedIn } from '../../server/runtime/quarantine.ts'
 import type { Directory } from '../../server/shardmaster/fleet/agent-plan.ts'

@@ -1,6 +1,7 @@
 // Tells the proxy which of its targets can serve. A write cannot be taken back once it is sent, so
 // a target must have answered `/readyz` just before. Without requests, nothing is probed.
 
+import { callJson, callNode, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { Connections, type Exchange } from '../../server/client/connection/connections.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 
@@ -102,10 +103,9 @@ export class ProxyTargets {
     }
   }
 
-  /** The body of a page; null unless the target serves it. */
-  async read(url: string, path: string, headers: Exchange['headers'] = {}): Promise<Buffer | null> {
-    const answer = await this.get(url, path, headers)
-    return answer.type === 'answer' && answer.status === 200 ? answer.body : null
+  /** The JSON of a route; null unless the target serves it. */
+  async read(url: string, path: string, headers: Exchange['headers'] = {}): Promise<unknown> {
+    return (await callJson(url, this.callOf(path, headers))).value
   }
 
   close(): Promise<void> {
@@ -127,7 +127,7 @@ export class ProxyTargets {
   private probe(url: string, ageMsMax: number): Probe {
     const last = this.probes.get(url)
     if (last !== undefined && performance.now() - last.endedAt < ageMsMax) return last
-    const result = this.get(url, '/readyz').then((answer): Condition => {
+    const result = callNode(url, this.callOf('/readyz')).then((answer): Condition => {
       probe.endedAt = performance.now()
       if (answer.type === 'failed') probe.known = 'down'
       else probe.known = answer.status === 200 ? 'ready' : 'unready'
@@ -140,12 +140,8 @@ export class ProxyTargets {
     return probe
   }
 
-  private get(
-    url: string,
-    path: string,
-    headers: Exchange['headers'] = {},
-  ): ReturnType<Connections['exchange']> {
-    const request = { method: 'GET', path, headers: { ...headers, via: VIA } } as const
-    return this.connections.exchange(url, request, { timeoutMs: this.times.silenceMs })
+  private callOf(path: string, headers: Exchange['headers'] = {}): NodeCall {
+    const { connections, times } = this
+    return { path, headers: { ...headers, via: VIA }, timeoutMs: times.silenceMs, connections }
   }
 }

@@ -1,8 +1,7 @@
 // Sends an agent's report to whichever shardmaster responds.
 
-import { jsonOf } from '../../server/client/connection/call-node.ts'
-import { type Answer, Connections } from '../../server/client/connection/connections.ts'
-import { readProblem } from '../../server/client/problem.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import type { MachineReport, Orders } from '../../server/shardmaster/fleet/report.ts'
@@ -83,26 +82,20 @@ export class Reporter {
 
   private async post(url: string, body: string): Promise<ReportOutcome> {
     if (this.busy.has(url)) return SILENCE
-    const headers = {
-      authorization: `Bearer ${this.options.peerToken()}`,
-      'content-type': 'application/json',
-      'shardglass-timeout-ms': String(RESPONSE_MS),
-    }
-    const request = { method: 'POST', path: '/v1/machines/report', headers, body } as const
+    const call = {
+      method: 'POST',
+      path: '/v1/machines/report',
+      token: this.options.peerToken(),
+      headers: { 'content-type': 'application/json', 'shardglass-timeout-ms': String(RESPONSE_MS) },
+      body,
+      timeoutMs: REQUEST_MS,
+      connections: this.connections,
+    } as const
     this.busy.add(url)
-    const answer = await this.connections.exchange(url, request, { timeoutMs: REQUEST_MS })
+    const { value, error } = await callJson(url, call, json => fromJson(ordersSchema, json))
     this.busy.delete(url)
-    return outcomeOf(answer)
-  }
-}
-
-function outcomeOf(answer: Answer): ReportOutcome {
-  if (answer.type === 'failed') return { type: 'failed', reason: answer.cause.message }
-  if (answer.status !== 200)
-    return { type: 'failed', reason: readProblem(answer.status, answer.body).detail }
-  try {
-    return fromJson(ordersSchema, jsonOf(answer.body))
-  } catch (error) {
-    return { type: 'failed', reason: `invalid orders: ${describe(error)}` }
+    if (error === null) return value
+    const reason = error.fault === 'odd' ? `invalid orders: ${describe(error.cause)}` : error.reason
+    return { type: 'failed', reason }
   }
 }

@@ -3,9 +3,8 @@
 // With several archives it asks all of them, and merges their responses (merged/).
 
 import type { z } from 'zod'
+import { type CallError, callJson } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
-import { TlsError } from '../../server/client/connection/tls-error.ts'
-import { readProblem } from '../../server/client/problem.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { type AuditReport, auditReport, type Violation, violation } from './audit/report.ts'
 import { identityOf } from './audit/violations.ts'
@@ -108,7 +107,7 @@ export type ArchiveClientOptions = {
 
 export class ArchiveClient {
   readonly url: string
-  private readonly headers: Readonly<Record<string, string>>
+  private readonly token: string
   private readonly timeoutMs: number
   private readonly urls: readonly string[]
   private readonly breakers: ArchiveClientOptions['breakers']
@@ -117,7 +116,7 @@ export class ArchiveClient {
 
   constructor(options: ArchiveClientOptions) {
     this.url = options.url
-    this.headers = { authorization: `Bearer ${options.token}` }
+    this.token = options.token
     this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS
     this.urls = [options.url, ...(options.others ?? [])]
     this.fanOut = new FanOut(options.token)
@@ -286,29 +285,27 @@ export class ArchiveClient {
     schema: T,
     method: 'GET' | 'POST' = 'GET',
   ): Promise<Found<z.output<T>>> {
-    const request = { method, path: path + queryText(query), headers: this.headers } as const
-    const response = await this.connections.exchange(url, request, {
-      timeoutMs: this.timeoutMs,
-    })
-    if (response.type === 'failed') {
-      if (response.cause instanceof TlsError) {
-        return {
-          type: 'failed',
-          code: 'refused',
-          reason: `the archive is unreachable: ${response.cause.message}`,
-        }
-      }
-      const isTimeout = response.reason === 'timeout'
-      const reason = isTimeout
-        ? 'the archive did not respond in time'
-        : 'the archive is unreachable'
-      return { type: 'failed', code: isTimeout ? 'timeout' : 'unreachable', reason }
-    }
-    if (response.status === 200) return decode(response.body, schema)
-    const { detail } = readProblem(response.status, response.body)
-    if (response.status === 404) return { type: 'absent', reason: detail }
-    return { type: 'failed', code: 'refused', reason: detail }
+    const { token, timeoutMs, connections } = this
+    const call = { method, path: path + queryText(query), token, timeoutMs, connections }
+    const { value, error } = await callJson(url, { ...call, isCostly: true })
+    if (error !== null) return failureOf(error)
+    const result = schema.safeParse(value)
+    if (result.success) return { type: 'found', value: result.data }
+    const place = result.error.issues[0]?.path.join('.') ?? ''
+    const reason = `the archive's response has an unexpected shape at ${place}`
+    return { type: 'failed', code: 'odd', reason }
   }
+}
+
+function failureOf({ fault, status, reason }: CallError): Found<never> {
+  const [type, unreachable] = ['failed', 'the archive is unreachable'] as const
+  if (status === 404) return { type: 'absent', reason }
+  if (status === 200) return { type, code: 'odd', reason: "the archive's response is not JSON" }
+  if (fault === 'refused') return { type, code: fault, reason }
+  if (fault === 'tls') return { type, code: 'refused', reason: `${unreachable}: ${reason}` }
+  if (fault === 'timeout')
+    return { type, code: fault, reason: 'the archive did not respond in time' }
+  return { type, code: 'unreachable', reason: unreachable }
 }
 
 function mapFound<T, U>(found: Found<T>, change: (value: T) => U): Found<U> {
@@ -330,18 +327,4 @@ function queryText(query: Readonly<Record<string, string | number | boolean | un
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`)
   return parts.length === 0 ? '' : `?${parts.join('&')}`
-}
-
-function decode<T extends z.ZodType>(body: Buffer, schema: T): Found<z.output<T>> {
-  let value: unknown
-  try {
-    value = JSON.parse(body.toString('utf8'))
-  } catch {
-    return { type: 'failed', code: 'odd', reason: "the archive's response is not JSON" }
-  }
-  const result = schema.safeParse(value)
-  if (result.success) return { type: 'found', value: result.data }
-  const place = result.error.issues[0]?.path.join('.') ?? ''
-  const reason = `the archive's response has an unexpected shape at ${place}`
-  return { type: 'failed', code: 'odd', reason }
 }

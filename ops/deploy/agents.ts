@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import type * as z from 'zod'
 import { isRecord } from '../../server/base/json.ts'
-import { jsonOf } from '../../server/client/connection/call-node.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import type { Relays } from '../../server/client/relay/relays.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
@@ -103,20 +103,17 @@ export async function callAgent<T>(
   { path, body, schema }: { path: string; body?: object; schema: z.ZodType<T> },
 ): Promise<T> {
   const connections = new Connections({ perNode: 1, tls: { ca }, ...(relays && { relays }) })
-  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
-  const request =
-    body === undefined
-      ? ({ method: 'GET', path, headers } as const)
-      : ({ method: 'PUT', path, headers, body: JSON.stringify(body) } as const)
+  const method = body === undefined ? 'GET' : 'PUT'
+  const call = { method, path, token, json: body, timeoutMs: TIMEOUT_MS, connections } as const
   const url = urlAt(machine, 'agent')
-  const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
+  const { value, error } = await callJson(url, call, schema)
   await connections.close()
-  if (answer.type === 'failed') throw new Error(answer.cause.message)
-  const json = jsonOf(answer.body)
-  const parsed = schema.safeParse(json)
-  if (answer.status === 200 && parsed.success) return parsed.data
-  const detail = isRecord(json) && typeof json.detail === 'string' ? json.detail : 'not an agent'
-  throw new Error(`${url} responds with ${answer.status}: ${detail}`)
+  if (error === null) return value
+  if (error.status === null) throw new Error(error.reason)
+  const isForeign = error.status === 200 || error.code === `http-${error.status}`
+  throw new Error(
+    `${url} responds with ${error.status}: ${isForeign ? 'not an agent' : error.reason}`,
+  )
 }
 
 /** The fingerprint of the certificate at a port, or `closed` or `unreachable`. */

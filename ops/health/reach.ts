@@ -1,9 +1,7 @@
 // Corrects a verdict for what its observer cannot reach. The alert rules take every silent process
 // for a dead one, and would advise a recovery of a healthy cluster.
 
-import { callNode } from '../../server/client/connection/call-node.ts'
-import { TlsError } from '../../server/client/connection/tls-error.ts'
-import { readProblem } from '../../server/client/problem.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import { type Finding, unknown, type Verdict, verdictOf } from '../alerts/findings/verdict.ts'
 import { SCRAPE_TIMEOUT_MS, type Target } from '../alerts/scrape.ts'
 import { REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
@@ -34,17 +32,16 @@ export function withoutUnreached(verdict: Verdict, unreached: readonly Target[])
  * if its certificate is at fault, which a scrape explains.
  */
 export async function verdictOnEntry(url: string, token: string): Promise<Verdict | null> {
-  const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs: SCRAPE_TIMEOUT_MS })
-  if (answer.type === 'failed' && answer.cause instanceof TlsError) return null
-  const status = answer.type === 'failed' ? 0 : answer.status
-  const failure =
-    answer.type === 'failed' ? answer.cause.message : readProblem(status, answer.body).detail
+  const call = { path: '/v1/targets', token, timeoutMs: SCRAPE_TIMEOUT_MS }
+  const { error } = await callJson(url, call)
+  if (error?.fault === 'tls') return null
+  const status = error === null ? 200 : (error.status ?? 0)
   const since = Date.now()
   const finding = unknown({
     condition: status === 401 || status === 403 ? 'MetricsDenied' : CONDITION,
     // Clients of this address fail too, and scripts rely on exit code 1 for that.
     ...((status === 0 || status >= 500) && { level: 'bad', impact: 'failing' }),
-    text: `Cannot check the cluster through ${url}: ${status === 200 ? 'no list of nodes in time' : failure}.`,
+    text: `Cannot check the cluster through ${url}: ${status === 200 ? 'no list of nodes in time' : error?.reason}.`,
     action:
       'Check the address, the token and the network from here, or give the address of another machine.',
     nodes: [url],

@@ -2,7 +2,6 @@
 // configuration and the registry, which only admins and admitted machines change. A caller's text
 // selects one of them, and is never dialled itself.
 
-import { jsonOf } from '../../server/client/connection/call-node.ts'
 import { decodeOrNull } from '../../server/client/shardmaster/config-decode.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
@@ -11,8 +10,8 @@ import { urlOfTarget } from '../membership/target-file.ts'
 export type OwnNodesOptions = {
   /** The addresses from the host's plan, which need no lookup and so no shardmaster. */
   readonly planned: () => readonly string[]
-  /** The body of a route, from a node of that kind; null if none serves it. */
-  readonly read: (kind: 'any' | 'shardmasters', path: string) => Promise<Buffer | null>
+  /** The JSON of a route, from a node of that kind; null if none serves it. */
+  readonly read: (kind: 'any' | 'shardmasters', path: string) => Promise<unknown>
 }
 
 /** The shortest time between lookups, since anyone can ask for an unknown address. */
@@ -51,13 +50,13 @@ type Hosts = ReadonlyMap<string, string>
 type Decode = (json: unknown) => readonly string[] | null
 
 class AddressList {
-  private readonly read: () => Promise<Buffer | null>
+  private readonly read: () => Promise<unknown>
   private readonly decode: Decode
   private hosts: Hosts = new Map()
   private readAt = Number.NEGATIVE_INFINITY
   private reading: Promise<void> | null = null
 
-  constructor(read: () => Promise<Buffer | null>, decode: Decode) {
+  constructor(read: () => Promise<unknown>, decode: Decode) {
     this.read = read
     this.decode = decode
   }
@@ -74,8 +73,7 @@ class AddressList {
   }
 
   private async refresh(): Promise<void> {
-    const body = await this.read()
-    const urls = body && this.decode(jsonOf(body))
+    const urls = this.decode(await this.read())
     if (urls !== null) this.hosts = hostsOf(urls)
   }
 }

@@ -161,7 +161,7 @@ export class ApiPort {
     kind: 'keys' | 'shardmasters' | 'any',
     path: string,
     headers: Readonly<Record<string, string>> = {},
-  ): Promise<Buffer | null> {
+  ): Promise<unknown> {
     const { targets } = this.proxy
     const choice = await targets.choose(this.options.targets()[kind])
     return choice && targets.read(choice.url, path, headers)

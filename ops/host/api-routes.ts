@@ -3,7 +3,6 @@
 // node has its table of routes.
 
 import { isRecord } from '../../server/base/json.ts'
-import { jsonOf } from '../../server/client/connection/call-node.ts'
 import type { HttpResponse } from '../../server/http/exchange.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'
@@ -17,7 +16,7 @@ export type ApiRoutesOptions = {
   /** Whether a ready replica, here or on another machine, can serve keys. */
   readonly isReady: () => Promise<boolean>
   /** The openapi.json of a node of that kind; null if none responds. */
-  readonly readDocument: (kind: 'keys' | 'shardmasters') => Promise<Buffer | null>
+  readonly readDocument: (kind: 'keys' | 'shardmasters') => Promise<unknown>
 }
 
 const TITLE = 'Shardglass'
@@ -59,8 +58,7 @@ async function joinDocuments(
   { readDocument }: ApiRoutesOptions,
   routes: readonly Route[],
 ): Promise<ApiDocument | null> {
-  const bodies = await Promise.all([readDocument('keys'), readDocument('shardmasters')])
-  const parts = bodies.map(body => body && jsonOf(body))
+  const parts: unknown[] = await Promise.all([readDocument('keys'), readDocument('shardmasters')])
   if (!parts.every(isDocument)) return null
   const schemas = Object.assign({}, ...parts.map(({ components }) => components.schemas))
   const own = openApiDocument({ title: TITLE, version }, [...routes, ...RELAY_DOCS], schemas)

@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
-import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
+import { jsonOf } from '../../server/base/json.ts'
+import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
@@ -125,8 +126,8 @@ export class AddressBook {
     url: string,
     call: Pick<NodeCall, 'token' | 'connections'>,
   ): Promise<Members[]> {
-    const response = await callNode(url, { ...call, path: '/v1/members', timeoutMs: REFRESH_MS })
-    const found = response.type === 'answer' && MEMBERS.safeParse(jsonOf(response.body)).data
+    const request = { ...call, path: '/v1/members', timeoutMs: REFRESH_MS }
+    const { value: found } = await callJson(url, request, MEMBERS)
     return found && found.cluster === (this.members ?? found).cluster ? [found] : []
   }
 

@@ -3,8 +3,8 @@
 // shardmaster that is down, and log an error at each attempt.
 
 import { existsSync, readFileSync } from 'node:fs'
-import { isRecord } from '../../server/base/json.ts'
-import { callNode, jsonOf } from '../../server/client/connection/call-node.ts'
+import { isRecord, jsonOf } from '../../server/base/json.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import { isPlainAllowed } from '../../server/client/connection/connect.ts'
 import { CONFIG_HEADER, type TargetGroup } from '../../server/runtime/discovery/targets-route.ts'
 import { replaceFile } from '../../server/storage/atomic-file.ts'
@@ -118,11 +118,9 @@ async function targetsFrom(
   token: string,
   timeoutMs: number,
 ): Promise<TargetList | null> {
-  const answer = await callNode(url, { path: '/v1/targets', token, timeoutMs })
-  if (answer.type === 'failed' || answer.status !== 200) return null // another node will do
-  const config = Number(answer.headers[CONFIG_HEADER.toLowerCase()] ?? -1)
-  const targets = jsonOf(answer.body)
-  return Array.isArray(targets) ? { config, targets } : null
+  const { value, headers } = await callJson(url, { path: '/v1/targets', token, timeoutMs })
+  const config = Number(headers?.[CONFIG_HEADER.toLowerCase()] ?? -1)
+  return Array.isArray(value) ? { config, targets: value } : null
 }
 
 /** Writes atomically, so that Prometheus never reads half a list. */

@@ -3,9 +3,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { GROUP_SILENT_MS } from '../../server/base/limits.ts'
-import { callNode } from '../../server/client/connection/call-node.ts'
-import { failure } from '../../server/client/connection/connections.ts'
-import { errorOf, readProblem } from '../../server/client/problem.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import { nodesOf } from '../../server/shardmaster/config/config.ts'
 import { withReplica } from '../../server/shardmaster/members/member-changes.ts'
 import { isTransientRejection } from '../../server/shardmaster/recovery/guard.ts'
@@ -177,11 +175,10 @@ function post(
   const path = `/v1/recover?formation=${encodeURIComponent(formation)}${query}`
   const isWrite = !query.startsWith('&dryRun')
   const attempt = async (): Promise<RecoveryRefusal | null> => {
-    const response = await callNode(url, { method: 'POST', path, token, timeoutMs: REQUEST_MS })
-    if (response.type === 'failed') throw failure(response, isWrite, url)
-    if (response.status === 200) return null
-    const error = errorOf(readProblem(response.status, response.body), response.status, isWrite)
-    if (response.status >= 500) throw error
+    const call = { method: 'POST', path, token, timeoutMs: REQUEST_MS, isWrite } as const
+    const { error } = await callJson(url, call)
+    if (error === null) return null
+    if (error.fault !== 'refused' || Number(error.status) >= 500) throw error
     return { type: 'refused', detail: error.detail }
   }
   return poll(

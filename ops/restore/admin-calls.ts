@@ -2,28 +2,23 @@
 // is safe to repeat, and is tried at one replica after the other.
 
 import { type Attempt, CallTime, untilDone } from '../../server/client/calls/retry.ts'
-import { jsonOf } from '../../server/client/connection/call-node.ts'
-import { Connections, type Exchange, failure } from '../../server/client/connection/connections.ts'
+import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
+import { Connections } from '../../server/client/connection/connections.ts'
 import { PROBE_AFTER_MS } from '../../server/client/connection/liveness.ts'
-import { errorOf, readProblem } from '../../server/client/problem.ts'
 import { BATCHES_MAX } from './batch-window.ts'
 
-export type Post = Omit<Exchange, 'method'> & { readonly isWrite: boolean }
+export type Post = Pick<NodeCall, 'path' | 'headers' | 'body' | 'json' | 'isWrite'>
 
 /** The bearer token, and the timeout of one attempt. */
 export type Credentials = { readonly token: string; readonly timeoutMs: number }
 
 /** A call's total time, in attempt timeouts, so that a frozen replica leaves time for others. */
 const TIMEOUTS = 3
-const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
+/** A 200 that is not JSON is a proxy's page. */
+const RETRIED = new Set([200, 408, 421, 429, 500, 502, 503, 504])
 
-export function jsonPost(path: string, body: object, headers: Post['headers'] = {}): Post {
-  return {
-    path,
-    headers: { ...headers, 'content-type': 'application/json' },
-    body: JSON.stringify(body),
-    isWrite: true,
-  }
+export function jsonPost(path: string, json: object, headers: Post['headers'] = {}): Post {
+  return { path, headers, json }
 }
 
 export class AdminCalls {
@@ -66,28 +61,15 @@ export class AdminCalls {
     await this.connections.close()
   }
 
-  private async attempt(
-    url: string,
-    { isWrite, ...post }: Post,
-    probeMs: number,
-  ): Promise<Attempt<unknown>> {
-    const { token, timeoutMs } = this.credentials
+  private async attempt(url: string, post: Post, probeMs: number): Promise<Attempt<unknown>> {
     const routing = this.forwarders.has(url) && { 'shardglass-direct': '0' }
-    const headers = { ...post.headers, ...routing, authorization: `Bearer ${token}` }
-    const answer = await this.connections.exchange(
-      url,
-      { ...post, method: 'POST', headers },
-      { timeoutMs, probeMs },
-    )
-    this.silent[answer.type === 'failed' ? 'add' : 'delete'](url)
-    this.preferred.delete(url)
-    if (answer.type === 'failed') return { type: 'again', error: failure(answer, isWrite, url) }
-    const { status, body } = answer
-    if (status !== 200) {
-      const error = errorOf(readProblem(status, body), status, isWrite)
-      return { type: RETRIED.has(status) ? 'again' : 'failed', error }
-    }
-    this.preferred.add(url)
-    return { type: 'done', value: jsonOf(body) }
+    const headers = { ...post.headers, ...routing }
+    const { token, timeoutMs } = this.credentials
+    const call = { ...post, headers, token, timeoutMs, probeMs, connections: this.connections }
+    const { value, error } = await callJson(url, { ...call, method: 'POST' })
+    this.silent[error?.status === null ? 'add' : 'delete'](url)
+    this.preferred[error === null ? 'add' : 'delete'](url)
+    if (error === null) return { type: 'done', value }
+    return { type: error.status === null || RETRIED.has(error.status) ? 'again' : 'failed', error }
   }
 }

@@ -1,8 +1,7 @@
 // Reads the status of many nodes, and derives voters, handoff progress and the table of
 // `shardctl status` from the results.
 
-import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
-import { TlsError } from '../../server/client/connection/tls-error.ts'
+import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { diskFindings } from './disk-text.ts'
 import { isOutgoing } from './model/change.ts'
 import { leaderOf } from './model/leader.ts'
@@ -30,16 +29,17 @@ export async function readStatus(url: string, call: Omit<NodeCall, 'path'>): Pro
   // Loaded on demand: shardctl's key commands should not wait for zod.
   decoder ??= import('./node-status.ts')
   const { decodeStatus } = await decoder
-  const response = await callNode(url, { ...call, path: '/v1/status' })
-  if (response.type === 'failed' && response.cause instanceof TlsError) {
-    return { url, status: null, error: 'tls', cause: response.cause.message }
+  const { value, error } = await callJson(url, { ...call, path: '/v1/status' }, json => {
+    const status = decodeStatus(json)
+    return status && { status, json }
+  })
+  if (error === null) return { url, ...value, error }
+  if (error.fault === 'tls') return { url, status: null, error: 'tls', cause: error.reason }
+  return {
+    url,
+    status: null,
+    error: error.fault === 'refused' ? `http-${error.status}` : error.fault,
   }
-  if (response.type === 'failed') return { url, status: null, error: response.reason }
-  if (response.status !== 200) return { url, status: null, error: `http-${response.status}` }
-  const json = jsonOf(response.body)
-  const status = decodeStatus(json)
-  if (status === null) return { url, status, error: json === undefined ? 'not-json' : 'odd' }
-  return { url, status, error: null, json }
 }
 
 /** Queries all nodes in parallel, so nodes that are down cost one timeout in total. */

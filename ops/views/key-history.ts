@@ -1,7 +1,10 @@
 // Fetches the history of a key from a node, and words it for shardctl and the dashboard.
 
-import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
-import { readProblem } from '../../server/client/problem.ts'
+import {
+  type CallError,
+  callJson,
+  type NodeCall,
+} from '../../server/client/connection/call-node.ts'
 import {
   type HistoryGap,
   type HistoryWrite,
@@ -11,9 +14,7 @@ import {
 import { durationText, plural, timeText } from './format.ts'
 
 export type HistoryPage = KeyHistory & { readonly isNewest: boolean }
-type Failure = Pick<ReturnType<typeof readProblem>, 'code' | 'detail'> & {
-  readonly status: number | null
-}
+type Failure = Pick<CallError, 'code' | 'detail' | 'status'>
 export type HistoryResult = HistoryPage | { readonly problem: Failure }
 
 type Query = { readonly key: string; readonly before: string | null; readonly limit?: string }
@@ -35,12 +36,10 @@ export async function readKeyHistory(
   let problem: Failure = { code: 'timeout', status: null, detail: 'no node responded in time' }
   let unavailable = 0
   for (const url of urls) {
-    const response = await callNode(url, { ...call, path })
-    if (response.type === 'failed') continue
-    const { status, body } = response
-    const { data } = keyHistory.safeParse(jsonOf(body))
-    if (data !== undefined) return { ...data, isNewest: query.before === null }
-    const { code, detail } = readProblem(status, body)
+    const { value, error } = await callJson(url, { ...call, path }, keyHistory)
+    if (error === null) return { ...value, isNewest: query.before === null }
+    const { code, status, detail } = error
+    if (status === null) continue
     if (status !== 404) problem = { code, status, detail }
     else if (problem.status === null) problem = { code, status, detail: OLD_NODE }
     if (code === 'not-ready') unavailable += 1

@@ -2,7 +2,7 @@
 // page and `shardctl network`.
 
 import * as z from 'zod'
-import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
+import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import {
   CLOCK_OFFSET_MS_MAX,
   type ClockOffset,
@@ -70,9 +70,8 @@ export async function readLinks(
   url: string,
   call: Pick<NodeCall, 'token' | 'connections'>,
 ): Promise<NodeReport> {
-  const answer = await callNode(url, { ...call, path: '/v1/links', timeoutMs: TIMEOUT_MS })
-  const json = answer.type === 'failed' ? null : jsonOf(answer.body)
-  return { url, report: report.safeParse(json).data ?? null }
+  const request = { ...call, path: '/v1/links', timeoutMs: TIMEOUT_MS }
+  return { url, report: (await callJson(url, request, report)).value }
 }
 
 export function networkOf(nodes: readonly NodeReport[], names: Names): Network {

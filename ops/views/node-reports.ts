@@ -1,9 +1,7 @@
 // Reads one JSON report from each of several nodes, for figures that are summed over a cluster.
 
 import type * as z from 'zod'
-import { callNode, jsonOf, type NodeCall } from '../../server/client/connection/call-node.ts'
-import { failure } from '../../server/client/connection/connections.ts'
-import { readProblem } from '../../server/client/problem.ts'
+import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 
 export type Coverage = {
   /** How many nodes reported. */
@@ -20,11 +18,10 @@ export async function readReports<Report extends object>(
   lacking: string,
 ): Promise<Coverage & { readonly reports: readonly Report[] }> {
   const read = async (url: string): Promise<Report | string> => {
-    const response = await callNode(url, call)
-    if (response.type === 'failed') return failure(response, false, url).detail
-    if (response.status === 404) return `it runs a release that does not ${lacking}`
-    if (response.status !== 200) return readProblem(response.status, response.body).detail
-    return schema.safeParse(jsonOf(response.body)).data ?? 'its response is invalid'
+    const { value, error } = await callJson(url, call, schema)
+    if (error?.status === 404) return `it runs a release that does not ${lacking}`
+    if (error === null) return value
+    return error.status === null ? error.detail : error.reason
   }
   const results = await Promise.all(urls.map(async url => ({ url, found: await read(url) })))
   const reports = results.flatMap(({ found }) => (typeof found === 'string' ? [] : [found]))

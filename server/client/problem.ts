@@ -1,7 +1,7 @@
 // The client library's error, and the decoding of the server's problem+json into it. A response
 // whose body does not parse is judged by its status alone.
 
-import { isRecord } from '../base/json.ts'
+import { isRecord, jsonOf } from '../base/json.ts'
 import type { ProblemCode } from '../base/problem-code.ts'
 import { brandError } from './error-brand.ts'
 
@@ -94,7 +94,7 @@ const PREFIX = 'urn:shardglass:'
 
 /** Decodes the body of an error response. Never throws. */
 export function readProblem(status: number, body: Buffer | string): Problem {
-  return problemOf(status, parse(body.toString()))
+  return problemOf(status, jsonOf(body))
 }
 
 /** Reads a problem that is already parsed, as in the results of a batch. */
@@ -144,7 +144,7 @@ export function isAboutAddress(status: number, { code, retryAfterMs }: Problem):
 
 /** Whether a body is a JSON object, unlike the page that a proxy sends with a 200 of its own. */
 export function isJsonObject(body: Buffer): boolean {
-  return isRecord(parse(body.toString()))
+  return isRecord(jsonOf(body))
 }
 
 /** The error for a request that has no group to go to. */
@@ -157,18 +157,11 @@ export function notUnderstood(
   base: string,
   status: number | null,
   isWrite: boolean,
+  cause?: unknown,
 ): ShardglassError {
   const detail = `${base} sent an invalid response`
   const outcome = isWrite ? 'unknown' : 'not_applied'
-  return new ShardglassError({ code: 'bad-answer', detail, outcome, status })
-}
-
-function parse(text: string): unknown {
-  try {
-    return JSON.parse(text)
-  } catch {
-    return null // not JSON: the status alone decides
-  }
+  return new ShardglassError({ code: 'bad-answer', detail, outcome, status, cause })
 }
 
 function wholeNumber(value: unknown): number | null {

@@ -1,14 +1,13 @@
 // Calls the agents' ports of the machines in `--join`, and no other address.
 
-import { jsonOf } from '../../../server/client/connection/call-node.ts'
-import { type Answer, Connections } from '../../../server/client/connection/connections.ts'
-import { readProblem } from '../../../server/client/problem.ts'
+import { callJson, type NodeCall } from '../../../server/client/connection/call-node.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
 import type { PeerTokens } from '../../../server/network/transport.ts'
 import type { Delivery, Reply } from './round.ts'
 import { STANDING, type Standing } from './volume.ts'
 
 export const FOUNDING_PATH = '/v1/agent/founding'
-const LIMITS = { timeoutMs: 4_000 }
+const TIMEOUT_MS = 4_000
 
 export class ListedMachines {
   /** The agents' base URLs, sorted. */
@@ -24,31 +23,25 @@ export class ListedMachines {
   /** `seeker`: the caller's name, if it has data and is not listed. Never rejects. */
   ask(seeker: string | null = null): Promise<readonly Reply[]> {
     const query = seeker === null ? '' : `?seeker=${encodeURIComponent(seeker)}`
-    const headers = { authorization: `Bearer ${this.joinTokens()[0]}` }
-    const request = { method: 'GET', path: FOUNDING_PATH + query, headers } as const
-    const askOne = async (url: string): Promise<Reply> => ({
-      url,
-      standing: standingIn(await this.connections.exchange(url, request, LIMITS)),
-    })
-    return Promise.all(this.urls.map(askOne))
+    const call = { path: FOUNDING_PATH + query, token: this.joinTokens()[0] }
+    return Promise.all(this.urls.map(async url => ({ url, standing: await this.call(url, call) })))
   }
 
   /** Resolves to why the order may not have been carried out; null if it was. */
   async deliver({ url, order }: Delivery, authorization: string): Promise<string | null> {
-    const headers = { authorization, 'content-type': 'application/json' }
-    const body = JSON.stringify(order)
-    const request = { method: 'PUT', path: FOUNDING_PATH, headers, body } as const
-    const standing = standingIn(await this.connections.exchange(url, request, LIMITS))
+    const call = { path: FOUNDING_PATH, headers: { authorization }, json: order }
+    const standing = await this.call(url, { ...call, method: 'PUT' })
     return typeof standing === 'string' ? `${url}: ${standing}` : null
   }
 
   close(): Promise<void> {
     return this.connections.close()
   }
-}
 
-function standingIn(answer: Answer): Standing | string {
-  if (answer.type === 'failed') return answer.cause.message
-  if (answer.status !== 200) return readProblem(answer.status, answer.body).detail
-  return STANDING.safeParse(jsonOf(answer.body)).data ?? 'it does not run shardglass serve'
+  private async call(url: string, call: Omit<NodeCall, 'timeoutMs'>): Promise<Standing | string> {
+    const request = { ...call, timeoutMs: TIMEOUT_MS, connections: this.connections }
+    const { value, error } = await callJson(url, request, STANDING)
+    if (error === null) return value
+    return error.status === 200 ? 'it does not run shardglass serve' : error.reason
+  }
 }

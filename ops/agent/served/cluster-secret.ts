@@ -4,8 +4,8 @@
 
 import { createHash, createHmac, X509Certificate } from 'node:crypto'
 import * as z from 'zod'
+import { jsonOf } from '../../../server/base/json.ts'
 import { TOKEN_HASH, TOKEN_NAME, type TokenRecord } from '../../../server/base/tokens.ts'
-import { jsonOf } from '../../../server/client/connection/call-node.ts'
 import { RETIRED_TOKENS_MAX } from '../../../server/credentials/peer-tokens.ts'
 import { isCode, readSecret } from '../../../server/credentials/secrets.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'

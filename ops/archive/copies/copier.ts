@@ -5,7 +5,8 @@ import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as z from 'zod'
-import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
+import { jsonOf } from '../../../server/base/json.ts'
+import { callJson } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { Log } from '../../../server/process/log.ts'
@@ -114,17 +115,11 @@ export class Copier {
     if (source.losses !== losses) Object.assign(source, { cursor: {}, losses, reached: null })
     const seen = source.reached === null ? '' : `&seen=${source.reached.version}`
     const path = `${FEED_PATH}?after=${encodeURIComponent(JSON.stringify(source.cursor))}${seen}`
-    const { connections } = this
-    const response = await callNode(url, {
-      path,
-      token: peerToken(),
-      timeoutMs: CALL_MS,
-      connections,
-    })
-    if (response.type === 'failed') return response.reason
-    const { data } = RESPONSE.safeParse(jsonOf(response.body))
-    if (data === undefined) return `its response (HTTP ${response.status}) is not a page`
-    const { version, violations, page } = data
+    const call = { path, token: peerToken(), timeoutMs: CALL_MS, connections: this.connections }
+    const { value, error } = await callJson(url, call, RESPONSE)
+    if (error?.status === null) return error.fault
+    if (error !== null) return `its response (HTTP ${error.status}) is not a page`
+    const { version, violations, page } = value
     archive.audit.adopt(violations)
     if (!(await archive.storeCopy(page))) return 'the disk is full'
     source.cursor = page.cursor

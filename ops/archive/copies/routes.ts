@@ -1,6 +1,6 @@
 // The routes by which archives copy each other, and tell their agents how far they are.
 
-import { jsonOf } from '../../../server/client/connection/call-node.ts'
+import { jsonOf } from '../../../server/base/json.ts'
 import type { Exchange, HttpResponse } from '../../../server/http/exchange.ts'
 import { isProblem, type Problem, problem } from '../../../server/http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../../../server/http/route.ts'

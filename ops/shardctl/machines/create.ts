@@ -3,9 +3,9 @@
 // Each step follows from what the cluster shows, so runs may overlap, and one resumes another.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { jsonOf } from '../../../server/client/connection/call-node.ts'
+import { callJson } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
-import { readProblem, ShardglassError } from '../../../server/client/problem.ts'
+import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { BALANCED_SHARDS_MAX } from '../../../server/shardmaster/balancer/balancer.ts'
 import { runs } from '../../../server/shardmaster/fleet/controller-survey.ts'
@@ -92,23 +92,16 @@ async function runRound(
   connections: Connections,
   wanted: CreateRequest,
 ): Promise<Progress | string> {
-  const headers = { authorization: `Bearer ${session.token}`, 'content-type': 'application/json' }
-  const body = JSON.stringify(wanted)
-  const request = { method: 'POST', path: CREATE_PATH, headers, body } as const
+  const call = { path: CREATE_PATH, token: session.token, json: wanted, timeoutMs: ROUND_MS }
   const failures: string[] = []
   for (const url of session.isKnown.shardmasters ? session.givenMasters : session.knownNodes) {
-    const answer = await connections.exchange(url, request, { timeoutMs: ROUND_MS })
-    if (answer.type === 'failed') {
-      failures.push(`${url} does not respond (${answer.cause.message})`)
-      continue
-    }
-    const { status } = answer
-    const progress = PROGRESS.safeParse(jsonOf(answer.body)).data
-    if (status === 200 && progress !== undefined) return progress
-    const { code, detail } = readProblem(status, answer.body)
-    if (status >= 500) return detail
-    if (status === 200 || status === 404) throw conflict(`${url}: ${NOT_SERVED}`)
-    throw new ShardglassError({ code, status, detail, outcome: 'not_applied' })
+    const { value, error } = await callJson(url, { ...call, method: 'POST', connections }, PROGRESS)
+    if (error === null) return value
+    const { code, status, reason: detail } = error
+    if (status === null) failures.push(`${url} does not respond (${detail})`)
+    else if (status >= 500) return detail
+    else if (status === 200 || status === 404) throw conflict(`${url}: ${NOT_SERVED}`)
+    else throw new ShardglassError({ code, status, detail, outcome: 'not_applied' })
   }
   return failures.join(', ')
 }

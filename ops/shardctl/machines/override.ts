@@ -2,8 +2,8 @@
 // machine's agent itself, since the dead group may be the shardmasters.
 
 import { list, object } from '../../../server/base/schema.ts'
-import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
-import { errorOf, readProblem, ShardglassError } from '../../../server/client/problem.ts'
+import { callJson, callNode } from '../../../server/client/connection/call-node.ts'
+import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { fromJson, words } from '../../../server/shardmaster/config/schema.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
@@ -31,12 +31,12 @@ export async function overrideMachine(
   const url = await agentUrlOf(session, machine)
   const { token, timeoutMs } = session
   const path = `${OVERRIDE_PATH}?for=${subjects.join()}`
-  const answer = await callNode(url, { method: 'POST', path, token, timeoutMs })
-  if (answer.type === 'failed')
-    throw new Error(`the agent at ${url} has not responded: ${answer.cause.message}`)
-  if (answer.status !== 200)
-    throw errorOf(readProblem(answer.status, answer.body), answer.status, true)
-  const { overridden, waitsFor } = fromJson(RESULT, jsonOf(answer.body))
+  const call = { method: 'POST', path, token, timeoutMs } as const
+  const { value, error } = await callJson(url, call, json => fromJson(RESULT, json))
+  if (error?.status === null)
+    throw new Error(`the agent at ${url} has not responded: ${error.reason}`)
+  if (error !== null) throw error
+  const { overridden, waitsFor } = value
   const isReady = waitsFor.length === 0
   const lines = [
     `${machine} is ${isReady ? 'ready' : 'not ready'}`,

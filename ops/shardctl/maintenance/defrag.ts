@@ -2,9 +2,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
-import { callNode } from '../../../server/client/connection/call-node.ts'
-import { failure } from '../../../server/client/connection/connections.ts'
-import { errorOf, readProblem, ShardglassError } from '../../../server/client/problem.ts'
+import { callJson } from '../../../server/client/connection/call-node.ts'
+import { ShardglassError } from '../../../server/client/problem.ts'
 import { columns, readStatus } from '../../views/cluster-view.ts'
 import { mebibytes } from '../../views/disk-text.ts'
 import { CODE, codeOf, type Run, type Session, say, show, UsageError } from '../session.ts'
@@ -52,11 +51,9 @@ async function targetsOf(session: Session, wanted: string | undefined): Promise<
 }
 
 async function start({ token, timeoutMs }: Session, { url }: Target): Promise<void> {
-  const answer = await callNode(url, { method: 'POST', path: '/v1/defrag', token, timeoutMs })
-  if (answer.type === 'failed') throw failure(answer, true, url)
-  const { status, body } = answer
-  if (status === 404) throw failed('its release cannot defragment: upgrade it')
-  if (status !== 200) throw errorOf(readProblem(status, body), status, true)
+  const { error } = await callJson(url, { method: 'POST', path: '/v1/defrag', token, timeoutMs })
+  if (error?.status === 404) throw failed('its release cannot defragment: upgrade it')
+  if (error !== null) throw error
 }
 
 /** Waits for as long as the replica reports that it is copying. */

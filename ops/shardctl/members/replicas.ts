@@ -1,8 +1,7 @@
 // Lists the cluster's replicas with their status, and selects some by a command-line argument.
 
-import { callNode } from '../../../server/client/connection/call-node.ts'
-import { failure } from '../../../server/client/connection/connections.ts'
-import { errorOf, readProblem, type ShardglassError } from '../../../server/client/problem.ts'
+import { callJson } from '../../../server/client/connection/call-node.ts'
+import type { ShardglassError } from '../../../server/client/problem.ts'
 import { nodeViews } from '../../views/cluster-view.ts'
 import { leaversIn } from '../../views/model/pending-removals.ts'
 import type { ObservedGroup } from '../../views/model/strength.ts'
@@ -109,8 +108,5 @@ export async function postTo(
   { url }: Replica,
   path: string,
 ): Promise<ShardglassError | null> {
-  const answer = await callNode(url, { method: 'POST', path, token, timeoutMs })
-  if (answer.type === 'failed') return failure(answer, true, url)
-  const { status, body } = answer
-  return status === 200 ? null : errorOf(readProblem(status, body), status, true)
+  return (await callJson(url, { method: 'POST', path, token, timeoutMs })).error
 }

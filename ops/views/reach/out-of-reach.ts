@@ -2,13 +2,11 @@
 // a load balancer may have no way to them: only API ports relay, and releases before 0.5.0 have none.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
+import { callNode } from '../../../server/client/connection/call-node.ts'
 import { RelayError } from '../../../server/client/relay/relays.ts'
-import { decodeOrNull } from '../../../server/client/shardmaster/config-decode.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { fleetView } from '../../../server/shardmaster/fleet/schema.ts'
-import { GROUP_IDS_HEADER } from '../../../server/shardmaster/fleet/view.ts'
 import { type NodeView, nodeViews } from '../cluster-view.ts'
+import { machinesAt } from './registered-machines.ts'
 import { listedAt } from './views-behind.ts'
 
 export type Observer = {
@@ -82,13 +80,8 @@ export function reachText(urls: readonly string[]): string {
 
 /** The base URLs of the processes that their agents have just seen running. */
 async function reportedRunning({ entries = [], token }: Observer): Promise<ReadonlySet<string>> {
-  const headers = { [GROUP_IDS_HEADER]: 'all' }
-  const call = { path: '/v1/machines?history=0', headers, token, timeoutMs: CALL_MS }
-  const answers = await Promise.all(entries.map(url => callNode(url, call)))
-  const machines = answers.flatMap(answer =>
-    answer.type === 'answer' ? (decodeOrNull(fleetView, jsonOf(answer.body))?.machines ?? []) : [],
-  )
-  const urls = machines.flatMap(machine => {
+  const machines = await Promise.all(entries.map(url => machinesAt(url, token)))
+  const urls = machines.flat().flatMap(machine => {
     const { last, silentMs, replicas } = machine
     if (last === null || silentMs >= NEXT_REPORT_MS / 2) return []
     const observed = replicas.filter(({ gid, since }) =>

@@ -1,6 +1,6 @@
 // Reads the status of given addresses, some of which may be API ports and so no nodes themselves.
 
-import { callNode, jsonOf } from '../../../server/client/connection/call-node.ts'
+import { callJson } from '../../../server/client/connection/call-node.ts'
 import { decodeMembers } from '../../../server/client/shardmaster/config-decode.ts'
 import { type NodeView, nodeViews } from '../cluster-view.ts'
 
@@ -22,8 +22,8 @@ export async function viewsBehind(
 
 /** The replicas that a node or an API port lists; none if it does not respond. */
 export async function listedAt(url: string, token: string): Promise<readonly string[]> {
-  const answer = await callNode(url, { path: '/v1/members', token, timeoutMs: MEMBERS_MS })
-  const groups = answer.type === 'answer' ? decodeMembers(jsonOf(answer.body)) : null
+  const call = { path: '/v1/members', token, timeoutMs: MEMBERS_MS }
+  const { value: groups } = await callJson(url, call, decodeMembers)
   return Object.values(groups ?? {})
     .flat()
     .filter(Boolean)

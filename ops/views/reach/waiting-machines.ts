@@ -1,8 +1,7 @@
 // Finds the served machines that run with an empty volume. Their replicas' ports are closed as on a
 // dead machine, and shardmasters without a quorum know nothing of them, so each is asked itself.
 
-import { callNode } from '../../../server/client/connection/call-node.ts'
-import { readProblem } from '../../../server/client/problem.ts'
+import { callJson, callNode } from '../../../server/client/connection/call-node.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import type { NodeView } from '../cluster-view.ts'
 import type { NamedMachine } from '../names.ts'
@@ -69,9 +68,9 @@ async function ask(
   url: string,
   machine: Pick<WaitingMachine, 'name' | 'nodes'>,
 ): Promise<readonly WaitingMachine[]> {
-  const answer = await callNode(url, { path: '/readyz', timeoutMs: CALL_MS })
-  if (answer.type === 'failed' || answer.status !== 503) return []
-  const { detail: reason } = readProblem(answer.status, answer.body)
+  const { error } = await callJson(url, { path: '/readyz', timeoutMs: CALL_MS })
+  if (error?.status !== 503) return []
+  const { reason } = error
   if (reason.startsWith(NO_CLUSTER))
     return [{ ...machine, awaited: 'cluster', reason: reason.replace(`${NO_CLUSTER}: `, '') }]
   const metrics = await callNode(url, { path: '/metrics', timeoutMs: CALL_MS })

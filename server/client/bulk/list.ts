@@ -1,7 +1,7 @@
 // Lists and counts the keys of the whole cluster in byte order, page by page. Any node of a group
 // can assemble a page from all groups.
 
-import { isRecord } from '../../base/json.ts'
+import { isRecord, jsonOf } from '../../base/json.ts'
 import { SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from '../arguments.ts'
 import {
@@ -220,7 +220,7 @@ export function fetchPage<T>(
   { path, shard, isLong = false, ifUnknown }: PageCall,
   sources: ListSources,
   time: CallTime,
-  decode: (body: Buffer) => T | null,
+  decode: (json: unknown) => T | null,
 ): Promise<T> {
   const { connections, headers } = sources
   let { silenceMs: silenceMsMax = Number.POSITIVE_INFINITY } = sources
@@ -264,7 +264,7 @@ export function fetchPage<T>(
 function interpret<T>(
   answer: Answer,
   base: string,
-  decode: (body: Buffer) => T | null,
+  decode: (json: unknown) => T | null,
 ): Attempt<T> {
   if (answer.type === 'failed') {
     const error = failure(answer, false, base)
@@ -279,33 +279,27 @@ function interpret<T>(
     const waitMs = status === 429 ? THROTTLED_PAUSE_MS : (problem.retryAfterMs ?? 0)
     return { type: 'again', error, waitMs }
   }
-  const value = decode(body)
+  const value = decode(jsonOf(body))
   if (value !== null) return { type: 'done', value }
   return { type: 'failed', error: notUnderstood(base, status, false) }
 }
 
 /** Parses a page or a count, and its cursor `next`; null if the body is malformed. */
-function decodePart(body: Buffer) {
-  let part: unknown
-  try {
-    part = JSON.parse(body.toString('utf8'))
-  } catch {
-    return null
-  }
+function decodePart(part: unknown) {
   if (!isRecord(part)) return null
   const { next } = part
   return next === null || typeof next === 'string' ? { part, next } : null
 }
 
-function decodeCount(body: Buffer): Counted | null {
-  const { part, next } = decodePart(body) ?? {}
+function decodeCount(json: unknown): Counted | null {
+  const { part, next } = decodePart(json) ?? {}
   if (next === undefined || isCount(part?.count) !== null) return null
   return { count: Number(part?.count), next }
 }
 
 /** Decodes a page of keys; null if the body is malformed. */
-export function decodePage(body: Buffer): Page | null {
-  const { part, next } = decodePart(body) ?? {}
+export function decodePage(json: unknown): Page | null {
+  const { part, next } = decodePart(json) ?? {}
   if (next === undefined || !Array.isArray(part?.keys)) return null
   const keys: ListedKey[] = []
   for (const one of part.keys) {

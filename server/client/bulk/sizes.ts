@@ -3,7 +3,6 @@
 import { isRecord } from '../../base/json.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from '../arguments.ts'
 import { type CallOptions, CallTime } from '../calls/retry.ts'
-import { jsonOf } from '../connection/call-node.ts'
 import { fetchPage, type ListSources, queryOf } from './list.ts'
 
 export type SizesOptions = CallOptions & {
@@ -60,10 +59,7 @@ export async function readSizes(options: SizesOptions, sources: ListSources): Pr
   const path = `/v1/sizes?${queryOf({ prefix, delimiter, from, to, limit })}`
   const request = { path, shard: undefined, isLong: true, ifUnknown: SIZES_NEED_UPGRADE }
   const time = new CallTime(options.timeoutMs ?? sources.timeoutMs, options.signal)
-  return fetchPage(request, sources, time, body => {
-    const sizes = jsonOf(body)
-    return isSizes(sizes) ? sizes : null
-  })
+  return fetchPage(request, sources, time, json => (isSizes(json) ? json : null))
 }
 
 function isSizes(sizes: unknown): sizes is Sizes {

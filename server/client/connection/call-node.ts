@@ -1,20 +1,46 @@
-// Sends one request without a body to one particular node, with no routing. Only a read through a
-// program's single address is repeated, since a load balancer may choose a better machine next.
+// Sends one request to one particular node, agent or archive, with no routing. Only a read through
+// a program's single address is repeated, since a load balancer may choose a better machine next.
 
 import { clearInterval, setInterval } from 'node:timers'
+import { jsonOf } from '../../base/json.ts'
+import { errorOf, notUnderstood, readProblem, type ShardglassError } from '../problem.ts'
 import { ENTRY_ATTEMPTS_MAX } from '../relay/relays.ts'
-import { type Answer, Connections } from './connections.ts'
+import {
+  type Answer,
+  Connections,
+  type Exchange,
+  type ExchangeLimits,
+  failure,
+} from './connections.ts'
 import { type ConnectionDefaults, connectionDefaults } from './defaults.ts'
+import { TlsError } from './tls-error.ts'
 
-export type NodeCall = {
-  readonly method?: 'GET' | 'POST'
-  readonly path: string
-  readonly token?: string
-  readonly headers?: Readonly<Record<string, string>>
-  readonly timeoutMs: number
-  /** The pool to use. Without one, only GET requests over TLS keep their connection open. */
-  readonly connections?: Pick<Connections, 'exchange'>
-}
+export type NodeCall = Omit<ExchangeLimits, 'signal'> &
+  Partial<Exchange> & {
+    readonly path: string
+    readonly token?: string | undefined
+    /** A body to send as JSON. */
+    readonly json?: object | undefined
+    /** Whether the request may change anything. By default, all but a GET may. */
+    readonly isWrite?: boolean
+    /** The read is too costly to be sent more than once. */
+    readonly isCostly?: boolean
+    /** The pool to use. Without one, only GET requests over TLS keep their connection open. */
+    readonly connections?: Pick<Connections, 'exchange'>
+  }
+
+/** `refused` is any status but 200, and `odd` is JSON of another shape. The others have no status. */
+type Fault = 'timeout' | 'aborted' | 'unreachable' | 'tls' | 'refused' | 'not-json' | 'odd'
+
+/** `reason` is the `detail` without the address. */
+export type CallError = ShardglassError & { readonly fault: Fault; readonly reason: string }
+
+export type CallResult<T> =
+  | { readonly value: T; readonly error: null; readonly headers: Readonly<Record<string, unknown>> }
+  | { readonly value: null; readonly error: CallError; readonly headers?: never }
+
+/** A zod schema, or a function. Either throws or returns null for JSON of another shape. */
+export type Decoder<T> = { parse(json: unknown): T } | ((json: unknown) => T | null)
 
 const keptPools = new WeakMap<ConnectionDefaults, Connections>()
 
@@ -30,9 +56,40 @@ function keptTls(): Connections {
   return pool
 }
 
+/** Resolves to the decoded JSON of a 200 response, or to why there is none. Never rejects. */
+export async function callJson<T = unknown>(
+  url: string,
+  call: NodeCall,
+  decoder: Decoder<T> = json => json as T,
+): Promise<CallResult<T>> {
+  const { method = 'GET', isWrite = method !== 'GET' } = call
+  const answer = await callNode(url, call)
+  if (answer.type === 'failed') {
+    const fault = answer.cause instanceof TlsError ? 'tls' : answer.reason
+    return failed(fault, failure(answer, isWrite, url), answer.cause.message)
+  }
+  const { status, headers, body } = answer
+  if (status !== 200) return failed('refused', errorOf(readProblem(status, body), status, isWrite))
+  const invalid = (fault: Fault, cause?: unknown): CallResult<T> =>
+    failed(fault, notUnderstood(url, status, isWrite, cause), 'its response is invalid')
+  const json = jsonOf(body)
+  if (json === undefined) return invalid('not-json')
+  try {
+    const value = 'parse' in decoder ? decoder.parse(json) : decoder(json)
+    return value === null ? invalid('odd') : { value, error: null, headers }
+  } catch (cause) {
+    return invalid('odd', cause)
+  }
+}
+
+function failed(fault: Fault, error: ShardglassError, reason = error.detail): CallResult<never> {
+  return { value: null, error: Object.assign(error, { fault, reason }) }
+}
+
 /** Resolves to the node's response, or to the failure to get one. Never rejects. */
 export function callNode(url: string, call: NodeCall): Promise<Answer> {
-  const isBalanced = call.method !== 'POST' && connectionDefaults().relays?.mayBeBalanced(url)
+  const mayRepeat = (call.method ?? 'GET') === 'GET' && call.isCostly !== true
+  const isBalanced = mayRepeat && connectionDefaults().relays?.mayBeBalanced(url)
   return isBalanced ? callHedged(url, call) : callOnce(url, call)
 }
 
@@ -87,25 +144,17 @@ function isTurnedAway(answer: Answer): boolean {
 }
 
 async function callOnce(url: string, call: NodeCall, signal?: AbortSignal): Promise<Answer> {
-  const { method = 'GET', path, token, timeoutMs } = call
+  const { method = 'GET', path, token, json, body = json && JSON.stringify(json) } = call
   const pool = call.connections ?? (method === 'GET' && url.startsWith('https:') ? keptTls() : null)
   const headers = {
     ...call.headers,
+    ...(json && { 'content-type': 'application/json' }),
     ...(token !== undefined && { authorization: `Bearer ${token}` }),
   }
-  const request = { method, path, headers }
-  if (pool !== null) return pool.exchange(url, request, { timeoutMs, signal })
+  const request = { method, path, headers, ...(body !== undefined && { body }) }
+  if (pool !== null) return pool.exchange(url, request, { ...call, signal })
   const connections = new Connections({ perNode: 1 })
-  const answer = await connections.exchange(url, request, { timeoutMs, signal })
+  const answer = await connections.exchange(url, request, { ...call, signal })
   await connections.close()
   return answer
-}
-
-/** The parsed body, or undefined if it is not JSON. */
-export function jsonOf(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString('utf8'))
-  } catch {
-    return undefined
-  }
 }

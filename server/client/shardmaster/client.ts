@@ -1,7 +1,7 @@
 // The client for the shardmasters: at-most-once changes, queries, plans, and the stream of new
 // configurations. Any shardmaster serves any request, so a dead one costs only one attempt.
 
-import { isRecord } from '../../base/json.ts'
+import { isRecord, jsonOf } from '../../base/json.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import { FLEET_HISTORY_DEFAULT } from '../../shardmaster/fleet/limits.ts'
 import { actionResult, fleetView } from '../../shardmaster/fleet/schema.ts'
@@ -336,7 +336,7 @@ export class ShardmasterClient {
       nodes.slice(0, FIND_NODES_MAX).map(async node => {
         const answer = await this.connections.exchange(node, request, limits)
         const isKnown = answer.type !== 'failed' && answer.status === 200
-        const found = isKnown ? decodeMembers(parsed(answer.body)) : null
+        const found = isKnown ? decodeMembers(jsonOf(answer.body)) : null
         if (found !== null) this.places.setAddresses(found['0'] ?? [])
       }),
     )
@@ -443,7 +443,7 @@ function interpret<T>(
   }
   const { status } = answer
   if (status === 200) {
-    const value = decode(parsed(answer.body))
+    const value = decode(jsonOf(answer.body))
     if (value !== null) return { type: 'done', value }
     return { type: 'failed', error: notUnderstood(base, status, isWrite) }
   }
@@ -536,14 +536,6 @@ function decodeHistory(value: unknown): readonly ConfigView[] | null {
     configs.push(config)
   }
   return configs
-}
-
-function parsed(body: Buffer): unknown {
-  try {
-    return JSON.parse(body.toString('utf8'))
-  } catch {
-    return null // the caller reports an invalid response
-  }
 }
 
 /** Formats names as: 'join', 'leave' or 'move'. */

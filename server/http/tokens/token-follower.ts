@@ -3,9 +3,8 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { hasJobRole, newsFor, TOKEN_BATCH_MAX } from '../../base/tokens.ts'
-import { jsonOf } from '../../client/connection/call-node.ts'
-import { type Answer, Connections } from '../../client/connection/connections.ts'
-import { readProblem } from '../../client/problem.ts'
+import { type CallError, type CallResult, callJson } from '../../client/connection/call-node.ts'
+import { Connections } from '../../client/connection/connections.ts'
 import {
   NAMES_MAX,
   REPORTED_TOKENS_MAX,
@@ -28,6 +27,7 @@ export type FollowerOptions = Pick<SyncRequest, 'cluster' | 'usesArchive'> & {
   readonly log: Log
 }
 
+type Synced = ReturnType<typeof SYNC_RESPONSE.parse>
 type Progress = Pick<SyncRequest, 'position' | 'missing'>
 
 const RETRY_MS = 500
@@ -74,16 +74,17 @@ export class TokenFollower {
     let progress: Progress = { position: null, missing: [] }
     this.loops.set(url, () => undefined)
     while (!this.connections.isClosed && this.options.shardmasters().includes(url)) {
-      const answer = await this.poll(url, progress)
-      const next = answer === null ? null : await this.accept(url, answer)
+      const result = await this.poll(url, progress)
+      if (result !== null) this.earlier.delete(url)
+      const next = result?.value ? await this.accept(url, result.value) : null
       onTried()
       progress = next ?? progress
-      if (next === null) await sleep(this.pauseAfter(answer), null, { ref: false })
+      if (next === null) await sleep(this.pauseAfter(result?.error), null, { ref: false })
     }
     this.loops.delete(url)
   }
 
-  private async poll(url: string, progress: Progress): Promise<Answer | null> {
+  private async poll(url: string, progress: Progress): Promise<CallResult<Synced> | null> {
     const { tokens, names, cluster, usesArchive } = this.options
     const [process, ...neighbours] = names()
     const credential = this.options.credential()
@@ -96,28 +97,24 @@ export class TokenFollower {
       fileTokens: reported.filter(record => !hasJobRole(record)),
       jobTokens: reported.filter(hasJobRole),
     }
-    const headers = { authorization: `Bearer ${credential}`, 'content-type': 'application/json' }
     const cancels: (() => void)[] = []
     this.loops.set(url, () => {
       for (const cancel of cancels) cancel()
     })
-    const send = (body: SyncRequest): Promise<Answer> =>
-      this.connections.exchange(
-        url,
-        { method: 'POST', path: SYNC_PATH, headers, body: JSON.stringify(body) },
-        { timeoutMs: SYNC_HOLD_MS + RESPONSE_MS, onStart: cancel => cancels.push(cancel) },
-      )
+    const call = {
+      ...({ method: 'POST', path: SYNC_PATH, token: credential } as const),
+      timeoutMs: SYNC_HOLD_MS + RESPONSE_MS,
+      onStart: (cancel: () => void) => cancels.push(cancel),
+      connections: this.connections,
+    }
+    const send = (json: SyncRequest) => callJson(url, { ...call, json }, SYNC_RESPONSE)
     // These only confirm. They end with the main request, and get the same response.
     if (this.earlier.has(url))
       for (const name of neighbours) void send({ ...request, process: name })
     return send({ ...request, neighbours })
   }
 
-  private async accept(url: string, answer: Answer): Promise<Progress | null> {
-    this.earlier.delete(url)
-    if (answer.type === 'failed' || answer.status !== 200) return null
-    const response = SYNC_RESPONSE.safeParse(jsonOf(answer.body)).data
-    if (response === undefined) return null
+  private async accept(url: string, response: Synced): Promise<Progress> {
     const { tokens } = this.options
     if (!response.takesNeighbours) this.earlier.add(url)
     await tokens.merge(response.cluster, response.tokens)
@@ -125,11 +122,11 @@ export class TokenFollower {
     return { position: response.position, missing: missing.slice(0, TOKEN_BATCH_MAX) }
   }
 
-  private pauseAfter(answer: Answer | null): number {
-    if (answer?.type === 'failed' && answer.reason === 'aborted') return 0
-    if (answer?.type !== 'answer' || answer.status < 400 || answer.status >= 500) return RETRY_MS
-    const { detail } = readProblem(answer.status, answer.body)
-    if (answer.status !== 404 && detail !== this.lastRejection) {
+  private pauseAfter(error?: CallError | null): number {
+    if (error?.fault === 'aborted') return 0
+    if (!error?.status || error.status < 400 || error.status >= 500) return RETRY_MS
+    const { status, detail } = error
+    if (status !== 404 && detail !== this.lastRejection) {
       this.lastRejection = detail
       const fields = { event: 'tokenSyncRefused', reason: detail }
       this.options.log('warn', "cannot fetch the cluster's tokens", fields)

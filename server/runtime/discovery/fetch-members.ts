@@ -2,10 +2,7 @@
 // (addresses.ts).
 
 import { isRecord } from '../../base/json.ts'
-import { callNode, jsonOf } from '../../client/connection/call-node.ts'
-import type { Answer } from '../../client/connection/connections.ts'
-import { TlsError } from '../../client/connection/tls-error.ts'
-import { readProblem } from '../../client/problem.ts'
+import { type CallResult, callJson } from '../../client/connection/call-node.ts'
 import { decodeMembers, decodeOrNull } from '../../client/shardmaster/config-decode.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import { identitySchema } from '../../shardmaster/config/identity.ts'
@@ -37,8 +34,7 @@ export async function fetchMembers(
     timeoutMs: ATTEMPT_MS,
   }
   const fetchFrom = async (url: string): Promise<MemberAddresses | null> => {
-    const response = await callNode(url, call)
-    const members = membersIn(response, caller.cluster)
+    const members = membersIn(await callJson(url, call), caller.cluster)
     if (typeof members !== 'string') return members
     reasons.set(url, members)
     return null
@@ -56,15 +52,15 @@ export async function fetchMembers(
 /**
  * Returns the addresses, or why the response is useless: another program may have that URL by now.
  */
-function membersIn(response: Answer, cluster: string): MemberAddresses | string {
-  if (response.type === 'failed') {
-    return `is unreachable${response.cause instanceof TlsError ? ` (${response.cause.message})` : ''}`
-  }
-  const { status, body } = response
-  if (status === 401) return 'has a different peer token'
-  if (status === 403) return `rejects this node (${readProblem(status, body).detail})`
-  if (status !== 200) return `is not a node of this release (status ${status})`
-  const value = jsonOf(body)
+function membersIn(
+  { value, error }: CallResult<unknown>,
+  cluster: string,
+): MemberAddresses | string {
+  if (error?.fault === 'tls') return `is unreachable (${error.reason})`
+  if (error?.status === null) return 'is unreachable'
+  if (error?.status === 401) return 'has a different peer token'
+  if (error?.status === 403) return `rejects this node (${error.reason})`
+  if (error?.fault === 'refused') return `is not a node of this release (status ${error.status})`
   const groups = decodeMembers(value)
   if (!isRecord(value) || groups === null) return 'is not a Shardglass node'
   const { config, shardmaster, cluster: other = cluster } = value

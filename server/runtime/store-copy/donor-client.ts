@@ -2,13 +2,15 @@
 // (protocol.ts).
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isRecord } from '../../base/json.ts'
 import { COPY_IDLE_MS, COPY_PIECE_BYTES } from '../../base/limits.ts'
 import {
-  type Answer,
-  Connections,
-  type ExchangeLimits,
-} from '../../client/connection/connections.ts'
+  callJson,
+  callNode,
+  type Decoder,
+  type NodeCall,
+} from '../../client/connection/call-node.ts'
+import { type Answer, Connections } from '../../client/connection/connections.ts'
+import { readProblem } from '../../client/problem.ts'
 import { PEER_PREFIX } from '../../http/peer-endpoint.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import {
@@ -24,7 +26,6 @@ import {
   OFFER,
   type Offer,
   offerSchema,
-  parsed,
 } from './protocol.ts'
 
 export type DonorOffer = { readonly replica: number; readonly url: string; readonly offer: Offer }
@@ -45,7 +46,6 @@ const SILENCE_MS = 10_000
 /** Attempts per chunk. */
 const CHUNK_TRIES = 3
 const PAUSE_MS = 200
-const CHUNK_LIMITS = { timeoutMs: COPY_IDLE_MS, silenceMs: SILENCE_MS }
 /** The size limit of a response. It has a margin, since another release may send larger chunks. */
 const ANSWER_BYTES_MAX = 16 * COPY_PIECE_BYTES
 
@@ -82,12 +82,8 @@ export class DonorClient {
       ([id, url]) => url !== '' && id !== this.baseRequest.replica,
     )
     const offers = peers.map(async ([replica, url]) => {
-      const offer = parsed(
-        offerSchema,
-        bodyOf(await this.post(url, OFFER, {}, { timeoutMs: OFFER_MS })),
-      )
-      if (offer === null) throw new DonorError('its offer is malformed')
-      return { replica, url, offer }
+      const call = this.callOf(OFFER, {}, OFFER_MS)
+      return { replica, url, offer: await ask(url, call, offerSchema) }
     })
     const preferred = offers.map(async offered => {
       const donor = await offered
@@ -100,13 +96,8 @@ export class DonorClient {
   }
 
   /** Starts a copy session at the donor. Rejects with DonorError. */
-  async begin({ url }: DonorOffer): Promise<CopyGrant> {
-    const loan = parsed(
-      grantSchema,
-      bodyOf(await this.post(url, BEGIN, {}, { timeoutMs: COPY_IDLE_MS })),
-    )
-    if (loan === null) throw new DonorError('its response is malformed')
-    return loan
+  begin({ url }: DonorOffer): Promise<CopyGrant> {
+    return ask(url, this.callOf(BEGIN, {}, COPY_IDLE_MS), grantSchema)
   }
 
   /**
@@ -115,14 +106,15 @@ export class DonorClient {
    */
   async chunk({ url }: DonorOffer, { loan, bytes }: CopyGrant, at: number): Promise<Buffer> {
     for (let tries = 1; ; tries++) {
-      const answer = await this.post(url, CHUNK, { loan, at }, CHUNK_LIMITS)
+      const call = this.callOf(CHUNK, { loan, at }, COPY_IDLE_MS)
+      const answer = await callNode(url, { ...call, silenceMs: SILENCE_MS })
       if (answer.type === 'answer' && answer.status === 200) {
         const { body, headers } = answer
         const fits = body.length > 0 && at + body.length <= bytes
         const isWhole = fits && headers[CHECKSUM_HEADER] === checksumOf(body, at)
         if (isWhole) return body
       }
-      if (tries === CHUNK_TRIES) throw new DonorError(faultOf(answer) ?? 'a chunk arrived damaged')
+      if (tries === CHUNK_TRIES) throw new DonorError(chunkFault(answer))
       await sleep(PAUSE_MS)
     }
   }
@@ -131,41 +123,34 @@ export class DonorClient {
    * Lets the donor unpin its file. Returns the donor's last decided slot, or 0 if that is unknown.
    */
   async finish({ url }: DonorOffer, { loan }: CopyGrant): Promise<number> {
-    const answer = await this.post(url, END, { loan }, { timeoutMs: SILENCE_MS })
-    return (answer.type === 'answer' ? parsed(endSchema, answer.body)?.decided : null) ?? 0
+    const call = this.callOf(END, { loan }, SILENCE_MS)
+    return (await callJson(url, call, endSchema)).value?.decided ?? 0
   }
 
   close(): Promise<void> {
     return this.connections.close()
   }
 
-  private post(
-    url: string,
+  private callOf(
     type: string,
     more: Pick<CopyRequest, 'loan' | 'at'>,
-    limits: ExchangeLimits,
-  ): Promise<Answer> {
-    const headers = { authorization: `Bearer ${this.peerTokens()[0]}` }
-    const body = JSON.stringify({ ...this.baseRequest, ...more })
-    const request = { method: 'POST', path: PEER_PREFIX + type, headers, body } as const
-    return this.connections.exchange(url, request, { ...limits, answerBytesMax: ANSWER_BYTES_MAX })
+    timeoutMs: number,
+  ): NodeCall {
+    const [token] = this.peerTokens()
+    const request = { path: PEER_PREFIX + type, token, json: { ...this.baseRequest, ...more } }
+    const limits = { timeoutMs, answerBytesMax: ANSWER_BYTES_MAX }
+    return { method: 'POST', ...request, ...limits, connections: this.connections }
   }
 }
 
-function bodyOf(answer: Answer): Buffer {
-  if (answer.type === 'answer' && answer.status === 200) return answer.body
-  throw new DonorError(faultOf(answer) ?? '')
+async function ask<T>(url: string, call: NodeCall, decoder: Decoder<T>): Promise<T> {
+  const { value, error } = await callJson(url, call, decoder)
+  if (error === null) return value
+  throw new DonorError(error.status === null ? `it is unreachable: ${error.reason}` : error.reason)
 }
 
-/** Describes why a request failed, or returns null if it succeeded. */
-function faultOf(answer: Answer): string | null {
+function chunkFault(answer: Answer): string {
   if (answer.type === 'failed') return `it is unreachable: ${answer.cause.message}`
-  if (answer.status === 200) return null
-  try {
-    const value: unknown = JSON.parse(answer.body.toString())
-    if (isRecord(value) && typeof value.detail === 'string') return value.detail
-  } catch {
-    // Not JSON, such as a proxy's error page.
-  }
-  return `it responded with status ${answer.status}`
+  if (answer.status === 200) return 'a chunk arrived damaged'
+  return readProblem(answer.status, answer.body).detail
 }

@@ -4,6 +4,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { Copied, Replica, ReplicaStatus } from '../../base/contract.ts'
+import { jsonOf } from '../../base/json.ts'
 import {
   COPY_BYTES_MIN,
   COPY_IDLE_MS,
@@ -28,7 +29,6 @@ import {
   type End,
   OFFER,
   type Offer,
-  parsed,
 } from './protocol.ts'
 
 export type DonorOptions = {
@@ -79,7 +79,7 @@ export class Donor {
   /** Serves a peer's request. Returns null if the request is not part of a store copy. */
   respond(type: string, body: Buffer): Promise<PeerResponse> | null {
     return [OFFER, BEGIN, CHUNK, END].includes(type)
-      ? this.serve(type, parsed(copyRequestSchema, body))
+      ? this.serve(type, copyRequestSchema.safeParse(jsonOf(body)).data ?? null)
       : null
   }
 

@@ -65,15 +65,6 @@ export type CopyRequest = z.infer<typeof copyRequestSchema>
 export type Offer = z.infer<typeof offerSchema>
 export type CopyGrant = z.infer<typeof grantSchema>
 
-/** Parses a JSON body. Returns null if it does not match the schema. */
-export function parsed<T>(schema: z.ZodType<T>, body: Buffer): T | null {
-  try {
-    return schema.parse(JSON.parse(body.toString()))
-  } catch {
-    return null
-  }
-}
-
 /** Computes a chunk's checksum. It covers the offset too, to detect a misplaced chunk. */
 export function checksumOf(chunk: Uint8Array, at: number): string {
   return String(crc32(chunk, crc32(String(at))))

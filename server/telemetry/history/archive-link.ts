@@ -3,9 +3,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
-import { jsonOf } from '../../client/connection/call-node.ts'
-import { type Answer, Connections } from '../../client/connection/connections.ts'
-import { readProblem } from '../../client/problem.ts'
+import { callJson, callNode, type NodeCall } from '../../client/connection/call-node.ts'
+import { Connections } from '../../client/connection/connections.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { ArchiveFailover, type ArchiveUrl } from '../traces/archive-failover.ts'
@@ -84,14 +83,13 @@ export class ArchiveLink {
   }
 
   private async lookUpAt(url: string, query: string): Promise<ArchivedHistory | string> {
-    const response = await this.call(url, { method: 'GET', path: `${WRITES_PATH}?${query}` })
-    if (response.type === 'failed') return 'the trace archive does not respond'
-    if (response.status === 404) return 'the trace archive runs a release without key history'
-    if (response.status !== 200) {
-      return `the trace archive refused: ${readProblem(response.status, response.body).detail}`
-    }
-    const { data } = archivedHistory.safeParse(jsonOf(response.body))
-    return data ?? "the trace archive's response is malformed"
+    const call = this.callOf(`${WRITES_PATH}?${query}`)
+    const { value, error } = await callJson(url, call, archivedHistory)
+    if (error === null) return value
+    if (error.status === null) return 'the trace archive does not respond'
+    if (error.status === 404) return 'the trace archive runs a release without key history'
+    if (error.status === 200) return "the trace archive's response is malformed"
+    return `the trace archive refused: ${error.reason}`
   }
 
   /** Sends the queued batches, for at most `graceMs`. */
@@ -109,8 +107,14 @@ export class ArchiveLink {
 
   /** Retries until the body is stored or found malformed. Lookups ignore duplicates. */
   private async deliver(body: Buffer): Promise<void> {
+    const headers = { 'content-type': 'application/octet-stream' }
     const post = async (url: string): Promise<boolean> => {
-      const response = await this.call(url, { method: 'POST', path: WRITES_PATH, body })
+      const response = await callNode(url, {
+        ...this.callOf(WRITES_PATH),
+        method: 'POST',
+        headers,
+        body,
+      })
       return response.type === 'answer' && [200, 400].includes(response.status)
     }
     while (!this.isStopped) {
@@ -132,19 +136,9 @@ export class ArchiveLink {
     return this.queue.splice(0, count)
   }
 
-  private call(
-    url: string,
-    request: {
-      readonly method: 'GET' | 'POST'
-      readonly path: string
-      readonly body?: Buffer
-    },
-  ): Promise<Answer> {
-    const headers = {
-      authorization: `Bearer ${this.options.peerTokens()[0]}`,
-      ...(request.body && { 'content-type': 'application/octet-stream' }),
-    }
-    return this.connections.exchange(url, { ...request, headers }, { timeoutMs: CALL_MS })
+  private callOf(path: string): NodeCall {
+    const [token] = this.options.peerTokens()
+    return { path, token, timeoutMs: CALL_MS, connections: this.connections }
   }
 }
 
