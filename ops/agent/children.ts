@@ -3,8 +3,9 @@
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ReplicaStatus } from '../../server/base/contract.ts'
 import { isRecord } from '../../server/base/json.ts'
+import { lenient } from '../../server/base/lenient-schema.ts'
+import { nodeStatus } from '../../server/base/status.ts'
 import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
 import { serverNameError } from '../../server/client/connection/connect.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
@@ -320,8 +321,8 @@ export class Children {
     if (running === undefined || !child?.exits.isRunning) return
     const { gid, replica } = running.planned
     const token = dashboardToken(this.options.peerToken())
-    const { value: status } = await this.get(gid, '/v1/status', token)
-    if (!isStatus(status) || status.gid !== gid || status.replica !== replica) return
+    const status = lenient(nodeStatus)((await this.get(gid, '/v1/status', token)).value)
+    if (status?.gid !== gid || status.replica !== replica) return
     running.observed = observe(status)
     running.seen = { problem: replicaProblem(status), at: performance.now() }
     running.epoch = Math.max(running.epoch, epochOf(status))
@@ -334,10 +335,4 @@ export function isSameReplica(
   other: Pick<PlannedReplica, 'gid' | 'replica' | 'since'>,
 ): boolean {
   return one.gid === other.gid && one.replica === other.replica && one.since === other.since
-}
-
-/** The responder has the cluster's certificate, so only the outline is checked. */
-function isStatus(value: unknown): value is ReplicaStatus {
-  if (!isRecord(value)) return false
-  return isRecord(value.slots) && isRecord(value.machine) && Array.isArray(value.members)
 }

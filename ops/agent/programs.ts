@@ -1,7 +1,7 @@
 // The flags of a machine's processes. Paths are relative to its folder.
 
 import { isIP } from 'node:net'
-import type { ReplicaStatus } from '../../server/base/contract.ts'
+import type { ReplicaStatus } from '../../server/base/status.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { type Listener, portIndexOf, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'

@@ -5,7 +5,7 @@ import { callJson, type NodeCall } from '../../server/client/connection/call-nod
 import { diskFindings } from './disk-text.ts'
 import { isOutgoing } from './model/change.ts'
 import { leaderOf } from './model/leader.ts'
-import type { HeldShard, NodeStatus } from './node-status.ts'
+import { decodeStatus, type HeldShard, type NodeStatus } from './node-status.ts'
 
 /**
  * A node's status, or the error that prevented reading it. `json` is the complete response; `cause`
@@ -22,13 +22,7 @@ export type NodeView = {
 
 const STATUS_TIMEOUT_MS = 2_000
 
-/** Imported once, so that the requests of a poll leave in one turn and can be batched. */
-let decoder: Promise<typeof import('./node-status.ts')> | undefined
-
 export async function readStatus(url: string, call: Omit<NodeCall, 'path'>): Promise<NodeView> {
-  // Loaded on demand: shardctl's key commands should not wait for zod.
-  decoder ??= import('./node-status.ts')
-  const { decodeStatus } = await decoder
   const { value, error } = await callJson(url, { ...call, path: '/v1/status' }, json => {
     const status = decodeStatus(json)
     return status && { status, json }

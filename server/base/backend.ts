@@ -1,7 +1,8 @@
 // The interfaces through which the HTTP layer reaches the local replica (node/host.ts) and its
 // peers (network/transport.ts).
 
-import type { Address, ReplicaStatus } from './contract.ts'
+import type { Address } from './contract.ts'
+import type { NodeStatus } from './status.ts'
 
 /** A request's token and timeout, by which admission (node/admission/) queues it. */
 export type Requester = {
@@ -41,45 +42,6 @@ export interface Backend<Request, Reply> {
   readonly nextLeader?: Promise<void> | null
   status(): NodeStatus
 }
-
-/** The body of `/v1/status`: the replica's status, plus fields of its process. */
-export type NodeStatus = ReplicaStatus & {
-  readonly kind: 'shardmaster' | 'shardkv'
-  readonly cluster: string
-  readonly version: string
-  readonly commit: string
-  /** The process's name, as in its log. Absent while the node copies a store. */
-  readonly name?: string
-  readonly uptimeSeconds: number
-  readonly storage: 'disk' | 'memory'
-  /** The transport's connections to peers (`PeerState` in network/channel.ts). */
-  readonly peers?: readonly Address[]
-  /** Absent with storage in memory. */
-  readonly disk?: DiskStatus
-}
-
-export type DiskStatus = {
-  /** Whether the free space is down to the reserve that the node keeps for its own operation. */
-  readonly isFull: boolean
-  /** Whether it is down to twice the reserve, so that shards wait to move in. */
-  readonly isTight: boolean
-  readonly availableBytes: number
-  readonly reserveBytes: number
-  /** The size of the free pages in the store's file, which a defragmentation would return. */
-  readonly reclaimableBytes: number
-  /** The running or last defragmentation of the store; null if there was none. */
-  readonly defrag: DefragStatus | null
-  /**
-   * Former data directories, set aside, that may hold acknowledged writes which the group has lost.
-   */
-  readonly lostWrites: readonly string[]
-}
-
-export type DefragStatus = { readonly beforeBytes: number } & (
-  | { readonly state: 'running'; readonly copiedBytes?: number }
-  | { readonly state: 'done'; readonly afterBytes: number }
-  | { readonly state: 'failed'; readonly error: string }
-)
 
 /**
  * Forwards one request to another replica, which runs or rejects it, but never forwards it again.

@@ -11,6 +11,8 @@
 // A step has already changed the store when it returns. A `flushed` input reports the store
 // durable.
 
+import type { ReplicaStatus } from './status.ts'
+
 /**
  * The registries of messages, events and log records. Each layer adds its own union with `declare
  * module`, so that `base` imports none of them.
@@ -180,57 +182,6 @@ export interface Replica<Request, Reply> {
   durableState(): readonly AnyRecord[]
   /** Base URL of a replica of another group, as far as its state machine knows it. */
   urlOf(address: Address): string | null
-}
-
-/** The Paxos side of `/v1/status`. */
-export type ReplicaStatus = {
-  readonly gid: number
-  readonly replica: number
-  readonly incarnation: string
-  /**
-   * `forming`: the group is bootstrapping. `stranger`: a learner, which is not a member and does
-   * not vote.
-   */
-  readonly role: 'forming' | 'stranger' | 'follower' | 'candidate' | 'leader'
-  readonly leader: number | null
-  /**
-   * µs since the last contact from a leader; 0 on the leader, and null if there was none or it
-   * stepped down.
-   */
-  readonly leaderSilentMicros: number | null
-  readonly ballot: string
-  /** The id of the group's log, which its traces carry. Null until the group has bootstrapped. */
-  readonly formation: string | null
-  /** The cluster version of the next slot, and the newest version that this release supports. */
-  readonly rules: { readonly current: number; readonly newest: number }
-  /** The first slot in the log, and the last one decided, applied, and flushed to the store. */
-  readonly slots: {
-    readonly first: Slot
-    readonly decided: Slot
-    readonly applied: Slot
-    readonly durable: Slot
-  }
-  readonly members: readonly {
-    readonly replica: number
-    readonly incarnation: string
-    /** On the leader: how many decided slots the member has not applied yet. */
-    readonly lagSlots: number | null
-    /** On the leader: µs since the member last responded. */
-    readonly silentMicros: number | null
-  }[]
-  /** Within the last election timeout, the replica had a leader and was caught up. */
-  readonly isReady: boolean
-  readonly log: { readonly entries: number; readonly bytes: number; readonly inFlight: number }
-  /**
-   * The progress of an incoming snapshot: its sender, the bytes received, and its size if known.
-   */
-  readonly snapshot?: { readonly from: number; readonly bytes: number; readonly total?: number }
-  /** On the leader: commands that wait for a slot, and reads that wait for a confirmation. */
-  readonly waiting: { readonly commands: number; readonly reads: number }
-  /** Set on a leader that refuses writes because too many of its group's disks are full. */
-  readonly isGroupFull?: boolean
-  /** The state machine's own status. */
-  readonly machine: Readonly<Record<string, unknown>>
 }
 
 /** A full disk is down to its reserve, and a tight one to twice that. Full implies tight. */

@@ -5,7 +5,6 @@
 // partition. Silence is also reported to paths.ts, which may move the channel to a relay.
 
 import { assert } from '../base/assert.ts'
-import type { Address } from '../base/contract.ts'
 import {
   PEER_CONNECT_MS,
   PEER_IDLE_MS,
@@ -16,6 +15,8 @@ import {
   PEER_SUSPECT_BYTES,
   PEER_SUSPECT_MS,
 } from '../base/limits.ts'
+import type { ObjectOf } from '../base/schema.ts'
+import type { peerFields } from '../base/status.ts'
 import { type Dialled, type DialTarget, dial } from './dial.ts'
 import type { Versions } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
@@ -26,15 +27,7 @@ import { Opening } from './shared/opening.ts'
 import type { LinkContext } from './transport.ts'
 
 /** The state of the channel to one peer, for status and metrics. */
-export type PeerState = Address & {
-  readonly isConnected: boolean
-  readonly queuedFrames: number
-  readonly queuedBytes: number
-  readonly roundTripMicros: number | null
-  /** Null while there is no connection. */
-  readonly versions: Versions | null
-  readonly incarnation: string | null
-}
+export type PeerState = ObjectOf<typeof peerFields> & { readonly versions: Versions | null }
 
 export type ChannelPaths = Pick<Paths, 'relayOf' | 'onSilent' | 'forget'>
 

@@ -1,7 +1,8 @@
 // The dependencies that a host (host.ts) gets from its process.
 
-import type { NodeStatus, Requester } from '../base/backend.ts'
+import type { Requester } from '../base/backend.ts'
 import type { Event, Now, Replica } from '../base/contract.ts'
+import type { NodeStatus } from '../base/status.ts'
 import type { Transport } from '../network/transport.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'

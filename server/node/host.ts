@@ -6,7 +6,7 @@
 // the tick input comes after the messages that waited in the sockets.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Backend, NodeStatus, Requester } from '../base/backend.ts'
+import type { Backend, Requester } from '../base/backend.ts'
 import type {
   Copied,
   DiskLevel,
@@ -26,6 +26,7 @@ import {
   WAITERS_MAX,
 } from '../base/limits.ts'
 import { machineProblem } from '../base/machine-problem.ts'
+import type { NodeStatus } from '../base/status.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import { Admission, type AdmissionStats } from './admission/admission.ts'

@@ -1,6 +1,7 @@
 // The Paxos peer's part of `/v1/status`, including whether the replica is ready.
 
-import type { Now, ReplicaStatus } from '../base/contract.ts'
+import type { Now } from '../base/contract.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import { formatBallot } from './ballot.ts'
 import type { Leadership } from './leadership.ts'
 import { type PeerState, quorumOf } from './state.ts'

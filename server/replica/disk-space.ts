@@ -4,8 +4,9 @@
 // replicated: it only decides what is proposed. Tight disks are reported in the same way, and a
 // single one holds off incoming shards, since a move can wait.
 
-import type { DiskLevel, ReplicaStatus, Sender, Slot } from '../base/contract.ts'
+import type { DiskLevel, Sender, Slot } from '../base/contract.ts'
 import type { Space } from '../base/machine.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import type { Leadership } from '../paxos/leadership.ts'
 import { type PeerState, quorumOf } from '../paxos/state.ts'
 

@@ -11,7 +11,6 @@ import type {
   Now,
   Output,
   Replica,
-  ReplicaStatus,
   Send,
   Sender,
   Voucher,
@@ -19,6 +18,7 @@ import type {
 import type { GroupReply, Machine, MachineContext, Taken } from '../base/machine.ts'
 import type { Attestation } from '../base/ownership.ts'
 import { RULES, type Rules } from '../base/rules.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import type { StoreTransaction } from '../base/store.ts'
 import { noteApplyLag } from '../paxos/apply-lag.ts'
 import { encodeBatch, openBatch } from '../paxos/batch.ts'

@@ -2,9 +2,9 @@
 // and reads no credentials: those belong to the process (node-process.ts).
 
 import { InvariantError } from '../base/assert.ts'
-import type { NodeStatus } from '../base/backend.ts'
 import type { Address, CopiedFrom } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
+import type { NodeStatus } from '../base/status.ts'
 import { DeadlineList } from '../client/calls/deadline-list.ts'
 import { callNode } from '../client/connection/call-node.ts'
 import type { HttpApp } from '../http/app.ts'

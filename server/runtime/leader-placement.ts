@@ -3,7 +3,7 @@
 // group also has a preferred replica, which requests leadership once it has been healthy for a
 // while. Neither affects safety.
 
-import type { ReplicaStatus } from '../base/contract.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import { canLead, TRANSFER_VERSION } from '../http/routes/leader-routes.ts'
 import type { Config } from '../shardmaster/config/config.ts'
 import { preferredLeaders } from '../shardmaster/config/preferred-leaders.ts'

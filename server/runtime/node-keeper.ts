@@ -2,7 +2,7 @@
 // own exits and is started again, to heal or after a broken invariant, this one restarts in place.
 // Between two runs its port is closed, so clients and peers turn to other replicas at once.
 
-import type { ReplicaStatus } from '../base/contract.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import { describe, type Running } from '../process/lifecycle.ts'
 import { isTransient } from '../process/transient.ts'
 import { type NodeLifecycle, NodeRun, type StartNode } from './node-run.ts'

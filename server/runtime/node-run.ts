@@ -7,7 +7,7 @@
 // the disk, as after a crash.
 
 import { randomBytes } from 'node:crypto'
-import type { ReplicaStatus } from '../base/contract.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import type { CrashStreak } from '../process/crash-streak.ts'
 import type { Lifecycle, Running } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'

@@ -2,8 +2,9 @@
 // replica (hosted-replica.ts). The ports open last.
 
 import type { PeerCaller } from '../base/backend.ts'
-import type { CopiedFrom, ReplicaStatus } from '../base/contract.ts'
+import type { CopiedFrom } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import type { PeerNetwork, PeerTokens } from '../network/transport.ts'
 import type { Host } from '../node/host.ts'
 import type { DataDirectory } from '../node/identity.ts'

@@ -2,9 +2,9 @@
 // for signs of a live majority, then has the shardmasters decide. This file uses no clock or I/O,
 // so that the simulation can run it.
 
-import type { ReplicaStatus } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { RULES } from '../base/rules.ts'
+import type { ReplicaStatus } from '../base/status.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { ticketOf } from '../shardkv/recovery/ticket.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'

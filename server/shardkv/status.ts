@@ -1,12 +1,21 @@
 // The status of a group's state machine, for `/v1/status` and for metrics.
 
-import type { HandoffSource } from './handoff/source.ts'
-import type { RecoveryState } from './recovery/state.ts'
+import {
+  anyText,
+  countOrZero,
+  listOrEmpty,
+  openOneOf,
+  orElse,
+  orNull,
+} from '../base/lenient-schema.ts'
+import { flag, type ObjectOf, object, optional, uint, type ValueOf } from '../base/schema.ts'
+import { recoveryState } from './recovery/state.ts'
 import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
 
 /** The phases that clients see: `copying` counts as `serving`, and `clearing` as `awaited`. */
-type VisiblePhase = Exclude<Phase, 'copying' | 'clearing'>
+const visiblePhase = openOneOf('absent', 'awaited', 'kept', 'serving', 'leaving', 'releasing')
+type VisiblePhase = ValueOf<typeof visiblePhase>
 
 const VISIBLE_PHASES: Readonly<Record<Phase, VisiblePhase>> = {
   absent: 'absent',
@@ -19,40 +28,61 @@ const VISIBLE_PHASES: Readonly<Record<Phase, VisiblePhase>> = {
   releasing: 'releasing',
 }
 
-export type ShardkvStatus = {
+const heldShard = object({
+  shard: uint,
+  phase: visiblePhase,
+  config: countOrZero,
+  /** The source group if the phase is `awaited`; otherwise the destination, or 0 for none. */
+  peer: countOrZero,
+  keys: countOrZero,
+  bytes: countOrZero,
+  /** A forced recovery has lost the shard's data. */
+  isLost: optional(flag),
+  /** The shard is not served until it has been reconciled after a recovery. */
+  isSuspended: optional(flag),
+  /** Locks, and commits that have not reached all participants; missing if there are none. */
+  unfinished: optional(uint),
+})
+
+const transfer = object({
+  shard: uint,
+  config: countOrZero,
+  to: countOrZero,
+  keys: countOrZero,
+  bytes: countOrZero,
+  sentKeys: countOrZero,
+  sentBytes: countOrZero,
+})
+
+/** The fields that operators' tools read. */
+export const shardkvStatusFields = {
   /** The adopted configuration; null before the first. */
-  readonly config: number | null
+  config: orNull(uint),
   /** The configuration whose seats and addresses are in effect; missing if that is `config`. */
-  readonly membersConfig?: number
+  membersConfig: optional(uint),
+  /** All shards that are not absent. */
+  shards: listOrEmpty(heldShard),
+  handoffs: listOrEmpty(transfer),
+  recovery: recoveryState,
+  /** Nothing of value is left here: the group's processes may be stopped. */
+  isSafeToStop: orElse(flag, false),
+  /**
+   * The shardmasters have another incarnation of the group on record, and send no configurations.
+   */
+  isDataMissing: orElse(flag, false),
+  /** Why the group serves nothing until an operator acts; null if there is no such problem. */
+  problem: orNull(anyText),
+}
+
+export type HeldShard = ValueOf<typeof heldShard>
+export type Transfer = ValueOf<typeof transfer>
+export type ShardkvStatus = ObjectOf<typeof shardkvStatusFields> & {
   /** The number of shards in each phase. Absent shards are not counted. */
   readonly phases: Readonly<Record<VisiblePhase, number>>
-  /** All shards that are not absent. `peer`: the other group of a move, or 0. */
-  readonly shards: readonly {
-    readonly shard: number
-    readonly phase: VisiblePhase
-    readonly config: number
-    readonly peer: number
-    readonly keys: number
-    readonly bytes: number
-    readonly isLost?: true
-    readonly isSuspended?: true
-    /** Locks, and commits that have not reached all participants; missing if there are none. */
-    readonly unfinished?: number
-  }[]
-  readonly recovery: RecoveryState
-  readonly handoffs: ReturnType<HandoffSource['progress']>
   /** The number of client sessions in all shards. */
   readonly sessions: number
   /** On the leader: the time since a shardmaster last responded, in µs. Otherwise 0. */
   readonly shardmasterSilentMicros: number
-  /**
-   * The shardmasters have another incarnation of the group on record, and send no configurations.
-   */
-  readonly isDataMissing: boolean
-  /** Why the group serves nothing until an operator acts; null if there is no such problem. */
-  readonly problem: string | null
-  /** Nothing of value is left here: the group's processes may be stopped. */
-  readonly isSafeToStop: boolean
 }
 
 export function statusOf(

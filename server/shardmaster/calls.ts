@@ -37,7 +37,7 @@ import {
   orders,
   verification,
 } from './fleet/schema.ts'
-import { type BackupExtent, JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
+import { backupExtent, JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
 import { addresses, memberRules } from './message.ts'
 import type {
   AnyChange,
@@ -157,7 +157,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     backupJob: variant({
       job: text(JOB_NAME_CHARS_MAX),
       alertAfterMs: nullable(uint),
-      extent: optional(object<BackupExtent>({ bytes: uint, from: uint, to: uint })),
+      extent: optional(backupExtent),
     }),
     machineReport: variant({ report: machineReport, verification: nullable(verification) }),
     fleet: variant({ historyLimit: uint, isStale: optional(flag) }),

@@ -3,22 +3,28 @@
 // its own deadline, so that one job's backups do not hide that another has stopped.
 
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
+import { anyList, anyText, countOrZero } from '../base/lenient-schema.ts'
+import { type ObjectOf, object, optional, type ValueOf } from '../base/schema.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 
-type Deadline = {
+const deadlineFields = {
   /** When the backup was reported, ms since 1970 by the shardmasters' clock. */
-  readonly at: number
+  at: countOrZero,
   /** The age at which the next backup is overdue; 0: never. */
-  readonly alertAfterMs: number
+  alertAfterMs: countOrZero,
 }
 
 /** What a job holds: its size, and its first and last restore point in ms since 1970. */
-export type BackupExtent = { readonly bytes: number; readonly from: number; readonly to: number }
+export const backupExtent = object({ bytes: countOrZero, from: countOrZero, to: countOrZero })
+const backupJob = object({ ...deadlineFields, name: anyText, extent: optional(backupExtent) })
 
-export type BackupJob = Deadline & { readonly name: string; readonly extent?: BackupExtent }
+/** The last backup of any job. Its deadline is the earliest of all jobs. Older releases omit `jobs`. */
+export const lastBackup = object({ ...deadlineFields, jobs: optional(anyList(backupJob)) })
 
-/** The last backup of any job. Its deadline is the earliest of all jobs. */
-export type LastBackup = Deadline & { readonly jobs: readonly BackupJob[] }
+type Deadline = ObjectOf<typeof deadlineFields>
+export type BackupExtent = ValueOf<typeof backupExtent>
+export type BackupJob = ValueOf<typeof backupJob>
+export type LastBackup = Required<ValueOf<typeof lastBackup>>
 
 /** Reports that the job has just made a backup or, if `alertAfterMs` is null, retires the job. */
 export type JobReport = {

@@ -4,8 +4,8 @@
 // From then on only its ability to serve counts. A fault elsewhere would otherwise take all
 // machines out of the load balancer at once.
 
-import type { ReplicaStatus } from '../../../server/base/contract.ts'
 import { machineProblem } from '../../../server/base/machine-problem.ts'
+import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { AgentState } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { groupName } from '../../../server/shardmaster/fleet/controller-survey.ts'
 import type { AssignedReplica, Service } from '../../../server/shardmaster/fleet/registry.ts'

@@ -2,9 +2,9 @@
 // retry decisions for the gateway. Also caches each shard's location headers.
 
 import { unreachable } from '../../base/assert.ts'
-import type { NodeStatus } from '../../base/backend.ts'
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import { OPERATIONS } from '../../base/operations.ts'
+import type { NodeStatus } from '../../base/status.ts'
 import type { Numbering } from '../../client/calls/numbering.ts'
 import { FORWARDING_ADMISSION } from '../../node/admission/shardkv-policy.ts'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'

@@ -2,8 +2,8 @@
 // up its lease, and a follower starts an election at once. No acknowledged write is lost, and the
 // gateway retries the requests in flight.
 
-import type { NodeStatus } from '../../base/backend.ts'
 import { ELECTION_TIMEOUT_MAX_MS } from '../../base/limits.ts'
+import type { NodeStatus } from '../../base/status.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { jsonOf, jsonResponse, jsonWith, type Route } from '../route.ts'
 

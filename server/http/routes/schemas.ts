@@ -2,6 +2,7 @@
 // validators.
 
 import * as z from 'zod'
+import { nodeStatus } from '../../base/status.ts'
 import { ATOMIC_SCHEMA } from './atomic-body.ts'
 import { BATCH_SCHEMA } from './kv-batch.ts'
 import { CHANGE_SCHEMAS } from './shardmaster-routes.ts'
@@ -112,107 +113,6 @@ const OPERATION_RESULT = object(
   ['value', 'sum', 'ttl', 'existed'],
 )
 
-const DEFRAG = object(
-  {
-    state: { type: 'string', enum: ['running', 'done', 'failed'] },
-    beforeBytes: natural,
-    copiedBytes: natural,
-    afterBytes: natural,
-    error: text,
-  },
-  ['copiedBytes', 'afterBytes', 'error'],
-)
-
-const DISK = object({
-  isFull: { type: 'boolean', description: 'only the reserve is left' },
-  isTight: { type: 'boolean', description: 'less than twice the reserve is left' },
-  availableBytes: { ...natural, description: 'until the disk is full' },
-  reserveBytes: natural,
-  reclaimableBytes: { ...natural, description: 'free pages of the store' },
-  defrag: { ...DEFRAG, type: ['object', 'null'], description: 'the latest since the start' },
-  lostWrites: { ...texts, description: 'quarantined directories that may hold lost writes' },
-})
-
-const STATUS_MEMBERS = {
-  kind: { type: 'string', enum: ['shardmaster', 'shardkv'] },
-  cluster: text,
-  version: text,
-  commit: text,
-  name: { ...text, description: 'the name of the process, as in its log' },
-  uptimeSeconds: { type: 'number' },
-  storage: { type: 'string', enum: ['disk', 'memory'] },
-  disk: DISK,
-  isGroupFull: { type: 'boolean', description: 'on the leader: writes that add data get 507' },
-  gid: natural,
-  replica: natural,
-  incarnation: text,
-  role: { type: 'string', enum: ['forming', 'stranger', 'follower', 'candidate', 'leader'] },
-  leader: naturalOrNull,
-  leaderSilentMicros: { type: ['number', 'null'] },
-  ballot: text,
-  formation: { type: ['string', 'null'] },
-  rules: object({
-    current: { ...natural, description: 'cluster version at which the next slot is applied' },
-    newest: { ...natural, description: 'latest cluster version that this release supports' },
-  }),
-  slots: object({ first: natural, decided: natural, applied: natural, durable: natural }),
-  members: {
-    type: 'array',
-    items: object({
-      replica: natural,
-      incarnation: text,
-      lagSlots: naturalOrNull,
-      silentMicros: { type: ['number', 'null'] },
-    }),
-  },
-  peers: {
-    type: 'array',
-    description: 'replicas to which this one has opened a connection',
-    items: object({
-      gid: natural,
-      replica: natural,
-      isConnected: { type: 'boolean' },
-      queuedFrames: natural,
-      incarnation: { type: ['string', 'null'] },
-      queuedBytes: natural,
-      roundTripMicros: { type: ['number', 'null'] },
-      versions: {
-        type: ['object', 'null'],
-        description:
-          'wire format in use (wire), and the wire formats (wires) and cluster versions (rules) ' +
-          'that the peer supports',
-      },
-    }),
-  },
-  links: {
-    type: 'array',
-    description: 'the links to the other replicas of the group, as in /v1/links',
-    items: object({ replica: natural, state: { type: 'string' } }),
-  },
-  isReady: { type: 'boolean' },
-  isDraining: { type: 'boolean' },
-  log: object({ entries: natural, bytes: natural, inFlight: natural }),
-  snapshot: {
-    ...object({ from: natural, bytes: natural, total: natural }, ['total']),
-    description: 'progress while it copies the state of another replica',
-  },
-  waiting: object({ commands: natural, reads: natural }),
-  machine: {
-    type: 'object',
-    additionalProperties: true,
-    description: 'specific to the kind of node',
-  },
-}
-const STATUS = object(STATUS_MEMBERS, [
-  'name',
-  'peers',
-  'links',
-  'snapshot',
-  'isDraining',
-  'disk',
-  'isGroupFull',
-])
-
 /** The body of `/healthz` and `/readyz`, which every process serves. */
 export const HEALTH_SCHEMA = object({ status: { type: 'string', enum: ['ok', 'ready'] } })
 
@@ -288,7 +188,7 @@ export const SHARDKV_SCHEMAS = {
       },
     },
   }),
-  Status: STATUS,
+  Status: nodeStatus.json,
   SteppedDown: object({ ballot: text }),
 } as const
 
@@ -481,6 +381,6 @@ export const SHARDMASTER_SCHEMAS = {
   History: object({
     configs: { type: 'array', items: { $ref: '#/components/schemas/Config' } },
   }),
-  Status: STATUS,
+  Status: nodeStatus.json,
   SteppedDown: object({ ballot: text }),
 } as const

@@ -1,7 +1,7 @@
 // The routes that describe a node: liveness, readiness, status and the API description.
 
-import type { NodeStatus } from '../../base/backend.ts'
 import { machineProblem } from '../../base/machine-problem.ts'
+import type { NodeStatus } from '../../base/status.ts'
 import type { HttpResponse } from '../exchange.ts'
 import { problem } from '../gate/problem.ts'
 import { jsonResponse, type Route } from '../route.ts'

@@ -10,7 +10,7 @@
 // Otherwise an idle cluster's traffic would grow with the square of its size. The replicas of a host
 // share their polls.
 
-import type { ReplicaStatus } from '../../base/contract.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import type { BackgroundTask, NodeRun } from '../node-run.ts'
 import { SharedPart } from '../shared-part.ts'
 import type { Addresses, MemberAddresses } from './addresses.ts'

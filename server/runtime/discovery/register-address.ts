@@ -6,8 +6,8 @@
 // one that it set out to replace only while it is ready, which proves that it still votes.
 
 import type { PeerCaller } from '../../base/backend.ts'
-import type { ReplicaStatus } from '../../base/contract.ts'
 import type { GroupReply } from '../../base/machine.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import { describe } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { placesOf } from '../../shardmaster/config/config.ts'

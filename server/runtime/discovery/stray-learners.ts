@@ -4,7 +4,8 @@
 // leader therefore ignores the progress of a learner until it has reached that learner at the
 // replica's address. A node that sets out to change that address (join.ts) is exempt.
 
-import type { Message, ReplicaStatus, Sender } from '../../base/contract.ts'
+import type { Message, Sender } from '../../base/contract.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import type { Stray } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 

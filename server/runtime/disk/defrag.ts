@@ -3,7 +3,7 @@
 
 import { statfsSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
-import type { DefragStatus } from '../../base/backend.ts'
+import type { DefragStatus } from '../../base/status.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../../http/route.ts'
 import { describe } from '../../process/lifecycle.ts'

@@ -3,8 +3,8 @@
 // deletes. Part of it is held in a reserve file, which is shrunk when that space is needed.
 
 import { statfsSync } from 'node:fs'
-import type { DiskStatus } from '../../base/backend.ts'
 import type { DiskLevel, Message } from '../../base/contract.ts'
+import type { DiskStatus } from '../../base/status.ts'
 import { isCode } from '../../credentials/secrets.ts'
 import { alignedDelay } from '../../process/aligned-timer.ts'
 import type { Log } from '../../process/log.ts'

@@ -1,8 +1,9 @@
 // Reports a shardkv replica's disk to the balancer, and takes its orders to defragment. Both pass
 // through the group's leader, which knows best whether the group can spare a replica.
 
-import type { Address, Message, ReplicaStatus, Sender } from '../../base/contract.ts'
+import type { Address, Message, Sender } from '../../base/contract.ts'
 import { RULES } from '../../base/rules.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import {
   DEFRAG_ORDER_MS,
   DISK_REPORT_STALE_MS,

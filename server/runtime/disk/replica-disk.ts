@@ -2,8 +2,8 @@
 // store, and records its group's votes to detect peers whose disk was rolled back.
 
 import { existsSync } from 'node:fs'
-import type { DiskStatus } from '../../base/backend.ts'
-import type { Event, Message, ReplicaStatus, Sender } from '../../base/contract.ts'
+import type { Event, Message, Sender } from '../../base/contract.ts'
+import type { DiskStatus, ReplicaStatus } from '../../base/status.ts'
 import { VoteFile } from '../../node/vote-file.ts'
 import type { Wal } from '../../storage/log/log-writer.ts'
 import { lostWritesIn } from '../quarantine.ts'

@@ -3,7 +3,7 @@
 // there on, until the copy ends or falls idle.
 
 import { randomUUID } from 'node:crypto'
-import type { Copied, Replica, ReplicaStatus } from '../../base/contract.ts'
+import type { Copied, Replica } from '../../base/contract.ts'
 import { jsonOf } from '../../base/json.ts'
 import {
   COPY_BYTES_MIN,
@@ -12,6 +12,7 @@ import {
   COPY_USED_SHARE_MIN,
   SNAPSHOT_IDLE_MS,
 } from '../../base/limits.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import type { PeerResponse } from '../../http/peer-endpoint.ts'
 import type { HostPacer } from '../../node/host-pacer.ts'
 import { encodeRecord } from '../../paxos/record.ts'

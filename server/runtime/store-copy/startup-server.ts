@@ -2,8 +2,8 @@
 // process still runs under its replica id. It serves health, status and metrics. All other requests
 // get `not-ready`, since a client would take a 404 for a missing key.
 
-import type { NodeStatus } from '../../base/backend.ts'
 import { RULES } from '../../base/rules.ts'
+import type { NodeStatus } from '../../base/status.ts'
 import { createApp, type GateOptions, type HttpApp } from '../../http/app.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { splitTarget } from '../../http/gate/target.ts'

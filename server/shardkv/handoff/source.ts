@@ -29,6 +29,7 @@ import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
 import { dropStaleCopy } from '../recovery/stale-copy.ts'
 import { isSending, isServed, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
+import type { ShardkvStatus } from '../status.ts'
 import { type Command, encodeCommand } from '../wire/command.ts'
 import {
   COPY_END,
@@ -81,7 +82,7 @@ export class HandoffSource {
     return this.wake
   }
 
-  progress(): readonly Record<string, number>[] {
+  progress(): ShardkvStatus['handoffs'] {
     return [...this.transfers].map(([shard, { config, to, sentKeys, sentBytes }]) => {
       const { keys, bytes } = this.state.shard(shard)
       return { shard, config, to, keys, bytes, sentKeys, sentBytes }

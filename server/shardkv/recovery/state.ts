@@ -1,15 +1,18 @@
 // What a group stores about forced recoveries. A group that has never seen one stores nothing.
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
+import { countOrZero } from '../../base/lenient-schema.ts'
+import { flag, object, type ValueOf } from '../../base/schema.ts'
 
-export type RecoveryState = {
+export const recoveryState = object({
   /** The floor for key versions, which keeps lost writes' versions unused: shardmaster/config/epoch.ts. */
-  readonly epoch: number
+  epoch: countOrZero,
   /** The configuration that decided this group's last recovery; 0 if there was none. */
-  readonly config: number
+  config: countOrZero,
   /** A recovery has replaced this log by another. A fenced group serves and hands over nothing. */
-  readonly isFenced: boolean
-}
+  isFenced: flag,
+})
+export type RecoveryState = ValueOf<typeof recoveryState>
 
 export const NEVER_RECOVERED: RecoveryState = { epoch: 0, config: 0, isFenced: false }
 

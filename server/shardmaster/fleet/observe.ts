@@ -1,7 +1,7 @@
 // Reduces a replica's status to what its agent reports.
 
-import type { ReplicaStatus } from '../../base/contract.ts'
 import { isRecord } from '../../base/json.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import type { ReplicaObservation } from './report.ts'
 
 export function observe(status: ReplicaStatus): ReplicaObservation {

@@ -1,6 +1,6 @@
 // What an agent reports to the shardmasters, and the orders that it gets in response.
 
-import type { ReplicaStatus } from '../../base/contract.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import type { MachineAddress, MachineRecord, Service } from './registry.ts'
 
 export const REPORT_EVERY_MS = 1_000

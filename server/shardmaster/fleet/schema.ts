@@ -7,6 +7,7 @@ import {
   integer,
   list,
   mapping,
+  measured,
   nullable,
   object,
   oneOf,
@@ -54,15 +55,6 @@ import type { Applicant, FleetView, MachineView, Work } from './view.ts'
 
 /** Bounds the lists of a view, which hold a few entries for each machine or group. */
 const LISTED_MAX = 100_000
-
-/** A measurement, which may be fractional or negative. */
-const measured: Schema<number> = {
-  ...uint,
-  decode(raw) {
-    if (typeof raw === 'number' && Number.isFinite(raw)) return raw
-    throw new DecodeError('not a number')
-  },
-}
 
 export const machineId = text(16, /^[\da-f]{16}$/)
 const name = text(MACHINE_NAME_CHARS_MAX, /^[^\s\p{Cc}]+$/u)

@@ -1,9 +1,9 @@
 // Builds a node's registry from the sources that both kinds of node have, and those of its own kind
 // (shardkv-metrics.ts, shardmaster-metrics.ts).
 
-import type { NodeStatus } from '../../base/backend.ts'
 import type { Histogram } from '../../base/histogram.ts'
 import type { Pacer } from '../../base/pacer.ts'
+import type { NodeStatus } from '../../base/status.ts'
 import type { Traffic } from '../../http/traffic.ts'
 import type { NetworkReport } from '../../network/links/report.ts'
 import type { Transport } from '../../network/transport.ts'

@@ -1,6 +1,6 @@
 // The sources of the Paxos metrics: the replica's status, and the counts of paxos-metrics.ts.
 
-import type { ReplicaStatus } from '../../base/contract.ts'
+import type { ReplicaStatus } from '../../base/status.ts'
 import { instanceTraceId } from '../otlp/span-model.ts'
 import type { HealthName } from './health-signals.ts'
 import { by, histogramsBy, type Sample, type SourcesOf, used } from './metric-sources.ts'

@@ -2,7 +2,7 @@
 
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
 import { decodeStatus } from '../../../ops/views/node-status.ts'
-import type { ReplicaStatus } from '../../../server/base/contract.ts'
+import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type {
   AnyChange,

@@ -9,13 +9,13 @@ import type {
   Message,
   Output,
   Replica,
-  ReplicaStatus,
   Sender,
   Voucher,
 } from '../../../server/base/contract.ts'
 import type { Applied, Machine, MachineContext } from '../../../server/base/machine.ts'
 import { type Part, type PartAsked, partOf } from '../../../server/base/part.ts'
 import { RULES, type Rules } from '../../../server/base/rules.ts'
+import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { StoreReader, StoreTransaction } from '../../../server/base/store.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
 import { DEFAULT_SETTINGS, type Settings } from '../../../server/paxos/settings.ts'

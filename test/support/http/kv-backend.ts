@@ -1,9 +1,10 @@
 // A group of one replica without a log: a map with versions and sessions, run at once. It keeps the
 // promises of a replica towards HTTP (at most once, conditions, refusals) and can be told to refuse.
 
-import type { Backend, NodeStatus, PeerCaller, Unreachable } from '../../../server/base/backend.ts'
+import type { Backend, PeerCaller, Unreachable } from '../../../server/base/backend.ts'
 import { type ByteString, fnv1aBytes } from '../../../server/base/bytes.ts'
 import { RULES } from '../../../server/base/rules.ts'
+import type { NodeStatus } from '../../../server/base/status.ts'
 import { OpenSession } from '../../../server/replica/session.ts'
 import {
   type AtomicRequest,

@@ -1,7 +1,8 @@
 // The HTTP side of a shardmaster over a group without Paxos (test/server/shardmaster/group.ts): the real
 // state machine, whose log is decided at once.
 
-import type { Backend, NodeStatus } from '../../../server/base/backend.ts'
+import type { Backend } from '../../../server/base/backend.ts'
+import type { NodeStatus } from '../../../server/base/status.ts'
 import { DeadlineList } from '../../../server/client/calls/deadline-list.ts'
 import { type AppOptions, createShardmasterApp, type HttpApp } from '../../../server/http/app.ts'
 import { createAuth } from '../../../server/http/gate/auth.ts'

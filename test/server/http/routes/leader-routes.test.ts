@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { NodeStatus } from '../../../../server/base/backend.ts'
+import type { NodeStatus } from '../../../../server/base/status.ts'
 import { leaderRoutes } from '../../../../server/http/routes/leader-routes.ts'
 import { KvNode, TOKENS } from '../../../support/http/kv-node.ts'
 
