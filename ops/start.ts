@@ -3,9 +3,9 @@
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { checkFlags, type GivenFlags, readFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
+import { poll } from '../server/process/poll.ts'
 import { refuseIfTaken } from './local/conflicts.ts'
 import { JOINING, type LocalCluster, localCluster } from './local/defaults.ts'
 import { START_FLAGS } from './local/flags.ts'
@@ -92,12 +92,14 @@ function printer({ log }: LocalCluster, isQuiet: boolean): (line: OutputLine) =>
 async function untilFirstNodesReady({ nodes }: LocalCluster, isOver: () => boolean): Promise<void> {
   const gids = [0, ...JOINING]
   const first = nodes.filter(({ gid }) => gids.includes(gid))
-  while (!isOver() && performance.now() < LOADING_MS_MAX) {
-    const unready = await unreadyNodes(first)
-    const ready = new Set(first.filter(node => !unready.includes(node)).map(({ gid }) => gid))
-    if (ready.size === gids.length) return
-    await sleep(LOADING_POLL_MS)
-  }
+  const areReady = (unready: readonly unknown[]): boolean =>
+    gids.every(gid => first.some(node => node.gid === gid && !unready.includes(node)))
+  const timeoutMs = LOADING_MS_MAX - performance.now()
+  await poll(() => unreadyNodes(first), areReady, {
+    intervalMs: LOADING_POLL_MS,
+    timeoutMs,
+    isOver,
+  })
 }
 
 try {

@@ -3,15 +3,15 @@
 
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import type * as z from 'zod'
 import { isRecord } from '../../server/base/json.ts'
-import { callJson } from '../../server/client/connection/call-node.ts'
+import { callJson, callNode } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import type { Relays } from '../../server/client/relay/relays.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import { type Polling, poll } from '../../server/process/poll.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { WRITES_PATH } from '../../server/telemetry/history/write-batch.ts'
 import { readCertificates, toPem } from '../../server/tls/certificates.ts'
@@ -29,9 +29,15 @@ const TIMEOUT_MS = 10_000
  * busy machine, where the archive gets the CPU last.
  */
 export const RELOAD_WAIT_MS = 90_000
-export const POLL_MS = 250
+const POLL_MS = 250
 /** The statuses for an unknown token, and for too many of them. */
 const UNKNOWN_TOKEN = [401, 429]
+
+/** One deadline for all processes of a machine. */
+export function reloadPolling(): Polling<unknown> {
+  const deadline = performance.now() + RELOAD_WAIT_MS
+  return { intervalMs: POLL_MS, isOver: () => performance.now() >= deadline }
+}
 
 /** As the admin folder has them at present. */
 export function adminAccess({ admin }: DeploymentFolder): Access {
@@ -68,11 +74,9 @@ export async function untilToken(
   wanted: 'known' | 'unknown',
 ): Promise<void> {
   const connections = new Connections({ perNode: 1, tls: { ca } })
-  const headers = { authorization: `Bearer ${token}` }
   const isSettled = async (listener: Listener, path: string): Promise<boolean> => {
-    const request = { method: 'GET', path, headers } as const
-    const url = urlAt(machine, listener)
-    const answer = await connections.exchange(url, request, { timeoutMs: TIMEOUT_MS })
+    const call = { path, token, timeoutMs: TIMEOUT_MS, connections }
+    const answer = await callNode(urlAt(machine, listener), call)
     if (answer.type === 'failed') return (await servedAt(machine, listener)) === 'closed'
     // A known peer token gets a 403, for want of a certificate. A 5xx says nothing of the token.
     return answer.status >= 500 || UNKNOWN_TOKEN.includes(answer.status) === (wanted === 'unknown')
@@ -82,14 +86,11 @@ export async function untilToken(
     ...portIndexesOn(machine).map(index => [index, '/v1/members'] as const),
     ...(machine.services.includes('archive') ? [['archive', WRITES_PATH] as const] : []),
   ]
-  const deadline = performance.now() + RELOAD_WAIT_MS
+  const polling = reloadPolling()
   try {
     for (const [listener, path] of routesForPeers) {
-      while (!(await isSettled(listener, path))) {
-        if (performance.now() >= deadline)
-          throw new Error(`${urlAt(machine, listener)} has not reloaded its tokens`)
-        await sleep(POLL_MS)
-      }
+      if (!(await poll(() => isSettled(listener, path), Boolean, polling)))
+        throw new Error(`${urlAt(machine, listener)} has not reloaded its tokens`)
     }
   } finally {
     await connections.close()

@@ -9,6 +9,7 @@ import type { ListedToken } from '../../server/client/shardmaster/token-calls.ts
 import { readTokens } from '../../server/credentials/tokens-file.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
+import { poll } from '../../server/process/poll.ts'
 import { FILES } from '../agent/folder.ts'
 import { FILE_TOKENS_PATH, type FileTokens } from '../agent/token-files.ts'
 import type { Machine, Plan } from '../provision/plan.ts'
@@ -101,14 +102,14 @@ export async function revokeOthers(
   const revoke = (name: string) => client.tokens.revoke(name, { ...PATIENT, force: true })
   for (let at = 0; at < names.length; at += REVOCATIONS_AT_ONCE)
     await Promise.all(names.slice(at, at + REVOCATIONS_AT_ONCE).map(revoke))
-  const deadline = performance.now() + RELOAD_WAIT_MS
-  while (names[0] !== undefined) {
+  const [first] = names
+  if (first === undefined) return names
+  const findLate = async () => {
     // A repeated revocation waits for confirmations of the whole list.
-    const { confirmed } = await revoke(names[0])
-    const late = machines.find(({ name }) => !confirmed.includes(`agent ${name}`))
-    if (late === undefined) break
-    if (performance.now() >= deadline)
-      throw new Refusal(`the agent of ${late.name} has not confirmed the revocations`)
+    const { confirmed } = await revoke(first)
+    return machines.find(({ name }) => !confirmed.includes(`agent ${name}`))
   }
+  const late = await poll(findLate, one => !one, { intervalMs: 0, timeoutMs: RELOAD_WAIT_MS })
+  if (late) throw new Refusal(`the agent of ${late.name} has not confirmed the revocations`)
   return names
 }

@@ -2,10 +2,10 @@
 // cluster, and returns the lines that tell the operator what to do next. A new machine joins by
 // being started. Only one that has the name of a retired machine needs a change of the cluster.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import { poll } from '../../server/process/poll.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import {
   type FleetView,
@@ -257,12 +257,9 @@ async function retire(
   name: string,
 ): Promise<ClusterState> {
   await client.changeMachines({ op: 'decommission', name })
-  const deadline = performance.now() + RETIREMENT_WAIT_MS
-  for (;;) {
-    const state = await stateOf(client, plan)
-    if (recordsOf(state.fleet, name).length === 0 || performance.now() >= deadline) return state
-    await sleep(POLL_MS)
-  }
+  const isRetired = ({ fleet }: ClusterState): boolean => recordsOf(fleet, name).length === 0
+  const polling = { intervalMs: POLL_MS, timeoutMs: RETIREMENT_WAIT_MS }
+  return poll(() => stateOf(client, plan), isRetired, polling)
 }
 
 async function isBarred(client: ShardmasterClient, name: string): Promise<boolean> {

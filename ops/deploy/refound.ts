@@ -4,6 +4,7 @@
 import { ShardmasterClient } from '../../server/client/clerk.ts'
 import { type OptionsOf, parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import { poll } from '../../server/process/poll.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { withReplica } from '../../server/shardmaster/members/member-changes.ts'
 import { REFOUNDING_PATH, REFOUNDING_STATE, type RefoundingState } from '../agent/refounding.ts'
@@ -16,7 +17,6 @@ import {
   machineOf,
   REPLICAS_MAX,
 } from '../provision/plan.ts'
-import { poll } from '../recovery/group-recovery.ts'
 import { type Access, adminAccess, callAgent, readAccess } from './agents.ts'
 import { withClient } from './cluster.ts'
 import { DeploymentFolder } from './folder.ts'
@@ -64,7 +64,11 @@ export async function refound(argv: Lines): Promise<Lines> {
   folder?.update(previous, plan)
   // A restarted node looks for the new shardmasters at once, and then only every 30 s.
   const states = () => Promise.all(founders.map(one => call(one, access)))
-  if (!(await poll(async () => (await states()).every(one => one.isHeard), Boolean, START_MS)))
+  if (
+    !(await poll(async () => (await states()).every(one => one.isHeard), Boolean, {
+      timeoutMs: START_MS,
+    }))
+  )
     throw new Refusal(`the shardmasters have not started: see the logs of ${names}, then repeat`)
   for (const { machine } of reached)
     await call(machine, access, { shardmasters: urls, restart: true })
@@ -189,7 +193,7 @@ function hearAllGroups(shardmasters: readonly string[], access: Access): Promise
       const found = await client.recovery.planRebuild().catch(() => null)
       return found !== null && found.need !== null && found.absent.length === 0
     }
-    return poll(hasAll, Boolean, GROUPS_MS)
+    return poll(hasAll, Boolean, { timeoutMs: GROUPS_MS })
   })
 }
 

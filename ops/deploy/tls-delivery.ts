@@ -3,14 +3,14 @@
 import { X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { describe } from '../../server/process/lifecycle.ts'
+import { poll } from '../../server/process/poll.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { expiryMs } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE, type TlsUpdate } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
 import { type Machine, portIndexesOn } from '../provision/plan.ts'
-import { type Access, callAgent, POLL_MS, RELOAD_WAIT_MS, servedAt } from './agents.ts'
+import { type Access, callAgent, reloadPolling, servedAt } from './agents.ts'
 import type { DeploymentFolder } from './folder.ts'
 
 /** Sends the trusted CAs, and with `isIssued` the certificate and its key. Never rejects. */
@@ -42,14 +42,11 @@ export async function sendTlsFiles(
 
 /** Waits until every running process of the machine presents the certificate. */
 async function untilServed(machine: Machine, fingerprint: string): Promise<void> {
-  const deadline = performance.now() + RELOAD_WAIT_MS
+  const polling = reloadPolling()
   for (const listener of ['agent' as const, ...portIndexesOn(machine), ...machine.services]) {
-    while (![fingerprint, 'closed'].includes(await servedAt(machine, listener))) {
-      const name =
-        typeof listener === 'string' ? listener : `replica at ${urlAt(machine, listener)}`
-      if (performance.now() >= deadline)
-        throw new Error(`its ${name} does not serve the new certificate`)
-      await sleep(POLL_MS)
-    }
+    const isServed = async () => [fingerprint, 'closed'].includes(await servedAt(machine, listener))
+    if (await poll(isServed, Boolean, polling)) continue
+    const name = typeof listener === 'string' ? listener : `replica at ${urlAt(machine, listener)}`
+    throw new Error(`its ${name} does not serve the new certificate`)
   }
 }

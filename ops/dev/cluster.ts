@@ -3,10 +3,10 @@
 // SHARDGLASS_* variables, which may be meant for another cluster.
 
 import { randomBytes } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardmasterClient } from '../../server/client/shardmaster/client.ts'
 import { checkFlags, type FlagTable, flagName } from '../../server/process/flags.ts'
 import { type Lifecycle, Refusal, type Running } from '../../server/process/lifecycle.ts'
+import { poll } from '../../server/process/poll.ts'
 import { NodeRun } from '../../server/runtime/node-run.ts'
 import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../server/runtime/options.ts'
 import { type ShardkvNode, startShardkv } from '../../server/runtime/shardkv-node.ts'
@@ -118,14 +118,11 @@ export class DevCluster implements Running {
   }
 
   private async untilSettledAt(config: number): Promise<void> {
-    const deadline = performance.now() + READY_MS_MAX
     const nodes = [...this.nodes.values()]
-    while (nodes.some(node => 'isSettledAt' in node && !node.isSettledAt(config))) {
-      if (performance.now() > deadline) {
-        throw new Refusal(`the cluster was not ready after ${READY_MS_MAX / 1000} s`)
-      }
-      await sleep(READY_POLL_MS)
-    }
+    const isSettled = () =>
+      nodes.every(node => !('isSettledAt' in node) || node.isSettledAt(config))
+    if (!(await poll(isSettled, Boolean, { intervalMs: READY_POLL_MS, timeoutMs: READY_MS_MAX })))
+      throw new Refusal(`the cluster was not ready after ${READY_MS_MAX / 1000} s`)
   }
 }
 

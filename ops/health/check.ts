@@ -1,6 +1,6 @@
 // Checks a cluster's health by scraping its processes directly, without dashboard or Prometheus.
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import { poll } from '../../server/process/poll.ts'
 import { unknown, type Verdict, verdictOf } from '../alerts/findings/verdict.ts'
 import {
   archiveTargets,
@@ -101,7 +101,7 @@ async function verdictOn(
   }))
   const monitor = new HealthMonitor()
   const headers = selecting(monitor.samples)
-  for (;;) {
+  const round = async () => {
     const scraped = await Promise.all(
       targets.map(async one => ({ ...one, ...(await scrape(one, { token, headers })) })),
     )
@@ -112,18 +112,19 @@ async function verdictOn(
     }))
     const nodes = sightings.filter(({ role }) => role !== 'archive')
     const isAllSilent = nodes.every(({ isSilent }) => isSilent)
-    if (isAllSilent && (await outOfReach(observer, nodes)).length > 0)
-      return withoutUnreached(verdictOf(verdict.at, []), nodes)
-    if (monitor.isSettled) {
-      if (isAllSilent) return withDoubt(verdict)
-      const urls = await outOfReach(observer, sightings)
-      const unreached = targets.filter(({ url }) => urls.includes(url))
-      const responding = nodes.filter(({ isSilent }) => !isSilent).map(({ url }) => url)
-      const waiting = verdict.status === 'good' ? [] : await waitingAmong(machines, responding)
-      return withWaiting(withoutUnreached(verdict, unreached), waiting)
-    }
-    await sleep(SETTLE_INTERVAL_MS)
+    const isCutOff = isAllSilent && (await outOfReach(observer, nodes)).length > 0
+    return { verdict, sightings, nodes, isAllSilent, isCutOff }
   }
+  const polling = { intervalMs: SETTLE_INTERVAL_MS }
+  const last = await poll(round, ({ isCutOff }) => isCutOff || monitor.isSettled, polling)
+  const { verdict, sightings, nodes } = last
+  if (last.isCutOff) return withoutUnreached(verdictOf(verdict.at, []), nodes)
+  if (last.isAllSilent) return withDoubt(verdict)
+  const urls = await outOfReach(observer, sightings)
+  const unreached = targets.filter(({ url }) => urls.includes(url))
+  const responding = nodes.filter(({ isSilent }) => !isSilent).map(({ url }) => url)
+  const waiting = verdict.status === 'good' ? [] : await waitingAmong(machines, responding)
+  return withWaiting(withoutUnreached(verdict, unreached), waiting)
 }
 
 /** Lists the replicas and the archive. If no node responds, returns those that were given. */

@@ -3,12 +3,12 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { HttpApp, Router } from '../../server/http/app.ts'
 import type { Exchange } from '../../server/http/exchange.ts'
 import { problem } from '../../server/http/gate/problem.ts'
 import { percentDecoded } from '../../server/http/gate/target.ts'
 import type { Route } from '../../server/http/route.ts'
+import { poll } from '../../server/process/poll.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
 import type { ShardkvNode } from '../../server/runtime/shardkv-node.ts'
 import { SharedPart } from '../../server/runtime/shared-part.ts'
@@ -60,8 +60,8 @@ export class ApiReplicas implements Router {
     })
     return async () => {
       this.replicas.delete(gid)
-      const deadline = performance.now() + DRAIN_MS
-      while (this.isBusy(replica) && performance.now() < deadline) await sleep(DRAIN_CHECK_MS)
+      const polling = { intervalMs: DRAIN_CHECK_MS, timeoutMs: DRAIN_MS }
+      await poll(() => !this.isBusy(replica), Boolean, polling)
     }
   }
 

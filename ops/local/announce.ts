@@ -3,9 +3,9 @@
 
 import { existsSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConfigView, nodesOf, ShardmasterClient } from '../../server/client/clerk.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
+import { poll } from '../../server/process/poll.ts'
 import { haveAdopted, nodeViews, progressOf } from '../views/cluster-view.ts'
 import type { LocalCluster } from './defaults.ts'
 import { answeringNodes, unreadyNodes } from './ports.ts'
@@ -46,25 +46,24 @@ export async function announce(
   const client = new ShardmasterClient({ shardmasters, token: readSecret(files.adminToken) })
   let servesSinceMs = Number.POSITIVE_INFINITY
   let nextReportMs = FIRST_REPORT_MS
+  const isDone = ({ config, missing }: Progress): boolean => {
+    // This clock counts from the start of the process, which is when the user began to wait.
+    const nowMs = performance.now()
+    servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
+    return config !== null && (missing.length === 0 || nowMs - servesSinceMs > STRAGGLER_MS_MAX)
+  }
+  const onWait = ({ missing }: Progress): void => {
+    if (performance.now() < nextReportMs) return
+    console.log(`Waiting for ${missing.join(', ')} (${Math.round(performance.now() / 1000)} s)`)
+    nextReportMs += Math.min(nextReportMs, REPORT_INTERVAL_MS_MAX)
+  }
   try {
-    while (!isOver()) {
-      await sleep(POLL_MS)
-      const { config, missing } = await progressNow(cluster, client)
-      // This clock counts from the start of the process, which is when the user began to wait.
-      const nowMs = performance.now()
-      servesSinceMs = config === null ? Number.POSITIVE_INFINITY : Math.min(servesSinceMs, nowMs)
-      if (config !== null && (missing.length === 0 || nowMs - servesSinceMs > STRAGGLER_MS_MAX)) {
-        const link = await loginLink(cluster)
-        const stillMissing =
-          missing.length === 0 ? [] : (await progressNow(cluster, client)).missing
-        console.log(welcome({ cluster, config, missing: stillMissing, link, command, isQuiet }))
-        return
-      }
-      if (nowMs < nextReportMs) continue
-      const seconds = Math.round(nowMs / 1000)
-      console.log(`Waiting for ${missing.join(', ')} (${seconds} s)`)
-      nextReportMs += Math.min(nextReportMs, REPORT_INTERVAL_MS_MAX)
-    }
+    const read = () => progressNow(cluster, client)
+    const { config, missing } = await poll(read, isDone, { intervalMs: POLL_MS, isOver, onWait })
+    if (config === null || isOver()) return
+    const link = await loginLink(cluster)
+    const stillMissing = missing.length === 0 ? [] : (await read()).missing
+    console.log(welcome({ cluster, config, missing: stillMissing, link, command, isQuiet }))
   } finally {
     await client.close()
   }
@@ -92,15 +91,13 @@ async function progressNow(cluster: LocalCluster, client: ShardmasterClient): Pr
 }
 
 /** Waits for the dashboard's one-time login link; null if the dashboard does not come up. */
-async function loginLink(cluster: LocalCluster): Promise<string | null> {
-  const deadline = performance.now() + STRAGGLER_MS_MAX
+function loginLink(cluster: LocalCluster): Promise<string | null> {
   const dashboard = cluster.services.filter(({ name }) => name === 'dashboard')
-  while (performance.now() < deadline) {
+  const read = async (): Promise<string | null> => {
     const isUp = (await answeringNodes(dashboard)).length > 0
-    if (isUp && existsSync(cluster.loginLink)) return readSecret(cluster.loginLink)
-    await sleep(POLL_MS)
+    return isUp && existsSync(cluster.loginLink) ? readSecret(cluster.loginLink) : null
   }
-  return null
+  return poll(read, link => link !== null, { intervalMs: POLL_MS, timeoutMs: STRAGGLER_MS_MAX })
 }
 
 type Welcome = {

@@ -4,7 +4,6 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import {
   type Lifecycle,
@@ -12,6 +11,7 @@ import {
   type Running,
   runProcess,
 } from '../../server/process/lifecycle.ts'
+import { poll } from '../../server/process/poll.ts'
 import { ALERT_GROUPS } from '../alerts/alert-rules.ts'
 import { RECORDING_GROUPS } from '../alerts/recording-rules.ts'
 import { type LocalCluster, localCluster } from '../local/defaults.ts'
@@ -79,8 +79,8 @@ async function start({ log, onFatal }: Lifecycle): Promise<Running> {
 async function alertsPageUrl(url: string): Promise<string> {
   const statusOf = async (path: string): Promise<number> =>
     (await fetch(url + path).catch(() => null))?.status ?? 0
-  const end = performance.now() + READY_MS_MAX
-  while ((await statusOf('/-/ready')) !== 200 && performance.now() < end) await sleep(100)
+  const isReady = async (): Promise<boolean> => (await statusOf('/-/ready')) === 200
+  await poll(isReady, Boolean, { timeoutMs: READY_MS_MAX })
   for (const path of ALERT_PAGES) if ((await statusOf(path)) === 200) return url + path
   return url
 }

@@ -6,6 +6,7 @@
 import { GROUP_SILENT_MS, HISTORY_MAX } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
 import type { ConfigView } from '../../server/client/shardmaster/config-decode.ts'
+import { poll } from '../../server/process/poll.ts'
 import { nodesOf, placesOf } from '../../server/shardmaster/config/config.ts'
 import { isTransientRejection } from '../../server/shardmaster/recovery/guard.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
@@ -13,7 +14,7 @@ import { nodeViews } from '../views/cluster-view.ts'
 import { leaderOf } from '../views/model/leader.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import type { ClusterAccess } from './cluster-state.ts'
-import { lostShards, poll } from './group-recovery.ts'
+import { lostShards } from './group-recovery.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryRefusal } from './recovery-preview.ts'
 import { reopenHint } from './recovery-text.ts'
@@ -142,7 +143,7 @@ async function accept(
   const decision = await poll(
     decide,
     result => typeof result !== 'string' || !isTransientRejection(result),
-    2 * GROUP_SILENT_MS,
+    { timeoutMs: 2 * GROUP_SILENT_MS, readsAfterTimeout: true },
   )
   if (typeof decision === 'string') return { type: 'refused', detail: decision }
   options.onDecided?.()
@@ -150,7 +151,7 @@ async function accept(
     const leader = leaderOf(String(gid), await nodeViews(urls, access.token))
     return (leader?.status?.machine.config ?? 0) >= decision.num
   }
-  if (!(await poll(hasAdopted, Boolean, SERVING_MS))) {
+  if (!(await poll(hasAdopted, Boolean, { timeoutMs: SERVING_MS }))) {
     return {
       type: 'decided',
       lines: [`group ${gid} is still reconciling its shards: see shardctl status`],

@@ -1,9 +1,9 @@
 // Forced recovery of a group over HTTP, for shardctl and the dashboard: preview it, confirm it, and
 // reopen lost shards. The group continues from one remaining replica, the survivor.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { GROUP_SILENT_MS } from '../../server/base/limits.ts'
 import { callJson } from '../../server/client/connection/call-node.ts'
+import { poll } from '../../server/process/poll.ts'
 import { nodesOf } from '../../server/shardmaster/config/config.ts'
 import { withReplica } from '../../server/shardmaster/members/member-changes.ts'
 import { isTransientRejection } from '../../server/shardmaster/recovery/guard.ts'
@@ -30,7 +30,6 @@ export type RecoveryResult = {
 
 /** The timeout of the recovery request, during which the survivor calls the shardmasters twice. */
 const REQUEST_MS = 10_000
-const POLL_MS = 100
 const SHARDMASTERS_FIRST =
   'the shardmasters lack a majority too, and come first: shardctl recover, without a group, recovers everything in order'
 const RESTART_MS = 30_000
@@ -100,7 +99,8 @@ export async function confirmGroupRecovery(
   const leads = (status: NodeStatus | null) =>
     status?.role === 'leader' && status.formation !== chosen.formation
   const result = { type: 'decided', isLeading: true, lost: [], pending: [] } as const
-  if (!leads(await poll(read, leads, RESTART_MS))) return { ...result, isLeading: false }
+  if (!leads(await poll(read, leads, { timeoutMs: RESTART_MS })))
+    return { ...result, isLeading: false }
   await onLeading?.()
   if (!reconciles) {
     // Record the group's addresses, so that the survivor promotes replicas that come back empty.
@@ -110,7 +110,7 @@ export async function confirmGroupRecovery(
   const isDone = (status: NodeStatus | null) =>
     (status?.machine.config ?? 0) >= (status?.machine.recovery?.config ?? 1) &&
     pendingAt(status).every(shard => shards.waiting.includes(shard))
-  const pending = pendingAt(await poll(read, isDone, RECONCILE_MS))
+  const pending = pendingAt(await poll(read, isDone, { timeoutMs: RECONCILE_MS }))
   return { ...result, pending, lost: await lostShards({ shardmasters, token }) }
 }
 
@@ -152,7 +152,7 @@ export async function reopenShards(
   await access.shardmasters.change({ op: 'reopen', shards }, { reason })
   const named = new Set(shards)
   const read = async () => (await lostShards(access)).filter(shard => named.has(shard))
-  return poll(read, lost => lost.length === 0, RESTART_MS)
+  return poll(read, lost => lost.length === 0, { timeoutMs: RESTART_MS })
 }
 
 function pendingAt(status: NodeStatus | null): readonly number[] {
@@ -181,24 +181,8 @@ function post(
     if (error.fault !== 'refused' || Number(error.status) >= 500) throw error
     return { type: 'refused', detail: error.detail }
   }
-  return poll(
-    attempt,
-    refusal => refusal === null || !isTransientRejection(refusal.detail),
-    GROUP_SILENT_MS + 2_000,
-  )
-}
-
-/** Reads until `isDone` holds or `ms` have passed, and returns the last value either way. */
-export async function poll<T>(
-  read: () => Promise<T>,
-  isDone: (value: T) => boolean,
-  ms: number,
-): Promise<T> {
-  const deadline = performance.now() + ms
-  for (;;) {
-    const isLast = performance.now() >= deadline
-    const value = await read()
-    if (isLast || isDone(value)) return value
-    await sleep(POLL_MS)
-  }
+  return poll(attempt, refusal => refusal === null || !isTransientRejection(refusal.detail), {
+    timeoutMs: GROUP_SILENT_MS + 2_000,
+    readsAfterTimeout: true,
+  })
 }

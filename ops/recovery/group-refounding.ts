@@ -3,11 +3,11 @@
 
 import { GROUP_SILENT_MS } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
+import { poll } from '../../server/process/poll.ts'
 import type { ActionResult } from '../../server/shardmaster/fleet/step.ts'
 import { isTransientRejection } from '../../server/shardmaster/recovery/guard.ts'
 import type { ClusterAccess } from './cluster-state.ts'
 import { acceptanceProcedure, emptyLines, emptyOutcomes, leadersIn } from './data-acceptance.ts'
-import { poll } from './group-recovery.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryRefusal } from './recovery-preview.ts'
 
@@ -48,7 +48,9 @@ async function run(
   if (typeof result === 'string') return { type: 'refused', detail: result }
   options.onDecided?.()
   for (const effect of result.effects) options.onProgress?.(effect)
-  const acceptance = await poll(() => acceptanceProcedure(access, gid), Boolean, START_MS)
+  const acceptance = await poll(() => acceptanceProcedure(access, gid), Boolean, {
+    timeoutMs: START_MS,
+  })
   const accepted = acceptance?.type === 'procedure' ? await acceptance.run(options) : acceptance
   if (accepted !== null && accepted.type !== 'refused') {
     return { ...accepted, lines: [...accepted.lines, ...result.warnings.map(asSentence)] }
@@ -69,7 +71,7 @@ function ask({ shardmasters }: ClusterAccess, gid: number, isPreview: boolean) {
     })
   const isFinal = (result: ActionResult | string): boolean =>
     typeof result !== 'string' || !isTransientRejection(result)
-  return poll(once, isFinal, 4 * GROUP_SILENT_MS)
+  return poll(once, isFinal, { timeoutMs: 4 * GROUP_SILENT_MS, readsAfterTimeout: true })
 }
 
 function asSentence(text: string): string {

@@ -1,11 +1,12 @@
 // Recovers the shardmasters by rebuilding their state from the groups. If one shardmaster survives,
 // a forced recovery from it comes first.
 
+import { poll } from '../../server/process/poll.ts'
 import type { RebuildPlan } from '../../server/shardmaster/rebuild/messages.ts'
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import { type ClusterAccess, readCluster } from './cluster-state.ts'
-import { confirmGroupRecovery, poll } from './group-recovery.ts'
+import { confirmGroupRecovery } from './group-recovery.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import { previewRecovery, type RecoveryPreview, type RecoveryRefusal } from './recovery-preview.ts'
 import { previewLines, resultLines, strengthLines } from './recovery-text.ts'
@@ -60,11 +61,8 @@ export async function previewShardmasters(
     const isEmpty = running.every(({ formation }) => formation === null)
     return isEmpty ? { ...forced, detail: `${forced.detail}: ${ALL_LOST}` } : forced
   }
-  const plan = await poll(
-    () => access.shardmasters.recovery.planRebuild(),
-    ({ isComplete }) => isComplete,
-    SURVEY_MS,
-  )
+  const survey = () => access.shardmasters.recovery.planRebuild()
+  const plan = await poll(survey, ({ isComplete }) => isComplete, { timeoutMs: SURVEY_MS })
   if (forced.type === 'refused' && plan.need === null) return forced
   return {
     type: 'shardmasters',

@@ -1,6 +1,7 @@
 // The timeout of `--wait`: `--wait-seconds` if given, or else five minutes without progress, since
 // moving gigabytes can take hours.
 
+import { poll } from '../../server/process/poll.ts'
 import { microsOf } from './session.ts'
 
 const STALL_MS = 300_000
@@ -23,6 +24,11 @@ export class WaitTimeout {
   note(state: string): void {
     if (state !== this.state && this.givenMs === null) this.since = this.nowMs()
     this.state = state
+  }
+
+  /** Repeats `step` until its result is truthy. The result is falsy on timeout. */
+  async until<T>(intervalMs: number, step: () => Promise<T>): Promise<T | false> {
+    return !this.isOver() && poll(step, Boolean, { intervalMs, isOver: () => this.isOver() })
   }
 
   isOver(): boolean {

@@ -8,6 +8,7 @@ import type { Route } from '../../../server/http/route.ts'
 import type { HttpServer } from '../../../server/http/server.ts'
 import type { PeerTokens } from '../../../server/network/transport.ts'
 import { describe, type Lifecycle } from '../../../server/process/lifecycle.ts'
+import { poll } from '../../../server/process/poll.ts'
 import { shardmastersOf } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { type MachineAddress, SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
@@ -84,19 +85,22 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
       const own = { address: listenAddress(self, port), routes: routes[port] }
       servers.push(await openWaitingPort({ ...own, auth, onFault, reason: () => reason }))
     }
-    while (clusterOf(file.volume) === null) {
+    const hasCluster = async (): Promise<boolean> => {
+      if (clusterOf(file.volume) !== null) return true
       const replies = await listed.ask()
-      if (clusterOf(file.volume) !== null) return
+      if (clusterOf(file.volume) !== null) return true
       const joined = withLiveCluster(file.volume, standingsIn(replies))
       if (joined !== null) {
         log('info', 'joining a cluster', { cluster: joined.founding?.id ?? '' })
-        return file.save(joined)
+        await file.save(joined)
+        return true
       }
       const next = `${NO_CLUSTER}: ${adviceOn(replies)}`
       if (next !== reason) log('info', 'waiting for a cluster', { reason: next })
       reason = next
-      await sleep(ASK_EVERY_MS)
+      return false
     }
+    await poll(hasCluster, Boolean, { intervalMs: ASK_EVERY_MS })
   } finally {
     await Promise.all(servers.map(server => server.close({ graceMs: ROUND_MS })))
   }

@@ -5,8 +5,8 @@
 
 import { type ChildProcess, type SpawnOptions, spawn, spawnSync } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { exitCodeOfSignal, invocation } from '../../../server/process/invocation.ts'
+import { poll } from '../../../server/process/poll.ts'
 import { say } from '../session.ts'
 
 /** The exit code of shells for a command that did not start. */
@@ -52,8 +52,7 @@ export class Job {
 
   /** Waits for all processes to exit, and kills those that are left after `graceMs`. */
   async drain(graceMs: number): Promise<void> {
-    const killAt = performance.now() + graceMs
-    while (this.signal(0) && performance.now() < killAt) await sleep(POLL_MS)
+    await poll(() => !this.signal(0), Boolean, { intervalMs: POLL_MS, timeoutMs: graceMs })
     this.signal('SIGKILL')
   }
 

@@ -2,11 +2,11 @@
 // is called starts the shardmasters (agent/founding/round.ts), and this command adds the groups.
 // Each step follows from what the cluster shows, so runs may overlap, and one resumes another.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { callJson } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
+import { poll } from '../../../server/process/poll.ts'
 import { BALANCED_SHARDS_MAX } from '../../../server/shardmaster/balancer/balancer.ts'
 import { runs } from '../../../server/shardmaster/fleet/controller-survey.ts'
 import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
@@ -69,21 +69,20 @@ async function repeat<T extends object>(
 ): Promise<T> {
   const firstSeenAt = new Map<string, number>()
   let printed = ''
-  for (;;) {
-    const result = await step()
-    if (typeof result !== 'string') return result
+  const isDone = (result: T | string): boolean => {
+    if (typeof result !== 'string') return true
     const since = firstSeenAt.get(result) ?? performance.now()
     timeout.note(`${firstSeenAt.set(result, since).size}`)
     if (result !== printed && performance.now() - since >= QUIET_MS && !session.isJson) {
       say(escaped(`waiting: ${result}`))
       printed = result
     }
-    if (timeout.isOver()) {
-      const detail = `${result}; shardctl create is safe to repeat`
-      throw new ShardglassError({ code: 'not-finished', outcome: 'unknown', detail })
-    }
-    await sleep(POLL_MS)
+    return false
   }
+  const last = await poll(step, isDone, { intervalMs: POLL_MS, isOver: () => timeout.isOver() })
+  if (typeof last !== 'string') return last
+  const detail = `${last}; shardctl create is safe to repeat`
+  throw new ShardglassError({ code: 'not-finished', outcome: 'unknown', detail })
 }
 
 /** Resolves to a text if the round may succeed later, and rejects if it is refused. */

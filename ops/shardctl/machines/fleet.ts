@@ -1,7 +1,6 @@
 // What the commands on machines share: reading the fleet, finding a machine, printing the result of
 // an action, and following the controller.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { NO_FLEET_YET } from '../../../server/shardmaster/fleet/limits.ts'
@@ -82,7 +81,7 @@ export async function followController(
   isOver: (fleet: FleetView) => boolean | Promise<boolean>,
 ): Promise<FleetView | null> {
   let printed: readonly string[] = []
-  while (!timeout.isOver()) {
+  const last = await timeout.until(POLL_MS, async () => {
     try {
       const fleet = await readFleet(session)
       if (await isOver(fleet)) return fleet
@@ -96,8 +95,9 @@ export async function followController(
       const isTransient = error instanceof ShardglassError && (error.status ?? 503) >= 500
       if (!isTransient) throw error
     }
-    await sleep(POLL_MS)
-  }
+    return null
+  })
+  if (last) return last
   const detail = 'timed out waiting for the controller, which goes on: see shardctl repair status'
   sayFailure({ code: 'not-finished', outcome: 'unknown', detail }, session.isJson)
   return null

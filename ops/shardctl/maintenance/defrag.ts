@@ -1,10 +1,10 @@
 // `shardctl defrag`: returns the free pages of stores to the file system, one replica at a time.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Command } from 'commander'
 import { callJson } from '../../../server/client/connection/call-node.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
-import { columns, readStatus } from '../../views/cluster-view.ts'
+import { poll } from '../../../server/process/poll.ts'
+import { columns, type NodeView, readStatus } from '../../views/cluster-view.ts'
 import { mebibytes } from '../../views/disk-text.ts'
 import { CODE, codeOf, type Run, type Session, say, show, UsageError } from '../session.ts'
 
@@ -58,15 +58,14 @@ async function start({ token, timeoutMs }: Session, { url }: Target): Promise<vo
 
 /** Waits for as long as the replica reports that it is copying. */
 async function finished({ token, timeoutMs }: Session, { url }: Target): Promise<Sizes> {
-  for (;;) {
-    await sleep(POLL_MS)
-    const { status, error } = await readStatus(url, { token, timeoutMs })
-    if (status === null) throw failed(`it stopped responding (${error})`)
-    const run = status.disk?.defrag ?? null
-    if (run === null) throw failed('it was restarted')
-    if (run.state === 'failed') throw failed(run.error)
-    if (run.state === 'done') return { beforeBytes: run.beforeBytes, afterBytes: run.afterBytes }
-  }
+  const read = () => readStatus(url, { token, timeoutMs })
+  const isOver = ({ status }: NodeView): boolean =>
+    [undefined, 'done', 'failed'].includes(status?.disk?.defrag?.state)
+  const { status, error } = await poll(read, isOver, { intervalMs: POLL_MS })
+  if (status === null) throw failed(`it stopped responding (${error})`)
+  const run = status.disk?.defrag
+  if (run?.state === 'done') return { beforeBytes: run.beforeBytes, afterBytes: run.afterBytes }
+  throw failed(run?.state === 'failed' ? run.error : 'it was restarted')
 }
 
 function failed(detail: string): ShardglassError {

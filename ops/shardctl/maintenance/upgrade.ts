@@ -1,9 +1,9 @@
 // `shardctl upgrade`: shows the progress of a rolling upgrade, and finishes it.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../../server/client/shardmaster/upgrade-state.ts'
 import { splitList } from '../../../server/process/arguments.ts'
+import { type Polling, poll } from '../../../server/process/poll.ts'
 import type { NodeView } from '../../views/cluster-view.ts'
 import {
   isUpgraded,
@@ -33,7 +33,8 @@ export async function finish(session: Session, flags: FinishFlags): Promise<numb
   const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds must be seconds') / 1e3
   const without = (flags.without ?? []).flatMap(splitList).map(replicaName)
   const deadline = performance.now() + waitMs
-  const { state, views } = await untilDetected(session, without, deadline)
+  const polling = { intervalMs: POLL_MS, isOver: () => performance.now() >= deadline }
+  const { state, views } = await untilDetected(session, without, polling)
   if (isFinished(state)) {
     show(session, state, `the cluster is already at version ${state.rules}: nothing to do`)
     return CODE.ok
@@ -45,42 +46,38 @@ export async function finish(session: Session, flags: FinishFlags): Promise<numb
     return CODE.refused
   }
   const isBegun = state.rules === state.newest && without.length === 0
-  if (isBegun) return untilFinished(session, state, deadline)
+  if (isBegun) return untilFinished(session, state, polling)
   if (!session.isJson) say(`upgrading to cluster version ${state.newest}: ${NO_ROLLBACK}`)
-  return untilFinished(session, await session.shardmasters.finishUpgrade(without), deadline)
+  return untilFinished(session, await session.shardmasters.finishUpgrade(without), polling)
 }
 
 /** Waits while only upgraded replicas block the upgrade, as after a restart or an election. */
-async function untilDetected(
+function untilDetected(
   session: Session,
   without: readonly string[],
-  deadline: number,
+  polling: Polling<unknown>,
 ): Promise<Reading> {
-  for (;;) {
-    const reading = await readUpgrade(session)
-    const { rules, newest, waitsFor } = reading.state
+  const isDetected = ({ state: { rules, newest, waitsFor }, views }: Reading): boolean => {
     const missing = rules < newest ? waitsFor.filter(name => !without.includes(name)) : []
-    const isImminent = missing.every(name => isUpgraded(name, newest, reading.views))
-    if (missing.length === 0 || !isImminent || performance.now() >= deadline) return reading
-    await sleep(POLL_MS)
+    return missing.length === 0 || !missing.every(name => isUpgraded(name, newest, views))
   }
+  return poll(() => readUpgrade(session), isDetected, polling)
 }
 
 async function untilFinished(
   session: Session,
   begun: UpgradeState,
-  deadline: number,
+  polling: Polling<unknown>,
 ): Promise<number> {
   session.hasChanged = true
-  let state = begun
-  let lastText = ''
-  while (!isFinished(state) && performance.now() < deadline) {
-    const text = progressText(state)
+  let lastText: string | null = null
+  const onWait = (now: UpgradeState): void => {
+    const text = progressText(now)
     if (text !== lastText && !session.isJson) say(text)
     lastText = text
-    await sleep(POLL_MS)
-    state = await session.shardmasters.upgrade()
   }
+  const read = () => (lastText === null ? begun : session.shardmasters.upgrade())
+  const state = await poll(read, isFinished, { ...polling, onWait })
   if (isFinished(state)) {
     show(
       session,

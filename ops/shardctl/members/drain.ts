@@ -2,7 +2,7 @@
 // replicas are marked as drained before the final quorum check, so of two concurrent drains at
 // least one sees the other.
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import { poll } from '../../../server/process/poll.ts'
 import { stopObstacle } from '../../views/model/stop.ts'
 import { CODE, type Session, show } from '../session.ts'
 import {
@@ -87,17 +87,14 @@ async function mark(
 }
 
 /** Polls until no blocker is left or --timeout has passed. Returns the remaining blockers. */
-async function waitForNoBlockers(
+function waitForNoBlockers(
   session: ReplicaAccess,
   replicas: readonly Replica[],
   reasonsIn: (now: readonly Replica[]) => readonly string[],
 ): Promise<readonly string[]> {
-  const deadline = performance.now() + session.timeoutMs
-  for (;;) {
-    const reasons = reasonsIn(await withStatus(session, replicas))
-    if (reasons.length === 0 || performance.now() >= deadline) return reasons
-    await sleep(POLL_MS)
-  }
+  const read = async () => reasonsIn(await withStatus(session, replicas))
+  const polling = { intervalMs: POLL_MS, timeoutMs: session.timeoutMs }
+  return poll(read, reasons => reasons.length === 0, polling)
 }
 
 /** One sentence for each group that would lack a connected majority without these replicas. */

@@ -1,6 +1,6 @@
 // `shardctl leader`: shows each group's leader, or transfers leadership to a replica.
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import { poll } from '../../../server/process/poll.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { leaderOf } from '../../views/model/leader.ts'
 import { namesOf } from '../names.ts'
@@ -36,19 +36,20 @@ async function transfer(
   group: readonly Replica[],
   target: Replica,
 ): Promise<number> {
-  const deadline = performance.now() + session.timeoutMs
-  for (;;) {
+  const attempt = async () => {
     const now = await withStatus(session, group)
     const leading = leaderOf(target.gid, now)
     const current = leading?.status.isReady ? leading : undefined
-    if (current?.replica === target.replica) return showLeaders(session, now)
+    if (current?.replica === target.replica) return { now }
     const path = `/v1/leader/transfer?to=${target.replica}`
     const error = current && (await postTo(session, current, path))
-    const isLate = performance.now() >= deadline
-    if (error && (isLate || error.status !== 409)) throw error
-    if (isLate) break
-    await sleep(POLL_MS)
+    if (error && error.status !== 409) throw error
+    return { error }
   }
+  const polling = { intervalMs: POLL_MS, timeoutMs: session.timeoutMs }
+  const { now, error } = await poll(attempt, result => 'now' in result, polling)
+  if (now) return showLeaders(session, now)
+  if (error) throw error
   const detail = `${namesOf(group).node(target.url)} did not become the leader: see shardctl members`
   sayFailure({ code: 'timeout', outcome: 'unknown', detail }, session.isJson)
   return CODE.unavailable

@@ -1,6 +1,5 @@
 // `shardctl members`: lists each group's replicas, and adds, removes, replaces or readdresses one.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type ConfigView, placesOf, ShardglassError } from '../../../server/client/clerk.ts'
 import { parseBaseUrl } from '../../../server/shardmaster/config/base-url.ts'
 import { findPortIndex, runningAt, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
@@ -300,22 +299,21 @@ async function waitIfRequested(
   if (wait !== true) return true
   const timeout = new WaitTimeout(waitSeconds)
   const { num } = await session.shardmasters.query()
-  for (let polls = 0; !timeout.isOver(); polls++) {
+  let polls = 0
+  const isComplete = await timeout.until(POLL_MS, async () => {
     const groups = { ...changed, ...(await session.shardmasters.members()) }
     const views = await viewsOf(session, groups)
     const isKnown = !Object.keys(groups).some(gid => lacksMembers(leaderOf(gid, views), num))
-    if (isKnown && isOver(views)) {
-      if (lastStep !== undefined && !session.isJson) say(lastStep)
-      return true
-    }
+    if (isKnown && isOver(views)) return true
     timeout.note(String(incomingBytes(views)))
-    if (polls % PROGRESS_POLLS === 0 && !session.isJson)
+    if (polls++ % PROGRESS_POLLS === 0 && !session.isJson)
       for (const line of learnerLines(views)) say(line)
-    await sleep(POLL_MS)
-  }
-  if (!session.isJson)
-    say('shardctl: timed out waiting for the membership change, which is still in progress')
-  return false
+    return false
+  })
+  const late = 'shardctl: timed out waiting for the membership change, which is still in progress'
+  const line = isComplete ? lastStep : late
+  if (line !== undefined && !session.isJson) say(line)
+  return isComplete
 }
 
 /** Whether a leader has yet to log the addresses of configuration `num`. */

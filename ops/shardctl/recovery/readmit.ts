@@ -1,8 +1,8 @@
 // `shardctl recover --readmit`: lets a retired machine in again, so that a group can be recovered
 // from its directories.
 
+import { poll } from '../../../server/process/poll.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { poll } from '../../recovery/group-recovery.ts'
 import { nodeViews } from '../../views/cluster-view.ts'
 import { machineNamed, managedFleet, readFleet, showResult } from '../machines/fleet.ts'
 import { CODE, type Session, say, sayFailure } from '../session.ts'
@@ -31,7 +31,7 @@ export async function readmit(
     return CODE.usage
   }
   session.hasChanged = true
-  if (await poll(() => hasStarted(session, name), Boolean, START_MS)) {
+  if (await poll(() => hasStarted(session, name), Boolean, { timeoutMs: START_MS })) {
     if (!isJson) say(`${name} runs its replicas again: shardctl recover now previews the recovery`)
     return CODE.ok
   }

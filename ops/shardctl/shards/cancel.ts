@@ -1,6 +1,5 @@
 // `shardctl cancel`: asks the source groups of moves to keep the shards not yet handed over.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { SHARDS_MAX } from '../../../server/base/limits.ts'
 import type { ConfigView } from '../../../server/client/clerk.ts'
 import { type CancelChange, selectionOf } from '../../../server/shardmaster/changes/cancel.ts'
@@ -77,14 +76,15 @@ async function waitUntilEnded(
   const { config, sources } = request
   const urls = new Set([...nodesOf(config), ...sources.flatMap(({ servers }) => servers)])
   let lastText = ''
-  while (!timeout.isOver()) {
+  const hasEnded = await timeout.until(POLL_MS, async () => {
     const text = blockerOf(request, await nodeViews([...urls].filter(Boolean), session.token))
     if (text === null) return true
     if (text !== lastText && !session.isJson) say(text)
     lastText = text
     timeout.note(text)
-    await sleep(POLL_MS)
-  }
+    return false
+  })
+  if (hasEnded) return true
   const detail = `the cancellation was requested, but did not finish in time: ${lastText}`
   sayFailure({ code: 'not-arrived', outcome: 'unknown', detail }, session.isJson)
   return false

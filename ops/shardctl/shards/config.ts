@@ -1,7 +1,6 @@
 // shardctl's commands on configurations: showing them, planning and making changes, and waiting
 // until the shards have arrived.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../../server/base/json.ts'
 import { type ConfigView, type PlanView, ShardglassError } from '../../../server/client/clerk.ts'
 import type { ChangeOptions } from '../../../server/client/shardmaster/client.ts'
@@ -221,7 +220,7 @@ export async function waitUntilSettled(
   const gids = Object.keys(groups).map(Number)
   let urls = Object.values(groups).flat()
   let lastText = ''
-  while (!timeout.isOver()) {
+  const isSettled = await timeout.until(WAIT_POLL_MS, async () => {
     const views = await nodeViews(urls, session.token)
     const progress = progressOf(views, awaitedGroups(gids, target, views))
     if (progress !== null && progress.config >= target.num && progress.moving === 0) return true
@@ -235,8 +234,9 @@ export async function waitUntilSettled(
     if (text !== lastText && !session.isJson) say(text)
     lastText = text
     if (progress !== null) timeout.note(`${text} ${incomingBytes(views)}`)
-    await sleep(WAIT_POLL_MS)
-  }
+    return false
+  })
+  if (isSettled) return true
   const detail = 'the change was applied, but its shards did not finish moving in time'
   if (session.isJson) say(JSON.stringify({ code: 'not-arrived', detail }))
   else say(`shardctl: ${detail}`)

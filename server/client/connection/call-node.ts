@@ -29,7 +29,7 @@ export type NodeCall = Omit<ExchangeLimits, 'signal'> &
     readonly connections?: Pick<Connections, 'exchange'>
   }
 
-/** `refused` is any status but 200, and `odd` is JSON of another shape. The others have no status. */
+/** The first four got no response. `refused` is any status but 200, `odd` JSON of another shape. */
 type Fault = 'timeout' | 'aborted' | 'unreachable' | 'tls' | 'refused' | 'not-json' | 'odd'
 
 /** `reason` is the `detail` without the address. */

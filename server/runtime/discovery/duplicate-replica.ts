@@ -2,10 +2,10 @@
 // runs, the id is most likely a typo, and the two processes would displace each other's peer
 // connections. So the new node waits, and reports why, until the old one is gone.
 
-import { setTimeout as sleep } from 'node:timers/promises'
-import { Connections } from '../../client/connection/connections.ts'
+import { callNode } from '../../client/connection/call-node.ts'
 import type { Identity } from '../../node/identity.ts'
 import type { Log } from '../../process/log.ts'
+import { poll } from '../../process/poll.ts'
 
 export type Claim = {
   readonly identity: Pick<Identity, 'cluster' | 'gid' | 'replica'>
@@ -42,10 +42,12 @@ export async function untilIdIsFree(claim: Claim): Promise<void> {
     'flag, or stop that replica if this node is to replace it'
   log('error', problem, { event: 'duplicateReplica' })
   await claim.onConflict(problem)
-  for (let missed = 0; missed < MISSED_PROBES; ) {
-    await sleep(PAUSE_MS, null, { signal: claim.signal })
-    missed = (await isTaken(claim)) ? 0 : missed + 1
+  let missed = 0
+  const isGone = (isThere: boolean): boolean => {
+    missed = isThere ? 0 : missed + 1
+    return missed === MISSED_PROBES
   }
+  await poll(() => isTaken(claim), isGone, { intervalMs: PAUSE_MS, signal: claim.signal })
   log('info', 'the other replica has stopped: taking its place', { url })
 }
 
@@ -55,16 +57,13 @@ export async function untilIdIsFree(claim: Claim): Promise<void> {
  */
 async function isTaken({ identity, url, token }: Claim): Promise<boolean> {
   const headers = {
-    authorization: `Bearer ${token()}`,
     'shardglass-cluster': identity.cluster,
     'shardglass-to': `${identity.gid}/${identity.replica}`,
     'shardglass-gid': String(identity.gid),
     'shardglass-replica': String(identity.replica),
     'shardglass-incarnation': '0',
   }
-  const connections = new Connections({ perNode: 1 })
-  const request = { method: 'POST', path: '/peer/hello', headers, body: '{}' } as const
-  const answer = await connections.exchange(url, request, { timeoutMs: PROBE_MS })
-  await connections.close()
+  const call = { method: 'POST', path: '/peer/hello', headers, body: '{}' } as const
+  const answer = await callNode(url, { ...call, token: token(), timeoutMs: PROBE_MS })
   return answer.type === 'answer' && answer.status === 409
 }

@@ -8,12 +8,12 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isRecord } from '../../base/json.ts'
 import type { ReplicaStatus } from '../../base/status.ts'
 import { decodeMembers } from '../../client/shardmaster/config-decode.ts'
 import { Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
+import { poll } from '../../process/poll.ts'
 import { transient } from '../../process/transient.ts'
 import { parseBaseUrl } from '../../shardmaster/config/base-url.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
@@ -184,18 +184,16 @@ type Wait = {
  * Fetches the addresses until they satisfy `isEnough` or the timeout passes. Calls `onWait` the
  * first time that no node responds, and the first time that a response is not sufficient.
  */
-async function untilKnown(
+function untilKnown(
   { fetchGroups, timeoutMs, signal, isEnough }: Wait,
   onWait: (isKnown: boolean) => void,
 ): Promise<Groups | null> {
-  const giveUpAt = performance.now() + timeoutMs
   const reported = new Set<boolean>()
-  for (;;) {
-    const groups = await fetchGroups()
-    if ((groups !== null && isEnough(groups)) || performance.now() >= giveUpAt) return groups
+  const report = (groups: Groups | null): void => {
     const isKnown = groups !== null
     if (!reported.has(isKnown)) onWait(isKnown)
     reported.add(isKnown)
-    await sleep(PAUSE_MS, null, { signal })
   }
+  const polling = { intervalMs: PAUSE_MS, timeoutMs, signal, onWait: report }
+  return poll(fetchGroups, groups => groups !== null && isEnough(groups), polling)
 }

@@ -1,8 +1,8 @@
 // How a group's replica sends requests to the shardmasters, authenticated by the peer token.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { GroupReply } from '../../base/machine.ts'
 import { type PeerNetwork, type PeerTokens, Transport } from '../../network/transport.ts'
+import { poll } from '../../process/poll.ts'
 import { possibleReplicas } from '../../shardkv/config/possible-replicas.ts'
 import { shardmasterCalls } from '../../shardmaster/calls.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
@@ -32,22 +32,19 @@ const RETRIED: ReadonlySet<string> = new Set(['notLeader', 'overloaded', 'unknow
  * Calls all shardmasters at once, so that an unresponsive one costs no time. Null if no leader
  * responded. The request must be safe to repeat.
  */
-export async function callLeader(
+export function callLeader(
   masters: Pick<ShardmasterTransport, 'call'>,
   request: ShardmasterRequest,
 ): Promise<ShardmasterReply | null> {
-  const deadline = performance.now() + LEADER_MS
-  while (performance.now() < deadline) {
+  const round = (): Promise<ShardmasterReply | null> => {
     const attempts = possibleReplicas(0).map(async address => {
       const reply = await masters.call(address, request, LEADER_MS / 2)
       if (reply.type === 'unreachable' || RETRIED.has(reply.type)) throw new Error(reply.type)
       return reply
     })
-    const reply = await Promise.any(attempts).catch(() => null)
-    if (reply !== null) return reply
-    await sleep(RETRY_MS)
+    return Promise.any(attempts).catch(() => null)
   }
-  return null
+  return poll(round, Boolean, { intervalMs: RETRY_MS, timeoutMs: LEADER_MS })
 }
 
 export function openShardmasters({

@@ -13,6 +13,7 @@ import { type Answer, Connections } from '../../client/connection/connections.ts
 import { readProblem } from '../../client/problem.ts'
 import { PEER_PREFIX } from '../../http/peer-endpoint.ts'
 import type { PeerTokens } from '../../network/transport.ts'
+import { poll } from '../../process/poll.ts'
 import {
   BEGIN,
   CHECKSUM_HEADER,
@@ -63,14 +64,9 @@ export class DonorClient {
    * Asks the other replicas for offers and picks one. `urls` is indexed by replica id, with '' for
    * unused ids. Returns null if no peer is ready.
    */
-  async chooseDonor(urls: readonly string[], waitMs = ELECTION_MS): Promise<DonorOffer | null> {
-    const giveUpAt = performance.now() + waitMs
-    for (;;) {
-      const donor = await this.bestOffer(urls)
-      const isOver = performance.now() >= giveUpAt || this.connections.isClosed
-      if (donor !== null || isOver) return donor
-      await sleep(PAUSE_MS)
-    }
+  chooseDonor(urls: readonly string[], timeoutMs = ELECTION_MS): Promise<DonorOffer | null> {
+    const isOver = (): boolean => this.connections.isClosed
+    return poll(() => this.bestOffer(urls), Boolean, { intervalMs: PAUSE_MS, timeoutMs, isOver })
   }
 
   /**

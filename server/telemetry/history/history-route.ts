@@ -2,7 +2,6 @@
 // the token's prefix and hashes the key. It also fetches the shard's current version, against which
 // the archive proves that no recent write is missing.
 
-import { setTimeout as pause } from 'node:timers/promises'
 import { textOf } from '../../base/bytes.ts'
 import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../base/limits.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
@@ -11,6 +10,7 @@ import { isProblem, type Problem, problem } from '../../http/gate/problem.ts'
 import { checkedKey } from '../../http/gate/target.ts'
 import { jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
 import type { KvRoutesOptions } from '../../http/routes/kv-replies.ts'
+import { poll } from '../../process/poll.ts'
 import type { ArchiveLink } from './archive-link.ts'
 import { type HistoryRange, jsonDoc, keyHistory } from './history-model.ts'
 import { BATCH_MS } from './write-recorder.ts'
@@ -82,18 +82,21 @@ async function handleHistory(
   if (typeof key !== 'string') return key
   const page = (grant && keyProblem(grant, key)) ?? pageOf(query)
   if (isProblem(page)) return page
-  if (options.archive === null) return problem('conflict', NO_ARCHIVE)
+  const { archive } = options
+  if (archive === null) return problem('conflict', NO_ARCHIVE)
   const { shards, epoch = 0 } = options.cluster()
   if (shards === 0) return problem('no-group', 'this node has no configuration yet')
   const { shard, group } = options.describe(key)
   const range = { ...page, shard, epoch, head: await versionOf(shard, group, options) }
-  for (const until = performance.now() + CATCH_UP_MS; ; await pause(POLL_MS)) {
-    const found = await options.archive.lookUp(key, options.identity(), range)
-    if (typeof found === 'string') return problem('not-ready', found)
-    const isBehind = found.entries.some(entry => entry.type === 'gap' && entry.reason === 'pending')
-    if (!isBehind || performance.now() > until)
-      return jsonResponse({ key: textOf(key), shard, ...found })
-  }
+  const found = await poll(
+    () => archive.lookUp(key, options.identity(), range),
+    one =>
+      typeof one === 'string' ||
+      !one.entries.some(entry => entry.type === 'gap' && entry.reason === 'pending'),
+    { intervalMs: POLL_MS, timeoutMs: CATCH_UP_MS },
+  )
+  if (typeof found === 'string') return problem('not-ready', found)
+  return jsonResponse({ key: textOf(key), shard, ...found })
 }
 
 export function pageOf(query: Exchange['query']): Pick<HistoryRange, 'limit' | 'before'> | Problem {

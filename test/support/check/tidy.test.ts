@@ -37,6 +37,13 @@ test('each kind of impurity in the core is found, and nowhere else', () => {
   }
 })
 
+test('a copy of callJson or of poll is found', () => {
+  for (const text of ['jsonOf((await callNode(url, call)).body)', 'while (x) await sleep(1)']) {
+    assert.is(found('ops/shardctl/a.ts', `${text}\n`).length, 1, text)
+    assert.is(found('server/client/a.ts', `${text}\n`).length, 0, text)
+  }
+})
+
 test('words in comments and names are no impurity', () => {
   const text = '// await Date.now() and console\nstate.fetch.from = 1\nconst type = "await"\n'
   assert.equal(found('server/shardkv/a.ts', text), [])

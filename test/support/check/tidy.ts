@@ -35,6 +35,7 @@ export function findings(sources: readonly Source[], testRun: string): readonly 
     ...arrowFindings(source),
     ...purityFindings(source),
     ...styleFindings(source),
+    ...copyFindings(source),
     ...runFindings(source, testRun),
   ])
   return [...single, ...ringFindings(sources)]
@@ -69,6 +70,15 @@ function styleFindings({ path, text }: Source): readonly string[] {
   if (isTest && /\btest\.only\(/.test(code)) found.push(`${path}: runs only a part of itself`)
   if (isTest && !/^test\.run\(\)|^\w+\.run\(\)/m.test(code)) found.push(`${path}: runs no suite`)
   return found
+}
+
+/** The Clerk and the dashboard's batches work below `callJson`. Commands sleep only to poll. */
+function copyFindings({ path, text }: Source): readonly string[] {
+  if (/^(?:test\/|server\/client\/|dashboard\/model\/host-batches)/.test(path)) return []
+  if (/\bcallNode\(|\.exchange\(/.test(text) && /\b(?:jsonOf|JSON\.parse)\(/.test(text))
+    return [`${path}: parses a response itself: use callJson`]
+  const sleeps = /^ops\/(?:shardctl|recovery)\//.test(path) && /\bawait sleep\(/.test(text)
+  return sleeps ? [`${path}: has a polling loop of its own: use poll`] : []
 }
 
 /** Every suite is run: test/run.ts takes all `*.test.ts` below test/, so nothing else may be one. */
