@@ -37,7 +37,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is down"
           description: "Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader."
-          action: "Read the end of its log, then start it again with its data directory, unless a recovery has given it up. With agents: Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines."
+          action: "Read the end of its log, then start it again with its data directory, unless a recovery has given it up. With agents: Its agent restarts it, and the controller replaces it if it stays down; see shardctl machine list."
           panel: "overview: Replicas that are down"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassreplicadown"
       - alert: ShardglassStarting
@@ -73,7 +73,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }} is one failure away from losing quorum"
           description: "The next voter failure will make the group unavailable. No data has been lost."
-          action: "Restore the missing voter, and restart no other replica until then. With agents: Restart no other replica; shardctl machines shows when the controller replaces the missing voter."
+          action: "Restore the missing voter, and restart no other replica until then. With agents: Restart no other replica; shardctl machine list shows when the controller replaces the missing voter."
           panel: "overview: Fault tolerance of the weakest group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassonefailurefromloss"
       - alert: ShardglassQuorumLost
@@ -248,7 +248,7 @@ groups:
         annotations:
           summary: "Machine {{ $labels.machine }} is unreachable"
           description: "Its agent does not report, or none of its processes responds. With agents, the controller moves its replicas and services to other machines once repair is due."
-          action: "Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does."
+          action: "Start it again if you can, unless a recovery has given it up; shardctl machine list shows what the controller does."
           panel: "overview: Unreachable machines"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinesilent"
       - alert: ShardglassUnusedMachineSilent
@@ -272,7 +272,7 @@ groups:
         annotations:
           summary: "Machine {{ $labels.machine }} waits to be admitted"
           description: "It has started without its data, replaces a machine that still responds, or was retired. Unless it was retired, lost replicas are rebuilt once repair is due."
-          action: "Check the mount of its data folder; shardctl machines says what it waits for."
+          action: "Check the mount of its data folder; shardctl machine list says what it waits for."
           panel: "overview: Machines that are not admitted"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinewaiting"
       - alert: ShardglassMachineRefused
@@ -284,7 +284,7 @@ groups:
         annotations:
           summary: "An agent that claims to be machine {{ $labels.machine }} is refused"
           description: "The machine's address does not lead to this agent, so it is probably a stray copy of the folder. It is given no replicas."
-          action: "Stop the stray copy of its folder; shardctl machines gives the reason."
+          action: "Stop the stray copy of its folder; shardctl machine list gives the reason."
           panel: "overview: Machines that are not admitted"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmachinerefused"
       - alert: ShardglassDataKept
@@ -404,7 +404,7 @@ groups:
         annotations:
           summary: "No machine runs the trace archive, so nothing is traced or audited"
           description: "Client requests are not affected. Nodes queue spans up to a limit and then drop them."
-          action: "Run shardctl machines to see which machine should run it, and why it does not."
+          action: "Run shardctl machine list to see which machine should run it, and why it does not."
           panel: "overview: Services"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassnoarchive"
       - alert: ShardglassServiceCopyMissing
@@ -416,7 +416,7 @@ groups:
         annotations:
           summary: "The {{ $labels.service }} has {{ $value }} of its 2 copies"
           description: "Client requests are not affected. A copy is down, is still being filled, or has no machine, so another failure may lose its history."
-          action: "Run shardctl machines to see which machines should run it."
+          action: "Run shardctl machine list to see which machines should run it."
           panel: "overview: Services"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassservicecopymissing"
       - alert: ShardglassControllerBlocked
@@ -428,7 +428,7 @@ groups:
         annotations:
           summary: "The controller cannot finish its work ({{ $labels.purpose }})"
           description: "It needs an operator, usually because no machine has room. A group that awaits repair stays a replica short."
-          action: "Run shardctl machines for the reason; usually, add a machine."
+          action: "Run shardctl machine list for the reason; usually, add a machine."
           panel: "overview: Work of the controller"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontrollerblocked"
       - alert: ShardglassControllerPaused
@@ -1033,7 +1033,7 @@ groups:
         annotations:
           summary: "{{ $value }} shards belong to no group"
           description: "All groups have left. The last owners keep the data frozen until a group joins."
-          action: "Add a group with shardctl join. With agents: Add a group with shardctl group add, unless shardctl machines shows one that is about to join."
+          action: "Add a group with shardctl join. With agents: Add a group with shardctl group add, unless shardctl machine list shows one that is about to join."
           panel: "shards-and-handoff: Shards per group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardsunassigned"
       - alert: ShardglassUnbalanced
@@ -1199,7 +1199,7 @@ groups:
         annotations:
           summary: "The trace archive is down"
           description: "Client requests are not affected. Nodes queue spans up to a limit and then drop them."
-          action: "Start it again before the nodes have to drop spans; clients are not affected. With agents: Its agent restarts it, and the controller moves it if its machine stays silent; see shardctl machines."
+          action: "Start it again before the nodes have to drop spans; clients are not affected. With agents: Its agent restarts it, and the controller moves it if its machine stays silent; see shardctl machine list."
           panel: "runtime-and-tracing: Span export queue"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassarchivedown"
       - alert: ShardglassArchiveFull

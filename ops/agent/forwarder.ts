@@ -21,8 +21,8 @@ export type ForwarderOptions = Pick<GateOptions, 'onFault'> &
     readonly targets: () => readonly string[]
   }
 
-const MOVED = 'this replica or service has moved to another machine: see shardctl machines'
-const NO_DASHBOARD = 'this machine reaches no dashboard: see shardctl machines'
+const MOVED = 'this replica or service has moved to another machine: see shardctl machine list'
+const NO_DASHBOARD = 'this machine reaches no dashboard: see shardctl machine list'
 const CLOSE_MS = 200
 
 export class Forwarder {

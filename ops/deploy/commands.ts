@@ -115,7 +115,7 @@ async function addMachines(
   folder.update(previous, plan, { newMachines: { seeds: seedsIn(state), firstStarts } })
   await liftBars(folder, state, names)
   const next = isFilled
-    ? [`The cluster then moves replicas there by itself: ${shardctl(folder)} machines`]
+    ? [`The cluster then moves replicas there by itself: ${shardctl(folder)} machine list`]
     : addReplicaLines(folder, plan, names)
   return [...startLines(folder, plan, names), ...next]
 }
@@ -241,7 +241,7 @@ function removeMachine(
     if (recordsOf(state.fleet, name).length > 0) {
       folder.update(previous, state.plan)
       return [
-        `${name} is being decommissioned. Keep it running until it is retired: ${shardctl(folder)} machines`,
+        `${name} is being decommissioned. Keep it running until it is retired: ${shardctl(folder)} machine list`,
       ]
     }
     const machines = state.plan.machines.filter(one => one.name !== name)

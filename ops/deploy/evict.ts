@@ -189,7 +189,7 @@ function decommission(scope: Scope, { fleet }: ClusterState): Promise<Lines> {
     for (const name of scope.evicted.filter(one => live.includes(one))) {
       try {
         await client.changeMachines({ op: 'decommission', name }, PATIENT)
-        lines.push(`${name} is being decommissioned: ${shardctl(scope.folder)} machines`)
+        lines.push(`${name} is being decommissioned: ${shardctl(scope.folder)} machine list`)
       } catch (error) {
         if (!(error instanceof ShardglassError)) throw error
         lines.push(

@@ -190,7 +190,7 @@ function welcomeText(
     ...machines.map(({ name }, index) => `  kill -9 ${pids[index]}    # ${name}`),
     '',
     `  npx ${shardctl(folder)} put colour blue`,
-    `  npx ${shardctl(folder)} machines`,
+    `  npx ${shardctl(folder)} machine list`,
     '',
     `Each machine serves the whole API: ${machines.map(one => urlAt(one, 'api')).join(', ')}`,
     `Log in to the dashboard with ${join(folder.admin, 'admin.token')}. Its certificate is signed by ${join(folder.admin, 'ca.crt')}.`,

@@ -55,7 +55,7 @@ async function run(
   if (accepted !== null && accepted.type !== 'refused') {
     return { ...accepted, lines: [...accepted.lines, ...result.warnings.map(asSentence)] }
   }
-  const why = accepted?.detail ?? 'it has not elected a leader, see shardctl machines'
+  const why = accepted?.detail ?? 'it has not elected a leader, see shardctl machine list'
   return {
     type: 'decided',
     lines: [`group ${gid} is not available yet: ${why}`, `Run shardctl recover ${gid} again.`],

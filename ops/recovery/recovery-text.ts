@@ -65,7 +65,8 @@ export function strengthLines(
     ...(isPaused ? ['shardctl repair resume, as the recovery has paused repair'] : []),
     ...lost.map(name => `shardctl machine decommission ${name}, which also locks it out`),
   ]
-  if (steps.length === 0) return ['Repair brings the other replicas back: see shardctl machines.']
+  if (steps.length === 0)
+    return ['Repair brings the other replicas back: see shardctl machine list.']
   const numbered = steps.map((step, at) => `  ${at + 1}. ${step}`)
   return ['To get back to full strength:', ...numbered, ...(lost.length > 0 ? [EMPTIED] : [])]
 }

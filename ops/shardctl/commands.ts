@@ -7,6 +7,7 @@ import { type Call, invocation } from '../../server/process/invocation.ts'
 import { versionText } from '../../server/process/version.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { shardsIn } from '../views/shard-list.ts'
+import { HELP_LAYOUT } from './help.ts'
 import { addKeyCommands } from './keys/commands.ts'
 import { addMachineCommands } from './machines/commands.ts'
 import { addMaintenanceCommands } from './maintenance/commands.ts'
@@ -25,34 +26,6 @@ import { addBalancerCommands } from './shards/balancer.ts'
 import { type CancelFlags, cancel, cancelOf } from './shards/cancel.ts'
 import * as configs from './shards/config.ts'
 
-const HELP = `
-Without flags it connects to the local cluster in the current directory (data/admin.token).
-Values: an argument, or - for standard input. get writes the raw bytes to standard output.
-Put arguments that begin with - after --: shardctl put -- -key -value
-
-Examples:
-  shardctl put greeting hello
-  shardctl get greeting
-  shardctl put photo - < photo.jpg
-  shardctl put greeting hi --if-version 3
-  shardctl status
-  shardctl machines
-  shardctl plan join 3 http://127.0.0.1:4231 http://127.0.0.1:4232 http://127.0.0.1:4233
-  shardctl join 3 http://127.0.0.1:4231 http://127.0.0.1:4232 http://127.0.0.1:4233 --wait
-  shardctl move 17 3 --wait
-  shardctl move 3,5-7 2 --pin
-  shardctl balance --by load
-  shardctl trace slow --since 1h
-  shardctl trace instance 1/4711
-
-Exit codes:
-  0  done
-  1  the key is absent, a condition does not hold, there is no such trace, or a node must not stop
-  2  usage error
-  3  timeout, or the outcome of the change is unknown
-  4  refused: token, conflict, unknown group, a value that is too large
-  5  the result could not be written to standard output`
-
 const HELP_COLUMNS = 80
 
 const PIN_BALANCE = 'pin the moved shards, and those that need a group of their own'
@@ -66,15 +39,12 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
     .description('command-line client for a Shardglass cluster')
     .version(versionText)
     .addOption(flag('--shardmasters <urls>', 'comma-separated base URLs of the shardmasters'))
-    .addOption(flag('--endpoints <urls>', 'base URLs of any nodes, which lead to the shardmasters'))
+    .addOption(flag('--endpoints <urls>', 'comma-separated base URLs of any nodes'))
     .addOption(flag('--archive <url>', 'base URL of the trace archive, for trace'))
     .addOption(flag('--token <token>', 'bearer token'))
     .addOption(flag('--token-file <path>', 'file with the bearer token'))
     .addOption(flag('--tls-ca <path>', 'CAs to trust for https:// URLs (PEM)'))
-    .option(
-      '--allow-http',
-      'use learnt http:// addresses without TLS, though only https:// URLs are given',
-    )
+    .option('--allow-http', 'use learnt http:// addresses, though given https://')
     .addOption(flag('--context <dir>', 'take addresses, token and CA from an admin folder'))
     .addOption(
       new Option('--traceparent <value>', 'W3C trace context to send with requests').env(
@@ -83,7 +53,8 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
     )
     .addOption(flag('--timeout <seconds>', 'request timeout').default('10'))
     .option('--json', 'print results and errors as JSON')
-    .addHelpText('after', HELP)
+    .helpCommand('help [command]', "show a command's arguments, options and examples")
+    .configureHelp(HELP_LAYOUT)
     .configureOutput({
       outputError: onUsageError,
       writeOut: text => invocation().stdout.write(text),
@@ -97,7 +68,9 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
   addKeyCommands(program, run)
 
   withChange(
-    program.command('join <gid> <urls...>').description('add a group and move shards to it'),
+    program
+      .command('join <gid> <urls...>')
+      .description('add a group that runs at these URLs, and move shards to it'),
   ).action(
     run((session, gid: string, urls: string[], flags: configs.ChangeFlags) =>
       configs.change(session, join(gid, urls), flags),
@@ -116,7 +89,7 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
     withChange(
       program
         .command('move <shards> <gid>')
-        .description('move shards to a group in one configuration: 17, or 3,5-7'),
+        .description('move shards to a group; one configuration moves all of them'),
     ),
   ).action(
     run((session, shards: string, gid: string, flags: configs.ChangeFlags & PinFlags) =>
@@ -173,12 +146,12 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
 
   program
     .command('status')
-    .description("show each node's role, leader, slots, configuration and shards")
+    .description("show each replica's role, leader, slots and shards")
     .action(run(session => configs.status(session)))
 
   program
     .command('upgrade')
-    .description('show the cluster version, what blocks an upgrade, and the next step')
+    .description('show the cluster version and the next step of an upgrade')
     .action(run(session => upgrades.upgrade(session)))
     .command('finish')
     .description('raise the cluster version now; rollback is impossible afterwards')
@@ -188,26 +161,24 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
 
   const members = program
     .command('members')
-    .description("list replicas with their address and role, and each group's fault tolerance")
+    .description("list or change the replicas of the groups; shows each group's fault tolerance")
     .action(run(session => memberships.members(session)))
   members
     .command('scheme <scheme>')
-    .description("change every replica's address to https, or back to http")
+    .description('change every address to https, or back to http')
     .action(run((session, scheme: string) => changeScheme(session, scheme)))
   withMembers(
     members
       .command('add <gid> <url>')
       .description(
-        'add a replica (group 0: the shardmasters); without agents, start it with --join',
+        'add a replica; group 0 is the shardmasters. Without agents, start it with --join',
       ),
   ).action(
     run((session, gid: string, url: string, flags: memberships.MemberFlags) =>
       memberships.add(session, gid, url, flags),
     ),
   )
-  withMembers(
-    members.command('remove <replica>').description('remove the replica GROUP/REPLICA'),
-  ).action(
+  withMembers(members.command('remove <replica>').description('remove a replica')).action(
     run((session, replica: string, flags: memberships.MemberFlags) =>
       memberships.remove(session, replica, flags),
     ),
@@ -215,16 +186,14 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
   withMembers(
     members
       .command('replace <replica> <url>')
-      .description(
-        'replace GROUP/REPLICA with a new replica; without agents, start it with --join',
-      ),
+      .description('replace a replica with a new one; without agents, start it with --join'),
   ).action(
     run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
       memberships.replace(session, replica, url, flags),
     ),
   )
   withMembers(
-    members.command('address <replica> <url>').description('change the address of GROUP/REPLICA'),
+    members.command('address <replica> <url>').description('change the address of a replica'),
   ).action(
     run((session, replica: string, url: string, flags: memberships.MemberFlags) =>
       memberships.address(session, replica, url, flags),

@@ -1,4 +1,4 @@
-// What `shardctl machines` and the dashboard say about machines and the controller's work.
+// What `shardctl machine list` and the dashboard say about machines and the controller's work.
 
 import { periodText } from '../../server/base/duration.ts'
 import type { AssignedReplica } from '../../server/shardmaster/fleet/registry.ts'
@@ -10,7 +10,7 @@ import { processName } from './names.ts'
 const DAY_MS = 86_400_000
 
 export const NO_AGENTS =
-  'this cluster has no agents, so it does not know its machines: deploy it with shardglass init, or change replicas with shardctl members'
+  'this cluster has no agents, so it does not know its machines: shardctl members lists its replicas'
 
 /**
  * Such as `active`, `unreachable` or `active, spare, drained for another 12 min`. `isRunning`: one

@@ -262,7 +262,7 @@ test('a dashboard that starts with an empty directory in an old cluster finds no
 test('a dead machine is one finding, which says what becomes of it', async () => {
   const cases = [
     [{}, 60_000, 'Repair begins in 4 min, unless you start the machine before.'],
-    [{}, 400_000, 'The controller is repairing it; follow that with shardctl machines.'],
+    [{}, 400_000, 'The controller is repairing it; follow that with shardctl machine list.'],
     [{ pausedBy: 'ann' }, 400_000, /^The controller is paused/],
     [{ standstill: 'silence' }, 400_000, /^The controller stands still/],
     [{ work: [work('blocked', 'no room')] }, 400_000, /^Repair is blocked: start it, or add a/],

@@ -18,7 +18,7 @@ export function replicaDown(evidence: Evidence): Explanation {
     return {
       text: `${evidence.process} does not respond, and has no vote: it is new, or a recovery has given it up.`,
       action: evidence.isManaged
-        ? 'Leave it to its agent and the controller; shardctl machines shows what they do.'
+        ? 'Leave it to its agent and the controller; shardctl machine list shows what they do.'
         : 'Replace it, or start it with an empty directory; never with one from before a recovery.',
     }
   }
@@ -124,7 +124,7 @@ export function starting({ observation, isManaged }: Evidence): Explanation {
 
 export function firstGroupAdvice(isManaged: boolean): string {
   return isManaged
-    ? 'Run shardctl machines to see what the first groups wait for.'
+    ? 'Run shardctl machine list to see what the first groups wait for.'
     : 'Add one with shardctl join.'
 }
 

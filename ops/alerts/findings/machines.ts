@@ -24,7 +24,8 @@ export function machineSilent(evidence: Evidence): Explanation {
     return {
       nodes,
       text: `All processes of machine ${machine} time out.`,
-      action: 'Check its load and its network; shardctl machines shows whether its agent reports.',
+      action:
+        'Check its load and its network; shardctl machine list shows whether its agent reports.',
     }
   }
   const text = `${unreachableText(String(machine))}${serviceText(observation)}.`
@@ -131,14 +132,14 @@ function restartAdvice(evidence: Evidence): string {
   if (holds('standstill'))
     return 'The controller stands still, and repairs nothing: start the machine.'
   if (series.value < 0)
-    return 'Start the machine; shardctl machines shows whether and when repair begins.'
+    return 'Start the machine; shardctl machine list shows whether and when repair begins.'
   if (series.value > 0 && holdsForMachine(evidence, 'strandedReplicas'))
     return 'Repair needs another machine: start this one, or add one.'
   if (series.value > 0)
     return `Repair begins in ${periodText(Math.ceil(series.value) * 1000)}, unless you start the machine before.`
   if (holds('blockedRepairs'))
-    return 'Repair is blocked: start it, or add a machine; shardctl machines says why.'
-  return 'The controller is repairing it; follow that with shardctl machines.'
+    return 'Repair is blocked: start it, or add a machine; shardctl machine list says why.'
+  return 'The controller is repairing it; follow that with shardctl machine list.'
 }
 
 /** Caches `mayHaveRecovered`, which each machine of a lost zone would compute again. */

@@ -32,7 +32,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     action:
       'Read the end of its log, then start it again with its data directory, unless a recovery has given it up.',
     managedAction:
-      'Its agent restarts it, and the controller replaces it if it stays down; see shardctl machines.',
+      'Its agent restarts it, and the controller replaces it if it stays down; see shardctl machine list.',
     isMergedByMachine: true,
     explain: replicaDown,
     panel: ['overview', 'Replicas that are down'],
@@ -76,7 +76,7 @@ export const QUORUM_ALERTS: readonly Alert[] = [
     description: 'The next voter failure will make the group unavailable. No data has been lost.',
     action: 'Restore the missing voter, and restart no other replica until then.',
     managedAction:
-      'Restart no other replica; shardctl machines shows when the controller replaces the missing voter.',
+      'Restart no other replica; shardctl machine list shows when the controller replaces the missing voter.',
     panel: ['overview', 'Fault tolerance of the weakest group'],
   },
   {

@@ -56,7 +56,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     description:
       'Its agent does not report, or none of its processes responds. With agents, the controller moves its replicas and services to other machines once repair is due.',
     action:
-      'Start it again if you can, unless a recovery has given it up; shardctl machines shows what the controller does.',
+      'Start it again if you can, unless a recovery has given it up; shardctl machine list shows what the controller does.',
     explain: machineSilent,
     page,
     panel: ['overview', 'Unreachable machines'],
@@ -86,7 +86,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     summary: 'Machine {{ $labels.machine }} waits to be admitted',
     description:
       'It has started without its data, replaces a machine that still responds, or was retired. Unless it was retired, lost replicas are rebuilt once repair is due.',
-    action: 'Check the mount of its data folder; shardctl machines says what it waits for.',
+    action: 'Check the mount of its data folder; shardctl machine list says what it waits for.',
     page,
     panel: ['overview', 'Machines that are not admitted'],
   },
@@ -100,7 +100,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     summary: 'An agent that claims to be machine {{ $labels.machine }} is refused',
     description:
       "The machine's address does not lead to this agent, so it is probably a stray copy of the folder. It is given no replicas.",
-    action: 'Stop the stray copy of its folder; shardctl machines gives the reason.',
+    action: 'Stop the stray copy of its folder; shardctl machine list gives the reason.',
     page,
     panel: ['overview', 'Machines that are not admitted'],
   },
@@ -242,7 +242,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     summary: 'No machine runs the trace archive, so nothing is traced or audited',
     description:
       'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
-    action: 'Run shardctl machines to see which machine should run it, and why it does not.',
+    action: 'Run shardctl machine list to see which machine should run it, and why it does not.',
     page,
     panel: ['overview', 'Services'],
   },
@@ -257,7 +257,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     summary: 'The {{ $labels.service }} has {{ $value }} of its 2 copies',
     description:
       'Client requests are not affected. A copy is down, is still being filled, or has no machine, so another failure may lose its history.',
-    action: 'Run shardctl machines to see which machines should run it.',
+    action: 'Run shardctl machine list to see which machines should run it.',
     page,
     panel: ['overview', 'Services'],
   },
@@ -271,7 +271,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     summary: 'The controller cannot finish its work ({{ $labels.purpose }})',
     description:
       'It needs an operator, usually because no machine has room. A group that awaits repair stays a replica short.',
-    action: 'Run shardctl machines for the reason; usually, add a machine.',
+    action: 'Run shardctl machine list for the reason; usually, add a machine.',
     explain: controllerBlocked,
     page,
     panel: ['overview', 'Work of the controller'],

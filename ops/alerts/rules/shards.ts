@@ -186,7 +186,7 @@ export const SHARD_ALERTS: readonly Alert[] = [
     description: 'All groups have left. The last owners keep the data frozen until a group joins.',
     action: 'Add a group with shardctl join.',
     managedAction:
-      'Add a group with shardctl group add, unless shardctl machines shows one that is about to join.',
+      'Add a group with shardctl group add, unless shardctl machine list shows one that is about to join.',
     page: '/reconfigure',
     panel: ['shards-and-handoff', 'Shards per group'],
   },
@@ -233,7 +233,7 @@ export const TRACE_ALERTS: readonly Alert[] = [
       'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
     action: 'Start it again before the nodes have to drop spans; clients are not affected.',
     managedAction:
-      'Its agent restarts it, and the controller moves it if its machine stays silent; see shardctl machines.',
+      'Its agent restarts it, and the controller moves it if its machine stays silent; see shardctl machine list.',
     page: '/traces',
     panel: ['runtime-and-tracing', 'Span export queue'],
   },

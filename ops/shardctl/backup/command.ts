@@ -6,20 +6,12 @@ import { type Run, UsageError } from '../session.ts'
 import type { BackupFlags } from './backup.ts'
 import type { JobFlags } from './report.ts'
 
-const HELP = `
-A backup is the state of the whole cluster at one instant. It needs a backup or admin token.
-
-Examples:
-  shardctl backup nightly.backup
-  shardctl backup nightly.backup --encrypt-to age1… --job nightly
-  restic backup --stdin-from-command -- shardctl backup - --no-record && shardctl backup record
-  shardctl backup --follow backups --keep 30d
-  shardctl backup --follow s3://BUCKET/prod    # reads the AWS_* variables`
-
 export function addBackupCommand(program: Command, run: Run): Command {
   const backup = program
     .command('backup [file]')
-    .description('back up the cluster to a file, to s3://BUCKET/FILE, or to standard output with -')
+    .description(
+      'back up the whole cluster as of one instant; to a file, s3://BUCKET/FILE, or - for standard output. Needs a backup or admin token',
+    )
     .option('--rate <bytes>', 'scan at most this much per second, such as 20MB')
     .option('--allow-lost', 'back up shards that a recovery has lost as empty')
     .option(
@@ -35,7 +27,6 @@ export function addBackupCommand(program: Command, run: Run): Command {
     .option('--full-every <duration>', 'with --follow: time between full backups (default: 24h)')
     .option('--keep <duration>', 'with --follow: how far back restores can go (default: 7d)')
     .option('--no-record', 'do not tell the cluster; run backup record after the upload')
-    .addHelpText('after', HELP)
     .action(
       run(async (session, file: string | undefined, flags: BackupFlags) => {
         const target = file && targetOf(file)
@@ -50,7 +41,7 @@ function addJobCommands(backup: Command, run: Run): void {
   const jobs = () => import('./jobs.ts')
   // `record` reads the options of `backup`: commander gives a flag to the parent if both have it.
   withJob(backup.command('record'))
-    .description('tell the cluster that a backup made with --no-record is now stored')
+    .description('report that a backup made with --no-record is stored')
     .action(run(async session => (await jobs()).record(session, backup.opts<JobFlags>())))
   backup
     .command('jobs')

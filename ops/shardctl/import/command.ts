@@ -37,7 +37,7 @@ export function addImportCommand(program: Command, run: Run): void {
   program
     .command('import <file>')
     .description(
-      'write the keys of an export, a CSV or TSV table, or an etcd or Consul dump; - for standard input',
+      'import an export, a CSV or TSV table, or an etcd or Consul dump; - for standard input',
     )
     .option('--dry-run', 'check the whole file and show its first keys; write nothing')
     .addOption(new Option('--format <name>', 'default: detected from the content').choices(FORMATS))

@@ -39,7 +39,9 @@ function addSingleKeyCommands(program: Command, run: Run): void {
     )
     .action(run(keys.get))
 
-  withConditions(program.command('put <key> <value>').description('set a key'))
+  withConditions(
+    program.command('put <key> <value>').description('set a key; the value - reads standard input'),
+  )
     .option('--ttl <time>', 'expire after this time: seconds, or a duration such as 30min')
     .option('--keep-ttl', 'keep the current expiry; by default a put removes it')
     .action(run(keys.put))
@@ -70,7 +72,9 @@ function addSingleKeyCommands(program: Command, run: Run): void {
 function addCoordinationCommands(program: Command, run: Run): void {
   program
     .command('atomic <change>')
-    .description('run a transaction: { "checks": [{ key, version }], "ops": [{ op, key, … }] }')
+    .description(
+      'run a transaction; JSON, or - for standard input: { "checks": [{ key, version }], "ops": [{ op, key, … }] }',
+    )
     .option('--results', 'print the new version, and sum, of each operation')
     .action(run((session, change: string, flags: AtomicFlags) => atomic(session, change, flags)))
 
@@ -109,7 +113,7 @@ function addListCommands(program: Command, run: Run): void {
 
   program
     .command('watch [prefix]')
-    .description('print the keys with a prefix and then their changes, until interrupted')
+    .description('print the keys with a prefix, and then their changes')
     .option('--key <key>', 'watch this key instead of a prefix')
     .option('--after <cursor>', 'resume an earlier watch; --json prints cursors')
     .option('--no-list', 'print only changes from now on, not the existing keys')

@@ -1,5 +1,4 @@
-// shardctl's commands for a cluster that runs under agents: create, machines,
-// machine, repair and group.
+// shardctl's commands for a cluster that runs under agents: create, machine, repair and group.
 
 import type { Command } from 'commander'
 import type { Run } from '../session.ts'
@@ -14,7 +13,7 @@ import { repairAfter, repairStatus, steer } from './repair.ts'
 export function addMachineCommands(program: Command, run: Run): void {
   program
     .command('create')
-    .description('found a cluster on the empty machines that run shardglass serve; safe to repeat')
+    .description('found a cluster on empty machines that run shardglass serve; safe to repeat')
     .option('--shards <n>', 'the number of shards, which never changes (default: 64)')
     .option(
       '--wait-seconds <n>',
@@ -23,37 +22,43 @@ export function addMachineCommands(program: Command, run: Run): void {
     .action(run(create))
 
   program
-    .command('machines')
-    .description("list the machines with their replicas and services, and the controller's work")
+    .command('machines', { hidden: true })
+    .description('the same as machine list')
     .action(run(machines))
 
-  const machine = program
-    .command('machine')
-    .description('take a machine out of service, or let it back in')
+  const machine = program.command('machine').description('list, drain and decommission machines')
+  machine
+    .command('list')
+    .description("list the machines and what they run; also the controller's work")
+    .action(run(machines))
   machine
     .command('drain <name>')
-    .description('hold off repair and move leadership away; exits with 0 if it may reboot')
+    .description(
+      'prepare a reboot; holds off repair, moves leadership away, and exits with 0 if it may reboot',
+    )
     .option('--for <duration>', 'how long repair leaves the machine alone', '30min')
     .option('--undo', 'let it lead, and let repair act on it, again')
     .action(run(drainMachine))
   machine
     .command('override <name> <groups...>')
     .description(
-      'let a rollout go on past a machine (or HOST:BASE_PORT) that waits for dead groups',
+      'let a rollout go on despite dead groups; the machine may be given as HOST:BASE_PORT',
     )
     .action(run(overrideMachine))
   withWait(machine.command('decommission <name>'), 'the machine is retired')
-    .description('move its replicas and services away, then retire it')
+    .description('move everything off a machine, then retire it')
     .option('--yes', 'do not ask for confirmation')
     .option('--undo', 'keep the machine; possible until it is retired')
     .action(run(decommission))
   machine
     .command('readmit <name>')
-    .description('let a retired machine join again, with its old data folder or an empty one')
+    .description('let a retired machine join again; with its old data folder or an empty one')
     .option('--empty', 'only with an empty one: its old data stays refused')
     .action(run(readmitMachine))
 
-  const repair = program.command('repair').description('watch and steer the controller')
+  const repair = program
+    .command('repair')
+    .description('watch and steer the controller that replaces dead replicas')
   repair
     .command('status')
     .description("show the controller's work and its recent steps")
@@ -65,16 +70,18 @@ export function addMachineCommands(program: Command, run: Run): void {
     .action(run(session => steer(session, { op: 'pause' })))
   repair
     .command('resume')
-    .description('end a pause, also the one after a recovery of the shardmasters')
+    .description('end a pause; also the one after a recovery of the shardmasters')
     .action(run(session => steer(session, { op: 'resume' })))
   repair
     .command('after <duration>')
-    .description('set how long a replica must be down before it is replaced; at first 5min')
+    .description('set how long a replica may be down until it is replaced; at first 5min')
     .action(run(repairAfter))
 
-  const group = program.command('group').description('let the cluster start groups')
+  const group = program
+    .command('group')
+    .description('add a group on machines that the cluster chooses')
   withWait(group.command('add [gid]'), 'the group has joined and its shards have arrived')
-    .description('choose machines for a new group, start its replicas, and join it')
+    .description('choose machines for a new group, start it, and join it')
     .option('--replicas <n>', 'how many replicas; default: as many as the other groups have')
     .action(run(addGroup))
 }

@@ -30,7 +30,8 @@ export async function drainMachine(
 ): Promise<number> {
   const { shardmasters } = session
   const forMs = flags.undo ? 0 : periodIn(flags.for, '--for', DRAIN_MS_MIN, DRAIN_MS_MAX)
-  const machine = machineNamed(await managedFleet(session), text)
+  const instead = `drain ${text}${flags.undo ? ' --undo' : ''}`
+  const machine = machineNamed(await managedFleet(session, { instead }), text)
   const { name } = machine
   const action = { op: 'drain', name, forMs } as const
   await shardmasters.changeMachines(action, { isPreview: true })

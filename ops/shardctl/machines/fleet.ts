@@ -32,10 +32,17 @@ export function readFleet(
   })
 }
 
-/** Like `readFleet`, but rejects if no machine is registered. */
-export async function managedFleet(session: Session, historyLimit = 0): Promise<FleetView> {
-  const fleet = await readFleet(session, historyLimit)
-  if (fleet.machines.length === 0) throw conflict(await whyNoMachines(session))
+/**
+ * Like `readFleet`, but rejects if no machine is registered. `instead`: the command that does the
+ * same without agents.
+ */
+export async function managedFleet(
+  session: Session,
+  { historyLimit = 0, instead }: { readonly historyLimit?: number; readonly instead?: string } = {},
+): Promise<FleetView> {
+  const advice = instead === undefined ? '' : `. Without agents, use shardctl ${instead}`
+  const fleet = await readFleet(session, historyLimit, NO_FLEET_YET + advice)
+  if (fleet.machines.length === 0) throw conflict((await whyNoMachines(session)) + advice)
   return fleet
 }
 
@@ -61,7 +68,7 @@ export function machineNamed({ machines }: FleetView, text: string): MachineView
   if (found !== undefined) return found
   const names = [...new Set(machines.map(({ name }) => name))]
   const known =
-    names.length > NAMES_LISTED ? 'see shardctl machines' : `there are ${names.join(', ')}`
+    names.length > NAMES_LISTED ? 'see shardctl machine list' : `there are ${names.join(', ')}`
   throw new UsageError(`there is no machine "${text}": ${known}`)
 }
 

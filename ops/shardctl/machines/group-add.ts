@@ -19,7 +19,7 @@ export async function addGroup(
     gid: text === undefined ? null : wholeNumber(text, 'GID', 1),
     size: flags.replicas === undefined ? null : wholeNumber(flags.replicas, '--replicas', 1),
   } as const
-  const { machines } = await managedFleet(session)
+  const { machines } = await managedFleet(session, { instead: 'join GID URL...' })
   const entries = machines.flatMap(({ replicas }) => replicas)
   const isRepeated = entries.some(({ gid, order }) => gid === wanted.gid && order === 'run')
   const preview = isRepeated

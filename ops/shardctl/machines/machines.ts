@@ -1,4 +1,4 @@
-// `shardctl machines`: one row per machine, then the applicants and the controller's work.
+// `shardctl machine list`: one row per machine, then the applicants and the controller's work.
 
 import { escaped } from '../../../server/process/log.ts'
 import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'

@@ -18,7 +18,7 @@ export async function repairStatus(
   flags: { readonly limit: string },
 ): Promise<number> {
   const limit = Math.min(wholeNumber(flags.limit, '--limit'), FLEET_HISTORY_MAX)
-  const fleet = await managedFleet(session, limit)
+  const fleet = await managedFleet(session, { historyLimit: limit })
   const { repairAfterMs, pausedBy, standstill, work, history } = fleet
   const lines = [controllerText(fleet), ...workLines(fleet)].map(escaped)
   const status = { repairAfterMs, pausedBy, standstill, work, history }

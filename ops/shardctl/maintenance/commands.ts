@@ -24,8 +24,10 @@ export function addMaintenanceCommands(program: Command, run: Run): void {
     .description('show the links between the machines, and their clocks; exit codes as for health')
     .action(run(network))
   program
-    .command('drain <node>')
-    .description('move leadership off GROUP/REPLICA, a URL or a host; exits with 0 if it may stop')
+    .command('drain <node>', { hidden: true })
+    .description(
+      'like machine drain, for one replica or a host, and needs no agents; exits with 0 if it may stop',
+    )
     .option('--undo', 'let it lead again; a restart does this too')
     .action(run(drain))
   program
@@ -40,7 +42,9 @@ export function addMaintenanceCommands(program: Command, run: Run): void {
     .action(run(targets))
   program
     .command('completion')
-    .description('print a completion script, for example: source <(shardctl completion bash)')
+    .description(
+      'print a completion script for bash, zsh or fish; to try it: source <(shardctl completion bash)',
+    )
     .addArgument(new Argument('<shell>').choices(SHELLS))
     .action((shell: Shell) => void invocation().stdout.write(completionScript(program, shell)))
 }

@@ -17,7 +17,7 @@ const POLL_MS = 200
 export function addDefragCommand(program: Command, run: Run): void {
   program
     .command('defrag [target]')
-    .description('return free space to the file system: of all replicas, a GROUP or GROUP/REPLICA')
+    .description('return free space to the file system; of all replicas, one group, or one replica')
     .action(run((session, target: string | undefined) => defrag(session, target)))
 }
 

@@ -14,10 +14,10 @@ import { CODE, microsOf, type Run, type Session, say, show, UsageError } from '.
 type CreateFlags = { readonly role: Role; readonly prefix?: string; readonly ttl?: string }
 
 export function addTokenCommands(program: Command, run: Run): void {
-  const group = program.command('token').description("manage the cluster's tokens")
+  const group = program.command('token').description('create, list and revoke tokens')
   group
     .command('create <name>')
-    .description('create a token and print its secret, which is shown only once')
+    .description('create a token and print its secret; it is shown only once')
     .addOption(
       new Option('--role <role>', 'monitor sees no keys; backup can only make backups')
         .choices(ROLES)

@@ -6,14 +6,12 @@ import type { Run } from '../session.ts'
 /** Imports the implementation on demand, so that other commands start without its schemas. */
 const loaded = () => import('./audit.ts')
 
-const EXIT_CODES = `
-Exit codes: 0 no open violation, 1 open violations, 3 the archive is down or receives no reports`
-
 export function addAuditCommands(program: Command, run: Run): void {
   program
     .command('audit')
-    .description('show what the audit has checked, what it has not seen, and violations')
-    .addHelpText('after', EXIT_CODES)
+    .description(
+      'show what the audit has checked, and any violations; exits with 1 if one is open, and 3 if the archive is down or receives no reports',
+    )
     .action(run(async session => (await loaded()).audit(session)))
     .command('acknowledge <ids...>')
     .description('mark violations as dealt with; one that continues is opened again')

@@ -43,7 +43,7 @@ const HEAD = [
 export function addClientsCommand(program: Command, run: Run): void {
   program
     .command('clients [name]')
-    .description('show load, refusals, watches and locks by token, or those of one token')
+    .description('show load, refusals, watches and locks by token; of all, or of one')
     .addOption(
       new Option('--sort <column>', 'highest first').choices(CLIENT_ORDERS).default('requests'),
     )

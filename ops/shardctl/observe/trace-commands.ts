@@ -14,14 +14,16 @@ const UNTIL = 'end time, in the same format as --since'
 const GROUP = 'only this group; 0: the shardmasters'
 
 export function addTraceCommands(program: Command, run: Run): void {
-  const group = program.command('trace').description('query the trace archive')
+  const group = program
+    .command('trace')
+    .description('replay Paxos instances, handoffs and requests')
   group
     .command('instance <group/slot>')
     .description('show one Paxos instance, step by step; group 0 is the shardmasters')
     .action(run(async (session, place: string) => (await loaded()).instance(session, place)))
   group
     .command('handoff [shard]')
-    .description("show a shard's last handoff, or list recent handoffs if no shard is given")
+    .description("list recent handoffs, or show a shard's last one")
     .option('--config <n>', 'the move at this configuration')
     .option('--limit <n>', 'maximum number of handoffs to list', '20')
     .action(
@@ -29,9 +31,7 @@ export function addTraceCommands(program: Command, run: Run): void {
         (await loaded()).handoff(session, shard, flags),
       ),
     )
-  interval(
-    group.command('slow').description('list the slowest instances and where their time went'),
-  )
+  interval(group.command('slow').description('list the slowest instances, and why they were slow'))
     .option('--since <time>', SINCE, '1h')
     .option('--min-ms <n>', 'minimum duration')
     .action(
@@ -41,12 +41,14 @@ export function addTraceCommands(program: Command, run: Run): void {
     )
   group
     .command('request <trace-id>')
-    .description('show a request and the instances that decided it, by trace id or traceparent')
+    .description('show a request and the instances that decided it; by trace id or traceparent')
     .action(run(async (session, id: string) => (await loaded()).request(session, id)))
   interval(
     group
       .command('timeline')
-      .description("list elections, configurations, starts, snapshots and the controller's steps"),
+      .description(
+        "list the cluster's events; elections, configurations, starts, snapshots and the controller's steps",
+      ),
   )
     .option('--since <time>', SINCE, '24h')
     .action(
@@ -59,11 +61,11 @@ export function addTraceCommands(program: Command, run: Run): void {
 function addArchiveCommands(group: Command, run: Run): void {
   group
     .command('status')
-    .description('show how far back rare, failed, slow and ordinary spans reach')
+    .description('show how far back each class of spans reaches')
     .action(run(async session => (await loaded()).status(session)))
   group
     .command('export <file>')
-    .description('write the spans of an interval to one plain SQLite file')
+    .description('write the spans of an interval to a SQLite file')
     .option('--since <time>', SINCE, '1h')
     .option('--until <time>', UNTIL)
     .option('--group <gid>', GROUP)

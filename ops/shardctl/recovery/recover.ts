@@ -32,7 +32,7 @@ export function addRecoveryCommands(program: Command, run: Run): void {
       .option('--reason <text>', 'recorded in the history')
   command(
     'recover [gid]',
-    'recover from the loss of most or all disks: the whole cluster, or one group (0: the shardmasters)',
+    'recover from the loss of most or all disks; the whole cluster, or one group (0: the shardmasters)',
   )
     .option(
       '--from <replica>',
@@ -43,10 +43,9 @@ export function addRecoveryCommands(program: Command, run: Run): void {
   command('reopen [shards]', 'let lost shards, such as 3,8-11, begin empty; default: all').action(
     run(reopen),
   )
-  command(
-    'abandon <gid>',
-    'stop waiting for shards from a group that has left and is gone for good',
-  ).action(run(abandon))
+  command('abandon <gid>', 'stop waiting for shards from a group that left and is gone').action(
+    run(abandon),
+  )
 }
 
 export async function recover(

@@ -5,20 +5,12 @@ import type { CheckFlags } from '../backup/check.ts'
 import type { Output, Run } from '../session.ts'
 import type { RestoreFlags } from './restore.ts'
 
-const HELP = `
-Needs an admin token. An interrupted restore resumes when you run it again.
-
-Examples:
-  shardctl restore nightly.backup
-  shardctl restore backups --at "14:02 UTC" --prefix users/
-  shardctl restore backups --shard 32-39`
-
 export function addRestoreCommand(program: Command, run: Run): void {
   const others = ['at', 'prefix', 'shard', 'onlyMissing', 'deleteExtra', 'dryRun', 'fromCluster']
   program
     .command('restore [backup]')
     .description(
-      'restore a backup file, folder or s3:// URL, or - for standard input, into an empty cluster',
+      'restore a backup into an empty cluster, or a part into a live one; from a file, folder or s3:// URL, or - for standard input. Needs an admin token. If interrupted, run it again',
     )
     .option('--at <time>', 'the last cut up to this time, such as "14:02 UTC" or "10min ago"')
     .option('--from-cluster <identity>', 'which cluster, if the folder has backups of several')
@@ -40,7 +32,6 @@ export function addRestoreCommand(program: Command, run: Run): void {
         others,
       ),
     )
-    .addHelpText('after', HELP)
     .action(
       run(async (session, path: string | undefined, flags: RestoreFlags) =>
         (await import('./restore.ts')).restore(session, path, flags),
@@ -54,7 +45,7 @@ export function addBackupCheck(backup: Command, run: Run): void {
   backup
     .command('check <backup>')
     .description(
-      'verify a backup file, folder or s3:// URL, or - for standard input; needs no cluster',
+      'verify a backup without a cluster; a file, folder or s3:// URL, or - for standard input',
     )
     .addOption(identityOption())
     .action(run(check, check))

@@ -21,12 +21,12 @@ export function addBalancerCommands(program: Command, run: Run): void {
     .description('let the cluster balance shards and return free space by itself')
   balancer
     .command('status')
-    .description('show what the balancer does or why it rests, and its recent steps')
+    .description('show what it does or why it rests, and its recent steps')
     .option('--limit <n>', 'maximum number of steps', '20')
     .action(run(status))
   balancer
     .command('on')
-    .description('move shards by size and load, and defragment stores, one step at a time')
+    .description('move shards by size and load, and defragment stores; one step at a time')
     .option('--hold <duration>', 'how long a shard stays after a move by hand; at first 1h')
     .action(run((session, { hold }: { readonly hold?: string }) => turn(session, true, hold)))
   balancer

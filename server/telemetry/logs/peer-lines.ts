@@ -94,7 +94,7 @@ function managedLine(note: PeerNote, line: Line): Line {
       fields,
     )
   if (!text.includes(ADDRESSES)) return line
-  const reworded = `${text.slice(0, text.indexOf(ADDRESSES))}see shardctl machines`
+  const reworded = `${text.slice(0, text.indexOf(ADDRESSES))}see shardctl machine list`
   // A machine that waits with an empty volume has no replica behind its ports.
   return note.status === 403 ? error(reworded, fields) : warn(reworded, fields)
 }

@@ -8,6 +8,7 @@ import { DEV_FLAGS } from '../../../ops/dev/flags.ts'
 import { LOCAL_CLUSTER_FLAGS, START_FLAGS } from '../../../ops/local/flags.ts'
 import * as deploy from '../../../ops/provision/deploy-flags.ts'
 import { declareCommands } from '../../../ops/shardctl/commands.ts'
+import { HEADINGS, listedCommands, pathOf } from '../../../ops/shardctl/help.ts'
 import {
   type Flag,
   type FlagTable,
@@ -89,7 +90,8 @@ function flagTable(flags: FlagTable): string {
 export function shardctlFlagsPage(): string {
   const ignore = () => {}
   const program = declareCommands(() => ignore, ignore)
-  const commands = program.commands.toSorted((a, b) => a.name().localeCompare(b.name()))
+  const named = (name: string) => program.commands.filter(one => one.name() === name)
+  const twins = program.commands.filter(one => !listedCommands(program).includes(one))
   return page('Commands and flags of shardctl', [
     '[shardctl](shardctl.md) explains connections, repeated flags and times. ' +
       '[Error codes](error-codes.md#shardctl) has its errors and exit codes.',
@@ -98,23 +100,28 @@ export function shardctlFlagsPage(): string {
       ['flag', 'meaning', 'variable'],
       program.options.map(one => [...optionRow(one), one.envVar ? code(one.envVar) : '']),
     ),
-    ...commands.flatMap(command => commandBlocks(command, [])),
+    ...Object.entries(HEADINGS).flatMap(([heading, names]) => [
+      `## ${heading}`,
+      ...names.flatMap(named).flatMap(commandBlocks),
+    ]),
+    '## Not listed in the help',
+    ...twins.flatMap(commandBlocks),
   ])
 }
 
-function commandBlocks(command: Command, parents: readonly string[]): readonly string[] {
-  const path = [...parents, command.name()]
+function commandBlocks(command: Command): readonly string[] {
+  const path = pathOf(command)
   const operands = command.registeredArguments.map(one => {
     const name = `${one.name()}${one.variadic ? '...' : ''}`
     return one.required ? `<${name}>` : `[${name}]`
   })
-  const usage = code(['shardctl', ...path, ...operands].join(' '))
+  const usage = code(['shardctl', path, ...operands].join(' '))
   const purpose = plain(command.description())
   return [
-    `${parents.length === 0 ? '##' : '###'} ${path.join(' ')}`,
+    `${path.includes(' ') ? '####' : '###'} ${path}`,
     purpose === '' ? usage : `${usage}: ${purpose}`,
     table(['flag', 'meaning'], command.options.map(optionRow)),
-    ...command.commands.flatMap(child => commandBlocks(child, path)),
+    ...command.commands.flatMap(commandBlocks),
   ]
 }
 

@@ -18,7 +18,7 @@ import { fleetOf, machineView, NOW_MS } from '../../support/core/fleet-views.ts'
 import { matchGolden } from '../../support/golden.ts'
 import { printed } from '../../support/printed.ts'
 
-const test = suite('shardctl machines')
+const test = suite('shardctl machine list')
 /** The replicas of group 1, which cut every connection. */
 const nodes = await Promise.all([0, 1, 2].map(() => scriptedNode(() => 'reset')))
 const THREE = nodes.map(({ url }, replica) => {
@@ -68,7 +68,7 @@ test('the table has a row per machine, and the status of repair has the pause an
     },
   )
   matchGolden(join(import.meta.dirname, 'golden/machines.golden'), {
-    'shardctl machines': machineTable(fleet, NOW_MS),
+    'shardctl machine list': machineTable(fleet, NOW_MS),
     'shardctl repair status': (
       await printed(() => repairStatus(cluster([paused]).session, { limit: '20' }))
     ).out,
@@ -96,6 +96,8 @@ test('every command says why a cluster has no machines, and changes nothing', as
       assert.match(error.detail, why)
       assert.is(codeOf(error), CODE.refused)
     }
+    const drained = await printed(() => drainMachine(session, 'kv1a', { for: '30min' }))
+    assert.match(drained.error.detail, 'Without agents, use shardctl drain kv1a')
     const { out, error } = await printed(() => machines(session))
     assert.match(error?.detail ?? out, why)
     assert.equal(made, [])

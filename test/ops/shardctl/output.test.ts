@@ -61,7 +61,7 @@ const chosen = cases =>
 const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, import, restore, join, leave, move, balance, cancel, plan, plan join,
   plan leave, plan move, plan cancel, plan balance, history, status, upgrade, upgrade finish, members, members scheme,
   members add, members remove, members replace, members address, recover, reopen, abandon, top, clients, network, health, drain, leader,
-  create, machines, machine, machine drain, machine decommission, machine readmit, machine override, repair, repair status, repair pause, repair resume,
+  create, machines, machine, machine list, machine drain, machine decommission, machine readmit, machine override, repair, repair status, repair pause, repair resume,
   repair after, group, group add, token, token list, token revoke, defrag, trace, trace instance, trace handoff, trace slow, trace request,
   trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
   balancer, balancer status, balancer on, balancer off,
@@ -163,7 +163,7 @@ const filesIn = folder =>
     .filter(name => fs.statSync(join(folder, name)).isFile())
 
 test('the table has every command', async () => {
-  const tree = (await ctl('completion bash')).out.matchAll(/^ +' ([a-z -]+)'\) subs=/gm)
+  const tree = (await ctl('completion bash')).out.matchAll(/^ +' ([a-z -]+) --'\)/gm)
   const cases = fs.readFileSync('ops/shardglass.sh', 'utf8').matchAll(/^ {2}([a-z][a-z |-]*)\)/gm)
   const commands = [
     ...[...tree].map(([, name]) => name),

@@ -427,11 +427,12 @@ test('shardctl keeps every command and flag', async () => {
   for (const [command, names] of Object.entries(promised)) {
     const { out } = await runOwnShardctl(current, `${command} --help`)
     const offered = [...flagsIn(out), ...(out.match(/(?<=^ {2})[a-z]+/gm) ?? [])]
-    assert.deepEqual(
-      names.filter(name => !offered.includes(name)),
-      [],
-      command,
-    )
+    // A twin is not listed, but has its own help.
+    for (const name of names.filter(name => !offered.includes(name))) {
+      const path = `${command} ${name}`.trim()
+      const { out } = await runOwnShardctl(current, `${path} --help`)
+      assert.ok(out.startsWith(`Usage: shardctl ${path} `), path)
+    }
   }
 })
 

@@ -1,0 +1,106 @@
+// The layout of shardctl's help: the headings, and the order of commands, flags and examples.
+
+import { type Command, Help, type HelpConfiguration } from 'commander'
+import { EXAMPLES } from './examples.ts'
+
+/** Heading → its commands, in the order of the help and of the reference. */
+export const HEADINGS: Readonly<Record<string, readonly string[]>> = {
+  Inspect: ['health', 'status', 'top', 'clients', 'network', 'trace', 'audit', 'report'],
+  Keys: [
+    ...['get', 'put', 'del', 'list', 'watch', 'add', 'touch', 'puthash', 'atomic'],
+    ...['lock', 'lock-info', 'key-history', 'du', 'export', 'import'],
+  ],
+  'Groups and shards': [
+    ...['group', 'join', 'leave', 'move', 'balance', 'balancer', 'cancel', 'plan'],
+    ...['config', 'history'],
+  ],
+  'Backup and recovery': ['backup', 'restore', 'recover', 'reopen', 'abandon'],
+  Administration: [
+    ...['create', 'machine', 'repair', 'members', 'leader', 'upgrade', 'defrag', 'token'],
+    ...['targets', 'completion', 'help'],
+  ],
+}
+
+const FOOTER = `Without options, shardctl uses the local cluster of the current directory.
+An option with a value has a variable: SHARDGLASS_TOKEN_FILE for --token-file
+and so on, but TRACEPARENT. A key or value that begins with - comes after --.
+
+Exit codes: 0 done, 1 no such key or a condition does not hold, 2 usage error,
+3 timeout or unknown outcome, 4 refused, 5 the output could not be written.
+`
+
+type Row = readonly [term: string, text: string]
+
+export const HELP_LAYOUT: HelpConfiguration = {
+  formatHelp: (command, help) =>
+    [
+      `Usage: ${help.commandUsage(command)}\n`,
+      ...(command.description() === ''
+        ? []
+        : [`${help.boxWrap(command.description(), help.helpWidth ?? 80)}\n`]),
+      ...(command.parent === null ? programSections(command, help) : sections(command, help)),
+    ].join('\n'),
+}
+
+/** The subcommands that help lists. The others are twins of listed ones, and work all the same. */
+export function listedCommands(command: Command): readonly Command[] {
+  return new Help().visibleCommands(command)
+}
+
+/** The words that call a command, such as `machine drain`; '' for the program. */
+export function pathOf(command: Command): string {
+  return command.parent === null ? '' : `${pathOf(command.parent)} ${command.name()}`.trim()
+}
+
+function programSections(program: Command, help: Help): readonly string[] {
+  const summaries = new Map(listedCommands(program).map(one => [one.name(), summaryOf(one)]))
+  const width = Math.max(...[...summaries.keys()].map(({ length }) => length))
+  const commands = Object.entries(HEADINGS).flatMap(([heading, names]) => {
+    const rows = names.map((name): Row => [name.padEnd(width), summaries.get(name) ?? ''])
+    return table(heading, rows, help)
+  })
+  // The footer names the variables, which would double the length of this table.
+  const options = help
+    .visibleOptions(program)
+    .map(
+      ({ flags, description, defaultValue }): Row => [
+        flags,
+        defaultValue ? `${description} (default: ${defaultValue})` : description,
+      ],
+    )
+  return [...commands, ...table('Options', options, help), ...examplesOf(program), FOOTER]
+}
+
+function sections(command: Command, help: Help): readonly string[] {
+  const commands = listedCommands(command).map(
+    (one): Row => [help.subcommandTerm(one).replace(' [options]', ''), summaryOf(one)],
+  )
+  const options = help
+    .visibleOptions(command)
+    .map((one): Row => [one.flags, help.optionDescription(one)])
+  return [
+    ...table('Commands', commands, help),
+    ...table('Options', options, help),
+    ...examplesOf(command),
+  ]
+}
+
+/** A list shows a description up to its first semicolon, and the command's own help all of it. */
+function summaryOf(command: Command): string {
+  return command.description().replace(/;.*/, '')
+}
+
+function table(heading: string, rows: readonly Row[], help: Help): readonly string[] {
+  const width = Math.max(...rows.map(([term]) => term.length))
+  const lines = rows.map(([term, text]) => help.formatItem(term, width, text, help))
+  return section(heading, lines)
+}
+
+function examplesOf(command: Command): readonly string[] {
+  const lines = (EXAMPLES[pathOf(command)] ?? []).map(line => `  shardctl ${line}`)
+  return section('Examples', lines)
+}
+
+function section(heading: string, lines: readonly string[]): readonly string[] {
+  return lines.length === 0 ? [] : [`${heading}:\n${lines.join('\n')}\n`]
+}
