@@ -1,61 +1,120 @@
 // Shell completion, generated from the command tree so that it cannot miss a command or flag.
+// Each script follows the typed words through one table, and skips the values of flags.
 
 import type { Command } from 'commander'
+import { listedCommands } from './help.ts'
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const
 export type Shell = (typeof SHELLS)[number]
 
-/** The completions after one command. `path` is the subcommands typed, each after a space. */
-type Level = { readonly path: string; readonly commands: string[]; readonly flags: string[] }
+/**
+ * The words to offer where `pattern` matches. It is the subcommands typed, each after a space, and
+ * then nothing, `--` for a flag, or a flag for its value. `*` stands for deeper subcommands.
+ */
+type Row = { readonly pattern: string; readonly offers: readonly string[] }
 
 export function completionScript(program: Command, shell: Shell): string {
-  const levels = levelsOf(program, '', ['--help'])
-  if (shell === 'fish') return fishScript(levels)
-  const preamble = shell === 'zsh' ? 'autoload -U +X bashcompinit && bashcompinit\n' : ''
-  return preamble + bashScript(levels)
+  const rows = rowsOf(program, '', ['--help'])
+  if (shell === 'fish') return fishScript(rows)
+  return shell === 'bash' ? offerFunction(rows) + BASH : `${ZSH_HEAD}${offerFunction(rows)}${ZSH}`
 }
 
-function levelsOf(command: Command, path: string, inherited: readonly string[]): Level[] {
+function rowsOf(command: Command, path: string, inherited: readonly string[]): readonly Row[] {
   const flags = [...command.options.flatMap(({ long }) => long ?? []), ...inherited]
-  const commands = command.commands.map(child => child.name())
-  const below = command.commands.flatMap(one => levelsOf(one, `${path} ${one.name()}`, flags))
-  return [{ path, commands, flags }, ...below]
+  const choices = command.registeredArguments[0]?.argChoices ?? []
+  return [
+    { pattern: path, offers: [...listedCommands(command).map(one => one.name()), ...choices] },
+    { pattern: `${path} --`, offers: flags },
+    ...command.options
+      .filter(({ required }) => required)
+      .map(({ long, argChoices = [] }) => ({ pattern: `${path} *${long}`, offers: argChoices })),
+    ...command.commands.flatMap(one => rowsOf(one, `${path} ${one.name()}`, flags)),
+  ]
 }
 
-function bashScript(levels: readonly Level[]): string {
-  const cases = levels.map(({ path, commands, flags }) => {
-    return `    '${path}') subs='${commands.join(' ')}'; flags='${flags.join(' ')}' ;;`
-  })
-  return `_shardctl() {
-  local at='' subs flags i current="\${COMP_WORDS[COMP_CWORD]}"
-  for ((i = 1; i < COMP_CWORD; i++)); do
-    case "$at \${COMP_WORDS[i]}" in
-      ${levels.map(({ path }) => `'${path}'`).join('|')}) at="$at \${COMP_WORDS[i]}" ;;
-    esac
-  done
-  case "$at" in
+/** For bash and zsh: sets `offers` for the last of its arguments. */
+function offerFunction(rows: readonly Row[]): string {
+  const cases = rows.map(
+    ({ pattern, offers }) =>
+      `    '${pattern.replace('*', "'*'")}') offers='${offers.join(' ')}' ;;`,
+  )
+  return `_shardctl_row() {
+  case "$1" in
 ${cases.join('\n')}
+    *) return 1 ;;
   esac
-  if [[ $current == -* ]]; then subs=$flags; fi
-  COMPREPLY=($(compgen -W "$subs" -- "$current"))
 }
-complete -o default -F _shardctl shardctl
+_shardctl_offer() {
+  local at='' flag=''
+  while (($# > 1)); do
+    if [[ -n $flag ]]; then flag=''
+    elif [[ $1 == -- ]]; then offers=''; return
+    elif ! _shardctl_row "$at $1"; then :
+    elif [[ $1 == -* ]]; then flag=" $1"
+    else at="$at $1"
+    fi
+    shift
+  done
+  if [[ -z $flag && $1 == -* ]]; then flag=' --'; fi
+  _shardctl_row "$at$flag"
+}
 `
 }
 
-function fishScript(levels: readonly Level[]): string {
-  const lines = levels.flatMap(({ path, commands, flags }) => {
-    const start = `complete -c shardctl -n "__shardctl_at '${path}'"`
-    const options = `${start} ${flags.map(flag => `-l ${flag.slice(2)}`).join(' ')}`
-    return commands.length > 0 ? [options, `${start} -a '${commands.join(' ')}'`] : [options]
-  })
-  return `function __shardctl_at
-  set -l at ''
-  for word in (commandline -opc)[2..]
-    contains -- "$at $word" ${levels.map(({ path }) => `'${path}'`).join(' ')}; and set at "$at $word"
+/** Joins the words that bash has split at `=` and `:`. */
+const BASH = `_shardctl() {
+  local line=$COMP_LINE word words=('') offers
+  for word in "\${COMP_WORDS[@]:0:COMP_CWORD+1}"; do
+    if [[ $line == [[:space:]]* ]]; then words+=(''); fi
+    words[\${#words[@]}-1]+=$word
+    line=\${line#*"$word"}
+  done
+  _shardctl_offer "\${words[@]:1}"
+  COMPREPLY=($(compgen -W "$offers" -- "\${words[\${#words[@]}-1]}"))
+}
+complete -o default -F _shardctl shardctl
+`
+
+const ZSH_HEAD = '#compdef shardctl\n'
+
+/** From $fpath, the script is the body of `_shardctl`, and runs at the first completion. */
+const ZSH = `_shardctl() {
+  local offers
+  _shardctl_offer "\${(@)words[2,CURRENT]}"
+  compadd -- \${=offers} || _files
+}
+if [[ $funcstack[1] == _shardctl ]]; then
+  _shardctl "$@"
+else
+  (($+functions[compdef])) || { autoload -Uz compinit && compinit -i; }
+  compdef _shardctl shardctl
+fi
+`
+
+function fishScript(rows: readonly Row[]): string {
+  const cases = rows.map(
+    ({ pattern, offers }) => `    case '${pattern}'; printf '%s\\n' ${offers.join(' ')}`,
+  )
+  return `function __shardctl_row
+  switch "$argv"
+${cases.join('\n')}
+    case '*'; return 1
   end
-  test "$at" = "$argv[1]"
 end
-${lines.join('\n')}
+function __shardctl_offer
+  set -l at ''
+  set -l flag ''
+  for word in (commandline -opc)[2..]
+    if test -n "$flag"; set flag ''
+    else if contains -- $word --; return
+    else if not __shardctl_row "$at $word" >/dev/null; continue
+    else if string match -q -- '-*' $word; set flag " $word"
+    else; set at "$at $word"
+    end
+  end
+  if test -z "$flag"; and string match -q -- '-*' (commandline -ct); set flag ' --'; end
+  __shardctl_row "$at$flag"
+end
+complete -c shardctl -a '(__shardctl_offer)'
 `
 }

@@ -1,6 +1,5 @@
-// drain, leader, completion, and finding the cluster after its shardmasters were replaced.
+// drain, leader, and finding the cluster after its shardmasters were replaced.
 
-import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
@@ -63,19 +62,6 @@ test('drain allows one replica of three to stop, and never a second', async () =
   await cluster.kill('kv1-2')
   await refusedWith('1/0', '1/2 does not respond')
   cluster.restart('kv1-2')
-})
-
-test('bash completes commands, subcommands and flags', async () => {
-  const script = await ctl(0, 'completion', 'bash')
-  const complete = (...words) => {
-    const call = `COMP_WORDS=(shardctl "$@"); COMP_CWORD=$#; _shardctl; echo "\${COMPREPLY[*]}"`
-    return execFileSync('bash', ['-c', script + call, 'bash', ...words], {
-      encoding: 'utf8',
-    }).trim()
-  }
-  assert.is(complete('dra'), 'drain')
-  assert.is(complete('--json', 'token', ''), 'create list revoke')
-  assert.is(complete('token', 'create', 'app', '--ro'), '--role')
 })
 
 test('tools that know only the first shardmaster find its replacement', async () => {

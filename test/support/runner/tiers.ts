@@ -110,6 +110,7 @@ export const CI: readonly string[] = [
   'test/ops/restore/restore.test.ts',
   'test/ops/restore/round-trip.test.ts',
   'test/ops/shardctl/calls.test.ts',
+  'test/ops/shardctl/completion.test.ts',
   'test/ops/shardctl/default-addresses.test.ts',
   'test/ops/shardctl/function.test.ts',
   'test/ops/shardctl/named-files.test.ts',
