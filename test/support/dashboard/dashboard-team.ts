@@ -58,7 +58,7 @@ export class DashboardTeam {
     rig.dashboard.pairing.connections.exchange = async (url, { path, ...init }) => {
       const target = this.listed.get(url)
       if ([rig, target].some(one => this.stopped.has(one) || this.cutOff.has(one)))
-        return { type: 'failed', reason: 'unreachable' }
+        return { type: 'failed', reason: 'unreachable', isDefinite: true, cause: new Error('cut') }
       const response = await target.dashboard.app.hono.fetch(new Request(url + path, init))
       const body = Buffer.from(await response.arrayBuffer())
       return { type: 'answer', status: response.status, body }
