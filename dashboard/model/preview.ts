@@ -4,6 +4,7 @@
 import { type Risks, risksOf } from '../../ops/views/model/change.ts'
 import { strengthOf, survivalAfter } from '../../ops/views/model/strength.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
+import { type PlanDetail, planOf } from '../../ops/views/plan.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { movesOfChange, type PlanView } from '../../server/client/shardmaster/config-decode.ts'
 import { problemOfMembers } from '../../server/shardmaster/members/member-changes.ts'
@@ -19,7 +20,6 @@ import type { ClusterView } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
 import { sentence } from './machines.ts'
 import { isResponding } from './node-status.ts'
-import { type PlanDetail, planOf } from './plan.ts'
 
 export type Preview = Omit<PlanDetail, 'warnings' | 'movesMin'> & {
   /** The requested change. The field's name is part of the page's JSON. */

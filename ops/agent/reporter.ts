@@ -4,8 +4,11 @@ import { callJson } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
-import type { MachineReport, Orders } from '../../server/shardmaster/fleet/report.ts'
-import { orders as ordersSchema } from '../../server/shardmaster/fleet/schema.ts'
+import {
+  type MachineReport,
+  type Orders,
+  orders as ordersSchema,
+} from '../../server/shardmaster/fleet/report.ts'
 
 export type ReportOutcome = Orders | { readonly type: 'failed'; readonly reason: string }
 

@@ -10,8 +10,7 @@ import type { Log } from '../../server/process/log.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import { type AgentState, initialState } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
-import type { Assignment } from '../../server/shardmaster/fleet/report.ts'
-import { assignment } from '../../server/shardmaster/fleet/schema.ts'
+import { type Assignment, assignment } from '../../server/shardmaster/fleet/report.ts'
 import { moveFile, replaceDataFile } from '../../server/storage/atomic-file.ts'
 import {
   FILES,

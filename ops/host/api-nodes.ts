@@ -4,7 +4,7 @@
 
 import { decodeOrNull } from '../../server/client/shardmaster/config-decode.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
-import { fleetView } from '../../server/shardmaster/fleet/schema.ts'
+import { fleetView } from '../../server/shardmaster/fleet/view.ts'
 import { urlOfTarget } from '../membership/target-file.ts'
 
 export type OwnNodesOptions = {

@@ -8,6 +8,7 @@ import type { Ownership } from './ownership.ts'
 import type { Pacer } from './pacer.ts'
 import type { Part, PartAsked } from './part.ts'
 import type { Rules } from './rules.ts'
+import { described, nullable, object, uint, type ValueOf } from './schema.ts'
 import type { Store, StoreReader, StoreTransaction } from './store.ts'
 
 /** Outcomes that come from the log and not from the state machine. */
@@ -32,13 +33,13 @@ export type Taken = 'taken' | 'notLeader' | 'overloaded'
 export type Space = 'free' | 'draining' | 'full'
 
 /** The cluster versions that a member of the group has reported (rules.ts). */
-export type MemberRules = {
-  readonly replica: number
-  /** The newest version that it supports; null if it is silent or runs the first release. */
-  readonly knows: number | null
-  /** The version that its log requires: an older release refuses to start on it. */
-  readonly marked: number
-}
+export const memberVersions = object({
+  replica: uint,
+  /** The newest version that it supports. */
+  knows: described(nullable(uint), 'null: it is unreachable, or runs the first release'),
+  marked: described(uint, 'cluster version that a release must support to open its data'),
+})
+export type MemberRules = ValueOf<typeof memberVersions>
 
 /** A group's cluster version, and the means to raise it (replica/group-rules.ts). */
 export interface RulesView {

@@ -1,6 +1,7 @@
 // The type of an entry in a node's route table, and helpers for writing entries. Every route names
 // the role that it needs. The table drives the router, the 405 responses and openapi.json.
 
+import type { Schema } from '../base/schema.ts'
 import { includesRole } from '../base/tokens.ts'
 import type { Exchange, HttpResponse } from './exchange.ts'
 import type { Role } from './gate/auth.ts'
@@ -58,6 +59,11 @@ export const jsonOfEither = (...schemas: readonly string[]) => {
   const oneOf = schemas.map(schema => ({ $ref: `#/components/schemas/${schema}` }))
   return { content: { 'application/json': { schema: { oneOf } } } }
 }
+
+/** Describes a JSON body that has no name in openapi.json. */
+export const jsonBody = ({ json: schema }: Pick<Schema<unknown>, 'json'>, more: object = {}) => ({
+  content: { 'application/json': { schema, ...more } },
+})
 
 /** Describes a JSON object with these members, for a response that has no named schema. */
 export const jsonWith = (properties: Readonly<Record<string, object>>) => {

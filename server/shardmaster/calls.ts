@@ -1,6 +1,6 @@
 // Wire schemas of the requests that one shardmaster forwards to another, and of their replies.
 
-import { CLIENT_ID_LENGTH_MAX, GROUPS_MAX, HISTORY_MAX, SHARDS_MAX } from '../base/limits.ts'
+import { CLIENT_ID_LENGTH_MAX, GROUPS_MAX, HISTORY_MAX } from '../base/limits.ts'
 import {
   type CallSchema,
   flag,
@@ -18,98 +18,23 @@ import {
 import type { RequestId } from '../replica/session.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
 import { NO_BALANCER_YET } from './balancer/settings.ts'
-import {
-  cancelFields,
-  config,
-  gid,
-  pendingHandoffs,
-  seats,
-  servers,
-  shardMoves,
-  words,
-} from './config/schema.ts'
+import { config, gid, pendingHandoffs, servers, words } from './config/schema.ts'
 import { NO_FLEET_YET } from './fleet/limits.ts'
-import {
-  actionResult,
-  fleetAction,
-  fleetView,
-  machineReport,
-  orders,
-  verification,
-} from './fleet/schema.ts'
+import { machineReport, orders, verification } from './fleet/report.ts'
+import { actionResult, fleetAction } from './fleet/step.ts'
+import { fleetView } from './fleet/view.ts'
 import { backupExtent, JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
-import { addresses, memberRules } from './message.ts'
-import type {
-  AnyChange,
-  Forecast,
-  GroupUpgrade,
-  Plan,
-  PlannedMove,
-  ShardmasterReply,
-  ShardmasterRequest,
-  UpgradeView,
-} from './operation.ts'
+import { addresses } from './message.ts'
+import { change, plan, type ShardmasterReply, type ShardmasterRequest } from './operation.ts'
 import { rebuildPlan } from './rebuild/messages.ts'
-import { RECOVERY_VARIANTS } from './recovery/change.ts'
-import { restoreChangeFields } from './recovery/restore.ts'
 import { tokenAction } from './tokens.ts'
+import { upgradeView } from './upgrade-view.ts'
 
 export const client = text(CLIENT_ID_LENGTH_MAX, /^[A-Za-z0-9._-]+$/)
 export const number = integer(1, Number.MAX_SAFE_INTEGER)
 export const label = optional(text(LABEL_LENGTH_MAX, new RegExp(`^${LABEL_PATTERN}$`)))
 export const session = object<RequestId>({ client, number, acked: uint, label })
 export const leader = nullable(uint)
-
-const change = union<AnyChange, 'op'>('op', {
-  ...RECOVERY_VARIANTS,
-  join: variant({ gid, servers, seats: optional(seats) }),
-  leave: variant({ gid }),
-  move: variant({ shard: uint, gid }),
-  moves: variant({ moves: shardMoves, pin: nullable(flag) }),
-  address: variant({ gid, servers, seats: optional(seats) }),
-  cancel: variant(cancelFields),
-  restore: variant(restoreChangeFields),
-})
-
-const plannedMove = object<PlannedMove>({
-  shard: uint,
-  from: gid,
-  to: gid,
-  keys: nullable(uint),
-  bytes: nullable(uint),
-})
-
-const perGroup = list(
-  object<Plan['groups'][number]>({ gid, before: uint, after: uint }),
-  SHARDS_MAX,
-)
-
-const plan = object<Plan>({
-  base: uint,
-  change,
-  shards: list(gid, SHARDS_MAX),
-  moves: list(plannedMove, SHARDS_MAX),
-  groups: perGroup,
-  movesMin: uint,
-  warnings: list(words, HISTORY_MAX),
-  forecast: optional(object<Forecast>({ seconds: uint, pauseMs: uint })),
-  weights: optional(perGroup),
-  explanation: optional(list(words, HISTORY_MAX)),
-  heavy: optional(shardMoves),
-})
-
-const upgrade = object<UpgradeView>({
-  rules: uint,
-  newest: uint,
-  groups: list(
-    object<GroupUpgrade>({ gid, rules: nullable(uint), members: memberRules }),
-    GROUPS_MAX + 1,
-  ),
-  waitsFor: addresses,
-  without: addresses,
-  isHeld: flag,
-  startsInMs: nullable(uint),
-})
 
 /** The requests that need cluster version 4, with their rejections. */
 const SINCE_VERSION_4: Partial<Record<ShardmasterRequest['type'], string>> = {
@@ -173,7 +98,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     rebuildPlan: variant({ plan: rebuildPlan }),
     handoffs: variant({ handoffs: pendingHandoffs }),
     tokens: variant({ revision: uint }),
-    upgrade: variant({ upgrade }),
+    upgrade: variant({ upgrade: upgradeView }),
     orders: variant({ orders }),
     fleet: variant({ view: fleetView }),
     actionResult: variant({ result: actionResult }),

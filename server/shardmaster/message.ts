@@ -3,13 +3,10 @@
 
 import type { Address } from '../base/contract.ts'
 import { GROUP_SERVERS_MAX, GROUPS_MAX } from '../base/limits.ts'
-import type { MemberRules } from '../base/machine.ts'
-import { list, type MessageOf, message, nullable, object, uint } from '../base/schema.ts'
+import { memberVersions } from '../base/machine.ts'
+import { list, type MessageOf, message, object, uint } from '../base/schema.ts'
 
-// `knows` is the newest cluster version that a replica supports, and `marked` is the version that
-// its log requires.
-const member = object<MemberRules>({ replica: uint, knows: nullable(uint), marked: uint })
-export const memberRules = list(member, GROUP_SERVERS_MAX)
+export const memberRules = list(memberVersions, GROUP_SERVERS_MAX)
 export const addresses = list(
   object<Address>({ gid: uint, replica: uint }),
   GROUPS_MAX * GROUP_SERVERS_MAX,

@@ -2,44 +2,63 @@
 // of the latest configuration is a linearizable read.
 
 import type { Address } from '../base/contract.ts'
-import type { MemberRules } from '../base/machine.ts'
+import { countOrZero, orElse, orNull } from '../base/lenient-schema.ts'
+import { HISTORY_MAX, SHARDS_MAX } from '../base/limits.ts'
+import {
+  anyObject,
+  described,
+  flag,
+  list,
+  nullable,
+  object,
+  optional,
+  uint,
+  union,
+  type ValueOf,
+  variant,
+} from '../base/schema.ts'
 import type { RequestId } from '../replica/session.ts'
-import type { CancelChange } from './changes/cancel.ts'
-import type { Config, ShardMove } from './config/config.ts'
+import type { Config } from './config/config.ts'
+import {
+  cancelFields,
+  gid,
+  type PendingHandoff,
+  seats,
+  servers,
+  shardMoves,
+  words,
+} from './config/schema.ts'
 import type { MachineReport, Orders, Verification } from './fleet/report.ts'
 import type { ActionResult, FleetAction } from './fleet/step.ts'
 import type { FleetView } from './fleet/view.ts'
 import type { JobReport } from './last-backup.ts'
-import type { PendingHandoff } from './polls/holdings.ts'
 import type { RebuildPlan } from './rebuild/messages.ts'
-import type { RecoveryChange } from './recovery/change.ts'
-import type { RestoreChange } from './recovery/restore.ts'
+import { RECOVERY_VARIANTS } from './recovery/change.ts'
+import { restoreChangeFields } from './recovery/restore.ts'
 import type { TokenAction } from './tokens.ts'
+import type { UpgradeView } from './upgrade-view.ts'
 
-type Replicas = {
-  readonly gid: number
-  readonly servers: readonly string[]
-  /** Machine ids by replica id (seats.ts). Only the controller names them; the API does not. */
-  readonly seats?: readonly string[]
-}
+/** `seats`: machine ids by replica id (seats.ts). Only the controller names them; the API does not. */
+const replicas = variant({ gid, servers, seats: optional(seats) })
 
-export type Change =
-  | Exclude<RecoveryChange, { readonly op: 'recover' }>
-  | ({ readonly op: 'join' } & Replicas)
-  | { readonly op: 'leave'; readonly gid: number }
-  | { readonly op: 'move'; readonly shard: number; readonly gid: number }
+export const change = union('op', {
+  ...RECOVERY_VARIANTS,
+  join: replicas,
+  leave: variant({ gid }),
+  move: variant({ shard: uint, gid }),
   /**
    * Several moves in one configuration. `pin`: true pins the shards against later joins and leaves,
    * false unpins them, null keeps their pins as they are.
    */
-  | { readonly op: 'moves'; readonly moves: readonly ShardMove[]; readonly pin: boolean | null }
+  moves: variant({ moves: shardMoves, pin: nullable(flag) }),
   /** Sets the addresses of a group's replicas. Gid 0 is the shardmaster group. */
-  | ({ readonly op: 'address' } & Replicas)
+  address: replicas,
   /** Asks the sources to keep shards that they have not handed over yet. */
-  | CancelChange
-
-/** Any change, including the recovery and restore steps that `Change` leaves out. */
-export type AnyChange = Change | RecoveryChange | RestoreChange
+  cancel: variant(cancelFields),
+  restore: variant(restoreChangeFields),
+})
+export type AnyChange = ValueOf<typeof change>
+export type Change = Exclude<AnyChange, { readonly op: 'recover' | 'restore' }>
 
 /** What a balancing plan evens out: requests a second, or stored bytes. */
 export type Weight = 'load' | 'bytes'
@@ -114,78 +133,46 @@ export type ShardmasterRequest =
   /** Activates the newest cluster version now, without waiting for these replicas. */
   | { readonly type: 'finishUpgrade'; readonly without: readonly Address[] }
 
-export type PlannedMove = {
-  readonly shard: number
-  readonly from: number
-  readonly to: number
-  /** The shard's keys, as last reported by its owner; null if unknown. */
-  readonly keys: number | null
-  /** The shard's bytes, as last reported by its owner; null if unknown. */
-  readonly bytes: number | null
-}
+/** `keys` and `bytes` are as last reported by the shard's owner; null if unknown. */
+const plannedMove = object({
+  shard: uint,
+  from: gid,
+  to: gid,
+  keys: orNull(uint),
+  bytes: orNull(uint),
+})
+export type PlannedMove = ValueOf<typeof plannedMove>
 
-/** An estimate of a plan's duration, based on recent moves. */
-export type Forecast = {
-  readonly seconds: number
-  /** The longest time that requests for one shard will wait, ms. */
-  readonly pauseMs: number
-}
+/** An estimate from recent moves. `pauseMs`: the longest that requests for one shard will wait. */
+const forecast = object({ seconds: uint, pauseMs: uint })
+export type Forecast = ValueOf<typeof forecast>
+
+const perGroup = list(object({ gid, before: uint, after: uint }), SHARDS_MAX)
+const sentences = list(words, HISTORY_MAX)
 
 /** The preview of a change. */
-export type Plan = {
-  /** The number of the configuration that the plan starts from. */
-  readonly base: number
-  readonly change: AnyChange
-  /** Shard → its owner after the change. */
-  readonly shards: readonly number[]
-  readonly moves: readonly PlannedMove[]
+export const planFields = {
+  base: described(uint, 'number of the configuration that it would change'),
+  change: { ...change, json: anyObject.json },
+  shards: described(list(gid, SHARDS_MAX), 'shard to owning gid afterwards'),
+  moves: list(plannedMove, SHARDS_MAX),
   /** Shards per group before and after, by gid. */
-  readonly groups: readonly {
-    readonly gid: number
-    readonly before: number
-    readonly after: number
-  }[]
+  groups: orElse(perGroup, []),
   /** The fewest moves that reach an even assignment. Equals `moves.length` for a join or leave. */
-  readonly movesMin: number
-  readonly warnings: readonly string[]
-  /** The estimated duration. Missing if nothing moves, or if sizes are unknown. */
-  readonly forecast?: Forecast
-  /** Balancing plans only: sentences that explain the moves. */
-  readonly explanation?: readonly string[]
-  /** Balancing plans only: shards that alone exceed a group's share, each with its new owner. */
-  readonly heavy?: readonly ShardMove[]
-  /** Balancing plans only: each group's load or bytes. */
-  readonly weights?: readonly {
-    readonly gid: number
-    readonly before: number
-    readonly after: number
-  }[]
+  movesMin: countOrZero,
+  warnings: sentences,
+  forecast: optional(
+    described(forecast, 'estimated duration and longest pause of a shard; omitted if unknown'),
+  ),
+  explanation: optional(described(sentences, 'for a balancing plan: why it makes these moves')),
+  /** Each with its new owner. */
+  heavy: optional(
+    described(shardMoves, "for a balancing plan: shards that alone exceed a group's share"),
+  ),
+  weights: optional(described(perGroup, 'for a balancing plan: requests per second, or bytes')),
 }
-
-/** One group's progress in an upgrade. */
-export type GroupUpgrade = {
-  readonly gid: number
-  /** The group's cluster version; null if it has not reported. */
-  readonly rules: number | null
-  readonly members: readonly MemberRules[]
-}
-
-export type UpgradeView = {
-  /** The cluster version in effect. */
-  readonly rules: number
-  /** The highest cluster version that this release supports. */
-  readonly newest: number
-  /** The shardmasters as group 0, and all joined groups. */
-  readonly groups: readonly GroupUpgrade[]
-  /** Replicas that have not reported, or do not support the newest version. */
-  readonly waitsFor: readonly Address[]
-  /** Replicas that an operator has excluded from the upgrade. */
-  readonly without: readonly Address[]
-  /** The newest version is activated only by an operator. */
-  readonly isHeld: boolean
-  /** ms until the newest version is activated automatically; null if that is not scheduled. */
-  readonly startsInMs: number | null
-}
+export const plan = object(planFields)
+export type Plan = ValueOf<typeof plan>
 
 export type ShardmasterReply =
   | { readonly type: 'orders'; readonly orders: Orders }

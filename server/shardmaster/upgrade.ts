@@ -9,7 +9,8 @@ import type { MachineContext, MemberRules } from '../base/machine.ts'
 import { RULES, type Rules } from '../base/rules.ts'
 import type { ConfigHistory } from './config/history.ts'
 import type { UpgradeMessage } from './message.ts'
-import type { GroupUpgrade, ShardmasterReply, UpgradeView } from './operation.ts'
+import type { ShardmasterReply } from './operation.ts'
+import type { GroupUpgrade, UpgradeView } from './upgrade-view.ts'
 
 type Context = MachineContext<ShardmasterReply>
 type Report = Extract<UpgradeMessage, { type: 'groupRules' }>

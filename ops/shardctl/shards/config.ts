@@ -22,6 +22,7 @@ import {
   statusTable,
 } from '../../views/cluster-view.ts'
 import { leaderOf } from '../../views/model/leader.ts'
+import { type PlanDetail, planOf } from '../../views/plan.ts'
 import { outOfReachIn, REACH_ADVICE, reachText } from '../../views/reach/out-of-reach.ts'
 import { viewsBehind } from '../../views/reach/views-behind.ts'
 import { waitingAdvice, waitingIn, waitingText } from '../../views/reach/waiting-machines.ts'
@@ -308,37 +309,37 @@ function timeOf(found: ConfigView): string {
 }
 
 function planText(found: PlanView): string {
-  const moves = Array.isArray(found.moves) ? found.moves.filter(isRecord) : []
-  const groups = Array.isArray(found.groups) ? found.groups.filter(isRecord) : []
+  const plan = planOf(found)
+  const { moves, groups } = plan
   const rows = groups.map(({ gid, before, after }) => [gid, before, after].map(String))
   const table = columns([['GROUP', 'BEFORE', 'AFTER'], ...rows])
   const lines = moves.map(({ shard, from, to, keys, bytes }) => {
-    const size = keys === null || keys === undefined ? '' : `, ${keys} keys, ${bytes} bytes`
+    const size = keys === null ? '' : `, ${keys} keys, ${bytes} bytes`
     return `shard ${shard}: ${from} → ${to}${size}`
   })
   const warnings = found.warnings.map(warning => `warning: ${warning}`)
   const head = `plan on configuration ${found.base}: ${moves.length} shards move`
-  const details = [...weightLines(found), ...lines, ...forecastLines(found)]
-  return [head, table, ...details, ...explanationLines(found), ...warnings].join('\n')
+  const details = [...weightLines(plan), ...lines, ...forecastLines(plan)]
+  return [head, table, ...details, ...explanationLines(found, plan), ...warnings].join('\n')
 }
 
-function explanationLines(found: PlanView): readonly string[] {
-  const { explanation, change: planned } = found
-  const lines = Array.isArray(explanation) ? explanation.map(text => `why: ${text}`) : []
+function explanationLines(found: PlanView, { explanation }: PlanDetail): readonly string[] {
+  const { change: planned } = found
+  const lines = explanation.map(text => `why: ${text}`)
   const pinned = isRecord(planned) && planned.pin === true ? movesOfChange(found) : []
   return pinned.length === 0
     ? lines
     : [...lines, `pins: ${ranges(pinned.map(({ shard }) => shard))}`]
 }
 
-function weightLines({ weights }: PlanView): readonly string[] {
-  if (!Array.isArray(weights)) return []
-  const rows = weights.filter(isRecord).map(({ gid, before, after }) => [gid, before, after])
+function weightLines({ weights }: PlanDetail): readonly string[] {
+  if (weights === null) return []
+  const rows = weights.map(({ gid, before, after }) => [gid, before, after])
   return ['', columns([['GROUP', 'BEARS', 'WILL BEAR'], ...rows.map(row => row.map(String))]), '']
 }
 
-function forecastLines({ forecast }: PlanView): readonly string[] {
-  if (!isRecord(forecast)) return []
+function forecastLines({ forecast }: PlanDetail): readonly string[] {
+  if (forecast === null) return []
   const { seconds, pauseMs } = forecast
   return [`takes about ${seconds} s; requests for one shard wait for up to ${pauseMs} ms`]
 }

@@ -2,8 +2,11 @@
 
 import { callJson } from '../../../server/client/connection/call-node.ts'
 import { decodeOrNull } from '../../../server/client/shardmaster/config-decode.ts'
-import { fleetView } from '../../../server/shardmaster/fleet/schema.ts'
-import { type FleetView, GROUP_IDS_HEADER } from '../../../server/shardmaster/fleet/view.ts'
+import {
+  type FleetView,
+  fleetView,
+  GROUP_IDS_HEADER,
+} from '../../../server/shardmaster/fleet/view.ts'
 import type { NamedMachine } from '../names.ts'
 
 const REGISTRY_MS = 3_000

@@ -2,7 +2,7 @@
 // joined with wrong addresses. A new client has not seen these sources in any configuration, so it
 // queries the shardmasters.
 
-import type { PendingHandoff } from '../../shardmaster/polls/holdings.ts'
+import type { PendingHandoff } from '../../shardmaster/config/schema.ts'
 import { ShardglassError } from '../problem.ts'
 import type { ShardmasterClient } from '../shardmaster/client.ts'
 import { UNTRACED } from '../trace/context.ts'

@@ -3,12 +3,11 @@
 
 import { isRecord, jsonOf } from '../../base/json.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import type { PendingHandoff } from '../../shardmaster/config/schema.ts'
 import { FLEET_HISTORY_DEFAULT } from '../../shardmaster/fleet/limits.ts'
-import { actionResult, fleetView } from '../../shardmaster/fleet/schema.ts'
-import type { ActionResult, FleetAction } from '../../shardmaster/fleet/step.ts'
-import { type FleetView, GROUP_IDS_HEADER } from '../../shardmaster/fleet/view.ts'
+import { type ActionResult, actionResult, type FleetAction } from '../../shardmaster/fleet/step.ts'
+import { type FleetView, fleetView, GROUP_IDS_HEADER } from '../../shardmaster/fleet/view.ts'
 import type { Change } from '../../shardmaster/operation.ts'
-import type { PendingHandoff } from '../../shardmaster/polls/holdings.ts'
 import {
   ArgumentError,
   CALL_OPTIONS,

@@ -8,13 +8,13 @@ import type { Config, ShardMove } from '../../shardmaster/config/config.ts'
 import {
   addresses,
   fromJson,
+  type PendingHandoff,
   type Placement,
   pendingHandoffs,
   placement,
   shardMoves,
 } from '../../shardmaster/config/schema.ts'
 import type { Plan } from '../../shardmaster/operation.ts'
-import type { PendingHandoff } from '../../shardmaster/polls/holdings.ts'
 
 /** A numbered assignment of shards to groups. `cause` is the change that led to it, for display. */
 export type ConfigView = Placement & {

@@ -10,8 +10,11 @@ import {
   MACHINE_NAME_CHARS_MAX,
 } from '../../shardmaster/fleet/limits.ts'
 import { urlAt } from '../../shardmaster/fleet/ports.ts'
-import type { MachineReport, Verification } from '../../shardmaster/fleet/report.ts'
-import { machineReport } from '../../shardmaster/fleet/schema.ts'
+import {
+  type MachineReport,
+  machineReport,
+  type Verification,
+} from '../../shardmaster/fleet/report.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX, MACHINE_REPORT_BYTES_MAX } from '../gate/bounds.ts'

@@ -2,7 +2,11 @@
 // validators.
 
 import * as z from 'zod'
+import { anyObject, described, object as objectSchema } from '../../base/schema.ts'
 import { nodeStatus } from '../../base/status.ts'
+import { configFields, pendingHandoffs } from '../../shardmaster/config/schema.ts'
+import { plan } from '../../shardmaster/operation.ts'
+import { upgradeState } from '../../shardmaster/upgrade-view.ts'
 import { ATOMIC_SCHEMA } from './atomic-body.ts'
 import { BATCH_SCHEMA } from './kv-batch.ts'
 import { CHANGE_SCHEMAS } from './shardmaster-routes.ts'
@@ -192,150 +196,10 @@ export const SHARDKV_SCHEMAS = {
   SteppedDown: object({ ballot: text }),
 } as const
 
-const CONFIG = {
-  type: 'object',
-  required: ['num', 'shards', 'groups', 'partitioner', 'cause', 'at'],
-  properties: {
-    num: natural,
-    shards: { ...naturals, description: 'shard to owning gid, 0 for none' },
-    groups: { type: 'object', additionalProperties: texts, description: 'gid to base URLs' },
-    partitioner: { type: 'string', enum: ['hash', 'first-byte'] },
-    epoch: {
-      ...natural,
-      description: 'all new versions are higher; rises with each recovery and restore',
-    },
-    identity: {
-      ...object({ id: text, bornAt: natural }),
-      description: 'tells this cluster from others of the same name; from cluster version 4',
-    },
-    abandoned: {
-      type: 'object',
-      additionalProperties: natural,
-      description: 'gid to the configuration that abandoned it',
-    },
-    pinned: { ...naturals, description: 'pinned shards, which joins and leaves do not move' },
-    addresses: {
-      type: 'object',
-      additionalProperties: texts,
-      description:
-        "gid to base URLs, for groups whose membership or addresses changed ('': removed); 0: the shardmasters",
-    },
-    seats: {
-      type: 'object',
-      additionalProperties: texts,
-      description: "gid to machine ids by replica id, for groups under agents ('': none)",
-    },
-    restore: {
-      ...object({
-        backup: text,
-        since: natural,
-        phase: { type: 'string', enum: ['loading', 'finished', 'abandoned'] },
-      }),
-      description: 'the latest restore of the cluster; clients are refused while it is loading',
-    },
-    cause: {
-      type: 'object',
-      description: 'empty for a token that is limited to a prefix',
-      properties: {
-        op: {
-          type: 'string',
-          enum: [
-            'init',
-            'join',
-            'leave',
-            'move',
-            'moves',
-            'address',
-            'cancel',
-            'cancelled',
-            'rebuild',
-            'recover',
-            'reopen',
-            'abandon',
-            'restore',
-          ],
-        },
-      },
-      additionalProperties: true,
-    },
-    at: { ...natural, description: 'ms since 1970' },
-  },
-} as const
-
-const PLAN_MEMBERS = {
-  base: { ...natural, description: 'number of the configuration that it would change' },
-  change: { type: 'object', additionalProperties: true },
-  shards: { ...naturals, description: 'shard to owning gid afterwards' },
-  moves: {
-    type: 'array',
-    items: object({
-      shard: natural,
-      from: natural,
-      to: natural,
-      keys: naturalOrNull,
-      bytes: naturalOrNull,
-    }),
-  },
-  groups: { type: 'array', items: object({ gid: natural, before: natural, after: natural }) },
-  movesMin: natural,
-  warnings: texts,
-  forecast: {
-    ...object({ seconds: natural, pauseMs: natural }),
-    description: 'estimated duration and longest pause of a shard; omitted if unknown',
-  },
-  explanation: {
-    type: 'array',
-    items: { type: 'string' },
-    description: 'for a balancing plan: why it makes these moves',
-  },
-  heavy: {
-    type: 'array',
-    items: object({ shard: natural, gid: natural }),
-    description: "for a balancing plan: shards that alone exceed a group's share",
-  },
-  weights: {
-    type: 'array',
-    items: object({ gid: natural, before: natural, after: natural }),
-    description: 'for a balancing plan: requests per second, or bytes',
-  },
-}
-const PLAN = object(PLAN_MEMBERS, ['forecast', 'weights', 'explanation', 'heavy'])
-
-const UPGRADE = object({
-  rules: { ...natural, description: 'current cluster version' },
-  newest: { ...natural, description: 'latest cluster version that this release supports' },
-  groups: {
-    type: 'array',
-    description: 'group 0 is the shardmasters',
-    items: object({
-      gid: natural,
-      rules: { ...naturalOrNull, description: 'null: the group has not reported it' },
-      members: {
-        type: 'array',
-        items: object({
-          replica: natural,
-          knows: {
-            ...naturalOrNull,
-            description: 'null: it is unreachable, or runs the first release',
-          },
-          marked: {
-            ...natural,
-            description: 'cluster version that a release must support to open its data',
-          },
-        }),
-      },
-    }),
-  },
-  waitsFor: {
-    ...texts,
-    description: 'replicas (GROUP/REPLICA) not known to support the latest cluster version',
-  },
-  without: { ...texts, description: 'replicas declared lost' },
-  isHeld: { type: 'boolean', description: 'the upgrade starts only on request' },
-  startsInMs: {
-    ...naturalOrNull,
-    description: 'time until the automatic upgrade; null: not scheduled',
-  },
+/** The members of a cause depend on its `op`, and may change between releases. */
+const cause = described(anyObject, {
+  description: 'empty for a token that is limited to a prefix',
+  properties: { op: Object(configFields.cause.json.properties).op },
 })
 
 export const SHARDMASTER_SCHEMAS = {
@@ -366,15 +230,10 @@ export const SHARDMASTER_SCHEMAS = {
   get Cancel() {
     return requestSchema(CHANGE_SCHEMAS.cancel)
   },
-  Handoffs: object({
-    handoffs: {
-      type: 'array',
-      items: object({ from: natural, to: natural, shards: naturals, servers: texts }),
-    },
-  }),
-  Config: CONFIG,
-  Plan: PLAN,
-  Upgrade: UPGRADE,
+  Handoffs: objectSchema({ handoffs: pendingHandoffs }).json,
+  Config: objectSchema({ ...configFields, cause }).json,
+  Plan: plan.json,
+  Upgrade: upgradeState.json,
   get FinishUpgrade() {
     return requestSchema(FINISH_SCHEMA)
   },

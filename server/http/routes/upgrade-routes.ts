@@ -3,7 +3,8 @@
 
 import * as z from 'zod'
 import type { Address } from '../../base/contract.ts'
-import type { ShardmasterRequest, UpgradeView } from '../../shardmaster/operation.ts'
+import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
+import type { UpgradeState, UpgradeView } from '../../shardmaster/upgrade-view.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readBody, readJson } from '../gate/json.ts'
@@ -76,7 +77,7 @@ function addressOf(name: string): Address {
   return { gid: gid ?? 0, replica: replica ?? 0 }
 }
 
-export function upgradeJson(view: UpgradeView): object {
+export function upgradeJson(view: UpgradeView): UpgradeState {
   return { ...view, waitsFor: view.waitsFor.map(nameOf), without: view.without.map(nameOf) }
 }
 

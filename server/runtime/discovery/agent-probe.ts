@@ -4,8 +4,7 @@
 import { callJson } from '../../client/connection/call-node.ts'
 import { decodeOrNull } from '../../client/shardmaster/config-decode.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
-import type { Verification } from '../../shardmaster/fleet/report.ts'
-import { agentIdentity } from '../../shardmaster/fleet/schema.ts'
+import { agentIdentity, type Verification } from '../../shardmaster/fleet/report.ts'
 import type { Caller } from './fetch-members.ts'
 
 /** Shorter than an agent waits for the response to its report, so that it learns the cause. */

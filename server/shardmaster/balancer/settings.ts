@@ -1,15 +1,27 @@
 // The balancer's replicated settings, which are part of the fleet's, and its status for operators.
 
+import {
+  described,
+  flag,
+  measured,
+  type ObjectOf,
+  object,
+  oneOf,
+  uint,
+  type ValueOf,
+} from '../../base/schema.ts'
+import { words } from '../config/schema.ts'
+
 export const NO_BALANCER_YET = 'the balancer needs cluster version 5: see shardctl upgrade'
 
 export const HOLD_MS_DEFAULT = 3_600_000
 export const HOLD_MS_MAX = 7 * 86_400_000
 
-export type BalancerSettings = {
-  readonly isOn: boolean
-  /** How long a shard stays where a person has moved it. */
-  readonly holdMs: number
+const settingsFields = {
+  isOn: flag,
+  holdMs: described(uint, 'how long a shard stays after a move by hand'),
 }
+export type BalancerSettings = ObjectOf<typeof settingsFields>
 
 export const BALANCER_OFF: BalancerSettings = { isOn: false, holdMs: HOLD_MS_DEFAULT }
 
@@ -19,19 +31,29 @@ export type OrderedDefrag = { readonly gid: number; readonly replica: number; re
 /** `blocked` needs an operator. */
 export const BALANCER_STATES = ['off', 'resting', 'waiting', 'running', 'blocked'] as const
 
-export type BalancerStatus = {
-  readonly state: (typeof BALANCER_STATES)[number]
-  /** What the balancer does, why it does nothing, or what it would do if it were on. */
-  readonly reason: string
+const statusFields = {
+  state: oneOf(...BALANCER_STATES),
+  /** While it is off, what it would do if it were on. */
+  reason: described(words, 'what it does, or why it does nothing'),
 }
+export type BalancerStatus = ObjectOf<typeof statusFields>
+
+/** A fraction of the even share. */
+const skew = described(
+  measured,
+  "a group's distance from an even share; 0 unless a move would help",
+)
 
 /** What the balancer could cure, whether it is on or off. */
-export type Curable = {
-  /** How far a group is from an even share, as a fraction of it; 0 unless a move would help. */
-  readonly bytesSkew: number
-  readonly loadSkew: number
-  /** The free pages of all stores that are worth a defragmentation. */
-  readonly reclaimableBytes: number
+const curableFields = {
+  bytesSkew: skew,
+  loadSkew: skew,
+  reclaimableBytes: described(measured, {
+    type: 'integer',
+    description: 'in the stores that are worth a defragmentation',
+  }),
 }
+export type Curable = ObjectOf<typeof curableFields>
 
-export type BalancerView = BalancerSettings & BalancerStatus & Curable
+export const balancerView = object({ ...settingsFields, ...statusFields, ...curableFields })
+export type BalancerView = ValueOf<typeof balancerView>

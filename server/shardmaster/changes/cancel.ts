@@ -3,32 +3,12 @@
 // request to the sources, and `cancelled` records the moves that a source has cancelled in its log
 // (shardkv/handoff/cancellations.ts).
 
+import type { ObjectOf, ValueOf } from '../../base/schema.ts'
 import type { Config } from '../config/config.ts'
+import type { cancelFields, cancelledHandoffs } from '../config/schema.ts'
 
-export type CancelChange = {
-  readonly op: 'cancel'
-  /** Selects the moves to this group; 0 selects moves to any group. */
-  readonly gid: number
-  /** Selects the moves of these shards; an empty list selects all shards. */
-  readonly shards: readonly number[]
-  /**
-   * Also cancels the moves of shards that are already frozen. The destination may have installed
-   * those shards, so that group must never run again.
-   */
-  readonly force: boolean
-}
-
-/** The move of a shard to group `to` that began in configuration `config`. */
-export type CancelledHandoff = {
-  readonly shard: number
-  readonly config: number
-  readonly to: number
-  /**
-   * True if an operator requested the cancellation; false if a later configuration made the move
-   * pointless.
-   */
-  readonly isRequested: boolean
-}
+export type CancelChange = { readonly op: 'cancel' } & ObjectOf<typeof cancelFields>
+export type CancelledHandoff = ValueOf<typeof cancelledHandoffs>[number]
 
 /**
  * The moves that the source group `gid` has cancelled, so it still holds their shards. Later moves

@@ -3,9 +3,9 @@
 
 import { footprintOf, type Room } from '../balancer/disks.ts'
 import type { Config } from '../config/config.ts'
+import type { PendingHandoff } from '../config/schema.ts'
 import { describeReplicaChange } from '../members/survival.ts'
 import type { AnyChange, Plan, PlannedMove } from '../operation.ts'
-import type { PendingHandoff } from '../polls/holdings.ts'
 import { type CancelChange, selectionOf } from './cancel.ts'
 import {
   applyChange,

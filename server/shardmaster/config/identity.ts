@@ -3,20 +3,14 @@
 // all later ones keep it. So groups store it too, and a rebuild of the shardmasters recovers it.
 
 import { fnv1aBytes } from '../../base/bytes.ts'
-import { object, text, uint } from '../../base/schema.ts'
+import { object, text, uint, type ValueOf } from '../../base/schema.ts'
 
-export type ClusterIdentity = {
-  readonly id: string
-  /**
-   * When the first group joined, ms since 1970. 0 if the cluster got its identity in an upgrade.
-   */
-  readonly bornAt: number
-}
-
-export const identitySchema = object<ClusterIdentity>({
+export const identitySchema = object({
   id: text(16, /^[\da-f]{16}$/),
+  /** When the first group joined, ms since 1970. 0 if the cluster got its identity in an upgrade. */
   bornAt: uint,
 })
+export type ClusterIdentity = ValueOf<typeof identitySchema>
 
 /**
  * Creates an identity from the time and the id of the shardmasters' log (`formation`). The core has

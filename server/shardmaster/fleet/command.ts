@@ -1,22 +1,49 @@
 // The log commands that change the registry. The leader has checked each against its soft state;
 // applying one checks it again against the replicated state alone.
 
-import { flag, list, nullable, object, optional, uint, union, variant } from '../../base/schema.ts'
-import { type ClusterIdentity, identitySchema } from '../config/identity.ts'
-import { words } from '../config/schema.ts'
-import type { MachineAddress } from './registry.ts'
-import type { MachineReport } from './report.ts'
+import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
 import {
+  flag,
+  list,
+  nullable,
+  object,
+  optional,
+  text,
+  uint,
+  union,
+  variant,
+} from '../../base/schema.ts'
+import { type ClusterIdentity, identitySchema } from '../config/identity.ts'
+import { gid, servers, shardMoves, words } from '../config/schema.ts'
+import { LISTED_MAX } from './limits.ts'
+import { type MachineAddress, machineId, machineRecord, replicaId, service } from './registry.ts'
+import { applicationFields, firstStart, type MachineReport, retiredIds } from './report.ts'
+import {
+  type ActionResult,
   actionResult,
-  applicationFields,
-  firstStart,
+  type FleetAction,
   fleetAction,
-  machineId,
-  machineRecord,
-  reasonedSteps,
-  retiredIds,
-} from './schema.ts'
-import type { ActionResult, FleetAction, ReasonedStep } from './step.ts'
+  purpose,
+  type ReasonedStep,
+  type Step,
+} from './step.ts'
+
+const seats = list(text(16), GROUP_SERVERS_MAX)
+const entry = variant({ machine: machineId, gid, since: uint })
+const step = union<Step, 'op'>('op', {
+  place: variant({ gid, servers, seats }),
+  found: variant({ gid, seats }),
+  join: variant({ gid, servers, seats }),
+  stop: entry,
+  delete: entry,
+  forget: entry,
+  serve: variant({ service, machine: machineId, keeps: optional(list(machineId, LISTED_MAX)) }),
+  retire: variant({ machine: machineId }),
+  move: variant({ moves: shardMoves }),
+  defrag: variant({ gid, replica: replicaId }),
+  note: variant({}),
+} as never)
+const reasonedSteps = list(object<ReasonedStep>({ step, purpose, reason: words }), LISTED_MAX)
 
 /** The part of a report that a record is made from. */
 export type Application = MachineAddress & Pick<MachineReport, 'id' | 'isFilled' | 'firstStart'>

@@ -31,3 +31,5 @@ export const APPLICANT_SILENT_MS = 30_000
 /** The history entries in a view of the fleet: by default, and at most. */
 export const FLEET_HISTORY_DEFAULT = 20
 export const FLEET_HISTORY_MAX = 1_000
+/** Bounds the lists of a view, which hold a few entries for each machine or group. */
+export const LISTED_MAX = 100_000

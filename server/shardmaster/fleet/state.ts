@@ -27,14 +27,16 @@ import { barOn, withBars } from './bars.ts'
 import { urlAt } from './ports.ts'
 import {
   type Bar,
+  bars,
   type MachineAddress,
   type MachineRecord,
+  machineId,
+  machineRecord,
   REPAIR_AFTER_MS,
   type Registry,
   type Service,
 } from './registry.ts'
-import { bars, historyEntry, machineId, machineRecord } from './schema.ts'
-import type { HistoryEntry } from './step.ts'
+import { type HistoryEntry, historyEntry } from './step.ts'
 
 export type Settings = Omit<Registry, 'machines'> & {
   /** Retired ids, oldest first. An id that was learned from an agent may have no record. */

@@ -1,7 +1,24 @@
 // The steps by which the controller and operators change the fleet. Each is a command in the
 // shardmasters' log, and leaves a history entry. Machines are named by id.
 
+import {
+  described,
+  flag,
+  list,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  type Schema,
+  text,
+  uint,
+  union,
+  type ValueOf,
+  variant,
+} from '../../base/schema.ts'
 import type { ShardMove } from '../config/config.ts'
+import { gid, words } from '../config/schema.ts'
+import { LISTED_MAX } from './limits.ts'
 import type { Service } from './registry.ts'
 
 /** The actor of the controller's steps and configurations. */
@@ -70,46 +87,52 @@ export type ReasonedStep = {
   readonly reason: string
 }
 
+export const purpose = oneOf(...PURPOSES)
+
 /** What an operator asks for. Machines are named by name. Every action may be repeated. */
-export type FleetAction =
-  | { readonly op: 'pause' }
-  | { readonly op: 'resume' }
-  | { readonly op: 'repairAfter'; readonly ms: number }
+export const fleetAction = union('op', {
+  pause: variant({}),
+  resume: variant({}),
+  repairAfter: variant({ ms: uint }),
   /** `holdMs`: how long a shard stays after a move by hand. Null or absent keeps the setting. */
-  | { readonly op: 'balancer'; readonly isOn: boolean; readonly holdMs?: number | null }
+  balancer: variant({ isOn: flag, holdMs: optional(nullable(uint)) }),
   /** Holds off repair for a reboot; 0 ends that. */
-  | { readonly op: 'drain'; readonly name: string; readonly forMs: number }
-  | { readonly op: 'decommission'; readonly name: string }
+  drain: variant({ name: words, forMs: uint }),
+  decommission: variant({ name: words }),
   /** Undoes `decommission`, and the order of a machine that replaces this one. */
-  | { readonly op: 'recommission'; readonly name: string }
+  recommission: variant({ name: words }),
   /** Lets a retired machine in again, so that `recover` can use its directories. */
-  | { readonly op: 'readmit'; readonly name: string }
+  readmit: variant({ name: words }),
   /** Lets a machine with a new id join under the name of a retired one (bars.ts). */
-  | { readonly op: 'admit'; readonly name: string }
+  admit: variant({ name: words }),
   /** A preview chooses `gid` if it is null. The change itself needs it, to be safe to repeat. */
-  | { readonly op: 'addGroup'; readonly gid: number | null; readonly size: number | null }
+  addGroup: variant({ gid: nullable(uint), size: nullable(uint) }),
   /** Starts a group that has lost all its disks on empty directories. Refused once it has a log. */
-  | { readonly op: 'refoundGroup'; readonly gid: number }
+  refoundGroup: variant({ gid: uint }),
+})
+export type FleetAction = ValueOf<typeof fleetAction>
 
-export type ActionResult = {
+export const actionResult = object({
   /** What happens, or would happen, one sentence each. */
-  readonly effects: readonly string[]
-  readonly warnings: readonly string[]
+  effects: list(words, LISTED_MAX),
+  warnings: list(words, LISTED_MAX),
   /** The id of the group that `addGroup` or `refoundGroup` starts. */
-  readonly gid: number | null
-}
+  gid: nullable(gid),
+})
+export type ActionResult = ValueOf<typeof actionResult>
 
-export type HistoryEntry = {
+export const historyEntry = object({
   /** The registry's revision after the entry. */
-  readonly revision: number
+  revision: uint,
   /** The slot of the shardmasters' log, which leads to its trace. */
-  readonly slot: number
-  /** Wall time, in ms since 1970. */
-  readonly at: number
-  readonly op: Step['op'] | FleetAction['op'] | 'merge'
+  slot: uint,
+  at: described(uint, 'ms since 1970'),
+  // Any word: a client must be able to show the steps of a later release.
+  op: text(40) as Schema<Step['op'] | FleetAction['op'] | 'merge'>,
   /** Null for an operator's action, and for a machine's admission. */
-  readonly purpose: Purpose | null
+  purpose: nullable(purpose),
   /** `controller`, a machine's name, or a token's name. */
-  readonly actor: string
-  readonly reason: string
-}
+  actor: words,
+  reason: words,
+})
+export type HistoryEntry = ValueOf<typeof historyEntry>

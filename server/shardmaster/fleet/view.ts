@@ -1,80 +1,86 @@
 // The fleet as `GET /v1/machines` shows it, for shardctl, the dashboard and the metrics.
 
-import type { BalancerView } from '../balancer/settings.ts'
+import {
+  described,
+  list,
+  measured,
+  nullable,
+  object,
+  oneOf,
+  opaque,
+  optional,
+  uint,
+  type ValueOf,
+} from '../../base/schema.ts'
+import { balancerView } from '../balancer/settings.ts'
+import { gid, words } from '../config/schema.ts'
+import { APPLICANTS_MAX, FLEET_HISTORY_MAX, LISTED_MAX } from './limits.ts'
 import { GROUP_PORTS } from './ports.ts'
-import type { Bar, MachineRecord } from './registry.ts'
-import type { MachineReport } from './report.ts'
-import type { HistoryEntry, Purpose } from './step.ts'
+import { bars, machineId, machineName, recordFields } from './registry.ts'
+import { conditionFields } from './report.ts'
+import { historyEntry, purpose } from './step.ts'
 
 /** A machine that has not reported for this long counts as silent. */
 export const MACHINE_SILENT_MS = 5_000
 
-export type MachineView = MachineRecord & {
-  /** ms since its last report, or since the leader's election if there was none. */
-  readonly silentMs: number
-  /** Null if it has not reported to this leader. */
-  readonly last:
-    | (Pick<
-        MachineReport,
-        | 'replicas'
-        | 'services'
-        | 'freeBytes'
-        | 'totalBytes'
-        | 'keptDirectories'
-        | 'isApiPortClosed'
-        | 'unreadyMs'
-        | 'isOverridden'
-        | 'hasStaleCredentials'
-        | 'relayed'
-        | 'certificateEnd'
-        | 'version'
-      > & {
-        /** How far its clock is ahead of the leader's. */
-        readonly clockOffsetMs: number
-      })
-    | null
+const lastReport = {
+  ...conditionFields,
+  /** How far its clock is ahead of the leader's. */
+  clockOffsetMs: measured,
 }
+
+const machineView = object({
+  ...recordFields,
+  silentMs: described(measured, {
+    type: 'integer',
+    description: "since its last report, or since the leader's election",
+  }),
+  /** Null if it has not reported to this leader. */
+  last: described(
+    nullable(opaque(object(lastReport))),
+    `from its last report: ${Object.keys(lastReport).join(', ')}`,
+  ),
+})
+export type MachineView = ValueOf<typeof machineView>
 
 /** An agent that reports and is not admitted: a new disk, a stray copy, or a retired machine. */
-export type Applicant = {
-  readonly name: string
-  readonly id: string
-  readonly state: 'waiting' | 'refused'
-  readonly reason: string
-}
+const applicant = object({
+  name: machineName,
+  id: machineId,
+  state: oneOf('waiting', 'refused'),
+  reason: words,
+})
+export type Applicant = ValueOf<typeof applicant>
 
 /** Work that the controller has begun, waits for, or cannot do. `reason` is one sentence. */
-export type Work = {
-  readonly purpose: Purpose
+const work = object({
+  purpose,
   /** `blocked` needs an operator. */
-  readonly state: 'running' | 'waiting' | 'blocked'
-  readonly gid: number | null
-  readonly reason: string
-}
+  state: oneOf('running', 'waiting', 'blocked'),
+  gid: nullable(gid),
+  reason: words,
+})
+export type Work = ValueOf<typeof work>
 
-export type ControllerStatus = {
-  /** Why it moves nothing at all; null while it runs. */
-  readonly standstill: string | null
-  /** Empty when it is at rest. */
-  readonly work: readonly Work[]
-}
-
-export type FleetView = ControllerStatus & {
-  readonly revision: number
-  readonly repairAfterMs: number
-  readonly pausedBy: string | null
+export const fleetView = object({
+  revision: uint,
+  repairAfterMs: uint,
+  pausedBy: nullable(words),
   /** The highest group id that was ever assigned. */
-  readonly lastGid: number
+  lastGid: uint,
+  standstill: described(nullable(words), 'why the controller moves nothing'),
+  work: described(list(work, LISTED_MAX), 'empty while the controller is at rest'),
   /** Ordered by name. Empty in a cluster without agents. */
-  readonly machines: readonly MachineView[]
-  readonly applicants: readonly Applicant[]
-  /** Newest first. */
-  readonly history: readonly HistoryEntry[]
+  machines: list(machineView, LISTED_MAX),
+  applicants: described(list(applicant, APPLICANTS_MAX), 'agents that report, and get no orders'),
+  history: described(list(historyEntry, FLEET_HISTORY_MAX), 'newest first'),
   /** The machines that join again only after `admit`. Absent if there are none. */
-  readonly barred?: readonly Bar[]
-  /** Absent below cluster version 5, and in the view of a shardmaster that does not lead. */
-  readonly balancer?: BalancerView
-}
+  barred: optional(bars),
+  /** Also absent in the view of a shardmaster that does not lead. */
+  balancer: optional(described(balancerView, 'from cluster version 5 on')),
+})
+export type FleetView = ValueOf<typeof fleetView>
+export type ControllerStatus = Pick<FleetView, 'standstill' | 'work'>
 
 /** A header rather than a query parameter, which shardmasters of release 0.4.0 would reject. */
 export const GROUP_IDS_HEADER = 'shardglass-group-ids'

@@ -4,15 +4,8 @@
 
 import { GROUP_SILENT_MS } from '../../base/limits.ts'
 import { type Config, placesOf } from '../config/config.ts'
+import type { PendingHandoff } from '../config/schema.ts'
 import type { AnyChange } from '../operation.ts'
-
-/** Shards that group `from`, at `servers`, still holds although they are assigned to group `to`. */
-export type PendingHandoff = {
-  readonly from: number
-  readonly to: number
-  readonly shards: readonly number[]
-  readonly servers: readonly string[]
-}
 
 type Report = { readonly at: number; readonly held: readonly { readonly shard: number }[] }
 

@@ -4,6 +4,7 @@
 
 import { GROUPS_MAX, SHARDS_MAX } from '../../base/limits.ts'
 import {
+  described,
   flag,
   list,
   type MessageOf,
@@ -13,6 +14,7 @@ import {
   oneOf,
   text,
   uint,
+  type ValueOf,
 } from '../../base/schema.ts'
 import type { Config } from '../config/config.ts'
 import { addresses, config, gid, words } from '../config/schema.ts'
@@ -54,39 +56,6 @@ export type GroupReport = {
   readonly servers: Config['groups']
 }
 
-/** The preview of a rebuild. */
-export type RebuildPlan = {
-  /**
-   * Why a rebuild is needed. `recovered`: the shardmasters were forcibly recovered from one
-   * replica. `behind`: a group knows a configuration that they lack. Null: no need is known so far.
-   */
-  readonly need: 'recovered' | 'behind' | null
-  /** The groups have had enough time to report. */
-  readonly isComplete: boolean
-  /** The number of this shardmaster's newest configuration. */
-  readonly own: number
-  /** The number of the newest configuration that this shardmaster or any group knows. */
-  readonly newest: number
-  /** The number with which the history continues. */
-  readonly next: number
-  readonly groups: readonly PlannedGroup[]
-  /** Groups whose leader did not report any data. */
-  readonly absent: readonly number[]
-  /** Shards that no group with a leader holds. */
-  readonly unlocated: readonly number[]
-  /** Shards whose unfinished move starts again. */
-  readonly moving: readonly number[]
-  readonly warnings: readonly string[]
-}
-
-export type PlannedGroup = {
-  readonly gid: number
-  readonly state: 'reported' | 'leaderless' | 'empty' | 'silent'
-  readonly config: number | null
-  /** How many shards the group holds, or is assumed to hold. */
-  readonly shards: number
-}
-
 const formation = text(200)
 const reservation = nullable(object<Reservation>({ num: uint, by: formation }))
 
@@ -99,25 +68,33 @@ const reportedShard = object<ReportedShard>({
   keys: uint,
 })
 
-const plannedGroup = object<PlannedGroup>({
+const plannedGroup = object({
   gid,
   state: oneOf('reported', 'leaderless', 'empty', 'silent'),
   config: nullable(uint),
-  shards: uint,
+  shards: described(uint, 'how many it holds, or is assumed to hold'),
 })
+export type PlannedGroup = ValueOf<typeof plannedGroup>
 
-export const rebuildPlan = object<RebuildPlan>({
-  need: nullable(oneOf('recovered', 'behind')),
-  isComplete: flag,
-  own: uint,
-  newest: uint,
-  next: uint,
-  groups: list(plannedGroup, 2 * GROUPS_MAX),
-  absent: list(gid, 2 * GROUPS_MAX),
-  unlocated: list(uint, SHARDS_MAX),
-  moving: list(uint, SHARDS_MAX),
+/** The preview of a rebuild. */
+export const rebuildPlan = object({
+  /** Why a rebuild is needed; null if no need is known so far. */
+  need: described(
+    nullable(oneOf('recovered', 'behind')),
+    'recovered: by force; behind: a group knows a configuration that is missing here',
+  ),
+  isComplete: described(flag, 'false: groups are still reporting, ask again'),
+  own: described(uint, 'the newest configuration of this shardmaster'),
+  newest: described(uint, 'the newest configuration that anybody knows; later ones are lost'),
+  next: described(uint, 'the number with which the history will continue'),
+  // Generated clients have these members as optional ones.
+  groups: list(described(plannedGroup, { required: [] }), 2 * GROUPS_MAX),
+  absent: described(list(gid, 2 * GROUPS_MAX), 'groups that did not report'),
+  unlocated: described(list(uint, SHARDS_MAX), 'shards that no reporting group holds'),
+  moving: described(list(uint, SHARDS_MAX), 'shards whose unfinished move starts again'),
   warnings: list(words, 2 * GROUPS_MAX),
 })
+export type RebuildPlan = ValueOf<typeof rebuildPlan>
 
 export const REBUILD_MESSAGES = {
   /**

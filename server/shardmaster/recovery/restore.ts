@@ -3,7 +3,7 @@
 // visible, or has the groups discard it. No shard moves in between.
 
 import { MESSAGE_TEXT_MAX } from '../../base/limits.ts'
-import { integer, object, oneOf, optional, text, uint } from '../../base/schema.ts'
+import { integer, object, oneOf, optional, text, uint, type ValueOf } from '../../base/schema.ts'
 import { nextEpoch } from '../config/epoch.ts'
 
 export const RESTORE_STEPS = ['begin', 'finish', 'abandon'] as const
@@ -15,45 +15,31 @@ export const BACKUP_ID = /^[\da-f]{64}$/
  */
 export const BACKUP_VERSION_MAX = 2 ** 53 - 2 ** 50
 
-/** The state of the latest restore, which every later configuration carries on. */
-export type Restore = {
-  /** The checksum of the backup. */
-  readonly backup: string
-  /** The number of the configuration that began the restore. */
-  readonly since: number
-  readonly phase: (typeof RESTORE_PHASES)[number]
-  /**
-   * The cluster that was backed up: its identity, or else its name. Recorded from cluster version 4
-   * on.
-   */
-  readonly source?: string
-}
-
-export type RestoreChange = {
-  readonly op: 'restore'
-  readonly step: (typeof RESTORE_STEPS)[number]
-  readonly backup: string
-  /** The highest key version in the backup. */
-  readonly version: number
-  /** The cluster that was backed up. The step `begin` records it in the configuration. */
-  readonly source?: string | undefined
-}
-
+/** The checksum of the backup. */
 const backup = text(64, BACKUP_ID)
-const source = optional(text(MESSAGE_TEXT_MAX))
-export const restoreSchema = object<Restore>({
+/** The cluster that was backed up: its identity, or else its name. */
+const source = text(MESSAGE_TEXT_MAX)
+
+/** The state of the latest restore, which every later configuration carries on. */
+export const restoreSchema = object({
   backup,
+  /** The number of the configuration that began the restore. */
   since: uint,
   phase: oneOf(...RESTORE_PHASES),
-  source,
+  /** Recorded by the step `begin`, from cluster version 4 on. */
+  source: optional(source),
 })
+export type Restore = ValueOf<typeof restoreSchema>
+
 export const restoreChangeFields = {
   step: oneOf(...RESTORE_STEPS),
   backup,
+  /** The highest key version in the backup. */
   version: integer(0, BACKUP_VERSION_MAX),
-  source,
+  source: optional<string | undefined>(source),
 }
-export const restoreChange = object<RestoreChange>({ op: oneOf('restore'), ...restoreChangeFields })
+export const restoreChange = object({ op: oneOf('restore'), ...restoreChangeFields })
+export type RestoreChange = ValueOf<typeof restoreChange>
 
 export const RESTORE_IN_PROGRESS =
   'a restore is in progress: finish it with shardctl restore, or use shardctl restore --abandon'

@@ -6,7 +6,8 @@ import type { Address } from '../../../server/base/contract.ts'
 import type { MemberRules, RulesView } from '../../../server/base/machine.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { createShardmasterMachine } from '../../../server/shardmaster/machine.ts'
-import type { UpgradeView } from '../../../server/shardmaster/operation.ts'
+import type {} from '../../../server/shardmaster/operation.ts'
+import type { UpgradeView } from '../../../server/shardmaster/upgrade-view.ts'
 import { Group } from './group.ts'
 
 const test = suite('upgrade of a cluster')
