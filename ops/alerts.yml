@@ -1197,7 +1197,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The trace archive is down"
+          summary: "The trace archive is down on {{ $labels.machine }}"
           description: "Client requests are not affected. Nodes queue spans up to a limit and then drop them."
           action: "Start it again before the nodes have to drop spans; clients are not affected. With agents: Its agent restarts it, and the controller moves it if its machine stays silent; see shardctl machine list."
           panel: "runtime-and-tracing: Span export queue"

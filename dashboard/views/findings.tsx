@@ -2,6 +2,7 @@
 // list of its symptoms, then the notes.
 
 import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/alerts/findings/verdict.ts'
+import { summedSymptoms } from '../../ops/health/symptoms.ts'
 import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'
@@ -57,7 +58,8 @@ export function Findings(props: {
 }
 
 function Cause({ finding, id }: { readonly finding: Finding; readonly id?: string }) {
-  const { level, text, action, symptoms } = finding
+  const { level, text, action } = finding
+  const symptoms = summedSymptoms(finding)
   return (
     <li class={`finding ${level}`} id={id}>
       <b class="mark">{LEVEL_WORDS[level]}</b>{' '}

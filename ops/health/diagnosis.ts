@@ -48,7 +48,10 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
     const own = symptoms.filter(one => group.includes(rootOf(one)))
     const counted = [...group, ...own].filter(({ state }) => state === 'confirmed')
     const level = worstOf(counted.map(one => levelOf(one, observation)))
-    const cause = summaryOf(group, observation)
+    const cause = summaryOf(
+      group,
+      level === 'bad' ? { ...observation, isCritical: true } : observation,
+    )
     const listed = listOf(own, observation).filter(({ text }) => text !== cause.text)
     const felt = own.filter(({ state }) => state === 'confirmed').map(impactOf)
     const impact = worstImpact([cause.impact, ...felt])
@@ -176,6 +179,7 @@ function summaryOf(group: readonly [Condition, ...Condition[]], observation: Obs
     impact: worstImpact(all.map(({ impact }) => impact)),
     gid: all.every(({ gid }) => gid === first.gid) ? first.gid : null,
     nodes: [...new Set(all.flatMap(({ nodes }) => nodes))],
+    subjects: [...new Set(all.flatMap(({ subjects = [] }) => subjects))],
     since: Math.min(...all.map(({ since }) => since)),
   }
 }
@@ -193,6 +197,8 @@ function findingOf(condition: Condition, observation: Observation): Finding {
     action: evidence.render((evidence.isManaged && alert.managedAction) || alert.action),
     gid,
     nodes: target === undefined ? [] : [target.url],
+    subjects:
+      gid === null ? [] : [target?.name ?? (gid === 0 ? 'the shardmasters' : `group ${gid}`)],
     since,
     href: alert.page === undefined ? pageOf(evidence) : evidence.render(alert.page),
     runbook: `/runbook#${anchorOf(alert.name)}`,

@@ -2,6 +2,7 @@
 
 import { escaped } from '../../server/process/log.ts'
 import { type Finding, LEVEL_WORDS, type Verdict } from '../alerts/findings/verdict.ts'
+import { summedSymptoms } from './symptoms.ts'
 
 /** More findings would push the first one off the screen. */
 const LISTED_MAX = 10
@@ -13,10 +14,11 @@ export function verdictText({ status, headline, findings, notes }: Verdict): str
   return [...good, ...all.slice(0, LISTED_MAX).flatMap(linesOf), ...rest].map(escaped).join('\n')
 }
 
-function linesOf({ level, text, action, symptoms, runbook }: Finding): readonly string[] {
+function linesOf(finding: Finding): readonly string[] {
+  const { level, text, action, runbook } = finding
   return [
     `${LEVEL_WORDS[level]}: ${text} ${action}`.trim(),
-    ...symptoms.map(symptom => `  symptom: ${symptom.text}`),
+    ...summedSymptoms(finding).map(symptom => `  symptom: ${symptom.text}`),
     ...(runbook === null ? [] : [`  runbook: ${runbook.replace('/runbook', 'ops/RUNBOOK.md')}`]),
   ]
 }

@@ -82,7 +82,8 @@ test('a verdict that is not renewed becomes unknown', async () => {
 test('a cause comes with its action, links and folded symptoms, also on the page of its group', async () => {
   for (const url of urlsOf(2)) rig.cluster.statuses.delete(url)
   await later()
-  const cause = /Critical Group 2 is down.* Start .* details runbook recovery 4 symptoms/
+  const cause =
+    /Critical Group 2 is down.* Start .* details runbook recovery 2 symptoms.* Replica down: [^,]+, [^,]+, [^,]+\./
   assert.match(await told(), cause)
   assert.match(await textOf('/groups/2'), cause)
   assert.not.match(await textOf('/groups/1/-/findings'), 'Critical')

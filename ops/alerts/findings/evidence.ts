@@ -58,6 +58,8 @@ export type Observation = {
   readonly at: number
   readonly targets: readonly Scraped[]
   readonly details: (detail: Detail) => Vector
+  /** The cause that is being explained is critical, by itself or by a symptom. */
+  readonly isCritical?: true
 }
 
 export class Evidence {

@@ -218,11 +218,11 @@ function moveAwaitsSpace({ details, targets }: Observation): Explanation | null 
 }
 
 function namesOf(targets: readonly Target[]): string {
-  const names = targets
-    .slice(0, NAMES_LISTED)
-    .map(({ name }) => name)
-    .join(', ')
-  return targets.length > NAMES_LISTED
-    ? `${names} and ${targets.length - NAMES_LISTED} more`
-    : names
+  return namesText(targets.map(({ name }) => name))
+}
+
+/** Lists the first few names, and counts the rest. */
+export function namesText(names: readonly string[]): string {
+  const rest = names.length > NAMES_LISTED ? ` and ${names.length - NAMES_LISTED} more` : ''
+  return names.slice(0, NAMES_LISTED).join(', ') + rest
 }

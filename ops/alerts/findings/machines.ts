@@ -23,7 +23,7 @@ export function machineSilent(evidence: Evidence): Explanation {
   if (evidence.isManaged && series.value < 0 && processes.every(({ type }) => type === 'timeout')) {
     return {
       nodes,
-      text: `All processes of machine ${machine} time out.`,
+      text: `All processes of machine ${machine} time out${serviceText(observation)}.`,
       action:
         'Check its load and its network; shardctl machine list shows whether its agent reports.',
     }
@@ -74,17 +74,21 @@ function processesOf({ series, observation }: Evidence): readonly Scraped[] {
 }
 
 /** Says whether the groups serve, and whether they would survive another failure. */
-function serviceText({ details }: Observation): string {
+function serviceText({ details, isCritical }: Observation): string {
   const groups = details('failuresTolerated')
   if (groups.length === 0) return ''
   const ready = new Set(details('readyGroups').map(({ labels }) => labels.group))
   const gidsOf = (some: typeof groups) => some.map(({ labels }) => Number(labels.group))
   const stopped = gidsOf(groups.filter(({ labels }) => !ready.has(labels.group)))
   if (stopped.length > 0) return `; ${groupsText(stopped)} cannot serve`
+  // The only critical symptoms of a machine are failed requests.
+  const state = isCritical
+    ? '; requests fail, though all groups have a quorum'
+    : '; all groups serve'
   const weak = gidsOf(groups.filter(({ value }) => value <= 0))
-  if (weak.length === 0) return '; all groups serve'
+  if (weak.length === 0) return state
   const where = weak.length === groups.length ? '' : ` in ${groupsText(weak)}`
-  return `; all groups serve, without margin${where}`
+  return `${state}, without margin${where}`
 }
 
 function groupsText(gids: readonly number[]): string {

@@ -21,6 +21,8 @@ export type Finding = {
   readonly gid: number | null
   /** Base URLs of the processes at fault. */
   readonly nodes: readonly string[]
+  /** The names of the replicas or groups that it concerns. */
+  readonly subjects?: readonly string[]
   /** When this observer first saw the condition, in ms since 1970. */
   readonly since: number
   /** The dashboard path of the page with the details. */

@@ -228,7 +228,7 @@ export const TRACE_ALERTS: readonly Alert[] = [
     findingSeconds: 4,
     kind: 'telemetry',
     severity: 'warning',
-    summary: 'The trace archive is down',
+    summary: 'The trace archive is down on {{ $labels.machine }}',
     description:
       'Client requests are not affected. Nodes queue spans up to a limit and then drop them.',
     action: 'Start it again before the nodes have to drop spans; clients are not affected.',

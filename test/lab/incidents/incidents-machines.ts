@@ -32,7 +32,7 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
       await site.network.apply(new Map([[site.host(VICTIM), [['-j', 'DROP']]]]))
       await site.kill(VICTIM)
       const repair = () => site.network.heal().then(() => site.start(VICTIM))
-      return { subject: /Machine m3 is unreachable; all groups serve/, repair }
+      return { subject: /Machine m3 is unreachable; .*all groups (serve|have a quorum)/, repair }
     },
   },
   'agent-frozen': {

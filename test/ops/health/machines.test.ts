@@ -79,6 +79,32 @@ test('a dead machine without an agent is one finding from the first scrape', () 
   ])
 })
 
+test('the text names each replica of a dead machine once, and the verdict keeps every symptom', () => {
+  const it = deployment()
+  it.fail(/m3/)
+  it.set(/kv1-m2/, { 'paxos_peer_silence_seconds{peer="1"}': 60 })
+  const verdict = it.watch().at(-1)!
+  assert.deepEqual(verdictText(verdict).split('\n').slice(1, -1), [
+    '  symptom: Replica down: shardmaster-m3, kv1-m3, kv2-m3.',
+  ])
+  assert.deepEqual(
+    [...new Set(verdict.findings[0].symptoms.map(({ condition }) => condition))],
+    ['ShardglassReplicaDown', 'ShardglassOneFailureFromLoss', 'ShardglassReplicaSilent'],
+  )
+})
+
+test('a dead machine that is critical says why, and not that all groups serve', () => {
+  const it = deployment()
+  it.fail(/m3/)
+  const verdicts = [0, 50, 100, 150, 200].map(count => {
+    it.set(/kv1-m2/, { 'requests_total{op="put",code="timeout"}': count })
+    return it.watch().at(-1)!
+  })
+  const { headline, status } = verdicts.at(-1)!
+  assert.equal(status, 'critical')
+  assert.match(headline, /^Machine m3 is unreachable; requests fail, though all groups have a/)
+})
+
 test("the machine of the archive and the shardmasters' leader stays one finding through the election", () => {
   const it = deployment()
   it.fail(/m1/)
@@ -98,7 +124,11 @@ test('a replica or an archive that is down on another machine is no symptom of a
   it.set(/shardmaster-m1/, silent('m2'))
   const causes = it.causes()
   assert.equal(causes.length, 3)
-  for (const text of ['Machine m2 is unreachable', 'kv2-m5 does not respond', 'archive is down'])
+  for (const text of [
+    'Machine m2 is unreachable',
+    'kv2-m5 does not respond',
+    'archive is down on m1',
+  ])
     assert.ok(causes.join().includes(text), text)
 })
 
@@ -202,7 +232,9 @@ test('a machine whose agent reports while its scrapes time out is not called unr
   const it = deployment()
   it.set(/shardmaster-m1/, fleetGauges(fleetOf(5)))
   it.fail(/m3/, { type: 'timeout' })
-  assert.deepEqual(it.causes(), ['warn: All processes of machine m3 time out.'])
+  assert.deepEqual(it.causes(), [
+    'warn: All processes of machine m3 time out; all groups serve, without margin.',
+  ])
 })
 
 test('a replica that failed long after it lost the leadership was not the leader', () => {

@@ -119,7 +119,7 @@ const INCIDENTS = {
   },
   'an archive that is down': {
     make: it => it.kill('the archive'),
-    line: /^Warning: The trace archive is down\. Start it/,
+    line: /^Warning: The trace archive is down on \S+\. Start it/,
   },
   'the loss of all shardmasters': {
     make: it => {
