@@ -7,6 +7,7 @@ import { followServices } from '../server/credentials/services-file.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { trackCrashes } from '../server/process/crash-streak.ts'
+import { hasCode } from '../server/process/foreign-errors.ts'
 import {
   describe,
   type Lifecycle,
@@ -45,8 +46,7 @@ function lowerPriority({ log }: Lifecycle): void {
 
 /** Replaces the long error of a missing SQLite binding with the command that fixes it. */
 function explainSqliteError(error: unknown): never {
-  const text = describe(error)
-  if (!/bindings file|NODE_MODULE_VERSION|find package 'better-sqlite3'/.test(text)) throw error
+  if (!hasCode(describe(error), 'SQLITE_UNBUILT')) throw error
   const first = 'npm 12 wants "npm approve-scripts better-sqlite3" first'
   throw new Refusal(
     `better-sqlite3 is not built for this Node: run "npm rebuild better-sqlite3" (${first})`,

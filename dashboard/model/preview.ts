@@ -5,6 +5,7 @@ import { type Risks, risksOf } from '../../ops/views/model/change.ts'
 import { strengthOf, survivalAfter } from '../../ops/views/model/strength.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import { type PlanDetail, planOf } from '../../ops/views/plan.ts'
+import { warningCode } from '../../server/base/released-texts.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { movesOfChange, type PlanView } from '../../server/client/shardmaster/config-decode.ts'
 import { problemOfMembers } from '../../server/shardmaster/members/member-changes.ts'
@@ -62,8 +63,9 @@ export async function previewOf(given: RequestedChange, inputs: PreviewInputs): 
   const wish = requested.op === 'balance' ? fixedMovesOf(planned, requested.pin) : requested
   const findings = await checks(wish, inputs, moves)
   const membership = membershipFindings(wish, given, inputs.view)
+  // A table takes the place of the plan's summary of its moves.
   const planWarnings =
-    membership?.warnings ?? plan.warnings.filter(text => !SIZE_OF_MOVE.test(text))
+    membership?.warnings ?? plan.warnings.filter(text => warningCode(text) !== 'size')
   return {
     ...plan,
     wish,
@@ -112,11 +114,6 @@ async function keepingReplaced(
 function fixedMovesOf(plan: PlanView, isPinned: boolean): PlannedChange {
   return { op: 'moves', moves: movesOfChange(plan), pin: isPinned || null }
 }
-
-/**
- * Matches the plan's summary of its moves (shardmaster/changes/plan.ts). The preview shows a table instead.
- */
-const SIZE_OF_MOVE = /^moves \d+ shards? \(/
 
 /** How long a page waits for the plan. */
 const PLAN_MS = 2_000

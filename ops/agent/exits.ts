@@ -1,6 +1,7 @@
 // How a process or a hosted replica has lately ended, for the agent's report.
 
 import { crashCount, NO_CRASHES, withCrash } from '../../server/process/crash-streak.ts'
+import { hasCode } from '../../server/process/foreign-errors.ts'
 import { OBSTACLES, type Obstacle } from '../../server/shardmaster/fleet/report.ts'
 
 export type Exit = {
@@ -12,15 +13,14 @@ export type Exit = {
 
 /** What has run this long has overcome its obstacle, and is restarted without backoff. */
 const STEADY_MS = 10_000
-/** How Node and LMDB name each obstacle. Errors lose their codes in threads. */
-const SIGNS: Readonly<Record<Obstacle, RegExp>> = {
-  port: /\bEADDRINUSE\b/,
-  io: /\bEIO\b|Input\/output error/,
-  'read-only': /\bEROFS\b|read-only file system/i,
+const CODES: Readonly<Record<Obstacle, string>> = {
+  port: 'EADDRINUSE',
+  io: 'EIO',
+  'read-only': 'EROFS',
 }
 
 export function obstacleIn(error: string): Obstacle | null {
-  return OBSTACLES.find(one => SIGNS[one].test(error)) ?? null
+  return OBSTACLES.find(one => hasCode(error, CODES[one])) ?? null
 }
 
 export class Exits {

@@ -14,7 +14,7 @@ import { healthRoutes } from '../../server/http/routes/status-routes.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { AcceptedTokens } from '../../server/http/tokens/accepted-tokens.ts'
 import { lockFolder } from '../../server/node/identity-lock.ts'
-import { whyNotMade } from '../../server/process/file-access.ts'
+import { notMade } from '../../server/process/file-access.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import {
   describe,
@@ -228,7 +228,7 @@ export async function prepareData(
   try {
     mkdirSync(data, { recursive: true, mode: 0o700 })
   } catch (error) {
-    throw new Refusal(`${data} cannot be created: ${whyNotMade(data, error)}`)
+    throw notMade(data, error, why => new Refusal(`${data} cannot be created: ${why}`))
   }
   const warn = (error: unknown): void =>
     log('warn', `cannot write to ${data}`, { error: describe(error) })

@@ -1,5 +1,6 @@
 // Copies spans from a running archive into an export file, one page at a time.
 
+import { hasCode } from '../../server/process/foreign-errors.ts'
 import type { ScanAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { ArchiveClient, Found, ScanQuery } from './client.ts'
 import type { ExportFile } from './export-file.ts'
@@ -70,8 +71,7 @@ async function createFile(path: string): Promise<ExportFile> {
   try {
     return new (await import('./export-file.ts')).ExportFile(path)
   } catch (cause) {
-    if (!/bindings file|NODE_MODULE_VERSION|find package 'better-sqlite3'/.test(String(cause)))
-      throw cause
+    if (!hasCode(String(cause), 'SQLITE_UNBUILT')) throw cause
     const remedy = 'run "npm rebuild better-sqlite3"'
     throw new Error(`better-sqlite3 is not built for this Node: ${remedy}`, { cause })
   }

@@ -9,8 +9,8 @@ import {
   accessProblem,
   foreignFile,
   isWritableByOthers,
+  notMade,
   shownMode,
-  whyNotMade,
 } from '../../server/process/file-access.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { type LocalCluster, localCluster, localFlags } from './defaults.ts'
@@ -44,7 +44,7 @@ function openFolder(folder: string): void {
   try {
     mkdirSync(folder, { recursive: true, mode: 0o700 })
   } catch (error) {
-    throw new Error(`${folder} cannot be created: ${whyNotMade(folder, error)}`)
+    throw notMade(folder, error, why => new Error(`${folder} cannot be created: ${why}`))
   }
   const stats = statSync(folder)
   if (isWritableByOthers(stats)) {

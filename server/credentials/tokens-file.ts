@@ -6,6 +6,7 @@ import { basename, dirname } from 'node:path'
 import * as z from 'zod'
 import { hasJobRole, type TokenRecord } from '../base/tokens.ts'
 import { every } from '../process/aligned-timer.ts'
+import { hasCode } from '../process/foreign-errors.ts'
 import { describe, type Lifecycle } from '../process/lifecycle.ts'
 import { replaceFile } from '../storage/atomic-file.ts'
 import { stampOf } from './reloaded-file.ts'
@@ -73,7 +74,7 @@ export function readTokens(path: string, warn?: (text: string) => void): readonl
   } catch (error) {
     const message = error instanceof Error ? error.message.replace(/\s+/g, ' ') : String(error)
     // JSON.parse quotes the text, which is a secret if the path of a token was given by mistake.
-    const mistake = message.endsWith('is not valid JSON') ? 'not valid JSON' : message
+    const mistake = hasCode(message, 'JSON_QUOTED') ? 'not valid JSON' : message
     throw new Error(`${path} is not a list of tokens: ${mistake}; expected ${SHAPE}`)
   }
 }

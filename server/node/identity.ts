@@ -11,9 +11,9 @@ import {
   accessProblem,
   foreignFile,
   isWritableByOthers,
+  notMade,
   ownAccount,
   shownMode,
-  whyNotMade,
 } from '../process/file-access.ts'
 import { transient } from '../process/transient.ts'
 import { replaceDataFile } from '../storage/atomic-file.ts'
@@ -116,7 +116,8 @@ function makeFolder(dir: string): string | undefined {
   try {
     return fs.mkdirSync(dir, { recursive: true, mode: 0o700 })
   } catch (error) {
-    return refuse(dir, `cannot be created: ${whyNotMade(dir, error)}`)
+    const failure = `data directory ${dir} cannot be created`
+    throw notMade(dir, error, why => new DataDirectoryError(`${failure}: ${why}`))
   }
 }
 

@@ -4,6 +4,7 @@
 
 import fs from 'node:fs'
 import path from 'node:path'
+import { transient } from './transient.ts'
 
 /** Owner, group and mode of a file, as `stat` gives them. */
 export type Permissions = { readonly uid: number; readonly gid: number; readonly mode: number }
@@ -65,17 +66,17 @@ function userName(uid: number): string {
   return uid === ROOT ? 'root' : `user ${uid}`
 }
 
-export const NOT_MOUNTED = 'check that its disk is mounted'
-
-/** Explains why a folder could not be created, by naming the ancestor that is at fault. */
-export function whyNotMade(folder: string, error: unknown): string {
+/** The error for a folder that could not be created. `explain` gets the ancestor that is at fault. */
+export function notMade(folder: string, error: unknown, explain: (why: string) => Error): Error {
   let above = path.resolve(folder)
   for (; !fs.existsSync(above); above = path.dirname(above)) {
     const target = linkTarget(above)
-    if (target !== null) return `${above} links to ${target}, which does not exist: ${NOT_MOUNTED}`
+    if (target === null) continue
+    const why = `${above} links to ${target}, which does not exist: check that its disk is mounted`
+    return transient(explain(why))
   }
-  if (!fs.statSync(above).isDirectory()) return `${above} is a file, not a folder`
-  return accessProblem(above) ?? (error instanceof Error ? error.message : String(error))
+  if (!fs.statSync(above).isDirectory()) return explain(`${above} is a file, not a folder`)
+  return explain(accessProblem(above) ?? (error instanceof Error ? error.message : String(error)))
 }
 
 function linkTarget(file: string): string | null {

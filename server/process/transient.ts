@@ -2,17 +2,12 @@
 // boot a machine may still lack its address, its clock or a disk.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { NOT_MOUNTED } from './file-access.ts'
+import { hasCode } from './foreign-errors.ts'
 
-/** Matched in messages, since errors lose their codes in threads and when they are reworded. */
-const SIGNS: readonly RegExp[] = [
-  /\b(?:EADDRNOTAVAIL|EADDRINUSE|ENOTFOUND|EAI_AGAIN|EAI_FAIL|ENETDOWN)\b/,
-  /\b(?:ENOSPC|EDQUOT|EROFS|EIO|ESTALE|EBUSY|SQLITE_FULL)\b/,
-  /\b(?:EMFILE|ENFILE|ENOMEM|ENOBUFS|EAGAIN)\b/,
-  // As LMDB and SQLite word them.
-  /no space left on device|disk is full|quota exceeded|read-only file system/i,
-  /input\/output error|disk I\/O error|too many open files|cannot allocate memory/i,
-  new RegExp(NOT_MOUNTED),
+const CODES = [
+  ...['EADDRNOTAVAIL', 'EADDRINUSE', 'ENOTFOUND', 'EAI_AGAIN', 'EAI_FAIL', 'ENETDOWN'],
+  ...['ENOSPC', 'EDQUOT', 'EROFS', 'EIO', 'ESTALE', 'EBUSY', 'SQLITE_FULL', 'SQLITE_IOERR'],
+  ...['EMFILE', 'ENFILE', 'ENOMEM', 'ENOBUFS', 'EAGAIN'],
 ]
 const RETRY_MS = 1_000
 /** A wait repeats its reason this often, so that the last lines of a log have it. */
@@ -28,7 +23,7 @@ export function transient<Failure extends Error>(error: Failure): Failure {
 
 export function isTransient(error: unknown): error is Error {
   if (!(error instanceof Error)) return false
-  if (marked.has(error) || SIGNS.some(sign => sign.test(error.message))) return true
+  if (marked.has(error) || hasCode(error.message, ...CODES)) return true
   return isTransient(error.cause)
 }
 

@@ -3,13 +3,13 @@
 // so that the simulation can run it.
 
 import { isRecord } from '../base/json.ts'
+import { rejectionCode } from '../base/released-texts.ts'
 import { RULES } from '../base/rules.ts'
 import type { ReplicaStatus } from '../base/status.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { ticketOf } from '../shardkv/recovery/ticket.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'
 import { RETRY_HINT } from '../shardmaster/recovery/guard.ts'
-import { NEEDS_VERSION_3 } from '../shardmaster/recovery/recovery.ts'
 
 /** Sends a request to the shardmasters' leader. Resolves to null if no reply came. */
 export type CallShardmasters = (request: ShardmasterRequest) => Promise<ShardmasterReply | null>
@@ -63,7 +63,7 @@ export async function requestRecovery(
   if (reply?.type === 'plan') return WITHOUT_TICKET
   if (reply?.type === 'config') return { type: 'granted', ticket: ticketOf(reply.config) }
   if (reply?.type !== 'refused') return { type: 'unreachable', isDefinite: isDryRun }
-  return reply.detail === NEEDS_VERSION_3
+  return rejectionCode(reply.detail) === 'needs-version-3'
     ? withoutShardmasters(status)
     : { type: 'refused', detail: reply.detail }
 }

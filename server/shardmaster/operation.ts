@@ -161,6 +161,7 @@ export const planFields = {
   /** The fewest moves that reach an even assignment. Equals `moves.length` for a join or leave. */
   movesMin: countOrZero,
   warnings: sentences,
+  diskWarning: optional(described(words, 'the one of the warnings that a disk may be too small')),
   forecast: optional(
     described(forecast, 'estimated duration and longest pause of a shard; omitted if unknown'),
   ),

@@ -3,7 +3,7 @@
 
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { isCode, readSecret } from '../credentials/secrets.ts'
-import { readTextFile } from '../process/text-file.ts'
+import { BinaryFileError, readTextFile } from '../process/text-file.ts'
 
 export type Certificates = readonly [X509Certificate, ...X509Certificate[]]
 
@@ -95,7 +95,7 @@ function readPem(path: string, read: (path: string) => string): string {
   } catch (error) {
     if (isCode(error, 'ENOENT')) throw new Error(`${path} does not exist`)
     if (isCode(error, 'EISDIR')) throw new Error(`${path} is a folder, not a file`)
-    if (String(error).includes('NUL bytes')) throw new Error(`${path} is binary: convert it to PEM`)
+    if (error instanceof BinaryFileError) throw new Error(`${path} is binary: convert it to PEM`)
     throw error
   }
 }

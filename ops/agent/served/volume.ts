@@ -4,7 +4,7 @@
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RETIRED_SUFFIX } from '../../../server/credentials/peer-tokens.ts'
-import { accessProblem, ownAccount, whyNotMade } from '../../../server/process/file-access.ts'
+import { accessProblem, notMade, ownAccount } from '../../../server/process/file-access.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { replaceDataFile } from '../../../server/storage/atomic-file.ts'
 import { FILES } from '../folder.ts'
@@ -22,7 +22,7 @@ export class Volume {
     try {
       mkdirSync(this.at(TLS_FOLDER), { recursive: true, mode: 0o700 })
     } catch (error) {
-      throw new Refusal(whyNotMade(folder, error))
+      throw notMade(folder, error, why => new Refusal(why))
     }
     for (const path of ['.', TLS_FOLDER, FILES.data]) {
       const problem = accessProblem(this.at(path))

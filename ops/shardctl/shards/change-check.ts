@@ -6,7 +6,6 @@ import type { PlanView } from '../../../server/client/clerk.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
-import { MAY_FILL } from '../../../server/shardmaster/changes/plan.ts'
 import { parseBaseUrl } from '../../../server/shardmaster/config/base-url.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import { readStatus } from '../../views/cluster-view.ts'
@@ -26,8 +25,8 @@ export async function checkChange(session: Session, wanted: Change): Promise<() 
   try {
     if (['join', 'leave', 'move', 'moves'].includes(wanted.op)) {
       const plan = await session.shardmasters.plan(wanted)
-      for (const text of plan.warnings.filter(one => one.startsWith(MAY_FILL)))
-        warn(session, `this change ${escaped(text)}: see shardctl cancel`)
+      if (typeof plan.diskWarning === 'string')
+        warn(session, `this change ${escaped(plan.diskWarning)}: see shardctl cancel`)
       risks = await riskLines(session, plan, wanted)
     }
   } catch (error) {

@@ -2,6 +2,7 @@
 // the next node resumes from the last cursor.
 
 import { isRecord } from '../../base/json.ts'
+import { rejectionCode } from '../../base/released-texts.ts'
 import { checkOptions, isFunction, isSignal, isText, TRACE_OPTIONS } from '../arguments.ts'
 import { decodeKey, type ListSources, queryOf } from '../bulk/list.ts'
 import { keyBytes } from '../calls/operation.ts'
@@ -172,7 +173,7 @@ class KeyWatch {
     if (!(error instanceof ShardglassError))
       return error instanceof Error ? error.message : String(error)
     if (error.status === 405 && base !== null) this.getOnly.add(base)
-    if (this.options.list === false && error.detail.startsWith('unknown query parameter')) {
+    if (this.options.list === false && rejectionCode(error.detail) === 'unknown-parameter') {
       const detail = 'this node runs an earlier release, which cannot watch without the listing'
       const mayFindNewer = this.failover.eventCount > 0 || !this.failover.hasTriedAll
       if (mayFindNewer) return detail

@@ -2,9 +2,9 @@
 // the same session and number, so the change is made once. A group that is in the configuration, or
 // has ever left it, is not added.
 
+import { rejectionCode } from '../../base/released-texts.ts'
 import type { Log } from '../../process/log.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
-import { RESTORE_IN_PROGRESS } from '../../shardmaster/recovery/restore.ts'
 import type { ShardkvOptions } from '../options.ts'
 import { type Addresses, idsIn } from './addresses.ts'
 import type { ShardmasterTransport } from './shardmaster-calls.ts'
@@ -68,7 +68,7 @@ function outcomeOf(reply: { readonly type: string; readonly [field: string]: unk
     case 'config':
       return reply.isNew === true ? 'joined' : 'group is in the configuration'
     case 'refused':
-      if (reply.detail === RESTORE_IN_PROGRESS) return null
+      if (rejectionCode(String(reply.detail)) === 'restoring') return null
       return `skipping auto-join: ${String(reply.detail)}`
     case 'sessionExpired':
       return 'group has joined before'

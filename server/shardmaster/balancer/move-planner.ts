@@ -16,7 +16,7 @@ import type { ReasonedStep } from '../fleet/step.ts'
 import type { Weight } from '../operation.ts'
 import { evensAlike, fitsDisks, helpsThroughout, keepsEven } from './constraints.ts'
 import type { Room } from './disks.ts'
-import { FOR_LOAD, type OwnMove, type RecentMoves } from './recent-moves.ts'
+import type { OwnMove, RecentMoves } from './recent-moves.ts'
 import type { BalancerStatus } from './settings.ts'
 import { type Constraint, findTransfer, type Pair, Scale, type Transfer } from './transfer.ts'
 import { EVIDENCE_HOURS, type UsageHistory } from './usage-history.ts'
@@ -211,8 +211,8 @@ export class MovePlanner {
     const cause =
       by === 'bytes'
         ? `group ${from} holds ${bytesText(more)} and group ${to} holds ${bytesText(less)}`
-        : `${FOR_LOAD}, group ${from} served ${Math.round(more)} requests a second and group ${to} served ${Math.round(less)}`
+        : `over a day, group ${from} served ${Math.round(more)} requests a second and group ${to} served ${Math.round(less)}`
     const reason = `${cause}: moving ${parts.join(' and ')}`
-    return { step: { op: 'move', moves }, purpose: 'even-out', reason }
+    return { step: { op: 'move', moves, isForLoad: by === 'load' }, purpose: 'even-out', reason }
   }
 }

@@ -13,9 +13,6 @@ const REMEMBERED_CONFIGS = 1_000
 /** Bounds the time that one call takes to decode configurations. */
 const READS_MAX = 200
 
-/** The reason of a move for load begins with this, by which later leaders recognize it. */
-export const FOR_LOAD = 'over a day'
-
 /** `num` and `at` are those of the configuration. */
 export type OwnMove = Pick<Config, 'num' | 'at'> & {
   readonly shard: number
@@ -71,7 +68,7 @@ export class RecentMoves {
       this.gotIn.clear()
     }
     if (cause.op !== 'move' && cause.op !== 'moves' && cause.op !== 'cancelled') return
-    const isForLoad = cause.op === 'moves' && cause.reason.startsWith(FOR_LOAD)
+    const isForLoad = cause.op === 'moves' && cause.isForLoad === true
     for (const [shard, to] of shards.entries()) {
       const from = before.shards[shard] ?? 0
       if (from === to) continue

@@ -5,7 +5,6 @@
 import type { Config, ShardMove } from '../config/config.ts'
 import type { Plan, Weight } from '../operation.ts'
 import { gidsOf, pinnedOf, type Refusal } from './change.ts'
-import { NOTHING_CHANGES } from './pinned-balance.ts'
 import { groupsBetween, type PlanInputs, planChange } from './plan.ts'
 
 /** A group is overloaded only above this multiple of its fair share. */
@@ -176,6 +175,6 @@ function unchanged(latest: Config, by: Weight, isEven: boolean): Plan {
     moves: [],
     groups: groupsBetween(latest, latest),
     movesMin: 0,
-    warnings: [`${NOTHING_CHANGES}: ${why}`],
+    warnings: [`nothing changes: ${why}`],
   }
 }

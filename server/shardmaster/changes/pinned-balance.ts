@@ -3,12 +3,9 @@
 // and the next join or leave would give its group more shards again (rebalance.ts spares only
 // groups with a pinned shard).
 
+import { warningCode } from '../../base/released-texts.ts'
 import type { ShardMove } from '../config/config.ts'
 import type { Plan } from '../operation.ts'
-
-/** The start of the warning that the next join or leave may undo a plan. */
-export const UNEVEN = 'leaves the groups uneven'
-export const NOTHING_CHANGES = 'nothing changes'
 
 /**
  * The `change` and `warnings` of a balancing plan that pins both the shards that it moves and the
@@ -20,9 +17,9 @@ export function pinnedBalance(
 ): Pick<Plan, 'change' | 'warnings'> {
   const byShard = new Map([...moved, ...heavy].map(move => [move.shard, move]))
   const moves = [...byShard.values()].sort((one, other) => one.shard - other.shard)
-  const obsolete = moves.length === 0 ? [] : [UNEVEN, NOTHING_CHANGES]
+  const obsolete: readonly unknown[] = moves.length === 0 ? [] : ['uneven', 'unchanged']
   return {
     change: { op: 'moves', moves, pin: true },
-    warnings: warnings.filter(text => !obsolete.some(start => text.startsWith(start))),
+    warnings: warnings.filter(text => !obsolete.includes(warningCode(text))),
   }
 }

@@ -16,7 +16,6 @@ import {
   type Refusal,
 } from './change.ts'
 import { forecastOf } from './forecast.ts'
-import { UNEVEN } from './pinned-balance.ts'
 import { countMoves, countShards, rebalance } from './rebalance.ts'
 import type { ReportedSizes } from './sizes.ts'
 
@@ -25,9 +24,6 @@ export type PlanInputs = Omit<ChangeInputs, 'actor' | 'reason' | 'at'> & {
   readonly pending?: readonly PendingHandoff[]
   readonly room?: Room
 }
-
-/** The start of the warning that a destination's disk may be too small. */
-export const MAY_FILL = 'may fill a disk'
 
 /** What `change` would do, or why it would be refused. */
 export function planChange(latest: Config, change: AnyChange, inputs: PlanInputs): Plan | Refusal {
@@ -39,6 +35,7 @@ export function planChange(latest: Config, change: AnyChange, inputs: PlanInputs
   const forecast = forecastOf(moves, sizes)
   const fewest = rebalance(latest.shards, gidsOf(groups), pinnedOf(result.config))
   const rows = groupsBetween(latest, result.config)
+  const diskWarning = warningOfRoom(moves, inputs)
   return {
     base: latest.num,
     change,
@@ -47,23 +44,22 @@ export function planChange(latest: Config, change: AnyChange, inputs: PlanInputs
     groups: rows,
     movesMin: countMoves(latest.shards, fewest),
     ...(forecast === null ? {} : { forecast }),
+    ...(diskWarning === null ? {} : { diskWarning }),
     warnings:
       change.op === 'address' && result.type === 'config'
         ? describeReplicaChange(latest, result.config, change.gid)
         : [
-            ...warningsOfRoom(moves, inputs),
+            ...(diskWarning === null ? [] : [diskWarning]),
             ...warningsOf(result.type === 'unchanged', { latest, change, moves, rows, pending }),
           ],
   }
 }
 
-function warningsOfRoom(moves: readonly PlannedMove[], { room }: PlanInputs): string[] {
+function warningOfRoom(moves: readonly PlannedMove[], { room }: PlanInputs): string | null {
   const growths = new Map<number, number>()
   for (const move of moves) growths.set(move.to, (growths.get(move.to) ?? 0) + footprintOf(move))
   const shortage = room?.shortage(growths) ?? null
-  return shortage === null
-    ? []
-    : [`${MAY_FILL}: ${shortage}, so the move may have to wait for space`]
+  return shortage && `may fill a disk: ${shortage}, so the move may have to wait for space`
 }
 
 function movesBetween(
@@ -170,7 +166,7 @@ function warningsOfMove({ rows, change, moves }: WarningInputs): string[] {
   const least = after.reduce((left, right) => Math.min(left, right), most)
   if (most - least <= 1) return []
   return [
-    `${UNEVEN} (${least} to ${most} shards): ` +
+    `leaves the groups uneven (${least} to ${most} shards): ` +
       `the next join or leave evens them out and may move ${moves.length === 1 ? 'this shard' : 'these shards'} again`,
   ]
 }

@@ -115,7 +115,8 @@ function cause(value: unknown): Cause {
     const cancelled = { gid: whole(json.gid), handoffs: fromJson(cancelledHandoffs, json.handoffs) }
     return { op: json.op, ...cancelled, actor: text(json.actor), reason: text(json.reason) }
   }
-  return { ...decodeChange(json), actor: text(json.actor), reason: text(json.reason) }
+  const change = { ...decodeChange(json), actor: text(json.actor), reason: text(json.reason) }
+  return change.op === 'moves' && json.isForLoad === true ? { ...change, isForLoad: true } : change
 }
 
 export function record(value: unknown): Json {

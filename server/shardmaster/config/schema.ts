@@ -79,7 +79,14 @@ const cause = union('op', {
   join: variant({ gid, servers, actor: words, reason: words }),
   leave: variant({ gid, actor: words, reason: words }),
   move: variant({ shard: uint, gid, actor: words, reason: words }),
-  moves: variant({ moves: shardMoves, pin: nullable(flag), actor: words, reason: words }),
+  moves: variant({
+    moves: shardMoves,
+    pin: nullable(flag),
+    actor: words,
+    reason: words,
+    /** The balancer made them to even out load. From cluster version 5. */
+    isForLoad: optional(flag),
+  }),
   address: variant({ gid, servers, actor: words, reason: words }),
   cancel: variant({ ...cancelFields, actor: words, reason: words }),
   cancelled: variant({ gid, handoffs: cancelledHandoffs, actor: words, reason: words }),

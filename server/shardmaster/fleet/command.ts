@@ -39,7 +39,7 @@ const step = union<Step, 'op'>('op', {
   forget: entry,
   serve: variant({ service, machine: machineId, keeps: optional(list(machineId, LISTED_MAX)) }),
   retire: variant({ machine: machineId }),
-  move: variant({ moves: shardMoves }),
+  move: variant({ moves: shardMoves, isForLoad: optional(flag) }),
   defrag: variant({ gid, replica: replicaId }),
   note: variant({}),
 } as never)

@@ -78,7 +78,10 @@ function balance(
   }
   const result = change({ op: 'moves', moves: step.moves, pin: null })
   if (result.type === 'refused') return result.detail
-  return result.type === 'config' ? { config: result.config } : NO_EFFECT
+  if (result.type !== 'config') return NO_EFFECT
+  const { config } = result
+  if (!step.isForLoad || config.cause.op !== 'moves') return { config }
+  return { config: { ...config, cause: { ...config.cause, isForLoad: true } } }
 }
 
 function seatingChange({ op, gid, servers, seats }: Seating): Change {

@@ -61,7 +61,7 @@ export type Step =
     }
   | { readonly op: 'retire'; readonly machine: string }
   /** The balancer moves shards between two groups. */
-  | { readonly op: 'move'; readonly moves: readonly ShardMove[] }
+  | { readonly op: 'move'; readonly moves: readonly ShardMove[]; readonly isForLoad?: boolean }
   /** The balancer has a replica return its free pages to the file system. */
   | { readonly op: 'defrag'; readonly gid: number; readonly replica: number }
   /** Changes nothing: records why the controller cannot act. */

@@ -4,6 +4,7 @@
 
 import { GROUP_SILENT_MS } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import { rejectionCode } from '../../base/released-texts.ts'
 import { isSupersededBy, rootLogId } from '../../paxos/forced-recovery.ts'
 import type { Config } from '../config/config.ts'
 import type { AnyChange, ShardmasterReply } from '../operation.ts'
@@ -13,15 +14,12 @@ import { NEEDS_VERSION_3 } from './recovery.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store' | 'rules'>
 
-/**
- * The last words of a rejection that may soon pass. Released versions of shardctl match this text,
- * so it must not change.
- */
+/** The last words of a rejection that may soon pass. Frozen (base/released-texts.ts). */
 export const RETRY_HINT = `if it has just failed, retry in ${GROUP_SILENT_MS / 1000} s`
 
 /** Whether a recovery was rejected only because its group was alive a moment ago. */
 export function isTransientRejection(detail: string): boolean {
-  return detail.endsWith(RETRY_HINT)
+  return rejectionCode(detail) === 'group-alive'
 }
 
 export class RecoveryGuard {

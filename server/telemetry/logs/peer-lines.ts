@@ -4,7 +4,7 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { Address, Sender } from '../../base/contract.ts'
-import { TLS_PREFIX } from '../../client/connection/tls-error.ts'
+import { rejectionCode } from '../../base/released-texts.ts'
 import { ID_IN_USE, type PeerNote } from '../../network/transport.ts'
 import type { Log } from '../../process/log.ts'
 import { error, info, type Line, warn } from './line.ts'
@@ -25,7 +25,7 @@ export function peerLines(log: Log, repeats = new RepeatFilter(), isManaged = fa
   }
   return {
     onNote: note => {
-      const usual = lineOf(note)
+      const usual = lineOf(note, isManaged)
       const line = isManaged && usual !== null ? managedLine(note, usual) : usual
       const key = keyOf(note)
       if (line !== null && (key === null || repeats.admits(key))) write(note.type, line)
@@ -55,7 +55,7 @@ function keyOf(note: PeerNote): string | null {
 }
 
 /** The log line for a note, or null for a rejected client that did not claim to be a replica. */
-function lineOf(note: PeerNote): Line | null {
+function lineOf(note: PeerNote, isManaged: boolean): Line | null {
   switch (note.type) {
     case 'peerLost':
       return warn('cannot reach a peer', { peer: nameOf(note.peer), reason: note.failure })
@@ -68,9 +68,9 @@ function lineOf(note: PeerNote): Line | null {
         relay: note.relay,
       })
     case 'peerRefused':
-      return note.says === '?/?' ? null : refusedLine(note)
+      return note.says === '?/?' ? null : refusedLine(note, isManaged)
     case 'refusedByPeer':
-      return refusedByLine(note)
+      return refusedByLine(note, isManaged)
     default:
       return unreachable(note)
   }
@@ -78,6 +78,7 @@ function lineOf(note: PeerNote): Line | null {
 
 const SAME_TOKEN = 'all nodes of a cluster need the same --peer-token-file'
 const ADDRESSES = 'check the addresses in --peers and --shardmasters'
+const MACHINES = 'see shardctl machine list'
 
 /**
  * Rewords the lines that blame flags. A repair gives a port or a replica id to another replica, and
@@ -85,31 +86,33 @@ const ADDRESSES = 'check the addresses in --peers and --shardmasters'
  */
 function managedLine(note: PeerNote, line: Line): Line {
   if (note.type !== 'peerRefused' && note.type !== 'refusedByPeer') return line
-  const { text, fields } = line
-  if (note.status === 421 && text.includes(ADDRESSES))
+  const { fields } = line
+  if (note.status === 421)
     return info('a connection went to the former address of a replica', fields)
   if (note.status === ID_IN_USE.status)
     return warn(
       'two processes have one replica id, as when a replaced replica has not stopped yet',
       fields,
     )
-  if (!text.includes(ADDRESSES)) return line
-  const reworded = `${text.slice(0, text.indexOf(ADDRESSES))}see shardctl machine list`
-  // A machine that waits with an empty volume has no replica behind its ports.
-  return note.status === 403 ? error(reworded, fields) : warn(reworded, fields)
+  return line
 }
 
-function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>): Line {
+function refusedLine(note: Of<'peerRefused'>, isManaged: boolean): Line {
+  const { status, detail, says, wanted, from } = note
+  const code = rejectionCode(detail)
   const fields = { peer: says, ...(from === null ? {} : { from }) }
-  if (detail.startsWith(TLS_PREFIX)) return error('rejected a node', { ...fields, reason: detail })
-  if (detail === ID_IN_USE.detail) {
+  if (code === 'tls') return error('rejected a node', { ...fields, reason: detail })
+  if (code === 'id-in-use') {
     return error('rejected a stray process: its replica runs at another address', fields)
   }
   switch (status) {
     case 401:
       return error(`rejected a node with a different peer token: ${SAME_TOKEN}`, fields)
     case 403:
-      return error(`rejected a node of another cluster: ${ADDRESSES} there`, fields)
+      return error(
+        `rejected a node of another cluster: ${isManaged ? MACHINES : `${ADDRESSES} there`}`,
+        fields,
+      )
     case 409:
       return error('rejected a node with the same --gid and --replica as this one', fields)
     case 410:
@@ -127,12 +130,14 @@ function refusedLine({ status, detail, says, wanted, from }: Of<'peerRefused'>):
   }
 }
 
-function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line | null {
+function refusedByLine(note: Of<'refusedByPeer'>, isManaged: boolean): Line | null {
+  const { status, detail, peer, url } = note
+  const code = rejectionCode(detail)
   const fields = { url, ...(peer === null ? {} : { wanted: nameOf(peer) }) }
-  if (detail.startsWith(TLS_PREFIX)) {
+  if (code === 'tls') {
     return error('cannot connect to a peer', { ...fields, reason: detail })
   }
-  if (detail === ID_IN_USE.detail) {
+  if (code === 'id-in-use') {
     return error(
       'another process runs as this replica, at its configured address: stop this one',
       fields,
@@ -147,7 +152,7 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
     case 429:
       return error(`peer token was rejected: ${SAME_TOKEN}`, fields)
     case 403:
-      return error(`peer belongs to another cluster: ${ADDRESSES}`, fields)
+      return error(`peer belongs to another cluster: ${isManaged ? MACHINES : ADDRESSES}`, fields)
     case 409:
       return error('peer has the same --gid and --replica as this node', fields)
     case 421:
@@ -158,7 +163,10 @@ function refusedByLine({ status, detail, peer, url }: Of<'refusedByPeer'>): Line
         answer: detail,
       })
     default:
-      return error(`peer is not a replica: ${ADDRESSES}`, { ...fields, status, answer: detail })
+      // A machine that waits with an empty volume has no replica behind its ports.
+      return isManaged
+        ? warn(`peer is not a replica: ${MACHINES}`, { ...fields, status, answer: detail })
+        : error(`peer is not a replica: ${ADDRESSES}`, { ...fields, status, answer: detail })
   }
 }
 

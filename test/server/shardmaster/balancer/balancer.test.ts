@@ -211,14 +211,13 @@ test('a store that keeps refilling is soon defragmented only once a day', () => 
 
 test('the plan of a change by hand warns of a disk that is too small', () => {
   const cluster = skewed()
-  const warnings = () =>
-    cluster
-      .run(3)
-      .masters.ask({ type: 'plan', change: { op: 'leave', gid: 1 } })
-      .plan.warnings.join()
-  assert.doesNotMatch(warnings(), /disk/)
+  const plan = () =>
+    cluster.run(3).masters.ask({ type: 'plan', change: { op: 'leave', gid: 1 } }).plan
+  assert.doesNotMatch(JSON.stringify(plan()), /disk/)
   cluster.capacityOf = volume => (volume === '2/1' ? 600 : 9_000) * MIB
-  assert.match(warnings(), /may fill a disk: the disk of replica 2\/1 lacks at least 424 MiB/)
+  const { diskWarning, warnings } = plan()
+  assert.match(diskWarning, /may fill a disk: the disk of replica 2\/1 lacks at least 424 MiB/)
+  assert.ok(warnings.includes(diskWarning))
 })
 
 test.run()
