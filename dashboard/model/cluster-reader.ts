@@ -64,8 +64,10 @@ export type ClusterSource = {
   machines(token: string): Promise<FleetView>
   waiting?: typeof waitingAmong
   metrics(target: Target, token: string): Promise<ScrapeResult>
-  status(url: string, token: string): Promise<{ status: NodeStatus } | { error: string }>
+  status(url: string, token: string): Promise<{ status: NodeStatus } | StatusFailure>
 }
+
+type StatusFailure = Pick<NodeView, 'rejectsToken'> & { readonly error: string }
 
 export type ClusterView = {
   /** Incremented by every poll. */
@@ -312,7 +314,7 @@ export class ClusterReader {
         const at = this.options.nowMs()
         if ('status' in found) return { url, name, status: found.status, seenAt: at, error: null }
         const { status = null, seenAt = null } = before ?? {}
-        return { url, name, status, seenAt, error: found.error }
+        return { url, name, status, seenAt, ...found }
       }),
     )
   }
@@ -347,7 +349,7 @@ export class ClusterReader {
   private async fetchStatus(
     url: string,
     token: string,
-  ): Promise<{ status: NodeStatus } | { error: string }> {
+  ): Promise<{ status: NodeStatus } | StatusFailure> {
     const timeoutMs = this.options.timeoutMs ?? STATUS_TIMEOUT_MS
     const { status, error, cause } = await readStatus(url, {
       connections: this.batches,
@@ -355,7 +357,8 @@ export class ClusterReader {
       timeoutMs,
     })
     if (status !== null) return { status }
-    return { error: cause ?? ERROR_TEXTS[error] ?? error.replace('http-', 'HTTP status ') }
+    const text = cause ?? ERROR_TEXTS[error] ?? error.replace('http-', 'HTTP status ')
+    return { error: text, rejectsToken: ['http-401', 'http-403', 'http-429'].includes(error) }
   }
 }
 

@@ -119,6 +119,6 @@ function reportOf(
   return {
     level: isInService ? 'ok' : 'note',
     isHealthy: true,
-    state: stateText(record, fleet.at).replace(/^active/, 'up'),
+    state: stateText(record, fleet.at, false, 'up'),
   }
 }

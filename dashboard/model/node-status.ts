@@ -13,6 +13,8 @@ export type NodeView = {
   readonly seenAt: number | null
   /** Why the last poll failed; null if it succeeded. */
   readonly error: string | null
+  /** That poll got 401, 403 (the token is limited to a prefix) or 429 (too many invalid tokens). */
+  readonly rejectsToken?: boolean
 }
 
 export function isResponding(node: NodeView): boolean {

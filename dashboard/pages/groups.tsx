@@ -249,6 +249,9 @@ function phaseText(phase: string, peer: number): string {
   return peer === 0 ? 'frozen until a group joins' : `frozen, moving to ${groupName(peer)}`
 }
 
+/** The spans whose text begins with the node's name (ops/archive/timeline-text.ts). */
+const NAMING_THEIR_NODE: readonly string[] = [SPAN.election, SPAN.leadership]
+
 function Timeline({ result: { value } }: { readonly result: ArchiveResult<TimelineAnswer> }) {
   if (value === null) return null
   if (value.entries.length === 0) return <Empty>Nothing yet.</Empty>
@@ -256,7 +259,7 @@ function Timeline({ result: { value } }: { readonly result: ArchiveResult<Timeli
   const dated = value.entries.map(entry => ({
     ...entry,
     ms: (entry.startMicros + (entry.name === SPAN.leadership ? entry.durationMicros : 0)) / 1000,
-    text: entry.text.startsWith(entry.node) ? entry.text : `${entry.node}: ${entry.text}`,
+    text: NAMING_THEIR_NODE.includes(entry.name) ? entry.text : `${entry.node}: ${entry.text}`,
   }))
   dated.sort((one, other) => other.ms - one.ms)
   return (

@@ -4,7 +4,12 @@
 import { createHash } from 'node:crypto'
 import type { ClusterAccess } from '../../ops/recovery/cluster-state.ts'
 import { lostIn, reopenShards } from '../../ops/recovery/group-recovery.ts'
-import type { Procedure, ProcedureResult } from '../../ops/recovery/procedure.ts'
+import {
+  type Paragraph,
+  type Procedure,
+  type ProcedureResult,
+  plainText,
+} from '../../ops/recovery/procedure.ts'
 import { chooseRecovery } from '../../ops/recovery/recovery-choice.ts'
 import type { RecoveryRefusal } from '../../ops/recovery/recovery-preview.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
@@ -85,7 +90,9 @@ export const recoveryPage = page<RecoveryModel>({
 
 function Preview({ procedure }: { readonly procedure: Procedure }) {
   const [head = [], ...rows] = procedure.table
-  const preconditions = procedure.lines.filter(line => line.startsWith('Switch off first'))
+  const preconditions: readonly Paragraph[] = procedure.lines.filter(
+    line => typeof line !== 'string' && line.type === 'precondition',
+  )
   const [situation = '', ...effects] = procedure.lines.filter(line => !preconditions.includes(line))
   return (
     <>
@@ -108,19 +115,15 @@ function Preview({ procedure }: { readonly procedure: Procedure }) {
         ))}
       </ul>
       {preconditions.map(line => (
-        <Notice level="warn">{visible(line)}</Notice>
+        <Notice level="warn">{visible(plainText(line))}</Notice>
       ))}
     </>
   )
 }
 
-/** Emphasizes the sentences that say what is lost. */
-function emphasizeLosses(line: string) {
-  return visible(line)
-    .split(/(?<=\. )/)
-    .map(sentence =>
-      /LOST|writes are lost/.test(sentence) ? <b class="bad">{sentence}</b> : sentence,
-    )
+function emphasizeLosses(line: Paragraph) {
+  if (typeof line === 'string' || line.type !== 'loss') return visible(plainText(line))
+  return [visible(line.before), <b class="bad">{visible(line.loss)}</b>, visible(line.after)]
 }
 
 type Verb = 'recover' | 'reopen'

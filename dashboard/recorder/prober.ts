@@ -9,7 +9,6 @@ import type { ClusterView } from '../model/cluster-reader.ts'
 import type { GroupView } from '../model/groups.ts'
 import type { HostBatches } from '../model/host-batches.ts'
 import { isResponding } from '../model/node-status.ts'
-import { rejectsToken } from './reader-token.ts'
 
 export type Probe = {
   readonly at: number
@@ -169,7 +168,7 @@ export class Prober {
 function shardmasterResult({ config, configError, nodes }: ClusterView): Result {
   if (configError === null) return { ms: null, error: null }
   // Until a group is known to have joined, the cluster may be starting. The findings tell.
-  return !config?.num || nodes.some(rejectsToken)
+  return !config?.num || nodes.some(node => node.rejectsToken)
     ? null
     : { ms: null, error: 'no shardmaster returned the configuration' }
 }

@@ -44,7 +44,7 @@ export class ReaderToken {
     const own = this.sources.own()
     if (own === null) return
     if (this.current() === own) {
-      this.rejecting = nodes.filter(rejectsToken)
+      this.rejecting = nodes.filter(node => node.rejectsToken)
       this.checkedAt = now
     } else if (Math.abs(now - this.checkedAt) >= RECHECK_MS) {
       this.checkedAt = now
@@ -53,12 +53,4 @@ export class ReaderToken {
       this.rejecting = known.filter((_, index) => !accepted[index])
     }
   }
-}
-
-/**
- * Whether the node refused the token at the last poll. That includes 403 (the token is restricted
- * to a key prefix) and 429 (too many invalid tokens).
- */
-export function rejectsToken({ error }: NodeView): boolean {
-  return /^token rejected$|^HTTP status (?:403|429)$/.test(error ?? '')
 }

@@ -6,7 +6,6 @@ import type { NodeView } from '../model/node-status.ts'
 import { plural } from '../views/format.ts'
 import type { State } from './episodes.ts'
 import type { Probe } from './prober.ts'
-import { rejectsToken } from './reader-token.ts'
 
 const ROLES: Readonly<Record<string, string>> = {
   leader: 'leader',
@@ -25,7 +24,7 @@ export function theGroup(gid: number): string {
 export function unresponsiveNodes(nodes: readonly NodeView[]): readonly State[] {
   return nodes.flatMap((node): State[] => {
     const { url, name, status, error } = node
-    if (status === null || error === null || rejectsToken(node) || status.machine.isSafeToStop)
+    if (status === null || error === null || node.rejectsToken || status.machine.isSafeToStop)
       return []
     const { gid, role } = status
     const text = `${name} (last seen as ${ROLES[role] ?? 'replica'} of ${theGroup(gid)}) did not respond: ${error}.`

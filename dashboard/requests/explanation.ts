@@ -1,11 +1,12 @@
 // Says in one sentence where a request's time went. It splits the request's span by the client's
 // retries, the node's attempts and the phases of the deciding instance, and names the largest part.
 
-import { waitText } from '../../ops/views/trace-text.ts'
+import { awaitedText } from '../../ops/views/trace-text.ts'
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import type { Phase } from '../model/phases.ts'
 import { theGroup } from '../recorder/states.ts'
+import { type Cause, fact, itWaited, itWas, ofNode } from './cause.ts'
 import { instanceFrom } from './request-tree.ts'
 
 /** The inputs for explaining one request. */
@@ -24,35 +25,41 @@ export type Evidence = {
  */
 type Part = {
   readonly micros: number
-  readonly cause: string
+  readonly cause: Cause
   readonly isVague?: boolean
   readonly at?: number
 }
 
-const NO_LEADER = '{group} had no leader'
-const TIMEOUT = '{group} did not finish it in time'
-const UNREACHABLE = '{group} could not be reached'
+type Wording = (group: string) => Cause
 
-/** Cause texts, keyed by the reply types between nodes and by the API's error codes. */
+const ofShard = (clause: string, title: string): Cause => ({ ...fact(clause), title })
+const WORDINGS: readonly (readonly [readonly string[], Wording])[] = [
+  [['notLeader', 'no-leader'], group => fact(`${group} had no leader`)],
+  [['unknown'], group => fact(`the leader of ${group} changed`)],
+  [['unreachable'], group => fact(`${group} could not be reached`)],
+  [['timeout'], group => fact(`${group} did not finish it in time`)],
+  [['wrongGroup', 'wrong-group'], () => itWas('redirected between nodes')],
+  [['shardMoving', 'shard-moving'], () => ofShard('its shard was moving', 'The shard was moving')],
+  [
+    ['shardLost', 'shard-lost'],
+    () => ofShard('the data of its shard was lost', 'The data of the shard was lost'),
+  ],
+  [
+    ['noGroup', 'no-group'],
+    () => ofShard('no group served its shard', 'No group served the shard'),
+  ],
+  [['keyHeld', 'key-locked'], () => fact('a transaction had locked a key')],
+  [['givenUp', 'given-up'], () => fact(`it ${NOT_LOCKED}`, NOT_LOCKED)],
+  [['overloaded', 'too-many-requests'], group => fact(`${group} had too many requests waiting`)],
+  [['diskFull', 'disk-full'], group => fact(`the disks of ${group} were full`)],
+  [['olderRules', 'not-ready'], group => fact(`${group} was not ready`)],
+  [['restoring'], () => fact('a backup was being restored')],
+]
+const NOT_LOCKED = 'could not lock all its keys in time'
+
+/** Keyed by the reply types between nodes and by the API's error codes. */
 const CAUSES = new Map(
-  (
-    [
-      [['notLeader', 'no-leader'], NO_LEADER],
-      [['unknown'], 'the leader of {group} changed'],
-      [['unreachable'], UNREACHABLE],
-      [['timeout'], TIMEOUT],
-      [['wrongGroup', 'wrong-group'], 'it was redirected between nodes'],
-      [['shardMoving', 'shard-moving'], 'its shard was moving'],
-      [['shardLost', 'shard-lost'], 'the data of its shard was lost'],
-      [['noGroup', 'no-group'], 'no group served its shard'],
-      [['keyHeld', 'key-locked'], 'a transaction had locked a key'],
-      [['givenUp', 'given-up'], 'it could not lock all its keys in time'],
-      [['overloaded', 'too-many-requests'], '{group} had too many requests waiting'],
-      [['diskFull', 'disk-full'], 'the disks of {group} were full'],
-      [['olderRules', 'not-ready'], '{group} was not ready'],
-      [['restoring'], 'a backup was being restored'],
-    ] as const
-  ).flatMap(([outcomes, cause]) => outcomes.map((outcome): [string, string] => [outcome, cause])),
+  WORDINGS.flatMap(([outcomes, wording]) => outcomes.map(outcome => [outcome, wording] as const)),
 )
 
 /** The statuses of requests that were rejected before they reached a group. */
@@ -74,7 +81,10 @@ export function mainCause(evidence: Evidence): Part {
   // Discount vague parts: related spans cover the same time and name a cause.
   const weight = ({ micros, isVague }: Part): number => (isVague ? 0.4 : 1) * micros
   const [largest] = parts.sort((one, other) => weight(other) - weight(one))
-  return { cause: largest?.cause ?? 'unknown', micros: Math.min(total, largest?.micros ?? total) }
+  return {
+    cause: largest?.cause ?? fact('unknown'),
+    micros: Math.min(total, largest?.micros ?? total),
+  }
 }
 
 /** Returns a sentence such as "7.0 of 8.4 s: group 1 had no leader". */
@@ -85,7 +95,7 @@ export function explain(evidence: Evidence): string {
     whole < 1e6
       ? `${Math.ceil(part / 1e3)} of ${Math.ceil(whole / 1e3)} ms`
       : `${(part / 1e6).toFixed(1)} of ${(whole / 1e6).toFixed(1)} s`
-  return `${share}: ${cause}`
+  return `${share}: ${cause.clause}`
 }
 
 /** The request's time in order. Consecutive attempts that failed for one cause are one phase. */
@@ -93,7 +103,7 @@ export function requestPhases(evidence: Evidence): readonly Phase[] {
   const { startMicros, durationMicros } = evidence.request
   const retries = clientParts(evidence).map(part => ({
     ...part,
-    cause: `the client retried: ${part.cause}`,
+    cause: fact(`the client retried: ${part.cause.clause}`),
   }))
   const parts = [...waitParts(evidence), ...retries, ...nodeParts(evidence)]
   const phases: Phase[] = []
@@ -101,7 +111,7 @@ export function requestPhases(evidence: Evidence): readonly Phase[] {
     const [previous, isLast] = [phases.at(-1), index === parts.length - 1]
     const from = at === undefined || isLast ? (previous?.to ?? 0) : at - startMicros
     const to = isLast ? durationMicros : Math.min(durationMicros, from + micros)
-    const label = cause.replace(/^it waited/, 'waiting').replace(/^it (?:was )?/, '')
+    const { label } = cause
     const tone = isLast && failureOf(evidence.request) === null ? 'work' : 'blocked'
     if (previous?.label === label) phases[phases.length - 1] = { ...previous, to }
     else if (to > from) phases.push({ label, tone, from, to })
@@ -139,14 +149,17 @@ export function numberIn(attributes: Attributes, name: string): number | null {
 }
 
 function partFor(micros: number, outcome: string, gid: number | null): Part {
-  const text = CAUSES.get(outcome) ?? `it was refused with ${outcome}`
-  const cause = text.replace('{group}', gid === null ? 'a group' : theGroup(gid))
-  return { micros, cause, isVague: text === TIMEOUT }
+  const known = CAUSES.get(outcome)?.(gid === null ? 'a group' : theGroup(gid))
+  return {
+    micros,
+    cause: known ?? itWas(`refused with ${outcome}`),
+    isVague: outcome === 'timeout',
+  }
 }
 
 function waitParts({ request, related }: Evidence): readonly Part[] {
   const micros = numberIn(request.attributes, ATTR.waited)
-  return micros === null ? [] : [{ micros, cause: `it ${waitText(request, related)}` }]
+  return micros === null ? [] : [{ micros, cause: itWaited(awaitedText(request, related)) }]
 }
 
 function clientParts({ request, hadElection }: Evidence): readonly Part[] {
@@ -202,7 +215,7 @@ function nodeParts({ request, nameOf, hadElection }: Evidence): readonly Part[] 
     else if (outcome !== 'unreachable') parts.push({ ...partFor(micros, outcome, gid), at })
     else {
       const silence = took < SILENCE_MICROS ? 0 : took
-      const cause = `${nameOf(gid, replica)} did not respond`
+      const cause = ofNode(`${nameOf(gid, replica)} did not respond`)
       if (silence > 0) parts.push({ micros: silence, cause, isVague: true, at })
       const pause = partFor(micros - silence, hasFollowers ? 'notLeader' : outcome, gid)
       parts.push({ ...pause, at: at + silence })
@@ -213,7 +226,7 @@ function nodeParts({ request, nameOf, hadElection }: Evidence): readonly Part[] 
   const micros = parts.reduce((rest, part) => rest - part.micros, busy)
   const [failure, gid, last] = [failureOf(request), groupOf(request), parts.at(-1)]
   if (failure === null)
-    return [...parts, { micros, cause: executionText(request, gid), isVague: true }]
+    return [...parts, { micros, cause: executionCause(request, gid), isVague: true }]
   const wasPausing = last !== undefined && ['wrongGroup', 'notLeader'].includes(failure)
   return [...parts, wasPausing ? { ...last, micros } : partFor(micros, failure, gid)]
 }
@@ -227,18 +240,18 @@ function lacksLeader(attempts: readonly Attempt[], gid: number): boolean {
   return attempts.filter(one => one.gid === gid && misses.includes(one.outcome)).length > 1
 }
 
-function executionText({ attributes }: ArchivedSpan, gid: number | null): string {
+function executionCause({ attributes }: ArchivedSpan, gid: number | null): Cause {
   const outcome = String(attributes[ATTR.outcome])
-  if (outcome === 'aborted') return 'it waited until it was aborted'
+  if (outcome === 'aborted') return itWaited('until it was aborted')
   if (REJECTIONS.has(numberIn(attributes, 'http.response.status_code')))
-    return `it was refused with ${outcome}`
-  if (attributes[ATTR.op] === 'watch') return 'it opened the stream'
-  if (gid === null) return 'it waited for the groups to respond'
+    return itWas(`refused with ${outcome}`)
+  if (attributes[ATTR.op] === 'watch') return fact('it opened the stream', 'opened the stream')
+  if (gid === null) return itWaited('for the groups to respond')
   if (attributes[ATTR.readPath] === 'quorum')
-    return `it waited for ${theGroup(gid)} to confirm its leader, or for a lock`
+    return itWaited(`for ${theGroup(gid)} to confirm its leader, or for a lock`)
   if (attributes[ATTR.op] === 'atomic')
-    return `it waited for ${theGroup(gid)} to coordinate the transaction`
-  return `it waited for the leader of ${theGroup(gid)}`
+    return itWaited(`for ${theGroup(gid)} to coordinate the transaction`)
+  return itWaited(`for the leader of ${theGroup(gid)}`)
 }
 
 function relatedParts(evidence: Evidence): readonly Part[] {
@@ -247,7 +260,7 @@ function relatedParts(evidence: Evidence): readonly Part[] {
     .filter(({ name, attributes }) => name === SPAN.atomic && attributes[ATTR.side] === 'waiter')
     .map(({ durationMicros, attributes }) => ({
       micros: durationMicros,
-      cause: `another transaction had locked a key in shard ${attributes[ATTR.shard]}`,
+      cause: fact(`another transaction had locked a key in shard ${attributes[ATTR.shard]}`),
     }))
   const instance = related.findLast(({ name }) => name === SPAN.instance)
   if (instance === undefined || failureOf(request) !== null) return waits
@@ -271,22 +284,28 @@ function instanceParts(instance: ArchivedSpan, { nameOf }: Evidence): readonly P
   const voter = acceptor === null ? 'a follower' : nameOf(gid, acceptor)
   const sync = numberIn(vote, ATTR.durable) ?? 0
   return [
-    { micros: proposed, cause: `it was queued behind earlier writes at ${node}` },
-    { micros: sync, cause: `${voter} was syncing it to disk` },
+    { micros: proposed, cause: itWas(`queued behind earlier writes at ${node}`) },
+    {
+      micros: sync,
+      cause: ofNode(
+        `${voter} was syncing it to disk`,
+        `${acceptor === null ? 'A follower' : voter} was syncing to disk`,
+      ),
+    },
     {
       micros: decided - proposed - sync,
-      cause: `${theGroup(gid)} waited for a quorum, which ${voter} completed`,
+      cause: fact(`${theGroup(gid)} waited for a quorum, which ${voter} completed`),
     },
-    { micros: applied - decided, cause: `it was decided, and waited to be applied at ${node}` },
+    { micros: applied - decided, cause: itWas(`decided, and waited to be applied at ${node}`) },
   ]
 }
 
 function summed(parts: readonly Part[]): Part[] {
   const byCause = new Map<string, Part>()
   for (const part of parts) {
-    byCause.set(part.cause, {
+    byCause.set(part.cause.clause, {
       ...part,
-      micros: part.micros + (byCause.get(part.cause)?.micros ?? 0),
+      micros: part.micros + (byCause.get(part.cause.clause)?.micros ?? 0),
     })
   }
   return [...byCause.values()]

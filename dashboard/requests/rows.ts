@@ -25,6 +25,7 @@ export type RequestRow = {
   readonly sentence: string
   /** The cause in `sentence`, and the time that it took. */
   readonly cause: string
+  readonly causeTitle: string
   readonly causeMicros: number
   /** The name of the client's token; null if the node's release does not record it. */
   readonly token: string | null
@@ -150,7 +151,8 @@ export async function analyze(
   const evidence = { request, related: [...related, ...lockWaits], hadElection, nameOf }
   const { cause, micros: causeMicros } = mainCause(evidence)
   const row = {
-    ...{ traceId, at, micros, op, node, gid, cause, causeMicros },
+    ...{ traceId, at, micros, op, node, gid, causeMicros },
+    ...{ cause: cause.clause, causeTitle: cause.title },
     token: attributes[ATTR.token]?.toString() ?? null,
     keys: numberIn(attributes, ATTR.keys),
     hasKeyHashes: hashesOf(request).length > 0,

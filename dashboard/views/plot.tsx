@@ -3,7 +3,7 @@
 
 import type { Child } from 'hono/jsx'
 import type { Interval } from '../model/time-range.ts'
-import { time } from './format.ts'
+import { bytes, time } from './format.ts'
 import { GAP_MS, round, type Sample } from './svg.ts'
 
 export const WIDTH = 1000
@@ -38,7 +38,7 @@ type ChartProps = Pick<CurveProps, 'range' | 'stepMs' | 'isFilled'> & {
 /** Lines over a y axis that starts at zero. */
 export function Chart({ lines, unit, top: given, children, ...curve }: ChartProps) {
   const peak = peakOf(lines.flatMap(({ samples }) => samples))
-  const top = given ?? axisTop(peak ?? 0, unit(1024).includes('KiB') ? 1024 : 1000)
+  const top = given ?? axisTop(peak ?? 0, unit === bytes ? 1024 : 1000)
   const shares = top > 0 ? [0, 0.5, 1] : [0]
   return (
     <div class="chart">

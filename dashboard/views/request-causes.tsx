@@ -45,7 +45,11 @@ function Cause({ cause, rows, ...rest }: Scaled & { readonly cause: string }) {
   const finding = rows.find(row => row.finding !== null)?.finding
   const more = rows.slice(ROWS_SHOWN)
   return (
-    <Panel title={titleOf(cause)} note={summaryOf(rows)} class="request-cause stacked">
+    <Panel
+      title={visible(cut(rows[0]?.causeTitle ?? '', 300))}
+      note={summaryOf(rows)}
+      class="request-cause stacked"
+    >
       {finding ? <p class="dim">{`At that time: ${visible(finding)}`}</p> : null}
       <Rows label={`Requests: ${cause}`} rows={rows.slice(0, ROWS_SHOWN)} {...rest} />
       {more.length > 0 && (
@@ -56,16 +60,6 @@ function Cause({ cause, rows, ...rest }: Scaled & { readonly cause: string }) {
       )}
     </Panel>
   )
-}
-
-/** Turns the cause of one request into a heading for many. A node's name keeps its case. */
-function titleOf(cause: string): string {
-  const isNamed = !/^(?:group|its?|the|a|another|no) /.test(cause)
-  const text = cause
-    .replace(/^it (?:was )?/, '')
-    .replace(/\bits shard/, 'the shard')
-    .replace('syncing it', 'syncing')
-  return isNamed ? text : text.charAt(0).toUpperCase() + text.slice(1)
 }
 
 function summaryOf(rows: readonly RequestRow[]): string {

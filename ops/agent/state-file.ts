@@ -42,6 +42,7 @@ const STATE_FILE = z.object({
     }),
   ),
   refusal: z.string().nullable(),
+  isOldVolume: z.boolean().exactOptional(),
   served: z.array(z.union([z.int(), z.enum(SERVICES)])),
 })
 

@@ -69,11 +69,7 @@ function withSilentNodes(verdict: Verdict): Verdict {
   const text =
     'None of the nodes that were tried lists the groups either: the whole cluster may be down for clients.'
   const action = 'Check the network from here, and start the machines.'
-  const reworded = verdict.findings.map(one =>
-    one.condition === 'NoGroups' && one.action.includes('--endpoints')
-      ? { ...one, text, action }
-      : one,
-  )
+  const reworded = verdict.findings.map(one => (one.isUnlisted ? { ...one, text, action } : one))
   return { ...verdict, findings: reworded }
 }
 

@@ -154,14 +154,14 @@ function gapsOf(
     const text = 'A group has just joined, and has not been checked yet.'
     return [unknown({ condition: 'Checking', text, since })]
   }
-  const howToAdd = firstGroupAdvice(details('machines').length > 0)
-  const [text, action] = targets.some(({ role, type }) => role === 'shardmaster' && type === 'up')
-    ? ['No group is known to have joined, so no keys are served.', howToAdd]
-    : [
-        'The groups were not checked: no shardmaster lists them.',
-        'Run shardctl health --endpoints URL with any node.',
-      ]
-  return [unknown({ condition: 'NoGroups', text, action, since })]
+  const common = { condition: 'NoGroups', since }
+  if (targets.some(({ role, type }) => role === 'shardmaster' && type === 'up')) {
+    const text = 'No group is known to have joined, so no keys are served.'
+    return [unknown({ ...common, text, action: firstGroupAdvice(details('machines').length > 0) })]
+  }
+  const text = 'The groups were not checked: no shardmaster lists them.'
+  const action = 'Run shardctl health --endpoints URL with any node.'
+  return [unknown({ ...common, text, action, isUnlisted: true })]
 }
 
 function allWellText({ details }: Observation): string {

@@ -13,12 +13,13 @@ export function withWaiting(verdict: Verdict, machines: readonly WaitingMachine[
   const unnamed = new Set(machines)
   const reworded = (one: Finding): Finding => {
     const symptoms = one.symptoms.map(reworded)
-    const machine = machines.find(({ name }) => one.text.startsWith(unreachableText(name)))
+    const machine = machines.find(({ name }) => name === one.unreachableMachine)
     if (machine === undefined) return { ...one, symptoms }
     unnamed.delete(machine)
     const text = waitingText(machine) + one.text.slice(unreachableText(machine.name).length)
     const action = waitingAdvice(machine)
-    return { ...one, condition: CONDITION, text, action, symptoms, runbook: null }
+    const { unreachableMachine: _, ...rest } = one
+    return { ...rest, condition: CONDITION, text, action, symptoms, runbook: null }
   }
   const known = [...verdict.findings, ...verdict.notes].map(reworded)
   const added = [...unnamed].map(machine => findingOn(machine, verdict.at))

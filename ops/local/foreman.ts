@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
-import { type OutputLine, parseOutput } from './output.ts'
+import { isEnvNotice, type OutputLine, parseOutput } from './output.ts'
 
 /** The package's root folder, found from this file's location in dist/. */
 export const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')
@@ -49,7 +49,7 @@ export function startForeman(
   process.stdout.on('error', () => undefined) // keep running if the reader of our output exits
   for (const input of [foreman.stdout, foreman.stderr]) {
     createInterface({ input }).on('line', line => {
-      if (!line.includes('Loaded ENV /dev/null')) onLine(parseOutput(line, new Date()))
+      if (!isEnvNotice(line)) onLine(parseOutput(line, new Date()))
     })
   }
   return foreman

@@ -8,13 +8,19 @@
 const PREFIXED = /^[^|[]+? ([a-z][\w-]*)\.\d+ +(\| {2})?(.*)$/
 const LOG_LINE = /^\d{4}-\S+Z (\S+) (error|warn|info|debug) (.*)$/
 const FOREMAN_ROUTINE = /^\[(?:OKAY|DONE)\]|^\[WARN\] (?:No ENV file|Interrupted by User)/
-const FINDING = /^(?:finding|resolved): /
+/** The field that ends the dashboard's lines on findings. */
+const CONDITION = / condition=\w+$/
 
 export type OutputLine = {
   /** The line as it goes to the full log. */
   readonly text: string
   /** A short form for the terminal; null for a routine line. */
   readonly notice: string | null
+}
+
+/** Foreman reports the empty file of variables that it is given. */
+export function isEnvNotice(raw: string): boolean {
+  return raw.includes('Loaded ENV /dev/null')
 }
 
 /** `now` dates the lines that have no time of their own, such as stack traces. */
@@ -24,8 +30,8 @@ export function parseOutput(raw: string, now: Date): OutputLine {
   if (rest.startsWith('{"time":')) return { text: rest, notice: null }
   const [, source, level, message] = LOG_LINE.exec(rest) ?? []
   if (message !== undefined) {
-    if (source === 'dashboard' && FINDING.test(message)) {
-      return { text: rest, notice: `${clock} ${message.replace(/ condition=\w+$/, '')}` }
+    if (source === 'dashboard' && CONDITION.test(message)) {
+      return { text: rest, notice: `${clock} ${message.replace(CONDITION, '')}` }
     }
     return { text: rest, notice: level === 'error' ? `${clock} ${name} error: ${message}` : null }
   }

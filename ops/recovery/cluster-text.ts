@@ -1,6 +1,7 @@
 // The preview of a whole cluster's recovery in words. What holds for every group is said once.
 
 import type { ClusterPreview } from './cluster-preview.ts'
+import { type Paragraph, plainText } from './procedure.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
 import { effectLines, shardLines, switchOffLines } from './recovery-text.ts'
 import { rebuildLines } from './shardmaster-recovery.ts'
@@ -17,8 +18,8 @@ export function clusterTable(preview: ClusterPreview): readonly (readonly string
   return [['Survivor', 'Address', 'Reachable', 'Decided', 'Accepted'], ...rows]
 }
 
-/** Returns one string per paragraph. */
-export function clusterLines(preview: ClusterPreview): readonly string[] {
+/** Returns the paragraphs of the preview. */
+export function clusterLines(preview: ClusterPreview): readonly Paragraph[] {
   const { masters, groups, skipped } = preview
   const all = survivorsIn(preview)
   const gids = groups.map(({ gid }) => gid)
@@ -38,8 +39,12 @@ export function clusterLines(preview: ClusterPreview): readonly string[] {
   return [
     `To be recovered, in this order: ${order.join(', ')}.`,
     ...(all.length === 0 ? [] : forced),
-    ...(masters === null ? [] : rebuildLines(masters, gids).map(line => `Shardmasters: ${line}`)),
-    ...groups.flatMap(group => shardLines(group).map(line => `Group ${group.gid}: ${line}`)),
+    ...(masters === null
+      ? []
+      : rebuildLines(masters, gids).map(line => `Shardmasters: ${plainText(line)}`)),
+    ...groups.flatMap(group =>
+      shardLines(group).map(line => `Group ${group.gid}: ${plainText(line)}`),
+    ),
     ...(groups[0] === undefined ? [] : effectLines({ ...groups[0], unfinished })),
     ...skipped.map(({ gid, detail }) => `Not recovered: group ${gid}, as ${detail}.`),
     ...switchOffLines(all),

@@ -15,7 +15,14 @@ import { leaderOf } from '../views/model/leader.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import type { ClusterAccess } from './cluster-state.ts'
 import { lostShards } from './group-recovery.ts'
-import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
+import {
+  lossOf,
+  type Paragraph,
+  type Procedure,
+  type ProcedureResult,
+  type RunOptions,
+  switchOffFirst,
+} from './procedure.ts'
 import type { RecoveryRefusal } from './recovery-preview.ts'
 import { reopenHint } from './recovery-text.ts'
 import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
@@ -59,7 +66,7 @@ export async function acceptanceProcedure(
     lines: [
       ...(isEmpty ? [started, ...emptyLines(shards)] : takeBackLines(leaderStatus, shards)),
       'Versions jump above all that were issued, and watchers get a reset.',
-      `Switch off first: any replica of group ${gid} that runs on other directories.`,
+      switchOffFirst(`any replica of group ${gid} that runs on other directories.`),
     ],
     json: { ...target, shards },
     consequences: [leaderStatus.formation, shards],
@@ -101,9 +108,10 @@ export function emptyOutcomes(
   }
 }
 
-export function emptyLines({ lost, fetched }: ShardOutcomes): readonly string[] {
+export function emptyLines({ lost, fetched }: ShardOutcomes): readonly Paragraph[] {
   return [
-    lost.length > 0 && `LOST: all keys of shards ${ranges(lost)}. They begin empty.`,
+    lost.length > 0 &&
+      lossOf(`LOST: all keys of shards ${ranges(lost)}.`, { after: 'They begin empty.' }),
     'Start every other group first, also one that has left and still holds shards. Shards from a ' +
       'silent group wait until it responds or is abandoned; one that left over an hour ago counts ' +
       'as drained, so switch it off.',
@@ -111,17 +119,22 @@ export function emptyLines({ lost, fetched }: ShardOutcomes): readonly string[] 
   ].filter(line => line !== false)
 }
 
-function takeBackLines({ gid, machine }: NodeStatus, outcomes: ShardOutcomes): readonly string[] {
+function takeBackLines(
+  { gid, machine }: NodeStatus,
+  outcomes: ShardOutcomes,
+): readonly Paragraph[] {
   const { kept, dropped, fetched, lost, waiting } = outcomes
   return [
-    `Group ${gid} runs on its directories of configuration ${machine.config}, which were replaced by ` +
-      'others. LOST: everything that was written to the group since.',
+    lossOf('LOST: everything that was written to the group since.', {
+      before: `Group ${gid} runs on its directories of configuration ${machine.config}, which were replaced by others.`,
+    }),
     kept.length > 0 && `Kept: shards ${ranges(kept)} return to their state in these directories.`,
     dropped.length > 0 &&
       `Dropped: shards ${ranges(dropped)} have moved to other groups. Their old keys here are DELETED: ` +
         'copy a directory first if you need them.',
     fetched.length > 0 && `Fetched: shards ${ranges(fetched)}, from their previous group.`,
-    lost.length > 0 && `LOST: shards ${ranges(lost)}, which arrived since. ${reopenHint(lost)}`,
+    lost.length > 0 &&
+      lossOf(`LOST: shards ${ranges(lost)}, which arrived since.`, { after: reopenHint(lost) }),
     waiting.length > 0 && `Waiting: shards ${ranges(waiting)} depend on groups without a leader.`,
   ].filter(line => line !== false)
 }

@@ -1,5 +1,31 @@
 // A recovery as shardctl and the dashboard present it: a preview, and what a confirmation runs.
 
+/** A paragraph of a preview. The dashboard sets preconditions apart, and emphasizes each `loss`. */
+export type Paragraph =
+  | string
+  | { readonly type: 'precondition'; readonly text: string }
+  | {
+      readonly type: 'loss'
+      readonly before: string
+      readonly loss: string
+      readonly after: string
+    }
+
+export function switchOffFirst(what: string): Paragraph {
+  return { type: 'precondition', text: `Switch off first: ${what}` }
+}
+
+/** A sentence on what is lost, and the sentences around it. */
+export function lossOf(loss: string, { before = '', after = '' } = {}): Paragraph {
+  return { type: 'loss', before: before && `${before} `, loss, after: after && ` ${after}` }
+}
+
+export function plainText(paragraph: Paragraph): string {
+  if (typeof paragraph === 'string') return paragraph
+  if (paragraph.type === 'precondition') return paragraph.text
+  return paragraph.before + paragraph.loss + paragraph.after
+}
+
 export type Procedure = {
   readonly type: 'procedure'
   /** An imperative, such as "Rebuild the shardmasters". */
@@ -7,7 +33,7 @@ export type Procedure = {
   /** A table for the preview, whose first row is the heading; empty if there is nothing to list. */
   readonly table: readonly (readonly string[])[]
   /** Paragraphs that say what is lost and what to switch off first. */
-  readonly lines: readonly string[]
+  readonly lines: readonly Paragraph[]
   /** The preview as data, for JSON output. */
   readonly json: object
   /** What the operator confirms. If this changes after the preview, a new preview is required. */

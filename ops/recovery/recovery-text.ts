@@ -4,26 +4,30 @@ import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import { plural } from '../views/format.ts'
 import { lostIn, type RecoveryResult } from './group-recovery.ts'
+import { lossOf, type Paragraph, switchOffFirst } from './procedure.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
 
-/** Returns one string per paragraph. */
-export function previewLines(preview: RecoveryPreview): readonly string[] {
+/** Returns the paragraphs of the preview. */
+export function previewLines(preview: RecoveryPreview): readonly Paragraph[] {
   const { gid, chosen, left } = preview
   const missing = chosen.voters - left.length
   return [
     missing > 0 &&
       `${missing} of ${chosen.voters} replicas of group ${gid} are unreachable or empty. If their ` +
         'disks exist, start them instead: nothing is lost then.',
-    `The group can be recovered from ${gid}/${chosen.replica}, with everything it accepted up to ` +
-      `slot ${chosen.accepted}. Later acknowledged writes are lost, and the data of the other ` +
-      'replicas is quarantined if they return.',
+    lossOf(
+      'Later acknowledged writes are lost, and the data of the other replicas is quarantined if they return.',
+      {
+        before: `The group can be recovered from ${gid}/${chosen.replica}, with everything it accepted up to slot ${chosen.accepted}.`,
+      },
+    ),
     ...(gid === 0 ? [] : [...shardLines(preview), ...effectLines(preview)]),
     ...switchOffLines([preview]),
   ].filter(line => line !== false)
 }
 
 /** Names the machines that are given up, and the other replicas that do not respond. */
-export function switchOffLines(previews: readonly RecoveryPreview[]): readonly string[] {
+export function switchOffLines(previews: readonly RecoveryPreview[]): readonly Paragraph[] {
   const machines = lostMachines(previews)
   const replicas = previews.flatMap(({ gid, switchOff }) =>
     switchOff
@@ -37,8 +41,10 @@ export function switchOffLines(previews: readonly RecoveryPreview[]): readonly s
       ? 'They must stay switched off, unless their data is moved away.'
       : 'Start them again only with empty directories.'
   return [
-    `Switch off first: ${all.join(', ')}. If they still run behind a partition, they go on ` +
-      `acknowledging writes, which will be lost. ${later}`,
+    switchOffFirst(
+      `${all.join(', ')}. If they still run behind a partition, they go on ` +
+        `acknowledging writes, which will be lost. ${later}`,
+    ),
   ]
 }
 
@@ -75,16 +81,17 @@ const EMPTIED =
   'A machine that runs shardglass serve on an empty volume joins again by itself: neither replace nor decommission it.'
 const BY_HAND = 'start its other replicas with empty directories'
 
-export function shardLines({ shards, waitsFor }: RecoveryPreview): readonly string[] {
+export function shardLines({ shards, waitsFor }: RecoveryPreview): readonly Paragraph[] {
+  const risk = `They need group ${waitsFor.join(', ')}, and are LOST if no group has them.`
   return [
     ...line('Kept', shards.kept, "They continue from the survivor's copy."),
     ...line('Dropped', shards.dropped, 'Another group has them: nothing is lost.'),
     ...line('Fetched', shards.fetched, 'They continue from the copy at their previous group.'),
-    ...line('LOST', shards.lost, `No group has their keys. ${reopenHint(shards.lost)}`),
-    ...line(
-      'Waiting',
-      shards.waiting,
-      `They need group ${waitsFor.join(', ')}, and are LOST if no group has them. ${WAITING_HINT}`,
+    ...headOf('LOST', shards.lost).map(head =>
+      lossOf(head, { after: `No group has their keys. ${reopenHint(shards.lost)}` }),
+    ),
+    ...headOf('Waiting', shards.waiting).map(before =>
+      lossOf(risk, { before, after: WAITING_HINT }),
     ),
   ]
 }
@@ -162,6 +169,10 @@ export function reopenHint(lost: readonly number[]): string {
 }
 
 function line(title: string, shards: readonly number[], text: string): readonly string[] {
+  return headOf(title, shards).map(head => `${head} ${text}`)
+}
+
+function headOf(title: string, shards: readonly number[]): readonly string[] {
   if (shards.length === 0) return []
-  return [`${title}: ${shards.length === 1 ? 'shard' : 'shards'} ${ranges(shards)}. ${text}`]
+  return [`${title}: ${shards.length === 1 ? 'shard' : 'shards'} ${ranges(shards)}.`]
 }

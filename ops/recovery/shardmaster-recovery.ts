@@ -7,7 +7,14 @@ import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import { type ClusterAccess, readCluster } from './cluster-state.ts'
 import { confirmGroupRecovery } from './group-recovery.ts'
-import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
+import {
+  lossOf,
+  type Paragraph,
+  type Procedure,
+  type ProcedureResult,
+  type RunOptions,
+  switchOffFirst,
+} from './procedure.ts'
 import { previewRecovery, type RecoveryPreview, type RecoveryRefusal } from './recovery-preview.ts'
 import { previewLines, resultLines, strengthLines } from './recovery-text.ts'
 
@@ -125,7 +132,7 @@ export async function runShardmasters(
 export function rebuildLines(
   recovery: ShardmasterRecovery,
   following: readonly number[] = [],
-): readonly string[] {
+): readonly Paragraph[] {
   const { survivor, plan, canRebuild } = recovery
   return [
     ...(survivor === null ? withoutSurvivor(plan) : []),
@@ -133,20 +140,20 @@ export function rebuildLines(
   ]
 }
 
-function withoutSurvivor({ need, own, newest }: RebuildPlan): readonly string[] {
+function withoutSurvivor({ need, own, newest }: RebuildPlan): readonly Paragraph[] {
   return [
     need === 'recovered'
       ? 'The shardmasters were recovered by force, and refuse changes until they are rebuilt.'
       : `The shardmasters are at configuration ${own}, and lack what the groups know (up to ${newest}). ` +
         'If their data directories exist, mount them instead: nothing is lost then.',
-    'Switch off first: all former shardmasters, for good. Changes that they accept would be lost.',
+    switchOffFirst('all former shardmasters, for good. Changes that they accept would be lost.'),
   ]
 }
 
 function planLines(
   { plan, held }: ShardmasterRecovery,
   following: readonly number[],
-): readonly string[] {
+): readonly Paragraph[] {
   const { own, newest, next, moving, warnings } = plan
   const absent = plan.absent.filter(gid => !following.includes(gid))
   const unlocated =
@@ -155,8 +162,9 @@ function planLines(
       : []
   const entries = newest > own ? `, and the history entries after ${own}` : ''
   return [
-    `The placement of configuration ${newest} continues as configuration ${next}. No key is lost. ` +
-      `LOST: any later join, leave, move or address change${entries}.`,
+    lossOf(`LOST: any later join, leave, move or address change${entries}.`, {
+      before: `The placement of configuration ${newest} continues as configuration ${next}. No key is lost.`,
+    }),
     moving.length > 0 && `The unfinished moves of shards ${ranges(moving)} start again.`,
     absent.length > 0 &&
       `No leader of group ${absent.join(', ')} has reported its data, and it may know later changes. ` +

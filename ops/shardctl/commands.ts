@@ -34,7 +34,7 @@ const PIN_BALANCE = 'pin the moved shards, and those that need a group of their 
  * Builds the command tree. `run` wraps a command's implementation as a commander action, and
  * `onUsageError` receives commander's error messages.
  */
-export function declareCommands(run: Run, onUsageError: (text: string) => void): Command {
+export function declareCommands(run: Run): Command {
   const program = new Command('shardctl')
     .description('command-line client for a Shardglass cluster')
     .version(versionText)
@@ -56,7 +56,7 @@ export function declareCommands(run: Run, onUsageError: (text: string) => void):
     .helpCommand('help [command]', "show a command's arguments, options and examples")
     .configureHelp(HELP_LAYOUT)
     .configureOutput({
-      outputError: onUsageError,
+      outputError: () => undefined, // main.ts reports the error that follows
       writeOut: text => invocation().stdout.write(text),
       writeErr: text => invocation().stderr.write(text),
       getOutHelpWidth: () => helpWidth(invocation().stdout),

@@ -55,9 +55,7 @@ export async function main(): Promise<number> {
         isJson => offline?.({ isJson }, ...parts) ?? null,
       )
     }
-  const program = declareCommands(run, text =>
-    sayFailure({ code: 'usage', detail: usageMessage(text) }, isJson),
-  )
+  const program = declareCommands(run)
   // With --json a warning is printed only on success: a failure must be the only line on standard
   // error.
   const heldWarnings: string[] = []
@@ -68,6 +66,8 @@ export async function main(): Promise<number> {
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error
     exitCode = error.exitCode === 0 ? CODE.ok : CODE.usage
+    if (exitCode === CODE.usage && error.code !== 'commander.help')
+      sayFailure({ code: 'usage', detail: usageMessage(error, program.args[0]) }, isJson)
   }
   if (exitCode === CODE.ok) heldWarnings.forEach(warn)
   return exitCode
@@ -98,15 +98,15 @@ async function runCommand(
 }
 
 /** Commander's error message in one line, with a hint on how to proceed. */
-function usageMessage(text: string): string {
-  const words = text
+function usageMessage({ code, message }: CommanderError, command: string | undefined): string {
+  const words = message
     .trim()
     .replace(/^error: /, '')
     .replace(/\s+/g, ' ')
-  if (words.startsWith("too many arguments for 'history'"))
+  if (code === 'commander.excessArguments' && command === 'history')
     return 'history lists configurations; for the writes to a key, use shardctl key-history KEY'
-  if (words.startsWith("too many arguments for 'balance'"))
+  if (code === 'commander.excessArguments' && command === 'balance')
     return 'balance acts once and takes no argument; for automatic balancing, use shardctl balancer'
-  if (!words.startsWith('unknown option')) return `${words}; see shardctl --help for usage`
+  if (code !== 'commander.unknownOption') return `${words}; see shardctl --help for usage`
   return `${words}; a key or value that begins with - comes after --`
 }

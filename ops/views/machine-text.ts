@@ -16,11 +16,16 @@ export const NO_AGENTS =
  * Such as `active`, `unreachable` or `active, spare, drained for another 12 min`. `isRunning`: one
  * of its replicas is known to respond, so only its agent can be missing.
  */
-export function stateText(machine: MachineView, nowMs: number, isRunning = false): string {
+export function stateText(
+  machine: MachineView,
+  nowMs: number,
+  isRunning = false,
+  active = 'active',
+): string {
   const { state, isFilled, drainedUntil } = machine
   if (state === 'retired') return state
   const words = [
-    (state !== 'active' || !isSilent(machine)) && state,
+    state === 'active' ? !isSilent(machine) && active : state,
     isSilent(machine) && (isRunning ? 'its agent is unreachable' : 'unreachable'),
     isFilled && !machine.replicas.some(({ order }) => order === 'run') && 'spare',
     drainedUntil > nowMs && `drained for another ${periodText(drainedUntil - nowMs)}`,

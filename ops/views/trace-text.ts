@@ -208,7 +208,9 @@ export function requestText(
   const main = mainRequest(spans)
   const waits = requests
     .filter(({ attributes }) => ATTR.waited in attributes)
-    .map(one => `${duration(Number(one.attributes[ATTR.waited]))}: ${waitText(one, spans)}`)
+    .map(
+      one => `${duration(Number(one.attributes[ATTR.waited]))}: waited ${awaitedText(one, spans)}`,
+    )
   // A leader's span repeats the events of its instance, which is drawn below.
   const drawn = new Set(instances.map(({ spanId }) => spanId))
   const own = spans.filter(
@@ -259,13 +261,13 @@ function isRedirect({ status, attributes }: ArchivedSpan): boolean {
   return status !== 'error' && ['notLeader', 'wrongGroup', 'wrong-group'].includes(`${outcome}`)
 }
 
-/** Says what a request with ATTR.waited waited for. The holder of a lock is found among `spans`. */
-export function waitText(request: ArchivedSpan, spans: readonly ArchivedSpan[]): string {
-  if (request.attributes[ATTR.waitedFor] !== 'lock') return 'waited for a change'
+/** Completes "waited …" for a request with ATTR.waited. The holder of a lock is found among `spans`. */
+export function awaitedText(request: ArchivedSpan, spans: readonly ArchivedSpan[]): string {
+  if (request.attributes[ATTR.waitedFor] !== 'lock') return 'for a change'
   const holders = spans
     .filter(({ name, parentSpanId }) => name === SPAN.lockWait && parentSpanId === request.spanId)
     .flatMap(({ attributes }) => attributes[ATTR.lockHolder] ?? [])
-  return `waited for a lock held by ${[...new Set(holders)].join(', then ') || 'another client'}`
+  return `for a lock held by ${[...new Set(holders)].join(', then ') || 'another client'}`
 }
 
 function clockLines(spans: readonly ArchivedSpan[]): readonly string[] {

@@ -111,7 +111,7 @@ async function ctl(name: string, ...args: string[]): Promise<string> {
       work =>
       (...parts) =>
         work(session, ...parts)
-    await declareCommands(run, assert.unreachable).parseAsync(args, { from: 'user' })
+    await declareCommands(run).parseAsync(args, { from: 'user' })
   } finally {
     process.stdout.write = write
     await session.close()

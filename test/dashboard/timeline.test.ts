@@ -172,7 +172,7 @@ test('without a token of its own the dashboard says what to do', async () => {
 test("nodes that reject its token are no outage, and are polled with a user's", async () => {
   const { status } = rig.cluster.source
   rig.cluster.source.status = async (url, token) =>
-    url === C && token === 'own' ? { error: 'token rejected' } : status(url)
+    url === C && token === 'own' ? { error: 'token rejected', rejectsToken: true } : status(url)
   await poll()
   assert.equal(await events('kind=node'), [])
   await poll()

@@ -118,10 +118,7 @@ function attempt(work) {
 /** The real command tree, with actions that do nothing. */
 function loadShardctl() {
   const [args, messages] = [[], []]
-  const program = declareCommands(
-    () => () => {},
-    text => messages.push(text),
-  )
+  const program = declareCommands(() => () => {})
   checkInput(program, { args, warn: text => messages.push(`warning: ${text}`) })
   const walk = (command, path) => [
     { command, path },
@@ -138,6 +135,7 @@ const shardctl = loadShardctl()
 function call(...words) {
   shardctl.args.splice(0, Number.POSITIVE_INFINITY, ...words)
   const error = attempt(() => shardctl.program.parse(words, { from: 'user' }))
+  if (error !== null) shardctl.messages.push(error)
   return { said: shardctl.messages.splice(0).join('\n'), isRun: error === null }
 }
 

@@ -11,7 +11,6 @@ export type OldVolumeOptions = {
   readonly log: Log
 }
 
-const REFUSAL_START = 'this data is of cluster'
 /**
  * The refusal outlasts an election in the other cluster, but not that cluster: if all old volumes
  * are put back, they must run again.
@@ -32,14 +31,14 @@ export class OldVolumeCheck {
     const before = file.state.refusal
     const successor = successorOf(volume, others)
     if (successor === undefined) {
-      if (before?.startsWith(REFUSAL_START) && nowMs >= this.refusedUntil)
-        file.state = { ...file.state, refusal: null }
+      if (file.state.isOldVolume && nowMs >= this.refusedUntil)
+        file.state = { ...file.state, refusal: null, isOldVolume: false }
       return
     }
-    const reason = `${REFUSAL_START} ${volume.founding?.id}, but the machines in --join run cluster ${successor.volume.founding?.id}: start this machine with an empty data folder to let it join`
+    const reason = `this data is of cluster ${volume.founding?.id}, but the machines in --join run cluster ${successor.volume.founding?.id}: start this machine with an empty data folder to let it join`
     this.refusedUntil = nowMs + REFUSAL_MS
     if (reason === before) return
-    file.state = { ...file.state, refusal: reason }
+    file.state = { ...file.state, refusal: reason, isOldVolume: true }
     log('error', 'the cluster refuses this machine: running nothing', { reason })
   }
 }

@@ -6,7 +6,9 @@ import type { Evidence, Observation } from './evidence.ts'
 import type { Finding } from './verdict.ts'
 
 /** Overrides the fields rendered from the alert's templates. */
-export type Explanation = Partial<Pick<Finding, 'text' | 'action' | 'nodes' | 'impact'>>
+export type Explanation = Partial<
+  Pick<Finding, 'text' | 'action' | 'nodes' | 'impact' | 'unreachableMachine'>
+>
 
 /** A former leader that responded for longer after the change did not fail as the leader. */
 const FAILOVER_SECONDS_MAX = 3

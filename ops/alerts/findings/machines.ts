@@ -32,7 +32,7 @@ export function machineSilent(evidence: Evidence): Explanation {
   const drain = holdsForMachine(evidence, 'drainedMachines')
     ? 'It was drained for maintenance. '
     : ''
-  return { nodes, text, action: drain + remedy(evidence) }
+  return { nodes, text, action: drain + remedy(evidence), unreachableMachine: String(machine) }
 }
 
 /** How the finding on a dead machine begins. */

@@ -31,6 +31,10 @@ export type Finding = {
   readonly runbook: string | null
   /** The dashboard path of the recovery page, if a forced recovery may be needed. */
   readonly recovery?: string
+  /** The machine that `text` begins by calling unreachable. */
+  readonly unreachableMachine?: string
+  /** The groups were not checked, because no shardmaster lists them. */
+  readonly isUnlisted?: true
   readonly symptoms: readonly Finding[]
 }
 

@@ -8,6 +8,7 @@ import { ranges } from '../../../server/telemetry/logs/move-lines.ts'
 import { clusterProcedure } from '../../recovery/cluster-recovery.ts'
 import { requireReach } from '../../recovery/cluster-state.ts'
 import { lostShards, reopenShards } from '../../recovery/group-recovery.ts'
+import { plainText } from '../../recovery/procedure.ts'
 import { chooseRecovery } from '../../recovery/recovery-choice.ts'
 import { columns, nodeViews } from '../../views/cluster-view.ts'
 import { leaderOf, leadersIn } from '../../views/model/leader.ts'
@@ -68,7 +69,7 @@ export async function recover(
   if (procedure.type === 'refused') throw new UsageError(procedure.detail)
   const [head = [], ...rows] = procedure.table
   const table = rows.length === 0 ? [] : [columns([head.map(name => name.toUpperCase()), ...rows])]
-  if (!isConfirmed(session, flags, procedure.json, [...table, ...procedure.lines]))
+  if (!isConfirmed(session, flags, procedure.json, [...table, ...procedure.lines.map(plainText)]))
     return CODE.usage
   const onDecided = () => {
     session.hasChanged = true

@@ -25,6 +25,8 @@ export type AgentState = {
   readonly unlisted: readonly AssignedReplica[]
   /** Why the shardmasters have refused the machine; null unless they have. */
   readonly refusal: string | null
+  /** The refusal is the agent's own: its data is of an earlier cluster. */
+  readonly isOldVolume?: boolean
   /** The ports on which the machine has ever served. */
   readonly served: readonly Listener[]
 }
@@ -85,7 +87,8 @@ export function withOrders(state: AgentState, orders: Orders): AgentState {
   if (orders.type === 'unverified') return state
   const founding = state.founding === 'due' ? 'withheld' : state.founding
   if (orders.type === 'waiting') return { ...state, founding }
-  if (orders.type === 'refused') return { ...state, founding, refusal: orders.reason }
+  if (orders.type === 'refused')
+    return { ...state, founding, refusal: orders.reason, isOldVolume: false }
   if (!isCurrent(state, orders)) return state
   const { record } = orders.assignment
   const unlisted = assignedEntries(state).filter(
@@ -105,7 +108,7 @@ export function withOrders(state: AgentState, orders: Orders): AgentState {
   }
   const assignment = { ...orders.assignment, groups }
   const refusal = record.state === 'retired' ? 'this machine is retired' : null
-  return { ...state, firstStart: null, founding, assignment, unlisted, refusal }
+  return { ...state, firstStart: null, founding, assignment, unlisted, refusal, isOldVolume: false }
 }
 
 export function planMachine<D extends Directory>(

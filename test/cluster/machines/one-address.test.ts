@@ -128,7 +128,7 @@ test('every command works', async () => {
   ])
   const namesIn = ({ commands }): string[] =>
     commands.flatMap(one => [one.name(), ...namesIn(one).map(name => `${one.name()} ${name}`)])
-  const all = namesIn(declareCommands(() => async () => {}, assert.unreachable))
+  const all = namesIn(declareCommands(() => async () => {}))
   assert.equal(
     all.filter(name => ![...used].some(line => `${line} `.startsWith(`${name} `))),
     [],

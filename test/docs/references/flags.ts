@@ -89,7 +89,7 @@ function flagTable(flags: FlagTable): string {
 
 export function shardctlFlagsPage(): string {
   const ignore = () => {}
-  const program = declareCommands(() => ignore, ignore)
+  const program = declareCommands(() => ignore)
   const named = (name: string) => program.commands.filter(one => one.name() === name)
   const twins = program.commands.filter(one => !listedCommands(program).includes(one))
   return page('Commands and flags of shardctl', [

@@ -29,7 +29,11 @@ test('errors, crashes and findings need attention', () => {
       `${TIME} dashboard warn finding: It is down. condition=A`,
       'finding: It is down.',
     ],
-    ['dashboard', `${TIME} dashboard info resolved: It is down.`, 'resolved: It is down.'],
+    [
+      'dashboard',
+      `${TIME} dashboard info resolved: It is down. condition=A`,
+      'resolved: It is down.',
+    ],
   ]
   for (const [name, text, notice] of cases) assert.is(from(name, text).notice, `03:04:05 ${notice}`)
   assert.equal(parseOutput('[FAIL] No Procfile', NOW), {

@@ -170,7 +170,10 @@ test('under agents the preview names a machine only if none of its replicas resp
     viewAt(MACHINES[0], survivor(1)),
     viewAt(MACHINES[1], survivor(0, 1)),
   ])
-  assert.match(previewLines(preview).at(-1), /first: machine m3, 1\/1 .* must stay switched off/)
+  assert.match(
+    previewLines(preview).at(-1).text,
+    /first: machine m3, 1\/1 .* must stay switched off/,
+  )
   const result = resultLines(preview, { isLeading: true, lost: [], pending: [] }).join('\n')
   assert.match(result, /1 new machine .*shardctl machine decommission m3/s)
   assert.not.match(result, /empty directories|repair resume/)

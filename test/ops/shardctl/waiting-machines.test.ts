@@ -12,8 +12,7 @@ import { unknown, verdictOf } from '../../../ops/alerts/findings/verdict.ts'
 import { withWaiting } from '../../../ops/health/waiting.ts'
 import { createCa } from '../../../ops/provision/x509.ts'
 import { openSession } from '../../../ops/shardctl/session.ts'
-import { waitingAmong } from '../../../ops/views/reach/waiting-machines.ts'
-import { AWAITS_ADMISSION, NO_CLUSTER } from '../../../ops/views/reach/waiting-signs.ts'
+import { AWAITS_ADMISSION, waitingAmong } from '../../../ops/views/reach/waiting-machines.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { loopbackCertificate } from '../../support/network/tls-files.ts'
 
@@ -21,11 +20,11 @@ const test = suite('a machine with an empty volume')
 const folder = mkdtempSync(join(tmpdir(), 'waiting-'))
 const tlsCa = join(folder, 'ca.crt')
 const ca = createCa()
-let detail = ''
+let members = {}
 let metrics = ''
 const server = createServer(loopbackCertificate(ca), ({ url }, response) => {
   if (url === '/metrics') return response.end(metrics)
-  response.writeHead(503).end(JSON.stringify({ type: 'urn:shardglass:not-ready', detail }))
+  response.writeHead(503).end(JSON.stringify({ type: 'urn:shardglass:not-ready', ...members }))
 })
 const url = (): string => `https://127.0.0.1:${server.address().port}`
 test.before(async () => {
@@ -38,7 +37,7 @@ test.after(() => {
 })
 
 test('health and status say that it waits for create', async () => {
-  detail = `${NO_CLUSTER}: run shardctl create`
+  members = { awaited: 'cluster', advice: 'run shardctl create' }
   for (const flag of ['--shardmasters', '--endpoints']) {
     for (const [command, expected] of Object.entries({ health: 1, status: 3 })) {
       const flags = [flag, url(), '--tls-ca', tlsCa, '--token', 't', '--timeout', '0.2']
@@ -53,9 +52,11 @@ test('health and status say that it waits for create', async () => {
 test('a registered machine is not called unreachable while it waits for admission', async () => {
   const session = openSession({ shardmasters: url(), tlsCa, token: 't', timeout: '1' })
   const m2 = { name: 'm2', host: '127.0.0.1', basePort: server.address().port, replicas: [] }
-  const silent = ['m2', 'm20'].map(name => unknown({ text: `${unreachableText(name)}.` }))
+  const silent = ['m2', 'm20'].map(name =>
+    unknown({ text: `${unreachableText(name)}.`, unreachableMachine: name }),
+  )
   try {
-    detail = 'the controller is paused'
+    members = { detail: 'the controller is paused' }
     assert.equal(await waitingAmong([m2], []), [])
     metrics = AWAITS_ADMISSION
     const { headline, findings } = withWaiting(verdictOf(0, silent), await waitingAmong([m2], []))

@@ -10,8 +10,9 @@ import { Participant } from '../../../../ops/agent/founding/participant.ts'
 import { CREATE_PATH } from '../../../../ops/agent/founding/round.ts'
 import { VolumeFile } from '../../../../ops/agent/founding/volume-file.ts'
 import { openWaitingPort } from '../../../../ops/agent/founding/waiting-ports.ts'
-import { AWAITS_ADMISSION } from '../../../../ops/views/reach/waiting-signs.ts'
+import { AWAITS_ADMISSION } from '../../../../ops/views/reach/waiting-machines.ts'
 import { createAuth, hashToken } from '../../../../server/http/gate/auth.ts'
+import { problem } from '../../../../server/http/gate/problem.ts'
 import type { HttpServer } from '../../../../server/http/server.ts'
 import { ModelMachines, REQUEST } from './model.ts'
 
@@ -31,7 +32,7 @@ test.before.each(async () => {
     address: { host: '127.0.0.1', port: 0 },
     auth: createAuth({ tokens, peerTokens: () => [] }),
     routes: new Participant({ self, file, listed, joinTokens, log: () => {} }).routes,
-    reason: () => 'no cluster',
+    reason: () => problem('not-ready', 'no cluster'),
     onFault: console.error,
   })
 })

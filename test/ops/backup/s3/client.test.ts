@@ -62,7 +62,7 @@ function placesIn(command, words = []) {
 }
 
 test("every place for a backup's path takes s3://, and shows no secret of a wrong URL", async () => {
-  const places = placesIn(declareCommands(() => assert.fail, assert.fail))
+  const places = placesIn(declareCommands(() => assert.fail))
   assert.deepEqual(
     places.map(words => words.join(' ')),
     ['backup', 'backup --follow', 'backup check', 'restore'],
