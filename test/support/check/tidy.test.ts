@@ -44,6 +44,24 @@ test('a copy of callJson or of poll is found', () => {
   }
 })
 
+test('a second way to replace a file, or a branch on a message, is found in the product', () => {
+  for (const line of [
+    'writeFileSync(draft, text); renameSync(draft, path)',
+    "await open(draft, 'wx'); await rename(draft, path)",
+    'if (error.message.includes(FULL)) retry()',
+    'if (String(error).endsWith(FULL)) retry()',
+    'if (FULL.test(reply.detail)) retry()',
+    'if (reply.detail === FULL) retry()',
+    "if (line.startsWith('Switch off')) warn()",
+    "if (text === 'token rejected') warn()",
+    'const FULL = /^disk is full/',
+  ]) {
+    assert.is(found('ops/views/a.ts', `${line}\n`).length, 1, line)
+    assert.is(found('test/support/a.ts', `${line}\n`).length, 0, line)
+  }
+  assert.equal(found('ops/views/a.ts', "if (reason === 'timeout') renameSync(a, b)\n"), [])
+})
+
 test('words in comments and names are no impurity', () => {
   const text = '// await Date.now() and console\nstate.fetch.from = 1\nconst type = "await"\n'
   assert.equal(found('server/shardkv/a.ts', text), [])

@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url'
 import { LISTED } from '../runner/plan.ts'
 import { ringFindings } from './import-cycles.ts'
 import { arrowFindings } from './import-rules.ts'
+import { oneWayFindings } from './one-way.ts'
 
 export type Source = { readonly path: string; readonly text: string }
 
@@ -36,6 +37,7 @@ export function findings(sources: readonly Source[], testRun: string): readonly 
     ...purityFindings(source),
     ...styleFindings(source),
     ...copyFindings(source),
+    ...oneWayFindings(source.path, withoutComments(source.text)),
     ...runFindings(source, testRun),
   ])
   return [...single, ...ringFindings(sources)]
