@@ -135,7 +135,7 @@ const shardctl = loadShardctl()
 function call(...words) {
   shardctl.args.splice(0, Number.POSITIVE_INFINITY, ...words)
   const error = attempt(() => shardctl.program.parse(words, { from: 'user' }))
-  if (error !== null) shardctl.messages.push(error)
+  if (error !== null) shardctl.messages.push(error.message)
   return { said: shardctl.messages.splice(0).join('\n'), isRun: error === null }
 }
 

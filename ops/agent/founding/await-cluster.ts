@@ -4,7 +4,6 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assert } from '../../../server/base/assert.ts'
 import type { Auth } from '../../../server/http/gate/auth.ts'
-import { type Problem, problem } from '../../../server/http/gate/problem.ts'
 import type { Route } from '../../../server/http/route.ts'
 import type { HttpServer } from '../../../server/http/server.ts'
 import type { PeerTokens } from '../../../server/network/transport.ts'
@@ -13,6 +12,7 @@ import { poll } from '../../../server/process/poll.ts'
 import { shardmastersOf } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { type MachineAddress, SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
+import { NO_CLUSTER } from '../../views/reach/waiting-signs.ts'
 import type { Agent, AgentOptions } from '../agent.ts'
 import { Directories } from '../directories.ts'
 import type { FirstStartFile, MachineFile } from '../folder.ts'
@@ -75,10 +75,13 @@ export async function awaitCluster(options: AwaitOptions): Promise<Membership> {
 
 async function wait(parts: Parts, participant: Participant): Promise<void> {
   const { self, auth, file, listed, log } = parts
-  let reason = noCluster(null)
+  let reason = NO_CLUSTER
   const onFault = (error: unknown): void =>
     log('error', 'a request failed unexpectedly', { error: describe(error) })
-  const routes = { agent: participant.routes, api: [participant.createRoute] }
+  const routes = {
+    agent: participant.routes,
+    api: [participant.createRoute, participant.waitsRoute],
+  }
   const servers: HttpServer[] = []
   try {
     for (const port of ['agent', 'api'] as const) {
@@ -95,9 +98,8 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
         await file.save(joined)
         return true
       }
-      const next = noCluster(adviceOn(replies))
-      if (next.detail !== reason.detail)
-        log('info', 'waiting for a cluster', { reason: next.detail })
+      const next = `${NO_CLUSTER}: ${adviceOn(replies)}`
+      if (next !== reason) log('info', 'waiting for a cluster', { reason: next })
       reason = next
       return false
     }
@@ -105,12 +107,6 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
   } finally {
     await Promise.all(servers.map(server => server.close({ graceMs: ROUND_MS })))
   }
-}
-
-/** Observers read the members (views/reach/waiting-machines.ts). */
-function noCluster(advice: string | null): Problem {
-  const detail = `this machine has no cluster${advice === null ? '' : `: ${advice}`}`
-  return problem('not-ready', detail, { members: { awaited: 'cluster', advice: advice ?? detail } })
 }
 
 function adviceOn(replies: readonly Reply[]): string {

@@ -56,14 +56,16 @@ export class Participant {
     handle: exchange => this.onCreate(exchange),
   }
 
+  readonly waitsRoute: Route = {
+    ...metricsRoute(registryOfSome('agent', { agent_is_waiting: () => this.waits() })),
+    // An empty volume knows no monitor's token, and /readyz tells anyone as much.
+    role: 'public',
+  }
+
   /** The routes of the agent's port. */
   readonly routes: readonly Route[] = [
     this.createRoute,
-    {
-      ...metricsRoute(registryOfSome('agent', { agent_is_waiting: () => this.waits() })),
-      // An empty volume knows no monitor's token, and /readyz tells anyone as much.
-      role: 'public',
-    },
+    this.waitsRoute,
     {
       method: 'GET',
       path: FOUNDING_PATH,

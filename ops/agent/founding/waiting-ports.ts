@@ -2,7 +2,7 @@
 // responds to all but the founding's routes with 503 and the reason.
 
 import { createApp, type GateOptions, type HttpApp } from '../../../server/http/app.ts'
-import type { Problem } from '../../../server/http/gate/problem.ts'
+import { problem } from '../../../server/http/gate/problem.ts'
 import { splitTarget } from '../../../server/http/gate/target.ts'
 import { NodeExchange } from '../../../server/http/node-exchange.ts'
 import type { Route } from '../../../server/http/route.ts'
@@ -14,7 +14,7 @@ import { Refusal } from '../../../server/process/lifecycle.ts'
 export type WaitingPortOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly address: { readonly host: string; readonly port: number }
   readonly routes: readonly Route[]
-  readonly reason: () => Problem
+  readonly reason: () => string
 }
 
 export async function openWaitingPort(options: WaitingPortOptions): Promise<HttpServer> {
@@ -28,7 +28,7 @@ export async function openWaitingPort(options: WaitingPortOptions): Promise<Http
     outgoing.shouldKeepAlive = false
     const exchange = new NodeExchange({ incoming, outgoing }, app.shared)
     exchange.begin(null)
-    exchange.respond(reason())
+    exchange.respond(problem('not-ready', reason()))
   }
   try {
     return await startHttpServer({

@@ -1,13 +1,12 @@
 // Finds the served machines that run with an empty volume. Their replicas' ports are closed as on a
 // dead machine, and shardmasters without a quorum know nothing of them, so each is asked itself.
 
-import { isRecord, jsonOf } from '../../../server/base/json.ts'
-import { callNode } from '../../../server/client/connection/call-node.ts'
-import { problemOf } from '../../../server/client/problem.ts'
+import { callJson, callNode } from '../../../server/client/connection/call-node.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import type { NodeView } from '../cluster-view.ts'
 import type { NamedMachine } from '../names.ts'
 import { registeredMachines } from './registered-machines.ts'
+import { AWAITS_ADMISSION, AWAITS_CLUSTER, NO_CLUSTER } from './waiting-signs.ts'
 
 export type WaitingMachine = {
   /** Its name in the registry, or else the address that was given for it. */
@@ -19,8 +18,6 @@ export type WaitingMachine = {
   readonly reason: string
 }
 
-/** The line in its agent's public metrics from when it has found a cluster until it is admitted. */
-export const AWAITS_ADMISSION = 'shardglass_agent_is_waiting{awaited="admission"} 1'
 const CALL_MS = 2_000
 
 /** Asks addresses that the observer was given. A served machine always has TLS. */
@@ -71,13 +68,14 @@ async function ask(
   url: string,
   machine: Pick<WaitingMachine, 'name' | 'nodes'>,
 ): Promise<readonly WaitingMachine[]> {
-  const answer = await callNode(url, { path: '/readyz', timeoutMs: CALL_MS })
-  if (answer.type === 'failed' || answer.status !== 503) return []
-  const json = jsonOf(answer.body)
-  if (isRecord(json) && json.awaited === 'cluster')
-    return [{ ...machine, awaited: 'cluster', reason: String(json.advice) }]
-  const { detail: reason } = problemOf(answer.status, json)
+  const { error } = await callJson(url, { path: '/readyz', timeoutMs: CALL_MS })
+  if (error?.status !== 503) return []
+  const { reason } = error
   const metrics = await callNode(url, { path: '/metrics', timeoutMs: CALL_MS })
-  const isWaiting = metrics.type === 'answer' && metrics.body.includes(AWAITS_ADMISSION)
-  return isWaiting ? [{ ...machine, awaited: 'admission', reason }] : []
+  if (metrics.type === 'failed') return []
+  if (metrics.body.includes(AWAITS_CLUSTER))
+    return [{ ...machine, awaited: 'cluster', reason: reason.replace(`${NO_CLUSTER}: `, '') }]
+  return metrics.body.includes(AWAITS_ADMISSION)
+    ? [{ ...machine, awaited: 'admission', reason }]
+    : []
 }

@@ -3,7 +3,7 @@
 import { machineProblem } from '../../base/machine-problem.ts'
 import type { NodeStatus } from '../../base/status.ts'
 import type { HttpResponse } from '../exchange.ts'
-import { type Problem, problem } from '../gate/problem.ts'
+import { problem } from '../gate/problem.ts'
 import { jsonResponse, type Route } from '../route.ts'
 import { type ApiDocument, DOCS_CSP, docsPage, openApiDocument } from './openapi.ts'
 
@@ -86,7 +86,7 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
 type Readiness = {
   readonly summary: string
   /** Returns why the process is not ready, or null if it is. */
-  readonly unready: () => string | Problem | null
+  readonly unready: () => string | null
 }
 
 export function healthRoutes({ summary, unready }: Readiness): readonly Route[] {
@@ -105,8 +105,7 @@ export function healthRoutes({ summary, unready }: Readiness): readonly Route[] 
       doc: described('readyz', summary, 'the check passed', HEALTH),
       handle: () => {
         const reason = unready()
-        if (typeof reason === 'string') return problem('not-ready', reason)
-        return reason ?? jsonResponse({ status: 'ready' })
+        return reason === null ? jsonResponse({ status: 'ready' }) : problem('not-ready', reason)
       },
     },
   ]

@@ -12,7 +12,12 @@ import { unknown, verdictOf } from '../../../ops/alerts/findings/verdict.ts'
 import { withWaiting } from '../../../ops/health/waiting.ts'
 import { createCa } from '../../../ops/provision/x509.ts'
 import { openSession } from '../../../ops/shardctl/session.ts'
-import { AWAITS_ADMISSION, waitingAmong } from '../../../ops/views/reach/waiting-machines.ts'
+import { waitingAmong } from '../../../ops/views/reach/waiting-machines.ts'
+import {
+  AWAITS_ADMISSION,
+  AWAITS_CLUSTER,
+  NO_CLUSTER,
+} from '../../../ops/views/reach/waiting-signs.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { loopbackCertificate } from '../../support/network/tls-files.ts'
 
@@ -20,11 +25,11 @@ const test = suite('a machine with an empty volume')
 const folder = mkdtempSync(join(tmpdir(), 'waiting-'))
 const tlsCa = join(folder, 'ca.crt')
 const ca = createCa()
-let members = {}
+let detail = ''
 let metrics = ''
 const server = createServer(loopbackCertificate(ca), ({ url }, response) => {
   if (url === '/metrics') return response.end(metrics)
-  response.writeHead(503).end(JSON.stringify({ type: 'urn:shardglass:not-ready', ...members }))
+  response.writeHead(503).end(JSON.stringify({ type: 'urn:shardglass:not-ready', detail }))
 })
 const url = (): string => `https://127.0.0.1:${server.address().port}`
 test.before(async () => {
@@ -37,7 +42,8 @@ test.after(() => {
 })
 
 test('health and status say that it waits for create', async () => {
-  members = { awaited: 'cluster', advice: 'run shardctl create' }
+  detail = `${NO_CLUSTER}: run shardctl create`
+  metrics = AWAITS_CLUSTER
   for (const flag of ['--shardmasters', '--endpoints']) {
     for (const [command, expected] of Object.entries({ health: 1, status: 3 })) {
       const flags = [flag, url(), '--tls-ca', tlsCa, '--token', 't', '--timeout', '0.2']
@@ -56,7 +62,8 @@ test('a registered machine is not called unreachable while it waits for admissio
     unknown({ text: `${unreachableText(name)}.`, unreachableMachine: name }),
   )
   try {
-    members = { detail: 'the controller is paused' }
+    detail = 'the controller is paused'
+    metrics = ''
     assert.equal(await waitingAmong([m2], []), [])
     metrics = AWAITS_ADMISSION
     const { headline, findings } = withWaiting(verdictOf(0, silent), await waitingAmong([m2], []))

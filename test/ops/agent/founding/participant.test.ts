@@ -10,9 +10,8 @@ import { Participant } from '../../../../ops/agent/founding/participant.ts'
 import { CREATE_PATH } from '../../../../ops/agent/founding/round.ts'
 import { VolumeFile } from '../../../../ops/agent/founding/volume-file.ts'
 import { openWaitingPort } from '../../../../ops/agent/founding/waiting-ports.ts'
-import { AWAITS_ADMISSION } from '../../../../ops/views/reach/waiting-machines.ts'
+import { AWAITS_ADMISSION, AWAITS_CLUSTER } from '../../../../ops/views/reach/waiting-signs.ts'
 import { createAuth, hashToken } from '../../../../server/http/gate/auth.ts'
-import { problem } from '../../../../server/http/gate/problem.ts'
 import type { HttpServer } from '../../../../server/http/server.ts'
 import { ModelMachines, REQUEST } from './model.ts'
 
@@ -32,7 +31,7 @@ test.before.each(async () => {
     address: { host: '127.0.0.1', port: 0 },
     auth: createAuth({ tokens, peerTokens: () => [] }),
     routes: new Participant({ self, file, listed, joinTokens, log: () => {} }).routes,
-    reason: () => problem('not-ready', 'no cluster'),
+    reason: () => 'no cluster',
     onFault: console.error,
   })
 })
@@ -64,7 +63,7 @@ test('it is live, and gives its reason on every other path', async () => {
 test('its metric says what it waits for', async () => {
   const raised = async () =>
     (await (await fetch(`http://127.0.0.1:${server.port}/metrics`)).text()).match(/^\w.* 1$/gm)
-  assert.equal(await raised(), ['shardglass_agent_is_waiting{awaited="cluster"} 1'])
+  assert.equal(await raised(), [AWAITS_CLUSTER])
   await accept('admin')
   file.save({ ...file.volume, stage: 'member' })
   assert.equal(await raised(), [AWAITS_ADMISSION])
