@@ -10,7 +10,7 @@ import { checkInput } from '../../../ops/shardctl/input-check.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 const test = suite('help')
-const treeOf = () => declareCommands(() => () => {}, assert.fail)
+const treeOf = () => declareCommands(() => () => {})
 const allBelow = command => [command, ...command.commands.flatMap(allBelow)]
 
 test('every listed command is under one heading, and only twins are not listed', () => {
