@@ -77,6 +77,7 @@ test('a dead machine without an agent is one finding from the first scrape', () 
   assert.deepEqual(it.causes(), [
     'warn: Machine m3 is unreachable; all groups serve, without margin.',
   ])
+  assert.equal(it.watch()[0].findings[0].unreachableMachine, 'm3')
 })
 
 test('the text names each replica of a dead machine once, and the verdict keeps every symptom', () => {
