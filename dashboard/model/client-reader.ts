@@ -1,17 +1,18 @@
 // Reads clients and locks from the nodes with the viewer's own token. Nothing is recorded, because
 // the names of locks are keys.
 
-import * as z from 'zod'
 import {
   type ClientList,
   type ClientQuery,
   type LockList,
+  lockQueue,
   readClients,
   readLocks,
   readUsage,
   type Usage,
 } from '../../ops/views/clients.ts'
 import { type Coverage, readReports } from '../../ops/views/node-reports.ts'
+import type { ValueOf } from '../../server/base/schema.ts'
 import type { NodeCall } from '../../server/client/connection/call-node.ts'
 import type { LockRow } from '../../server/telemetry/clients/lock-report.ts'
 import { type KeyAccess, type KeyResult, nodesFor } from './key-client.ts'
@@ -20,11 +21,9 @@ import { isResponding, type NodeView } from './node-status.ts'
 type Call = Omit<NodeCall, 'path'>
 
 const NODE_TIMEOUT_MS = 1_500
-const party = z.object({ version: z.number(), value: z.string() })
-const QUEUE = z.object({ holder: party.nullable(), waiters: z.array(party), waiting: z.number() })
 
 /** A lock as the store has it. `seen` is what its leader knows about the same holder. */
-export type KeyLock = z.infer<typeof QUEUE> & { readonly seen: LockRow | null }
+export type KeyLock = ValueOf<typeof lockQueue> & { readonly seen: LockRow | null }
 
 export function clientsOf(access: KeyAccess, query: ClientQuery): Promise<ClientList> {
   return fromNodes(access, access.view.nodes, (urls, call) => readClients(urls, query, call))
@@ -57,7 +56,7 @@ export async function lockOfKey(
   const { reports } = await readReports(
     nodesFor(access).slice(0, 1),
     { ...call, path },
-    QUEUE,
+    lockQueue,
     'list locks',
   )
   const [queue] = reports

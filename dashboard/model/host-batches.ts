@@ -2,15 +2,20 @@
 // (server/http/host-reads.ts). A replica joins the batches once it has named its host in a direct
 // response, and leaves them when it is missing from one. Lone nodes and earlier releases name none.
 
-import * as z from 'zod'
 import { jsonOf } from '../../server/base/json.ts'
+import { lenient } from '../../server/base/lenient-schema.ts'
 import type {
   Answer,
   Connections,
   Exchange,
   ExchangeLimits,
 } from '../../server/client/connection/connections.ts'
-import { HOST_HEADER, HOST_READS_PATH, isHostRead } from '../../server/client/monitoring.ts'
+import {
+  HOST_HEADER,
+  HOST_READS_PATH,
+  hostReadResults,
+  isHostRead,
+} from '../../server/client/monitoring.ts'
 
 /** Base URL → the ids of the replica's host and run. */
 export type HostDirectory = Map<string, { readonly host: string; readonly run: string }>
@@ -29,8 +34,6 @@ type Read = {
 
 /** Batches go to each replica's port in turn for this long, so that a blocked port is noticed. */
 const TURN_MS = 60_000
-const RESULT = z.object({ status: z.number(), body: z.string(), heldMs: z.number() })
-const RESPONSE = z.object({ results: z.record(z.string(), RESULT) })
 
 export class HostBatches {
   private readonly pool: Pool
@@ -82,7 +85,7 @@ export class HostBatches {
       return
     }
     const json = answer.type === 'answer' ? jsonOf(answer.body) : undefined
-    const results = RESPONSE.safeParse(json).data?.results ?? {}
+    const results = lenient(hostReadResults)(json)?.results ?? {}
     for (const read of reads) {
       const result = results[read.run]
       if (result === undefined) {

@@ -1,11 +1,11 @@
 // Asks the nodes for the hash under which a key appears in traces.
 
-import * as z from 'zod'
+import { lenient } from '../../server/base/lenient-schema.ts'
 import { callJson } from '../../server/client/connection/call-node.ts'
+import { keyHash } from '../../server/telemetry/traces/trace-routes.ts'
 import type { NodeAccess } from '../model/live-instances.ts'
 import { isResponding, type NodeView } from '../model/node-status.ts'
 
-const RESPONSE = z.object({ hash: z.string() })
 /** Several nodes are queried, since some may run an earlier release or have tracing off. */
 const NODES_QUERIED = 4
 const TIMEOUT_MS = 3_000
@@ -25,7 +25,7 @@ export function keyHashOf(
     .filter(isResponding)
     .slice(0, NODES_QUERIED)
     .map(async ({ url }) => {
-      const { value, error } = await callJson(url, call, RESPONSE)
+      const { value, error } = await callJson(url, call, lenient(keyHash))
       return error === null ? value.hash : Promise.reject(error)
     })
   return Promise.any(hashes).catch(() => null)

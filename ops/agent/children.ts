@@ -3,7 +3,6 @@
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { isRecord } from '../../server/base/json.ts'
 import { lenient } from '../../server/base/lenient-schema.ts'
 import { nodeStatus } from '../../server/base/status.ts'
 import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
@@ -23,6 +22,7 @@ import type { Listener } from '../../server/shardmaster/fleet/ports.ts'
 import type { Service } from '../../server/shardmaster/fleet/registry.ts'
 import {
   COPIES_PATH,
+  copies,
   type RelayCounts,
   type ReportedService,
 } from '../../server/shardmaster/fleet/report.ts'
@@ -311,8 +311,7 @@ export class Children {
       const token = dashboardToken(this.options.peerToken())
       const { value: body, error } = await this.get(service, COPIES_PATH, token)
       if (error?.status !== null) this.servedAt.set(service, performance.now())
-      const urls = isRecord(body) && Array.isArray(body.copiedFrom) ? body.copiedFrom : []
-      this.copies.set(service, { at, urls: urls.map(String) })
+      this.copies.set(service, { at, urls: lenient(copies)(body)?.copiedFrom ?? [] })
     }
   }
 

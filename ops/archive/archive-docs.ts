@@ -1,6 +1,6 @@
 // The OpenAPI entries of the archive's routes, generated from the schemas of their responses.
 
-import * as z from 'zod'
+import { jsonSchemaOf } from '../../server/http/gate/json.ts'
 import type { OperationDoc } from '../../server/http/route.ts'
 import * as shape from '../../server/telemetry/otlp/archive-responses.ts'
 import { AUDIT_STAMP_HEADER } from '../../server/telemetry/otlp/span-model.ts'
@@ -26,10 +26,7 @@ const SCHEMAS = {
 
 export function archiveSchemas(): Readonly<Record<string, unknown>> {
   return Object.fromEntries(
-    Object.entries(SCHEMAS).map(([name, schema]) => {
-      const { $schema: _, ...json } = z.toJSONSchema(schema)
-      return [name, json]
-    }),
+    Object.entries(SCHEMAS).map(([name, schema]) => [name, jsonSchemaOf(schema, 'output')]),
   )
 }
 

@@ -9,8 +9,7 @@ import {
   DecodeError,
 } from '../../server/base/bytes.ts'
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../server/base/limits.ts'
-import { list, object, uint } from '../../server/base/schema.ts'
-import { type TokenList, tokenEntry } from '../../server/base/tokens.ts'
+import { type TokenList, tokenList } from '../../server/base/tokens.ts'
 import type { Partitioner } from '../../server/shardmaster/config/config.ts'
 import type { ClusterIdentity } from '../../server/shardmaster/config/identity.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
@@ -67,11 +66,6 @@ export type BackupRecord =
   | { readonly type: 'tokens'; readonly tokens: TokenList }
 
 const KINDS = ['put', 'delete', 'rescan', 'tokens'] as const
-/** The list needs no limit of its own, because a frame's size is limited. */
-const TOKENS = object<TokenList>({
-  entries: list(tokenEntry, Number.MAX_SAFE_INTEGER),
-  forgottenUpTo: uint,
-})
 
 export function writeRecord(writer: ByteWriter, record: BackupRecord): void {
   writer.u8(KINDS.indexOf(record.type))
@@ -93,7 +87,7 @@ export function readRecord(reader: ByteReader, shards: number): BackupRecord {
   const kind = reader.u8()
   const type = KINDS[kind]
   if (type === undefined) throw new DecodeError(`a record of the unknown kind ${kind}`)
-  if (type === 'tokens') return { type, tokens: fromJson(TOKENS, reader.json()) }
+  if (type === 'tokens') return { type, tokens: fromJson(tokenList, reader.json()) }
   const shard = reader.uint()
   if (shard >= shards) throw new DecodeError(`a record of shard ${shard}, of only ${shards}`)
   if (type === 'rescan') return { type, shard }

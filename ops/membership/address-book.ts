@@ -4,12 +4,15 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import * as z from 'zod'
 import { jsonOf } from '../../server/base/json.ts'
+import { anyList, anyText } from '../../server/base/lenient-schema.ts'
+import { object, type ValueOf } from '../../server/base/schema.ts'
 import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
+import { memberFields } from '../../server/runtime/discovery/addresses.ts'
+import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import { replaceFile } from '../../server/storage/atomic-file.ts'
 
 export type AddressBookOptions = {
@@ -35,17 +38,9 @@ const REFRESHES_PER_SEARCH = QUIET_REFRESHES + 1
 /** A witness may be as stale as removed shardmasters are, so it is replaced after a minute. */
 const WITNESS_QUERIES_MAX = 5
 
-const urls = z.array(z.string())
-const MEMBERS = z.object({
-  cluster: z.string(),
-  config: z.int(),
-  /** Base URLs by group id. */
-  groups: z.record(z.string(), urls),
-  /** Base URLs of the groups whose replicas have changed; '0' means the shardmasters. */
-  moved: z.record(z.string(), urls),
-})
-const SAVED = z.object({ flags: urls, members: MEMBERS })
-type Members = z.infer<typeof MEMBERS>
+const MEMBERS = object(memberFields)
+const SAVED = object({ flags: anyList(anyText), members: MEMBERS })
+type Members = ValueOf<typeof MEMBERS>
 
 export class AddressBook {
   private readonly options: AddressBookOptions
@@ -127,7 +122,7 @@ export class AddressBook {
     call: Pick<NodeCall, 'token' | 'connections'>,
   ): Promise<Members[]> {
     const request = { ...call, path: '/v1/members', timeoutMs: REFRESH_MS }
-    const { value: found } = await callJson(url, request, MEMBERS)
+    const { value: found } = await callJson(url, request, json => fromJson(MEMBERS, json))
     return found && found.cluster === (this.members ?? found).cluster ? [found] : []
   }
 
@@ -137,7 +132,7 @@ export class AddressBook {
   private load(): Members | null {
     const { folder, shardmasters } = this.options
     try {
-      const { flags, members } = SAVED.parse(jsonOf(readFileSync(join(folder, FILE))))
+      const { flags, members } = fromJson(SAVED, jsonOf(readFileSync(join(folder, FILE))))
       return flags.join() === shardmasters.join() ? members : null
     } catch {
       return null // the file is only a cache, so start without it

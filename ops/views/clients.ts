@@ -8,19 +8,17 @@ import {
   CLIENT_WINDOW_SECONDS,
   type ClientOrder,
   type ClientRow,
+  clientsReport,
   latencyOf,
   sortClients,
   sumClients,
+  usageReport,
 } from '../../server/http/clients/client-report.ts'
-import {
-  CLIENTS_BODY,
-  LOCKS_BODY,
-  USAGE_BODY,
-} from '../../server/telemetry/clients/client-schemas.ts'
 import {
   byUrgency,
   LOCKS_LISTED_MAX,
   type LockRow,
+  locksReport,
 } from '../../server/telemetry/clients/lock-report.ts'
 import { groupBy } from '../promql/series.ts'
 import { type Coverage, readReports } from './node-reports.ts'
@@ -38,6 +36,7 @@ export {
   FAILURE_CLASSES,
   isEnding,
 } from '../../server/http/clients/endings.ts'
+export { lockQueue } from '../../server/http/locks/lock-docs.ts'
 
 type Call = Omit<NodeCall, 'path'>
 
@@ -85,7 +84,7 @@ export async function readClients(
   const { reports, ...coverage } = await readReports(
     urls,
     { ...call, path },
-    CLIENTS_BODY,
+    clientsReport,
     'count clients',
   )
   const requests = reports.reduce((sum, report) => sum + report.requests, 0)
@@ -120,7 +119,7 @@ export async function readUsage(urls: readonly string[], call: Call): Promise<Us
   const { reports, ...coverage } = await readReports(
     urls,
     { ...call, path },
-    USAGE_BODY,
+    usageReport,
     'count clients',
   )
   const lastUsedAt = new Map<string, number>()
@@ -140,7 +139,7 @@ export async function readLocks(
   const { reports, ...coverage } = await readReports(
     urls,
     { ...call, path },
-    LOCKS_BODY,
+    locksReport,
     'list locks',
   )
   const locks = reports.flatMap(report => report.locks).sort(byUrgency)

@@ -1,7 +1,7 @@
 // Combines the nodes' reports on their links and clocks into one view by machine, for the Network
 // page and `shardctl network`.
 
-import * as z from 'zod'
+import { lenient } from '../../server/base/lenient-schema.ts'
 import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import {
   CLOCK_OFFSET_MS_MAX,
@@ -11,6 +11,7 @@ import {
   type LinkReport,
   type LinkState,
   type NetworkReport,
+  networkReport,
 } from '../../server/network/links/report.ts'
 import { groupBy } from '../promql/series.ts'
 import { naturally } from './link-text.ts'
@@ -53,25 +54,13 @@ export type Network = {
 }
 
 const TIMEOUT_MS = 2_000
-const address = { gid: z.number(), replica: z.number() }
-const clock = z.object({ offsetMs: z.number(), uncertaintyMs: z.number() }).nullable()
-const link = z.object({
-  ...address,
-  url: z.string(),
-  state: z.enum(LINK_STATES).catch('unknown'),
-  relay: z.string().nullable(),
-  roundTripMicros: z.number().nullable(),
-  lossRatio: z.number().nullable(),
-  clock,
-})
-const report = z.object({ ...address, host: z.string(), clock, links: z.array(link) })
 
 export async function readLinks(
   url: string,
   call: Pick<NodeCall, 'token' | 'connections'>,
 ): Promise<NodeReport> {
   const request = { ...call, path: '/v1/links', timeoutMs: TIMEOUT_MS }
-  return { url, report: (await callJson(url, request, report)).value }
+  return { url, report: (await callJson(url, request, lenient(networkReport))).value }
 }
 
 export function networkOf(nodes: readonly NodeReport[], names: Names): Network {

@@ -1,6 +1,7 @@
 // Reads one JSON report from each of several nodes, for figures that are summed over a cluster.
 
-import type * as z from 'zod'
+import { lenient } from '../../server/base/lenient-schema.ts'
+import type { Schema } from '../../server/base/schema.ts'
 import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 
 export type Coverage = {
@@ -14,11 +15,11 @@ export type Coverage = {
 export async function readReports<Report extends object>(
   urls: readonly string[],
   call: NodeCall,
-  schema: z.ZodType<Report>,
+  schema: Schema<Report>,
   lacking: string,
 ): Promise<Coverage & { readonly reports: readonly Report[] }> {
   const read = async (url: string): Promise<Report | string> => {
-    const { value, error } = await callJson(url, call, schema)
+    const { value, error } = await callJson(url, call, lenient(schema))
     if (error?.status === 404) return `it runs a release that does not ${lacking}`
     if (error === null) return value
     return error.status === null ? error.detail : error.reason

@@ -2,7 +2,6 @@
 // that serves an operation counts it, so the sum stays right across stale reads, elections and
 // moves.
 
-import * as z from 'zod'
 import type { NodeCall } from '../../server/client/connection/call-node.ts'
 import {
   addStats,
@@ -10,6 +9,7 @@ import {
   KEY_WINDOW_SECONDS,
   type KeyReport,
   type KeyStats,
+  keyReport,
   operationsOf,
   type ShardStats,
   TOP_LIMIT_MAX,
@@ -21,22 +21,6 @@ export type Top = KeyReport & Coverage
 
 export type TopQuery = { readonly limit: number; readonly shard?: number | undefined }
 
-const shardRow = z.object({
-  shard: z.number(),
-  reads: z.number(),
-  writes: z.number(),
-  conflicts: z.number(),
-  lockWaits: z.number(),
-  waiters: z.number(),
-})
-const keyRows = z.array(shardRow.extend({ key: z.string() }))
-const report = z.object({
-  seconds: z.number(),
-  shards: z.array(shardRow),
-  hottest: keyRows,
-  contended: keyRows,
-})
-
 /** Queries all nodes and sums their reports. Never rejects: nodes that fail go into `missing`. */
 export async function readTop(
   urls: readonly string[],
@@ -46,7 +30,7 @@ export async function readTop(
   // Ask for extra rows: a key that just misses each node's top list may make the summed list.
   const rows = Math.min(2 * limit, TOP_LIMIT_MAX)
   const path = `/v1/top?limit=${rows}${shard === undefined ? '' : `&shard=${shard}`}`
-  const { reports, missing } = await readReports(urls, { ...call, path }, report, 'sample keys')
+  const { reports, missing } = await readReports(urls, { ...call, path }, keyReport, 'sample keys')
   const shards = sumBy(
     reports.flatMap(one => one.shards),
     row => row.shard,

@@ -3,7 +3,7 @@
 // declared here, and leaves its input unchanged. Every other reading ignores the fallbacks.
 
 import { DecodeError } from './bytes.ts'
-import { integer, list, nullable, oneOf, type Schema, text, uint } from './schema.ts'
+import { described, integer, list, nullable, oneOf, type Schema, text, uint } from './schema.ts'
 
 /** The lenient decoder of a schema. It returns null for JSON of another shape. */
 export function lenient<T>(schema: Schema<T>): (json: unknown) => T | null {
@@ -27,6 +27,11 @@ export function orElse<T>(inner: Schema<T>, fallback: NoInfer<T>): Schema<T> {
       }
     },
   }
+}
+
+/** Like `orElse`, but the JSON Schema names the fallback, and does not require the field. */
+export function withDefault<T>(inner: Schema<T>, fallback: NoInfer<T>): Schema<T> {
+  return described(orElse(inner, fallback), { default: fallback })
 }
 
 export function orNull<T>(inner: Schema<T>): Schema<T | null> {

@@ -205,10 +205,10 @@ export function pair<A, B>(first: Schema<A>, second: Schema<B>): Schema<readonly
 export function mapping<T>(pattern: RegExp, inner: Schema<T>): Schema<Readonly<Record<string, T>>> {
   if (!inner.isPlain) throw new Error('bytes in a mapping')
   return plain({ type: 'object', additionalProperties: inner.json }, (raw, from) => {
-    const entries = asObject(raw)
+    const entries = from.isLenient ? { ...asObject(raw) } : asObject(raw)
     for (const key of Object.keys(entries)) {
       if (!pattern.test(key)) throw new DecodeError(`key is not ${pattern}`)
-      inner.decode(entries[key], from)
+      entries[key] = inner.decode(entries[key], from)
     }
     return entries as Record<string, T>
   })

@@ -3,7 +3,17 @@
 // bring a revoked token back.
 
 import { assert, isStrict } from './assert.ts'
-import { object, oneOf, optional, text, uint } from './schema.ts'
+import { anyList, anyText } from './lenient-schema.ts'
+import {
+  described,
+  type ObjectOf,
+  object,
+  oneOf,
+  optional,
+  text,
+  uint,
+  type ValueOf,
+} from './schema.ts'
 
 export const ROLES = ['monitor', 'reader', 'writer', 'backup', 'admin'] as const
 export type Role = (typeof ROLES)[number]
@@ -55,37 +65,55 @@ export const TOKEN_PREFIX_LENGTH_MAX = 1024
 /** Entries in one log command. */
 export const TOKEN_BATCH_MAX = 100
 
-export type TokenRecord = {
+const grantFields = {
   /** The token's name, which is recorded as the author of the changes made with it. */
-  readonly name: string
-  readonly role: Role
-  /** SHA-256 of the token, hex. */
-  readonly hash: string
-  /**
-   * If set, the token grants access only to keys with this prefix, and to no other part of the API.
-   */
-  readonly prefix?: string | undefined
+  name: text(64, TOKEN_NAME),
+  role: oneOf(...ROLES),
+  /** If set, the token grants access only to keys with this prefix, and to no other part of the API. */
+  prefix: optional<string | undefined>(text(TOKEN_PREFIX_LENGTH_MAX)),
 }
+/** `hash` is the SHA-256 of the token, hex. */
+const recordFields = { ...grantFields, hash: text(64, TOKEN_HASH) }
+export type TokenRecord = ObjectOf<typeof recordFields>
 
-/** The time (ms since 1970) and author of a creation or revocation. */
-export type Signature = { readonly at: number; readonly by: string }
+const time = described(uint, 'ms since 1970')
+/** The time and author of a creation or revocation. Generated clients have both as optional. */
+const signature = described(object({ at: time, by: text(64) }), { required: [] })
+export type Signature = ValueOf<typeof signature>
 
-export type TokenEntry = TokenRecord & {
-  readonly expiresAt?: number | undefined
+const lifetimeFields = {
+  expiresAt: optional<number | undefined>(time),
   /** Absent for a token from a tokens file, which is listed only once it is revoked. */
-  readonly created?: Signature | undefined
-  readonly revoked?: Signature | undefined
+  created: optional<Signature | undefined>(signature),
+  revoked: optional<Signature | undefined>(signature),
 }
+export const tokenEntry = object({ ...recordFields, ...lifetimeFields })
+export type TokenEntry = ValueOf<typeof tokenEntry>
 
-export type TokenList = {
-  readonly entries: readonly TokenEntry[]
+export const tokenList = object({
+  entries: anyList(tokenEntry),
   /** A token that was created up to this time and has no entry was revoked or has expired. */
-  readonly forgottenUpTo: number
+  forgottenUpTo: uint,
+})
+export type TokenList = ValueOf<typeof tokenList>
+
+export const listedToken = object({
+  ...grantFields,
+  ...lifetimeFields,
+  state: oneOf('valid', 'expired', 'revoked'),
+  source: oneOf('cluster', 'file'),
+})
+export type ListedToken = ValueOf<typeof listedToken>
+export type TokenState = ListedToken['state']
+
+/** The unconfirmed processes apply a change of the tokens once they reach a shardmaster. */
+export const deliveryFields = {
+  confirmed: described(anyList(anyText), 'processes that have saved the change'),
+  unconfirmed: described(anyList(anyText), 'processes that have not, after 2 s'),
 }
+export type Delivery = ObjectOf<typeof deliveryFields>
 
 export const NO_TOKENS: TokenList = { entries: [], forgottenUpTo: 0 }
-
-export type TokenState = 'valid' | 'expired' | 'revoked'
 
 export function tokenState({ revoked, expiresAt }: TokenEntry, nowMs: number): TokenState {
   if (revoked !== undefined) return 'revoked'
@@ -131,15 +159,3 @@ export function withFileTokens(
   const marked = fromFiles.map(record => ({ ...record, revoked: revokedNames.get(record.name) }))
   return [...new Map([...marked, ...entries].map(entry => [entry.hash, entry])).values()]
 }
-
-const signature = optional(object<Signature>({ at: uint, by: text(64) }))
-
-export const tokenEntry = object<TokenEntry>({
-  name: text(64, TOKEN_NAME),
-  role: oneOf(...ROLES),
-  hash: text(64, TOKEN_HASH),
-  prefix: optional(text(TOKEN_PREFIX_LENGTH_MAX)),
-  expiresAt: optional(uint),
-  created: signature,
-  revoked: signature,
-})

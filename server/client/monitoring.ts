@@ -1,5 +1,8 @@
 // What nodes and their observers agree on, so that watching many replicas takes few requests.
 
+import { anyText } from '../base/lenient-schema.ts'
+import { described, mapping, measured, object, opaque, uint, type ValueOf } from '../base/schema.ts'
+
 /** On a hosted replica's status: `HOST/RUN`, two ids that last until the respective restart. */
 export const HOST_HEADER = 'shardglass-host'
 /** On a scrape: the metric families to print, separated by commas. Earlier releases ignore it. */
@@ -11,10 +14,15 @@ export function isHostRead(target: string): boolean {
   return /^\/(?:metrics|v1\/status|v1\/links|v1\/kv\?key=[\w%.!~*'()-]+)$/.test(target)
 }
 
-export type HostReadResult = {
-  readonly status: number
+const result = object({
+  status: uint,
   /** Empty for a key that exists: a probe needs no value. */
-  readonly body: string
+  body: anyText,
   /** How long this result waited for the slowest of its batch. */
-  readonly heldMs: number
-}
+  heldMs: measured,
+})
+export type HostReadResult = ValueOf<typeof result>
+
+export const hostReadResults = object({
+  results: described(opaque(mapping(/^/, result)), 'by run: status, body and heldMs'),
+})

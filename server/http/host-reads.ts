@@ -2,17 +2,19 @@
 // read passes the gate of its own replica with the caller's headers, so a batch grants nothing more.
 
 import * as z from 'zod'
+import { anyObject, described, opaque } from '../base/schema.ts'
 import {
   HOST_HEADER,
   HOST_READS_PATH,
   type HostReadResult,
+  hostReadResults,
   isHostRead,
 } from '../client/monitoring.ts'
 import type { AppOptions, HttpApp } from './app.ts'
 import { EMPTY, Exchange, type HttpResponse } from './exchange.ts'
 import { readJson } from './gate/json.ts'
 import type { Problem } from './gate/problem.ts'
-import { jsonResponse, jsonWith, type OperationDoc, type Route } from './route.ts'
+import { jsonBody, jsonResponse, jsonWith, type OperationDoc, type Route } from './route.ts'
 
 /** What the app of a hosted replica adds to its options. */
 export type HostReadOptions = Required<Pick<AppOptions, 'moreRoutes' | 'statusHeaders'>>
@@ -36,12 +38,12 @@ const DOC: OperationDoc = {
   description: 'The header `Shardglass-Host: HOST/RUN` of /v1/status names the run of a replica.',
   requestBody: {
     required: true,
-    ...jsonWith({ reads: { type: 'object', description: `by run: ${TARGETS}` } }),
+    ...jsonWith({ reads: described(opaque(anyObject), `by run: ${TARGETS}`) }),
   },
   responses: {
     200: {
       description: 'the results of the runs that serve here',
-      ...jsonWith({ results: { type: 'object', description: 'by run: status, body and heldMs' } }),
+      ...jsonBody(hostReadResults.json),
     },
   },
 }

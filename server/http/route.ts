@@ -1,7 +1,7 @@
 // The type of an entry in a node's route table, and helpers for writing entries. Every route names
 // the role that it needs. The table drives the router, the 405 responses and openapi.json.
 
-import type { Schema } from '../base/schema.ts'
+import { type JsonSchema, object, type Schema } from '../base/schema.ts'
 import { includesRole } from '../base/tokens.ts'
 import type { Exchange, HttpResponse } from './exchange.ts'
 import type { Role } from './gate/auth.ts'
@@ -47,29 +47,23 @@ export const header = (name: string, description: string, schema: object = { typ
   schema,
 })
 
-/** Describes a JSON body by a named schema of openapi.json. */
-export const jsonOf = (schema: string, more: object = {}) => ({
-  content: {
-    'application/json': { schema: { $ref: `#/components/schemas/${schema}` }, ...more },
-  },
-})
-
-/** Describes a JSON body that has one of these named schemas, depending on a parameter. */
-export const jsonOfEither = (...schemas: readonly string[]) => {
-  const oneOf = schemas.map(schema => ({ $ref: `#/components/schemas/${schema}` }))
-  return { content: { 'application/json': { schema: { oneOf } } } }
-}
-
-/** Describes a JSON body that has no name in openapi.json. */
-export const jsonBody = ({ json: schema }: Pick<Schema<unknown>, 'json'>, more: object = {}) => ({
+/** Describes a JSON body. */
+export const jsonBody = (schema: JsonSchema, more: object = {}) => ({
   content: { 'application/json': { schema, ...more } },
 })
 
-/** Describes a JSON object with these members, for a response that has no named schema. */
-export const jsonWith = (properties: Readonly<Record<string, object>>) => {
-  const schema = { type: 'object', required: Object.keys(properties), properties }
-  return { content: { 'application/json': { schema } } }
-}
+const named = (schema: string): JsonSchema => ({ $ref: `#/components/schemas/${schema}` })
+
+/** Describes a JSON body by a named schema of openapi.json. */
+export const jsonOf = (schema: string, more: object = {}) => jsonBody(named(schema), more)
+
+/** Describes a JSON body that has one of these named schemas, depending on a parameter. */
+export const jsonOfEither = (...schemas: readonly string[]) =>
+  jsonBody({ oneOf: schemas.map(named) })
+
+/** Describes a JSON object with these members. */
+export const jsonWith = (fields: Readonly<Record<string, Schema<unknown>>>) =>
+  jsonBody(object(fields).json)
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE'
 

@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { existsSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { anyText } from '../base/lenient-schema.ts'
 import { REASON_LENGTH_MAX } from '../base/limits.ts'
 import type { NodeStatus } from '../base/status.ts'
 import type { Exchange, HttpResponse } from '../http/exchange.ts'
@@ -88,7 +89,7 @@ export function recoveryRoute(options: RecoveryOptions): Route {
       responses: {
         200: {
           description: 'the process is exiting; with dryRun=true, it would',
-          ...jsonWith({ formation: { type: 'string' } }),
+          ...jsonWith({ formation: anyText }),
         },
         409: { description: 'a majority of the group is alive, or its formation has changed' },
         503: { description: 'no-leader: this replica cannot reach the shardmasters' },

@@ -1,10 +1,12 @@
 // The routes by which archives copy each other, and tell their agents how far they are.
 
 import { jsonOf } from '../../../server/base/json.ts'
+import { anyInteger, anyList } from '../../../server/base/lenient-schema.ts'
+import { anyObject, opaque } from '../../../server/base/schema.ts'
 import type { Exchange, HttpResponse } from '../../../server/http/exchange.ts'
 import { isProblem, type Problem, problem } from '../../../server/http/gate/problem.ts'
-import { jsonResponse, jsonWith, type Route } from '../../../server/http/route.ts'
-import { COPIES_PATH } from '../../../server/shardmaster/fleet/report.ts'
+import { jsonBody, jsonResponse, jsonWith, type Route } from '../../../server/http/route.ts'
+import { COPIES_PATH, copies } from '../../../server/shardmaster/fleet/report.ts'
 import { wholeOf } from '../../../server/telemetry/history/history-route.ts'
 import { type ArchiveRoutesOptions, respondTo } from '../archive-routes.ts'
 import { FEED_PATH } from './copier.ts'
@@ -13,11 +15,10 @@ import { feedCursor } from './page.ts'
 export function copyRoutes(options: ArchiveRoutesOptions): readonly Route[] {
   const query = ['after', 'seen']
   const page = jsonWith({
-    version: { type: 'integer' },
-    violations: { type: 'array' },
-    page: { type: 'object' },
+    version: anyInteger,
+    violations: opaque(anyList(anyObject)),
+    page: opaque(anyObject),
   })
-  const copies = jsonWith({ copiedFrom: { type: 'array', items: { type: 'string' } } })
   return [
     {
       method: 'GET',
@@ -40,7 +41,7 @@ export function copyRoutes(options: ArchiveRoutesOptions): readonly Route[] {
       doc: {
         operationId: 'copies',
         summary: 'The archives that this one has caught up with',
-        responses: { 200: { description: 'their base URLs', ...copies } },
+        responses: { 200: { description: 'their base URLs', ...jsonBody(copies.json) } },
       },
       handle: () => jsonResponse({ copiedFrom: options.copiedFrom?.() ?? [] }),
     },

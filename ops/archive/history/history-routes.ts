@@ -1,9 +1,11 @@
 // The archive's routes for the history of keys. Nodes call them; clients use a node's /v1/history.
 
+import { anyInteger } from '../../../server/base/lenient-schema.ts'
 import type { Exchange, HttpResponse } from '../../../server/http/exchange.ts'
+import { jsonSchemaOf } from '../../../server/http/gate/json.ts'
 import { isProblem, type Problem, problem } from '../../../server/http/gate/problem.ts'
-import { jsonResponse, jsonWith, type Route } from '../../../server/http/route.ts'
-import { archivedHistory, jsonDoc } from '../../../server/telemetry/history/history-model.ts'
+import { jsonBody, jsonResponse, jsonWith, type Route } from '../../../server/http/route.ts'
+import { archivedHistory } from '../../../server/telemetry/history/history-model.ts'
 import { pageOf, wholeOf } from '../../../server/telemetry/history/history-route.ts'
 import {
   WRITES_BODY_BYTES_MAX,
@@ -30,7 +32,7 @@ export function historyRoutes(options: ArchiveRoutesOptions): readonly Route[] {
         responses: {
           200: {
             description: 'stored; safe to retry',
-            ...jsonWith({ bytes: { type: 'integer' } }),
+            ...jsonWith({ bytes: anyInteger }),
           },
         },
       },
@@ -53,7 +55,12 @@ export function historyRoutes(options: ArchiveRoutesOptions): readonly Route[] {
           },
           ...NUMBERS.map(name => ({ name, in: 'query', schema: { type: 'integer' } })),
         ],
-        responses: { 200: { description: 'writes and gaps', ...jsonDoc(archivedHistory) } },
+        responses: {
+          200: {
+            description: 'writes and gaps',
+            ...jsonBody(jsonSchemaOf(archivedHistory, 'output')),
+          },
+        },
       },
       handle: ({ query }) => respondTo(options, queryOf(query)),
     },

@@ -1,12 +1,12 @@
 // Reads from the shardmasters what `shardctl backup` needs besides keys: the cluster's identity,
 // its configuration and its tokens.
 
-import * as z from 'zod'
 import { NO_TOKENS, type TokenList } from '../../../server/base/tokens.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
 import type { Connections } from '../../../server/client/connection/connections.ts'
 import { noGroup } from '../../../server/client/problem.ts'
-import { TOKEN_LIST } from '../../../server/credentials/token-sync.ts'
+import { tokenExport } from '../../../server/http/tokens/token-docs.ts'
+import { fromJson } from '../../../server/shardmaster/config/schema.ts'
 import { CaptureError } from '../../backup/capture/port.ts'
 import type { ClusterClock } from '../../backup/cluster-clock.ts'
 import { isStill, originOf } from '../../backup/origin.ts'
@@ -16,11 +16,6 @@ import { AdminCalls, jsonPost } from '../../restore/admin-calls.ts'
 import { readStatus } from '../../views/cluster-view.ts'
 import type { Session } from '../session.ts'
 
-const EXPORT = z.object({
-  cluster: z.string(),
-  identity: z.object({ id: z.string(), bornAt: z.int() }).nullable(),
-  tokens: TOKEN_LIST,
-})
 const REFUSED = [401, 403]
 /** A short timeout comes first, so that one unreachable node costs little. */
 const STATUS_TIMEOUTS_MS = [500, 2_000]
@@ -67,7 +62,7 @@ export class HttpSourceCluster implements SourceCluster {
     const { 0: urls = [] } = await this.session.shardmasters.members({ signal })
     try {
       const response = await this.calls.post(urls, () => jsonPost('/v1/tokens/export', {}))
-      const { cluster, identity, tokens } = EXPORT.parse(response)
+      const { cluster, identity, tokens } = fromJson(tokenExport, response)
       if (isStill(origin, { cluster, ...(identity && { identity }) })) return tokens
       throw new Error('the shardmasters belong to another cluster now')
     } catch (error) {

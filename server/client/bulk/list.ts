@@ -2,7 +2,9 @@
 // can assemble a page from all groups.
 
 import { isRecord, jsonOf } from '../../base/json.ts'
+import { anyText } from '../../base/lenient-schema.ts'
 import { SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
+import { described, nullable, object, uint, type ValueOf } from '../../base/schema.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from '../arguments.ts'
 import {
   type Attempt,
@@ -16,6 +18,7 @@ import { type Answer, type Connections, failure } from '../connection/connection
 import { PROBE_AFTER_MS } from '../connection/liveness.ts'
 import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from '../problem.ts'
 import type { NodesOptions } from '../routing/router.ts'
+import { decodeOrNull } from '../shardmaster/config-decode.ts'
 
 export type ListOptions = CallOptions & {
   /** Only keys with this prefix. */
@@ -140,7 +143,11 @@ export function listPage(options: ListOptions, sources: ListSources): Promise<Pa
   return fetchPage({ path, shard }, sources, time, decodePage)
 }
 
-type Counted = { readonly count: number; readonly next: string | null }
+export const counted = object({
+  count: uint,
+  next: described(nullable(anyText), 'pass as after= to count the rest; null: complete'),
+})
+type Counted = ValueOf<typeof counted>
 
 /** Counts without transferring the keys. `options.timeoutMs` applies to each request. */
 export async function countKeys(options: CountOptions, sources: ListSources): Promise<number> {
@@ -284,23 +291,15 @@ function interpret<T>(
   return { type: 'failed', error: notUnderstood(base, status, false) }
 }
 
-/** Parses a page or a count, and its cursor `next`; null if the body is malformed. */
-function decodePart(part: unknown) {
-  if (!isRecord(part)) return null
-  const { next } = part
-  return next === null || typeof next === 'string' ? { part, next } : null
-}
-
 function decodeCount(json: unknown): Counted | null {
-  const { part, next } = decodePart(json) ?? {}
-  if (next === undefined || isCount(part?.count) !== null) return null
-  return { count: Number(part?.count), next }
+  return decodeOrNull(counted, json)
 }
 
 /** Decodes a page of keys; null if the body is malformed. */
-export function decodePage(json: unknown): Page | null {
-  const { part, next } = decodePart(json) ?? {}
-  if (next === undefined || !Array.isArray(part?.keys)) return null
+export function decodePage(part: unknown): Page | null {
+  if (!isRecord(part) || !Array.isArray(part.keys)) return null
+  const { next } = part
+  if (next !== null && typeof next !== 'string') return null
   const keys: ListedKey[] = []
   for (const one of part.keys) {
     const key = decodeKey(one)

@@ -2,10 +2,12 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { isRecord } from '../../base/json.ts'
-import type { Role, TokenEntry, TokenState } from '../../base/tokens.ts'
+import { object } from '../../base/schema.ts'
+import { type Delivery, deliveryFields, type ListedToken, type Role } from '../../base/tokens.ts'
 import { CALL_OPTIONS, checkOptions, isObject } from '../arguments.ts'
 import type { CallOptions } from '../calls/retry.ts'
 import type { Exchange } from '../connection/connections.ts'
+import { decodeOrNull } from './config-decode.ts'
 
 export type NewToken = {
   readonly name: string
@@ -15,19 +17,7 @@ export type NewToken = {
   readonly ttlMs?: number | undefined
 }
 
-export type ListedToken = Omit<TokenEntry, 'hash'> & {
-  readonly state: TokenState
-  readonly source: 'cluster' | 'file'
-}
-
-/**
- * Which processes have confirmed saving a token change. The unconfirmed ones apply the change once
- * they reach a shardmaster.
- */
-export type Delivery = {
-  readonly confirmed: readonly string[]
-  readonly unconfirmed: readonly string[]
-}
+export type { Delivery, ListedToken }
 
 /** Sends a request to the shardmasters, with retries, and decodes the JSON of the response. */
 export type Call = <T>(
@@ -86,11 +76,9 @@ export class TokenCalls {
     const known = callOptionsOf(options, refused)
     const headers = { 'content-type': 'application/json' }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
-    return this.call(request, { ...known, attemptMs: ATTEMPT_MS }, value => {
-      const { confirmed, unconfirmed } = isRecord(value) ? value : {}
-      const isValid = Array.isArray(confirmed) && Array.isArray(unconfirmed)
-      return isValid ? { confirmed, unconfirmed } : null
-    })
+    return this.call(request, { ...known, attemptMs: ATTEMPT_MS }, value =>
+      decodeOrNull(object(deliveryFields), value),
+    )
   }
 }
 

@@ -1,6 +1,17 @@
 // What a node reports about its clients. A client is the name of a token.
 
 import { LATENCY_SECONDS } from '../../base/histogram.ts'
+import { anyList, anyText, withDefault } from '../../base/lenient-schema.ts'
+import {
+  described,
+  flag,
+  measured,
+  nullable,
+  object,
+  oneOf,
+  optional,
+  type ValueOf,
+} from '../../base/schema.ts'
 
 /** Rates and latencies cover at most this long. */
 export const CLIENT_WINDOW_SECONDS = 10
@@ -26,33 +37,61 @@ export const CLIENT_RATES = ['requests', 'refused', 'errors', 'bytesIn', 'bytesO
 /** `otherFailures` are of the classes `rejected`, `unserved` and `dropped` (endings.ts). */
 export type ClientRates = Record<(typeof CLIENT_RATES)[number] | 'otherFailures', number>
 
-/** `at` is in ms since 1970, and `cause` names a row of endings.ts. */
-export type ClientFailure = { readonly at: number; readonly cause: string; readonly op: string }
+const time = described(measured, 'ms since 1970')
+const rate = described(measured, 'per second')
+const since = described(
+  measured,
+  'when the node started, in ms since 1970; it knows nothing earlier',
+)
 
-/** Times are ms since 1970. */
-export type ClientRefusal = {
-  readonly at: number
-  readonly reason: RefusalReason
+/** `cause` names a row of endings.ts. */
+const failure = object({ at: time, cause: anyText, op: anyText })
+export type ClientFailure = ValueOf<typeof failure>
+
+const refusal = object({
+  at: time,
+  reason: oneOf(...REFUSAL_REASONS),
   /** When the token expired or was revoked. */
-  readonly endedAt: number | null
-  readonly op: string
-  readonly address: string
-}
+  endedAt: nullable(time),
+  op: anyText,
+  address: anyText,
+})
+export type ClientRefusal = ValueOf<typeof refusal>
 
-export type ClientRow = Readonly<ClientRates> & {
-  readonly name: string
-  /** Requests per second in each bucket of LATENCY_SECONDS, and above the last. */
-  readonly latency: readonly number[]
-  /** Open event streams and long polls. */
-  readonly watches: number
-  /** When a request with the token was last accepted, in ms since 1970. */
-  readonly lastUsedAt: number | null
-  readonly lastRefusal: ClientRefusal | null
+const clientRow = object({
+  name: anyText,
+  requests: described(rate, 'per second; each operation of a batch counts'),
+  refused: rate,
+  errors: rate,
+  otherFailures: withDefault(described(rate, 'per second: rejected, unserved or dropped'), 0),
   /** The latest failure other than a refusal. */
-  readonly lastFailure: ClientFailure | null
+  lastFailure: withDefault(nullable(failure), null),
   /** How far the slowest watch is behind. */
-  readonly watchLagSeconds: number
-}
+  watchLagSeconds: withDefault(measured, 0),
+  bytesIn: rate,
+  bytesOut: rate,
+  /** The buckets are those of LATENCY_SECONDS. */
+  latency: described(anyList(rate), 'in buckets up to 0.25 ms, 0.5 ms, … 4.096 s, and above'),
+  /** Open event streams and long polls. */
+  watches: measured,
+  /** When a request with the token was last accepted. */
+  lastUsedAt: nullable(time),
+  lastRefusal: nullable(refusal),
+})
+export type ClientRow = ValueOf<typeof clientRow>
+
+export const clientsReport = object({
+  since,
+  requests: described(rate, 'per second, of all clients, whether listed or not'),
+  bytes: optional(described(rate, 'per second, in and out, of all clients')),
+  hasMore: flag,
+  clients: anyList(clientRow),
+})
+
+export const usageReport = object({
+  since,
+  clients: anyList(object({ name: anyText, lastUsedAt: time })),
+})
 
 /** The bytes per second of the clients together, in and out. */
 export function bytesOf(rows: readonly ClientRates[]): number {

@@ -2,11 +2,18 @@
 // request.
 
 import { isUtf8 } from 'node:buffer'
-import type { z } from 'zod'
+import * as z from 'zod'
+import type { JsonSchema } from '../../base/schema.ts'
 import type { Exchange } from '../exchange.ts'
 import { JSON_DEPTH_MAX, JSON_MEMBERS_MAX } from './bounds.ts'
 import { encodingProblem } from './headers.ts'
 import { type Problem, problem } from './problem.ts'
+
+/** The JSON Schema of what a zod schema accepts (`input`) or returns (`output`), for openapi.json. */
+export function jsonSchemaOf(schema: z.ZodType, io: 'input' | 'output' = 'input'): JsonSchema {
+  const { $schema: _, ...json } = z.toJSONSchema(schema, { io, unrepresentable: 'any' })
+  return json
+}
 
 /** Reads a JSON body of the schema's shape. Resolves to a problem otherwise. */
 export async function readJson<T extends z.ZodType>(

@@ -1,6 +1,8 @@
 // The OpenAPI descriptions of `/v1/locks`.
 
-import { header, jsonWith, type Method, type OperationDoc } from '../route.ts'
+import { anyInteger, anyList, anyText, orNull } from '../../base/lenient-schema.ts'
+import { described, measured, nullable, object } from '../../base/schema.ts'
+import { header, jsonBody, jsonWith, type Method, type OperationDoc } from '../route.ts'
 import { waitParameter } from '../watch/wait.ts'
 
 const STRING = { type: 'string' }
@@ -19,19 +21,17 @@ const LEASE = {
   description: 'the caller holds the lock',
   headers: { ETag: { description: 'the fencing token, in quotes', schema: STRING } },
   ...jsonWith({
-    version: { type: 'integer', description: 'the fencing token: higher for each later holder' },
-    ttl: { type: 'number', description: 'at least these seconds remained at the response' },
+    version: described(anyInteger, 'the fencing token: higher for each later holder'),
+    ttl: described(measured, 'at least these seconds remained at the response'),
   }),
 }
-const CLIENT = {
-  type: 'object',
-  required: ['version', 'value', 'ttl'],
-  properties: {
-    version: { type: 'integer' },
-    value: STRING,
-    ttl: { oneOf: [{ type: 'number' }, { type: 'null' }] },
-  },
-}
+
+const client = object({ version: anyInteger, value: anyText, ttl: orNull(measured) })
+export const lockQueue = object({
+  holder: nullable(client),
+  waiters: anyList(client),
+  waiting: anyInteger,
+})
 
 export const LOCK_DOCS: Readonly<Record<Method, OperationDoc>> = {
   POST: {
@@ -72,11 +72,7 @@ export const LOCK_DOCS: Readonly<Record<Method, OperationDoc>> = {
     responses: {
       200: {
         description: 'the holder, the first 1,000 waiters in order, and the number of all waiters',
-        ...jsonWith({
-          holder: { oneOf: [CLIENT, { type: 'null' }] },
-          waiters: { type: 'array', items: CLIENT },
-          waiting: { type: 'integer' },
-        }),
+        ...jsonBody(lockQueue.json),
       },
     },
   },

@@ -7,9 +7,9 @@ import { GID_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'
 import type { RecoveryChange } from '../../shardmaster/recovery/change.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
-import { readJson } from '../gate/json.ts'
+import { jsonSchemaOf, readJson } from '../gate/json.ts'
 import { isProblem, type Problem } from '../gate/problem.ts'
-import { jsonOf, type Route } from '../route.ts'
+import { jsonBody, jsonOf, type Route } from '../route.ts'
 
 type Apply = (
   exchange: Exchange,
@@ -35,10 +35,7 @@ export function acceptDataRoute(apply: Apply): Route {
       description:
         'For a group that reports `machine.isDataMissing`; `formation` comes from its /v1/status. ' +
         'Whatever its directories lack is lost. Takes If-Match and Idempotency-Key like other changes.',
-      requestBody: {
-        required: true,
-        content: { 'application/json': { schema: z.toJSONSchema(BODY), example } },
-      },
+      requestBody: { required: true, ...jsonBody(jsonSchemaOf(BODY), { example }) },
       responses: {
         200: { description: 'the new configuration', ...jsonOf('Config') },
         404: { description: 'the group is not known' },

@@ -2,6 +2,8 @@
 // report this, since only it knows when the backup is durable.
 
 import * as z from 'zod'
+import { anyInteger } from '../../base/lenient-schema.ts'
+import { described } from '../../base/schema.ts'
 import { JOB_NAME, JOB_NAME_RULE } from '../../shardmaster/last-backup.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
@@ -36,7 +38,7 @@ const extent = {
 }
 const RECORDED = {
   description: 'recorded',
-  ...jsonWith({ at: { type: 'integer', description: 'ms since 1970' } }),
+  ...jsonWith({ at: described(anyInteger, 'ms since 1970') }),
 }
 
 export function backupReportRoutes(execute: Execute): readonly Route[] {

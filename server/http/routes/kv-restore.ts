@@ -13,6 +13,7 @@ import {
   type RestoreRequest,
   readBatch,
   readEntries,
+  restoreStatus,
 } from '../../shardkv/restore/batch.ts'
 import { singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
@@ -20,7 +21,7 @@ import { encodingProblem, routingOf } from '../gate/headers.ts'
 import { readBody } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
-import { jsonResponse, jsonWith, type OperationDoc, type Route } from '../route.ts'
+import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../route.ts'
 import { type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
 const BODY_BYTES_MAX = 2 * BATCH_BYTES + VALUE_BYTES_MAX
@@ -37,17 +38,7 @@ const DOC: OperationDoc = {
     content: { 'application/octet-stream': { schema: { type: 'string', format: 'binary' } } },
   },
   responses: {
-    200: {
-      description: 'the state of the group afterwards',
-      ...jsonWith({
-        config: { type: 'integer' },
-        position: { type: 'integer' },
-        isEmpty: { type: 'boolean' },
-        isSettled: { type: 'boolean' },
-        hasStraggler: { type: 'boolean' },
-        lost: { type: 'array', items: { type: 'object', additionalProperties: true } },
-      }),
-    },
+    200: { description: 'the state of the group afterwards', ...jsonBody(restoreStatus.json) },
     409: { description: 'conflict: the cluster version is below 3' },
   },
 }

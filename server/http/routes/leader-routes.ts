@@ -3,6 +3,7 @@
 // gateway retries the requests in flight.
 
 import { ELECTION_TIMEOUT_MAX_MS } from '../../base/limits.ts'
+import { flag } from '../../base/schema.ts'
 import type { NodeStatus } from '../../base/status.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { jsonOf, jsonResponse, jsonWith, type Route } from '../route.ts'
@@ -96,7 +97,7 @@ function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
 }
 
 function drainRoute({ setDraining }: LeaderRoutesOptions, isDraining: boolean): Route {
-  const response = jsonWith({ isDraining: { type: 'boolean' } })
+  const response = jsonWith({ isDraining: flag })
   return {
     ...BY_ADMIN,
     path: isDraining ? '/v1/drain' : '/v1/drain/undo',

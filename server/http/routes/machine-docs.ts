@@ -39,7 +39,7 @@ export const MACHINES_DOC: OperationDoc = {
     200: {
       description:
         'the fleet; it has no machines in a cluster without agents. `barred`, if present, has the `name` and `host` of each machine that waits for `admit`',
-      ...jsonBody(fleetView),
+      ...jsonBody(fleetView.json),
     },
   },
 }
@@ -65,7 +65,7 @@ export function actionDoc(schema: object): OperationDoc {
     responses: {
       200: {
         description: 'what happens, or would happen',
-        ...jsonBody(actionResult),
+        ...jsonBody(actionResult.json),
       },
       404: { description: 'not-found: no machine has this name' },
       409: { description: 'conflict: no machine to spare, or the cluster version is too low' },
@@ -90,5 +90,5 @@ export const REPORT_DOC: OperationDoc = {
     required: true,
     content: { 'application/json': { schema: { type: 'object' }, example: REPORT } },
   },
-  responses: { 200: { description: 'its orders', ...jsonBody(union('type', SENT_ORDERS)) } },
+  responses: { 200: { description: 'its orders', ...jsonBody(union('type', SENT_ORDERS).json) } },
 }

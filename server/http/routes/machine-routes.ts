@@ -19,7 +19,7 @@ import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/ope
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX, MACHINE_REPORT_BYTES_MAX } from '../gate/bounds.ts'
 import { routingOf } from '../gate/headers.ts'
-import { readJson } from '../gate/json.ts'
+import { jsonSchemaOf, readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import type { Gateway, Outcome } from '../gateway/gateway.ts'
 import type { Route } from '../route.ts'
@@ -71,7 +71,7 @@ export function machineRoutes(options: MachineRoutesOptions): readonly Route[] {
       path: '/v1/machines',
       role: 'admin',
       query: ['preview'],
-      doc: actionDoc(z.toJSONSchema(ACTION, { io: 'input' })),
+      doc: actionDoc(jsonSchemaOf(ACTION)),
       handle: exchange => act(options, exchange),
     },
     {

@@ -6,7 +6,7 @@ import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
 import { rebuildPlan } from '../../shardmaster/rebuild/messages.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
-import { readJson } from '../gate/json.ts'
+import { jsonSchemaOf, readJson } from '../gate/json.ts'
 import { isProblem, type Problem } from '../gate/problem.ts'
 import { jsonBody, jsonOf, type Route } from '../route.ts'
 
@@ -27,7 +27,7 @@ export function rebuildRoutes(execute: Execute): readonly Route[] {
         operationId: 'preview-rebuild',
         summary: 'Preview a rebuild of the shardmasters from what the groups know',
         description: 'Needs no leader. Repeat it until `isComplete`, which takes up to 3 s.',
-        responses: { 200: { description: 'the preview', ...jsonBody(rebuildPlan) } },
+        responses: { 200: { description: 'the preview', ...jsonBody(rebuildPlan.json) } },
       },
       handle: exchange => execute(exchange, { type: 'planRebuild' }),
     },
@@ -41,10 +41,7 @@ export function rebuildRoutes(execute: Execute): readonly Route[] {
         description:
           'Switch off all former shardmasters first. `without` must name each absent group. ' +
           'Safe to retry: shardmasters that lack nothing return their latest configuration.',
-        requestBody: {
-          required: true,
-          content: { 'application/json': { schema: z.toJSONSchema(BODY), example: {} } },
-        },
+        requestBody: { required: true, ...jsonBody(jsonSchemaOf(BODY), { example: {} }) },
         responses: {
           200: { description: 'the latest configuration', ...jsonOf('Config') },
           409: {

@@ -1,25 +1,19 @@
-// The JSON schemas of the API's bodies, for openapi.json. Request schemas are derived from the
-// validators.
+// The named schemas of openapi.json. Those of requests are getters, because converting their
+// validators at startup would add a tenth to the start time. Problems and the results for keys are
+// described by hand: their writers and readers are on the hot path, and use no schema.
 
-import * as z from 'zod'
 import { anyObject, described, object as objectSchema } from '../../base/schema.ts'
 import { nodeStatus } from '../../base/status.ts'
+import { counted } from '../../client/bulk/list.ts'
+import { sizes } from '../../client/bulk/sizes.ts'
 import { configFields, pendingHandoffs } from '../../shardmaster/config/schema.ts'
 import { plan } from '../../shardmaster/operation.ts'
 import { upgradeState } from '../../shardmaster/upgrade-view.ts'
+import { jsonSchemaOf } from '../gate/json.ts'
 import { ATOMIC_SCHEMA } from './atomic-body.ts'
 import { BATCH_SCHEMA } from './kv-batch.ts'
 import { CHANGE_SCHEMAS } from './shardmaster-routes.ts'
 import { FINISH_SCHEMA } from './upgrade-routes.ts'
-
-/**
- * Converts a request's validator to a JSON schema. It is called lazily, through getters, because
- * converting at startup would add a tenth to the start time.
- */
-const requestSchema = (schema: z.ZodType) => {
-  const { $schema: _, ...json } = z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' })
-  return json
-}
 
 const natural = { type: 'integer', minimum: 0 }
 const naturals = { type: 'array', items: natural }
@@ -32,8 +26,6 @@ function object(properties: Readonly<Record<string, object>>, optional: readonly
   const required = Object.keys(properties).filter(name => !optional.includes(name))
   return { type: 'object', required, properties }
 }
-
-const SIZE = { keys: natural, bytes: natural, isEstimate: { type: 'boolean' } }
 
 const OPTIONAL_PROBLEM_FIELDS = {
   outcomeScope: {
@@ -144,26 +136,10 @@ export const SHARDKV_SCHEMAS = {
       description: 'pass as after= to delete the rest; null: complete',
     },
   }),
-  Count: object({
-    count: natural,
-    next: {
-      type: ['string', 'null'],
-      description: 'pass as after= to count the rest; null: complete',
-    },
-  }),
-  Sizes: object({
-    prefix: text,
-    delimiter: text,
-    isEstimate: { type: 'boolean', description: 'of any figure, or of the choice of folders' },
-    total: object(SIZE),
-    folders: { type: 'array', items: object({ prefix: text, ...SIZE }) },
-    others: { ...object(SIZE), description: 'the folders beyond the limit' },
-    direct: { ...object(SIZE), description: 'the keys in no folder' },
-    unavailableGroups: { ...naturals, description: 'their shards are estimated from the others' },
-    lostShards: { ...naturals, description: 'they count as empty' },
-  }),
+  Count: counted.json,
+  Sizes: sizes.json,
   get Atomic() {
-    return requestSchema(ATOMIC_SCHEMA)
+    return jsonSchemaOf(ATOMIC_SCHEMA)
   },
   Applied: object(
     {
@@ -178,7 +154,7 @@ export const SHARDKV_SCHEMAS = {
     ['results'],
   ),
   get Batch() {
-    return requestSchema(BATCH_SCHEMA)
+    return jsonSchemaOf(BATCH_SCHEMA)
   },
   BatchResults: object({
     results: {
@@ -204,38 +180,38 @@ const cause = described(anyObject, {
 
 export const SHARDMASTER_SCHEMAS = {
   get Join() {
-    return requestSchema(CHANGE_SCHEMAS.join)
+    return jsonSchemaOf(CHANGE_SCHEMAS.join)
   },
   get Leave() {
-    return requestSchema(CHANGE_SCHEMAS.leave)
+    return jsonSchemaOf(CHANGE_SCHEMAS.leave)
   },
   get Move() {
-    return requestSchema(CHANGE_SCHEMAS.move)
+    return jsonSchemaOf(CHANGE_SCHEMAS.move)
   },
   get Moves() {
-    return requestSchema(CHANGE_SCHEMAS.moves)
+    return jsonSchemaOf(CHANGE_SCHEMAS.moves)
   },
   get Address() {
-    return requestSchema(CHANGE_SCHEMAS.address)
+    return jsonSchemaOf(CHANGE_SCHEMAS.address)
   },
   get Restore() {
-    return requestSchema(CHANGE_SCHEMAS.restore)
+    return jsonSchemaOf(CHANGE_SCHEMAS.restore)
   },
   get Reopen() {
-    return requestSchema(CHANGE_SCHEMAS.reopen)
+    return jsonSchemaOf(CHANGE_SCHEMAS.reopen)
   },
   get Abandon() {
-    return requestSchema(CHANGE_SCHEMAS.abandon)
+    return jsonSchemaOf(CHANGE_SCHEMAS.abandon)
   },
   get Cancel() {
-    return requestSchema(CHANGE_SCHEMAS.cancel)
+    return jsonSchemaOf(CHANGE_SCHEMAS.cancel)
   },
   Handoffs: objectSchema({ handoffs: pendingHandoffs }).json,
   Config: objectSchema({ ...configFields, cause }).json,
   Plan: plan.json,
   Upgrade: upgradeState.json,
   get FinishUpgrade() {
-    return requestSchema(FINISH_SCHEMA)
+    return jsonSchemaOf(FINISH_SCHEMA)
   },
   History: object({
     configs: { type: 'array', items: { $ref: '#/components/schemas/Config' } },

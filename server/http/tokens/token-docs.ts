@@ -1,9 +1,19 @@
 // Request bodies and OpenAPI descriptions of the token routes.
 
 import * as z from 'zod'
-import { ROLES, TOKEN_BATCH_MAX, TOKEN_NAME } from '../../base/tokens.ts'
+import { anyList, anyText } from '../../base/lenient-schema.ts'
+import { nullable, object, opaque } from '../../base/schema.ts'
+import {
+  deliveryFields,
+  listedToken,
+  TOKEN_BATCH_MAX,
+  TOKEN_NAME,
+  tokenList,
+} from '../../base/tokens.ts'
 import { SYNC_RESPONSE, TOKEN_LIST, TOKEN_RECORD } from '../../credentials/token-sync.ts'
-import { jsonWith, type OperationDoc } from '../route.ts'
+import { identitySchema } from '../../shardmaster/config/identity.ts'
+import { jsonSchemaOf } from '../gate/json.ts'
+import { jsonBody, jsonWith, type OperationDoc } from '../route.ts'
 
 const TEN_YEARS_MS = 3_653 * 86_400_000
 
@@ -28,38 +38,21 @@ export const IMPORT_BODY = z.strictObject({
   entries: TOKEN_LIST.shape.entries.max(TOKEN_BATCH_MAX),
 })
 
-function json(shape: z.ZodType, more: object = {}) {
-  const { $schema: _, ...schema } = z.toJSONSchema(shape)
-  return { content: { 'application/json': { schema, ...more } } }
-}
+export const tokenExport = object({
+  cluster: anyText,
+  identity: nullable(opaque(identitySchema)),
+  tokens: opaque(tokenList),
+})
 
-const string = { type: 'string' }
-const time = { type: 'integer', description: 'ms since 1970' }
-const signature = { type: 'object', properties: { at: time, by: string } }
-const delivery = {
-  confirmed: { type: 'array', items: string, description: 'processes that have saved the change' },
-  unconfirmed: { type: 'array', items: string, description: 'processes that have not, after 2 s' },
-}
-const listed = {
-  type: 'object',
-  required: ['name', 'role', 'state', 'source'],
-  properties: {
-    name: string,
-    role: { enum: ROLES },
-    prefix: string,
-    state: { enum: ['valid', 'expired', 'revoked'] },
-    source: { enum: ['cluster', 'file'] },
-    expiresAt: time,
-    created: signature,
-    revoked: signature,
-  },
+function json(shape: z.ZodType, more: object = {}) {
+  return jsonBody(jsonSchemaOf(shape, 'output'), more)
 }
 
 export const LIST_DOC: OperationDoc = {
   operationId: 'list-tokens',
   summary: "List the cluster's tokens and those of tokens files, without secrets or hashes",
   responses: {
-    200: { description: 'the tokens', ...jsonWith({ tokens: { type: 'array', items: listed } }) },
+    200: { description: 'the tokens', ...jsonWith({ tokens: anyList(listedToken) }) },
   },
 }
 
@@ -76,7 +69,7 @@ export const CREATE_DOC: OperationDoc = {
   responses: {
     200: {
       description: 'the token exists',
-      ...jsonWith({ token: { type: ['string', 'null'] }, ...delivery }),
+      ...jsonWith({ token: nullable(anyText), ...deliveryFields }),
     },
     409: { description: 'conflict: the name is taken, or the cluster version is below 3' },
   },
@@ -88,7 +81,7 @@ export const REVOKE_DOC: OperationDoc = {
   description: 'Safe to retry, also to see which processes have confirmed since.',
   requestBody: { required: true, ...json(REVOKE_BODY, { example: { name: 'app' } }) },
   responses: {
-    200: { description: 'the token is revoked', ...jsonWith(delivery) },
+    200: { description: 'the token is revoked', ...jsonWith(deliveryFields) },
     409: { description: 'conflict: it is the last admin token, and `force` is not set' },
   },
 }
@@ -99,11 +92,7 @@ export const EXPORT_DOC: OperationDoc = {
   responses: {
     200: {
       description: 'the tokens, and the cluster that they belong to',
-      ...jsonWith({
-        cluster: string,
-        identity: { type: ['object', 'null'] },
-        tokens: { type: 'object' },
-      }),
+      ...jsonBody(tokenExport.json),
     },
   },
 }
@@ -114,7 +103,7 @@ export const IMPORT_DOC: OperationDoc = {
   description: 'Safe to retry. A token that is revoked here stays revoked.',
   requestBody: { required: true, ...json(IMPORT_BODY, { example: { entries: [] } }) },
   responses: {
-    200: { description: 'the entries are merged', ...jsonWith(delivery) },
+    200: { description: 'the entries are merged', ...jsonWith(deliveryFields) },
     409: { description: 'conflict: the cluster version is too low' },
   },
 }

@@ -1,6 +1,7 @@
 // What a node reports about its links and its clock, in `GET /v1/links` and in its metrics.
 
-import type { Address } from '../../base/contract.ts'
+import { anyInteger, anyList, anyText, orElse } from '../../base/lenient-schema.ts'
+import { described, measured, nullable, object, oneOf, type ValueOf } from '../../base/schema.ts'
 
 /** The states of a link as one of its ends sees it, the worst first. */
 export const LINK_STATES = [
@@ -17,27 +18,35 @@ export const LINK_STATES = [
 export type LinkState = (typeof LINK_STATES)[number]
 
 /** A clock is ahead of another by `offsetMs` ± `uncertaintyMs`. Negative: it is behind. */
-export type ClockOffset = { readonly offsetMs: number; readonly uncertaintyMs: number }
+const clockOffset = object({ offsetMs: measured, uncertaintyMs: measured })
+export type ClockOffset = ValueOf<typeof clockOffset>
 
-export type LinkReport = Address & {
-  readonly url: string
-  readonly state: LinkState
-  /** The base URL of the node that carries the traffic; null for the direct link. */
-  readonly relay: string | null
+const address = { gid: anyInteger, replica: anyInteger }
+
+const linkReport = object({
+  ...address,
+  url: anyText,
+  state: orElse(oneOf(...LINK_STATES), 'unknown'),
+  /** Null for the direct link. */
+  relay: described(nullable(anyText), 'base URL of the node that carries the traffic'),
   /** The shortest of the recent round trips on the direct link. */
-  readonly roundTripMicros: number | null
-  /** The share of recent pings that needed a retransmission; null for a peer of an older release. */
-  readonly lossRatio: number | null
-  /** The peer's clock against this node's. */
-  readonly clock: ClockOffset | null
-}
+  roundTripMicros: nullable(measured),
+  /** Null for a peer of an older release. */
+  lossRatio: described(nullable(measured), 'share of recent pings that were resent'),
+  clock: described(nullable(clockOffset), "how far the peer's clock is ahead of this node's"),
+})
+export type LinkReport = ValueOf<typeof linkReport>
 
-export type NetworkReport = Address & {
-  readonly host: string
-  /** This node's clock against the cluster's (clock-offset.ts). */
-  readonly clock: ClockOffset | null
-  readonly links: readonly LinkReport[]
-}
+export const networkReport = object({
+  ...address,
+  host: anyText,
+  clock: described(
+    nullable(clockOffset),
+    "how far this node's clock is ahead of the median of the hosts",
+  ),
+  links: anyList(linkReport),
+})
+export type NetworkReport = ValueOf<typeof networkReport>
 
 /** An offset that is certain to exceed this is a finding. TTLs and expiries are given in seconds. */
 export const CLOCK_OFFSET_MS_MAX = 1_000

@@ -16,11 +16,23 @@
 // guard against wrong ones. `GET /v1/members` (below) and targets-route.ts publish the result.
 
 import type { Address } from '../../base/contract.ts'
+import { anyInteger, orElse, textOrEmpty } from '../../base/lenient-schema.ts'
+import {
+  described,
+  flag,
+  object,
+  opaque,
+  optional,
+  type Schema,
+  uintOrBefore,
+  type ValueOf,
+} from '../../base/schema.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
-import { jsonResponse, type Route } from '../../http/route.ts'
+import { jsonBody, jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config/config.ts'
-import type { ClusterIdentity } from '../../shardmaster/config/identity.ts'
+import { type ClusterIdentity, identitySchema } from '../../shardmaster/config/identity.ts'
+import { addresses } from '../../shardmaster/config/schema.ts'
 
 /** A header rather than a query parameter, which nodes of earlier releases would reject. */
 export const KNOWN_CONFIG_HEADER = 'shardglass-known-config'
@@ -45,24 +57,28 @@ export type AddressSources = {
   readonly config: () => Config | null
 }
 
-/**
- * The addresses of all groups as of configuration number `config`. If that is −1, the node has no
- * configuration yet and the addresses come from its flags.
- */
-export type MemberAddresses = {
-  readonly config: number
-  readonly groups: Config['groups']
+/** The addresses of all groups as of a configuration. A node without one reports its flags. */
+export const memberFields = {
+  cluster: textOrEmpty,
+  config: described(orElse(uintOrBefore, -1), 'number of its configuration; -1: it has none yet'),
+  groups: addresses,
   /**
-   * The groups in which a replica has moved, joined or left. Nodes keep reaching the other groups
-   * at the addresses in their flags, which may differ from those that clients use.
+   * Nodes keep reaching the other groups at the addresses in their flags, which may differ from
+   * those that clients use.
    */
-  readonly moved: Config['groups']
-  /** The replica id of the reporting node, if it is a shardmaster. */
-  readonly shardmaster?: number
-  readonly identity?: ClusterIdentity
-  /** `groups` and `moved` are empty, since the requester knows this configuration or a later one. */
-  readonly omitted?: boolean
+  moved: described(orElse(addresses, {}), 'only groups whose membership or addresses changed'),
 }
+
+const ifValid = <T>(inner: Schema<T>) => optional(orElse<T | undefined>(inner, undefined))
+
+export const membersReport = object({
+  ...memberFields,
+  shardmaster: ifValid(described(anyInteger, 'its id, if it is one')),
+  identity: ifValid(described(opaque(identitySchema), 'as in /v1/config')),
+  /** `groups` and `moved` are empty, since the requester knows this configuration or a later one. */
+  omitted: ifValid(described(flag, 'see Shardglass-Known-Config')),
+})
+export type MemberAddresses = Omit<ValueOf<typeof membersReport>, 'cluster'>
 
 /** A shardmaster whose base URL in the configuration differs from the one in this node's flags. */
 export type MovedShardmaster = {
@@ -177,27 +193,6 @@ export class Addresses {
    * whose shardmasters have all moved.
    */
   route(): Route {
-    const texts = { type: 'array', items: { type: 'string' } }
-    const properties = {
-      cluster: { type: 'string' },
-      config: { type: 'integer', description: 'number of its configuration; -1: it has none yet' },
-      groups: { type: 'object', additionalProperties: texts },
-      moved: {
-        type: 'object',
-        additionalProperties: texts,
-        description: 'only groups whose membership or addresses changed',
-      },
-    }
-    const optional = {
-      shardmaster: { type: 'integer', description: 'its id, if it is one' },
-      identity: { type: 'object', description: 'as in /v1/config' },
-      omitted: { type: 'boolean', description: 'see Shardglass-Known-Config' },
-    }
-    const schema = {
-      type: 'object',
-      required: Object.keys(properties),
-      properties: { ...properties, ...optional },
-    }
     return {
       method: 'GET',
       path: '/v1/members',
@@ -211,7 +206,7 @@ export class Addresses {
         summary:
           "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
         parameters: [KNOWN_CONFIG_PARAMETER],
-        responses: { 200: { description: 'groups', content: { 'application/json': { schema } } } },
+        responses: { 200: { description: 'groups', ...jsonBody(membersReport.json) } },
       },
       handle: exchange => this.respond(exchange),
     }

@@ -1,12 +1,11 @@
 // Fetches other nodes' view of all replica addresses: the client of `GET /v1/members`
 // (addresses.ts).
 
-import { isRecord } from '../../base/json.ts'
+import { lenient } from '../../base/lenient-schema.ts'
+import type { ValueOf } from '../../base/schema.ts'
 import { type CallResult, callJson } from '../../client/connection/call-node.ts'
-import { decodeMembers, decodeOrNull } from '../../client/shardmaster/config-decode.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
-import { identitySchema } from '../../shardmaster/config/identity.ts'
-import { KNOWN_CONFIG_HEADER, type MemberAddresses } from './addresses.ts'
+import { KNOWN_CONFIG_HEADER, type MemberAddresses, membersReport } from './addresses.ts'
 
 export type Caller = { readonly cluster: string; readonly peerTokenFile: string }
 
@@ -34,7 +33,7 @@ export async function fetchMembers(
     timeoutMs: ATTEMPT_MS,
   }
   const fetchFrom = async (url: string): Promise<MemberAddresses | null> => {
-    const members = membersIn(await callJson(url, call), caller.cluster)
+    const members = membersIn(await callJson(url, call, lenient(membersReport)), caller.cluster)
     if (typeof members !== 'string') return members
     reasons.set(url, members)
     return null
@@ -53,7 +52,7 @@ export async function fetchMembers(
  * Returns the addresses, or why the response is useless: another program may have that URL by now.
  */
 function membersIn(
-  { value, error }: CallResult<unknown>,
+  { value, error }: CallResult<ValueOf<typeof membersReport>>,
   cluster: string,
 ): MemberAddresses | string {
   if (error?.fault === 'tls') return `is unreachable (${error.reason})`
@@ -61,17 +60,7 @@ function membersIn(
   if (error?.status === 401) return 'has a different peer token'
   if (error?.status === 403) return `rejects this node (${error.reason})`
   if (error?.fault === 'refused') return `is not a node of this release (status ${error.status})`
-  const groups = decodeMembers(value)
-  if (!isRecord(value) || groups === null) return 'is not a Shardglass node'
-  const { config, shardmaster, cluster: other = cluster } = value
-  if (other !== cluster) return `belongs to the cluster ${String(other)}`
-  const moved = decodeMembers({ groups: value.moved }) ?? {}
-  const sender = typeof shardmaster === 'number' ? { shardmaster } : {}
-  const identity = decodeOrNull(identitySchema, value.identity)
-  const optional = {
-    ...sender,
-    ...(identity && { identity }),
-    ...(value.omitted === true && { omitted: true }),
-  }
-  return { config: typeof config === 'number' ? config : -1, groups, moved, ...optional }
+  if (value === null) return 'is not a Shardglass node'
+  const { cluster: other, ...members } = value
+  return other === '' || other === cluster ? members : `belongs to the cluster ${other}`
 }

@@ -3,26 +3,17 @@
 // leader, so that discovery keeps working when a quorum is lost. Under an agent it also has the
 // archives and the dashboards, which may move.
 
+import { anyList, anyText } from '../../base/lenient-schema.ts'
+import { mapping, object, type ValueOf } from '../../base/schema.ts'
 import type { ServiceUrls } from '../../credentials/services-file.ts'
-import { jsonResponse, type Route } from '../../http/route.ts'
+import { jsonBody, jsonResponse, type Route } from '../../http/route.ts'
 import { type Config, placesOf } from '../../shardmaster/config/config.ts'
 import { SERVICES } from '../../shardmaster/fleet/registry.ts'
 import { urlsOf } from '../../shardmaster/fleet/report.ts'
 import { idsIn } from './addresses.ts'
 
-export type TargetGroup = {
-  readonly targets: readonly string[]
-  readonly labels: Readonly<Record<string, string>>
-}
-
-const TARGET_GROUP = {
-  type: 'object',
-  required: ['targets', 'labels'],
-  properties: {
-    targets: { type: 'array', items: { type: 'string' } },
-    labels: { type: 'object', additionalProperties: { type: 'string' } },
-  },
-}
+const targetGroup = object({ targets: anyList(anyText), labels: mapping(/^/, anyText) })
+export type TargetGroup = ValueOf<typeof targetGroup>
 
 /** The number of the configuration behind the list, so that a reader can pick the newest. */
 export const CONFIG_HEADER = 'Shardglass-Config'
@@ -49,7 +40,7 @@ export function targetsRoute(options: TargetOptions): Route {
       responses: {
         200: {
           description: 'a list of targets with their labels',
-          content: { 'application/json': { schema: { type: 'array', items: TARGET_GROUP } } },
+          ...jsonBody(anyList(targetGroup).json),
         },
       },
     },

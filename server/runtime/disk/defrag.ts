@@ -3,6 +3,8 @@
 
 import { statfsSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
+import { anyText } from '../../base/lenient-schema.ts'
+import { described } from '../../base/schema.ts'
 import type { DefragStatus } from '../../base/status.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../../http/route.ts'
@@ -119,7 +121,10 @@ export function defragRoute(defrag: Defrag | null): Route {
       description:
         'The replica keeps serving. `disk.defrag` in /v1/status shows the progress and the result.',
       responses: {
-        200: { description: 'it is running', ...jsonWith({ state: { const: 'running' } }) },
+        200: {
+          description: 'it is running',
+          ...jsonWith({ state: described(anyText, { const: 'running' }) }),
+        },
         409: { description: 'the replica stores nothing on disk' },
         507: { description: 'there is no space for a copy of the live data' },
       },

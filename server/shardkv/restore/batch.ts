@@ -4,7 +4,16 @@
 
 import { ByteReader, type ByteString, type ByteWriter, DecodeError } from '../../base/bytes.ts'
 import { KEY_BYTES_MAX, SHARDS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
-import { bytes, flag, list, object, uint, variant } from '../../base/schema.ts'
+import {
+  anyObject,
+  bytes,
+  flag,
+  list,
+  object,
+  uint,
+  type ValueOf,
+  variant,
+} from '../../base/schema.ts'
 
 /** A batch is sent once it has this many bytes, and may exceed them by one entry. */
 export const BATCH_BYTES = 512 * 1024
@@ -46,21 +55,6 @@ export type RestoreCommand =
   /** Deletes the next keys of an abandoned restore. */
   | { readonly type: 'discardRestore' }
 
-/** The group's status after a batch, whether or not the batch was applied. */
-export type RestoreStatus = {
-  readonly config: number
-  readonly position: number
-  /** The group has no keys, and no transaction that could create one. */
-  readonly isEmpty: boolean
-  /** No shard is moving or being recovered, and no abandoned restore is being discarded. */
-  readonly isSettled: boolean
-  /** A follower is far behind: the sender should slow down. */
-  readonly hasStraggler: boolean
-  readonly lost: readonly LostShard[]
-}
-
-type LostShard = { readonly shard: number; readonly isEmpty: boolean }
-
 export type RestoreReply = { readonly type: 'restoreStatus'; readonly status: RestoreStatus }
 
 export const restoreRequest = variant<Omit<RestoreRequest, 'type'>>({
@@ -73,14 +67,21 @@ export const restoreRequest = variant<Omit<RestoreRequest, 'type'>>({
   entries: bytes,
 })
 
-export const restoreStatus = object<RestoreStatus>({
+const lostShard = object({ shard: uint, isEmpty: flag })
+
+/** The group's status after a batch, whether or not the batch was applied. */
+export const restoreStatus = object({
   config: uint,
   position: uint,
+  /** The group has no keys, and no transaction that could create one. */
   isEmpty: flag,
+  /** No shard is moving or being recovered, and no abandoned restore is being discarded. */
   isSettled: flag,
+  /** A follower is far behind: the sender should slow down. */
   hasStraggler: flag,
-  lost: list(object<LostShard>({ shard: uint, isEmpty: flag }), SHARDS_MAX),
+  lost: list({ ...lostShard, json: anyObject.json }, SHARDS_MAX),
 })
+export type RestoreStatus = ValueOf<typeof restoreStatus>
 
 /** A batch that changes nothing. */
 export function probe(since: number): RestoreBatch {

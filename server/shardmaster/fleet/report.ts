@@ -105,6 +105,7 @@ export type ReportedService = ValueOf<typeof reportedService>
 
 /** Where a service tells its agent its `copiedFrom`. */
 export const COPIES_PATH = '/v1/copies'
+export const copies = object({ copiedFrom: list(words, LISTED_MAX) })
 
 /** The base URL of each service's longest-serving copy and, if it has several, of all of them. */
 const locatedServices = object({

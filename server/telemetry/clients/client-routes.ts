@@ -2,23 +2,24 @@
 // names of tokens are open to whoever may read metrics. The names of locks are keys, and need a
 // token that may read those keys.
 
-import * as z from 'zod'
 import { textOf } from '../../base/bytes.ts'
+import type { Schema } from '../../base/schema.ts'
 import {
   bytesOf,
   CLIENT_LIMIT,
   CLIENT_LIMIT_MAX,
   CLIENT_ORDERS,
   CLIENT_WINDOW_SECONDS,
+  clientsReport,
   sortClients,
+  usageReport,
 } from '../../http/clients/client-report.ts'
 import type { ClientTable } from '../../http/clients/client-table.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
-import { jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
-import { CLIENTS_BODY, LOCKS_BODY, USAGE_BODY } from './client-schemas.ts'
+import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
 import type { LockActivity } from './lock-activity.ts'
-import { LOCKS_LISTED_MAX } from './lock-report.ts'
+import { LOCKS_LISTED_MAX, locksReport } from './lock-report.ts'
 
 export function clientRoutes(table: ClientTable): readonly Route[] {
   const limit = { type: 'integer', minimum: 1, maximum: CLIENT_LIMIT_MAX, default: CLIENT_LIMIT }
@@ -41,7 +42,7 @@ export function clientRoutes(table: ClientTable): readonly Route[] {
           }),
           parameter('limit', 'the most rows', limit),
         ],
-        responses: responsesOf(CLIENTS_BODY),
+        responses: responsesOf(clientsReport),
       },
       handle: exchange => listClients(table, exchange),
     },
@@ -52,7 +53,7 @@ export function clientRoutes(table: ClientTable): readonly Route[] {
       doc: {
         operationId: 'clientUsage',
         summary: 'When this node last accepted each token',
-        responses: responsesOf(USAGE_BODY),
+        responses: responsesOf(usageReport),
       },
       handle: () => {
         const clients = table
@@ -80,7 +81,7 @@ export function clientLocksRoute(activity: LockActivity): Route {
         parameter('name', 'only locks that the token with this name holds or waits for'),
         parameter('key', 'only this lock'),
       ],
-      responses: responsesOf(LOCKS_BODY),
+      responses: responsesOf(locksReport),
     },
     handle: ({ query, grant }) => {
       const name = query.get('name')
@@ -125,7 +126,6 @@ function parameter(
   return { name, in: 'query', description, schema }
 }
 
-function responsesOf(body: z.ZodType): NonNullable<OperationDoc['responses']> {
-  const { $schema: _, ...schema } = z.toJSONSchema(body, { io: 'input' })
-  return { 200: { description: "this node's report", content: { 'application/json': { schema } } } }
+function responsesOf({ json }: Schema<unknown>): NonNullable<OperationDoc['responses']> {
+  return { 200: { description: "this node's report", ...jsonBody(json) } }
 }

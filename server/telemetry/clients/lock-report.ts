@@ -1,5 +1,8 @@
 // What a leader reports about its clients' locks, and when a lock counts as stuck.
 
+import { anyList, anyText } from '../../base/lenient-schema.ts'
+import { described, flag, measured, nullable, object, type ValueOf } from '../../base/schema.ts'
+
 /**
  * A lock is stuck once so many clients have each waited so long for the same holder. One or two
  * waiters are the standbys of an elected leader.
@@ -9,21 +12,27 @@ export const STUCK_LOCK = { waiters: 3, seconds: 15 } as const
 export const ELECTION_NAME = /leader(?!board)|(?<!s)election/i
 export const LOCKS_LISTED_MAX = 100
 
-export type LockRow = {
-  readonly key: string
-  readonly shard: number
-  /** The name of the holder's token; null if the leader has seen no request of the holder. */
-  readonly holder: string | null
+const lockRow = object({
+  key: anyText,
+  shard: measured,
+  /** Null if the leader has seen no request of the holder. */
+  holder: described(nullable(anyText), "the name of the holder's token, if known"),
   /** The holder's fencing token. */
-  readonly version: number | null
-  readonly heldSeconds: number
-  /** False if the leader did not see the lock being taken: `heldSeconds` is a lower bound. */
-  readonly isAgeExact: boolean
-  readonly waiting: number
-  /** The distinct names of the waiters' tokens, in the order of the queue; at most ten. */
-  readonly waiters: readonly string[]
-  readonly isStuck: boolean
-}
+  version: nullable(measured),
+  heldSeconds: measured,
+  /** False if the leader did not see the lock being taken. */
+  isAgeExact: described(flag, 'if false, heldSeconds is a lower bound'),
+  waiting: measured,
+  /** Distinct, in the order of the queue. */
+  waiters: described(anyList(anyText), "up to ten names of the waiters' tokens"),
+  isStuck: flag,
+})
+export type LockRow = ValueOf<typeof lockRow>
+
+export const locksReport = object({
+  count: described(measured, 'of all matching locks, whether listed or not'),
+  locks: anyList(lockRow),
+})
 
 /** Stuck locks first, then the longest queue, then the oldest. */
 export function byUrgency(one: LockRow, other: LockRow): number {

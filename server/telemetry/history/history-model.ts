@@ -51,9 +51,3 @@ export type HistoryWrite = z.infer<typeof write>
 export type HistoryGap = z.infer<typeof gap>
 export type ArchivedHistory = z.infer<typeof archivedHistory>
 export type KeyHistory = z.infer<typeof keyHistory>
-
-/** Describes a JSON body for OpenAPI. */
-export function jsonDoc(shape: z.ZodType): { content: Record<string, { schema: object }> } {
-  const { $schema: _, ...schema } = z.toJSONSchema(shape)
-  return { content: { 'application/json': { schema } } }
-}

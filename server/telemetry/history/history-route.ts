@@ -6,13 +6,14 @@ import { textOf } from '../../base/bytes.ts'
 import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../base/limits.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { keyProblem } from '../../http/gate/auth.ts'
+import { jsonSchemaOf } from '../../http/gate/json.ts'
 import { isProblem, type Problem, problem } from '../../http/gate/problem.ts'
 import { checkedKey } from '../../http/gate/target.ts'
-import { jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
+import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
 import type { KvRoutesOptions } from '../../http/routes/kv-replies.ts'
 import { poll } from '../../process/poll.ts'
 import type { ArchiveLink } from './archive-link.ts'
-import { type HistoryRange, jsonDoc, keyHistory } from './history-model.ts'
+import { type HistoryRange, keyHistory } from './history-model.ts'
 import { BATCH_MS } from './write-recorder.ts'
 
 export type HistoryRouteOptions = Pick<KvRoutesOptions, 'gateway' | 'describe' | 'cluster'> & {
@@ -55,7 +56,7 @@ const DOC: OperationDoc = {
   ],
   get responses() {
     return {
-      200: { description: 'writes and gaps', ...jsonDoc(keyHistory) },
+      200: { description: 'writes and gaps', ...jsonBody(jsonSchemaOf(keyHistory, 'output')) },
       409: { description: 'conflict: the node has no trace archive' },
       503: { description: 'not-ready: the trace archive is unavailable' },
     }

@@ -1,5 +1,8 @@
 // The body of `GET /v1/top`, and what counts as a hot or a contended key.
 
+import { anyInteger, anyList, anyText } from '../../base/lenient-schema.ts'
+import { described, measured, object, type ValueOf } from '../../base/schema.ts'
+
 /** All statistics are means over this window. */
 export const KEY_WINDOW_SECONDS = 10
 export const TOP_LIMIT = 10
@@ -15,20 +18,28 @@ export const CONTENDED_KEY = { conflictsPerSecond: 10, waiters: 2 } as const
 
 export const FIGURES = ['reads', 'writes', 'conflicts', 'lockWaits', 'waiters'] as const
 
-/**
- * The activity of a key or shard. All are rates per second, except `waiters`: the mean number of
- * requests that wait for a transaction's lock.
- */
+/** The activity of a key or shard. */
 export type Stats = Record<(typeof FIGURES)[number], number>
-export type ShardStats = Readonly<Stats> & { readonly shard: number }
-export type KeyStats = ShardStats & { readonly key: string }
 
-export type KeyReport = {
-  readonly seconds: number
-  readonly shards: readonly ShardStats[]
-  readonly hottest: readonly KeyStats[]
-  readonly contended: readonly KeyStats[]
+const shardFields = {
+  shard: anyInteger,
+  reads: described(measured, 'per second, estimated from a sample'),
+  writes: described(measured, 'per second, estimated from a sample'),
+  conflicts: described(measured, 'version checks lost to another writer, per second'),
+  lockWaits: described(measured, "waits for a transaction's lock, per second"),
+  waiters: described(measured, 'mean number of requests waiting for such a lock'),
 }
+const keyRows = anyList(object({ key: anyText, ...shardFields }))
+
+export const keyReport = object({
+  seconds: measured,
+  shards: anyList(object(shardFields)),
+  hottest: keyRows,
+  contended: keyRows,
+})
+export type KeyReport = ValueOf<typeof keyReport>
+export type ShardStats = KeyReport['shards'][number]
+export type KeyStats = KeyReport['hottest'][number]
 
 export function emptyStats(): Stats {
   return { reads: 0, writes: 0, conflicts: 0, lockWaits: 0, waiters: 0 }

@@ -4,13 +4,14 @@
 import { textOf } from '../../base/bytes.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
-import { jsonResponse, jsonWith, type OperationDoc, type Route } from '../../http/route.ts'
+import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
 import type { KeyQuery } from './key-activity.ts'
 import {
   FIGURES,
   KEY_WINDOW_SECONDS,
   type KeyReport,
   type KeyStats,
+  keyReport,
   type Stats,
   TOP_LIMIT,
   TOP_LIMIT_MAX,
@@ -21,16 +22,6 @@ export type TopOptions = {
   /** Returns the number of shards, or 0 before the first configuration. */
   readonly shardCount: () => number
 }
-
-const SHARD_ROW = {
-  shard: { type: 'integer' },
-  reads: { type: 'number', description: 'per second, estimated from a sample' },
-  writes: { type: 'number', description: 'per second, estimated from a sample' },
-  conflicts: { type: 'number', description: 'version checks lost to another writer, per second' },
-  lockWaits: { type: 'number', description: "waits for a transaction's lock, per second" },
-  waiters: { type: 'number', description: 'mean number of requests waiting for such a lock' },
-}
-const KEY_ROW = { key: { type: 'string' }, ...SHARD_ROW }
 
 const TOP_DOC: OperationDoc = {
   operationId: 'top',
@@ -53,15 +44,7 @@ const TOP_DOC: OperationDoc = {
     },
   ],
   responses: {
-    200: {
-      description: 'three lists, each in descending order',
-      ...jsonWith({
-        seconds: { type: 'number' },
-        shards: listOf(SHARD_ROW),
-        hottest: listOf(KEY_ROW),
-        contended: listOf(KEY_ROW),
-      }),
-    },
+    200: { description: 'three lists, each in descending order', ...jsonBody(keyReport.json) },
   },
 }
 
@@ -109,8 +92,4 @@ function wholeOf(text: string | undefined): number | undefined {
 function rounded<Row extends Readonly<Stats>>(row: Row): Row {
   const stats = FIGURES.map(name => [name, Number(row[name].toPrecision(3))])
   return { ...row, ...Object.fromEntries(stats) }
-}
-
-function listOf(properties: object): object {
-  return { type: 'array', items: { type: 'object', required: Object.keys(properties), properties } }
 }

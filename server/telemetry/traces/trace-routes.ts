@@ -1,10 +1,12 @@
 // A node's own trace routes, which work without an archive. They show the last Paxos instances that
 // the node led, hash a key, turn on deep tracing (a span for every accept), and pause tracing.
 
+import { anyInteger, anyList, anyText } from '../../base/lenient-schema.ts'
+import { anyObject, described, flag, nullable, object } from '../../base/schema.ts'
 import type { Exchange } from '../../http/exchange.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { checkedKey } from '../../http/gate/target.ts'
-import { jsonResponse, jsonWith, type Route } from '../../http/route.ts'
+import { jsonBody, jsonResponse, jsonWith, type Route } from '../../http/route.ts'
 import { archivedForm, lineOf } from './archived-form.ts'
 import type { EventSpans } from './event-spans.ts'
 import type { Resource } from './resource.ts'
@@ -12,22 +14,28 @@ import type { Resource } from './resource.ts'
 const LIMIT_MAX = 1_000
 const SECONDS_MAX = 3_600
 
-const OBJECTS = { type: 'array', items: { type: 'object', additionalProperties: true } }
+export const keyHash = object({ hash: anyText })
+
+const OBJECTS = anyList(anyObject)
 const INSTANCES = {
   description: 'newest first, in the format of the trace archive',
-  ...jsonWith({ instances: OBJECTS, next: { type: 'null' }, isPartial: { type: 'boolean' } }),
+  ...jsonWith({
+    instances: OBJECTS,
+    next: described(nullable(anyText), { type: 'null' }),
+    isPartial: flag,
+  }),
 }
 const INSTANCE = {
   description: 'the span, in the format of the trace archive',
-  ...jsonWith({ gid: { type: 'integer' }, slot: { type: 'integer' }, spans: OBJECTS }),
+  ...jsonWith({ gid: anyInteger, slot: anyInteger, spans: OBJECTS }),
 }
 const KEY_HASH = {
   description: 'the same on all nodes, until the peer token changes',
-  ...jsonWith({ hash: { type: 'string' } }),
+  ...jsonBody(keyHash.json),
 }
 const UNTIL = {
   description: 'when it ends',
-  ...jsonWith({ until: { type: 'string', format: 'date-time' } }),
+  ...jsonWith({ until: described(anyText, { format: 'date-time' }) }),
 }
 
 export type TraceRoutesOptions = {
@@ -52,13 +60,13 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       ...reader,
       path: '/v1/instances',
       query: ['limit'],
-      doc: described('instances', 'The last Paxos instances that this node led', INSTANCES),
+      doc: docOf('instances', 'The last Paxos instances that this node led', INSTANCES),
       handle: exchange => instances(options, exchange),
     },
     {
       ...reader,
       path: '/v1/instances/{slot}',
-      doc: described('instance', 'The span of a recent instance', INSTANCE),
+      doc: docOf('instance', 'The span of a recent instance', INSTANCE),
       handle: exchange => instance(options, exchange),
     },
     {
@@ -66,7 +74,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       path: '/v1/key-hash',
       query: ['key'],
       doc: {
-        ...described('keyHash', 'The hash under which a key appears in traces', KEY_HASH),
+        ...docOf('keyHash', 'The hash under which a key appears in traces', KEY_HASH),
         parameters: [
           {
             name: 'key',
@@ -85,7 +93,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
     {
       ...switched,
       path: '/v1/deep-trace',
-      doc: described(
+      doc: docOf(
         'deepTrace',
         'Temporarily record a span for every response of this acceptor',
         UNTIL,
@@ -95,7 +103,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
     {
       ...switched,
       path: '/v1/trace-pause',
-      doc: described(
+      doc: docOf(
         'pauseTraces',
         'Pause tracing of instances and requests; 0 seconds resumes it',
         UNTIL,
@@ -142,6 +150,6 @@ function wholeNumber(text: string, max: number): number | null {
   return number >= 1 && number <= max ? number : null
 }
 
-function described(operationId: string, summary: string, response: typeof UNTIL) {
+function docOf(operationId: string, summary: string, response: typeof UNTIL) {
   return { operationId, summary, responses: { 200: response } }
 }

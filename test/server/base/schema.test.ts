@@ -1,10 +1,11 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { lenient, openOneOf, orElse } from '../../../server/base/lenient-schema.ts'
+import { lenient, openOneOf, orElse, withDefault } from '../../../server/base/lenient-schema.ts'
 import {
   described,
   flag,
   list,
+  mapping,
   nullable,
   object,
   oneOf,
@@ -52,6 +53,12 @@ test('a lenient reading skips unknown fields, and leaves them in its input', () 
   const json = sent()
   assert.equal(lenient(report)(json), valid)
   assert.equal(json, sent())
+})
+
+test('the fallbacks and defaults in the values of a mapping are used', () => {
+  const counts = object({ count: withDefault(uint, 7) })
+  assert.equal(lenient(mapping(/^/, counts))({ a: {} }), { a: { count: 7 } })
+  assert.equal(counts.json.required, [])
 })
 
 test('the JSON Schema requires a field with a fallback, and has no upper bounds', () => {

@@ -5,7 +5,27 @@ import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import * as z from 'zod'
+import { anyList } from '../../../../server/base/lenient-schema.ts'
+import { object } from '../../../../server/base/schema.ts'
+import { nodeStatus } from '../../../../server/base/status.ts'
+import { listedToken } from '../../../../server/base/tokens.ts'
+import { counted } from '../../../../server/client/bulk/list.ts'
+import { sizes } from '../../../../server/client/bulk/sizes.ts'
 import type { HttpApp } from '../../../../server/http/app.ts'
+import { clientsReport, usageReport } from '../../../../server/http/clients/client-report.ts'
+import { lockQueue } from '../../../../server/http/locks/lock-docs.ts'
+import { tokenExport } from '../../../../server/http/tokens/token-docs.ts'
+import { networkReport } from '../../../../server/network/links/report.ts'
+import { membersReport } from '../../../../server/runtime/discovery/addresses.ts'
+import { restoreStatus } from '../../../../server/shardkv/restore/batch.ts'
+import { configFields, fromJson } from '../../../../server/shardmaster/config/schema.ts'
+import { fleetView } from '../../../../server/shardmaster/fleet/view.ts'
+import { plan } from '../../../../server/shardmaster/operation.ts'
+import { rebuildPlan } from '../../../../server/shardmaster/rebuild/messages.ts'
+import { upgradeState } from '../../../../server/shardmaster/upgrade-view.ts'
+import { locksReport } from '../../../../server/telemetry/clients/lock-report.ts'
+import { keyReport } from '../../../../server/telemetry/keys/key-report.ts'
+import { TestCluster, TOKEN } from '../../../support/cluster/cluster.ts'
 import { ApiContract } from '../../../support/http/api-contract.ts'
 import { KvNode, TOKENS, withServer } from '../../../support/http/kv-node.ts'
 import { ShardmasterNode } from '../../../support/http/shardmaster-node.ts'
@@ -120,6 +140,66 @@ test('counts, plans and the configuration of a prefix token match their schemas'
     responses.map(({ status }) => status),
     [200, 200, 200],
   )
+})
+
+/** Request → the declaration of its response, for a shardkv node and for a shardmaster. */
+const OF_ALL = {
+  'GET /v1/status': nodeStatus,
+  'GET /v1/links': networkReport,
+  'GET /v1/members': membersReport,
+  'GET /v1/clients': clientsReport,
+  'GET /v1/clients/usage': usageReport,
+}
+const OF_KEYS = {
+  ...OF_ALL,
+  'GET /v1/top': keyReport,
+  'GET /v1/sizes': sizes,
+  'GET /v1/keys?count=true': counted,
+  'GET /v1/locks?key=job': lockQueue,
+  'GET /v1/clients/locks': locksReport,
+  'POST /v1/restore': restoreStatus,
+}
+const OF_SHARDMASTERS = {
+  ...OF_ALL,
+  'GET /v1/config': object(configFields),
+  'POST /v1/config/join?dryRun=true {"gid":2,"servers":["http://127.0.0.1:1"]}': plan,
+  'GET /v1/upgrade': upgradeState,
+  'GET /v1/rebuild': rebuildPlan,
+  'GET /v1/machines': fleetView,
+  'GET /v1/tokens': object({ tokens: anyList(listedToken) }),
+  'POST /v1/tokens/export': tokenExport,
+}
+
+test('real nodes send what is declared: it is described, and decodes without loss', async () => {
+  const cluster = await TestCluster.start({ shardmasters: 1, groups: [3] })
+  try {
+    const [clerk, { tokens }] = [cluster.clerk(), cluster.shardmasters()]
+    await clerk.put('folder/key', 'value')
+    await clerk.lock('job', { ttlMs: 60_000 })
+    await tokens.create({ name: 'app', role: 'writer', prefix: 'folder/', ttlMs: 60_000 })
+    await tokens.revoke('app')
+    const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' }
+    for (const [gid, declared] of [OF_SHARDMASTERS, OF_KEYS].entries()) {
+      const { url } = await cluster.leader(gid)
+      const contract = new ApiContract(await (await fetch(`${url}/openapi.json`)).json())
+      const send = async (line: string) => {
+        const [method, target, body] = line.split(' ')
+        const response = await fetch(url + target, { method, headers, body })
+        await contract.check(method, target.split('?')[0], response)
+        const json = await response.json()
+        assert.is(response.status, 200, `${line}: ${json.detail}`)
+        return json
+      }
+      await send('GET /v1/targets')
+      await send('POST /v1/defrag')
+      for (const [line, schema] of Object.entries(declared)) {
+        const json = await send(line)
+        assert.equal(fromJson(schema, structuredClone(json)), json, line)
+      }
+    }
+  } finally {
+    await cluster.stop()
+  }
 })
 
 test('a response that breaks the description fails the test that gets it', async () => {
