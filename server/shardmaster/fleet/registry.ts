@@ -106,7 +106,6 @@ export const recordFields = {
 }
 export const machineRecord = object(recordFields)
 export type MachineRecord = ValueOf<typeof machineRecord>
-export type MachineState = MachineRecord['state']
 
 /** The machines that may not join under a new id (bars.ts). */
 export const bars = list(object({ name: words, host: words }), LISTED_MAX)
