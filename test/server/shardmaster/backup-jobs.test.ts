@@ -98,9 +98,9 @@ test('an older cluster gets the report without the job, and a manual one keeps i
   for (const status of [404, 409]) {
     const posted = []
     const post = async (_, request) => {
-      const { path, body } = request()
+      const { path, json } = request()
       if (path === '/v1/backup-jobs') throw new ShardglassError({ code: 'x', detail: '', status })
-      posted.push([path, JSON.parse(body)])
+      posted.push([path, json])
     }
     assert.equal(await recordBackup(session, { post }, jobOf({}, true)), false)
     assert.deepEqual(posted, [['/v1/last-backup', { alertAfterMs: 26 * HOUR }]])
