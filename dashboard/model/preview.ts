@@ -3,6 +3,7 @@
 
 import { type Risks, risksOf } from '../../ops/views/model/change.ts'
 import { strengthOf, survivalAfter } from '../../ops/views/model/strength.ts'
+import { Names } from '../../ops/views/names.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import { type PlanDetail, planOf } from '../../ops/views/plan.ts'
 import { warningCode } from '../../server/base/released-texts.ts'
@@ -146,9 +147,10 @@ function membershipFindings(
   const { voters } = strengthOf(group)
   const change = { before: places, after: wish.servers }
   const survival = survivalAfter(group, wish.servers)
-  const danger = quorumWarning(gid, survival)
-  const steps = previewSteps(gid, { ...change, isManaged: isManaged(view.config ?? {}, gid) })
-  const warnings = [...steps, survivalText(gid, survival)]
+  const nameOf = new Names(view.nodes).replicas(gid, places)
+  const danger = quorumWarning(gid, survival, nameOf)
+  const steps = previewSteps({ ...change, isManaged: isManaged(view.config ?? {}, gid) }, nameOf)
+  const warnings = [...steps, survivalText(survival, nameOf)]
   // A voter pending removal may be given its own address again.
   const taken = (voters ?? []).filter(id => !group.leavers.includes(given.servers[id] ?? ''))
   const problem = problemOfMembers({ gid, servers: places, voters: taken }, given.servers)

@@ -12,6 +12,7 @@ export function stopBlockers(view: ClusterView, names: Names, machine: string): 
     const stopping = replicas
       .filter(({ url }) => names.machine(url) === machine)
       .map(({ url, status }) => status?.replica ?? places.indexOf(url))
-    return stopping.length === 0 ? [] : (stopObstacle(gid, replicas, stopping) ?? [])
+    if (stopping.length === 0) return []
+    return stopObstacle(gid, replicas, stopping, names.replicas(gid, places)) ?? []
   })
 }

@@ -7,7 +7,7 @@ import { groupBy } from '../promql/series.ts'
 const DOWN = 'ShardglassReplicaDown'
 const IMPLIED_BY_DOWN = ['ShardglassReplicaSilent', 'ShardglassReplicaLagging']
 /** Causes whose text says whether a group would survive another failure. */
-const STATING_MARGIN = [DOWN, 'ShardglassMachineSilent']
+const STATING_MARGIN = [DOWN, 'ShardglassMachineSilent', 'EmptyVolume']
 
 export function summedSymptoms(cause: Finding): readonly Finding[] {
   const down = subjectsOf([cause, ...cause.symptoms].filter(one => one.condition === DOWN))

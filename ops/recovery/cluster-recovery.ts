@@ -110,5 +110,5 @@ async function recoverGroup(
 function startText({ gid, chosen, isManaged }: RecoveryPreview): string {
   const restart = isManaged ? 'its agent starts it again' : 'must be started again'
   const name = gid === 0 ? 'the shardmasters' : `group ${gid}`
-  return `recovering ${name}: ${gid}/${chosen.replica} at ${chosen.url} exits, and ${restart}`
+  return `recovering ${name}: ${chosen.name} at ${chosen.url} exits, and ${restart}`
 }

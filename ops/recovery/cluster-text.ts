@@ -8,8 +8,8 @@ import { rebuildLines } from './shardmaster-recovery.ts'
 
 /** One row per survivor, in the order of their recovery. */
 export function clusterTable(preview: ClusterPreview): readonly (readonly string[])[] {
-  const rows = survivorsIn(preview).map(({ gid, chosen, left }) => [
-    `${gid}/${chosen.replica}`,
+  const rows = survivorsIn(preview).map(({ chosen, left }) => [
+    chosen.name,
     chosen.url,
     `${left.length} of ${chosen.voters}`,
     String(chosen.decided),

@@ -10,7 +10,7 @@ import { previewLines, resultLines } from './recovery-text.ts'
 import { shardmasterProcedure } from './shardmaster-recovery.ts'
 
 /**
- * Returns the procedure without running it. `from` is the id of the replica to recover from.
+ * Returns the procedure without running it. `from` is the id or name of the replica to recover from.
  * Rejects with a ShardglassError if a request fails.
  */
 export async function chooseRecovery(
@@ -30,15 +30,15 @@ export async function chooseRecovery(
 
 function forcedProcedure(access: ClusterAccess, preview: RecoveryPreview): Procedure {
   const { gid, left, chosen, shards } = preview
-  const rows = left.map(({ replica, url, decided, accepted }) => [
-    `${gid}/${replica}`,
+  const rows = left.map(({ name, url, decided, accepted }) => [
+    name,
     url,
     String(decided),
     String(accepted),
   ])
   return {
     type: 'procedure',
-    title: `Recover group ${gid} from replica ${chosen.replica}`,
+    title: `Recover group ${gid} from ${chosen.name}`,
     table: [['Replica', 'Address', 'Decided', 'Accepted'], ...rows],
     lines: previewLines(preview),
     json: preview,

@@ -7,6 +7,7 @@ import { groupUrlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
 import type { NodeView } from '../views/cluster-view.ts'
 import { strengthOf } from '../views/model/strength.ts'
+import { ownName } from '../views/names.ts'
 import type { NodeStatus } from '../views/node-status.ts'
 import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
 
@@ -14,6 +15,7 @@ import { type ShardOutcomes, shardOutcomes } from './shard-outcomes.ts'
 export type Survivor = {
   readonly url: string
   readonly replica: number
+  readonly name: string
   /** The last slot that the replica knows to be decided. */
   readonly decided: number
   /** The last slot in its log. */
@@ -72,7 +74,7 @@ export type RecoveryRefusal = {
 
 export type RecoveryInputs = {
   readonly gid: number
-  /** The id of the replica to recover from; default: the most up to date. */
+  /** The id or name of the replica to recover from; default: the most up to date. */
   readonly from?: string | undefined
   readonly places: readonly string[]
   /** Recent configurations, in any order. They should reach back to before the survivor's. */
@@ -94,7 +96,7 @@ export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | Recov
   const best =
     from === undefined
       ? voters[0]
-      : candidates.find(({ status }) => String(status.replica) === from)
+      : candidates.find(({ survivor }) => [String(survivor.replica), survivor.name].includes(from))
   if (best === undefined) {
     const isEmpty = from === undefined && candidates.length === 0
     const detail = whyNoSurvivor(inputs, candidates)
@@ -167,7 +169,18 @@ function candidatesIn(gid: number, views: readonly NodeView[]): readonly Candida
     if (status.role === 'stranger' && decided === 0) return []
     const accepted = Math.max(decided, slots.first + log.entries - 1)
     return [
-      { status, survivor: { url, replica, decided, accepted, formation, voters: members.length } },
+      {
+        status,
+        survivor: {
+          url,
+          replica,
+          name: ownName(status),
+          decided,
+          accepted,
+          formation,
+          voters: members.length,
+        },
+      },
     ]
   })
   return candidates.sort(({ survivor: one }, { survivor: other }) => {
@@ -176,10 +189,10 @@ function candidatesIn(gid: number, views: readonly NodeView[]): readonly Candida
   })
 }
 
-function whyNoSurvivor({ gid, from }: RecoveryInputs, [learner]: readonly Candidate[]): string {
+function whyNoSurvivor({ from }: RecoveryInputs, [learner]: readonly Candidate[]): string {
   if (from !== undefined) return `replica ${from} is unreachable, or has no data`
   if (learner === undefined) return 'none of its replicas is reachable with its data'
-  return `only learners are reachable: to recover from one, add --from ${gid}/${learner.status.replica}`
+  return `only learners are reachable: to recover from one, add --from ${learner.survivor.name}`
 }
 
 function whyUnnecessary(inputs: RecoveryInputs, voters: readonly Candidate[]): string | null {

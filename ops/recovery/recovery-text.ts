@@ -18,7 +18,7 @@ export function previewLines(preview: RecoveryPreview): readonly Paragraph[] {
     lossOf(
       'Later acknowledged writes are lost, and the data of the other replicas is quarantined if they return.',
       {
-        before: `The group can be recovered from ${gid}/${chosen.replica}, with everything it accepted up to slot ${chosen.accepted}.`,
+        before: `The group can be recovered from ${chosen.name}, with everything it accepted up to slot ${chosen.accepted}.`,
       },
     ),
     ...(gid === 0 ? [] : [...shardLines(preview), ...effectLines(preview)]),

@@ -155,7 +155,7 @@ export function declareCommands(run: Run): Command {
     .action(run(session => upgrades.upgrade(session)))
     .command('finish')
     .description('raise the cluster version now; rollback is impossible afterwards')
-    .option('--without <replicas...>', 'do not wait for these lost replicas: GROUP/REPLICA')
+    .option('--without <replicas...>', 'do not wait for these lost replicas')
     .option('--wait-seconds <n>', 'how long to wait for all groups to upgrade', '300')
     .action(run((session, flags: upgrades.FinishFlags) => upgrades.finish(session, flags)))
 

@@ -38,6 +38,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   machine: ['machine drain m2 --for 1h', 'machine decommission m2 --wait'],
   'machine override': ['machine override m2 1 3'],
   repair: ['repair status', 'repair after 10min'],
+  members: ['members remove kv1-m2 --plan', 'members replace kv1-m2 m3 --wait'],
   leader: ['leader --to kv1-m2'],
   token: ['token create shop --role writer --prefix shop/ --ttl 90d'],
   completion: [

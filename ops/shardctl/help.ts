@@ -24,6 +24,7 @@ export const HEADINGS: Readonly<Record<string, readonly string[]>> = {
 const FOOTER = `Without options, shardctl uses the local cluster of the current directory.
 An option with a value has a variable: SHARDGLASS_TOKEN_FILE for --token-file
 and so on, but TRACEPARENT. A key or value that begins with - comes after --.
+A replica goes by its name, such as kv1-m2, or by GROUP/REPLICA, such as 1/2.
 
 Exit codes: 0 done, 1 no such key or a condition does not hold, 2 usage error,
 3 timeout or unknown outcome, 4 refused, 5 the output could not be written.

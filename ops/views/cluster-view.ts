@@ -57,11 +57,17 @@ export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'):
   return view?.status?.slots[name] ?? 0
 }
 
+type TableOptions = {
+  readonly outOfReach?: readonly string[]
+  readonly waiting?: readonly string[]
+  /** The text for a node's URL. */
+  readonly label?: (url: string) => string
+}
+
 /** One row per node, followed by TLS errors, state machine problems and disk findings. */
 export function statusTable(
   views: readonly NodeView[],
-  outOfReach: readonly string[] = [],
-  waiting: readonly string[] = [],
+  { outOfReach = [], waiting = [], label = url => url }: TableOptions = {},
 ): string {
   const head = [
     'NODE',
@@ -75,14 +81,15 @@ export function statusTable(
     'SHARDS',
   ]
   const rows = views.map(({ url, status, error }) => {
-    if (waiting.includes(url)) return [url, '-', '-', 'waiting', 'no', '-', '-', '-', '-']
-    if (outOfReach.includes(url)) return [url, '-', '-', 'unknown', '?', '-', '-', '-', '-']
-    if (status === null) return [url, '-', '-', error, 'no', '-', '-', '-', '-']
+    const node = label(url)
+    if (waiting.includes(url)) return [node, '-', '-', 'waiting', 'no', '-', '-', '-', '-']
+    if (outOfReach.includes(url)) return [node, '-', '-', 'unknown', '?', '-', '-', '-', '-']
+    if (status === null) return [node, '-', '-', error, 'no', '-', '-', '-', '-']
     const { machine, slots } = status
     const group = status.kind === 'shardmaster' ? 'masters' : text(status.gid)
     const isReady = status.isReady ? 'yes' : 'no'
     const ready = machine.isDataMissing ? 'no data' : isReady
-    const cells = [url, group, text(status.replica), text(status.role), ready, text(status.leader)]
+    const cells = [node, group, text(status.replica), text(status.role), ready, text(status.leader)]
     return [...cells, text(slots.applied), text(machine.config), text(machine.shardCount)]
   })
   const problems = new Set(views.flatMap(({ status }) => status?.machine.problem ?? []))

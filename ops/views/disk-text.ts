@@ -1,5 +1,6 @@
 // What `shardctl status` and the dashboard say about a replica's disk.
 
+import { ownName } from './names.ts'
 import type { NodeStatus } from './node-status.ts'
 
 export type DiskFinding = { readonly level: 'note' | 'warn' | 'bad'; readonly text: string }
@@ -11,7 +12,7 @@ const RECLAIMABLE_BYTES_MIN = 1024 * MIB
 export function diskFindings(status: NodeStatus | null): readonly DiskFinding[] {
   if (!status?.disk) return []
   const { gid, disk, isGroupFull } = status
-  const replica = `${gid}/${status.replica}`
+  const replica = ownName(status)
   const found: DiskFinding[] = disk.lostWrites.map(path => {
     const cause = `Group ${gid} continued with a recovered or rolled-back replica: acknowledged writes may be lost.`
     const remedy = gid === 0 ? 'Check shardctl history' : 'Read it with shardctl export --dir'

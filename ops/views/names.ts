@@ -4,9 +4,17 @@
 // name in the registry, or by its host in a cluster without agents. A dead node cannot report its
 // name, so the name is derived by the rule with which `shardglass init` and the agents assign it.
 
+import type { Address } from '../../server/base/contract.ts'
 import { hostnameOf } from '../../server/network/links/report.ts'
-import { portIndexOf, processName, urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import {
+  groupUrlAt,
+  portIndexOf,
+  processName,
+  urlAt,
+} from '../../server/shardmaster/fleet/ports.ts'
 import { type MachineRecord, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
+import type { NameOf } from '../../server/shardmaster/members/survival.ts'
+import type { NodeStatus } from './node-status.ts'
 
 /** `name` is the name that the node reported, or that a flag gave it. */
 export type NamedNode = {
@@ -21,8 +29,10 @@ export type NamedMachine = Pick<MachineRecord, 'name' | 'host' | 'basePort' | 's
 export class Names {
   private readonly nodes = new Map<string, string>()
   private readonly machines = new Map<string, string>()
+  private readonly registry: readonly NamedMachine[]
 
   constructor(nodes: readonly NamedNode[], machines: readonly NamedMachine[] = []) {
+    this.registry = machines
     // A machine may have taken over the address of a retired one.
     for (const one of machines) if (one.state === 'retired') this.addMachine(one)
     for (const one of machines) if (one.state !== 'retired') this.addMachine(one)
@@ -30,9 +40,8 @@ export class Names {
       gid === undefined ? null : processName(gid, this.machine(url))
     const isDeployment = nodes.some(node => node.name === derived(node))
     for (const node of nodes) {
-      // A node without --name reports its listen address, which may be 0.0.0.0 on all machines.
-      const given = node.name && !/:\d+$/.test(node.name) ? node.name : null
-      const name = given ?? this.nodes.get(node.url) ?? (isDeployment ? derived(node) : null)
+      const name =
+        givenName(node.name) ?? this.nodes.get(node.url) ?? (isDeployment ? derived(node) : null)
       if (name !== null) this.nodes.set(node.url, name)
     }
     this.dropAmbiguous(new Set(nodes.map(({ url }) => url)))
@@ -41,6 +50,23 @@ export class Names {
   /** The process name, or host and port if the node has no name of its own. */
   node(url: string): string {
     return this.nodes.get(url) ?? (URL.canParse(url) ? new URL(url).host : url)
+  }
+
+  /** The process name of a present or future replica, or GROUP/REPLICA if it has none. */
+  replica({ gid, replica, url }: Address & { readonly url: string }): string {
+    const known = this.nodes.get(url)
+    if (known !== undefined) return known
+    const { registry } = this
+    const machine = registry.findLast(one => groupUrlAt(one, gid, registry) === url)
+    return machine === undefined ? `${gid}/${replica}` : processName(gid, machine.name)
+  }
+
+  /** Names a group's replicas, given lists of their URLs by id. */
+  replicas(gid: number, ...lists: readonly (readonly string[])[]): NameOf {
+    return replica => {
+      const url = lists.map(urls => urls[replica]).find(Boolean) ?? ''
+      return this.replica({ gid, replica, url })
+    }
   }
 
   /** The machine that runs the node or service at `url`. */
@@ -72,6 +98,16 @@ export class Names {
       else for (const one of [first, url]) this.nodes.delete(one)
     }
   }
+}
+
+/** The name of a replica that responds. */
+export function ownName({ name, gid, replica }: NodeStatus): string {
+  return givenName(name) ?? `${gid}/${replica}`
+}
+
+/** A node without --name reports its listen address, which may be 0.0.0.0 on all machines. */
+function givenName(name: string | null | undefined): string | null {
+  return name && !/:\d+$/.test(name) ? name : null
 }
 
 export { hostnameOf, processName }

@@ -7,11 +7,18 @@ import { isFinished, type UpgradeState } from '../../server/client/shardmaster/u
 import { columns, type NodeView } from './cluster-view.ts'
 import { leaderOf } from './model/leader.ts'
 
+/** GROUP/REPLICA → the replica's name. One that is missing goes by its id. */
+export type NamesById = ReadonlyMap<string, string>
+
 export const NO_ROLLBACK =
   'older releases cannot open this data afterwards, so rollback is impossible'
 
 /** The complete output of `shardctl upgrade`. */
-export function upgradeText(state: UpgradeState, views: readonly NodeView[]): string {
+export function upgradeText(
+  state: UpgradeState,
+  views: readonly NodeView[],
+  names?: NamesById,
+): string {
   const { rules, newest, groups, without } = state
   const used = new Set(groups.flatMap(({ members }) => members.map(({ replica }) => replica)))
   const ids = [...used].sort((one, other) => one - other)
@@ -31,16 +38,20 @@ export function upgradeText(state: UpgradeState, views: readonly NodeView[]): st
       : `the cluster is at version ${rules}, the latest that this release supports`
   const lost = without.length === 0 ? [] : [`not waited for: ${without.join(', ')}`]
   const table = columns([['GROUP', 'RULES', ...headings], ...rows])
-  return [head, '', table, '', ...lost, ...nextLines(state, views)].join('\n')
+  return [head, '', table, '', ...lost, ...nextLines(state, views, names)].join('\n')
 }
 
 /** What the upgrade is waiting for, and the next command to run. */
-export function nextLines(state: UpgradeState, views: readonly NodeView[]): readonly string[] {
+export function nextLines(
+  state: UpgradeState,
+  views: readonly NodeView[],
+  names?: NamesById,
+): readonly string[] {
   const { rules, newest, waitsFor, isHeld, startsInMs } = state
   if (isFinished(state)) return ['nothing to do']
   if (rules === newest)
     return [`${progressText(state)}; the others follow once their leaders respond`]
-  if (waitsFor.length > 0) return waitingLines(waitsFor, newest, views)
+  if (waitsFor.length > 0) return waitingLines(waitsFor, newest, views, names)
   const start = isHeld ? 'the upgrade is on hold (--hold-upgrade)' : startText(startsInMs)
   return [
     `all replicas support cluster version ${newest}: ${start}. To upgrade now: shardctl upgrade finish`,
@@ -60,9 +71,10 @@ export function waitingLines(
   waitsFor: readonly string[],
   newest: number,
   views: readonly NodeView[],
+  names?: NamesById,
 ): readonly string[] {
-  const shown = waitsFor.slice(0, NAMED_MAX).map(name => {
-    const address = addressOf(name)
+  const shown = waitsFor.slice(0, NAMED_MAX).map(id => {
+    const [address, name] = [addressOf(id), names?.get(id) ?? id]
     return { name, reason: reasonOf(address, newest, views), url: viewOf(address, views)?.url }
   })
   const lines = shown.map(({ name, reason, url }) => {

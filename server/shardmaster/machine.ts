@@ -464,7 +464,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
           lastLeaveKeys: this.sizes.keys(),
           isSettled: this.sizes.isSettled(latest),
           sizes: this.sizes,
-          room: new Room(this.guards.disks.recent(context.now.micros)),
+          room: new Room(
+            this.guards.disks.recent(context.now.micros),
+            this.state.fleet.registry.machines,
+          ),
           pending: this.pending(context),
           rules: rules.current,
         }

@@ -50,9 +50,27 @@ test('leadership goes to the replica named, and no write fails', async () => {
   assert.is(String((await clerk.get('count')).value), String(count))
 })
 
+test('every command that takes a replica takes its name or its id, and prints its name', async () => {
+  const spare = `http://127.0.0.1:${await freePorts(1)}`
+  const lines = [
+    ...['members remove $ --plan', `members replace $ ${spare} --plan`, 'leader --to $'],
+    ...[`members address $ ${spare} --plan`, 'defrag $'],
+  ]
+  for (const name of ['kv1-0', '1/0']) {
+    for (const line of lines)
+      assert.match(await ctl(0, ...line.replace('$', name).split(' ')), 'kv1-0')
+    assert.match(await ctl(2, 'recover', '1', '--from', name), 'nothing is lost')
+    await ctl(0, 'upgrade', 'finish', '--without', name)
+  }
+  assert.match(await ctl(2, 'members', 'remove', 'localhost'), 'no replica matches')
+  const shown = async (...args) => `${(await runShardctl(args, env, null, { columns: 120 })).out}`
+  assert.match(await shown('status'), /^kv1-0 +1 +0 +leader/m)
+  assert.match(await shown('drain', 'kv1-0', '--undo'), 'kv1-0 may lead again')
+})
+
 test('drain allows one replica of three to stop, and never a second', async () => {
   assert.match(await ctl(0, 'drain', cluster.node('kv1-0').url), '1/0 may stop')
-  await refusedWith('1/1', '1/0 is drained')
+  await refusedWith('1/1', 'kv1-0 is drained')
   assert.not((await cluster.status('kv1-1')).isDraining)
   assert.match(await ctl(2, 'leader', '--to', '1/0'), '--undo')
   await ctl(0, 'drain', '1/0', '--undo')

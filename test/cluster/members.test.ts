@@ -43,7 +43,7 @@ async function exchangeFirst(gid: number): Promise<void> {
   // The wait ends with a majority, which need not include the new voter.
   await untilMembersSay('4 of 4 vote: 1 more may fail')
   const said = await shardctl('members', 'remove', `${gid}/0`, '--wait')
-  assert.match(said, `${gid}/0 can be shut down`)
+  assert.match(said, `${first?.name} can be shut down`)
   assert.not.match(said, new RegExp(`${first?.url}\\b`), 'the configuration is shown without it')
   await cluster.kill(first?.name ?? '')
 }
@@ -78,7 +78,7 @@ test('a plan says what the group would survive, and changes nothing', async () =
     said = await shardctl('members', 'remove', '1/1', '--plan', '--wait')
     return !said.includes('is broken')
   })
-  assert.match(said, '1/1 is removed')
+  assert.match(said, 'kv1-1 is removed')
   assert.match(said, 'now 1, during the change 0, afterwards 0')
   const places = (text: string) => text.match(/http:\S+/g)
   assert.equal(places(await shardctl('members')), places(before))
@@ -102,7 +102,7 @@ test('one command replaces the leader by a new replica', async () => {
   try {
     const newcomer = await cluster.grow(1, leader.url)
     const said = await shardctl('members', 'replace', place, newcomer.url, '--wait')
-    assert.match(said, `${place} can be shut down`)
+    assert.match(said, `${leader.name} can be shut down`)
     await cluster.kill(leader.name)
     const autoJoined = /is in the configuration|skipping auto-join.*/
     await until('the end of --auto-join', () => autoJoined.test(newcomer.output))

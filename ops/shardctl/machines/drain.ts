@@ -4,13 +4,18 @@
 import { periodText } from '../../../server/base/duration.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { DRAIN_MS_MAX } from '../../../server/shardmaster/fleet/limits.ts'
-import { groupUrlAt, portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import {
+  groupUrlAt,
+  portIndexOf,
+  processName,
+  urlAt,
+} from '../../../server/shardmaster/fleet/ports.ts'
 import type { MachineView } from '../../../server/shardmaster/fleet/view.ts'
 import { warn } from '../confirmation.ts'
 import { drainReplicas, undrainReplicas } from '../members/drain.ts'
 import {
   allReplicas,
-  nameOf,
+  idOf,
   type Replica,
   type ReplicaAccess,
   withStatus,
@@ -42,7 +47,7 @@ export async function drainMachine(
     return CODE.ok
   }
   const reasons = await drainReplicas(session, all, own)
-  const verdict = { name, replicas: own.map(nameOf), mayStop: reasons.length === 0, reasons }
+  const verdict = { name, replicas: own.map(idOf), mayStop: reasons.length === 0, reasons }
   if (!verdict.mayStop) {
     show(session, verdict, [`${escaped(name)} must not stop`, ...reasons].join('\n  '))
     return CODE.notMet
@@ -75,6 +80,7 @@ function pendingRemovalOn(machine: MachineView, listed: readonly Replica[]): rea
     })
     .map(entry => {
       const { gid, replica } = entry
-      return { gid, replica, url: urlAt(machine, portIndexOf(entry)), status: null }
+      const names = { name: processName(gid, machine.name), machine: machine.name }
+      return { gid, replica, url: urlAt(machine, portIndexOf(entry)), status: null, ...names }
     })
 }

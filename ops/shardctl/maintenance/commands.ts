@@ -33,7 +33,7 @@ export function addMaintenanceCommands(program: Command, run: Run): void {
   program
     .command('leader [gid]')
     .description("show each group's leader, or transfer leadership")
-    .option('--to <replica>', 'the new leader: GROUP/REPLICA, a URL or a host')
+    .option('--to <replica>', 'the new leader, or its machine')
     .action(run(leader))
   program
     .command('targets <file>')

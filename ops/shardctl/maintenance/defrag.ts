@@ -6,7 +6,8 @@ import { ShardglassError } from '../../../server/client/problem.ts'
 import { poll } from '../../../server/process/poll.ts'
 import { columns, type NodeView, readStatus } from '../../views/cluster-view.ts'
 import { mebibytes } from '../../views/disk-text.ts'
-import { CODE, codeOf, type Run, type Session, say, show, UsageError } from '../session.ts'
+import { allReplicas, idOf, type Replica, select } from '../members/replicas.ts'
+import { CODE, codeOf, type Run, type Session, say, show } from '../session.ts'
 
 type Target = { readonly replica: string; readonly url: string }
 type Sizes = { readonly beforeBytes: number; readonly afterBytes: number }
@@ -17,15 +18,19 @@ const POLL_MS = 200
 export function addDefragCommand(program: Command, run: Run): void {
   program
     .command('defrag [target]')
-    .description('return free space to the file system; of all replicas, one group, or one replica')
+    .description(
+      'return free space to the file system; of all replicas, a group, a machine or one replica',
+    )
     .action(run((session, target: string | undefined) => defrag(session, target)))
 }
 
 async function defrag(session: Session, wanted: string | undefined): Promise<number> {
   const results: Result[] = []
   let code: number = CODE.ok
-  for (const target of await targetsOf(session, wanted)) {
-    if (!session.isJson) say(`defragmenting ${target.replica}`)
+  const replicas = await targetsOf(session, wanted)
+  for (const one of replicas) {
+    const target = { replica: idOf(one), url: one.url }
+    if (!session.isJson) say(`defragmenting ${one.name}`)
     try {
       await start(session, target)
       results.push({ ...target, ...(await finished(session, target)) })
@@ -35,19 +40,26 @@ async function defrag(session: Session, wanted: string | undefined): Promise<num
       code = Math.max(code, codeOf(error))
     }
   }
-  const rows = results.map(result => [result.replica, result.url, resultText(result)])
-  show(session, { replicas: results }, columns([['REPLICA', 'ADDRESS', 'STORE'], ...rows]))
+  const rows = results.map((one, at) => [
+    one.replica,
+    one.url,
+    resultText(one),
+    replicas[at]?.name ?? '',
+  ])
+  show(session, { replicas: results }, columns([['REPLICA', 'ADDRESS', 'STORE', 'NAME'], ...rows]))
   return code
 }
 
-async function targetsOf(session: Session, wanted: string | undefined): Promise<readonly Target[]> {
-  const targets = Object.entries(await session.shardmasters.members()).flatMap(([gid, urls]) =>
-    urls
-      .map((url, id) => ({ replica: `${gid}/${id}`, url }))
-      .filter(({ replica, url }) => url !== '' && [undefined, gid, replica].includes(wanted)),
-  )
-  if (targets.length > 0) return targets
-  throw new UsageError(`there is no group or replica ${wanted}: see shardctl members`)
+async function targetsOf(
+  session: Session,
+  wanted: string | undefined,
+): Promise<readonly Replica[]> {
+  const members = await session.shardmasters.members()
+  const all = (await allReplicas(session)).filter(one => members[one.gid]?.[one.replica])
+  if (wanted === undefined) return all
+  return Object.hasOwn(members, wanted)
+    ? all.filter(({ gid }) => String(gid) === wanted)
+    : select(all, wanted)
 }
 
 async function start({ token, timeoutMs }: Session, { url }: Target): Promise<void> {

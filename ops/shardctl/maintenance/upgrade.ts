@@ -7,6 +7,7 @@ import { type Polling, poll } from '../../../server/process/poll.ts'
 import type { NodeView } from '../../views/cluster-view.ts'
 import {
   isUpgraded,
+  type NamesById,
   NO_ROLLBACK,
   nextLines,
   oldLeader,
@@ -14,7 +15,8 @@ import {
   upgradeText,
   waitingLines,
 } from '../../views/upgrade-text.ts'
-import { CODE, microsOf, type Session, say, sayFailure, show, UsageError } from '../session.ts'
+import { allReplicas, idOf, replicaId } from '../members/replicas.ts'
+import { CODE, microsOf, type Session, say, sayFailure, show } from '../session.ts'
 import { allNodes } from '../shards/config.ts'
 
 export type FinishFlags = { readonly without?: readonly string[]; readonly waitSeconds: string }
@@ -25,13 +27,14 @@ const POLL_MS = 500
 
 export async function upgrade(session: Session): Promise<number> {
   const { state, views } = await readUpgrade(session)
-  show(session, state, upgradeText(state, views))
+  show(session, state, upgradeText(state, views, await awaitedNames(session, state)))
   return CODE.ok
 }
 
 export async function finish(session: Session, flags: FinishFlags): Promise<number> {
   const waitMs = microsOf(flags.waitSeconds, 1e6, '--wait-seconds must be seconds') / 1e3
-  const without = (flags.without ?? []).flatMap(splitList).map(replicaName)
+  const lost = (flags.without ?? []).flatMap(splitList)
+  const without = await Promise.all(lost.map(text => replicaId(session, text)))
   const deadline = performance.now() + waitMs
   const polling = { intervalMs: POLL_MS, isOver: () => performance.now() >= deadline }
   const { state, views } = await untilDetected(session, without, polling)
@@ -41,7 +44,8 @@ export async function finish(session: Session, flags: FinishFlags): Promise<numb
   }
   const missing = state.waitsFor.filter(name => !without.includes(name))
   if (missing.length > 0 && state.rules < state.newest) {
-    const detail = waitingLines(missing, state.newest, views).join('; ')
+    const names = await awaitedNames(session, state)
+    const detail = waitingLines(missing, state.newest, views, names).join('; ')
     sayFailure({ code: 'conflict', detail }, session.isJson)
     return CODE.refused
   }
@@ -87,7 +91,7 @@ async function untilFinished(
     return CODE.ok
   }
   const { views } = await readUpgrade(session)
-  const next = nextLines(state, views).join('; ')
+  const next = nextLines(state, views, await awaitedNames(session, state)).join('; ')
   const detail = `timed out waiting for the upgrade, which is still in progress: ${next}`
   sayFailure({ code: 'not-finished', detail, outcome: 'unknown' }, session.isJson)
   return CODE.unavailable
@@ -105,7 +109,12 @@ async function readUpgrade(session: Session): Promise<Reading> {
   return { state: await session.shardmasters.upgrade(), views }
 }
 
-function replicaName(text: string): string {
-  if (/^\d{1,10}\/\d$/.test(text)) return text
-  throw new UsageError(`--without must be GROUP/REPLICA, such as 2/1, not "${text}"`)
+/** The names of the replicas that the upgrade waits for, by GROUP/REPLICA. */
+async function awaitedNames(session: Session, { waitsFor }: UpgradeState): Promise<NamesById> {
+  if (waitsFor.length === 0) return new Map()
+  const replicas = await allReplicas(session).catch((error: unknown) => {
+    if (!(error instanceof ShardglassError)) throw error
+    return []
+  })
+  return new Map(replicas.map(one => [idOf(one), one.name]))
 }

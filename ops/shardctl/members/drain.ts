@@ -2,12 +2,13 @@
 // replicas are marked as drained before the final quorum check, so of two concurrent drains at
 // least one sees the other.
 
+import { invocation } from '../../../server/process/invocation.ts'
 import { poll } from '../../../server/process/poll.ts'
 import { stopObstacle } from '../../views/model/stop.ts'
 import { CODE, type Session, show } from '../session.ts'
 import {
   allReplicas,
-  nameOf,
+  idOf,
   postTo,
   type Replica,
   type ReplicaAccess,
@@ -24,16 +25,18 @@ export async function drain(
 ): Promise<number> {
   const all = await allReplicas(session)
   const draining = select(all, node)
-  const names = draining.map(nameOf)
+  const ids = draining.map(idOf)
+  // Scripts read the ids in the verdict.
+  const names = invocation().stdout.isTTY ? draining.map(({ name }) => name) : ids
   if (flags.undo === true) {
     await undrainReplicas(session, draining)
-    show(session, { replicas: names }, `${names.join(', ')} may lead again`)
+    show(session, { replicas: ids }, `${names.join(', ')} may lead again`)
     return CODE.ok
   }
   const reasons = await drainReplicas(session, all, draining)
   const mayStop = reasons.length === 0
   const verdict = `${names.join(', ')} ${mayStop ? 'may stop' : 'must not stop'}`
-  show(session, { replicas: names, mayStop, reasons }, [verdict, ...reasons].join('\n  '))
+  show(session, { replicas: ids, mayStop, reasons }, [verdict, ...reasons].join('\n  '))
   return mayStop ? CODE.ok : CODE.notMet
 }
 
@@ -43,10 +46,10 @@ export async function drainReplicas(
   all: readonly Replica[],
   draining: readonly Replica[],
 ): Promise<readonly string[]> {
-  const names = draining.map(nameOf)
+  const ids = draining.map(idOf)
   const affected = all.filter(({ gid }) => draining.some(other => other.gid === gid))
-  const reasons = await waitForNoBlockers(session, affected, now => quorumReasons(now, names))
-  return reasons.length > 0 ? reasons : handOver(session, affected, names)
+  const reasons = await waitForNoBlockers(session, affected, now => quorumReasons(now, ids))
+  return reasons.length > 0 ? reasons : handOver(session, affected, ids)
 }
 
 export function undrainReplicas(
@@ -59,14 +62,14 @@ export function undrainReplicas(
 async function handOver(
   session: ReplicaAccess,
   affected: readonly Replica[],
-  names: readonly string[],
+  ids: readonly string[],
 ): Promise<readonly string[]> {
-  const draining = affected.filter(one => names.includes(nameOf(one)))
+  const draining = affected.filter(one => ids.includes(idOf(one)))
   const unmarked = (await withStatus(session, draining)).filter(({ status }) => !status?.isDraining)
   await mark(session, unmarked, '/v1/drain')
   const reasons = await waitForNoBlockers(session, affected, now => [
-    ...quorumReasons(now, names),
-    ...leaderReasons(now, names),
+    ...quorumReasons(now, ids),
+    ...leaderReasons(now, ids),
   ])
   if (reasons.length > 0) await mark(session, unmarked, '/v1/drain/undo')
   return reasons
@@ -101,13 +104,14 @@ function waitForNoBlockers(
 function quorumReasons(all: readonly Replica[], draining: readonly string[]): string[] {
   return [...new Set(all.map(({ gid }) => gid))].flatMap(gid => {
     const group = all.filter(one => one.gid === gid)
-    const stopping = group.filter(one => draining.includes(nameOf(one))).map(one => one.replica)
-    return stopObstacle(gid, group, stopping) ?? []
+    const stopping = group.filter(one => draining.includes(idOf(one))).map(one => one.replica)
+    const nameOf = (id: number) => group.find(one => one.replica === id)?.name ?? `${gid}/${id}`
+    return stopObstacle(gid, group, stopping, nameOf) ?? []
   })
 }
 
 function leaderReasons(all: readonly Replica[], draining: readonly string[]): string[] {
   return all
-    .filter(one => draining.includes(nameOf(one)) && one.status?.role === 'leader')
-    .map(one => `${nameOf(one)} is still the leader`)
+    .filter(one => draining.includes(idOf(one)) && one.status?.role === 'leader')
+    .map(one => `${one.name} is still the leader`)
 }

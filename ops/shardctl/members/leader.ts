@@ -3,9 +3,9 @@
 import { poll } from '../../../server/process/poll.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { leaderOf } from '../../views/model/leader.ts'
-import { namesOf } from '../names.ts'
+import { processName } from '../../views/names.ts'
 import { CODE, type Session, sayFailure, show, UsageError, wholeNumber } from '../session.ts'
-import { allReplicas, nameOf, postTo, type Replica, select, withStatus } from './replicas.ts'
+import { allReplicas, postTo, type Replica, select, withStatus } from './replicas.ts'
 
 const POLL_MS = 200
 
@@ -20,12 +20,12 @@ export async function leader(
   if (to === undefined) return showLeaders(session, replicas)
   const [target, ...more] = select(replicas, /^\d$/.test(to) && gid !== null ? `${gid}/${to}` : to)
   if (target === undefined || more.length > 0) {
-    throw new UsageError(`--to ${to} matches several replicas: give GROUP/REPLICA`)
+    throw new UsageError(`--to ${to} matches several replicas: name one, or give the group`)
   }
   if (target.status?.isDraining) {
-    throw new UsageError(
-      `${namesOf(replicas).node(target.url)} is drained: run shardctl drain ${nameOf(target)} --undo`,
-    )
+    const { name, gid, machine } = target
+    const undo = name === processName(gid, machine) ? `machine drain ${machine}` : `drain ${name}`
+    throw new UsageError(`${name} is drained: run shardctl ${undo} --undo`)
   }
   const group = replicas.filter(one => one.gid === target.gid)
   return transfer(session, group, target)
@@ -50,7 +50,7 @@ async function transfer(
   const { now, error } = await poll(attempt, result => 'now' in result, polling)
   if (now) return showLeaders(session, now)
   if (error) throw error
-  const detail = `${namesOf(group).node(target.url)} did not become the leader: see shardctl members`
+  const detail = `${target.name} did not become the leader: see shardctl members`
   sayFailure({ code: 'timeout', outcome: 'unknown', detail }, session.isJson)
   return CODE.unavailable
 }
@@ -61,12 +61,11 @@ function showLeaders(session: Session, replicas: readonly Replica[]): number {
     const unready = found?.status.isReady === false && { isReady: false }
     return { gid, replica: found?.replica ?? null, url: found?.url ?? null, ...unready }
   })
-  const names = namesOf(replicas)
   const rows = leaders.map(({ gid, replica, url, isReady = true }) => [
     gid === 0 ? 'masters' : String(gid),
     replica === null ? 'none' : `${gid}/${replica}${isReady ? '' : ' (not ready)'}`,
     url ?? '-',
-    url === null ? '-' : names.node(url),
+    replicas.find(one => one.url === url)?.name ?? '-',
   ])
   show(session, { leaders }, columns([['GROUP', 'LEADER', 'ADDRESS', 'NAME'], ...rows]))
   return leaders.every(({ url, isReady = true }) => url !== null && isReady)

@@ -11,6 +11,7 @@ import {
 } from '../../../server/shardmaster/members/member-changes.ts'
 import {
   isManaged,
+  type NameOf,
   quorumWarning,
   survivalText,
 } from '../../../server/shardmaster/members/survival.ts'
@@ -25,10 +26,12 @@ import {
 import { leaderOf } from '../../views/model/leader.ts'
 import { confirm, warn } from '../confirmation.ts'
 import { machineNamed, readFleet } from '../machines/fleet.ts'
+import { namesIn } from '../names.ts'
 import { CODE, type Session, say, show, UsageError } from '../session.ts'
 import { type ChangeFlags, change } from '../shards/config.ts'
 import { WaitTimeout } from '../wait-timeout.ts'
 import { keepingReplaced, planMembers, survivalIn } from './plan.ts'
+import { replicaId } from './replicas.ts'
 import { learnerLines, memberTable } from './table.ts'
 
 export type MemberFlags = ChangeFlags & { readonly plan?: boolean; readonly yes?: boolean }
@@ -46,7 +49,12 @@ export async function members(session: Session): Promise<number> {
   const groups = { ...listed, ...departed }
   const views = [...listedViews, ...(await viewsOf(session, departed))]
   const nodes = views.map(({ url, status }) => ({ url, role: status?.role ?? null }))
-  show(session, { groups, nodes }, memberTable(groups, views))
+  const gidOf = (url: string) => Number(Object.keys(groups).find(gid => groups[gid]?.includes(url)))
+  const names = await namesIn(
+    session,
+    views.map(view => ({ ...view, gid: gidOf(view.url) })),
+  )
+  show(session, { groups, nodes }, memberTable(groups, views, names))
   return CODE.ok
 }
 
@@ -71,38 +79,37 @@ export async function add(
   url: string,
   flags: MemberFlags,
 ): Promise<number> {
-  const { code, gid, added, start, changed } = await changeMembers(session, group, flags, {
+  const { code, gid, added, start, changed, nameOf } = await changeMembers(session, group, flags, {
     op: 'add',
     url,
   })
   const isOver = whenDurable(gid, voters => voters.includes(added))
-  const nextStep = `${start}: ${gid}/${added} is promoted to voter once it has caught up`
+  const nextStep = `${start}: ${nameOf(added)} is promoted to voter once it has caught up`
   return (await waitIfRequested(session, flags, { changed, nextStep, isOver }))
     ? code
     : CODE.unavailable
 }
 
-/** Removes the replica `name`, which has the form GROUP/REPLICA. */
 export async function remove(session: Session, name: string, flags: MemberFlags): Promise<number> {
-  const { gid, replica } = parseReplicaName(name)
-  const { code, stop, changed } = await changeMembers(session, gid, flags, {
+  const { gid, replica } = await replicaNamed(session, name)
+  const { code, stop, changed, nameOf } = await changeMembers(session, gid, flags, {
     op: 'remove',
     replica,
   })
   const isOver = whenDurable(gid, voters => !voters.includes(replica))
-  const nextStep = `${name} remains a voter until its removal is committed: see shardctl members`
+  const nextStep = `${nameOf(replica)} remains a voter until its removal is committed: see shardctl members`
   return (await waitIfRequested(session, flags, {
     changed,
     nextStep,
     isOver,
-    lastStep: `${name} ${stop}`,
+    lastStep: `${nameOf(replica)} ${stop}`,
   }))
     ? code
     : CODE.unavailable
 }
 
 /**
- * Replaces the replica `name` (GROUP/REPLICA) in one configuration. If the old replica is healthy,
+ * Replaces the replica `name` in one configuration. If the old replica is healthy,
  * it keeps voting until the new one is a voter.
  */
 export async function replace(
@@ -111,16 +118,21 @@ export async function replace(
   url: string,
   flags: MemberFlags,
 ): Promise<number> {
-  const { gid, replica } = parseReplicaName(name)
+  const { gid, replica } = await replicaNamed(session, name)
   const edit = { op: 'replace', replica, url } as const
-  const { code, added, start, stop, changed } = await changeMembers(session, gid, flags, edit)
+  const { code, added, start, stop, changed, nameOf } = await changeMembers(
+    session,
+    gid,
+    flags,
+    edit,
+  )
   const isOver = whenDurable(gid, voters => voters.includes(added) && !voters.includes(replica))
-  const nextStep = `${start}: ${gid}/${added} replaces ${name} once it has caught up`
+  const nextStep = `${start}: ${nameOf(added)} replaces ${nameOf(replica)} once it has caught up`
   return (await waitIfRequested(session, flags, {
     changed,
     nextStep,
     isOver,
-    lastStep: `${name} ${stop}`,
+    lastStep: `${nameOf(replica)} ${stop}`,
   }))
     ? code
     : CODE.unavailable
@@ -145,14 +157,14 @@ function whenDurable(
   }
 }
 
-/** Changes a replica's address. `name`: GROUP/REPLICA. */
+/** Changes a replica's address. */
 export async function address(
   session: Session,
   name: string,
   url: string,
   flags: MemberFlags,
 ): Promise<number> {
-  const { gid, replica } = parseReplicaName(name)
+  const { gid, replica } = await replicaNamed(session, name)
   const { code, changed } = await changeMembers(session, gid, flags, {
     op: 'address',
     replica,
@@ -168,6 +180,7 @@ type ChangeResult = {
   readonly changed: Completion['changed']
   /** The id of the new replica; −1 if there is none. */
   readonly added: number
+  readonly nameOf: NameOf
   /** Who starts a new replica, and what becomes of a removed one. */
   readonly start: string
   readonly stop: string
@@ -192,13 +205,20 @@ async function changeMembers(
     const after = await editedServers(session, Number(gid), servers, edit)
     const wanted = { op: 'address', gid: Number(gid), servers: after } as const
     const added = idsOnlyIn(after, servers)[0] ?? -1
-    const result = { gid, added, changed: { [gid]: after }, ...(hasAgents ? BY_AGENTS : BY_HAND) }
-    if (flags.plan === true) {
-      return { ...result, code: await planMembers(session, servers, wanted, hasAgents) }
+    const { survival, nameOf } = await survivalIn(session, servers, wanted)
+    const result = {
+      gid,
+      added,
+      nameOf,
+      changed: { [gid]: after },
+      ...(hasAgents ? BY_AGENTS : BY_HAND),
     }
-    const survival = await survivalIn(session, servers, wanted)
-    if (!session.isJson) say(survivalText(wanted.gid, survival))
-    const danger = quorumWarning(wanted.gid, survival)
+    if (flags.plan === true) {
+      const now = { before: servers, isManaged: hasAgents }
+      return { ...result, code: await planMembers(session, wanted, now, { survival, nameOf }) }
+    }
+    if (!session.isJson) say(survivalText(survival, nameOf))
+    const danger = quorumWarning(wanted.gid, survival, nameOf)
     if (survival.isCutOff && flags.yes !== true) {
       const detail = `${danger}. Repair the link first, or pass --yes`
       throw new ShardglassError({ code: 'conflict', detail, outcome: 'not_applied' })
@@ -322,8 +342,7 @@ function lacksMembers(leader: NodeView | undefined, num: number): boolean {
   return machine !== undefined && (machine.membersConfig ?? machine.config ?? -1) < num
 }
 
-function parseReplicaName(text: string): ReplicaName {
-  const [, gid, replica] = /^(\d{1,10})\/(\d)$/.exec(text) ?? []
-  if (gid !== undefined) return { gid: String(Number(gid)), replica: Number(replica) }
-  throw new UsageError(`a replica is named GROUP/REPLICA, such as 2/1 (0: the shardmasters)`)
+async function replicaNamed(session: Session, text: string): Promise<ReplicaName> {
+  const [gid, replica] = (await replicaId(session, text)).split('/').map(Number)
+  return { gid: String(gid), replica: Number(replica) }
 }

@@ -1,6 +1,7 @@
 // Previews a membership change against the group's current state.
 
 import {
+  type NameOf,
   previewSteps,
   quorumWarning,
   type Survival,
@@ -16,24 +17,32 @@ import { membersOf, nodeViews } from '../../views/cluster-view.ts'
 import { survivalAfter } from '../../views/model/strength.ts'
 import { viewsBehind } from '../../views/reach/views-behind.ts'
 import { warn } from '../confirmation.ts'
+import { namesIn } from '../names.ts'
 import { CODE, type Session, show } from '../session.ts'
 
 type Wanted = Extract<Change, { readonly op: 'address' }>
+
+type Outlook = { readonly survival: Survival; readonly nameOf: NameOf }
 
 /** How many configurations are searched for a replacement that a removal would undo. */
 const HISTORY_LIMIT = 50
 
 /**
- * The group's fault tolerance before, during and after the change. `before` holds the current base
- * URLs by replica id.
+ * The group's fault tolerance before, during and after the change, and the names of its old and new
+ * replicas. `before` holds the current base URLs by replica id.
  */
 export async function survivalIn(
-  { token }: Session,
+  session: Session,
   before: readonly string[],
   { gid, servers: after }: Wanted,
-): Promise<Survival> {
-  const views = await nodeViews(before.filter(Boolean), token)
-  return survivalAfter({ gid, places: before, replicas: views }, after)
+): Promise<Outlook> {
+  const views = await nodeViews(before.filter(Boolean), session.token)
+  const names = await namesIn(
+    session,
+    views.map(view => ({ ...view, gid })),
+  )
+  const survival = survivalAfter({ gid, places: before, replicas: views }, after)
+  return { survival, nameOf: names.replicas(gid, before, after) }
 }
 
 /** Returns `after`, plus any running replica whose unfinished replacement is being removed. */
@@ -58,15 +67,14 @@ export async function keepingReplaced(
 
 export async function planMembers(
   session: Session,
-  before: readonly string[],
   wanted: Wanted,
-  isManaged: boolean,
+  { before, isManaged }: { readonly before: readonly string[]; readonly isManaged: boolean },
+  { survival: survives, nameOf }: Outlook,
 ): Promise<number> {
   const { base } = await session.shardmasters.plan(wanted)
-  const steps = previewSteps(wanted.gid, { before, after: wanted.servers, isManaged })
-  const survives = await survivalIn(session, before, wanted)
-  const lines = [`on configuration ${base}`, ...steps, survivalText(wanted.gid, survives)]
-  const danger = quorumWarning(wanted.gid, survives)
+  const steps = previewSteps({ before, after: wanted.servers, isManaged }, nameOf)
+  const lines = [`on configuration ${base}`, ...steps, survivalText(survives, nameOf)]
+  const danger = quorumWarning(wanted.gid, survives, nameOf)
   if (danger !== null) warn(session, danger)
   show(session, { base, steps, survives }, lines.join('\n'))
   return CODE.ok

@@ -6,13 +6,13 @@ import { nodeViews } from '../../views/cluster-view.ts'
 import { leaversIn } from '../../views/model/pending-removals.ts'
 import type { ObservedGroup } from '../../views/model/strength.ts'
 import type { NodeStatus } from '../../views/node-status.ts'
-import { namesOf } from '../names.ts'
+import { namesIn } from '../names.ts'
 import { type Session, UsageError } from '../session.ts'
 
 /** What it takes to reach the replicas. The dashboard has this too. */
 export type ReplicaAccess = Pick<Session, 'shardmasters' | 'token' | 'timeoutMs'>
 
-export type Replica = {
+type Placed = {
   readonly gid: number
   readonly replica: number
   readonly url: string
@@ -20,15 +20,24 @@ export type Replica = {
   readonly status: NodeStatus | null
 }
 
-type Group = Omit<ObservedGroup, 'replicas'> & { readonly replicas: readonly Replica[] }
+export type Replica = Placed & { readonly name: string; readonly machine: string }
 
-export function nameOf({ gid, replica }: Replica): string {
+type Group = Omit<ObservedGroup, 'replicas'> & { readonly replicas: readonly Placed[] }
+
+/** GROUP/REPLICA, which JSON and the API have in place of the name. */
+export function idOf({ gid, replica }: Placed): string {
   return `${gid}/${replica}`
 }
 
 /** The configured replicas, voters pending removal, and departed groups that still hold shards. */
 export async function allReplicas(session: ReplicaAccess): Promise<readonly Replica[]> {
-  return (await observedGroups(session)).flatMap(({ replicas }) => replicas)
+  const all = (await observedGroups(session)).flatMap(({ replicas }) => replicas)
+  const names = await namesIn(session, all)
+  return all.map(one => ({
+    ...one,
+    name: names.replica(one),
+    machine: names.machine(one.url),
+  }))
 }
 
 /** The same replicas by group. */
@@ -45,8 +54,8 @@ export async function observedGroups(session: ReplicaAccess): Promise<readonly G
 async function unlistedReplicas(
   session: ReplicaAccess,
   groups: Readonly<Record<string, readonly string[]>>,
-  listed: readonly Replica[],
-): Promise<readonly Replica[]> {
+  listed: readonly Placed[],
+): Promise<readonly Placed[]> {
   const awaited = listed.flatMap(({ status }) => status?.machine.shards ?? [])
   const sources = new Set(awaited.filter(({ phase }) => phase === 'awaited').map(one => one.peer))
   const isRemoving = listed.some(({ gid, status }) =>
@@ -65,40 +74,51 @@ async function unlistedReplicas(
   return [...leavers, ...(await withStatus(session, departed))]
 }
 
-function replicasIn(groups: Readonly<Record<string, readonly string[]>>): readonly Replica[] {
+function replicasIn(groups: Readonly<Record<string, readonly string[]>>): readonly Placed[] {
   return Object.entries(groups)
     .flatMap(([gid, urls]) => urls.map((url, replica) => ({ gid: Number(gid), replica, url })))
     .filter(({ url }) => url !== '')
     .map(place => ({ ...place, status: null }))
 }
 
-export async function withStatus(
+export async function withStatus<One extends Placed>(
   session: ReplicaAccess,
-  replicas: readonly Replica[],
-): Promise<readonly Replica[]> {
+  replicas: readonly One[],
+): Promise<readonly One[]> {
   const urls = replicas.map(({ url }) => url)
   const views = await nodeViews(urls, session.token)
   return replicas.map((replica, index) => ({ ...replica, status: views[index]?.status ?? null }))
 }
 
-/** The replicas that `text` names: a process name, GROUP/REPLICA, a base URL, HOST:PORT, or a whole host. */
+/** The replicas that `text` names: one replica, or all of a machine or a host. */
 export function select(replicas: readonly Replica[], text: string): readonly Replica[] {
   const wanted = text.trim().toLowerCase().replace(/\/+$/, '')
-  const known = namesOf(replicas)
-  const found = replicas.filter(replica => {
-    const { host, hostname } = new URL(replica.url)
-    const names = [
-      known.node(replica.url).toLowerCase(),
-      nameOf(replica),
-      replica.url.toLowerCase(),
-      host,
-      hostname,
-    ]
+  const found = replicas.filter(one => {
+    const { hostname } = new URL(one.url)
+    const names = [...spellingsOf(one), one.machine.toLowerCase(), hostname]
     return names.includes(wanted) || hostname === `[${wanted}]`
   })
   if (found.length > 0) return found
-  throw new UsageError(
-    `no replica matches "${text}": give a name, GROUP/REPLICA, a URL or a host from shardctl members`,
+  throw noMatch(text)
+}
+
+/** GROUP/REPLICA of the one replica that `text` names. An id need not exist, and costs no request. */
+export async function replicaId(session: ReplicaAccess, text: string): Promise<string> {
+  if (/^\d{1,10}\/\d$/.test(text)) return text
+  // No name begins like an id.
+  const all = /^\d*(\/|$)/.test(text) ? [] : await allReplicas(session)
+  const found = all.find(one => spellingsOf(one).includes(text.toLowerCase()))
+  if (found === undefined) throw noMatch(text)
+  return idOf(found)
+}
+
+function spellingsOf(one: Replica): readonly string[] {
+  return [one.name, idOf(one), one.url, new URL(one.url).host].map(text => text.toLowerCase())
+}
+
+function noMatch(text: string): UsageError {
+  return new UsageError(
+    `no replica matches "${text}": give a name or GROUP/REPLICA from shardctl members`,
   )
 }
 

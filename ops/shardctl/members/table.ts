@@ -5,26 +5,30 @@ import { cutsText } from '../../../server/shardmaster/members/connectivity.ts'
 import { columns, type NodeView, slotOf } from '../../views/cluster-view.ts'
 import { leaderOf } from '../../views/model/leader.ts'
 import { strengthOf } from '../../views/model/strength.ts'
-import type { Names } from '../../views/names.ts'
+import { type Names, ownName } from '../../views/names.ts'
 import type { Snapshot } from '../../views/node-status.ts'
-import { namesOf } from '../names.ts'
 
-export function memberTable(groups: ConfigView['groups'], views: readonly NodeView[]): string {
+export function memberTable(
+  groups: ConfigView['groups'],
+  views: readonly NodeView[],
+  names: Names,
+): string {
   const head = ['GROUP', 'REPLICA', 'ADDRESS', 'STATE', 'NAME']
-  const gidOf = (url: string) => Number(Object.keys(groups).find(gid => groups[gid]?.includes(url)))
-  const names = namesOf(views.map(view => ({ ...view, gid: gidOf(view.url) })))
   const rows = Object.entries(groups).flatMap(([gid, servers]) =>
     rowsOf(gid, servers, views, names),
   )
-  const lines = Object.entries(groups).map(([gid, servers]) => survivalLine(gid, servers, views))
+  const lines = Object.entries(groups).map(([gid, servers]) =>
+    survivalLine(gid, servers, views, names),
+  )
   return [columns([head, ...rows]), ...lines].join('\n')
 }
 
 /** One line of progress per learner, whose role is `stranger` in `/v1/status`. */
 export function learnerLines(views: readonly NodeView[]): readonly string[] {
-  return views
-    .filter(({ status }) => status?.role === 'stranger')
-    .map(view => `${view.url} ${stateOf(view, leaderOf(String(view.status?.gid), views))}`)
+  return views.flatMap(view => {
+    if (view.status?.role !== 'stranger') return []
+    return `${ownName(view.status)} ${stateOf(view, leaderOf(view.status.gid, views))}`
+  })
 }
 
 function rowsOf(
@@ -75,7 +79,12 @@ function copyProgress({ bytes, total }: Snapshot, leader: NodeView | undefined):
   return `${Math.floor(bytes / 1e6)}${of} MB copied`
 }
 
-function survivalLine(gid: string, servers: readonly string[], views: readonly NodeView[]): string {
+function survivalLine(
+  gid: string,
+  servers: readonly string[],
+  views: readonly NodeView[],
+  names: Names,
+): string {
   const name = gid === '0' ? 'the shardmasters' : `group ${gid}`
   const group = { gid: Number(gid), places: servers, replicas: views }
   const { voters, healthy, cuts, spare } = strengthOf(group)
@@ -83,7 +92,7 @@ function survivalLine(gid: string, servers: readonly string[], views: readonly N
   const head = `${name}: ${healthy.length} of ${voters.length} vote`
   if (cuts.length > 0) {
     const margin = spare < 0 ? 'no directly connected majority' : `${spare} more may fail`
-    return `${head}, but ${cutsText(cuts, id => `${gid}/${id}`)}: ${margin}`
+    return `${head}, but ${cutsText(cuts, names.replicas(group.gid, servers))}: ${margin}`
   }
   if (spare < 0) return `${head}: no majority, unavailable`
   return `${head}: ${spare === 0 ? 'the next failure stops it' : `${spare} more may fail`}`

@@ -20,7 +20,8 @@ import {
 import type { Client, ClientList, LockList, Usage } from '../../views/clients.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { bytesText, durationText } from '../../views/format.ts'
-import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
+import { sayMissing } from '../names.ts'
+import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../session.ts'
 
 type Flags = { readonly sort: ClientOrder; readonly search?: string; readonly limit: string }
 type Nodes = { readonly all: readonly string[]; readonly shardkv: readonly string[] }
@@ -73,9 +74,7 @@ async function clients(
   }
   const text = `${clientsText(list, name !== undefined)}\n\n${locksText(locks, limit)}`
   show(session, { ...list, locks: locks.nodes === 0 ? null : locks.locks }, text)
-  for (const { url, error } of session.isJson ? [] : list.missing) {
-    say(`shardctl: ${url} is not included: ${escaped(error)}`)
-  }
+  await sayMissing(session, list.missing)
   return CODE.ok
 }
 

@@ -12,6 +12,7 @@ import {
   TOP_LIMIT_MAX,
 } from '../../../server/telemetry/keys/key-report.ts'
 import { columns } from '../../views/cluster-view.ts'
+import { sayMissing } from '../names.ts'
 import {
   CODE,
   codeOf,
@@ -65,9 +66,7 @@ async function top(session: Session, flags: TopFlags): Promise<number> {
     section('most contended keys', found.contended, config),
   ]
   show(session, found, sections.join('\n\n'))
-  for (const { url, error } of session.isJson ? [] : found.missing) {
-    say(`shardctl: ${url} is not included: ${escaped(error)}`)
-  }
+  await sayMissing(session, found.missing)
   return CODE.ok
 }
 

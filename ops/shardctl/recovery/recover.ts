@@ -37,7 +37,7 @@ export function addRecoveryCommands(program: Command, run: Run): void {
   )
     .option(
       '--from <replica>',
-      'the replica to recover from, such as 1/2; default: the most up to date',
+      'the replica to recover from, such as kv1-m2; default: the most up to date',
     )
     .option('--readmit <name>', 'first let a retired machine in again, to use its directories')
     .action(run(recover))
@@ -56,7 +56,7 @@ export async function recover(
 ): Promise<number> {
   const gid = name === undefined ? null : wholeNumber(name, 'gid')
   if (gid === null && flags.from !== undefined) {
-    throw new UsageError('--from needs a group, as in: shardctl recover 1 --from 1/2')
+    throw new UsageError('--from needs a group, as in: shardctl recover 1 --from kv1-m2')
   }
   if (flags.readmit !== undefined) {
     const code = await readmit(session, flags.readmit, flags.yes === true)

@@ -5,6 +5,7 @@ import { isRecord } from '../../../server/base/json.ts'
 import { type ConfigView, type PlanView, ShardglassError } from '../../../server/client/clerk.ts'
 import type { ChangeOptions } from '../../../server/client/shardmaster/client.ts'
 import { movesOfChange } from '../../../server/client/shardmaster/config-decode.ts'
+import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { nodesOf, placesOf } from '../../../server/shardmaster/config/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
@@ -27,6 +28,7 @@ import { outOfReachIn, REACH_ADVICE, reachText } from '../../views/reach/out-of-
 import { viewsBehind } from '../../views/reach/views-behind.ts'
 import { waitingAdvice, waitingIn, waitingText } from '../../views/reach/waiting-machines.ts'
 import { upgradeLine } from '../../views/upgrade-text.ts'
+import { namesIn } from '../names.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { WaitTimeout } from '../wait-timeout.ts'
 import { checkChange, checkPlan } from './change-check.ts'
@@ -133,7 +135,8 @@ export async function status(session: Session): Promise<number> {
   const unread = isEmpty
     ? 'the shardmasters have no configuration'
     : `the configuration cannot be read: ${failure}`
-  const head = latest === null ? `${unread}\n` : `${configText(latest)}\n\n`
+  const label = await labelsFor(session, views)
+  const head = latest === null ? `${unread}\n` : `${configText(latest, label)}\n\n`
   const upgrade = upgradeLine(views)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
   const [unreached, waiting] = await Promise.all([
@@ -152,9 +155,21 @@ export async function status(session: Session): Promise<number> {
   })
   const doubt = unreached.length === 0 ? '' : `\n\n${reachText(unreached)} ${REACH_ADVICE}`
   const waits = waiting.map(one => escaped(`${waitingText(one)}. ${waitingAdvice(one)}`))
-  const table = [statusTable(views, unreached, empty), ...waits].join('\n') + doubt
+  const table =
+    [statusTable(views, { outOfReach: unreached, waiting: empty, label }), ...waits].join('\n') +
+    doubt
   show(session, { config: latest, nodes }, head + table + recoveryNotes(views) + last)
   return latest === null ? CODE.unavailable : CODE.ok
+}
+
+/** A terminal shows nodes by name. Scripts read their URLs from the same columns. */
+async function labelsFor(
+  session: Session,
+  views: readonly NodeView[],
+): Promise<(url: string) => string> {
+  if (!invocation().stdout.isTTY) return url => url
+  const names = await namesIn(session, views)
+  return url => names.node(url)
 }
 
 /** The status of all known nodes: those in flags, the local cluster and the configuration. */
@@ -265,9 +280,9 @@ function progressText(progress: { config: number; moving: number }, target: Conf
 }
 
 /** A configuration's number and cause, and each group's shard count and addresses. */
-export function configText(found: ConfigView): string {
+export function configText(found: ConfigView, label = (url: string): string => url): string {
   const rows = Object.keys(found.groups).map(gid => {
-    const servers = (placesOf(found, Number(gid)) ?? []).map(url => url || '-')
+    const servers = (placesOf(found, Number(gid)) ?? []).map(url => (url ? label(url) : '-'))
     const count = found.shards.filter(owner => owner === Number(gid)).length
     return [gid, String(count), servers.join(' ')]
   })

@@ -5,9 +5,8 @@ import {
   cutsAmong,
   cutsText,
 } from '../../../server/shardmaster/members/connectivity.ts'
-import { spareOf } from '../../../server/shardmaster/members/survival.ts'
+import { type NameOf, spareOf } from '../../../server/shardmaster/members/survival.ts'
 import { cutsIn } from '../group-cuts.ts'
-import { Names } from '../names.ts'
 import { leaderOf, type Observed, respondingIn } from './leader.ts'
 
 /** Why the replicas with the ids `stopping` must not stop; null if they may. */
@@ -15,6 +14,7 @@ export function stopObstacle(
   gid: number,
   nodes: readonly Observed[],
   stopping: readonly number[],
+  nameOf: NameOf,
 ): string | null {
   const live = respondingIn(gid, nodes)
   const leader = leaderOf(gid, live)?.status
@@ -22,7 +22,7 @@ export function stopObstacle(
   if (!leader.isReady) return `group ${gid} has no leader that is ready`
   const nodeOf = (id: number): Observed | undefined => live.find(one => one.status.replica === id)
   const voters = leader.members.map(({ replica, incarnation }) => {
-    const name = `${gid}/${replica}`
+    const name = nameOf(replica)
     const status = nodeOf(replica)?.status
     if (stopping.includes(replica)) return `${name} would stop`
     if (!status) return `${name} does not respond`
@@ -35,7 +35,5 @@ export function stopObstacle(
   const staying = leader.members.filter((_, at) => voters[at] === null).map(one => one.replica)
   const cuts = cutsAmong(staying, cutsIn(gid, live))
   if (connectedSpare(staying, voters.length, cuts) >= 0) return null
-  const names = new Names(live.map(({ url, status }) => ({ url, name: status.name })))
-  const cause = cutsText(cuts, id => names.node(nodeOf(id)?.url ?? ''))
-  return `group ${gid} would have no directly connected majority: ${cause}`
+  return `group ${gid} would have no directly connected majority: ${cutsText(cuts, nameOf)}`
 }

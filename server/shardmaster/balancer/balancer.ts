@@ -15,6 +15,7 @@ import type { Guards } from '../changes/gate.ts'
 import type { ShardSize } from '../changes/sizes.ts'
 import { type Config, placesOf } from '../config/config.ts'
 import type { Replicated } from '../fleet/apply.ts'
+import { nameAmong } from '../fleet/ports.ts'
 import { CONTROLLER, type ReasonedStep } from '../fleet/step.ts'
 import { planDefrag, sparseStores } from './defrag-planner.ts'
 import { type ReceivedDisks, Room } from './disks.ts'
@@ -161,12 +162,13 @@ export class Balancer {
 
   private runningDefrag(disks: Disks, { micros }: Now): BalancerStatus | null {
     const order = this.order !== null && micros - this.order.at < STEADY_MICROS ? this.order : null
+    const { machines } = this.state.fleet.registry
     for (const [gid, { replicas }] of disks) {
       for (const { replica, disk } of replicas) {
         const isOrdered =
           order?.gid === gid && order.replica === replica && order.defrags === disk?.defrags
         if (isOrdered || disk?.isDefragmenting)
-          return running(`replica ${gid}/${replica} is defragmenting`)
+          return running(`${nameAmong(machines, { gid, replica })} is defragmenting`)
       }
     }
     return null
@@ -183,7 +185,7 @@ export class Balancer {
     const { usage, usageSince, recent } = this
     const { holdMs } = this.state.fleet.balancer
     const { defrags = [] } = this.state.fleet.settings
-    const room = new Room(disks)
+    const room = new Room(disks, this.state.fleet.registry.machines)
     const planner = new MovePlanner({
       config,
       sizes,

@@ -2,6 +2,7 @@
 
 import { bytesText } from '../../base/bytes-text.ts'
 import { periodText } from '../../base/duration.ts'
+import { nameAmong } from '../fleet/ports.ts'
 import type { Room } from './disks.ts'
 import { type DiskUsage, type GroupDisks, hasMargin } from './messages.ts'
 import type { Proposal } from './move-planner.ts'
@@ -43,7 +44,7 @@ export function planDefrag(
   wallMs: number,
 ): Proposal {
   const { usedBytes, reclaimableBytes } = disk
-  const cause = `${bytesText(reclaimableBytes)} of the ${bytesText(usedBytes + reclaimableBytes)} in the store of replica ${gid}/${replica} are free`
+  const cause = `${bytesText(reclaimableBytes)} of the ${bytesText(usedBytes + reclaimableBytes)} in the store of ${nameAmong(room.machines, { gid, replica })} are free`
   const blocked = (why: string): Proposal => ({
     state: 'blocked',
     reason: `${cause}, but ${why}: see shardctl defrag`,

@@ -3,6 +3,8 @@
 
 import { bytesText } from '../../base/bytes-text.ts'
 import type { Address } from '../../base/contract.ts'
+import { nameAmong } from '../fleet/ports.ts'
+import type { MachineRecord } from '../fleet/registry.ts'
 import type { PlannedMove } from '../operation.ts'
 import { DISK_REPORT_STALE_MS, type DiskUsage, type GroupDisks } from './messages.ts'
 
@@ -38,11 +40,14 @@ export function footprintOf({ keys, bytes }: Pick<PlannedMove, 'keys' | 'bytes'>
 
 /** The space that bulk work may take. Space that a source frees later does not count. */
 export class Room {
+  /** They give the replicas their names. */
+  readonly machines: readonly MachineRecord[]
   private readonly groups: ReadonlyMap<number, GroupDisks>
   /** Volume → its free bytes beyond twice the reserve, the logs and running defragmentations. */
   private readonly spare = new Map<string, number>()
 
-  constructor(groups: ReadonlyMap<number, GroupDisks>) {
+  constructor(groups: ReadonlyMap<number, GroupDisks>, machines: readonly MachineRecord[]) {
+    this.machines = machines
     this.groups = groups
     const disks = [...groups.values()].flatMap(({ replicas }) =>
       replicas.flatMap(one => one.disk ?? []),
@@ -67,7 +72,7 @@ export class Room {
         needs.set(disk.volume, needed)
         const missing = needed - this.spareOn(disk)
         if (missing > 0)
-          return `the disk of replica ${gid}/${replica} lacks at least ${bytesText(missing)}`
+          return `the disk of ${nameAmong(this.machines, { gid, replica })} lacks at least ${bytesText(missing)}`
       }
     }
     return null

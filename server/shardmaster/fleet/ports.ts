@@ -5,6 +5,7 @@
 // that firewalls have open. Each of its entries in the registry records the index.
 
 import { assert } from '../../base/assert.ts'
+import type { Address } from '../../base/contract.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord, Service } from './registry.ts'
 
 /** The number of ports for groups, which lie between the API port and the archive's. */
@@ -87,4 +88,12 @@ const NAME_LENGTH_MAX = 64
 export function processName(gid: number, machine: string): string {
   const program = gid === 0 ? 'shardmaster' : `kv${gid}`
   return `${program}-${machine.replace(/[^\w.-]/g, '.')}`.slice(0, NAME_LENGTH_MAX)
+}
+
+/** The process name of a replica that one of the machines runs; otherwise its id. */
+export function nameAmong(machines: readonly MachineRecord[], { gid, replica }: Address): string {
+  const machine = machines.find(({ replicas }) =>
+    replicas.some(one => one.gid === gid && one.replica === replica && one.order === 'run'),
+  )
+  return machine === undefined ? `replica ${gid}/${replica}` : processName(gid, machine.name)
 }

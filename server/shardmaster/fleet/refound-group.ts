@@ -14,7 +14,7 @@ import {
 } from './controller-survey.ts'
 import { NO_FREE_PORT, NO_HIGH_GIDS_YET } from './limits.ts'
 import { fits, isAvailable, Placement, whyNoMachine } from './placement.ts'
-import { findPortIndex, freePortIndex, GROUP_PORTS, urlAt } from './ports.ts'
+import { findPortIndex, freePortIndex, GROUP_PORTS, processName, urlAt } from './ports.ts'
 import type { GroupPlan } from './previews.ts'
 import type { AssignedReplica, MachineRecord } from './registry.ts'
 import type { Edit } from './state.ts'
@@ -67,9 +67,9 @@ export function planRefounding(inputs: ControllerInputs, gid: number): GroupPlan
 
 /** Why the replica shows that the group may still have data; null if it does not. */
 function objectionOf(entry: Entry): string | null {
-  const { gid, replica, order, machine } = entry
+  const { gid, order, machine } = entry
   if (order !== 'run' || machine.report === null) return null
-  const name = `replica ${gid}/${replica} on ${machine.record.name}`
+  const name = processName(gid, machine.record.name)
   const observed = observationOf(entry)
   if (observed === null) {
     return `${name} does not respond: move its directory away if it is damaged; ${RETRY_HINT}`

@@ -98,12 +98,23 @@ export function survivalOf({
   return { ...counts, cuts, isCutOff: now >= 0 && during < 0 && ifLinked.during >= 0 }
 }
 
-export function survivalText(gid: number, { now, during, after, silent, cuts }: Survival): string {
+/** A replica's name by its id. */
+export type NameOf = (id: number) => string
+
+/** For the shardmasters themselves, which do not know the names of nodes. */
+function byId(gid: number): NameOf {
+  return id => `${gid}/${id}`
+}
+
+export function survivalText(
+  { now, during, after, silent, cuts }: Survival,
+  nameOf: NameOf,
+): string {
   const counts = `now ${spareText(now)}, during the change ${spareText(during)}, afterwards ${spareText(after)}`
-  const names = silent.map(id => `${gid}/${id}`).join(', ')
+  const names = silent.map(nameOf).join(', ')
   const parts = [`further failures tolerated: ${counts}`]
   if (silent.length > 0) parts.push(`${names} ${silent.length === 1 ? 'does' : 'do'} not respond`)
-  if (cuts !== undefined) parts.push(cutsText(cuts, id => `${gid}/${id}`))
+  if (cuts !== undefined) parts.push(cutsText(cuts, nameOf))
   else if (now >= 0 && after < 0)
     parts.push('the group defers a change that would cost it its quorum')
   return parts.join('; ')
@@ -113,11 +124,12 @@ export function survivalText(gid: number, { now, during, after, silent, cuts }: 
 export function quorumWarning(
   gid: number,
   { now, during, cuts = [], isCutOff }: Survival,
+  nameOf = byId(gid),
 ): string | null {
   if (now < 0 || during >= 0) return null
   const name = gid === 0 ? 'the shardmaster group' : `group ${gid}`
   if (isCutOff)
-    return `${name} would have no directly connected majority: ${cutsText(cuts, id => `${gid}/${id}`)}`
+    return `${name} would have no directly connected majority: ${cutsText(cuts, nameOf)}`
   return `${name} may stop serving: this change removes, or gives new addresses to, replicas that its majority needs`
 }
 
@@ -131,7 +143,7 @@ export function describeReplicaChange(
   const after = placesOf(next, gid) ?? []
   if (before === null) return [] // no configuration lists the shardmasters yet
   const ifAllRun = survivalOf({ before, after, voters: null, roleAt: () => 'follower' })
-  const sentences = stepsOf(gid, { before, after, isManaged: isManaged(latest, gid) }).concat(
+  const sentences = stepsOf({ before, after, isManaged: isManaged(latest, gid) }, byId(gid)).concat(
     quorumWarning(gid, ifAllRun) ?? [],
   )
   const [now, then] = [before, after].map(idsIn).map(({ length }) => spareOf(length, length))
@@ -142,18 +154,16 @@ export function describeReplicaChange(
 /**
  * One sentence for each replica that is added, removed or moved. URLs may be as a user typed them.
  */
-function stepsOf(gid: number, change: ListChange): readonly string[] {
+function stepsOf(change: ListChange, nameOf: NameOf): readonly string[] {
   const { before, after, isManaged: hasAgent = false } = change
   const ids = [...Array(Math.max(before.length, after.length)).keys()]
   const urlOf = (text = ''): string | null => parseBaseUrl(text)?.url ?? (text || null)
-  return ids.flatMap(id =>
-    describeStep(`${gid}/${id}`, urlOf(before[id]), urlOf(after[id]), hasAgent),
-  )
+  return ids.flatMap(id => describeStep(nameOf(id), urlOf(before[id]), urlOf(after[id]), hasAgent))
 }
 
 /** Like `stepsOf`, but with a sentence for the case that nothing changes. */
-export function previewSteps(gid: number, change: ListChange): readonly string[] {
-  const steps = stepsOf(gid, change)
+export function previewSteps(change: ListChange, nameOf: NameOf): readonly string[] {
+  const steps = stepsOf(change, nameOf)
   return steps.length > 0 ? steps : ['nothing changes: these are its addresses already']
 }
 

@@ -10,6 +10,7 @@ import { network } from '../../../ops/shardctl/observe/network.ts'
 import { CODE } from '../../../ops/shardctl/session.ts'
 import { nodeViews } from '../../../ops/views/cluster-view.ts'
 import { cutsIn } from '../../../ops/views/group-cuts.ts'
+import { Names } from '../../../ops/views/names.ts'
 import { connectedSpare } from '../../../server/shardmaster/members/connectivity.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { statusOf } from '../../support/dashboard/simulated-nodes.ts'
@@ -26,6 +27,7 @@ const shardmasters = {
   members: async () => groups,
   query: async () => ({ num: 1, groups }),
   history: async () => [],
+  machines: async () => ({ machines: [] }),
 }
 const session = { shardmasters, isKnown: {}, isJson: false, token: '', timeoutMs: 1 }
 /** For commands that succeed: the timeout also bounds each request that changes something. */
@@ -58,7 +60,10 @@ test('drain lets either end of the link stop', async () => {
 test('members refuses to remove the node between the two, and promises no margin', async () => {
   const { error } = await printed(() => remove(session, '1/0', {}))
   assert.match(error.detail ?? '', /no directly connected majority.*--yes/)
-  assert.match(memberTable(groups, await nodeViews(urls, '')), 'is broken: 0 more may fail')
+  assert.match(
+    memberTable(groups, await nodeViews(urls, ''), new Names([])),
+    'is broken: 0 more may fail',
+  )
 })
 
 test('network names the link and its relay', async () => {
@@ -98,6 +103,7 @@ test('members calls no link broken that a restarted replica has yet to measure',
     memberTable(
       groups,
       IDS.map(id => ({ url: urls[id], status: bodyOf(id, states[id]) })),
+      new Names([]),
     )
   assert.not.match(tableWith('ok', 'unreachable', 'unknown'), 'is broken')
   assert.match(tableWith('ok', 'unreachable', 'silent'), 'is broken')

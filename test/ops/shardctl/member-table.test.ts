@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { learnerLines, memberTable } from '../../../ops/shardctl/members/table.ts'
+import { Names } from '../../../ops/views/names.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
 const test = suite('the table of members')
@@ -17,15 +18,19 @@ function saidOf(learner: object): string {
       error: null,
       status: statusWith({ gid: 1, role: 'leader', slots: { decided: 90 }, machine }),
     },
-    { url: 'b', error: null, status: statusWith({ gid: 1, role: 'stranger', ...learner }) },
+    {
+      url: 'b',
+      error: null,
+      status: statusWith({ gid: 1, name: 'kv1b', role: 'stranger', ...learner }),
+    },
   ]).join()
 }
 
 test("a learner's progress is shown in its snapshot, and then in the log", () => {
-  assert.is(saidOf({ snapshot: { bytes: 250e6 } }), 'b learner: 250 of about 1000 MB copied')
-  assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'b learner: 1010 MB copied')
+  assert.is(saidOf({ snapshot: { bytes: 250e6 } }), 'kv1b learner: 250 of about 1000 MB copied')
+  assert.is(saidOf({ snapshot: { bytes: 1010e6 } }), 'kv1b learner: 1010 MB copied')
   assert.match(saidOf({ snapshot: { bytes: 1010e6, total: 2e9 } }), '1010 of about 2000 MB copied')
-  assert.is(saidOf({ slots: { decided: 50 } }), 'b learner: 40 slots behind')
+  assert.is(saidOf({ slots: { decided: 50 } }), 'kv1b learner: 40 slots behind')
 })
 
 test('a replica pending removal counts for as long as its leader hears it', () => {
@@ -38,7 +43,7 @@ test('a replica pending removal counts for as long as its leader hears it', () =
         status: statusWith({ gid: 1, replica, role, members }),
       }
     })
-    return memberTable({ 1: ['at 0', 'at 1', ''] }, views)
+    return memberTable({ 1: ['at 0', 'at 1', ''] }, views, new Names([]))
   }
   assert.match(said(50_000), 'group 1: 3 of 3 vote: 1 more may fail')
   assert.match(said(2_000_000), 'group 1: 2 of 3 vote: the next failure stops it')
@@ -51,7 +56,7 @@ test('a leader pending removal counts for as long as its followers are ready', (
       const status = { gid: 1, replica, role: 'follower', leader: 2, isReady, members }
       return { url: `at ${replica}`, error: null, status: statusWith(status) }
     })
-    return memberTable({ 1: ['at 0', 'at 1', third] }, views)
+    return memberTable({ 1: ['at 0', 'at 1', third] }, views, new Names([]))
   }
   assert.match(said(true), /2 +- +voter, pending removal.*\ngroup 1: 3 of 3 vote: 1 more may fail/)
   assert.match(said(false), 'group 1: no leader')

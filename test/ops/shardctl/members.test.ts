@@ -38,6 +38,7 @@ function clusterWith(others: number[], servers = [url(1), url(2)]) {
   const shardmasters = {
     query: async () => config(),
     history: async () => [config()],
+    machines: async () => ({ machines: [] }),
     members,
     change,
   }
@@ -179,7 +180,7 @@ test("a wait for a replacement shows the new replica's progress", async () => {
     process.stderr.write = write
     await Promise.all([learner, ...nodes].map(node => node.close()))
   }
-  assert.match(said, `${learner.url} learner: 5 of about 9 MB copied`)
+  assert.match(said, '1/2 learner: 5 of about 9 MB copied')
 })
 
 test('a group whose majority includes a replica pending removal is not taken for lost', async () => {
@@ -198,7 +199,8 @@ test('a group whose majority includes a replica pending removal is not taken for
   const servers = [node.url, dead.url, '']
   const { session } = clusterWith([], servers)
   try {
-    assert.is((await survivalIn(session, servers, { op: 'address', gid: 1, servers })).now, 0)
+    const { survival } = await survivalIn(session, servers, { op: 'address', gid: 1, servers })
+    assert.is(survival.now, 0)
     const said = await recover(session, '1', {}).then(String, String)
     assert.match(said, '2 of 3 replicas are reachable: nothing is lost')
   } finally {

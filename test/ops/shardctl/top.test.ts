@@ -105,7 +105,7 @@ test('the node that forwards to a dead group counts errors, and top says who is 
   }
   const { code, err } = await top()
   assert.is(code, 0)
-  assert.match(err, `${urlOf(dead)} is not included`)
+  assert.match(err, `${new URL(urlOf(dead)).host} is not included`)
 })
 
 test.run()

@@ -24,6 +24,8 @@ async function exitCode({ newest, waitSeconds }) {
   const shardmasters = {
     query: async () => ({ ...config, groups: { 1: [`http://127.0.0.1:${node.address().port}`] } }),
     upgrade: async () => states.shift(),
+    members: async () => ({}),
+    machines: async () => ({ machines: [] }),
     finishUpgrade: async () => stateAt(4),
   }
   const session = { shardmasters, givenMasters: [], knownNodes: [], token: 'admin' }

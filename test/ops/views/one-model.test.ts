@@ -14,6 +14,7 @@ import { memberTable } from '../../../ops/shardctl/members/table.ts'
 import { allNodes, plan } from '../../../ops/shardctl/shards/config.ts'
 import { nodeViews } from '../../../ops/views/cluster-view.ts'
 import { leaderOf } from '../../../ops/views/model/leader.ts'
+import { Names } from '../../../ops/views/names.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { statusOf } from '../../support/dashboard/simulated-nodes.ts'
 import { printed } from '../../support/printed.ts'
@@ -46,6 +47,7 @@ let places = own
 const shardmasters = {
   members: async () => ({ 1: places }),
   history: async () => [joined],
+  machines: async () => ({ machines: [] }),
   plan: async ({ op }) => {
     return { base: 1, warnings: [], moves: [{ shard: 0, from: 1, to: op === 'join' ? 2 : 0 }] }
   },
@@ -91,16 +93,17 @@ test('both agree on the leader, the strength, a leave and a stop', async () => {
     const votes = states.map(state => !['emptied', 'down'].includes(state))
     const voting = votes.filter(Boolean).length
     assert.equal(groupsOf(dashboardView())[1].voting, voting)
-    const table = memberTable({ 1: own }, await nodeViews(own, ''))
+    const table = memberTable({ 1: own }, await nodeViews(own, ''), new Names([]))
     assert.ok(table.includes(leads < 0 ? 'no leader' : `${voting} of 3 vote`), table)
     assert.equal(table.split(' leads ').length, leads < 0 ? 1 : 2)
     assert.equal(/no quorum/.test(await agreedObstacles({ op: 'leave', gid: 1 })), voting < 2)
-    const blockers = stopBlockers(dashboardView(), { machine: url => url }, own[0])
+    const replicas = await allReplicas(session)
+    const names = Object.assign(new Names(replicas), { machine: url => url })
+    const blockers = stopBlockers(dashboardView(), names, own[0])
     assert.equal(blockers.length === 0, leads >= 0 && votes[1] && votes[2])
     // A scripted leader never hands over.
     if (blockers.length === 0 && statusAt(0)?.role === 'leader') continue
     const access = { ...session, timeoutMs: blockers.length === 0 ? 60_000 : 0 }
-    const replicas = await allReplicas(access)
     assert.deepEqual(await drainReplicas(access, replicas, [replicas[0]]), blockers)
   }
 })

@@ -43,18 +43,18 @@ test('a listed replica that does not vote yet counts only after the change', () 
 })
 
 test('unresponsive replicas are named, and a change that would stop the group is shown as waiting', () => {
-  const text = survivalText(7, survival('abx', '-bx'))
+  const text = survivalText(survival('abx', '-bx'), id => `7/${id}`)
   assert.match(text, 'afterwards no majority; 7/2 does not respond; the group defers')
 })
 
 test('a preview names each step, and a differently spelled URL is no move', () => {
   const before = ['http://a:1', 'http://b:1']
-  const steps = previewSteps(7, { before, after: ['http://a:1/', '', 'http://c:1'] })
+  const steps = previewSteps({ before, after: ['http://a:1/', '', 'http://c:1'] }, id => `7/${id}`)
   assert.equal(
     steps.map(step => step.split(' ')[0]),
     ['7/1', '7/2'],
   )
-  assert.match(previewSteps(7, { before, after: before }).join(), 'nothing changes')
+  assert.match(previewSteps({ before, after: before }, String).join(), 'nothing changes')
 })
 
 test.run()

@@ -84,7 +84,8 @@ export class Recoveries {
     const inputs = { gid, configs, places, machines, views: this.views() }
     const best = previewRecovery(inputs)
     // If only learners are left, the refusal names one.
-    const from = best.type === 'refused' ? /--from \d+\/(\d)/.exec(best.detail)?.[1] : undefined
+    const from =
+      best.type === 'refused' ? /--from (?:\d+\/)?(\S+)/.exec(best.detail)?.[1] : undefined
     const preview = from === undefined ? best : previewRecovery({ ...inputs, from })
     if (preview.type === 'refused') {
       site.trace(`recover ${gid}: ${preview.detail}`)

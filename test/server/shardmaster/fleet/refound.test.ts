@@ -159,9 +159,9 @@ test('a group starts empty on its own machines and on others, once', () => {
 
 test('a group that may have data, or lacks machines, is not founded again', () => {
   for (const [observed, detail] of [
-    [{ ...EMPTY, role: 'follower', formation: 'old' }, 'replica 1/1 on m2 has a log'],
-    [{ ...EMPTY, formation: 'old', decided: 7 }, 'replica 1/1 on m2 has a log'],
-    [null, 'replica 1/1 on m2 does not respond'],
+    [{ ...EMPTY, role: 'follower', formation: 'old' }, 'kv1-m2 has a log'],
+    [{ ...EMPTY, formation: 'old', decided: 7 }, 'kv1-m2 has a log'],
+    [null, 'kv1-m2 does not respond'],
     [EMPTY, 'needs 3 machines to begin empty, but no other machine'],
   ]) {
     const { masters, agents } = seated(3)
