@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { suite } from 'uvu'
+import { declareCommands } from '../../../ops/shardctl/commands.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import * as library from '../../../server/client/clerk.ts'
 import { TestCluster, TOKEN } from '../../support/cluster/cluster.ts'
@@ -424,9 +425,11 @@ test('shardctl keeps every command and flag', async () => {
   const promised = JSON.parse(readFileSync(file, 'utf8'))
   if (isFullSize) assert.deepEqual(await commandsOf(old), promised)
   assert.ok('members add' in promised)
+  // The help gives the rule for variables, and no list.
+  const variables = declareCommands(() => assert.fail, assert.fail).options.map(one => one.envVar)
   for (const [command, names] of Object.entries(promised)) {
     const { out } = await runOwnShardctl(current, `${command} --help`)
-    const offered = [...flagsIn(out), ...(out.match(/(?<=^ {2})[a-z]+/gm) ?? [])]
+    const offered = [...flagsIn(out), ...variables, ...(out.match(/(?<=^ {2})[a-z]+/gm) ?? [])]
     // A twin is not listed, but has its own help.
     for (const name of names.filter(name => !offered.includes(name))) {
       const path = `${command} ${name}`.trim()
