@@ -96,6 +96,20 @@ export const BALANCER_MUTANTS: readonly Mutant[] = [
     by: { file: DAYS, test: 'all bytes and all requests' },
   },
   {
+    name: 'move-for-load-is-not-recorded',
+    file: 'server/shardmaster/fleet/step-effects.ts',
+    find: '...config.cause, isForLoad: true',
+    replace: '...config.cause',
+    by: { file: DAYS, test: 'a new skew of the load' },
+  },
+  {
+    name: 'move-for-load-is-not-read-from-the-store',
+    file: 'server/shardmaster/config/decode.ts',
+    find: '{ ...change, isForLoad: true }',
+    replace: 'change',
+    by: { file: DAYS, test: 'stored configuration' },
+  },
+  {
     name: 'balancer-wakes-by-chance',
     file: 'server/shardmaster/balancer/balancer.ts',
     find: '!hasRested',

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
+import { decodeConfig, encodeConfig } from '../../../../server/shardmaster/config/decode.ts'
 import { Random } from '../../../support/random.ts'
 import { sized } from '../../../support/size.ts'
 import { DAY, HOUR, MIB, ModelCluster } from './model-cluster.ts'
@@ -93,6 +94,14 @@ test('after a rest, a new skew of the load is evened out once it has lasted a se
   loadFirstGroup()
   assert.equal(cluster.run(1.5 * DAY).moves.length, length)
   assertEven(cluster.run(0.7 * DAY), cluster.loadOf)
+})
+
+test('the stored configuration of a move for load says so, for later leaders', () => {
+  const cluster = new ModelCluster().turnOn()
+  cluster.loadOf = shard => (cluster.homes[shard] === 1 ? 200 : 0)
+  const config = cluster.run(2.1 * DAY).seen
+  assert.equal(config.cause.isForLoad, true)
+  assert.deepEqual(decodeConfig(encodeConfig(config)), config)
 })
 
 test('a daytime load is evened out after a day, and sizes stay even throughout', () => {
