@@ -161,7 +161,9 @@ export const planFields = {
   /** The fewest moves that reach an even assignment. Equals `moves.length` for a join or leave. */
   movesMin: countOrZero,
   warnings: sentences,
-  diskWarning: optional(described(words, 'the one of the warnings that a disk may be too small')),
+  diskWarning: optional(
+    described(words, 'the warning that a disk may be too small, if there is one'),
+  ),
   forecast: optional(
     described(forecast, 'estimated duration and longest pause of a shard; omitted if unknown'),
   ),

@@ -87,7 +87,8 @@ test('a new replica is waited for while its snapshot comes in for ten minutes', 
     looks += 1
     return groups
   }
-  const shardmasters = { query: async () => config, change: async () => config, members }
+  const machines = async () => ({ machines: [] })
+  const shardmasters = { query: async () => config, change: async () => config, members, machines }
   const session = { shardmasters, isJson: true, token: '' } as unknown as Session
   const now = performance.now.bind(performance)
   performance.now = () => now() + looks * 120_000
