@@ -4,8 +4,8 @@
 
 import { assert } from '../../server/base/assert.ts'
 import { type ByteString, ByteWriter } from '../../server/base/bytes.ts'
+import { ScratchFile } from '../../server/process/scratch-file.ts'
 import { type RestoreEntry, readEntries, writeEntry } from '../../server/shardkv/restore/batch.ts'
-import { ScratchFile } from '../backup/scratch-file.ts'
 
 /** One sorted run in the scratch file: blocks of entries, each preceded by its length. */
 type Run = { readonly start: number; readonly end: number }

@@ -3,9 +3,9 @@
 // so its ciphertext waits in a temporary file until the header is complete.
 
 import { createHash } from 'node:crypto'
+import { ScratchFile } from '../../../server/process/scratch-file.ts'
 import type { Header } from '../frames.ts'
 import { Input } from '../input.ts'
-import { ScratchFile } from '../scratch-file.ts'
 import type { Sink } from '../sink.ts'
 import { type Contents, disclosed, readAgeHeader, STANZA_TYPE, withSummary } from './envelope.ts'
 

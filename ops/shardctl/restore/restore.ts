@@ -3,12 +3,12 @@
 
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { exitCodeOfSignal, invocation } from '../../../server/process/invocation.ts'
+import { ScratchFile } from '../../../server/process/scratch-file.ts'
 import { isRestoring } from '../../../server/shardmaster/recovery/restore.ts'
 import { isNamedBy } from '../../backup/lineage.ts'
 import { clusterText } from '../../backup/origin.ts'
 import { RateLimit } from '../../backup/rate-limit.ts'
 import { keptFilesOf } from '../../backup/replacement.ts'
-import { ScratchFile } from '../../backup/scratch-file.ts'
 import { isoOf, notAfter, openSnapshot, type Snapshot, verify } from '../../backup/snapshot.ts'
 import { givenSource } from '../../backup/storage/location.ts'
 import { HttpTarget } from '../../restore/http-target.ts'

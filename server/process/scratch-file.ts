@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { collectAfter } from '../../server/process/young-garbage.ts'
+import { collectAfter } from './young-garbage.ts'
 
 const CHUNK_BYTES = 256 * 1024
 
