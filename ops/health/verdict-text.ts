@@ -2,6 +2,7 @@
 
 import { escaped } from '../../server/process/log.ts'
 import { type Finding, LEVEL_WORDS, type Verdict } from '../alerts/findings/verdict.ts'
+import { groupBy } from '../promql/series.ts'
 import { summedSymptoms } from './symptoms.ts'
 
 /** More findings would push the first one off the screen. */
@@ -11,14 +12,21 @@ export function verdictText({ status, headline, findings, notes }: Verdict): str
   const good = status === 'good' ? [`Good: ${headline}`] : []
   const all = [...findings, ...notes]
   const rest = all.length > LISTED_MAX ? [`And ${all.length - LISTED_MAX} more: see --json.`] : []
-  return [...good, ...all.slice(0, LISTED_MAX).flatMap(linesOf), ...rest].map(escaped).join('\n')
+  const kinds = groupBy(all.slice(0, LISTED_MAX), one => `${one.level} ${one.condition}`)
+  return [...good, ...kinds.flatMap(linesOf), ...rest].map(escaped).join('\n')
 }
 
-function linesOf(finding: Finding): readonly string[] {
-  const { level, text, action, runbook } = finding
+/** Findings of one kind share their symptoms' lines and their runbook entry. */
+function linesOf(kind: readonly [Finding, ...Finding[]]): readonly string[] {
+  const [first] = kind
+  const symptoms = summedSymptoms({
+    ...first,
+    subjects: kind.flatMap(({ subjects = [] }) => subjects),
+    symptoms: kind.flatMap(one => one.symptoms),
+  })
   return [
-    `${LEVEL_WORDS[level]}: ${text} ${action}`.trim(),
-    ...summedSymptoms(finding).map(symptom => `  symptom: ${symptom.text}`),
-    ...(runbook === null ? [] : [`  runbook: ${runbook.replace('/runbook', 'ops/RUNBOOK.md')}`]),
+    ...kind.map(({ level, text, action }) => `${LEVEL_WORDS[level]}: ${text} ${action}`.trim()),
+    ...symptoms.map(({ text }) => `  symptom: ${text}`),
+    ...(first.runbook ? [`  runbook: ${first.runbook.replace('/runbook', 'ops/RUNBOOK.md')}`] : []),
   ]
 }

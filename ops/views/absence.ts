@@ -37,6 +37,7 @@ export async function explainAbsentInstance(
       `  - it is past retention: the archive starts at ${timeText(oldestMicros)} for ordinary instances and holds ${bytesText(bytes)} (at most ${bytesText(bounds.bytesMax)}, ${age})`,
     )
   }
+  if (!isAhead) lines.push('  - it was in the archive of a machine that is down or lost')
   lines.push(
     '  - its span was dropped while the archive was unreachable, which the node counts in',
     '    shardglass_trace_spans_total{result="dropped"} or {result="failed"}',

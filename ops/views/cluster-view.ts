@@ -60,14 +60,14 @@ export function slotOf(view: NodeView | undefined, name: 'decided' | 'durable'):
 type TableOptions = {
   readonly outOfReach?: readonly string[]
   readonly waiting?: readonly string[]
-  /** The text for a node's URL. */
-  readonly label?: (url: string) => string
+  /** The text for a node's URL, if the table is for people. Scripts get the released words. */
+  readonly label?: ((url: string) => string) | undefined
 }
 
 /** One row per node, followed by TLS errors, state machine problems and disk findings. */
 export function statusTable(
   views: readonly NodeView[],
-  { outOfReach = [], waiting = [], label = url => url }: TableOptions = {},
+  { outOfReach = [], waiting = [], label }: TableOptions = {},
 ): string {
   const head = [
     'NODE',
@@ -81,7 +81,7 @@ export function statusTable(
     'SHARDS',
   ]
   const rows = views.map(({ url, status, error }) => {
-    const node = label(url)
+    const node = label?.(url) ?? url
     if (waiting.includes(url)) return [node, '-', '-', 'waiting', 'no', '-', '-', '-', '-']
     if (outOfReach.includes(url)) return [node, '-', '-', 'unknown', '?', '-', '-', '-', '-']
     if (status === null) return [node, '-', '-', error, 'no', '-', '-', '-', '-']
@@ -89,7 +89,8 @@ export function statusTable(
     const group = status.kind === 'shardmaster' ? 'masters' : text(status.gid)
     const isReady = status.isReady ? 'yes' : 'no'
     const ready = machine.isDataMissing ? 'no data' : isReady
-    const cells = [node, group, text(status.replica), text(status.role), ready, text(status.leader)]
+    const role = label !== undefined && status.role === 'stranger' ? 'learner' : status.role
+    const cells = [node, group, text(status.replica), text(role), ready, text(status.leader)]
     return [...cells, text(slots.applied), text(machine.config), text(machine.shardCount)]
   })
   const problems = new Set(views.flatMap(({ status }) => status?.machine.problem ?? []))

@@ -107,7 +107,7 @@ export function ownName({ name, gid, replica }: NodeStatus): string {
 
 /** A node without --name reports its listen address, which may be 0.0.0.0 on all machines. */
 function givenName(name: string | null | undefined): string | null {
-  return name && !/:\d+$/.test(name) ? name : null
+  return name && !/^\S*:\d+$/.test(name) ? name : null
 }
 
 export { hostnameOf, processName }

@@ -166,8 +166,8 @@ export async function status(session: Session): Promise<number> {
 async function labelsFor(
   session: Session,
   views: readonly NodeView[],
-): Promise<(url: string) => string> {
-  if (!invocation().stdout.isTTY) return url => url
+): Promise<((url: string) => string) | undefined> {
+  if (!invocation().stdout.isTTY) return undefined
   const names = await namesIn(session, views)
   return url => names.node(url)
 }

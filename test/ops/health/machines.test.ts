@@ -3,10 +3,15 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import type { Verdict } from '../../../ops/alerts/findings/verdict.ts'
-import { roleOf, type ScrapeResult, serviceTarget } from '../../../ops/alerts/scrape.ts'
+import {
+  archiveTargets,
+  roleOf,
+  type ScrapeResult,
+  serviceTarget,
+} from '../../../ops/alerts/scrape.ts'
 import { HealthMonitor } from '../../../ops/health/monitor.ts'
 import { verdictText } from '../../../ops/health/verdict-text.ts'
-import { processName } from '../../../ops/views/names.ts'
+import { Names, processName } from '../../../ops/views/names.ts'
 import { fleetGauges, fleetOf } from '../../support/dashboard/simulated-fleet.ts'
 import { type Gauges, simulatedScrape } from '../../support/dashboard/simulated-metrics.ts'
 import { simulated } from '../../support/dashboard/simulated-nodes.ts'
@@ -91,6 +96,24 @@ test('the text names each replica of a dead machine once, and the verdict keeps 
   assert.deepEqual(
     [...new Set(verdict.findings[0].symptoms.map(({ condition }) => condition))],
     ['ShardglassReplicaDown', 'ShardglassOneFailureFromLoss', 'ShardglassReplicaSilent'],
+  )
+})
+
+test('groups that lose their quorum together share the lines of their symptoms', () => {
+  const it = deployment(3)
+  it.fail(/m2|m3/)
+  const lines = verdictText(it.watch().at(-1)!).split('\n')
+  assert.equal(lines.filter(line => line.includes('lost quorum')).length, 3)
+  for (const once of ['Replica down', '#shardglassquorumlost'])
+    assert.equal(lines.filter(line => line.includes(once)).length, 1, once)
+})
+
+test('a shardmaster keeps its name beside one of two archives', () => {
+  const nodes = [1, 2].map(n => ({ url: `https://m${n}:4101`, gid: 0, name: `shardmaster-m${n}` }))
+  const names = new Names([...nodes, ...archiveTargets(['https://m1:4300', 'https://m2:4300'])])
+  assert.deepEqual(
+    nodes.map(({ url }) => names.node(url)),
+    ['shardmaster-m1', 'shardmaster-m2'],
   )
 })
 

@@ -64,6 +64,9 @@ test('a group that lacks its data says so where others are ready', () => {
   const view = leader(1, null)
   const status = { ...view.status, machine: { config: null, isDataMissing: true } }
   assert.match(statusTable([{ ...view, status }]), /leader +no data/)
+  const learner = [{ ...view, status: { ...status, role: 'stranger' } }]
+  assert.match(statusTable(learner), ' stranger ')
+  assert.match(statusTable(learner, { label: String }), ' learner ')
 })
 
 test('tables have columns, and nodes that are down their reason', () => {
