@@ -63,7 +63,7 @@ export function previewDecommission(inputs: ControllerInputs, name: string): Pre
       effects.push(`the ${service} starts on another machine, ${history}`)
     }
   }
-  effects.push(`${name} is then retired, which cannot be undone`)
+  effects.push(`${name} is then retired, and locked out until shardctl machine readmit`)
   const { pausedBy } = inputs.registry
   if (pausedBy !== null) warnings.push('nothing moves until shardctl repair resume')
   return { type: 'allowed', effects, warnings, gid: null }
@@ -86,7 +86,10 @@ export function previewDrain(inputs: ControllerInputs, name: string): Preview {
   const places = seatsOn(survey(inputs), name)
   const warnings = places.flatMap(({ group, seat }) => {
     const voters = group.leader?.members.length ?? group.seats.length
-    const others = group.seats.filter(other => other !== seat && other.isResponding)
+    // A drain has just moved leadership, and the new leader's report may be a second away.
+    const isUp = (one: Seat): boolean =>
+      group.leader === null ? one.observed !== null : one.isResponding
+    const others = group.seats.filter(other => other !== seat && isUp(other))
     return others.length * 2 > voters
       ? []
       : `${groupName(group.gid)} has no majority without ${name}`

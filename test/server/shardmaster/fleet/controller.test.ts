@@ -319,6 +319,16 @@ test('the previews name targets, refuse without one, and warn of a lost majority
   ])
 })
 
+test('a drain warns of nothing while a new leader has not reported yet', () => {
+  const fleet = four()
+  fleet.leaderOf = () => null
+  assert.equal(previewDrain(fleet.run(6).inputs(), 'b').warnings, [])
+  fleet.machine('d').isUp = false
+  assert.equal(previewDrain(fleet.run(12).inputs(), 'b').warnings, [
+    'group 1 has no majority without b',
+  ])
+})
+
 test('a spare that one decommission needs is not promised to a second', () => {
   const fleet = new ModelFleet('a b c d', 'a b c').run(5)
   fleet.machine('b').state = 'decommissioning'
