@@ -28,8 +28,8 @@ export function LoginForm({
         </button>
       </form>
       <p class="dim">
-        A local cluster keeps its token in <code>data/admin.token</code>; <code>npm start</code>{' '}
-        prints a one-time login link.
+        A cluster's first token is in the file <code>admin.token</code>. For a local cluster that is{' '}
+        <code>data/admin.token</code>, and <code>npm start</code> prints a one-time login link.
       </p>
     </div>
   )

@@ -65,7 +65,7 @@ export function strengthLines(
   const steps = [
     ...(lost.length > 0
       ? [
-          `start ${plural(lost.length, 'new machine')} from shardglass add --machines HOSTS --spare, or with shardglass serve`,
+          `start ${plural(lost.length, 'new machine')} with shardglass serve, or for folders from shardglass add --machines HOSTS --spare`,
         ]
       : []),
     ...(isPaused ? ['shardctl repair resume, as the recovery has paused repair'] : []),

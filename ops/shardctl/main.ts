@@ -67,7 +67,7 @@ export async function main(): Promise<number> {
     if (!(error instanceof CommanderError)) throw error
     exitCode = error.exitCode === 0 ? CODE.ok : CODE.usage
     if (exitCode === CODE.usage && error.code !== 'commander.help')
-      sayFailure({ code: 'usage', detail: usageMessage(error, program.args[0]) }, isJson)
+      sayFailure({ code: 'usage', detail: usageMessage(error, program.args) }, isJson)
   }
   if (exitCode === CODE.ok) heldWarnings.forEach(warn)
   return exitCode
@@ -97,8 +97,21 @@ async function runCommand(
   }
 }
 
+/** Commands that other systems have → what does their job here. */
+const INSTEAD = new Map([
+  ['machine add', 'a machine joins when it starts: run shardglass serve there, or shardglass add'],
+  ['machine remove', 'use shardctl machine decommission NAME'],
+  ['machine undrain', 'use shardctl machine drain NAME --undo'],
+  ['group remove', 'use shardctl leave GID'],
+])
+
 /** Commander's error message in one line, with a hint on how to proceed. */
-function usageMessage({ code, message }: CommanderError, command: string | undefined): string {
+function usageMessage(
+  { code, message }: CommanderError,
+  [command, next]: readonly string[],
+): string {
+  const instead = INSTEAD.get(`${command} ${next}`)
+  if (instead !== undefined) return `there is no ${command} ${next}; ${instead}`
   const words = message
     .trim()
     .replace(/^error: /, '')

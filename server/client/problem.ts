@@ -104,9 +104,10 @@ export function problemOf(status: number, value: unknown): Problem {
   const retryAfterMs = wholeNumber(fields.retryAfterMs)
   const code =
     typeof type === 'string' && type.startsWith(PREFIX) ? type.slice(PREFIX.length) : null
+  const hint = status === 303 ? ': is this the port of the dashboard, and not of the API?' : ''
   return {
     code: code ?? `http-${status}`,
-    detail: firstText(detail, title) ?? `the server responded with ${status}`,
+    detail: firstText(detail, title) ?? `the server responded with ${status}${hint}`,
     outcome: outcome === 'unknown' || outcome === 'not_applied' ? outcome : null,
     config: wholeNumber(fields.config),
     gid: wholeNumber(fields.gid),

@@ -2,6 +2,7 @@
 
 import { callJson, type NodeCall } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
+import { isUntrusted } from '../../../server/client/connection/tls-error.ts'
 import type { PeerTokens } from '../../../server/network/transport.ts'
 import type { Delivery, Reply } from './round.ts'
 import { STANDING, type Standing } from './volume.ts'
@@ -42,6 +43,8 @@ export class ListedMachines {
     const request = { ...call, timeoutMs: TIMEOUT_MS, connections: this.connections }
     const { value, error } = await callJson(url, request, STANDING)
     if (error === null) return value
+    if (isUntrusted(error))
+      return 'its certificate is from another CA: all machines need the same --secret-file and the same ca.crt in any --tls-dir'
     return error.status === 200 ? 'it does not run shardglass serve' : error.reason
   }
 }

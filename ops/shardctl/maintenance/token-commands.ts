@@ -8,6 +8,7 @@ import { escaped } from '../../../server/process/log.ts'
 import { requireWholeOutput } from '../../../server/process/standard-output.ts'
 import { memoryText } from '../../views/client-text.ts'
 import { columns } from '../../views/cluster-view.ts'
+import { warn } from '../confirmation.ts'
 import { usageIn } from '../observe/clients.ts'
 import { CODE, microsOf, type Run, type Session, say, show, UsageError } from '../session.ts'
 
@@ -41,6 +42,7 @@ export function addTokenCommands(program: Command, run: Run): void {
 async function create(session: Session, name: string, flags: CreateFlags): Promise<number> {
   const { role, prefix, ttl } = flags
   if (prefix === '') throw new UsageError('--prefix is empty: leave it out to allow all keys')
+  if (prefix?.endsWith('*')) warn(session, 'a prefix is no pattern: these keys must contain the *')
   const micros = ttl === undefined ? null : microsOf(ttl, SECOND, '--ttl must be seconds')
   const ttlMs = micros === null ? undefined : Math.round(micros / 1e3)
   const created = await session.shardmasters.tokens.create({ name, role, prefix, ttlMs })

@@ -22,6 +22,12 @@ export function certificateFault(code: string): string | null {
   return null
 }
 
+/** Whether an error, or one of its causes, is about a certificate from an unknown CA. */
+export function isUntrusted(error: unknown): boolean {
+  if (!(error instanceof Error)) return false
+  return UNTRUSTED.test((error as ConnectError).code ?? '') || isUntrusted(error.cause)
+}
+
 type ConnectError = Error & {
   readonly code?: string | undefined
   readonly host?: string

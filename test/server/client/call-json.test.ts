@@ -50,6 +50,13 @@ test('a write that is withdrawn, or meets no TLS or no listener, says so', async
   assert.equal(seen, ['aborted unknown', 'tls not_applied', 'unreachable not_applied'])
 })
 
+test("the dashboard's redirect to its login names the mistake", async () => {
+  const node = await scriptedNode(() => ({ status: 303, body: '' }))
+  const { error } = await callJson(node.url, CALL)
+  await node.close()
+  assert.match(error.reason, 'the port of the dashboard')
+})
+
 test('the token and the JSON body are sent, and the response is decoded', async () => {
   const node = await scriptedNode(({ headers, body }) => ({
     status: 200,
