@@ -69,8 +69,14 @@ const BASH = `_shardctl() {
     words[\${#words[@]}-1]+=$word
     line=\${line#*"$word"}
   done
+  word=\${words[\${#words[@]}-1]}
+  if [[ $word == --*=* ]]; then
+    words[\${#words[@]}-1]=\${word%%=*}
+    word=\${word#*=}
+    words+=("$word")
+  fi
   _shardctl_offer "\${words[@]:1}"
-  COMPREPLY=($(compgen -W "$offers" -- "\${words[\${#words[@]}-1]}"))
+  COMPREPLY=($(compgen -W "$offers" -- "$word"))
 }
 complete -o default -F _shardctl shardctl
 `
@@ -80,7 +86,11 @@ const ZSH_HEAD = '#compdef shardctl\n'
 /** From $fpath, the script is the body of `_shardctl`, and runs at the first completion. */
 const ZSH = `_shardctl() {
   local offers
-  _shardctl_offer "\${(@)words[2,CURRENT]}"
+  if compset -P 1 '--*='; then
+    _shardctl_offer "\${(@)words[2,CURRENT-1]}" "\${IPREFIX%=}" "$PREFIX"
+  else
+    _shardctl_offer "\${(@)words[2,CURRENT]}"
+  fi
   compadd -- \${=offers} || _files
 }
 if [[ $funcstack[1] == _shardctl ]]; then

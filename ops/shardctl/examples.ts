@@ -41,9 +41,4 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   members: ['members remove kv1-m2 --plan', 'members replace kv1-m2 m3 --wait'],
   leader: ['leader --to kv1-m2'],
   token: ['token create shop --role writer --prefix shop/ --ttl 90d'],
-  completion: [
-    'completion bash > ~/.local/share/bash-completion/completions/shardctl',
-    'completion zsh > "$fpath[1]/_shardctl"',
-    'completion fish > ~/.config/fish/completions/shardctl.fish',
-  ],
 }

@@ -48,6 +48,24 @@ export function listedCommands(command: Command): readonly Command[] {
   return new Help().visibleCommands(command)
 }
 
+/**
+ * Turns `help token create` into `token create --help`. If the words name no command, leaves out
+ * the request for help, so that the parser reports the mistake and suggests a spelling.
+ */
+export function withHelpResolved(program: Command, args: readonly string[]): readonly string[] {
+  const isAsked = args[0] === 'help' || args.at(-1) === '--help' || args.at(-1) === '-h'
+  const words = args[0] === 'help' ? args.slice(1) : args.slice(0, -1)
+  if (!isAsked || words.some(word => word.startsWith('-') || word === 'help')) return args
+  let command = program
+  for (const word of words) {
+    const next = command.commands.find(one => one.name() === word)
+    if (next !== undefined) command = next
+    else if (command.commands.length > 0 && command.registeredArguments.length === 0) return words
+    else break
+  }
+  return [...words, '--help']
+}
+
 /** The words that call a command, such as `machine drain`; '' for the program. */
 export function pathOf(command: Command): string {
   return command.parent === null ? '' : `${pathOf(command.parent)} ${command.name()}`.trim()
@@ -83,6 +101,7 @@ function sections(command: Command, help: Help): readonly string[] {
     ...table('Commands', commands, help),
     ...table('Options', options, help),
     ...examplesOf(command),
+    'shardctl --help lists the options of all commands, such as --json.\n',
   ]
 }
 

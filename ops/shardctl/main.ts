@@ -6,6 +6,7 @@ import { type Call, invocation, invoke } from '../../server/process/invocation.t
 import { codeAfterOutput, OutputClosed, watchOutput } from '../../server/process/standard-output.ts'
 import { declareCommands } from './commands.ts'
 import { optionsInContext } from './context.ts'
+import { withHelpResolved } from './help.ts'
 import { checkInput } from './input-check.ts'
 import {
   CODE,
@@ -62,7 +63,8 @@ export async function main(): Promise<number> {
   const warn = (text: string): void => say(`shardctl: warning: ${text}`)
   checkInput(program, { args, warn: isJson ? text => void heldWarnings.push(text) : warn })
   try {
-    await program.parseAsync(args, { from: 'user' })
+    if (hasValueLikeVersion(args)) program.error(`-V prints the version; ${DASH_HINT}`)
+    await program.parseAsync(withHelpResolved(program, args), { from: 'user' })
   } catch (error) {
     if (!(error instanceof CommanderError)) throw error
     exitCode = error.exitCode === 0 ? CODE.ok : CODE.usage
@@ -97,8 +99,21 @@ async function runCommand(
   }
 }
 
-/** Commands that other systems have → what does their job here. */
+const DASH_HINT = 'a key or value that begins with - comes after --'
+
+/** The parser would take `put key -Very` for `-V`, and exit with 0 without writing. */
+function hasValueLikeVersion(args: readonly string[]): boolean {
+  const words = args.includes('--') ? args.slice(0, args.indexOf('--')) : args
+  const start = words.findIndex(word => word === 'put' || word === 'puthash')
+  return start >= 0 && words.slice(start + 1, start + 3).some(word => word.startsWith('-V'))
+}
+
+/** What people type who know other systems → what does that job here. */
 const INSTEAD = new Map([
+  ['set', 'use shardctl put'],
+  ['delete', 'use shardctl del'],
+  ['-v', 'use shardctl --version'],
+  ['list --prefix', 'use shardctl list PREFIX'],
   ['machine add', 'a machine joins when it starts: run shardglass serve there, or shardglass add'],
   ['machine remove', 'use shardctl machine decommission NAME'],
   ['machine undrain', 'use shardctl machine drain NAME --undo'],
@@ -106,20 +121,18 @@ const INSTEAD = new Map([
 ])
 
 /** Commander's error message in one line, with a hint on how to proceed. */
-function usageMessage(
-  { code, message }: CommanderError,
-  [command, next]: readonly string[],
-): string {
-  const instead = INSTEAD.get(`${command} ${next}`)
-  if (instead !== undefined) return `there is no ${command} ${next}; ${instead}`
+function usageMessage({ code, message }: CommanderError, args: readonly string[]): string {
+  const [command = ''] = args
+  const typed = [command, args.slice(0, 2).join(' ')].find(words => INSTEAD.has(words))
+  if (typed !== undefined) return `there is no ${typed}; ${INSTEAD.get(typed)}`
   const words = message
     .trim()
-    .replace(/^error: /, '')
+    .replace(/^error: |\.$/g, '')
     .replace(/\s+/g, ' ')
   if (code === 'commander.excessArguments' && command === 'history')
     return 'history lists configurations; for the writes to a key, use shardctl key-history KEY'
   if (code === 'commander.excessArguments' && command === 'balance')
     return 'balance acts once and takes no argument; for automatic balancing, use shardctl balancer'
-  if (code !== 'commander.unknownOption') return `${words}; see shardctl --help for usage`
-  return `${words}; a key or value that begins with - comes after --`
+  const isValue = code === 'commander.unknownOption' && !command.startsWith('-')
+  return `${words}; ${isValue ? DASH_HINT : 'see shardctl --help for usage'}`
 }

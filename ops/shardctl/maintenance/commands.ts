@@ -43,7 +43,7 @@ export function addMaintenanceCommands(program: Command, run: Run): void {
   program
     .command('completion')
     .description(
-      'print a completion script for bash, zsh or fish; to try it: source <(shardctl completion bash)',
+      'print a completion script for bash, zsh or fish; put source <(shardctl completion bash) into ~/.bashrc, or the same with zsh into ~/.zshrc',
     )
     .addArgument(new Argument('<shell>').choices(SHELLS))
     .action((shell: Shell) => void invocation().stdout.write(completionScript(program, shell)))

@@ -36,7 +36,12 @@ const CASES = [
   ['list --delimiter : --rev', '--reverse'],
   ['put -- --if-a', '--if-a'],
 ]
-const COMPLETED = CASES.map(([typed, word]) => typed.replace(/\S+$/, word))
+/** Only for bash and zsh. */
+const JOINED = [
+  ['token create app --role=wr', '--role=writer'],
+  ['get --token-file=nigh', '--token-file=nightly.backup'],
+]
+const expected = cases => cases.map(([typed, word]) => typed.replace(/\S+$/, word))
 
 test.before(async () => {
   writeFileSync(join(home, 'nightly.backup'), '')
@@ -60,10 +65,14 @@ for (const [name, [shell, setup]] of Object.entries(SETUPS)) {
   test(`Tab completes in ${name}`, () => {
     if (!isInstalled(shell.split(' ')[0]) || !isInstalled('script')) return
     const record = 'shardctl() { echo "$*" >>calls; }; true >calls'
-    const lines = [setup, record, ...CASES.map(([typed]) => `shardctl ${typed}\t`), 'exit\n']
+    const cases = [...CASES, ...JOINED]
+    const lines = [setup, record, ...cases.map(([typed]) => `shardctl ${typed}\t`), 'exit\n']
     // script gives the shell a terminal.
     execFileSync('script', ['-qc', shell, '/dev/null'], { ...options, input: lines.join('\n') })
-    assert.deepEqual(readFileSync(join(home, 'calls'), 'utf8').trimEnd().split('\n'), COMPLETED)
+    assert.deepEqual(
+      readFileSync(join(home, 'calls'), 'utf8').trimEnd().split('\n'),
+      expected(cases),
+    )
   })
 }
 
@@ -76,7 +85,7 @@ test('Tab completes in fish', () => {
     const offers = `${out}`.split(/\s/).filter(word => word.startsWith(typed.split(' ').at(-1)))
     return offers.length === 1 ? typed.replace(/\S+$/, offers[0]) : typed
   })
-  assert.deepEqual(completed, COMPLETED)
+  assert.deepEqual(completed, expected(CASES))
 })
 
 test.run()
