@@ -268,8 +268,17 @@ function unmatchedResponse(
     return problem('method-not-allowed', `allowed here: ${allow}`, { headers: ['Allow', allow] })
   }
   const isOneSlashOff = path.endsWith('/') && methodsAt(matchers, path.slice(0, -1)) !== ''
-  const hint = isOneSlashOff ? 'leave out the slash at the end' : notFoundHint
+  const hint = isOneSlashOff ? 'leave out the slash at the end' : notFoundHint || hintOf(matchers)
   return problem('not-found', `there is no such resource${hint && `: ${hint}`}`)
+}
+
+/** Says what the port serves, since clients mistake a shardmaster for a shardkv node and back. */
+function hintOf(matchers: readonly Matcher[]): string {
+  if (methodsAt(matchers, '/v1/kv/KEY') !== '')
+    return 'this node serves keys at /v1/kv/KEY, and /docs lists its routes'
+  if (methodsAt(matchers, '/v1/config') !== '')
+    return 'this is a shardmaster, which serves no keys, and /docs lists its routes'
+  return ''
 }
 
 function methodsAt(matchers: readonly Matcher[], path: string): string {

@@ -130,6 +130,8 @@ export function operationOfBatch(given: Operation): Operation {
   let options: OperationOptions = NO_OPTIONS
   for (const name of Object.keys(fields)) {
     if (name === 'op' || name === 'key' || name === ARGUMENTS[op]) continue
+    if (op === 'add' && name === 'value')
+      throw new ArgumentError('an add has an amount, not a value')
     if (CALL_OPTIONS.has(name)) throw new ArgumentError(`${name} is an option of the batch`)
     options = { ...options, [name]: fields[name] }
   }

@@ -388,6 +388,8 @@ test('every route knows HEAD and OPTIONS, and a slash too many is named', async 
     assert.is((await ask({ method: 'OPTIONS', target: '/' })).status, 204, 'as some ask for health')
     const slash = await ask({ method: 'GET', target: '/healthz/' })
     refused(slash, '404 not-found', /leave out the slash/, way)
+    const config = await ask({ method: 'GET', target: '/v1/config' })
+    refused(config, '404 not-found', /this node serves keys at/, way)
     const key = await ask({ method: 'GET', target: '/v1/kv/?key=a' })
     refused(key, '400 bad-request', /without a slash before it/, way)
   })
