@@ -74,7 +74,9 @@ export class Comparison {
     const slot = leadership.nextSlot - 1
     const isIdle = this.isPassComplete && slot === this.passStart.slot
     const passPause = Math.max(settings.compare, settings.comparePause)
-    if (now < this.nextAt && (isIdle || this.nextAt - now <= passPause)) return
+    // A write cuts short the wait of an idle group, which is longer than any other.
+    const busyPauseMax = Math.max(passPause, settings.compareQuiet)
+    if (now < this.nextAt && (isIdle || this.nextAt - now <= busyPauseMax)) return
     this.endRound()
     const pause = slot === this.slot ? settings.compareQuiet : settings.compare
     if (isIdle) this.nextAt = nextMultiple(now, settings.compareIdle)

@@ -9,6 +9,13 @@ const GROUP_RULES = 'test/server/replica/group-rules.test.ts'
 export const DETERMINISM_MUTANTS: readonly Mutant[] = [
   // Equal logs give equal states.
   {
+    name: 'comparison-at-every-step',
+    file: 'server/replica/compare.ts',
+    find: 'Math.max(passPause, settings.compareQuiet)',
+    replace: 'passPause',
+    by: { file: COMPARE, test: 'a leader that cannot apply' },
+  },
+  {
     name: 'state-compared-at-any-slot',
     file: 'server/replica/compare.ts',
     find: 'return this.pending?.slot === this.peer.applied',

@@ -72,6 +72,15 @@ test('comparisons do not pause before every turn was compared', () => {
   assert.ok(seen >= 20, `${seen} comparisons`)
 })
 
+test('a leader that cannot apply starts no round before its pause is over', () => {
+  const slow = group(3, { compare: 10_000, compareQuiet: 120_000 })
+  slow.life(0).store.isBacklogged = true
+  slow.request(0, 'more')
+  slow.pass(30)
+  for (let step = 0; step < 20; step++) slow.step(0, { type: 'tick' })
+  assert.ok(slow.drop(ofType('compare')).length <= 2)
+})
+
 test('only the follower whose state differs is told so', () => {
   const broken = group()
   damage(broken, 2)
