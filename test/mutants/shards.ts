@@ -491,4 +491,11 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     replace: 'latest.epoch ?? 0',
     by: { file: WHOLE_CLUSTER, test: 'versions are far above' },
   },
+  {
+    name: 'sweeps-flood-the-log',
+    file: 'server/shardkv/handoff/sweeps.ts',
+    find: 'Math.min(wanted, COMMANDS_MAX)',
+    replace: 'wanted',
+    by: { file: PACING, test: 'do not flood the log' },
+  },
 ]

@@ -1,6 +1,7 @@
 // Proposes the `sweep` commands that delete a released shard or a discarded copy, a few keys at a
 // time. The steps of all shards take turns, at the group's rate (move-pace.ts).
 
+import { assert } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { costOf, paidAt, stepCostAt } from '../../base/pacer.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -8,6 +9,9 @@ import type { ShardkvReply } from '../wire/reply.ts'
 import type { MovePace } from './move-pace.ts'
 
 type Context = MachineContext<ShardkvReply>
+
+/** Bounds the commands of one turn, which the group's other commands wait behind. */
+const COMMANDS_MAX = 10
 
 export class Sweeps {
   /** The sweeps in the log's queue: their shard, and how many remain. */
@@ -42,11 +46,13 @@ export class Sweeps {
     const isFirst = shard !== this.latestShard
     this.latestShard = shard
     const fitting = Math.floor(stepCostAt(rate) / costOf({ bytes: 0, keys: sweepKeys }))
-    const steps = Math.max(1, isFirst ? Math.min(fitting, Math.ceil(keys / sweepKeys)) : fitting)
+    const wanted = isFirst ? Math.min(fitting, Math.ceil(keys / sweepKeys)) : fitting
+    const steps = Math.max(1, movesInBulk ? wanted : Math.min(wanted, COMMANDS_MAX))
     // Each command scans the store's unflushed changes, so one large command is cheaper than many.
     const sweeps = movesInBulk
       ? [{ shard, steps }]
       : Array.from({ length: steps }, () => ({ shard }))
+    assert(sweeps.length <= COMMANDS_MAX, 'the queued sweeps are bounded', shard)
     for (const sweep of sweeps)
       if (context.propose(encodeCommand({ type: 'sweep', ...sweep }), null) !== 'taken') return null
     this.proposed = { shard, commands: sweeps.length }
