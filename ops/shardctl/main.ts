@@ -133,6 +133,8 @@ function usageMessage({ code, message }: CommanderError, args: readonly string[]
     return 'history lists configurations; for the writes to a key, use shardctl key-history KEY'
   if (code === 'commander.excessArguments' && command === 'balance')
     return 'balance acts once and takes no argument; for automatic balancing, use shardctl balancer'
+  if (code === 'commander.unknownOption' && command === 'lock')
+    return `${words}; put -- before the command to run`
   const isValue = code === 'commander.unknownOption' && !command.startsWith('-')
   return `${words}; ${isValue ? DASH_HINT : 'see shardctl --help for usage'}`
 }

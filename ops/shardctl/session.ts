@@ -314,8 +314,8 @@ function tokenOf(options: GlobalOptions, local: LocalCluster): () => string {
 function sendable(text: string, source: string): string {
   const token = text.trim()
   if (token === '') throw new UsageError(`${source} is empty: it must be a bearer token`)
-  if (/^\[\s*\{/.test(token))
-    throw new UsageError(`${source} is the nodes' list of tokens: give one, such as admin.token`)
+  if (/^[[{]/.test(token))
+    throw new UsageError(`${source} holds JSON, not a token: give a file such as admin.token`)
   if (/^[\x20-\x7e]+$/.test(token)) return token
   const hint = 'one line of letters, digits and -._~+/= in UTF-8'
   throw new UsageError(`${source} has invalid characters: a token must be ${hint}`)

@@ -112,7 +112,12 @@ export function reachText({ retention, entries }: KeyHistory): string {
   const doubt = entries.some(isLogTime) ? `; rows without a token have ${LOG_TIME}` : ''
   const limit = `kept for up to ${durationText(retention.ageMsMax * 1000)}${doubt}`
   if (retention.oldestMs === null) return limit
-  return `reaches back to ${secondText(retention.oldestMs)} UTC, ${limit}`
+  // Retention counts from when an archive stored a write, which is later, above all in a copy.
+  const oldestMs = Math.min(
+    retention.oldestMs,
+    ...entries.flatMap(one => (one.type === 'write' ? one.atMs : [])),
+  )
+  return `reaches back to ${secondText(oldestMs)} UTC, ${limit}`
 }
 
 export function millisecondText(ms: number): string {

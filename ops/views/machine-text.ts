@@ -52,7 +52,8 @@ export function replicasText(machine: MachineView): string {
 
 /** Null for a voter that runs, and for a replica of which a silent machine tells nothing. */
 export function replicaState(machine: MachineView, entry: AssignedReplica): string | null {
-  if (entry.order !== 'run') return entry.order === 'stop' ? 'set aside' : 'being deleted'
+  if (entry.order === 'stop') return 'set aside'
+  if (entry.order !== 'run') return isSilent(machine) ? 'deleted on return' : 'being deleted'
   if (machine.last === null || isSilent(machine)) return null
   const { gid, since } = entry
   const reported = machine.last.replicas.find(one => one.gid === gid && one.since === since)

@@ -154,6 +154,8 @@ export function kindOf(value: unknown): string {
   if (value === null || value === undefined) return String(value)
   if (typeof value === 'number') return String(value)
   if (typeof value === 'string') return value === '' ? 'an empty string' : 'this string'
+  if (Array.isArray(value) && value.length === 1 && !isObject(value[0]) && !Array.isArray(value[0]))
+    return `an array with ${kindOf(value[0])}`
   if (typeof value === 'object') return `an object (${tagOf(value)})`
   return `a ${typeof value}`
 }

@@ -26,6 +26,7 @@ export type Preview =
 export type GroupPlan = Preview & { readonly seats?: readonly string[] }
 
 const GROUP_SIZE = 3
+const LOST_TRACES = ', except for the ordinary traces on the silent machine'
 
 export function previewDecommission(inputs: ControllerInputs, name: string): Preview {
   const surveyed = survey(inputs)
@@ -60,7 +61,8 @@ export function previewDecommission(inputs: ControllerInputs, name: string): Pre
       const isCopied =
         report === null ? inputs.hostsOf(service).length > 1 : inputs.serviceCopies > 1
       const history = `${isCopied ? 'with' : 'without'} its history`
-      effects.push(`the ${service} starts on another machine, ${history}`)
+      const loss = isCopied && report === null && service === 'archive' ? LOST_TRACES : ''
+      effects.push(`the ${service} starts on another machine, ${history}${loss}`)
     }
   }
   effects.push(`${name} is then retired, and locked out until shardctl machine readmit`)
