@@ -32,8 +32,9 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
       const [one] = await site.machinesOf(1)
       const other = (await site.machinesOf(2)).find(number => number !== one)
       await site.moveLeader(2, other)
-      const port = (receiver: number) => `${portOf(site, receiver === one ? 1 : 2)}`
-      return drop(site, [one, other], receiver => ['-p', 'tcp', '--dport', port(receiver)])
+      // Two hosts share a connection, which may have come through the port of either group.
+      const ports = `${portOf(site, 1)}:${portOf(site, 2)}`
+      return drop(site, [one, other], () => ['-p', 'tcp', '--dport', ports])
     },
   },
   'packet-loss': {
@@ -70,12 +71,12 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
 async function drop(
   site: Deployment,
   [one, other]: readonly number[],
-  match: (receiver: number) => Rule,
+  match: () => Rule,
 ): Promise<Fault> {
   const { network } = site
   const rulesAt = (receiver: number, sender: number): [string, Rule[]] => [
     site.host(receiver),
-    [['-s', network.address(site.host(sender)), ...match(receiver), '-j', 'DROP']],
+    [['-s', network.address(site.host(sender)), ...match(), '-j', 'DROP']],
   ]
   await network.apply(new Map([rulesAt(one, other), rulesAt(other, one)]))
   return { subject: naming(one, other), repair: () => network.heal() }
