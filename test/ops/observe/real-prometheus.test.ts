@@ -195,6 +195,9 @@ if (!hasPrometheus) {
     const seldom: string[] = RECORDINGS.filter(one => one.emptyWhile).map(one => one.record)
     seldom.push(...quiet.flatMap(expr => parsed(expr).selectors.map(({ metric }) => metric)))
     seldom.push('shardglass_machine_free_bytes') // this cluster has no agents
+    // A token has series of failures only for a minute after one.
+    const put = { method: 'PUT', headers: { authorization: `Bearer ${cluster.token}` } }
+    assert.is((await fetch(`${cluster.group(1)[0].url}/v1/kv/a?ttl=never`, put)).status, 400)
     const asked = ALERTS.flatMap(({ name, expr }) =>
       parsed(expr).selectors.map(({ metric }) => ({ at: name, expr: metric })),
     ).filter(({ expr }) => !seldom.includes(expr))
