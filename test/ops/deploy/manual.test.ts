@@ -257,7 +257,7 @@ step(
       expiryMs(readCertificates(join(folder, 'prod', `${NET}1`, 'tls/node.crt'))[0]) / 1000
     assert.ok(seconds > Date.now() / 1000 + 399 * 86_400)
     await untilSeen(
-      `count(shardglass_tls_expiry_timestamp_seconds{certificate="own"} >= ${Math.floor(seconds) - 60}) == 10`,
+      `count(shardglass_tls_expiry_timestamp_seconds{certificate="own"} >= ${Math.floor(seconds) - 60}) == 11`,
     )
     await running.get(6).kill('SIGTERM')
     await sh(`${undo}\nrm -r homes/10.0.0.6`)
@@ -287,7 +287,11 @@ step('a machine is added under foreman, gets a replica, and is removed', async (
 step('a machine stops whole, and its alert reaches the webhook', async () => {
   const stoppedAt = Date.now()
   const children = childrenOf(running.get(1).pid)
-  assert.is(children.length, 5)
+  assert.is(
+    children.length,
+    4,
+    'a shardmaster, the host of both groups, an archive and a dashboard',
+  )
   await running.get(1).kill('SIGTERM')
   assert.equal([running.get(1).ended, children.filter(isRunning)], ['code 0', []])
   await until('a notification', async () =>
