@@ -13,4 +13,10 @@ test('a time that no leader could correct is marked', () => {
   }
 })
 
+test('the history reaches back to its oldest row, even if the archive stored that later', () => {
+  const entries = [{ type: 'write', op: 'put', atMs: 1e12, token: 'billing' }]
+  const retention = { ageMsMax: 1e6, oldestMs: 1e12 + 60_000 }
+  assert.match(reachText({ entries, retention }), /^reaches back to 2001-09-09.01:46:40 /)
+})
+
 test.run()

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
+import { replicasText } from '../../../ops/views/machine-text.ts'
 import { Names } from '../../../ops/views/names.ts'
 import { machineOf } from '../../support/dashboard/simulated-fleet.ts'
 
@@ -29,6 +30,12 @@ test('a listen address or a shared name gives way to the address', () => {
     nodes.map(({ url }) => names.node(url)),
     ['h0:1', 'h1:1', 'h2:1', 'h3:1', 'own'],
   )
+})
+
+test('a machine lists its replicas by name, and deletes none while it is silent', () => {
+  const machine = { ...machineOf(2), replicas: [{ gid: 1, since: 0, order: 'delete' }] }
+  assert.equal(replicasText(machine), 'kv1-m2 (being deleted)')
+  assert.equal(replicasText({ ...machine, silentMs: 600_000 }), 'kv1-m2 (deleted on return)')
 })
 
 test.run()

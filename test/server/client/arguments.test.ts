@@ -270,4 +270,14 @@ test('version 0 is that of an absent key, for every write', async () => {
   })
 })
 
+test('a refusal names what was given', async () => {
+  const endpoints = [undefined]
+  assert.throws(() => new Clerk({ endpoints, token: 't' }), /not an array with undefined/)
+  const clerk = new Clerk({ endpoints: ['http://127.0.0.1:1'], token: 't' })
+  const given = [[], [{ op: 'add', key: 'a', value: 1 }]]
+  const failure = await failureAtOnce(clerk, { method: 'atomic', given })
+  assert.match(String(failure), 'an add has an amount, not a value')
+  await clerk.close()
+})
+
 test.run()

@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { previewDecommission } from '../../../../server/shardmaster/fleet/previews.ts'
 import { ModelFleet, REPAIR_AFTER } from './model-fleet.ts'
 
 const test = suite('the copies of services')
@@ -62,6 +63,16 @@ test('copies in one zone spread to a new zone, through a third copy', () => {
   added.isFilling = false
   assert.is(hosts(fleet.run(2)), 'a d')
   assert.is(fleet.run(100).taken('serve').length, 6)
+})
+
+test('the preview of a decommission says that only a silent archive loses traces', () => {
+  const fleet = doubled()
+  const effects = () => previewDecommission(fleet.inputs(), 'a').effects.join('\n')
+  assert.match(effects(), /the archive .* with its history$/m)
+  fleet.machine('a').isUp = false
+  fleet.run(10)
+  assert.match(effects(), /the archive .* except for the ordinary traces/)
+  assert.match(effects(), /the dashboard .* with its history$/m)
 })
 
 test.run()
