@@ -53,7 +53,14 @@ export async function measure(machines: number) {
     const roundMicros = timeRound(next, lastInputs)
     // One replica of every third group, and no shardmaster.
     for (let index = 4; index < machines * 0.9; index += 9) site.machines[index]!.switchOff()
-    const repair = await site.time.run(during(() => run.settle(0)))
+    // A deletion that is still to come is not work in the controller's view, so `settle` may end before it.
+    const isCleanedUp = () =>
+      lastInputs.registry.machines.every(({ replicas }) => replicas.every(r => r.order !== 'stop'))
+    const repairAll = async () => {
+      await run.settle(0)
+      if (!(await site.time.until(isCleanedUp, 30_000))) throw new Error('no data is deleted')
+    }
+    const repair = await site.time.run(during(repairAll))
     return { rest, repair, roundMicros }
   } finally {
     Controller.prototype.next = next
