@@ -311,4 +311,13 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     replace: '',
     by: { file: 'test/server/shardmaster/upgrade.test.ts', test: 'only while it votes' },
   },
+
+  // Evening out skips only the seats that no machine would improve.
+  {
+    name: 'machines-lighter-zone-skipped',
+    file: 'server/shardmaster/fleet/controller-balance.ts',
+    find: 'sharing(zone, staying) > shared',
+    replace: 'sharing(zone, staying) >= shared',
+    by: { file: 'test/server/shardmaster/fleet/controller.test.ts', test: 'a spare is filled' },
+  },
 ]

@@ -4,7 +4,13 @@
 import { type Move, machineName, move, needOf } from './controller-move.ts'
 import { hasFailedOn } from './controller-repair.ts'
 import type { Round } from './controller-round.ts'
-import { type Group, groupName, isAtFullStrength, type Machine } from './controller-survey.ts'
+import {
+  type Group,
+  groupBy,
+  groupName,
+  isAtFullStrength,
+  type Machine,
+} from './controller-survey.ts'
 import { hasRoom, sharing } from './placement.ts'
 
 /** A machine must have responded for this long, or for `repair after`, before it is filled, µs. */
@@ -20,7 +26,6 @@ export function balance(round: Round): void {
   // Repairs and decommissioning go first, unless they are blocked.
   const isBusy = round.work.some(one => one.state === 'waiting' && one.purpose !== 'clean-up')
   if (isBusy) return
-  const least = Math.min(...filled.map(({ load }) => load))
   let copies = round.work.filter(({ state }) => state === 'running').length
   const groups = [...survey.groups.values()].filter(
     group =>
@@ -30,11 +35,13 @@ export function balance(round: Round): void {
       round.isCurrent(group) &&
       isAtFullStrength(group),
   )
-  const candidates = { filled: new Set(filled), steady, least }
+  const candidates = { filled: new Set(filled), steady, leastLoads: leastLoadsOf(filled) }
   for (const improve of [spread, evenOut]) {
     for (const group of groups) {
       if (copies >= COPIES_MAX) return
-      if (!round.changed.has(group.gid) && improve(round, group, candidates)) copies += 1
+      if (round.changed.has(group.gid) || !improve(round, group, candidates)) continue
+      copies += 1
+      candidates.leastLoads = leastLoadsOf(filled)
     }
     if (round.work.some(({ purpose }) => purpose === 'spread')) return
   }
@@ -43,8 +50,13 @@ export function balance(round: Round): void {
 type Candidates = {
   readonly filled: ReadonlySet<Machine>
   readonly steady: ReadonlySet<Machine>
-  /** The lowest load of a machine in `filled`. */
-  readonly least: number
+  /** Each zone with the lowest load of its machines in `filled`. */
+  readonly leastLoads: readonly (readonly [zone: string, load: number])[]
+}
+
+function leastLoadsOf(machines: readonly Machine[]): Candidates['leastLoads'] {
+  const zones = groupBy(machines, ({ record }) => record.zone)
+  return [...zones].map(([zone, own]) => [zone, Math.min(...own.map(({ load }) => load))])
 }
 
 function spread(round: Round, group: Group, candidates: Candidates): boolean {
@@ -65,9 +77,13 @@ function evenOut(round: Round, group: Group, candidates: Candidates): boolean {
   if (group.gid === 0) return false
   for (const seat of busiestFirst(group)) {
     const from = seat.machine
-    if (from === null || !from.record.isFilled || from.load < candidates.least + 2) continue
+    if (from === null || !from.record.isFilled) continue
+    const lighter = candidates.leastLoads.filter(([, load]) => load + 2 <= from.load)
+    if (lighter.length === 0) continue
     const { staying } = needOf(group, seat)
     const shared = sharing(from.record.zone, staying)
+    // Zones can stay uneven for ever. Without this, each round would search all machines for each seat.
+    if (lighter.every(([zone]) => sharing(zone, staying) > shared)) continue
     const isBetter = ({ record, load }: Machine) =>
       load + 2 <= from.load && sharing(record.zone, staying) <= shared
     const cause = `${machineName(seat)} has ${from.load} replicas, at least two more than another machine`
