@@ -225,7 +225,7 @@ test('with all disks full of data, reads and deletes work, and then writes resum
   const batch = [clerk.add(refused, 1), clerk.put(retried, 'y'), clerk.delete(deleted)]
   assert.equal(await Promise.all(batch.map(codeOf)), ['disk-full', 'disk-full', 'ok'])
   assert.match((await importing(JSON.stringify({ key: refused, value: 'x' }))).err, 'disk-full')
-  assert.match(await statusText(), /disk of replica 1\/\d is full/)
+  assert.match(await statusText(), /disk of replica kv1-\d is full/)
   assert.match(await metrics(cluster.group(1)[0]), /^shardglass_disk_is_full 1$/m)
   assert.match(String((await shardctl('defrag', '1/0')).out), 'more free space')
 
