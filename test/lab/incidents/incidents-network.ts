@@ -20,7 +20,7 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
       // The harder case: the dashboard runs on m1, and cannot see the other end either.
       const [one, other, leader] = (await site.machinesOf(1)).toSorted()
       await site.moveLeader(1, leader)
-      const fault = await drop(site, [one, other], () => [])
+      const fault = await drop(site, [one, other], [])
       return { ...fault, check: () => refusedDrains(site, leader, fault.subject) }
     },
   },
@@ -34,7 +34,7 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
       await site.moveLeader(2, other)
       // Two hosts share a connection, which may have come through the port of either group.
       const ports = `${portOf(site, 1)}:${portOf(site, 2)}`
-      return drop(site, [one, other], () => ['-p', 'tcp', '--dport', ports])
+      return drop(site, [one, other], ['-p', 'tcp', '--dport', ports])
     },
   },
   'packet-loss': {
@@ -43,7 +43,7 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
     remedy: /network|cable|switch/i,
     cause: async site => {
       const rule = ['-m', 'statistic', '--mode', 'random', '--probability', '0.3']
-      return drop(site, await site.machinesOf(1), () => rule)
+      return drop(site, await site.machinesOf(1), rule)
     },
   },
   'mtu-black-hole': {
@@ -51,7 +51,7 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
     condition: 'ShardglassLinkBroken',
     remedy: /MTU/,
     // The dashboard, on m1, must reach both ends (docs/on-call/network.md).
-    cause: site => drop(site, [2, 3], () => ['-m', 'length', '--length', '1400:65535']),
+    cause: site => drop(site, [2, 3], ['-m', 'length', '--length', '1400:65535']),
   },
   'clock-ahead': {
     summary: "one machine's clock jumps 10 minutes ahead",
@@ -71,12 +71,12 @@ export const NETWORK_INCIDENTS: DeploymentIncidents = {
 async function drop(
   site: Deployment,
   [one, other]: readonly number[],
-  match: () => Rule,
+  match: Rule,
 ): Promise<Fault> {
   const { network } = site
   const rulesAt = (receiver: number, sender: number): [string, Rule[]] => [
     site.host(receiver),
-    [['-s', network.address(site.host(sender)), ...match(), '-j', 'DROP']],
+    [['-s', network.address(site.host(sender)), ...match, '-j', 'DROP']],
   ]
   await network.apply(new Map([rulesAt(one, other), rulesAt(other, one)]))
   return { subject: naming(one, other), repair: () => network.heal() }
