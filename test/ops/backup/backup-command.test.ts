@@ -105,7 +105,13 @@ test("a cut's trace has the fence and the release of each group", async () => {
     async () => (await archive.client.request(trace)).value?.spans.length === 4,
   )
   const { out } = await runShardctl(['trace', 'request', trace, '--archive', archive.url], env())
-  assert.match(`${out}`, /^backup fence: fenced/)
+  const steps = [...`${out}`.matchAll(/\(group (\d)\) +backup (\w+: \w+),/g)]
+  assert.equal(steps.map(([, gid, step]) => `${gid} ${step}`).sort(), [
+    '1 fence: fenced',
+    '1 release: released',
+    '2 fence: fenced',
+    '2 release: released',
+  ])
 })
 
 test('an interrupted or killed backup keeps the earlier file, and leaves none that passes for whole', async () => {
