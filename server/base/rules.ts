@@ -266,9 +266,12 @@ const VERSION_5 = {
   serviceCopies: 2,
 } as const
 
+const VERSION_6 = { ...VERSION_5, number: 6 } as const
+
 /**
  * The rules of each cluster version, indexed by version. Version 0 was released with commit
- * 5bd4582, 1 and 2 with fa4d86b, 3 with 78150234, and 4 with 5b299278. Version 5 may still change.
+ * 5bd4582, 1 and 2 with fa4d86b, 3 with 78150234, 4 with 5b299278, and 5 with a3bfd334. Version 6
+ * may still change.
  */
 export const RULES = [
   VERSION_0,
@@ -277,4 +280,5 @@ export const RULES = [
   VERSION_3,
   VERSION_4,
   VERSION_5,
+  VERSION_6,
 ] as const satisfies readonly Rules[]

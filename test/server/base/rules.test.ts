@@ -73,9 +73,22 @@ const VERSION_4 = {
   retiredMachinesKept: 100,
   fleetHistoryKept: 1_000,
 }
+const VERSION_5 = {
+  ...VERSION_4,
+  number: 5,
+  barredMachinesKept: 1_000,
+  balances: true,
+  defragsKept: 1_000,
+  extendsLeases: true,
+  recordsPorts: true,
+  movesInBulk: true,
+  separatesMembers: true,
+  namesLostReplicas: true,
+  serviceCopies: 2,
+}
 
 /** Only a new release adds a row. */
-const RELEASED = [VERSION_0, VERSION_1, VERSION_2, VERSION_3, VERSION_4]
+const RELEASED = [VERSION_0, VERSION_1, VERSION_2, VERSION_3, VERSION_4, VERSION_5]
 
 test('a released row is never changed', () => {
   for (const row of RELEASED) assert.equal(RULES[row.number], { ...RULES[row.number], ...row })
