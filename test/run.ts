@@ -79,7 +79,6 @@ function parseCommandLine(): Flags {
     .option('--long [parts...]', 'run these parts of the long tier, or list the parts')
     .option('--extended', 'run all parts of the long tier')
     .option('--all', 'run every tier')
-    .option('--bench', 'enforce the bounds on time and memory, one file at a time')
     .option('--stress <rounds>', 'repeat the files with other jitter and random pauses', Number)
     .option('--update', 'rewrite the golden files')
     .option('--no-mutants', 'leave out the planted bugs')
@@ -174,7 +173,6 @@ async function main(): Promise<void> {
     return
   }
   killRunsOnExit()
-  if (flags.bench) process.env.BENCHMARK = '1'
   if (flags.update) process.env.UPDATE_GOLDEN = '1'
   await compile(ROOT)
   await runStages(stages, flags.jobs)

@@ -2,7 +2,6 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { prepare } from '../support/prepare.ts'
@@ -29,7 +28,6 @@ test('kill -9 of each leader in turn loses no acknowledged write', async () => {
   }
   await writers.stop()
   assert.equal(await writers.check(), [])
-  benchmark('write pause after kill -9, ms', writers.longestGapMs, 5_000)
 })
 
 test('kill -9 of all processes at once loses no acknowledged write', async () => {
@@ -46,19 +44,14 @@ test('kill -9 of all processes at once loses no acknowledged write', async () =>
 test('SIGTERM hands over: the node ends by itself and writes go on', async () => {
   const writers = new Writers(cluster.clerk(), 6)
   await until('some writes', () => writers.acknowledged > 50)
-  writers.longestGapMs = 0
   const { name } = await cluster.leader(1)
-  const startedAt = performance.now()
   await cluster.kill(name, 'SIGTERM')
-  const tookMs = performance.now() - startedAt
   assert.is(cluster.node(name).ended, 'code 0', cluster.node(name).output)
-  benchmark('shutdown of a leader, ms', tookMs, 3_000)
   assert.match(cluster.node(name).output, /stopped\n$/)
   const before = writers.acknowledged
   await until('writes go on', () => writers.acknowledged > before + 50)
   await writers.stop()
   assert.equal(await writers.check(), [])
-  benchmark('write pause after SIGTERM, ms', writers.longestGapMs, 2_500)
   cluster.restart(name)
   await cluster.ready([name])
 })

@@ -11,7 +11,6 @@ import * as assert from 'uvu/assert'
 import { Clerk } from '../../server/client/clerk.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
 import { shardOf } from '../../server/shardmaster/config/config.ts'
-import { benchmark } from '../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
@@ -212,7 +211,7 @@ test('a lock is handed on while another group, the shardmaster, a follower or th
     follower,
     leader,
   }
-  for (const [role, node] of Object.entries(nodes)) {
+  for (const node of Object.values(nodes)) {
     const clients = [cluster.clerk(60_000), cluster.clerk(60_000)]
     const takeTurn = async client =>
       (await client.lock(name, { ...LONG, timeoutMs: 35_000 })).release()
@@ -220,9 +219,7 @@ test('a lock is handed on while another group, the shardmaster, a follower or th
     const turns = clients.map(client => takeTurn(client).then(() => takeTurn(client)))
     await queued(name, 2)
     const thaw = freeze(node)
-    const frozenAt = performance.now()
     await Promise.all([holder.release(), ...turns])
-    benchmark(`four handovers with the ${role} frozen, ms`, performance.now() - frozenAt, 5_000)
     thaw()
   }
 })

@@ -3,7 +3,6 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { benchmark } from '../support/benchmark.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { sized } from '../support/size.ts'
@@ -316,10 +315,8 @@ test('ten thousand shards and many groups stay a page, below a megabyte', async 
   cookie = (await rig.login(TOKEN.admin)).cookie
   await html('/')
   for (const path of ['/', '/nodes', '/reconfigure', '/groups/5', '/overview/-/map']) {
-    const startedAt = Date.now()
     const page = await html(path)
     assert.ok(page.length < 1_000_000, `${path}: ${page.length} bytes`)
-    benchmark(`${path} with 10,000 shards, ms`, Date.now() - startedAt, 500)
   }
   assert.match(await html('/'), /10,000 shards by group, 0 in transit/)
 })

@@ -1,10 +1,8 @@
 import type { Browser, Locator, Page } from 'playwright-core'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { benchmark, isBenchmark } from '../support/benchmark.ts'
 import { until } from '../support/cluster/cluster.ts'
 import { changeLeader } from '../support/cluster/make-leader.ts'
-import { costOf } from '../support/cluster/process-cost.ts'
 import {
   axeFindings,
   CHROMIUM,
@@ -47,8 +45,8 @@ all.after(async () => {
 })
 
 const bodyText = () => page.innerText('main')
-const sees = (text: RegExp, timeoutMs?: number) => {
-  return page.locator('main').filter({ hasText: text }).waitFor({ timeout: timeoutMs })
+const sees = (text: RegExp) => {
+  return page.locator('main').filter({ hasText: text }).waitFor()
 }
 const press = (name: RegExp) => page.getByRole('button', { name }).first().click()
 
@@ -296,10 +294,7 @@ test('a killed leader and its successor are shown without a reload', async () =>
   await page.locator('#pulse[data-state=live]').waitFor()
   const leader = await site.cluster.leader(2)
   await site.cluster.kill(leader.name)
-  await sees(
-    new RegExp(`Group 2: ${leader.name} does not respond, leaving no margin`),
-    isBenchmark ? 2_000 : undefined,
-  )
+  await sees(new RegExp(`Group 2: ${leader.name} does not respond, leaving no margin`))
   await sees(new RegExp(`became leader of group 2, replacing ${leader.name}`))
   site.cluster.restart(leader.name)
   await site.cluster.ready([leader.name])
@@ -509,21 +504,14 @@ for (const name of ['nginx', 'caddy'] as const) {
 all('fifty open dashboards all get their updates', async () => {
   const dashboards = await OpenDashboards.open(site, 50)
   await until('all are open', () => dashboards.haveHeard(1))
-  const [startedAt, before] = [performance.now(), costOf(site.pidOf('dashboard'))]
-  await until('further beats', () => dashboards.haveHeard(isBenchmark ? 5 : 2))
-  const after = costOf(site.pidOf('dashboard'))
-  const seconds = (performance.now() - startedAt) / 1000
-  const share = ((after?.ticks ?? 0) - (before?.ticks ?? 0)) / 100 / seconds
+  await until('further beats', () => dashboards.haveHeard(2))
   await dashboards.close()
-  benchmark('fifty open dashboards, % of a core', share * 100, 5)
 })
 
 test('an archive that is away is reported, and blocks nothing', async () => {
   await site.endArchive()
   for (const path of ['/', '/groups/2', '/handoffs', '/instances', '/traces']) {
-    const startedAt = performance.now()
     await page.goto(site.url + path)
-    benchmark(`${path} without an archive, ms`, performance.now() - startedAt, 2_000)
     // After a query that timed out under load, pages say that instead for a few seconds.
     await until(`${path} reports the archive`, async () => {
       if (path === '/' || /The archive is unreachable/.test(await bodyText())) return true

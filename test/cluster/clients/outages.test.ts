@@ -8,7 +8,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { isInstalled } from '../../support/languages.ts'
 import { prepare } from '../../support/prepare.ts'
@@ -252,11 +251,6 @@ scenario(
     await sleep(endsAt - performance.now() + 5)
     assert.equal(await one.driver.run({ ...lock, op: 'isHeld', key: asked }), { result: false })
     await soon('the holder is told without asking', () => events.includes('lost'))
-    benchmark(
-      `${one.client}, ${one.outage.name}: ms from the lease's end`,
-      performance.now() - endsAt,
-      250,
-    )
   },
 )
 

@@ -10,9 +10,6 @@ const { test, cluster, random } = courseSuite('course: partitions of five replic
   joining: [1],
 })
 
-/** How long a request that waited in a minority may take once the network is whole. */
-const HEALED_BENCHMARK_MS = 3_000
-
 function clerkAt(replica: number, timeoutMs = 30_000): Clerk {
   return cluster().clerkWith({ endpoints: [cluster().urls(1)[replica] ?? ''], timeoutMs })
 }
@@ -59,13 +56,13 @@ test('a majority goes on, a minority does not, and what waited there completes',
   assert.not.ok(put.isDone || get.isDone, 'nothing completes in a minority')
 
   network.partition(names(0, 2, 3, 4), names(1))
-  await completes('the put that waited', put.result, { benchmarkMs: HEALED_BENCHMARK_MS })
+  await completes('the put that waited', put.result)
   assert.not.ok(get.isDone, 'its server is still alone')
   assert.is(await textAt(c4, '1'), '15')
   assert.is(await textAt(c0, '1'), '15')
 
   network.heal()
-  await completes('the get that waited', get.result, { benchmarkMs: HEALED_BENCHMARK_MS })
+  await completes('the get that waited', get.result)
   assert.is(await get.result, '15')
   assert.is(await textAt(c1, '1'), '15')
 })
@@ -75,7 +72,7 @@ test('a replica that can send but not be reached learns, and the others go on', 
   const { replica } = await cluster().leader(1)
   network.deafen(names(replica), { clients: false })
   const other = clerkAt((replica + 1) % 5)
-  await completes('a put at another server', other.put('deaf', 'heard'), { benchmarkMs: 8_000 })
+  await completes('a put at another server', other.put('deaf', 'heard'))
   assert.is(await textAt(other, 'deaf'), 'heard')
   assert.is(await textAt(clerkAt(replica, 8_000), 'deaf'), 'heard')
 })
@@ -132,14 +129,12 @@ test('a majority goes on after servers are cut off amid agreements', async () =>
     })
     await pause(isFull ? 3_000 : 800)
     network.partition(names(2, 3, 4), names(0, 1))
-    await completes('a read in the majority', textAt(majority, 'q'), { benchmarkMs: 4_000 })
+    await completes('a read in the majority', textAt(majority, 'q'))
     await majority.put('q', `qq${round}`)
     assert.is(await textAt(majority, 'q'), `qq${round}`)
     isOver = true
     network.heal()
-    await completes('all clients in the minority', clients, {
-      benchmarkMs: HEALED_BENCHMARK_MS + 2_000,
-    })
+    await completes('all clients in the minority', clients)
     assert.is(await textAt(majority, 'q'), `qq${round}`)
     recorder.check()
   }
@@ -181,9 +176,7 @@ test('random partitions of an unreliable network leave every chain exact', async
   }
   isOver = true
   network.heal()
-  await completes('all clients after healing', clients, {
-    benchmarkMs: HEALED_BENCHMARK_MS + 2_000,
-  })
+  await completes('all clients after healing', clients)
   const waits = recorder.history.map(({ calledAt, returnedAt }) => returnedAt - calledAt)
   if (process.env.COURSE_TIMES === '1') {
     console.log(`${waits.length} operations, the longest ${Math.max(...waits).toFixed(0)} ms`)

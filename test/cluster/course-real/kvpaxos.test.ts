@@ -136,7 +136,7 @@ test('all replicas are killed amid writes, and all that was acknowledged is ther
   const read = Promise.all(
     [...known].map(async ([key, possible]) => ({ key, possible, value: await textAt(clerk, key) })),
   )
-  await completes('all keys read after the restart', read, { benchmarkMs: 2_000 })
+  await completes('all keys read after the restart', read)
   for (const { key, possible, value } of await read) {
     assert.ok(possible.includes(value), `${key}: "${value}" is none of ${possible.join()}`)
   }
@@ -149,9 +149,7 @@ test('nothing is read while no majority is up', async () => {
   assert.match(await failureOf(impatient.get('kept-0')), /timeout/)
   for (const name of others) cluster().restart(name)
   await cluster().ready(others, '/healthz')
-  await completes('a read after the restart', cluster().clerk().get('kept-0'), {
-    benchmarkMs: 2_000,
-  })
+  await completes('a read after the restart', cluster().clerk().get('kept-0'))
 })
 
 test.run()

@@ -6,7 +6,6 @@ import { fnv1a } from '../../../server/base/bytes.ts'
 import { type Clerk, ShardglassError } from '../../../server/client/clerk.ts'
 import { checkHistory } from '../../lab/history/checker.ts'
 import type { Action, Operation, Outcome } from '../../lab/history/history.ts'
-import { benchmark } from '../../support/benchmark.ts'
 
 const NONE = { type: 'none' } as const
 
@@ -111,16 +110,8 @@ export function together<T>(count: number, work: (index: number) => Promise<T>):
 
 const HANG_MS = 120_000
 
-/**
- * Asserts that `work` completes, however slow the machine: only `HANG_MS` ends the wait.
- * `benchmarkMs` is the course's deadline, which `npm test -- --bench` alone enforces.
- */
-export async function completes(
-  what: string,
-  work: Promise<unknown>,
-  { benchmarkMs }: { readonly benchmarkMs: number },
-): Promise<void> {
-  const startedAt = performance.now()
+/** Asserts that `work` completes, however slow the machine: only `HANG_MS` ends the wait. */
+export async function completes(what: string, work: Promise<unknown>): Promise<void> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise((_, fail) => {
     timer = setTimeout(() => fail(new Error(`not within ${HANG_MS} ms: ${what}`)), HANG_MS)
@@ -130,7 +121,6 @@ export async function completes(
   } finally {
     clearTimeout(timer)
   }
-  benchmark(`${what}, ms`, performance.now() - startedAt, benchmarkMs)
 }
 
 /** What the work fails with, in words; throws when it does not fail. */

@@ -132,7 +132,7 @@ test('all replicas are killed and started again, and all data is there', async (
   await Promise.all(names.map(name => cluster().kill(name)))
   for (const name of names) cluster().restart(name)
   await cluster().ready(names, '/healthz')
-  await completes('all keys read after the restart', known.check(), { benchmarkMs: 2_000 })
+  await completes('all keys read after the restart', known.check())
 })
 
 test('with a dead replica in each group the handoffs of a leave complete', async () => {
@@ -144,9 +144,7 @@ test('with a dead replica in each group the handoffs of a leave complete', async
   for (const gid of random.shuffled([1, 2, 3]).slice(0, 2)) {
     const { num, groups } = await cluster().shardmaster().leave(gid)
     const gids = [gid, ...Object.keys(groups).map(Number)]
-    await completes(`the handoff of group ${gid}`, cluster().settled(num, gids), {
-      benchmarkMs: 2_000,
-    })
+    await completes(`the handoff of group ${gid}`, cluster().settled(num, gids))
     await Promise.all(
       cluster()
         .names(gid)

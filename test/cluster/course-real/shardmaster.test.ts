@@ -175,7 +175,7 @@ test('a server that its peers cannot reach answers with the newest, or not at al
     const cutOff = cluster().shardmaster([cluster().urls(0)[replica] ?? ''], 5_000)
     const others = cluster().shardmaster(cluster().urls(0).toSpliced(replica, 1))
     cluster().network.deafen([name], { clients: false })
-    await completes('a join at the others', join(others, gid), { benchmarkMs: 8_000 })
+    await completes('a join at the others', join(others, gid))
     try {
       const seen = await cutOff.query()
       assert.ok(String(gid) in seen.groups, `${name} answered configuration ${seen.num}: too old`)

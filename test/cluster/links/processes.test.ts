@@ -1,10 +1,9 @@
-// Three cuts between real processes. The time bound is a benchmark here; the tests beside this file
-// enforce it in virtual time.
+// Three cuts between real processes. The tests beside this file bound the pause in virtual time,
+// and `npm run lab -- promises link` in real time.
 
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import { callNode } from '../../../server/client/connection/call-node.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { CLIENT, type Cut, FaultyProxy } from '../../support/network/faulty-proxy.ts'
@@ -42,12 +41,9 @@ async function during(cut: Cut, check: (workload: Workload) => Promise<unknown>)
   const workload = new Workload(cluster.shardmasterUrls)
   try {
     await workload.start(cut.from === CLIENT ? [] : [[cluster.node(cut.from).url]])
-    workload.longestMs.clear()
     links.cut(cut)
     await workload.round()
     await workload.round()
-    const longestMs = Math.max(...workload.longestMs.values())
-    benchmark(`ms of the longest round without ${cut.from} to ${cut.to}`, longestMs, 3_000)
     await check(workload)
   } finally {
     links.heal()

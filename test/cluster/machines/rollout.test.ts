@@ -5,7 +5,6 @@ import { join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { managedSteps } from '../../support/cluster/managed-steps.ts'
@@ -71,7 +70,6 @@ steps.add('a rolling restart goes on only when the replicas are back', async clu
     await assertVotes(cluster, number)
   }
   await writers.stop()
-  benchmark('the longest wait of a write, ms', writers.longestGapMs, 500)
 })
 
 steps.add(

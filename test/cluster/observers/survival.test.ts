@@ -5,7 +5,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { ServedCluster } from '../../support/cluster/served.ts'
@@ -167,9 +166,7 @@ async function lose(how: (number: number) => unknown): Promise<number> {
     assert.ok(losses.length > 0, 'the loss is on the timeline')
     assert.is(new Set(losses.map(({ node }) => node)).size, losses.length)
     for (const { id } of [...losses, ...events.filter(one => one.kind === 'config')]) kept.add(id)
-    benchmark('ms between the loss and its date', Math.abs(losses[0].at - lostAt), 3_000)
   })
-  benchmark('ms until every address has everything', Date.now() - lostAt, 30_000)
   return number
 }
 

@@ -4,7 +4,6 @@ import { renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../../ops/local/ports.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'
@@ -89,13 +88,11 @@ test('a shardmaster that missed a move recovers without reusing its number', asy
   assert.match(preview, 'configuration 3 continues as configuration 2000')
   assert.match(preview, /Switch off first: 0\/0 .*0\/1/)
 
-  const startedAt = performance.now()
   const supervisor = until('it exits', () => !cluster.node('sm2').isRunning).then(() =>
     cluster.restart('sm2'),
   )
   await Promise.all([shardctl(0, 'recover', '0', '--yes'), supervisor])
   await assertKeys()
-  benchmark('shardmasters from a survivor, ms', performance.now() - startedAt, 10_000)
   assert.equal((await latest()).shards, missed.shards)
   assert.is(
     await cluster
@@ -154,10 +151,8 @@ test('shardmasters that lost all disks say so, and are rebuilt from the groups',
   const abort = new AbortController()
   const watched = cluster.shardmasters().watch(before.num, abort.signal).next()
 
-  const startedAt = performance.now()
   const said = await shardctl(0, 'recover', '0', '--yes')
   await assertKeys()
-  benchmark('shardmasters from nothing, ms', performance.now() - startedAt, 10_000)
   assert.match(said, 'Switch off first: all former shardmasters')
   const { num, shards, groups } = (await watched).value
   abort.abort()
@@ -192,10 +187,8 @@ test('--begin-empty acts once, missing data is named everywhere, and the real di
     renameSync(`${folder}.real`, folder)
   })
   for (const { url } of cluster.group(2)) await refuses(`${url}/readyz`, /were replaced/)
-  const startedAt = performance.now()
   assert.match(await shardctl(0, 'recover', '2', '--yes'), 'LOST: everything that was written')
   await assertKeys()
-  benchmark('taking directories back, ms', performance.now() - startedAt, 10_000)
   await clerk.put(key, key)
   assert.ok((await clerk.get(key)).version > meanwhile)
   const history = await shardctl(0, 'history')

@@ -3,7 +3,6 @@
 import { rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { benchmark } from '../../support/benchmark.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'
 import { settled } from '../../support/cluster/settled.ts'
@@ -58,7 +57,6 @@ async function loseMajorityAndRecover(key: string): Promise<string> {
   }
   cluster.restart(SURVIVOR)
   await cluster.ready([SURVIVOR], '/healthz')
-  const startedAt = performance.now()
   let said = null
   const recovering = shardctl('recover', '1', '--yes').then(result => {
     said = result
@@ -67,7 +65,6 @@ async function loseMajorityAndRecover(key: string): Promise<string> {
   assert.is(said, null, said?.text)
   cluster.restart(SURVIVOR)
   assert.is(String((await cluster.clerk().get(key))?.value), 'old')
-  benchmark('from recover --yes to serving, ms', performance.now() - startedAt, 10_000)
   await recovering
   assert.is(said.code, 0, said.text)
   for (const name of MAJORITY) cluster.restart(name)

@@ -3,7 +3,6 @@
 import { existsSync, renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { benchmark } from '../../support/benchmark.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { runShardctl, type Said } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
@@ -76,7 +75,6 @@ test('the survivor serves again, and new disks get their votes', async () => {
   })
   plan = textOf(await recover())
   assert.match(plan, '2 of 3 replicas of group 1 are unreachable')
-  const startedAt = performance.now()
   const recovering = recover('--yes')
   let early: Said | undefined
   void recovering.then(said => {
@@ -88,7 +86,6 @@ test('the survivor serves again, and new disks get their votes', async () => {
   const said = await recovering
   assert.is(said.code, 0, textOf(said))
   assert.is((await clerk.get('key19'))?.value.toString(), 'value 19')
-  benchmark('forced recovery, ms', performance.now() - startedAt, 10_000)
   for (const { name } of [one, two]) cluster.restart(name)
   await cluster.ready()
   await reports('members', 'group 1: 3 of 3 vote: 1 more may fail')

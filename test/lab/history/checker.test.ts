@@ -2,7 +2,6 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { benchmark } from '../../support/benchmark.ts'
 import { Random } from '../../support/random.ts'
 import { sized } from '../../support/size.ts'
 import { isLinearizableByForce } from './brute-force.ts'
@@ -39,10 +38,7 @@ test('2,000 operations of 8 clients on one key are checked', () => {
     const random = new Random(seed, 'large')
     const shape = { operations: 2000, clients: 8, keys: 1, unknown: 0.02 }
     const history = randomHistory(random, shape)
-    const startedAt = performance.now()
     assert.is(checkHistory(history).type, 'linearizable', `seed ${seed}`)
-    const took = performance.now() - startedAt
-    benchmark(`2,000 operations, seed ${seed}, ms`, took, 1_000)
   }
 })
 

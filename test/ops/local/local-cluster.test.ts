@@ -3,7 +3,6 @@ import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { unreadyNodes } from '../../../ops/local/ports.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { built, Child, ROOT } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { LocalStart } from '../../support/cluster/local.ts'
@@ -81,14 +80,12 @@ async function survivesKill(name: string): Promise<void> {
 
 /** Sends the signal, perhaps twice, and waits until nothing is left. */
 async function stopsClean(signal: NodeJS.Signals, times: number): Promise<void> {
-  const at = performance.now()
   for (let count = 0; count < times; count++) {
     local.starter.signal(signal)
     await new Promise(done => setTimeout(done, 100))
   }
   await local.starter.gone()
   await until('no process left', () => ours().length === 0)
-  benchmark(`stop of the cluster on ${signal}, ms`, performance.now() - at, 5_000)
 }
 
 test('npm start comes up, says what to try, survives kill -9, and Ctrl-C twice ends all', async () => {

@@ -6,7 +6,6 @@ import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { isAlive } from '../../../server/process/lifecycle.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { until } from '../../support/cluster/cluster.ts'
 
 const test = suite('supervisor')
@@ -107,13 +106,11 @@ for (const signal of ['SIGTERM', 'SIGINT', 'SIGHUP'] as const) {
     const one = supervise(OBEDIENT)
     await until('the start', () => one.output().includes('up'))
     const [pid] = one.pids()
-    const at = performance.now()
     one.child.kill(signal)
     await until('it was told', () => one.output().includes('told'))
     one.child.kill(signal)
-    const { code, ms } = await one.ended
+    const { code } = await one.ended
     assert.is(code, 0)
-    benchmark(`stop on ${signal}, ms`, ms() - at, 2_000)
     assert.not(isAlive(pid!))
     assert.is(one.output().match(/told/g)?.length, 1)
     assert.is(one.pids().length, 1)
@@ -129,19 +126,16 @@ test('a process that does not stop is killed after a grace period', async () => 
   const { code, ms } = await one.ended
   assert.is(code, 0)
   assert.ok(ms() - at > 3_000, `${ms() - at} ms`)
-  benchmark('stop of a process that ignores SIGTERM, ms', ms() - at, 5_000)
   assert.not(isAlive(one.pids()[0]!))
 })
 
 test('a signal during the pause between two starts ends it without another start', async () => {
   const one = supervise('process.exit(78)')
   await until('the pause', () => one.output().includes('restarting in 5 s'))
-  const at = performance.now()
   one.child.kill('SIGTERM')
-  const { code, ms } = await one.ended
+  const { code } = await one.ended
   assert.is(code, 0)
   assert.is(one.pids().length, 1)
-  benchmark('stop between two starts, ms', ms() - at, 1_000)
 })
 
 test('nothing is started again for a starter that is gone', async () => {

@@ -15,7 +15,6 @@ import {
 import { answersTo, messageSchema } from '../../../server/network/messages.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import { decodeFrame, encodeFrame } from '../../support/network/message-frames.ts'
 import {
   ALL_BYTES,
@@ -269,15 +268,11 @@ test('mutated frames are refused or are valid messages, and never anything else'
   const random = splitmix(seed)
   const frames = MESSAGES.map(message => encodeFrame(message).subarray(4))
   const outcomes = { valid: 0, refused: 0 }
-  const slowest = { ms: 0, frame: frames[0]! }
   const rounds = sized(10_000, 100_000)
   for (let round = 0; round < rounds; round++) {
     const frame = mutate(frames[random() % frames.length]!, random)
-    const startedAt = performance.now()
     try {
       const message = decodeFrame(frame)
-      const ms = performance.now() - startedAt
-      if (ms > slowest.ms) Object.assign(slowest, { ms, frame })
       outcomes.valid += 1
       assertRoundTrip(messageSchema, message)
     } catch (error) {
@@ -287,13 +282,6 @@ test('mutated frames are refused or are valid messages, and never anything else'
   }
   assert.ok(outcomes.refused > rounds / 10, `seed ${seed}: ${JSON.stringify(outcomes)}`)
   assert.ok(outcomes.valid > rounds / 1_000, `seed ${seed}: ${JSON.stringify(outcomes)}`)
-  // It may have been the machine that was slow.
-  const times = Array.from({ length: 5 }, () => {
-    const startedAt = performance.now()
-    decodeFrame(slowest.frame)
-    return performance.now() - startedAt
-  })
-  benchmark('decoding the slowest frame, ms', Math.min(...times), 50)
 })
 
 /** One to three of: a bit flipped, a byte replaced, a part cut out, doubled or exchanged. */

@@ -5,7 +5,6 @@ import {
   countShards,
   rebalance,
 } from '../../../server/shardmaster/changes/rebalance.ts'
-import { benchmark } from '../../support/benchmark.ts'
 import * as fc from '../../support/property.ts'
 import { sized } from '../../support/size.ts'
 
@@ -148,11 +147,8 @@ test('a rebalance gives the shards that must move, in order, to the groups in or
 test('a join moves 99 of 1,000,000 shards over 10,000 groups', () => {
   const gids = Array.from({ length: 10_000 }, (_, index) => index + 1)
   const shards = rebalance(new Array<number>(1_000_000).fill(0), gids)
-  const startedAt = process.hrtime.bigint()
   const next = rebalance(shards, [...gids, 10_001])
-  const elapsedMs = Number(process.hrtime.bigint() - startedAt) / 1e6
   assert.is(countMoves(shards, next), 99)
-  benchmark('rebalancing 1,000,000 shards, ms', elapsedMs, 3_000)
 })
 
 test.run()

@@ -29,7 +29,7 @@ import {
 export type ClusterOptions = {
   /**
    * Gives each node a process, from dist/. Needed for TLS, pids, limits and measurements, and by a
-   * test that blocks its event loop. The default with `root`, `priority` or `--bench`. Nodes of
+   * test that blocks its event loop. The default with `root` or `priority`. Nodes of
    * another build always have one.
    */
   readonly processes?: boolean
@@ -361,8 +361,7 @@ export class TestCluster {
   protected async plan(options: ClusterOptions): Promise<void> {
     const { groups = [3], shardmasters = 3, storage = 'disk', flags = [], root = ROOT } = options
     const { place, proxy, joining, shardmasterFlags = [], priority, canFreeze } = options
-    const isMeasured = priority !== undefined || process.env.BENCHMARK === '1'
-    const { processes = options.root !== undefined || isMeasured } = options
+    const { processes = options.root !== undefined || priority !== undefined } = options
     const ids = nodesOf([shardmasters, ...groups])
     const ports = place ? ids.map((_, index) => place.port + index) : await freePorts(ids.length)
     const nodes: NodeAddress[] = []

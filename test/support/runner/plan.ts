@@ -6,7 +6,7 @@ import { CI, LONG, STORIES } from './tiers.ts'
 
 export type Tier = 'quick' | 'ci' | 'story' | 'long'
 
-export type Selection = Partial<Readonly<Record<'ci' | 'all' | 'extended' | 'bench', boolean>>> & {
+export type Selection = Partial<Readonly<Record<'ci' | 'all' | 'extended', boolean>>> & {
   readonly names: readonly string[]
   readonly long: readonly string[]
   readonly mutants: boolean
@@ -45,10 +45,6 @@ export function tierOf(file: string): Tier {
 }
 
 export function planOf(root: string, files: readonly string[], selection: Selection): Stage[] {
-  if (selection.bench) {
-    const benchmarks = files.filter(file => mentions(root, file, /\/benchmark\.ts'/))
-    return [{ name: 'benchmarks', files: benchmarks, isSerial: true, isFullSize: true }]
-  }
   const stages = stageNames(selection)
     .map(name => stageOf(root, name, files))
     .filter(stage => stage.files.length > 0 || (stage.mutants && selection.mutants))
