@@ -3,6 +3,7 @@
 # Foreman and similar tools stop everything when one process exits, so each Procfile line runs this
 # script, which restarts its process with backoff. On TERM, INT or HUP the process gets one TERM,
 # and KILL after 4 s; the script then exits with 0. It also exits when its starter is gone.
+# A process that hangs is killed by the starter (local/procfile-watchdog.ts).
 
 name=${1:?usage: supervise.sh NAME [COMMAND…]}
 shift
@@ -92,6 +93,7 @@ while [ -z "$is_stopping" ]; do
   started=$(date +%s)
   "$@" &
   child=$!
+  [ -z "${SHARDGLASS_HEARTBEAT:-}" ] || echo "shardglass-started $child"
   [ -z "$is_stopping" ] || kill -TERM "$child" 2>/dev/null
   wait "$child"
   code=$?

@@ -1,9 +1,14 @@
-// Keeps one child process of the agent alive, and passes on its output.
+// Keeps one child process of the agent alive, and passes on its output. It is restarted when it
+// exits, and killed first if it hangs.
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { every } from '../../server/process/aligned-timer.ts'
+import { HEARTBEAT_VARIABLE, lifeSignIn } from '../../server/process/heartbeat.ts'
 import { describe, EXIT } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
+import { sampleProcess } from '../local/process-sample.ts'
+import { isWatchdogOn, logHang, WATCHDOG_TICK_MS, Watchdog } from '../local/watchdog.ts'
 import { type Exit, Exits, obstacleIn } from './exits.ts'
 import type { HostMessage, HostOrder } from './host-protocol.ts'
 
@@ -43,6 +48,7 @@ export class Child {
   readonly exits = new Exits()
   private readonly options: ChildOptions
   private process: ChildProcess | null = null
+  private watchdog: Watchdog | null = null
   private ended: Promise<void> = Promise.resolve()
   private restartTimer: NodeJS.Timeout | undefined
   private quickExits = 0
@@ -89,8 +95,18 @@ export class Child {
     this.process?.kill('SIGKILL')
   }
 
+  /** Kills the process if it hangs. Its exit then counts as a crash. */
+  tickWatchdog(): void {
+    const { name, log } = this.options
+    const [pid, reason] = [this.process?.pid, this.watchdog?.tick() ?? null]
+    if (pid === undefined || reason === null) return
+    logHang(log, { process: name, pid, reason })
+    this.process?.kill('SIGKILL')
+  }
+
   private start(): void {
-    const { name, command, cwd, env, log, print, onMessage } = this.options
+    const { name, command, cwd, log, print, onMessage } = this.options
+    const env = { ...this.options.env, [HEARTBEAT_VARIABLE]: 'yes' }
     clearTimeout(this.restartTimer)
     this.startedAs = command()
     const [program = '', ...args] = this.startedAs
@@ -99,6 +115,7 @@ export class Child {
     const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe', channel] })
     if (onMessage !== undefined) child.on('message', onMessage)
     this.process = child
+    const stopWatching = this.watch(child)
     let lastLine = ''
     child.on('error', error => {
       lastLine = describe(error)
@@ -107,6 +124,7 @@ export class Child {
     for (const input of [child.stdout, child.stderr]) {
       if (!input) continue
       createInterface({ input }).on('line', line => {
+        if (lifeSignIn(line) !== null) return this.watchdog?.onHeartbeat()
         lastLine = line
         print(LOG_LINE.test(line) ? line : `${new Date().toISOString()} ${name} ${line}`)
       })
@@ -115,12 +133,20 @@ export class Child {
     this.ended = new Promise(resolve => {
       child.on('close', (code, signal) => {
         this.process = null
+        stopWatching()
         resolve()
         if (this.exits.isSteady) this.quickExits = 0
         if (this.isStopping) this.exits.onExit({ isClean: true, obstacle: this.exits.obstacle })
         else this.restartLater(code, signal, lastLine)
       })
     })
+  }
+
+  /** Returns a function that ends the watch. The timers of all children fire in one wake-up. */
+  private watch({ pid }: ChildProcess): () => void {
+    if (pid === undefined || !isWatchdogOn(this.options.env)) return () => {}
+    this.watchdog = new Watchdog(() => sampleProcess(pid))
+    return every(WATCHDOG_TICK_MS, () => this.tickWatchdog())
   }
 
   private restartLater(code: number | null, signal: string | null, lastLine: string): void {

@@ -4,8 +4,14 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { PassThrough } from 'node:stream'
 import { fileURLToPath } from 'node:url'
-import { isEnvNotice, type OutputLine, parseOutput } from './output.ts'
+import { every } from '../../server/process/aligned-timer.ts'
+import { HEARTBEAT_VARIABLE } from '../../server/process/heartbeat.ts'
+import { createLogs } from '../../server/process/log.ts'
+import { isEnvNotice, type OutputLine, parseLifeSign, parseOutput } from './output.ts'
+import { ProcfileWatchdog } from './procfile-watchdog.ts'
+import { isWatchdogOn, WATCHDOG_TICK_MS } from './watchdog.ts'
 
 /** The package's root folder, found from this file's location in dist/. */
 export const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..')
@@ -27,7 +33,8 @@ export function startForeman(
   onLine: (line: OutputLine) => void = ({ text }) => console.log(text),
 ): ChildProcess {
   const script = createRequire(import.meta.url).resolve('foreman/nf.js')
-  const env = { ...process.env, ...variables, SHARDGLASS_STARTER: String(process.pid) }
+  const own = { SHARDGLASS_STARTER: String(process.pid), [HEARTBEAT_VARIABLE]: 'yes' }
+  const env = { ...process.env, ...variables, ...own }
   // Foreman calls the deprecated util._extend; silence the warning.
   const args = [
     '--disable-warning=DEP0060',
@@ -47,9 +54,18 @@ export function startForeman(
     stdio: ['ignore', 'pipe', 'pipe'],
   })
   process.stdout.on('error', () => undefined) // keep running if the reader of our output exits
-  for (const input of [foreman.stdout, foreman.stderr]) {
+  const ownLines = new PassThrough()
+  const { log } = createLogs('supervisor', env, [], ownLines)
+  const watchdog = new ProcfileWatchdog(foreman.pid ?? 0, log)
+  if (isWatchdogOn(env)) {
+    const stopWatching = every(WATCHDOG_TICK_MS, () => watchdog.tick())
+    foreman.on('close', stopWatching)
+  }
+  for (const input of [foreman.stdout, foreman.stderr, ownLines]) {
     createInterface({ input }).on('line', line => {
-      if (!isEnvNotice(line)) onLine(parseOutput(line, new Date()))
+      const life = parseLifeSign(line)
+      if (life !== null) watchdog.onLifeSign(life.name, life.sign)
+      else if (!isEnvNotice(line)) onLine(parseOutput(line, new Date()))
     })
   }
   return foreman

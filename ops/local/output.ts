@@ -1,6 +1,8 @@
 // Parses foreman's output: removes its name and time prefix from lines that already have both, and
 // picks out the lines that need attention.
 
+import { type LifeSign, lifeSignIn } from '../../server/process/heartbeat.ts'
+
 /**
  * Matches a line with foreman's prefix: `10:41:07 AM kv1a.1 |  text`. The time's format depends on
  * the locale, and foreman's own messages lack the bar.
@@ -23,6 +25,13 @@ export function isEnvNotice(raw: string): boolean {
   return raw.includes('Loaded ENV /dev/null')
 }
 
+/** The sign of life in a line, with the name of its process; null for any other line. */
+export function parseLifeSign(raw: string): { name: string; sign: LifeSign } | null {
+  const [, name, , rest = ''] = PREFIXED.exec(raw) ?? []
+  const sign = lifeSignIn(rest)
+  return name === undefined || sign === null ? null : { name, sign }
+}
+
 /** `now` dates the lines that have no time of their own, such as stack traces. */
 export function parseOutput(raw: string, now: Date): OutputLine {
   const [, name = 'foreman', bar, rest = raw] = PREFIXED.exec(raw) ?? []
@@ -33,7 +42,10 @@ export function parseOutput(raw: string, now: Date): OutputLine {
     if (source === 'dashboard' && CONDITION.test(message)) {
       return { text: rest, notice: `${clock} ${message.replace(CONDITION, '')}` }
     }
-    return { text: rest, notice: level === 'error' ? `${clock} ${name} error: ${message}` : null }
+    return {
+      text: rest,
+      notice: level === 'error' ? `${clock} ${bar ? name : source} error: ${message}` : null,
+    }
   }
   const named = rest.startsWith(`${name} supervisor: `) ? rest : `${name} ${rest}`
   const isRoutine =

@@ -6,6 +6,7 @@ import { closeSync, openSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { InvariantError } from '../base/assert.ts'
+import { startHeartbeats } from './heartbeat.ts'
 import { createLogs, type Log } from './log.ts'
 import { isTransient } from './transient.ts'
 
@@ -126,7 +127,9 @@ function untilStopRequested(log: Log, reload: () => void): Promise<string> {
       .map(Number)
       .filter(pid => Number.isInteger(pid) && pid > 0)
     if (watched.length === 0) return
+    const beat = startHeartbeats()
     const timer = setInterval(() => {
+      beat()
       if (watched.every(isAlive)) return
       clearInterval(timer)
       resolve('the parent process exited')

@@ -24,6 +24,8 @@ let balancer: LoadBalancer
 let hidden: HiddenAddresses
 
 prepare(test, async () => {
+  // On a slow machine, the agents would replace the shardmasters that a test holds frozen.
+  process.env.SHARDGLASS_WATCHDOG = 'off'
   cluster = await ManagedCluster.init()
   await cluster.shardglass('renew', '--aliases', cluster.host(1))
   for (const number of MACHINES) cluster.start(number)

@@ -12,6 +12,9 @@ import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { Writers } from '../../support/cluster/writers.ts'
 import { HiddenAddresses } from '../../support/network/hidden-addresses.ts'
 
+// On a slow machine, the agents would replace the shardmasters that a step holds frozen.
+process.env.SHARDGLASS_WATCHDOG = 'off'
+
 const steps = managedSteps('rollouts', {})
 const ALL = [1, 2, 3]
 const GIDS = [0, 1]

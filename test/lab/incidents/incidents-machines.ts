@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { FILES } from '../../../ops/agent/folder.ts'
 import { readSigner } from '../../../ops/deploy/authority.ts'
 import { DAY_MS, issueCertificate } from '../../../ops/provision/x509.ts'
+import { isAlive } from '../../../server/process/lifecycle.ts'
 import { portOf } from '../../../server/shardmaster/fleet/ports.ts'
 import { Child } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
@@ -51,7 +52,9 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
     cause: async site => {
       const pid = site.pidOf(VICTIM, 2)
       process.kill(pid, 'SIGSTOP')
-      return { subject: /kv\d-m3 does not respond/, repair: () => process.kill(pid, 'SIGCONT') }
+      // Its agent replaces it if the drill takes long.
+      const repair = () => isAlive(pid) && process.kill(pid, 'SIGCONT')
+      return { subject: /kv\d-m3 does not respond/, repair }
     },
   },
   'certificates-expired': {
