@@ -1,21 +1,21 @@
 // The archive's flags. As with the nodes, each flag has an environment variable.
 
-import type * as z from 'zod'
+import { DAY } from '../../server/base/duration.ts'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import {
+  duration,
   identifier,
   listKind,
-  numberWhere,
   oneOf,
   parseUrl,
   path,
+  size,
   valueKind,
 } from '../../server/process/flag-values.ts'
 import { flag, type OptionsOf, parseFlags, type Warn } from '../../server/process/flags.ts'
 import { BODY_BYTES_MAX } from '../../server/telemetry/otlp/otlp-span.ts'
 
 const GB = 1024 ** 3
-const UNITS: Readonly<Record<string, number>> = { K: 1024, M: 1024 ** 2, G: GB, T: 1024 * GB }
 
 /** The lower limit of --keep-bytes: enough for a few of the largest batches. */
 const BYTES_MIN = 16 * 1024 ** 2
@@ -46,19 +46,29 @@ export const ARCHIVE_FLAGS = {
     valueKind('an http:// or https:// URL', parseUrl).optional(),
   ),
   keepDays: flag(
-    '<n>',
-    'days to keep spans (default: 7)',
-    numberWhere('above 0 and at most 36500', days => days > 0 && days <= 36_500).default(7),
+    '<duration>',
+    'how long to keep spans; days without a unit (default: 7d)',
+    duration(
+      'a duration above 0 and up to 100y, such as 36h, or a number of days',
+      DAY,
+      days => days > 0 && days <= 36_500,
+    ).default(7),
   ),
   keepBytes: flag(
     '<size>',
     'disk space for spans, such as 500MB (default: 2GB)',
-    size('16MB or more, such as 500MB or 2GB', BYTES_MIN).default(2 * GB),
+    size('16MB or more, such as 2GB, or a number of bytes', 1, bytes => bytes >= BYTES_MIN).default(
+      2 * GB,
+    ),
   ),
   bodyBytes: flag(
     '<size>',
     'largest export request, before and after decompression (default: 64MB)',
-    size('1MB to 256MB', 1024 ** 2, BODY_BYTES_LIMIT).default(BODY_BYTES_MAX),
+    size(
+      '1MB to 256MB, or a number of bytes in that range',
+      1,
+      bytes => bytes >= 1024 ** 2 && bytes <= BODY_BYTES_LIMIT,
+    ).default(BODY_BYTES_MAX),
   ),
   sync: flag(
     '<kind>',
@@ -71,14 +81,4 @@ export type ArchiveProcessOptions = OptionsOf<typeof ARCHIVE_FLAGS>
 
 export function archiveOptions(argv: readonly string[], warn?: Warn): ArchiveProcessOptions {
   return parseFlags('start-archive', ARCHIVE_FLAGS, argv, warn)
-}
-
-function size(expected: string, min: number, max = Number.POSITIVE_INFINITY): z.ZodType<number> {
-  return valueKind(expected, text => {
-    const match = /^(\d{1,15}(?:\.\d{1,3})?) *(?:([KMGT])(?:I?B|I)?)?$/.exec(
-      text.trim().toUpperCase(),
-    )
-    const bytes = Math.round(Number(match?.[1]) * (UNITS[match?.[2] ?? ''] ?? 1))
-    return bytes >= min && bytes <= max ? bytes : null
-  })
 }

@@ -1,8 +1,8 @@
 // Limits a backup or a restore to a number of bytes per second.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { bytesIn } from '../../server/base/size.ts'
 
-const RATE = /^(\d+(?:\.\d+)?) *(?:([kmg])(i?)b?|b)?(?:\/s)?$/i
 const BYTES_PER_SECOND_MIN = 1000
 /**
  * The most idle time that counts towards the rate, so that a stall is not followed by a long burst.
@@ -32,8 +32,9 @@ export class RateLimit {
 
 export function rateOf(text: string): number {
   const plain = text.trim()
-  const [, count, prefix = ' ', binary] = RATE.exec(/\d$/.test(plain) ? `${plain}M` : plain) ?? []
-  const rate = Number(count) * (binary ? 1024 : 1000) ** ' kmg'.indexOf(prefix.toLowerCase())
+  const size = plain.replace(/\/s$/i, '')
+  // `20` is in MB, but `2000/s` in bytes.
+  const rate = bytesIn(size, { bare: size === plain ? 1e6 : 1, kilo: 1000 }) ?? 0
   if (rate >= BYTES_PER_SECOND_MIN) return rate
   throw new RangeError(`--rate must be at least 1kB per second, such as 20MB, not "${text}"`)
 }

@@ -1,9 +1,11 @@
 // Flags of the `shardglass` commands that write a deployment's folder.
 
 import { isIP } from 'node:net'
+import { DAY } from '../../server/base/duration.ts'
 import { SHARDS_MAX } from '../../server/base/limits.ts'
 import { TOKEN_NAME } from '../../server/base/tokens.ts'
 import {
+  duration,
   identifier,
   integer,
   listKind,
@@ -38,7 +40,11 @@ const gids = listKind(
   areDistinct,
 )
 const groupCount = integer(1, GROUP_PORTS).optional()
-const days = integer(1, CA_DAYS)
+const days = duration(
+  `1 to ${CA_DAYS} whole days, such as 90, 90d or 1y`,
+  DAY,
+  count => Number.isInteger(count) && count >= 1 && count <= CA_DAYS,
+)
 /** The default validity of certificates. */
 export const DAYS = 365
 
@@ -76,7 +82,11 @@ export const INIT_FLAGS = {
       .default(null),
   ),
   cluster: flag('<id>', 'cluster id (default: a random one)', identifier.optional()),
-  days: flag('<n>', 'validity of the certificates (default: 365)', days.default(DAYS)),
+  days: flag(
+    '<duration>',
+    'validity of the certificates; days without a unit (default: 365d)',
+    days.default(DAYS),
+  ),
   reuse: {
     ...flag(
       '<dir>',
@@ -165,7 +175,11 @@ export const RENEW_FLAGS = {
       aliases.optional(),
     ),
   ),
-  days: flag('<n>', 'validity of the certificates (default: as before)', days.optional()),
+  days: flag(
+    '<duration>',
+    'validity of the certificates; days without a unit (default: as before)',
+    days.optional(),
+  ),
   newKeys: { ...toggle("replace the machines' private keys too"), hasVariable: false },
   filesOnly: {
     ...toggle('only write the files, to be copied by hand; asks and checks no machine'),

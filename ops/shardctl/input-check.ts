@@ -2,7 +2,7 @@
 // from its placeholder in the help, such as `<path>`, so new commands are covered automatically.
 
 import type { Command } from 'commander'
-import { ambiguityOf, retentionAmbiguityOf } from '../../server/base/duration.ts'
+import { ambiguityOf, microsIn, retentionAmbiguityOf, SECOND } from '../../server/base/duration.ts'
 import { splitList } from '../../server/process/arguments.ts'
 import {
   type GivenOption,
@@ -55,10 +55,19 @@ export function checkInput(
       const mistake = text === undefined ? null : valueMistake(kind.toUpperCase(), kind, text)
       if (mistake !== null) mistakes.push(mistake)
     }
+    mistakes.push(...waitMistakes(command))
     if (mistakes.length > 0) command.error(mistakes.join('; '))
     const ignored = [...ignoredInput(program), ...ignoredBackupFlags(command)]
     for (const warning of [...warnings, ...ignored]) warn(warning)
   })
+}
+
+/** Some commands read `--wait-seconds` only when they have made their change. */
+function* waitMistakes(command: Command): Iterable<string> {
+  const { wait, waitSeconds: text } = command.opts<{ wait?: unknown; waitSeconds?: string }>()
+  if (wait !== true || text === undefined || microsIn(text, SECOND) !== null) return
+  yield ambiguityOf(text) ??
+    `--wait-seconds must be seconds, or a duration such as 1.5s or 2min, not "${text}"`
 }
 
 /** A value that another one overrides does no harm, whatever it is. */

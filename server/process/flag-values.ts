@@ -2,6 +2,8 @@
 
 import * as z from 'zod'
 import { BOOLEAN_WORDS, parseBoolean } from '../base/boolean.ts'
+import { microsIn, retentionAmbiguityOf } from '../base/duration.ts'
+import { bytesIn } from '../base/size.ts'
 import { splitList } from './arguments.ts'
 import { expectedPath } from './path-mistakes.ts'
 
@@ -45,6 +47,35 @@ export function integer(min: number, max: number): z.ZodType<number> {
   const isValid = (value: number): boolean =>
     Number.isInteger(value) && value >= min && value <= max
   return numberWhere(`an integer from ${min} to ${max}`, isValid)
+}
+
+/**
+ * A size, as a number of `unit` bytes, which is also what a number without a unit counts. MB and MiB
+ * mean the same.
+ */
+export function size(
+  expected: string,
+  unit: number,
+  isValid: (units: number) => boolean,
+): z.ZodType<number> {
+  return valueKind(expected, text => {
+    const bytes = bytesIn(text, { bare: unit, kilo: 1024 })
+    return bytes !== null && isValid(bytes / unit) ? bytes / unit : null
+  })
+}
+
+/** A duration, as a number of `unit` µs, which is also what a number without a unit counts. */
+export function duration(
+  expected: string,
+  unit: number,
+  isValid: (units: number) => boolean = () => true,
+): z.ZodType<number> {
+  return z.string().transform((text, context) => {
+    const [micros, advice] = [microsIn(text, unit), retentionAmbiguityOf(text)]
+    if (micros !== null && advice === null && isValid(micros / unit)) return micros / unit
+    context.addIssue(advice === null ? expected : `${expected} (${advice})`)
+    return z.NEVER
+  })
 }
 
 export const boolean = valueKind(BOOLEAN_WORDS, parseBoolean)

@@ -32,6 +32,7 @@ import { withReplacement } from './discovery/join.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
 import { StrayLearners } from './discovery/stray-learners.ts'
 import { defragRoute } from './disk/defrag.ts'
+import { checkReserve } from './disk/disk-monitor.ts'
 import { DiskReporter } from './disk/disk-reporter.ts'
 import { ReplicaDisk } from './disk/replica-disk.ts'
 import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-recovery.ts'
@@ -206,6 +207,7 @@ export class HostedReplica<Request, Reply> {
     const { data: dir, replica, diskReserve: reserveMib } = options
     const { onDisk: store, wal, retained, incarnation, startCounts } = this.storage
     if (store === null || wal === null || retained === null || dir === undefined) return null
+    checkReserve(dir, reserveMib, this.process.run.log)
     return new ReplicaDisk({
       ...{ dir, store, wal, retained, reserveMib, log: this.process.run.log },
       self: { replica, incarnation },

@@ -1,10 +1,12 @@
 // Flags of shardmaster and shardkv nodes.
 
 import { SHARDS_MAX } from '../base/limits.ts'
+import { MIB } from '../base/size.ts'
 import { API_SERVER_FLAGS } from '../http/server-flags.ts'
 import { lastValue, splitList } from '../process/arguments.ts'
 import {
   boolean,
+  duration,
   formatHostPort,
   hostPort,
   identifier,
@@ -15,6 +17,7 @@ import {
   parseBaseUrl,
   parseList,
   path,
+  size,
   valueKind,
 } from '../process/flag-values.ts'
 import {
@@ -82,9 +85,13 @@ const NODE_FLAGS = {
     oneOf(['disk', 'memory']).default('disk'),
   ),
   diskReserve: flag(
-    '<MiB>',
-    'refuse new data when only this much is free; 0: never (default: 256, at most 1/4 of the disk)',
-    integer(0, 2 ** 30).optional(),
+    '<size>',
+    'refuse new data when only this much is free; MiB without a unit; 0: never (default: 256MiB, at most 1/4 of the disk)',
+    size(
+      'a size up to 1024TiB, such as 2GiB, or a number of MiB',
+      MIB,
+      mib => mib <= 2 ** 30,
+    ).optional(),
   ),
   peerTokenFile: flag('<path>', 'token with which nodes authenticate to each other', path),
   reads: flag(
@@ -123,9 +130,9 @@ const NODE_FLAGS = {
     numberWhere('a number from 0 to 1', ratio => ratio >= 0 && ratio <= 1).default(0.01),
   ),
   traceSlowMs: flag(
-    '<ms>',
-    'always trace requests slower than this (default: 250)',
-    numberWhere('a number of milliseconds', ms => ms >= 0).default(250),
+    '<duration>',
+    'always trace requests slower than this; ms without a unit (default: 250ms)',
+    duration('a duration such as 1.5s, or a number of milliseconds', 1e3).default(250),
   ),
   deepTrace: lenientToggle('record a span for every response of this acceptor'),
   metricsListen: flag(

@@ -3,7 +3,9 @@
 // deletes. Part of it is held in a reserve file, which is shrunk when that space is needed.
 
 import { statfsSync } from 'node:fs'
+import { bytesText } from '../../base/bytes-text.ts'
 import type { DiskLevel, Message } from '../../base/contract.ts'
+import { MIB } from '../../base/size.ts'
 import type { DiskStatus } from '../../base/status.ts'
 import { isCode } from '../../credentials/secrets.ts'
 import { alignedDelay } from '../../process/aligned-timer.ts'
@@ -16,7 +18,6 @@ import type { DiskRetainedLog } from '../../storage/retained/retained-log.ts'
 import { retentionFor } from './retention.ts'
 import { SpaceGauge } from './space-gauge.ts'
 
-const MIB = 1024 * 1024
 /**
  * The default reserve, which covers the writes in flight when new ones stop. On a small file system
  * the default is a quarter of its size instead.
@@ -62,6 +63,18 @@ export type DiskMonitorOptions = {
 export function hasAmpleSpace(dir: string): boolean {
   const { bavail, bsize } = statfsSync(dir)
   return bavail * bsize >= AMPLE_BYTES
+}
+
+/** Names a reserve that no deletion can satisfy. The replica still starts, and serves reads. */
+export function checkReserve(dir: string, reserveMib: number | undefined, log: Log): void {
+  if (reserveMib === undefined) return
+  const { blocks, bsize } = statfsSync(dir)
+  const [reserveBytes, diskBytes] = [reserveMib * MIB, blocks * bsize]
+  if (reserveBytes < diskBytes) return
+  const text =
+    `--disk-reserve (SHARDGLASS_DISK_RESERVE) is ${bytesText(reserveBytes)}, but the whole disk has ` +
+    `${bytesText(diskBytes)}, so it counts as full: a number without a unit is in MiB`
+  log('error', text, { event: 'diskReserveImpossible', reserveBytes, diskBytes })
 }
 
 export class DiskMonitor {

@@ -117,6 +117,11 @@ const INCIDENTS = {
     line: /^Critical: Group 1: the disk is full on kv1a, kv1b, kv1c, so writes .* refused\. Free/,
     symptoms: ['DiskFilling'],
   },
+  'a reserve above the size of the disk': {
+    make: it => it.set('kv1', { disk_is_full: 1, disk_free_bytes: 90, disk_size_bytes: 100 }),
+    line: /the disk is full on .* Most of it is free: lower SHARDGLASS_DISK_RESERVE \(MiB/,
+    symptoms: [],
+  },
   'an archive that is down': {
     make: it => it.kill('the archive'),
     line: /^Warning: The trace archive is down on \S+\. Start it/,
