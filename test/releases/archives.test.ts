@@ -8,8 +8,14 @@ import * as assert from 'uvu/assert'
 import { classOf } from '../../ops/archive/retention.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { unpack } from '../support/releases/packed.ts'
-import { importRelease, RELEASES, type Release, releaseFile } from '../support/releases/releases.ts'
-import { isFullSize } from '../support/size.ts'
+import {
+  importRelease,
+  RELEASES,
+  type Release,
+  releaseFile,
+  SAMPLED_RELEASES,
+} from '../support/releases/releases.ts'
+import { isFullSize, sized } from '../support/size.ts'
 import { storedSpan } from '../support/traces/stored-spans.ts'
 import { ANY_TIME, DAY_MS, TestSegmentStore } from '../support/traces/test-segment-store.ts'
 
@@ -55,7 +61,7 @@ async function readBy(release: Release, spans = []) {
   return found
 }
 
-for (const release of RELEASES) {
+for (const release of sized(SAMPLED_RELEASES, RELEASES)) {
   test(`the archive of ${release} opens whole, and that release can open it again`, async () => {
     copyArchive(release)
     const found = everySpan(rig.open().search)

@@ -1,20 +1,29 @@
 // Backups that earlier releases made (see pack-data.ts) restore into a cluster of this one.
+// The small form takes only the last release.
 
+import { randomBytes } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { TestCluster } from '../support/cluster/cluster.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
-import { backupPaths, contentsOf } from '../support/releases/kept-backups.ts'
+import { backupPaths, contentsOf, makeBackupsInBucket } from '../support/releases/kept-backups.ts'
+import { IN_BUCKET, startBucket } from '../support/releases/kept-bucket.ts'
 import { setClock, unpackData } from '../support/releases/kept-data.ts'
-import { CLUSTER_VERSION, releasesSince } from '../support/releases/releases.ts'
+import {
+  CLUSTER_VERSION,
+  RELEASES,
+  releaseRoot,
+  releasesSince,
+} from '../support/releases/releases.ts'
+import { isFullSize, sized } from '../support/size.ts'
 
 const test = suite('backups of earlier releases')
 let cluster: TestCluster
 
 test.after(() => cluster?.stop())
 
-for (const release of releasesSince(3)) {
+for (const release of sized(RELEASES.slice(-1), releasesSince(3))) {
   const { folder, facts } = unpackData(release)
   const { file, followed } = backupPaths(folder, false)
   const shardctl = (...args: string[]) => shardctlSays(args, cluster.shardctlEnv)
@@ -73,6 +82,45 @@ for (const release of releasesSince(3)) {
         assert.match(await shardctl('backup', 'check', path, '--json'), '"recordsVerified":false')
         await shardctl('restore', path, '--identity', encrypted.identity)
         assert.equal(await contentsOf(cluster), contents)
+      }
+    })
+  }
+
+  if (CLUSTER_VERSION[release] < 5) continue
+
+  const restoreFromBucket = async ({ first, last }) => {
+    assert.not.equal(last, first)
+    for (const [path, contents] of [
+      [IN_BUCKET.file, first],
+      [IN_BUCKET.followed, last],
+    ]) {
+      await deleteAll()
+      await shardctl('backup', 'check', path)
+      await shardctl('restore', path)
+      assert.equal(await contentsOf(cluster), contents)
+    }
+  }
+
+  test(`${release}: a file and a chain in its bucket restore`, async () => {
+    const bucket = await startBucket()
+    await bucket
+      .load(folder)
+      .then(() => restoreFromBucket(facts.bucket))
+      .finally(bucket.stop)
+  })
+
+  // They are too large to keep, so its shardctl writes them anew.
+  if (isFullSize) {
+    test(`${release}: its multipart uploads restore`, async () => {
+      const bucket = await startBucket()
+      try {
+        const clerk = cluster.clerk(60_000)
+        for (let at = 0; at < 17; at++) await clerk.put(`large/${at}`, randomBytes(2 ** 20))
+        const contents = await makeBackupsInBucket(cluster, releaseRoot(release), bucket)
+        assert.ok((await bucket.paths()).some(path => path.endsWith('.cut')))
+        await restoreFromBucket(contents)
+      } finally {
+        bucket.stop()
       }
     })
   }

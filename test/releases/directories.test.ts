@@ -1,5 +1,5 @@
 // Directories that earlier releases wrote (see pack-data.ts) open whole, can be rolled back, and can be
-// upgraded. The small form rolls back only to the last release.
+// upgraded. The small form takes a sample of them, and rolls back only to the last release.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -10,9 +10,20 @@ import { reachVersion } from '../support/cluster/cluster-version.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
 import { recordedEvents, setClock, unpackData } from '../support/releases/kept-data.ts'
-import { addToSums, type Facts, factsOf, writesOf } from '../support/releases/kept-facts.ts'
-import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
-import { isFullSize } from '../support/size.ts'
+import {
+  addToSums,
+  type Facts,
+  factsOf,
+  lockRequest,
+  writesOf,
+} from '../support/releases/kept-facts.ts'
+import {
+  CLUSTER_VERSION,
+  RELEASES,
+  releaseRoot,
+  SAMPLED_RELEASES,
+} from '../support/releases/releases.ts'
+import { isFullSize, sized } from '../support/size.ts'
 import { differences } from './programs/differences.ts'
 import { featuresProgram } from './programs/features-program.ts'
 import { asked } from './programs/http-requests.ts'
@@ -24,7 +35,7 @@ let kept: KeptCluster
 
 test.after(() => kept?.stop())
 
-for (const release of RELEASES) {
+for (const release of sized(SAMPLED_RELEASES, RELEASES)) {
   const hasTransactions = CLUSTER_VERSION[release] >= 2
   const isRolledBack = isFullSize || release === RELEASES.at(-1)
   let before: Facts & { readonly locked: readonly string[] }
@@ -124,6 +135,13 @@ for (const release of RELEASES) {
         assert.is((await asked({ url, token }, '/v1/status')).status, 200)
         assert.is((await asked({ url, token }, '/v1/kv/plain/9')).status, 403)
       }
+    })
+  }
+
+  if (CLUSTER_VERSION[release] >= 5) {
+    test(`${release}: a lock is still held, and its holder renews it`, async () => {
+      assert.is((await lockRequest(kept, 'POST', { ttl: '1h' })).status, 409)
+      assert.is((await lockRequest(kept, 'PUT', { ttl: '1h', tag: before.lockTag })).status, 200)
     })
   }
 

@@ -10,6 +10,7 @@ import { decodeCommand as decodeMasters } from '../../server/shardmaster/command
 import { Random } from '../support/random.ts'
 import { releaseCore, today } from '../support/releases/core-build.ts'
 import { DrawnCommands } from '../support/releases/drawn-commands.ts'
+import { RELEASES, SAMPLED_RELEASES } from '../support/releases/releases.ts'
 import { TwinCluster } from '../support/releases/twin-cluster.ts'
 import { sized } from '../support/size.ts'
 
@@ -40,6 +41,9 @@ const RECOVERY_KINDS = [
   'restore',
 ]
 const TOKENS_KINDS = [...MASTERS_KINDS, 'backupMade', 'cancelled', 'tokens']
+// A delta also carries the skipped moves.
+const DELTA_KINDS = RECOVERY_KINDS.map(kind => (kind === 'configExcept' ? 'configDelta' : kind))
+const FLEET_KINDS = [...MASTERS_KINDS, 'backupJob', 'cancelled', 'fleet', 'tokens'].sort()
 const CASES = [
   { release: '5bd4582', rules: RULES[0], expected: KINDS, masters: MASTERS_KINDS },
   { release: 'fa4d86b', rules: RULES[2], expected: TTL_KINDS, masters: MASTERS_KINDS },
@@ -49,19 +53,20 @@ const CASES = [
     expected: RECOVERY_KINDS,
     masters: TOKENS_KINDS.toSorted(),
   },
+  { release: '5b299278', rules: RULES[4], expected: DELTA_KINDS, masters: FLEET_KINDS },
   {
-    release: '5b299278',
-    rules: RULES[4],
-    // A delta also carries the skipped moves.
-    expected: RECOVERY_KINDS.map(kind => (kind === 'configExcept' ? 'configDelta' : kind)),
-    masters: [...MASTERS_KINDS, 'backupJob', 'cancelled', 'fleet', 'tokens'].sort(),
+    release: 'a3bfd334',
+    rules: RULES[5],
+    expected: [...DELTA_KINDS, 'membersDelta'],
+    masters: FLEET_KINDS,
   },
 ] as const
 
 for (const { release, rules, expected, masters } of CASES) {
+  if (!sized(SAMPLED_RELEASES, RELEASES).includes(release)) continue
   test(`each slot leaves the same bytes and answers in ${release} and here`, async () => {
     // Large shards and sessions take most of the time.
-    const mayBeLarge = sized(release === '5bd4582' || release === '5b299278', true)
+    const mayBeLarge = sized(release === '5bd4582' || release === RELEASES.at(-1), true)
     // Ten seeds reach every bound of the first release.
     const seeds = Number(process.env.SEEDS ?? (release === '5bd4582' ? 10 : sized(4, 10)))
     const builds = [await releaseCore(release), today]

@@ -12,9 +12,10 @@ import type { Clerk } from '../../server/client/clerk.ts'
 import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { TOKEN, until } from '../support/cluster/cluster.ts'
 import { reachVersion } from '../support/cluster/cluster-version.ts'
-import { makeBackups } from '../support/releases/kept-backups.ts'
+import { makeBackups, makeBackupsInBucket } from '../support/releases/kept-backups.ts'
+import { startBucket } from '../support/releases/kept-bucket.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
-import { addToSums, factsOf, SUMS, writesOf } from '../support/releases/kept-facts.ts'
+import { addToSums, factsOf, lockRequest, SUMS, writesOf } from '../support/releases/kept-facts.ts'
 import { pack } from '../support/releases/packed.ts'
 import {
   CLUSTER_VERSION,
@@ -47,6 +48,7 @@ const file = releaseFile(release, 'data')
 const hasTransactions = CLUSTER_VERSION[release] >= 2
 const hasVersion3 = CLUSTER_VERSION[release] >= 3
 const hasVersion4 = CLUSTER_VERSION[release] >= 4
+const hasVersion5 = CLUSTER_VERSION[release] >= 5
 const folder = mkdtempSync(join(tmpdir(), 'kept-'))
 const kept = await KeptCluster.start(folder, releaseRoot(release))
 try {
@@ -81,6 +83,7 @@ try {
   await cluster.ready(['kv1-2'])
   const backups = hasVersion3 ? await makeBackups(cluster, releaseRoot(release)) : undefined
   const encrypted = hasVersion4 ? await makeBackups(cluster, releaseRoot(release), true) : undefined
+  const ofVersion5 = hasVersion5 && { bucket: await fillBucket(), lockTag: await holdLock() }
   await until('traces in the archive', () =>
     factsOf(kept, []).then(
       () => true,
@@ -98,7 +101,7 @@ try {
   await kept.end()
   writeFileSync(
     join(folder, 'facts.json'),
-    JSON.stringify({ ...facts, ...ofVersion4, locked, tokens, backups }),
+    JSON.stringify({ ...facts, ...ofVersion4, ...ofVersion5, locked, tokens, backups }),
   )
   mkdirSync(join(folder, 'dashboard'), { recursive: true })
   // Random bytes that do not compress, and that a node writes again.
@@ -132,6 +135,24 @@ async function makeJobTokens() {
     monitor: await shardctl('token', 'create', 'monitor', '--role', 'monitor'),
     backup: await shardctl('token', 'create', 'backup', '--role', 'backup', '--ttl', '1d'),
   }
+}
+
+async function fillBucket() {
+  const bucket = await startBucket()
+  try {
+    const contents = await makeBackupsInBucket(kept.cluster, releaseRoot(release), bucket)
+    await bucket.save(folder)
+    return contents
+  } finally {
+    bucket.stop()
+  }
+}
+
+/** Takes a lock for a day, and renews it for less, which keeps the day. Returns its ETag. */
+async function holdLock(): Promise<string> {
+  const tag = (await lockRequest(kept, 'POST', { ttl: '1d' })).headers.get('etag')
+  assert.equal((await lockRequest(kept, 'PUT', { ttl: '1min', tag })).status, 200)
+  return tag
 }
 
 async function keepTtls(clerk: Clerk): Promise<void> {

@@ -20,6 +20,8 @@ import {
   importRelease,
   RELEASES,
   releaseRoot,
+  releasesSince,
+  SAMPLED_RELEASES,
 } from '../../support/releases/releases.ts'
 import { isFullSize, sized } from '../../support/size.ts'
 import { differences, parsedOutput, type Strictness } from './differences.ts'
@@ -34,14 +36,16 @@ type Side = {
 }
 
 const test = suite('compatibility with earlier releases')
-const released: Side[] = RELEASES.slice(1).map(name => ({
-  name,
-  root: releaseRoot(name),
-  version: CLUSTER_VERSION[name],
-}))
+const released: Side[] = sized(SAMPLED_RELEASES, RELEASES)
+  .slice(1)
+  .map(name => ({
+    name,
+    root: releaseRoot(name),
+    version: CLUSTER_VERSION[name],
+  }))
 /**
  * The releases that run a cluster. The last offers all that its predecessors did, which the full
- * form shows and no later change can undo. The clients of all of them run in both forms.
+ * form shows and no later change can undo. The clients of `released` run in both forms.
  */
 const olds = sized(released.slice(-1), released)
 const current: Side = {
@@ -159,6 +163,13 @@ const REQUESTS_SINCE_4 = [
   ['DELETE /v1/locks/l4', undefined, { 'if-match': '"999999"' }],
 ]
 
+const REQUESTS_SINCE_5 = [
+  ['PUT /v1/kv/h5/a/1', 'one'],
+  ['PUT /v1/kv/h5/b', 'two'],
+  ['GET /v1/sizes?prefix=h5/&delimiter=/'],
+  ['DELETE /v1/keys?prefix=h5/', { dryRun: true }],
+]
+
 /** Each succeeds. FOLDER is the cluster's own. */
 const COMMANDS_SINCE_3 = [
   'token create program --role reader --prefix p/ --ttl 90d',
@@ -169,6 +180,11 @@ const COMMANDS_SINCE_3 = [
   'restore FOLDER/one.backup --prefix h3/ --yes',
   'history',
 ]
+
+const DEPLOY_COMMANDS =
+  'secret serve init add replace remove refresh convert renew evict refound rebuild-admin'.split(
+    ' ',
+  )
 
 prepare(test, async () => {
   await onAll(async side => {
@@ -269,6 +285,8 @@ test('requests for keys get the same statuses, headers and bodies', async () => 
     await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(3))
   for (const row of REQUESTS_SINCE_4)
     await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(4))
+  for (const row of REQUESTS_SINCE_5)
+    await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(5))
 })
 
 test('shardctl gives the same exit codes and output for keys', async () => {
@@ -299,6 +317,7 @@ test('commands for tokens, backups and history keep their JSON members', async (
     }
     await compare(line, 'types', work, since(3))
   }
+  await compare('du', 'types', side => shardctl(side, 'du --json'), since(5))
 })
 
 test('the backup job of an earlier release still works, and its file is valid', async () => {
@@ -399,7 +418,19 @@ test('every server keeps its flags and variables', async () => {
       named(flagsIn((await run(side, program, '--help')).out)),
     )
   }
+  for (const command of sized(['serve'], DEPLOY_COMMANDS)) {
+    const flagsOf = async side =>
+      named(flagsIn((await run(side, 'ops/deploy', `${command} --help`)).out))
+    await compare(command, 'values', flagsOf, since(5))
+  }
 })
+
+/** The commands that a help text lists, under whichever heading. */
+const commandsIn = (help: string) =>
+  help
+    .split('\n\n')
+    .filter(section => /^(?!Arguments|Options|Examples)[\w ]+:\n/.test(section))
+    .flatMap(section => section.match(/(?<=^ {2})[a-z][a-z-]*/gm) ?? [])
 
 /** The flags and subcommands in the help of each of a release's commands. */
 async function commandsOf(side: Side): Promise<Record<string, string[]>> {
@@ -407,29 +438,29 @@ async function commandsOf(side: Side): Promise<Record<string, string[]>> {
   const commands = ['']
   for (const command of commands) {
     const { out } = await runOwnShardctl(side, `${command} --help`)
-    const listed = /^Commands:\n(.*?)(\n\n|$(?!\n))/ms.exec(out)?.[1] ?? ''
-    // Only commands with options or subcommands have more to show in their own help.
-    const deeper = /(?<=^ {2})([a-z]+(?= \[options)|(plan|trace|members|upgrade|token|leader)\b)/gm
-    commands.push(...(listed.match(deeper) ?? []).map(name => `${command} ${name}`.trim()))
-    found[command] = [...flagsIn(out), ...(listed.match(/(?<=^ {2})[a-z]+/gm) ?? [])]
+    const listed = commandsIn(out).filter(name => name !== 'help')
+    commands.push(...listed.map(name => `${command} ${name}`.trim()))
+    found[command] = [...flagsIn(out), ...listed]
   }
   return found
 }
 
 test('shardctl keeps every command and flag', async () => {
-  // The commands of the newest old release include those of its predecessors. Asking it takes a
-  // start for each, so its answers are stored. A new release needs UPDATE_COMMANDS=1.
+  // Asking a release takes a start for each command, so its answers are stored. Those of 5b299278
+  // include its predecessors', and some that later help does not list.
+  const fileOf = name => join(import.meta.dirname, `../${name}/shardctl-commands.json`)
+  const storedBy = name => JSON.parse(readFileSync(fileOf(name), 'utf8'))
   const old = olds.at(-1)
-  const file = join(import.meta.dirname, `../${old.name}/shardctl-commands.json`)
-  if (process.env.UPDATE_COMMANDS) writeFileSync(file, JSON.stringify(await commandsOf(old)))
-  const promised = JSON.parse(readFileSync(file, 'utf8'))
-  if (isFullSize) assert.deepEqual(await commandsOf(old), promised)
-  assert.ok('members add' in promised)
+  if (process.env.UPDATE_COMMANDS)
+    writeFileSync(fileOf(old.name), JSON.stringify(await commandsOf(old)))
+  if (isFullSize) assert.deepEqual(await commandsOf(old), storedBy(old.name))
+  assert.ok('members add' in storedBy(old.name))
+  const promised = releasesSince(4).flatMap(name => Object.entries(storedBy(name)))
   // The help gives the rule for variables, and no list.
   const variables = declareCommands(() => assert.fail, assert.fail).options.map(one => one.envVar)
-  for (const [command, names] of Object.entries(promised)) {
+  for (const [command, names] of promised) {
     const { out } = await runOwnShardctl(current, `${command} --help`)
-    const offered = [...flagsIn(out), ...variables, ...(out.match(/(?<=^ {2})[a-z]+/gm) ?? [])]
+    const offered = [...flagsIn(out), ...variables, ...commandsIn(out)]
     // A twin is not listed, but has its own help.
     for (const name of names.filter(name => !offered.includes(name))) {
       const path = `${command} ${name}`.trim()

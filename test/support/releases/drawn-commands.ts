@@ -148,8 +148,13 @@ export class DrawnCommands {
       () => masters.ask({ type: 'backupJob', ...job, alertAfterMs: random.pick([HOUR_MS, null]) }),
       () => tokens({ op: 'create', entry: { ...entry, role: 'monitor' }, actor: 'operator' }),
     ]
+    const changeMembersDuringMove = () => {
+      this.change({ op: 'move', shard: random.between(0, config.shards.length - 1), gid })
+      this.change({ ...this.joinOf(gid), op: 'address' })
+    }
     random.pick([
       ...(cluster.rules.hasJobRoles ? ofVersion4 : []),
+      ...(cluster.rules.separatesMembers ? [changeMembersDuringMove] : []),
       () => tokens({ op: 'create', entry, actor: 'operator' }),
       () => tokens({ ...revoke, entries: [entry] }),
       () => tokens({ op: 'merge', entries: [entry] }),
@@ -254,6 +259,7 @@ export class DrawnCommands {
       ]
       return random.pick<Write>([
         ...(this.cluster.rules.extendsWrites ? extended : []),
+        ...(this.cluster.rules.extendsLeases ? [{ op: 'touch', ttlMs, extendMs: ttlMs }] : []),
         { op: 'add', value },
         { op: 'put', value, ttlMs },
         { op: 'touch', ttlMs },

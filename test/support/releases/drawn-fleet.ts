@@ -17,13 +17,30 @@ export function drawFleetCommand(cluster: TwinCluster, random: Random): void {
     const bytes = cluster.masters.stored(key)
     return bytes === undefined ? null : JSON.parse(Buffer.from(bytes).toString())
   }
-  const [id, name, gid] = [random.pick(IDS), random.pick(NAMES), random.between(90, 93)]
+  const { balances, recordsPorts } = cluster.rules
+  const [id, name] = [random.pick(IDS), random.pick(NAMES)]
+  const gid = recordsPorts ? random.between(98, 101) : random.between(90, 93)
   const record = stored(`mr${id}`)
   const others = IDS.filter(() => random.chance(0.3))
   const firstStart = { replicas: [], services: ['archive'], replaces: random.pick(NAMES) }
   const entry = { machine: id, gid, since: 0, ...random.pick([{}, ...(record?.replicas ?? [])]) }
-  const servers = [urlAt({ host: record?.host ?? name, basePort: BASE_PORT }, gid)]
+  const servers = [urlAt({ host: record?.host ?? name, basePort: BASE_PORT }, Math.min(gid, 99))]
+  const { shards } = cluster.config
+  const stepsOfVersion5 = (): readonly Step[] => [
+    { op: 'serve', service: 'archive', machine: id, keeps: others },
+    {
+      op: 'move',
+      moves: [{ shard: random.between(0, shards.length - 1), gid: random.pick(shards) }],
+      isForLoad: true,
+    },
+    { op: 'defrag', gid: random.pick(shards), replica: 0 },
+  ]
+  const actionsOfVersion5 = (): readonly FleetAction[] => [
+    { op: 'balancer', isOn: random.chance(0.8), holdMs: random.pick([null, 60_000]) },
+    { op: 'admit', name },
+  ]
   const step = random.pick<Step>([
+    ...(balances ? stepsOfVersion5() : []),
     { op: 'retire', machine: id },
     { op: 'serve', service: 'dashboard', machine: id },
     { op: 'found', gid, seats: [id] },
@@ -36,6 +53,7 @@ export function drawFleetCommand(cluster: TwinCluster, random: Random): void {
     },
   ])
   const action = random.pick<FleetAction>([
+    ...(balances ? actionsOfVersion5() : []),
     { op: random.pick(['pause', 'resume']) },
     { op: 'repairAfter', ms: 60_000 },
     { op: 'drain', name, forMs: 60_000 },

@@ -60,6 +60,13 @@ export async function addToSums({ cluster }: KeptCluster): Promise<number> {
   return (await asked(site, '/v1/atomic', { method: 'POST', headers, body })).status
 }
 
+/** Takes (POST) or renews (PUT) the cluster's one lock over HTTP. */
+export function lockRequest({ cluster }: KeptCluster, method: string, { ttl, tag = null }) {
+  const headers = { 'shardglass-timeout-ms': '60000', ...(tag !== null && { 'if-match': tag }) }
+  const site = { url: cluster.node('kv1-0').url, token: TOKEN }
+  return asked(site, `/v1/locks/held?ttl=${ttl}`, { method, headers })
+}
+
 /** The writes of some keys, as the archive's history has them. */
 export async function writesOf({ cluster }: KeptCluster) {
   const site = { url: cluster.node('kv1-0').url, token: TOKEN }

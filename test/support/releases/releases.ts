@@ -8,6 +8,7 @@
 //   mkdir test/releases/COMMIT
 //   node --import tsx test/releases/pack-build.ts COMMIT
 //   node --import tsx test/releases/pack-data.ts COMMIT
+//   UPDATE_COMMANDS=1 npm test -- releases/programs/side-by-side
 
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
@@ -24,7 +25,7 @@ import { join, resolve } from 'node:path'
 import { unpack } from './packed.ts'
 
 /** By commit, oldest first. */
-export const RELEASES = ['5bd4582', 'fa4d86b', '78150234', '5b299278'] as const
+export const RELEASES = ['5bd4582', 'fa4d86b', '78150234', '5b299278', 'a3bfd334'] as const
 export type Release = (typeof RELEASES)[number]
 
 /** The highest cluster version that each release supports. */
@@ -33,6 +34,7 @@ export const CLUSTER_VERSION: Record<Release, number> = {
   fa4d86b: 2,
   '78150234': 3,
   '5b299278': 4,
+  a3bfd334: 5,
 }
 
 /** The releases that support this cluster version. */
@@ -40,12 +42,15 @@ export function releasesSince(version: number): readonly Release[] {
   return RELEASES.filter(release => CLUSTER_VERSION[release] >= version)
 }
 
+/** What CI runs of a costly test: the first two releases, which differ most, and the last two. */
+export const SAMPLED_RELEASES: readonly Release[] = [...RELEASES.slice(0, 2), ...RELEASES.slice(-2)]
+
 const ROOT = resolve(import.meta.dirname, '../../..')
 const CACHE = join(ROOT, 'node_modules/.cache/releases')
 const BUNDLERS = ['ops/build/bundle.js', 'ops/bundle.js']
 
-/** The packed build of a release, or the data directories that it wrote. */
-export function releaseFile(release: Release, content: 'build' | 'data'): string {
+/** The packed build of a release, its Python and Go packages, or the data directories that it wrote. */
+export function releaseFile(release: Release, content: 'build' | 'packages' | 'data'): string {
   return join(ROOT, 'test/releases', release, `${content}.tar.br`)
 }
 
