@@ -15,6 +15,8 @@ export interface StoreParts {
   /** The buffer that the value refers to, and so keeps in memory. */
   readonly source: Uint8Array
   writeTo(target: Buffer, at: number): void
+  /** At least the first `count` bytes of the assembled value, or all that it has. */
+  firstBytes(count: number): Uint8Array
 }
 
 export type StoreValue = Uint8Array | StoreParts
@@ -24,6 +26,32 @@ export function asBytes(value: StoreValue): Uint8Array {
   const bytes = Buffer.allocUnsafe(value.length)
   value.writeTo(bytes, 0)
   return bytes
+}
+
+/** From this length on, a value costs more to copy than to look up. */
+export const LARGE_VALUE_BYTES = 16 * 1024
+/** Enough for what a state machine stores before a client's value. */
+const HEAD_BYTES = 32
+
+/** Stands for a large value that a reader does not need whole. It refers to no other buffer. */
+export class ValueHead {
+  /** The value's first bytes. */
+  readonly bytes: Uint8Array
+  /** The length of the whole value. */
+  readonly length: number
+  /** How much the store had to load to find this out. */
+  readonly loadedBytes: number
+
+  constructor(value: StoreValue | ValueHead, loadedBytes: number) {
+    const first = value instanceof Uint8Array ? value : value.firstBytes(HEAD_BYTES)
+    this.bytes = new Uint8Array(first.subarray(0, HEAD_BYTES))
+    this.length = value.length
+    this.loadedBytes = loadedBytes
+  }
+
+  firstBytes(): Uint8Array {
+    return this.bytes
+  }
 }
 
 /** A key with its value. Callers must not modify a value after putting or getting it. */
@@ -60,6 +88,8 @@ export interface Store extends StoreReader {
   readonly isFlushBehind?: boolean
   /** Like `get`, but may return the value unassembled. */
   find(key: ByteString): StoreValue | undefined
+  /** Like `find`, but may return only the head. A store that would save nothing leaves it out. */
+  findHead?(key: ByteString): StoreValue | ValueHead | undefined
   /** Runs an atomic transaction, which sees its own writes. Transactions must not be nested. */
   transact(work: (transaction: StoreTransaction) => void): void
   /**
@@ -79,6 +109,8 @@ export interface Store extends StoreReader {
 export interface StoreTransaction extends StoreReader {
   /** Like `get`, but may return the value unassembled. */
   find(key: ByteString): StoreValue | undefined
+  /** Like `find`, but may return only the head. A store that would save nothing leaves it out. */
+  findHead?(key: ByteString): StoreValue | ValueHead | undefined
   put(key: ByteString, value: StoreValue): void
   delete(key: ByteString): void
 }

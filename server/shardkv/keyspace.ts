@@ -5,13 +5,16 @@
 //
 // A "relative" key is the part from the kind on.
 
+import { assert } from '../base/assert.ts'
 import { ByteReader, type ByteString, DecodeError, uintLength, writeSlice } from '../base/bytes.ts'
 import {
   asBytes,
   prefixRange,
+  type Store,
   type StoreParts,
   type StoreRange,
   type StoreValue,
+  ValueHead,
 } from '../base/store.ts'
 
 /** The adopted configuration. */
@@ -199,6 +202,47 @@ export class Versioned implements StoreParts {
     next = writeVarint(target, next, this.version)
     writeSlice(target, next, this)
   }
+
+  firstBytes(count: number): Uint8Array {
+    const { version, source, start, end, dueAt } = this
+    return asBytes(new Versioned(version, source, start, Math.min(end, start + count), dueAt))
+  }
+
+  /** What it cost to read this from the store. */
+  get loadedBytes(): number {
+    return this.length
+  }
+}
+
+/** The version, expiry and size of a value whose bytes were not read. */
+class VersionedHead extends Versioned {
+  private readonly head: ValueHead
+
+  constructor(head: ValueHead) {
+    const { version, source, start, dueAt } = decodeVersioned(head.bytes)
+    super(version, source, start, head.length, dueAt)
+    this.head = head
+  }
+
+  override get loadedBytes(): number {
+    return this.head.loadedBytes
+  }
+
+  override get value(): Uint8Array {
+    assert(this.end <= this.source.length, 'a value that is used was read')
+    return super.value
+  }
+}
+
+/** Looks up a data key. Without `needsValue`, only `version`, `dueAt` and `size` may be used. */
+export function findVersioned(
+  store: Pick<Store, 'find' | 'findHead'>,
+  at: ByteString,
+  needsValue: boolean,
+): Versioned | null {
+  const stored = needsValue || store.findHead === undefined ? store.find(at) : store.findHead(at)
+  if (stored === undefined) return null
+  return stored instanceof ValueHead ? new VersionedHead(stored) : decodeVersioned(stored)
 }
 
 /** Returns the offset after the number. */

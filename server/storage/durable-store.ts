@@ -13,6 +13,7 @@ import type {
   StoreSnapshot,
   StoreTransaction,
   StoreValue,
+  ValueHead,
 } from '../base/store.ts'
 import { DeferredWrites } from './deferred-writes.ts'
 import { assertKey, compactValue } from './tree.ts'
@@ -21,6 +22,7 @@ import { assertKey, compactValue } from './tree.ts'
 export interface StoreState extends StoreReader {
   /** Like `get`, but returns the value as it was put, without converting it to bytes. */
   find(key: ByteString): StoreValue | undefined
+  findHead(key: ByteString): StoreValue | ValueHead | undefined
   /** A null value deletes the key. Returns what `restore` needs to undo the change. */
   set(key: ByteString, value: StoreValue | null): StoreValue | null | undefined
   /** Undoes a `set`. Several must be undone in reverse order. */
@@ -72,6 +74,10 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
 
   find(key: ByteString): StoreValue | undefined {
     return this.current.find(key)
+  }
+
+  findHead(key: ByteString): StoreValue | ValueHead | undefined {
+    return this.current.findHead(key)
   }
 
   range(range: StoreRange): Iterable<StoreEntry> {
@@ -168,6 +174,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
       work({
         get: key => state.get(key),
         find: key => state.find(key),
+        findHead: key => state.findHead(key),
         range: range => state.range(range),
         put: (key, value) => change(key, value instanceof Uint8Array ? compactValue(value) : value),
         delete: key => change(key, null),

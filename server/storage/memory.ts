@@ -24,6 +24,10 @@ class TreeState implements StoreState {
     return this.tree.get(key)
   }
 
+  findHead(key: ByteString): Uint8Array | undefined {
+    return this.tree.get(key)
+  }
+
   /** The entries of a range in key order. An iteration does not see changes made after it began. */
   range(range: StoreRange): Iterable<StoreEntry> {
     return { [Symbol.iterator]: () => treeRange(this.tree.clone(), range) }

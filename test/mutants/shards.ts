@@ -331,6 +331,13 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     by: { file: REBUILD, test: 'installed after the survey' },
   },
   {
+    name: 'head-outlives-its-value',
+    file: 'server/storage/lmdb/head-cache.ts',
+    find: 'if (this.heads.size > 0) this.heads.delete(key)',
+    replace: '',
+    by: { file: 'test/server/storage/store.test.ts', test: 'a head shows the current value' },
+  },
+  {
     name: 'list-of-shards-that-left',
     file: 'server/shardkv/kv/list.ts',
     find: 'if (isServed(record)) shards.push(shard)',

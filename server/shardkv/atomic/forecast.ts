@@ -7,7 +7,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { dataKey, decodeVersioned, type Versioned } from '../keyspace.ts'
+import { dataKey, findVersioned, type Versioned } from '../keyspace.ts'
 import { type Condition, type Item, isTouch } from '../kv/operation.ts'
 import { isMet } from '../kv/value.ts'
 import type { GroupState } from '../state.ts'
@@ -73,7 +73,6 @@ export class Forecast {
   }
 
   private stored(shard: number, key: ByteString, { store }: Context): Versioned | null {
-    const stored = store.find(dataKey(shard, key))
-    return stored === undefined ? null : decodeVersioned(stored)
+    return findVersioned(store, dataKey(shard, key), false)
   }
 }

@@ -11,7 +11,7 @@ import type { AbortReason, ShardkvEvent } from '../event.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
 import {
   dataKey,
-  decodeVersioned,
+  findVersioned,
   relativeDecisionKey,
   relativeLockKey,
   relativeSessionKey,
@@ -20,7 +20,7 @@ import {
 } from '../keyspace.ts'
 import type { DueKeys } from '../kv/expiry.ts'
 import { bytesOf, type Item, isTouch, keepsTtl, ttlOf } from '../kv/operation.ts'
-import { isMet, replace, roundsValue, setExpiry, valueAfter } from '../kv/value.ts'
+import { isMet, replace, roundsValue, setExpiry, usesValue, valueAfter } from '../kv/value.ts'
 import type { Loads } from '../load/loads.ts'
 import { LocksInDoubt, reportResolved, resultInLostShard } from '../recovery/in-doubt.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
@@ -379,7 +379,7 @@ export class TaskApplier {
     const { slot } = applied
     for (const item of items) {
       const { key, condition, write } = item
-      const current = this.valueOf(this.shardOf(key), key, transaction)
+      const current = this.valueOf(this.shardOf(key), key, transaction, usesValue(write?.op))
       // A touch needs its key, so that keys which are renewed together never outlive one another.
       if (!isMet(condition, current) || (isTouch(item) && current === null)) {
         return { type: 'checkFailed', version: current?.version ?? 0, key, slot }
@@ -398,9 +398,13 @@ export class TaskApplier {
     return null
   }
 
-  private valueOf(shard: number, key: ByteString, transaction: StoreTransaction): Versioned | null {
-    const stored = transaction.find(dataKey(shard, key))
-    return stored === undefined ? null : decodeVersioned(stored)
+  private valueOf(
+    shard: number,
+    key: ByteString,
+    transaction: StoreTransaction,
+    needsValue = false,
+  ): Versioned | null {
+    return findVersioned(transaction, dataKey(shard, key), needsValue)
   }
 
   /** Applies the item's write. Returns the results that the item requests. */
@@ -414,7 +418,7 @@ export class TaskApplier {
 
   private get(shard: number, { key, get }: Item, applying: Applying): readonly WriteResult[] {
     if (get === undefined) return []
-    const found = this.valueOf(shard, key, applying.transaction)
+    const found = this.valueOf(shard, key, applying.transaction, true)
     if (found === null) return [{ index: get.index, ...UNWRITTEN }]
     const result = { index: get.index, version: found.version, sum: found.value }
     const ttlMs = Math.max(0, found.dueAt - this.dependencies.state.timeOf(shard))
@@ -435,7 +439,7 @@ export class TaskApplier {
         'a key is unlocked when it is written',
         shard,
       )
-    const current = this.valueOf(shard, key, transaction)
+    const current = this.valueOf(shard, key, transaction, usesValue(write.op))
     if (write.op === 'delete' && current === null) return UNWRITTEN
     const record = state.shard(shard)
     const version = record.version + 1

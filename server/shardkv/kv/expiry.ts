@@ -9,7 +9,7 @@ import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { LockTable } from '../atomic/lock-table.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
-import { dataKey, decodeVersioned, dueRange, readDueKey, relativeKey } from '../keyspace.ts'
+import { dataKey, dueRange, findVersioned, readDueKey, relativeKey } from '../keyspace.ts'
 import { isServed } from '../shard.ts'
 import type { WritePauses } from '../snapshot/write-pauses.ts'
 import type { GroupState } from '../state.ts'
@@ -212,8 +212,7 @@ export class DueKeys {
         this.note(shard, this.state.time.latest + LOCKED_RETRY_MS)
         continue
       }
-      const stored = transaction.find(dataKey(shard, key))
-      const current = stored === undefined ? null : decodeVersioned(stored)
+      const current = findVersioned(transaction, dataKey(shard, key), false)
       if (current?.dueAt === dueAt) {
         assert(dueAt <= this.state.timeOf(shard), 'no key expires early', shard)
         const version = state.version + 1

@@ -1,6 +1,5 @@
 // Scans a list's range in several shards at once, and merges their keys and folders in order.
 
-import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import {
@@ -10,33 +9,35 @@ import {
   type StoreRange,
   type StoreReader,
 } from '../../base/store.ts'
-import { dataKey } from '../keyspace.ts'
+import { dataKey, type Versioned } from '../keyspace.ts'
 import { folderOf, type ListRange, listedAfter } from './list-order.ts'
+import type { ListRequest } from './operation.ts'
+import type { ValueScan } from './value-scan.ts'
 
 /** A shard's next key with its stored value, or its next folder with null. */
-export type Scanned = {
+export type Scanned<Value = Versioned> = {
   readonly shard: number
   readonly key: ByteString
-  readonly stored: Uint8Array | null
+  readonly stored: Value | null
 }
 
-/** After a value of this size, further shards are scanned for keys alone. */
-const LARGE_BYTES = 64 * 1024
+/** Its value is read when it is taken, since most shards add nothing to a short page. */
+type Pending = Scanned<Uint8Array>
+
+type PacedRange = ListRange & Pick<ListRequest, 'pacedAs'>
 
 export class ListScan {
   /** How often the scan has sought past a folder. */
   seeks = 0
   /** The size of the stored values that the scan has read. */
   bytes = 0
-  /** Whether values are read only when taken, since most shards add nothing to a short page. */
-  private isLazy = false
-  private readonly store: StoreReader
-  private readonly range: ListRange
-  private readonly sources: { readonly rest: Iterator<Scanned, undefined>; head: Scanned }[] = []
+  private readonly values: ValueScan
+  private readonly range: PacedRange
+  private readonly sources: { readonly rest: Iterator<Pending, undefined>; head: Pending }[] = []
 
-  constructor(shards: readonly number[], range: ListRange, store: StoreReader) {
+  constructor(shards: readonly number[], range: PacedRange, values: ValueScan) {
     this.range = range
-    this.store = store
+    this.values = values
     for (const shard of shards) {
       const rest = this.scan(shard)
       const first = rest.next()
@@ -55,10 +56,11 @@ export class ListScan {
     const next = first.rest.next()
     if (next.done === true) this.sources.splice(this.sources.indexOf(first), 1)
     else first.head = next.value
-    if (head.stored?.length !== 0) return head
-    const stored = this.store.get(dataKey(head.shard, head.key))
-    assert(stored !== undefined, 'the store does not change during a scan')
-    this.bytes += stored.length
+    if (head.stored === null) return { ...head, stored: null }
+    const stored = this.values.load(dataKey(head.shard, head.key), head.stored)
+    // Bulk work counts whole values: it goes on to delete them, at replicas that must load them.
+    const isPaced = this.range.pacedAs !== undefined
+    if (head.stored.length === 0) this.bytes += isPaced ? stored.length : stored.loadedBytes
     return { ...head, stored }
   }
 
@@ -66,7 +68,7 @@ export class ListScan {
     for (const { rest } of this.sources) rest.return?.()
   }
 
-  private *scan(shard: number): Generator<Scanned, undefined> {
+  private *scan(shard: number): Generator<Pending, undefined> {
     for (let { range } = this; ; this.seeks += 1) {
       const folder = yield* scanToSeek(shard, range, keys => this.read(keys))
       if (folder === null) return
@@ -75,9 +77,8 @@ export class ListScan {
   }
 
   private *read(range: StoreRange): Generator<StoreEntry> {
-    for (const entry of this.store.range({ ...range, isForKeys: this.isLazy })) {
+    for (const entry of this.values.range(range)) {
       this.bytes += entry[1].length
-      this.isLazy ||= entry[1].length >= LARGE_BYTES
       yield entry
     }
   }
@@ -91,7 +92,7 @@ function* scanToSeek(
   shard: number,
   range: ListRange,
   read: StoreReader['range'],
-): Generator<Scanned, ByteString | null> {
+): Generator<Pending, ByteString | null> {
   const { from, to, isReverse = false, folders } = range
   const start = dataKey(shard, '')
   const end = to === '' ? prefixRange(start).to : start + to

@@ -4,10 +4,12 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { prefixRange, type StoreReader } from '../../base/store.ts'
-import { dataKey, decodeVersioned } from '../keyspace.ts'
+import { prefixRange } from '../../base/store.ts'
+import { dataKey } from '../keyspace.ts'
 import { groupByCuts, type KeySpan } from './list-cuts.ts'
 import { type Folders, folderOf } from './list-order.ts'
+import type { ShardCounts } from './shard-counts.ts'
+import { ValueScan } from './value-scan.ts'
 
 /** The keys from `from` up to but excluding `to` ('': no end). */
 export type KeyRange = { readonly from: ByteString; readonly to: ByteString }
@@ -41,7 +43,7 @@ export type SizesPage = {
 }
 
 /** `timeMs` is the shard's clock. */
-type Source = { readonly shard: number; readonly timeMs: number }
+type Source = { readonly shard: number; readonly timeMs: number; readonly counts?: ShardCounts }
 type SizedKey = KeySpan & { readonly bytes: number }
 
 /** The most that a page costs, apart from its last key: about 10 ms. */
@@ -63,11 +65,12 @@ export function sizesIn(
   { store, pacer, now }: Pick<MachineContext<never>, 'store' | 'pacer' | 'now'>,
 ): SizesPage {
   const costMax = Math.min(PAGE_COST_MAX, pacer.stepCost('scan', now.micros) / PACED_BYTES_PER_COST)
+  const scan = new ValueScan(store, false, source.counts && [source.counts])
   const spans: SizedSpan[] = []
   let cost = 0
   let next: SizesCursor | null = null
   for (const [range, bounds] of query.ranges.entries()) {
-    const read = readKeys({ ...source, ...bounds, ...query.folders }, store, costMax - cost)
+    const read = readKeys({ ...source, ...bounds, ...query.folders }, scan, costMax - cost)
     cost += read.cost
     for (const keys of cut(read.keys, query)) spans.push({ range, ...sumOf(keys, query) })
     if (read.unread === null) continue
@@ -80,7 +83,7 @@ export function sizesIn(
 /** Leaves out the waiters of locks, as a list does, and keys whose TTL has run out. */
 function readKeys(
   { shard, timeMs, from, to, prefix }: Source & KeyRange & Folders,
-  store: StoreReader,
+  scan: ValueScan,
   costMax: number,
 ): { keys: readonly SizedKey[]; cost: number; unread: ByteString | null } {
   const keys: SizedKey[] = []
@@ -88,12 +91,12 @@ function readKeys(
   const start = dataKey(shard, '')
   const end = to === '' ? prefixRange(start).to : start + to
   let cost = SEEK_COST
-  for (const [at, stored] of store.range({ from: start + from, to: end })) {
+  for (const [at, stored] of scan.range({ from: start + from, to: end })) {
     const key = at.slice(start.length)
-    const { size, dueAt } = decodeVersioned(stored)
+    const { size, dueAt, loadedBytes } = scan.load(at, stored)
     const isCounted = (dueAt === 0 || dueAt > timeMs) && !isHiddenEntry(key, prefix)
     if (isCounted) keys.push({ first: key, last: key, bytes: key.length + size })
-    cost += 1 + key.length / KEY_BYTES_PER_COST + size / VALUE_BYTES_PER_COST
+    cost += 1 + key.length / KEY_BYTES_PER_COST + Math.min(size, loadedBytes) / VALUE_BYTES_PER_COST
     if (cost >= costMax) return { keys, cost: Math.ceil(cost), unread: `${key}\0` }
   }
   return { keys, cost: Math.ceil(cost), unread: null }

@@ -6,13 +6,13 @@ import { LIST_BYTES_MAX, LIST_READ_BYTES_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { blocksRead, type Lock, type LockTable } from '../atomic/lock-table.ts'
-import { decodeVersioned } from '../keyspace.ts'
 import { isAwaited, isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ListedEntry, ListedReply, RefusedReply, ShardkvReply } from '../wire/reply.ts'
 import { folderEntry, isInRange, listedAfter } from './list-order.ts'
 import { ListScan, type Scanned } from './list-scan.ts'
 import type { ListRequest } from './operation.ts'
+import { ValueScan } from './value-scan.ts'
 
 const NO_VALUE = new Uint8Array(0)
 /**
@@ -75,7 +75,8 @@ export function listIn(
   } as const
   // List no keys of a lost shard: it may hold part of a backup that is being restored.
   const intact = shards.filter(shard => !lost.includes(shard))
-  const scan = new ListScan(intact, request, store)
+  const counts = intact.map(shard => state.shard(shard))
+  const scan = new ListScan(intact, request, new ValueScan(store, request.hasValues, counts))
   // The first key of each shard must be read, whatever its size.
   const readBytesMax = scan.bytes + Math.min(stepBytes, LIST_READ_BYTES_MAX)
   try {
@@ -105,10 +106,9 @@ function entryOf(
   micros: number,
 ): ListedEntry {
   if (stored === null) return folderEntry(key)
-  const found = decodeVersioned(stored)
-  const entry = { key, version: found.version, value: hasValues ? found.value : NO_VALUE }
-  if (found.dueAt === 0) return entry
-  return { ...entry, ttlMs: Math.max(0, found.dueAt - state.timeAt(shard, micros)) }
+  const entry = { key, version: stored.version, value: hasValues ? stored.value : NO_VALUE }
+  if (stored.dueAt === 0) return entry
+  return { ...entry, ttlMs: Math.max(0, stored.dueAt - state.timeAt(shard, micros)) }
 }
 
 /**

@@ -106,8 +106,9 @@ export class Reads {
     const [shard] = page.shards
     if (shard === undefined || page.lost !== undefined) return page
     if (this.stepSizes.isSpent(context)) return { type: 'overloaded' }
-    const timeMs = this.dependencies.state.timeAt(shard, context.now.micros)
-    const sizes = sizesIn({ shard, timeMs }, query, context)
+    const { state } = this.dependencies
+    const timeMs = state.timeAt(shard, context.now.micros)
+    const sizes = sizesIn({ shard, timeMs, counts: state.shard(shard) }, query, context)
     this.stepSizes.add(sizes.cost * VALUE_BYTES_PER_COST, context)
     this.dependencies.paced.charge('scan', { bytes: sizes.cost * PACED_BYTES_PER_COST }, context)
     return { ...page, sizes }

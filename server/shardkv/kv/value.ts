@@ -4,18 +4,12 @@
 import { assert, isStrict, unreachable } from '../../base/assert.ts'
 import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
-import {
-  dataKey,
-  decodeVersioned,
-  relativeDataKey,
-  relativeDueKey,
-  shardPrefix,
-  Versioned,
-} from '../keyspace.ts'
+import { dataKey, relativeDataKey, relativeDueKey, shardPrefix, Versioned } from '../keyspace.ts'
 import type { ShardState } from '../shard.ts'
 import type { RecentChanges } from '../watch/recent.ts'
 import type { Condition, LoggedWrite } from './operation.ts'
 import { chooseCounting, countChange, type ShardCounts } from './shard-counts.ts'
+import { ValueScan } from './value-scan.ts'
 
 /** The shard and store transaction that a write goes to, and the trackers to notify. */
 export type WriteTarget = {
@@ -130,8 +124,9 @@ function updateTtlIndex(target: WriteTarget, key: ByteString, before: number, af
 
 function countAll(fresh: ShardCounts, { shard, transaction }: WriteTarget): void {
   const prefix = dataKey(shard, '')
-  for (const [key, value] of transaction.range(prefixRange(prefix))) {
-    countChange(fresh, key.slice(prefix.length), null, decodeVersioned(value).size)
+  const scan = new ValueScan(transaction, false)
+  for (const [key, value] of scan.range(prefixRange(prefix))) {
+    countChange(fresh, key.slice(prefix.length), null, scan.load(key, value).size)
   }
 }
 
@@ -149,6 +144,11 @@ export function isMet(condition: Condition, current: Pick<Versioned, 'version'> 
     case 'ifVersion':
       return current?.version === condition.version
   }
+}
+
+/** Whether the operation needs the bytes of the value that it replaces. */
+export function usesValue(op: WriteContent['op'] | undefined): boolean {
+  return op !== undefined && op !== 'put' && op !== 'delete'
 }
 
 /** The key's value after the write; null: the key is deleted. A put's value is not copied. */

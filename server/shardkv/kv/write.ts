@@ -7,7 +7,7 @@ import type { Applied } from '../../base/machine.ts'
 import { OPERATIONS } from '../../base/operations.ts'
 import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
-import { dataKey, decodeVersioned, relativeSessionKey, Versioned } from '../keyspace.ts'
+import { dataKey, findVersioned, relativeSessionKey, Versioned } from '../keyspace.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
 import type { ShardState } from '../shard.ts'
 import { isServed } from '../shard.ts'
@@ -20,6 +20,7 @@ import {
   replace,
   roundsValue,
   setExpiry,
+  usesValue,
   valueAfter,
   type WriteTarget,
 } from './value.ts'
@@ -108,8 +109,7 @@ function runOnce(
     putBlindly(target, state, key, new Versioned(version, write.source, write.start, write.end))
     return { type: 'ok', version, value: EMPTY, slot }
   }
-  const stored = target.transaction.find(dataKey(target.shard, key))
-  const current = stored === undefined ? null : decodeVersioned(stored)
+  const current = findVersioned(target.transaction, dataKey(target.shard, key), usesValue(op))
   if (!isMet(write.condition, current)) {
     return { type: 'conditionFailed', version: current?.version ?? 0, slot }
   }

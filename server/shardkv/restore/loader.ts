@@ -5,7 +5,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
-import { dataKey, decodeVersioned, Versioned } from '../keyspace.ts'
+import { dataKey, findVersioned, Versioned } from '../keyspace.ts'
 import type { DueKeys } from '../kv/expiry.ts'
 import { refusalOf } from '../kv/list.ts'
 import { isInSample } from '../kv/shard-counts.ts'
@@ -142,8 +142,7 @@ export class RestoreLoader {
     const isUncounted = record.counting === 'sample' && !isInSample(key, record.sample)
     if (next?.dueAt === 0 && isUncounted) return putBlindly(place, record, key, next)
     if (dueAt > 0) this.dueKeys.note(shard, dueAt - record.timeOffset)
-    const stored = place.transaction.find(dataKey(shard, key))
-    const current = stored === undefined ? null : decodeVersioned(stored)
+    const current = findVersioned(place.transaction, dataKey(shard, key), false)
     if (current !== null || next !== null) replace(place, record, key, { current, next, version })
   }
 

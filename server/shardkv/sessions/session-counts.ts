@@ -11,7 +11,7 @@ export class SessionCounts {
     this.counts.clear()
     for (const shard of shards) {
       let count = 0
-      for (const _ of store.range(sessionRangeAfter(shard, ''))) count += 1
+      for (const _ of store.range({ ...sessionRangeAfter(shard, ''), isForKeys: true })) count += 1
       this.add(shard, count)
     }
   }

@@ -4,8 +4,9 @@ import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { prefixRange, type StoreValue } from '../../base/store.ts'
-import { dataKey, decodeVersioned } from '../keyspace.ts'
+import { prefixRange } from '../../base/store.ts'
+import { dataKey, findVersioned, type Versioned } from '../keyspace.ts'
+import { ValueScan } from '../kv/value-scan.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ScanPosition, Selection, SnapshotEntry } from './protocol.ts'
@@ -40,7 +41,16 @@ export class SelectedKeys {
   }
 
   read(key: ByteString, context: Context): SnapshotEntry {
-    return this.entryOf(key, context.store.find(dataKey(this.shardOf(key), key)), context)
+    return this.entryOf(key, this.find(key, context), context)
+  }
+
+  private find(key: ByteString, { store }: Context): Versioned | null {
+    return findVersioned(store, dataKey(this.shardOf(key), key), this.hasValue(key))
+  }
+
+  private hasValue(key: ByteString): boolean {
+    const { selection } = this
+    return selection.type === 'range' ? selection.hasValues : this.named.get(key) === true
   }
 
   /** The next existing keys in the shards that the group serves. */
@@ -57,7 +67,7 @@ export class SelectedKeys {
       }
       count += 1
       const entry = this.entryOf(key, stored, context)
-      bytes += key.length + Math.max(entry.value.length, stored.length * UNSENT_WEIGHT)
+      bytes += key.length + Math.max(entry.value.length, stored.loadedBytes * UNSENT_WEIGHT)
       if (this.has(key)) entries.push(entry)
     }
   }
@@ -65,14 +75,13 @@ export class SelectedKeys {
   /** Yields stored keys, and returns where to continue. Named keys go by key, ranges by shard. */
   private *storedFrom(
     [first, start]: ScanPosition,
-    { store }: Context,
-  ): Generator<readonly [ByteString, StoreValue], ScanPosition | null> {
+    context: Context,
+  ): Generator<readonly [ByteString, Versioned], ScanPosition | null> {
     const { selection, state } = this
     if (selection.type === 'keys') {
       for (const key of [...this.named.keys()].filter(key => key >= start).sort()) {
-        const shard = this.shardOf(key)
-        const stored = this.hasData(shard) ? store.find(dataKey(shard, key)) : undefined
-        if (stored !== undefined) yield [key, stored]
+        const stored = this.hasData(this.shardOf(key)) ? this.find(key, context) : null
+        if (stored !== null) yield [key, stored]
       }
       return null
     }
@@ -85,7 +94,9 @@ export class SelectedKeys {
       const from = base + (shard === first && start !== '' ? start : selection.from)
       const to = selection.to === '' ? prefixRange(base).to : base + selection.to
       if (from >= to) continue
-      for (const [at, stored] of store.range({ from, to })) yield [at.slice(base.length), stored]
+      const scan = new ValueScan(context.store, selection.hasValues, [state.shard(shard)])
+      for (const [at, stored] of scan.range({ from, to }))
+        yield [at.slice(base.length), scan.load(at, stored)]
     }
     return null
   }
@@ -100,17 +111,12 @@ export class SelectedKeys {
     return this.state.shardOfKey(key) ?? 0
   }
 
-  private entryOf(
-    key: ByteString,
-    stored: StoreValue | undefined,
-    { now }: Context,
-  ): SnapshotEntry {
-    if (stored === undefined) return { key, version: 0, value: NO_VALUE }
-    const { selection, state } = this
-    state.stepReads.add(stored.length, { now })
-    const { version, value, dueAt } = decodeVersioned(stored)
-    const hasValue = selection.type === 'range' ? selection.hasValues : this.named.get(key)
-    const entry = { key, version, value: hasValue ? value : NO_VALUE }
+  private entryOf(key: ByteString, stored: Versioned | null, { now }: Context): SnapshotEntry {
+    if (stored === null) return { key, version: 0, value: NO_VALUE }
+    const { state } = this
+    const { version, dueAt, loadedBytes } = stored
+    state.stepReads.add(loadedBytes, { now })
+    const entry = { key, version, value: this.hasValue(key) ? stored.value : NO_VALUE }
     if (dueAt === 0) return entry
     return { ...entry, ttlMs: Math.max(0, dueAt - state.timeAt(this.shardOf(key), now.micros)) }
   }

@@ -3,8 +3,15 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import { precedes, rangeAfter, type StoreEntry, type StoreRange } from '../../base/store.ts'
-import { findInBlock, hashOf } from './block.ts'
+import {
+  LARGE_VALUE_BYTES,
+  precedes,
+  rangeAfter,
+  type StoreEntry,
+  type StoreRange,
+  ValueHead,
+} from '../../base/store.ts'
+import { copyOf, findInBlock, hashOf } from './block.ts'
 import {
   blockKey,
   foundBlock,
@@ -74,16 +81,31 @@ export class LmdbBase {
 
   get(key: ByteString): Uint8Array | undefined {
     if (this.held !== null) return this.page({ from: key, to: `${key}\0` }, 1).entries[0]?.[1]
+    const view = this.viewOf(key)
+    return view === undefined ? undefined : copyOf(view)
+  }
+
+  /** Like `get`, but copies only the head of a large value. */
+  findHead(key: ByteString): Uint8Array | ValueHead | undefined {
+    assert(this.held === null, 'a snapshot is read by whole values')
+    const view = this.viewOf(key)
+    if (view === undefined) return undefined
+    return view.length < LARGE_VALUE_BYTES ? copyOf(view) : new ValueHead(view, view.length)
+  }
+
+  /** The key's value in the library's buffer, which the next read overwrites. */
+  private viewOf(key: ByteString): Buffer | undefined {
     const { runs, next } = this.list
-    if (runs.length === 0) return this.file.states[this.state].get(key)
+    const tree = this.file.states[this.state]
+    if (runs.length === 0) return tree.getBinaryFast(key)
     const hash = hashOf(key)
     let number = this.index.find(hash, next)
     while (number !== null) {
       const value = findInBlock(this.read(number), key, hash)
-      if (value !== undefined) return value === null ? undefined : Buffer.from(value)
+      if (value !== undefined) return value ?? undefined
       number = this.index.find(hash, number)
     }
-    return this.file.states[this.state].get(key)
+    return tree.getBinaryFast(key)
   }
 
   page(range: StoreRange, limit: number): BasePage {

@@ -9,14 +9,17 @@ import {
   type StoreEntry,
   type StoreRange,
   type StoreValue,
+  ValueHead,
 } from '../../base/store.ts'
 import type { StoreState } from '../durable-store.ts'
 import type { LmdbBase } from './base.ts'
 import type { StateNumber } from './file.ts'
+import { HeadCache } from './head-cache.ts'
 import { Layer, type LayerEntry, type LayerValue } from './layer.ts'
 
 /** The entries in the first page of a range scan. */
 const PAGE_ENTRIES = 16
+const NO_VALUE = new Uint8Array()
 
 export class Layers implements StoreState {
   /** The file's tree that holds, or will hold, this state. */
@@ -27,6 +30,7 @@ export class Layers implements StoreState {
   frozen: Layer | null = null
   /** True for a snapshot, whose layers never change. */
   private isHeld = false
+  private readonly heads = new HeadCache()
 
   constructor(number: StateNumber, base: LmdbBase | null) {
     this.number = number
@@ -39,11 +43,21 @@ export class Layers implements StoreState {
   }
 
   find(key: ByteString): StoreValue | undefined {
+    const changed = this.unflushed(key)
+    return changed === undefined ? this.base?.get(key) : (changed ?? undefined)
+  }
+
+  findHead(key: ByteString): StoreValue | ValueHead | undefined {
+    const known = this.heads.get(key) ?? this.unflushed(key)
+    if (known !== undefined) return known ?? undefined
+    const found = this.base?.findHead(key)
+    if (found instanceof ValueHead) this.heads.set(key, found)
+    return found
+  }
+
+  private unflushed(key: ByteString): LayerValue | undefined {
     const newest = this.active.get(key)
-    if (newest !== undefined) return newest ?? undefined
-    const newer = this.frozen?.get(key)
-    if (newer !== undefined) return newer ?? undefined
-    return this.base?.get(key)
+    return newest === undefined ? this.frozen?.get(key) : newest
   }
 
   /** The entries of a range in key order, as they are when the iteration begins. */
@@ -59,7 +73,7 @@ export class Layers implements StoreState {
           if (changes.length === 0) continue
           entries = mergeSorted(range.isReverse ? changes.toReversed() : changes, entries, range)
         }
-        return withoutDeletions(entries)
+        return withoutDeletions(entries, range)
       },
     }
   }
@@ -71,10 +85,12 @@ export class Layers implements StoreState {
   }
 
   set(key: ByteString, value: LayerValue): LayerValue | undefined {
+    this.heads.set(key, value)
     return this.active.set(key, value)
   }
 
   restore(key: ByteString, before: LayerValue | undefined): void {
+    this.heads.set(key, before ?? null)
     this.active.restore(key, before)
   }
 
@@ -122,8 +138,14 @@ function* mergeSorted(
   for (; head !== undefined; head = newer[++next]) yield head
 }
 
-function* withoutDeletions(entries: Iterable<LayerEntry>): Generator<StoreEntry> {
-  for (const entry of entries) if (entry[1] !== null) yield [entry[0], asBytes(entry[1])]
+function* withoutDeletions(
+  entries: Iterable<LayerEntry>,
+  { isForKeys = false }: StoreRange,
+): Generator<StoreEntry> {
+  for (const [key, value] of entries) {
+    if (value === null) continue
+    yield [key, isForKeys && !(value instanceof Uint8Array) ? NO_VALUE : asBytes(value)]
+  }
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { prefixRange } from '../../../server/base/store.ts'
+import { LARGE_VALUE_BYTES, prefixRange } from '../../../server/base/store.ts'
 import { Random } from '../../support/random.ts'
 import {
   ALL,
@@ -327,6 +327,36 @@ on(
         assert.equal(reversed, list(store, range).reverse(), JSON.stringify(range))
       }
       snapshot.close()
+    }
+  },
+)
+
+on(
+  'a head shows the current value, after any changes, aborts and flushes',
+  async (first, reopen) => {
+    let store = first
+    const random = new Random(1, 'heads')
+    const keys = ['a', 'b', 'c', 'd']
+    const shown = value => value && [value.length, text((value.bytes ?? value).subarray(0, 32))]
+    const check = reader => {
+      for (const key of keys) assert.equal(shown(reader.findHead(key)), shown(reader.get(key)), key)
+    }
+    const change = (transaction, round) => {
+      const length = random.pick([0, 9, LARGE_VALUE_BYTES, LARGE_VALUE_BYTES + round])
+      if (length === 0) transaction.delete(random.pick(keys))
+      else transaction.put(random.pick(keys), Buffer.alloc(length, `${round} `))
+      check(transaction)
+    }
+    for (let round = 1; round <= 60; round++) {
+      store.transact(transaction => change(transaction, round))
+      const abort = transaction => {
+        change(transaction, 100 + round)
+        throw new Error('aborted')
+      }
+      assert.throws(() => store.transact(abort), /aborted/)
+      if (round % 10 === 0) await store.flush()
+      if (round === 30) store = await reopen()
+      check(store)
     }
   },
 )

@@ -5,6 +5,7 @@ import type { Event, Message } from '../../../server/base/contract.ts'
 import type { GroupReply, MachineContext } from '../../../server/base/machine.ts'
 import { Pacer } from '../../../server/base/pacer.ts'
 import { RULES, type Rules } from '../../../server/base/rules.ts'
+import type { Store } from '../../../server/base/store.ts'
 import { SHARDS } from '../../../server/shardkv/keyspace.ts'
 import type { Write } from '../../../server/shardkv/kv/operation.ts'
 import { createShardkvMachine, type ShardkvMachine } from '../../../server/shardkv/machine.ts'
@@ -24,13 +25,18 @@ export class LoneLeader {
   isLeader = true
   readonly events: Event[] = []
   private replied: ShardkvReply | GroupReply | null = null
-  private readonly store = new TinyStore()
+  private readonly store: Store
   private queue: Uint8Array[] = []
   private slot = 0
   private micros = 0
   private readonly rules: Rules
 
-  constructor(settings: Partial<ShardkvSettings>, rules: Partial<Rules> = {}) {
+  constructor(
+    settings: Partial<ShardkvSettings>,
+    rules: Partial<Rules> = {},
+    store: Store = new TinyStore(),
+  ) {
+    this.store = store
     this.rules = { ...RULES[0], ...rules }
     const all = { ...DEFAULT_SHARDKV_SETTINGS, ...settings }
     this.machine = createShardkvMachine({ gid: 1, shardmasters: 1, settings: all })
