@@ -132,6 +132,13 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     by: { file: CRASH, test: 'every crash point' },
   },
   {
+    name: 'reopened-log-reports-nothing',
+    file: 'server/storage/log/log-writer.ts',
+    find: '{ ...options, files, retryMs }',
+    replace: '{ ...options, files, retryMs, ...(found.payloads.length && { onDurable() {} }) }',
+    by: { file: CRASH, test: 'every crash point' },
+  },
+  {
     name: 'promise-goes-with-its-segment',
     file: 'server/storage/log/pool.ts',
     find: 'oldest !== undefined && isHeaderDurable &&',

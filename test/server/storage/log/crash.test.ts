@@ -47,7 +47,11 @@ function payloadOf(number: number): Buffer {
 }
 
 function numbersOf(recovered: readonly string[]): readonly number[] {
-  return own(recovered).map(text => Number.parseInt(text, 10))
+  return own(recovered).map(text => {
+    const number = Number.parseInt(text, 10)
+    assert.is(text, String(payloadOf(number)), 'a record is read back whole')
+    return number
+  })
 }
 
 function check(numbers: readonly number[], progress: Progress, label: string) {
@@ -64,6 +68,8 @@ function check(numbers: readonly number[], progress: Progress, label: string) {
 }
 
 const STEPS = 24
+/** What a reopened log is given to write. */
+const FURTHER_RECORDS = 5
 
 test('every crash point of a run with rotation and trimming keeps the durable records', async () => {
   const whole = new WalDisk()
@@ -127,8 +133,13 @@ async function crashAt(point: number, lost: Loss, seed: number) {
   const numbers = await reopen(second, progress, label)
   const before = { ...progress }
   const third = second.afterPowerCut(lost, random)
-  check(await recoveredOn(third, label), before, `${label}, again`)
-  assert.ok(numbers === null || numbers.length >= 0)
+  const again = await recoveredOn(third, label)
+  check(again, before, `${label}, again`)
+  if (numbers === null) return
+  assert.equal(again.slice(0, numbers.length), numbers, `${label}: what was read back stays`)
+  if (second.operations.length + 1 >= second.cutBefore) return
+  const last = (numbers.at(-1) ?? 0) + FURTHER_RECORDS
+  assert.equal([before.durable, again.at(-1)], [last, last], `${label}: the log goes on`)
 }
 
 /** Reopens, goes on writing until the power goes again; null when it went during the opening. */
@@ -143,7 +154,7 @@ async function reopen(disk: WalDisk, progress: Progress, label: string) {
   const from = (numbers.at(-1) ?? 0) + 1
   progress.written = from - 1
   progress.durable = from - 1
-  for (let number = from; number < from + 5 && run.failures.length === 0; number++) {
+  for (let number = from; number < from + FURTHER_RECORDS && run.failures.length === 0; number++) {
     progress.written = number
     run.wal.append(payloadOf(number), number)
     run.wal.flush()
