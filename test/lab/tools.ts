@@ -4,6 +4,7 @@
 type Tool = readonly [file: string, summary: string, usage?: string]
 
 export const TOOLS: Readonly<Record<string, Tool>> = {
+  promises: ['promises/run-promises.ts', "measure the manual's promises of time and idle CPU"],
   chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
   'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
   contention: ['run-contention.ts', 'commits on ten hot accounts by number of clients, simulated'],
@@ -26,7 +27,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   recovery: [
     'chaos/run-recovery.ts',
     'measure failover time',
-    '[--fault kill,pause,partition,slow-disk,repartition] [--times 20] [--groups 1] [--results FILE]',
+    '[--fault kill,stop,pause,partition,slow-disk,repartition] [--times 20] [--groups 1] [--results FILE]',
   ],
   soak: [
     'chaos/run-soak.ts',

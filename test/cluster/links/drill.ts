@@ -9,6 +9,7 @@ import { freePorts } from '../../../ops/local/ports.ts'
 import { jsonOf } from '../../../server/base/json.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { NodeRun } from '../../../server/runtime/node-run.ts'
+import { PROMISES } from '../../lab/promises/promises.ts'
 import { PEER_TOKEN, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { startFromFlags } from '../../support/cluster/in-process-node.ts'
 import {
@@ -21,7 +22,7 @@ import { CLIENT, type Cut, FaultyProxy } from '../../support/network/faulty-prox
 import { useVirtualTime } from '../../support/steady-clock.ts'
 import { SHARDS, Workload } from './workload.ts'
 
-export const PAUSE_MS_MAX = 3_000
+export const PAUSE_MS_MAX = PROMISES.link.max
 const ROLES = ['leader', 'follower a', 'follower b']
 /** The ends of links. Nodes are named by role, because a cut may change a leader. */
 export const ENDS = [CLIENT, ...[0, 1, 2].flatMap(gid => ROLES.map(role => `${gid} ${role}`))]

@@ -41,6 +41,15 @@ export const FAILURES: readonly Failure[] = [
     },
   },
   {
+    name: 'stop',
+    needs: [],
+    lastsMs: 1_500,
+    breakIt: async (_, leader) => {
+      await leader.kill('SIGTERM')
+      return () => leader.start()
+    },
+  },
+  {
     name: 'pause',
     needs: [],
     lastsMs: 3_000,

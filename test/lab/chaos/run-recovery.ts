@@ -1,18 +1,20 @@
-// npm run recovery -- [--fault kill,pause,partition,slow-disk,repartition] [--times 20]
+// npm run recovery -- [--fault kill,stop,pause,partition,slow-disk,repartition] [--times 20]
 // [--results FILE]: how long nothing is answered when a leader fails. With --results the figures of
 // several pieces are added up. Exit code 1 when a goal is missed.
 
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { columns } from '../../../ops/views/cluster-view.ts'
+import { PROMISES } from '../promises/promises.ts'
 import { missingFor } from './faults.ts'
 import { inRoom, type Room } from './isolation.ts'
 import { FAILURES, RecoveryRig } from './recovery.ts'
 
 /** ms: for the 99th percentile of the time without an answer, and for full service after mending. */
 const GOALS: Readonly<Record<string, number>> = {
-  kill: 1_000,
-  pause: 2_000,
+  kill: PROMISES.kill.max,
+  stop: PROMISES.stop.max,
+  pause: PROMISES.freeze.max,
   partition: 2_000,
   'slow-disk': 10_000,
   repartition: 3_000,
@@ -23,7 +25,7 @@ const REPARTITION_SECONDS = 15
 
 const { values } = parseArgs({
   options: {
-    fault: { type: 'string', default: 'kill,pause,partition,slow-disk,repartition' },
+    fault: { type: 'string', default: 'kill,stop,pause,partition,slow-disk,repartition' },
     times: { type: 'string', default: '20' },
     groups: { type: 'string', default: '1' },
     results: { type: 'string' },
