@@ -906,7 +906,7 @@ groups:
     rules:
       - alert: ShardglassShardTwoOwners
         expr: |
-          count by (cluster, shard) ((shardglass_shard_serving unless on (cluster, role, group, replica, instance) up == 0) == 1 and on (cluster, role, group, replica) (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 1) > 1
+          count by (cluster, shard) (max by (cluster, shard, group) ((shardglass_shard_serving unless on (cluster, role, group, replica, instance) up == 0) == 1 and on (cluster, role, group, replica) (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 1)) > 1
         for: 60s
         labels:
           severity: critical

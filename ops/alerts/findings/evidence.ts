@@ -32,6 +32,10 @@ export const DETAIL_QUERIES = {
   /** Nodes that have just started, where none knows a configuration. Needs no shardmaster. */
   firstStart:
     'max by (cluster) (time() - process_start_time_seconds{role="shardkv"}) < 600 unless on (cluster) (shardglass_config_number > 0 or shardglass_master_config_number > 0 or shardglass_data_missing > 0)',
+  /** Holds if every replica that responds has started in the last minute. Its clock may be ahead. */
+  recentStart:
+    'max by (cluster) (time() - process_start_time_seconds{role=~"shardmaster|shardkv"}) < 60 > -60',
+  ledSinceStart: 'shardglass_paxos_leader_changes_total > 0',
   recovered: 'shardglass_master_epoch > 0',
   ioErrors: 'shardglass_machine_process_is_blocked{obstacle="io"}',
   machines: 'shardglass_machines > 0',

@@ -95,8 +95,16 @@ export function quorumLost(evidence: Evidence): Explanation {
 function adviceWithoutLoss(evidence: Evidence): string | null {
   if (areOnlySlow(evidence))
     return `${namesOf(evidence.down)} timed out on machines that respond: check for overload, a suspended process or a blocked port.`
-  if (evidence.observation.details('firstStart').length === 0) return null
-  return 'No node that responds has data yet. If the cluster is new, wait until all have started; otherwise check that its data is mounted.'
+  if (evidence.observation.details('firstStart').length > 0)
+    return 'No node that responds has data yet. If the cluster is new, wait until all have started; otherwise check that its data is mounted.'
+  if (!mayBeBooting(evidence)) return null
+  return `Every replica that responds has just started, so ${namesOf(evidence.down)} may still be starting: check again in a minute.`
+}
+
+/** After a reboot of all machines, the replicas that are back first have seen no leader yet. */
+function mayBeBooting(evidence: Evidence): boolean {
+  const isRecent = evidence.observation.details('recentStart').length > 0
+  return isRecent && evidence.down.length > 0 && evidence.ofGroup('ledSinceStart').length === 0
 }
 
 /** A stopped replica on a running machine would refuse the connection instead of timing out. */

@@ -135,15 +135,17 @@ function restartAdvice(evidence: Evidence): string {
     return 'The controller is paused: start the machine, or run shardctl repair resume.'
   if (holds('standstill'))
     return 'The controller stands still, and repairs nothing: start the machine.'
+  const decommission = `run shardctl machine decommission ${series.labels.machine}`
+  const ifLost = `If it is lost for good, ${decommission}.`
   if (series.value < 0)
-    return 'Start the machine; shardctl machine list shows whether and when repair begins.'
+    return `Start the machine; shardctl machine list shows whether and when repair begins. ${ifLost}`
   if (series.value > 0 && holdsForMachine(evidence, 'strandedReplicas'))
-    return 'Repair needs another machine: start this one, or add one.'
+    return `Repair needs another machine: start this one, or add one and ${decommission}.`
   if (series.value > 0)
-    return `Repair begins in ${periodText(Math.ceil(series.value) * 1000)}, unless you start the machine before.`
+    return `Repair begins in ${periodText(Math.ceil(series.value) * 1000)}, unless you start the machine before. ${ifLost}`
   if (holds('blockedRepairs'))
-    return 'Repair is blocked: start it, or add a machine; shardctl machine list says why.'
-  return 'The controller is repairing it; follow that with shardctl machine list.'
+    return `Repair is blocked: start it, or add a machine and ${decommission}; shardctl machine list says why.`
+  return `The controller is repairing it; follow that with shardctl machine list. ${ifLost}`
 }
 
 /** Caches `mayHaveRecovered`, which each machine of a lost zone would compute again. */

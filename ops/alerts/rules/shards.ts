@@ -26,7 +26,8 @@ export const SHARD_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassShardTwoOwners',
     // Count only leaders, because a follower learns a little later that a shard has moved away.
-    expr: 'count by (cluster, shard) (shardglass_shard_serving == 1 and on (cluster, role, group, replica) shardglass_paxos_is_leader == 1) > 1',
+    // A group counts once, because a deposed leader claims its shards beside its successor.
+    expr: 'count by (cluster, shard) (max by (cluster, shard, group) (shardglass_shard_serving == 1 and on (cluster, role, group, replica) shardglass_paxos_is_leader == 1)) > 1',
     forSeconds: 60,
     findingSeconds: 15,
     impact: 'data',

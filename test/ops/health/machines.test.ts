@@ -336,8 +336,52 @@ test('a first start whose shardmasters are late gets no advice to recover', () =
   it.fail(/shardmaster/)
   it.set(/kv/, { process_start_time_seconds: 0, config_number: -1 })
   assert.doesNotMatch(verdictText(it.watch().at(-1)!), /shardctl recover/)
-  it.set(/kv/, { config_number: 2 })
+  it.set(/kv/, { config_number: 2, process_start_time_seconds: -60 })
   assert.match(verdictText(it.watch().at(-1)!), /shardctl recover 0/)
+})
+
+test('a reboot of all machines gets no advice to recover within its first minute', () => {
+  for (const late of [/m[23]/, /kv/]) {
+    const it = deployment(3)
+    const advice = () => verdictText(it.watch().at(-1)!)
+    it.fail(late)
+    it.set(/./, { process_start_time_seconds: 0 })
+    const early = advice()
+    assert.match(early, /^Critical: .* may still be starting/)
+    assert.doesNotMatch(early, /shardctl recover/)
+    it.watch()
+    assert.match(advice(), /shardctl recover/)
+  }
+})
+
+test('a group that loses its quorum just after a start is not taken for one that starts', () => {
+  const it = deployment(3)
+  it.fail(/m[23]/)
+  it.set(/./, { process_start_time_seconds: 0, paxos_leader_changes_total: 1 })
+  assert.match(it.watch().at(-1)!.headline, /shardctl recover/)
+})
+
+test('the advice on a dead machine says how to give it up', () => {
+  const blocked = { work: [{ purpose: 'repair', state: 'blocked' }] }
+  for (const [count, fields, silentMs, advice] of [
+    [4, {}, 60_000, /^Repair begins.* If it is lost for good, run/],
+    [4, {}, 400_000, /^The controller is repairing.* If it is lost for good, run/],
+    [3, {}, 60_000, /^Repair needs another machine: start this one, or add one and run/],
+    [3, blocked, 400_000, /^Repair is blocked: start it, or add a machine and run/],
+  ] as const) {
+    const it = deployment(count)
+    it.fail(/m2/)
+    it.set(/shardmaster-m1/, fleetGauges(fleetOf(count, fields, { m2: { silentMs } })))
+    const { action } = it.watch().at(-1)!.findings[0]
+    assert.match(action, advice)
+    assert.match(action, /run shardctl machine decommission m2\b/)
+  }
+})
+
+test('a deposed leader beside its successor is no second owner of their shards', () => {
+  const it = deployment()
+  it.set(/kv1-m3/, { paxos_is_leader: 1 })
+  assert.deepEqual(it.causes(), ['warn: Group 1: 2 replicas claim to be the leader.'])
 })
 
 test('after a recovery, no stage of a repair simply advises to start the machine', () => {
