@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { RELAY_HEADER, RELAY_PATH } from '../../server/client/relay/protocol.ts'
 import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
-import { splitTarget } from '../../server/http/gate/target.ts'
+import { prefixHint, splitTarget } from '../../server/http/gate/target.ts'
 import { NodeExchange } from '../../server/http/node-exchange.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { describe } from '../../server/process/lifecycle.ts'
@@ -144,7 +144,8 @@ export class ApiPort {
     if (kind !== null && (await this.proxy.forward(call, targets[kind]))) return
     const wanted = kind === 'shardmasters' ? 'shardmaster' : 'key/value node'
     // Only a replica's counters are scraped, so one of them counts the wrong path for its client.
-    if (kind === null) return this.refuse(call, notHere(targets), this.options.replicas.first?.app)
+    if (kind === null)
+      return this.refuse(call, notHere(path, targets), this.options.replicas.first?.app)
     // A load balancer can give the client's next connection to another machine. While only the
     // shardmasters are down, that would cost a handshake per retry and gain nothing.
     if (this.options.replicas.readyFor('') === null) outgoing.shouldKeepAlive = false
@@ -196,7 +197,9 @@ function onAgentPort({ agent }: ApiTargets): Problem {
   )
 }
 
-function notHere({ ownPorts }: ApiTargets): Problem {
+function notHere(path: string, { ownPorts }: ApiTargets): Problem {
+  const hint = prefixHint(path, rest => kindOf(rest) !== null)
+  if (hint !== null) return problem('not-found', `the API port has no such resource: ${hint}`)
   const ports = ownPorts.join(', ') || 'this machine has no replica, see shardctl members'
   return problem(
     'not-found',

@@ -19,7 +19,7 @@ import { LANE_OUTSTANDING_MAX } from './gate/bounds.ts'
 import { preflightHeaders } from './gate/cors.ts'
 import { partialBodyProblem } from './gate/headers.ts'
 import { isProblem, type Problem, problem } from './gate/problem.ts'
-import { parseQuery, splitTarget, targetProblem } from './gate/target.ts'
+import { parseQuery, prefixHint, splitTarget, targetProblem } from './gate/target.ts'
 import { hasBody, unreadBodyProblem } from './gate/unread-body.ts'
 import { listenerOf } from './listener.ts'
 import { NodeExchange } from './node-exchange.ts'
@@ -267,8 +267,11 @@ function unmatchedResponse(
   if (allow !== '') {
     return problem('method-not-allowed', `allowed here: ${allow}`, { headers: ['Allow', allow] })
   }
-  const isOneSlashOff = path.endsWith('/') && methodsAt(matchers, path.slice(0, -1)) !== ''
-  const hint = isOneSlashOff ? 'leave out the slash at the end' : notFoundHint || hintOf(matchers)
+  const isRoute = (other: string): boolean => methodsAt(matchers, other) !== ''
+  const hint =
+    path.endsWith('/') && isRoute(path.slice(0, -1))
+      ? 'leave out the slash at the end'
+      : (prefixHint(path, isRoute) ?? (notFoundHint || hintOf(matchers)))
   return problem('not-found', `there is no such resource${hint && `: ${hint}`}`)
 }
 

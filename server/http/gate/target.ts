@@ -57,7 +57,7 @@ export function parseQuery(query: string, allowed: readonly string[]): Query | P
   for (const part of query.split('&')) {
     const equals = part.indexOf('=')
     const name = equals < 0 ? part : part.slice(0, equals)
-    if (!allowed.includes(name)) return unknownProblem(name, allowed)
+    if (!allowed.includes(name)) return unknownProblem(name, equals >= 0, allowed)
     if (found.has(name)) return problem('bad-request', `query parameter ${name} is given twice`)
     const text = equals < 0 ? '' : part.slice(equals + 1)
     const value = percentDecoded(isKeyName(name, allowed) ? text.replaceAll('+', ' ') : text)
@@ -67,13 +67,24 @@ export function parseQuery(query: string, allowed: readonly string[]): Query | P
   return found
 }
 
-function unknownProblem(name: string, allowed: readonly string[]): Problem {
+/** Repeats only a short word that has a value: anything else may be a token, or the end of a key. */
+function unknownProblem(name: string, hasValue: boolean, allowed: readonly string[]): Problem {
+  const isWord = hasValue && /^[a-z_-]{1,20}$/i.test(name)
   const names = allowed.length === 0 ? 'none' : allowed.join(', ')
+  const text = `unknown query parameter${isWord ? ` "${name}"` : ''} (known here: ${names})`
+  if (isWord && !/token|auth|key/i.test(name)) return problem('bad-request', text)
   const hint =
     name === 'key'
       ? 'the path has a key already: ?key= goes without one, and without a slash before it'
       : 'a token is accepted in the Authorization header only'
-  return problem('bad-request', `unknown query parameter (known here: ${names}); ${hint}`)
+  return problem('bad-request', `${text}; ${hint}`)
+}
+
+/** The hint for a path that is a route's behind a prefix, as from a base URL with a path; or null. */
+export function prefixHint(path: string, isRoute: (path: string) => boolean): string | null {
+  const start = path.indexOf('/v1/', 1)
+  if (start < 0 || !isRoute(path.slice(start))) return null
+  return 'the path has a prefix before /v1/, so give the client an address without a path'
 }
 
 /**

@@ -284,6 +284,7 @@ test("the port's own refusals name the cause, and have the CORS headers", async 
     assert.is(status, 404)
     assert.match(detail, 'own port: kv1 on 4201')
   }
+  assert.match((await ask('/api/v1/config')).detail, 'an address without a path')
   const { status, outcome, headers } = await ask('/v1/config/move', 'POST', { origin: ORIGIN })
   assert.equal(
     [status, outcome, headers['access-control-allow-origin']],

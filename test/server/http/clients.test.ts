@@ -390,6 +390,8 @@ test('every route knows HEAD and OPTIONS, and a slash too many is named', async 
     refused(slash, '404 not-found', /leave out the slash/, way)
     const config = await ask({ method: 'GET', target: '/v1/config' })
     refused(config, '404 not-found', /this node serves keys at/, way)
+    const prefixed = await ask({ method: 'GET', target: '/v1/v1/kv/a' })
+    refused(prefixed, '404 not-found', /an address without a path/, way)
     const key = await ask({ method: 'GET', target: '/v1/kv/?key=a' })
     refused(key, '400 bad-request', /without a slash before it/, way)
   })

@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { rejectionCode } from '../../../../server/base/released-texts.ts'
 import {
   checkedKey,
   keyInPath,
@@ -100,6 +101,20 @@ test('a query is decoded once, and knows its parameters', () => {
     const refusal = parseQuery(query, allowed)
     assert.ok('code' in refusal && refusal.code === 'bad-request', query)
   }
+})
+
+test('an unknown parameter is named, unless its name may be a token or part of a key', () => {
+  const detailOf = (query: string) => parseQuery(query, ['prefix', 'limit']).detail
+  const known = '(known here: prefix, limit)'
+  const tokenHint = '; a token is accepted in the Authorization header only'
+  assert.is(detailOf('prefix=a&limt=5'), `unknown query parameter "limt" ${known}`)
+  assert.is(
+    detailOf('access_token=x'),
+    `unknown query parameter "access_token" ${known}${tokenHint}`,
+  )
+  for (const query of ['secret', 'c2VjcmV0Cg==', `${'a'.repeat(40)}=`, '<b>=1'])
+    assert.is(detailOf(query), `unknown query parameter ${known}${tokenHint}`)
+  assert.is(rejectionCode(detailOf('limt=5')), 'unknown-parameter')
 })
 
 test.run()
