@@ -37,6 +37,8 @@ export type Circumstances = {
   readonly doubt: string | null
   /** Whether the shardmasters were ever rebuilt. */
   readonly isRebuilt: boolean
+  /** No group has ever joined, so the cluster moves to the newest version by itself. */
+  readonly isNew: boolean
 }
 
 type Application = Applicant & {
@@ -71,7 +73,7 @@ export class Admission {
     this.expire(micros)
     const before = this.applications.get(key)
     let verifiedAt = before?.verifiedAt ?? null
-    let verdict: Verdict | null = this.objectionTo(report, at.rules)
+    let verdict: Verdict | null = this.objectionTo(report, at)
     if (verdict === null && verifiedAt === null && this.contacts.get(id)?.report.boot !== boot) {
       if (verification === null) return { type: 'unverified' }
       verdict = mismatchOf(report, verification, before)
@@ -120,10 +122,9 @@ export class Admission {
   }
 
   /** What can be held against a report without connecting to its address. */
-  private objectionTo(report: MachineReport, rules: Rules): Rejection | null {
+  private objectionTo(report: MachineReport, { rules, isNew }: Circumstances): Rejection | null {
     const { id, name, host, basePort } = report
-    if (rules.machinesMax === 0)
-      return waiting(`${NO_FLEET_YET}; a new cluster gets there by itself`)
+    if (rules.machinesMax === 0) return waiting(isNew ? 'the cluster is starting' : NO_FLEET_YET)
     if (wasRetired(report, this.fleet)) {
       // Only a machine whose record is still kept can come back with its data.
       const first = this.fleet.get(id) === undefined ? 'move its data folder away and ' : ''

@@ -181,13 +181,14 @@ export class Fleet {
     const { current, newest, without } = context.rules
     // A slow shardmaster can leave a new cluster at the oldest version, which admits no machine.
     // No group has joined yet, so there is no data to keep readable for a rollback.
-    if (current.machinesMax === 0 && this.state.history.latestNum === 0)
-      context.rules.change({ rules: newest, without })
+    const isNew = this.state.history.latestNum === 0
+    if (current.machinesMax === 0 && isNew) context.rules.change({ rules: newest, without })
     const verdict = this.admission.onReport(report, verification, {
       now: context.now,
       rules: current,
       doubt: this.doubt(context),
       isRebuilt: this.state.history.first > 0,
+      isNew,
     })
     if (verdict.type !== 'accepted') return context.reply(id, { type: 'orders', orders: verdict })
     if (verdict.command !== null) return propose(id, verdict.command, context)

@@ -250,9 +250,11 @@ test('machines wait above the limit, and below cluster version 4', () => {
   full.admit(2)
   assert.match(new Agent(3).report(full).reason, '2 machines, which is the limit')
   const old = new Shardmasters(RULES[3])
-  assert.match(new Agent(1).report(old).reason, 'cluster version 4')
+  assert.is(new Agent(1).report(old).reason, 'the cluster is starting')
+  old.change({ op: 'join', gid: 1, servers: FOUNDERS })
+  assert.match(new Agent(1).report(old).reason, 'cluster version 4: see shardctl upgrade')
   assert.match(old.act({ op: 'pause' }).detail, 'cluster version 4')
-  assert.equal([old.view().machines, old.log.length], [[], 1])
+  assert.equal([old.view().machines, old.log.length], [[], 2])
 })
 
 test('a report raises the cluster version of a cluster that has had no group, and of no other', () => {
