@@ -8,6 +8,7 @@ import { declareCommands } from './commands.ts'
 import { optionsInContext } from './context.ts'
 import { withHelpResolved } from './help.ts'
 import { checkInput } from './input-check.ts'
+import { LOCK_USAGE } from './keys/lock.ts'
 import {
   CODE,
   type GlobalOptions,
@@ -135,6 +136,7 @@ function usageMessage({ code, message }: CommanderError, args: readonly string[]
     return 'balance acts once and takes no argument; for automatic balancing, use shardctl balancer'
   if (code === 'commander.unknownOption' && command === 'lock')
     return `${words}; put -- before the command to run`
+  if (code === 'commander.missingArgument' && command === 'lock') return `${words}; ${LOCK_USAGE}`
   const isValue = code === 'commander.unknownOption' && !command.startsWith('-')
   return `${words}; ${isValue ? DASH_HINT : 'see shardctl --help for usage'}`
 }

@@ -28,6 +28,14 @@ export async function namesIn(session: Access, nodes: readonly Polled[]): Promis
   return new Names(named, machines)
 }
 
+/** Like `namesIn`, but only for a terminal: scripts read URLs and ids from the same places. */
+export async function namesAtTerminal(
+  session: Session,
+  nodes: readonly Polled[],
+): Promise<Names | undefined> {
+  return invocation().stdout.isTTY && !session.isJson ? namesIn(session, nodes) : undefined
+}
+
 /** Notes on standard error the nodes that a sum over all nodes lacks. */
 export async function sayMissing(
   session: Session,

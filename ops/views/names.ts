@@ -54,11 +54,16 @@ export class Names {
 
   /** The process name of a present or future replica, or GROUP/REPLICA if it has none. */
   replica({ gid, replica, url }: Address & { readonly url: string }): string {
+    return this.inGroup(gid, url) ?? `${gid}/${replica}`
+  }
+
+  /** The process name of the group's past, present or future replica at `url`, if it has one. */
+  inGroup(gid: number, url: string): string | null {
     const known = this.nodes.get(url)
     if (known !== undefined) return known
     const { registry } = this
     const machine = registry.findLast(one => groupUrlAt(one, gid, registry) === url)
-    return machine === undefined ? `${gid}/${replica}` : processName(gid, machine.name)
+    return machine === undefined ? null : processName(gid, machine.name)
   }
 
   /** Names a group's replicas, given lists of their URLs by id. */

@@ -13,13 +13,14 @@ export type NamesById = ReadonlyMap<string, string>
 export const NO_ROLLBACK =
   'older releases cannot open this data afterwards, so rollback is impossible'
 
-/** The complete output of `shardctl upgrade`. */
+/** The complete output of `shardctl upgrade`. `excluded` are the words for `state.without`. */
 export function upgradeText(
   state: UpgradeState,
   views: readonly NodeView[],
   names?: NamesById,
+  excluded = state.without,
 ): string {
-  const { rules, newest, groups, without } = state
+  const { rules, newest, groups } = state
   const used = new Set(groups.flatMap(({ members }) => members.map(({ replica }) => replica)))
   const ids = [...used].sort((one, other) => one - other)
   const headings = ids.map(replica => `REPLICA ${replica}`)
@@ -36,7 +37,7 @@ export function upgradeText(
     rules < newest
       ? `the cluster is at version ${rules}; this release supports version ${newest}`
       : `the cluster is at version ${rules}, the latest that this release supports`
-  const lost = without.length === 0 ? [] : [`not waited for: ${without.join(', ')}`]
+  const lost = excluded.length === 0 ? [] : [`not waited for: ${excluded.join(', ')}`]
   const table = columns([['GROUP', 'RULES', ...headings], ...rows])
   return [head, '', table, '', ...lost, ...nextLines(state, views, names)].join('\n')
 }
@@ -106,14 +107,17 @@ const REASONS = {
 } as const
 
 /** One line for `shardctl status`; null if no upgrade is pending and no node is too old. */
-export function upgradeLine(views: readonly NodeView[]): string | null {
+export function upgradeLine(
+  views: readonly NodeView[],
+  label = (url: string): string => url,
+): string | null {
   const known = views.filter(({ status }) => status !== null)
   const rules = Math.max(0, ...known.map(view => clusterVersionsOf(view).current))
   const newest = Math.max(0, ...known.map(view => clusterVersionsOf(view).newest))
   const old = known.filter(view => clusterVersionsOf(view).newest < rules).map(({ url }) => url)
   if (old.length > 0) {
     const verb = old.length === 1 ? 'runs a release' : 'run releases'
-    return `${old.join(', ')} ${verb} without support for cluster version ${rules}: start a newer one there`
+    return `${old.map(url => label(url)).join(', ')} ${verb} without support for cluster version ${rules}: start a newer one there`
   }
   return newest > rules
     ? `an upgrade to cluster version ${newest} is pending: see shardctl upgrade`

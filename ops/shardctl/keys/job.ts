@@ -21,6 +21,8 @@ const WATCHDOG = 'read job && { read line || kill -s KILL -- "$job"; }'
 export class Job {
   /** The exit code of the command itself. */
   readonly exited: Promise<number>
+  /** False if the command could not be started. */
+  readonly hasStarted: boolean
   private readonly isGroup = !hasTerminal()
   private readonly watchdog = spawn('/bin/sh', ['-c', WATCHDOG], {
     stdio: ['pipe', 'ignore', 'ignore'],
@@ -40,6 +42,7 @@ export class Job {
       // Node emits only the most common errors as events, and throws the others.
       this.exited = Promise.resolve(notStarted(error))
     }
+    this.hasStarted = this.targets.length > 0
     this.watchdog.stdin?.write(`${this.targets.join()}\n`)
   }
 

@@ -21,6 +21,8 @@ const STOP_GRACE_MS = 5_000
 /** After a wait of this length, shardctl checks that the key is a lock at all. */
 const NOTICE_MS = 1_000
 
+export const LOCK_USAGE = 'use shardctl lock NAME -- COMMAND'
+
 export async function lock(
   { clerk }: Session,
   name: string,
@@ -43,7 +45,11 @@ export async function lock(
       .lock(name, { ttlMs, value, signal, ...wait })
       .finally(() => clearTimeout(notice))
     const env = { ...invocation().env, SHARDGLASS_LOCK_VERSION: String(held.version) }
-    return await supervise(new Job(command, args, env), held, signal)
+    const job = new Job(command, args, env)
+    const code = await supervise(job, held, signal)
+    if (!job.hasStarted && isBehindDashes([name, command, ...args]))
+      say(`shardctl: "${escaped(name)}" was taken as the name of the lock: ${LOCK_USAGE}`)
+    return code
   } catch (error) {
     if (signal.aborted) return exitCodeOfSignal(signal.reason)
     throw error
@@ -53,6 +59,11 @@ export async function lock(
       ?.release()
       .catch(() => say('shardctl: the lock could not be released and will expire'))
   }
+}
+
+/** Whether all these operands come after `--`, so that the first may be meant as the command. */
+function isBehindDashes(operands: readonly string[]): boolean {
+  return invocation().args.at(-operands.length - 1) === '--'
 }
 
 /** The wait goes on, since somebody may delete the key. */

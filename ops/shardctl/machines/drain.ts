@@ -80,7 +80,7 @@ function pendingRemovalOn(machine: MachineView, listed: readonly Replica[]): rea
     })
     .map(entry => {
       const { gid, replica } = entry
-      const names = { name: processName(gid, machine.name), machine: machine.name }
+      const names = { name: processName(gid, machine.name), machine: machine.name, hasAgent: true }
       return { gid, replica, url: urlAt(machine, portIndexOf(entry)), status: null, ...names }
     })
 }

@@ -1,5 +1,6 @@
 // `shardctl machine list`: one row per machine, then the applicants and the controller's work.
 
+import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
 import { columns } from '../../views/cluster-view.ts'
@@ -24,9 +25,20 @@ export async function machines(session: Session): Promise<number> {
   const text =
     fleet.machines.length === 0
       ? [await whyNoMachines(session), ...applicantLines(fleet).map(escaped)].join('\n')
-      : machineTable(fleet, Date.now())
+      : machineTable(invocation().stdout.isTTY ? withEachNameOnce(fleet) : fleet, Date.now())
   show(session, fleet, text)
   return CODE.ok
+}
+
+/** Leaves out a retired record whose name is in use again. Scripts get every record. */
+function withEachNameOnce(fleet: FleetView): FleetView {
+  const live = new Set(
+    fleet.machines.flatMap(({ name, state }) => (state === 'retired' ? [] : name)),
+  )
+  const machines = fleet.machines.filter(
+    ({ name, state }) => state !== 'retired' || !live.has(name),
+  )
+  return { ...fleet, machines }
 }
 
 export function machineTable(fleet: FleetView, nowMs: number): string {

@@ -3,6 +3,7 @@
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../../server/client/shardmaster/upgrade-state.ts'
 import { splitList } from '../../../server/process/arguments.ts'
+import { invocation } from '../../../server/process/invocation.ts'
 import { type Polling, poll } from '../../../server/process/poll.ts'
 import type { NodeView } from '../../views/cluster-view.ts'
 import {
@@ -27,7 +28,11 @@ const POLL_MS = 500
 
 export async function upgrade(session: Session): Promise<number> {
   const { state, views } = await readUpgrade(session)
-  show(session, state, upgradeText(state, views, await awaitedNames(session, state)))
+  // Scripts read the ids of the excluded replicas.
+  const namesExcluded = invocation().stdout.isTTY === true && state.without.length > 0
+  const names = await (namesExcluded ? replicaNames(session) : awaitedNames(session, state))
+  const excluded = state.without.map(id => (namesExcluded && names.get(id)) || id)
+  show(session, state, upgradeText(state, views, names, excluded))
   return CODE.ok
 }
 
@@ -111,7 +116,10 @@ async function readUpgrade(session: Session): Promise<Reading> {
 
 /** The names of the replicas that the upgrade waits for, by GROUP/REPLICA. */
 async function awaitedNames(session: Session, { waitsFor }: UpgradeState): Promise<NamesById> {
-  if (waitsFor.length === 0) return new Map()
+  return waitsFor.length === 0 ? new Map() : replicaNames(session)
+}
+
+async function replicaNames(session: Session): Promise<NamesById> {
   const replicas = await allReplicas(session).catch((error: unknown) => {
     if (!(error instanceof ShardglassError)) throw error
     return []

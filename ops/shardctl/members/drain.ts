@@ -3,9 +3,10 @@
 // least one sees the other.
 
 import { invocation } from '../../../server/process/invocation.ts'
+import { escaped } from '../../../server/process/log.ts'
 import { poll } from '../../../server/process/poll.ts'
 import { stopObstacle } from '../../views/model/stop.ts'
-import { CODE, type Session, show } from '../session.ts'
+import { CODE, type Session, say, show } from '../session.ts'
 import {
   allReplicas,
   idOf,
@@ -37,7 +38,17 @@ export async function drain(
   const mayStop = reasons.length === 0
   const verdict = `${names.join(', ')} ${mayStop ? 'may stop' : 'must not stop'}`
   show(session, { replicas: ids, mayStop, reasons }, [verdict, ...reasons].join('\n  '))
+  if (mayStop && !session.isJson) sayRepairGoesOn(draining)
   return mayStop ? CODE.ok : CODE.notMet
+}
+
+/** Only `machine drain` tells the controller that a machine will be back. */
+function sayRepairGoesOn(draining: readonly Replica[]): void {
+  const managed = draining.filter(({ hasAgent }) => hasAgent)
+  for (const name of new Set(managed.map(({ machine }) => escaped(machine))))
+    say(
+      `shardctl: this does not hold off repair: before a reboot, run shardctl machine drain ${name}`,
+    )
 }
 
 /** Drains some of `all`. Returns why they must not stop, in which case they are left unmarked. */

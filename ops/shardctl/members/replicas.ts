@@ -20,7 +20,12 @@ type Placed = {
   readonly status: NodeStatus | null
 }
 
-export type Replica = Placed & { readonly name: string; readonly machine: string }
+export type Replica = Placed & {
+  readonly name: string
+  readonly machine: string
+  /** Its machine is in the registry. */
+  readonly hasAgent: boolean
+}
 
 type Group = Omit<ObservedGroup, 'replicas'> & { readonly replicas: readonly Placed[] }
 
@@ -37,6 +42,7 @@ export async function allReplicas(session: ReplicaAccess): Promise<readonly Repl
     ...one,
     name: names.replica(one),
     machine: names.machine(one.url),
+    hasAgent: names.isRegistered(one.url),
   }))
 }
 

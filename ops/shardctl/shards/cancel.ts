@@ -13,7 +13,7 @@ import { shardsIn } from '../../views/shard-list.ts'
 import { confirm, warn } from '../confirmation.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError, wholeNumber } from '../session.ts'
 import { WaitTimeout } from '../wait-timeout.ts'
-import { type ChangeFlags, changeOptions, configText } from './config.ts'
+import { type ChangeFlags, changeOptions, shownConfig } from './config.ts'
 
 export type CancelFlags = ChangeFlags & {
   readonly to?: string
@@ -60,7 +60,7 @@ export async function cancel(
   const isDone =
     flags.wait !== true || (await waitUntilEnded(session, { wanted, config, sources }, timeout))
   const result = flags.wait === true ? await shardmasters.query() : config
-  show(session, result, configText(result))
+  show(session, result, await shownConfig(session, result))
   return isDone ? CODE.ok : CODE.unavailable
 }
 

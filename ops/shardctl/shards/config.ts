@@ -5,7 +5,6 @@ import { isRecord } from '../../../server/base/json.ts'
 import { type ConfigView, type PlanView, ShardglassError } from '../../../server/client/clerk.ts'
 import type { ChangeOptions } from '../../../server/client/shardmaster/client.ts'
 import { movesOfChange } from '../../../server/client/shardmaster/config-decode.ts'
-import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { nodesOf, placesOf } from '../../../server/shardmaster/config/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
@@ -23,12 +22,13 @@ import {
   statusTable,
 } from '../../views/cluster-view.ts'
 import { leaderOf } from '../../views/model/leader.ts'
+import type { Names } from '../../views/names.ts'
 import { type PlanDetail, planOf } from '../../views/plan.ts'
 import { outOfReachIn, REACH_ADVICE, reachText } from '../../views/reach/out-of-reach.ts'
 import { viewsBehind } from '../../views/reach/views-behind.ts'
 import { waitingAdvice, waitingIn, waitingText } from '../../views/reach/waiting-machines.ts'
 import { upgradeLine } from '../../views/upgrade-text.ts'
-import { namesIn } from '../names.ts'
+import { namesAtTerminal } from '../names.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { WaitTimeout } from '../wait-timeout.ts'
 import { checkChange, checkPlan } from './change-check.ts'
@@ -56,7 +56,11 @@ export async function change(
   const isSettled =
     flags.wait !== true || (await waitUntilSettled(session, { before, config, timeout }))
   const isNew = config.num > before.num
-  show(session, config, `${isNew ? '' : `${noChangeText(wanted)}\n`}${configText(config)}`)
+  show(
+    session,
+    config,
+    `${isNew ? '' : `${noChangeText(wanted)}\n`}${await shownConfig(session, config)}`,
+  )
   return isSettled ? CODE.ok : CODE.unavailable
 }
 
@@ -111,7 +115,7 @@ function weightOf({ by = 'load' }: BalanceFlags): 'load' | 'bytes' {
 export async function config(session: Session, num: string | undefined): Promise<number> {
   const number = num === undefined ? -1 : wholeNumber(num, 'NUM', -1)
   const found = await session.shardmasters.query(number)
-  show(session, found, configText(found))
+  show(session, found, await shownConfig(session, found))
   return CODE.ok
 }
 
@@ -120,8 +124,9 @@ export async function history(session: Session, flags: { limit: string }): Promi
   const oldest = found.at(-1)
   const beyond =
     oldest?.cause.op === 'address' ? await session.shardmasters.query(oldest.num - 1) : undefined
+  const names = await namesInConfigs(session, found)
   const rows = found.map((item, index) => {
-    const changes = replicaChanges(item, found[index + 1] ?? beyond).join(', ')
+    const changes = replicaChanges(item, found[index + 1] ?? beyond, names).join(', ')
     return [String(item.num), timeOf(item), causeText(item) + (changes && `: ${changes}`)]
   })
   show(session, found, columns([['CONFIG', 'DECIDED', 'CAUSE'], ...rows]))
@@ -135,9 +140,10 @@ export async function status(session: Session): Promise<number> {
   const unread = isEmpty
     ? 'the shardmasters have no configuration'
     : `the configuration cannot be read: ${failure}`
-  const label = await labelsFor(session, views)
+  const names = await namesAtTerminal(session, views)
+  const label = names && ((url: string): string => names.node(url))
   const head = latest === null ? `${unread}\n` : `${configText(latest, label)}\n\n`
-  const upgrade = upgradeLine(views)
+  const upgrade = upgradeLine(views, label)
   const last = upgrade === null ? '' : `\n\n${upgrade}`
   const [unreached, waiting] = await Promise.all([
     outOfReachIn(session, views),
@@ -155,21 +161,31 @@ export async function status(session: Session): Promise<number> {
   })
   const doubt = unreached.length === 0 ? '' : `\n\n${reachText(unreached)} ${REACH_ADVICE}`
   const waits = waiting.map(one => escaped(`${waitingText(one)}. ${waitingAdvice(one)}`))
-  const table =
-    [statusTable(views, { outOfReach: unreached, waiting: empty, label }), ...waits].join('\n') +
-    doubt
+  const strays = label && latest ? strayLines(session, latest, known, label) : []
+  const rows = statusTable(views, { outOfReach: unreached, waiting: empty, label })
+  const table = [rows, ...waits, ...strays].join('\n') + doubt
   show(session, { config: latest, nodes }, head + table + recoveryNotes(views) + last)
   return latest === null ? CODE.unavailable : CODE.ok
 }
 
-/** A terminal shows nodes by name. Scripts read their URLs from the same columns. */
-async function labelsFor(
+/** Explains silent rows that are no replicas, such as those planned for a machine that was just added. */
+function strayLines(
   session: Session,
+  latest: ConfigView,
   views: readonly NodeView[],
-): Promise<((url: string) => string) | undefined> {
-  if (!invocation().stdout.isTTY) return undefined
-  const names = await namesIn(session, views)
-  return url => names.node(url)
+  label: (url: string) => string,
+): readonly string[] {
+  const listed = [...mastersOf(session, latest), ...nodesOf(latest)]
+  return views
+    .filter(({ url, status }) => status === null && !listed.includes(url))
+    .filter(({ url }) => session.entries.includes(url))
+    .map(
+      ({ url }) => `${label(url)} is among the given addresses, but is no replica of the cluster`,
+    )
+}
+
+function mastersOf(session: Session, latest: ConfigView | null): readonly string[] {
+  return latest?.addresses?.['0']?.filter(Boolean) ?? session.givenMasters
 }
 
 /** The status of all known nodes: those in flags, the local cluster and the configuration. */
@@ -187,7 +203,7 @@ export async function allNodes(session: Session): Promise<{
     },
   )
   const members = latest === null ? [] : nodesOf(latest)
-  const masters = latest?.addresses?.['0']?.filter(Boolean) ?? session.givenMasters
+  const masters = mastersOf(session, latest)
   const urls = [...new Set([...masters, ...session.knownNodes, ...members])]
   const views = await viewsBehind(urls, session.token)
   const isStray = ({ url, status }: NodeView): boolean =>
@@ -279,10 +295,26 @@ function progressText(progress: { config: number; moving: number }, target: Conf
   return `${moving} shard${moving === 1 ? ' is' : 's are'} still moving`
 }
 
+/** The text of a configuration. At a terminal, a replica that has a name goes by it. */
+export async function shownConfig(session: Session, found: ConfigView): Promise<string> {
+  const names = await namesInConfigs(session, [found])
+  return configText(found, (url, gid) => names?.inGroup(gid, url) ?? url)
+}
+
+function namesInConfigs(
+  session: Session,
+  configs: readonly ConfigView[],
+): Promise<Names | undefined> {
+  const nodes = [...new Set(configs.flatMap(nodesOf))].map(url => ({ url, status: null }))
+  return namesAtTerminal(session, nodes)
+}
+
 /** A configuration's number and cause, and each group's shard count and addresses. */
-export function configText(found: ConfigView, label = (url: string): string => url): string {
+function configText(found: ConfigView, label = (url: string, _gid: number): string => url): string {
   const rows = Object.keys(found.groups).map(gid => {
-    const servers = (placesOf(found, Number(gid)) ?? []).map(url => (url ? label(url) : '-'))
+    const servers = (placesOf(found, Number(gid)) ?? []).map(url =>
+      url ? label(url, Number(gid)) : '-',
+    )
     const count = found.shards.filter(owner => owner === Number(gid)).length
     return [gid, String(count), servers.join(' ')]
   })
