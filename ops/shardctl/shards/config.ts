@@ -168,7 +168,7 @@ export async function status(session: Session): Promise<number> {
   return latest === null ? CODE.unavailable : CODE.ok
 }
 
-/** Explains silent rows that are no replicas, such as those planned for a machine that was just added. */
+/** Explains silent rows that are no replicas, such as those planned for a new machine. */
 function strayLines(
   session: Session,
   latest: ConfigView,

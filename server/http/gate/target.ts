@@ -80,7 +80,7 @@ function unknownProblem(name: string, hasValue: boolean, allowed: readonly strin
   return problem('bad-request', `${text}; ${hint}`)
 }
 
-/** The hint for a path that is a route's behind a prefix, as from a base URL with a path; or null. */
+/** The hint for a route's path behind a prefix, as a base URL with a path gives; else null. */
 export function prefixHint(path: string, isRoute: (path: string) => boolean): string | null {
   const start = path.indexOf('/v1/', 1)
   if (start < 0 || !isRoute(path.slice(start))) return null
