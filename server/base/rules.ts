@@ -142,6 +142,11 @@ export type Rules = {
   readonly namesLostReplicas: boolean
   /** On how many machines the archive and the dashboard run. */
   readonly serviceCopies: number
+  /**
+   * A batch carries its proposer's ballot, and has no effect after a later leader's
+   * (paxos/batch-order.ts).
+   */
+  readonly ordersBatches: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -200,6 +205,7 @@ const VERSION_0 = {
   separatesMembers: false,
   namesLostReplicas: false,
   serviceCopies: 1,
+  ordersBatches: false,
 } as const
 
 const VERSION_1 = {
@@ -266,7 +272,7 @@ const VERSION_5 = {
   serviceCopies: 2,
 } as const
 
-const VERSION_6 = { ...VERSION_5, number: 6 } as const
+const VERSION_6 = { ...VERSION_5, number: 6, ordersBatches: true } as const
 
 /**
  * The rules of each cluster version, indexed by version. Version 0 was released with commit

@@ -1,6 +1,8 @@
 // Ballots are totally ordered, durable before use, and never issued twice. The incarnation keeps a
 // replica whose disk was emptied from reusing a ballot that it issued before under the same id.
 
+import type { ByteReader, ByteWriter } from '../base/bytes.ts'
+
 /** Ordered by round, then replica, then incarnation (the data directory's id, in hex digits). */
 export type Ballot = {
   readonly round: number
@@ -22,4 +24,13 @@ export function compareBallots(a: Ballot, b: Ballot): number {
 /** Formats a ballot as `round.replica`, for pages and traces. */
 export function formatBallot(ballot: Ballot): string {
   return `${ballot.round}.${ballot.replica}`
+}
+
+/** The encoding of a ballot in log records, batches and the store. */
+export function writeBallot(writer: ByteWriter, ballot: Ballot): ByteWriter {
+  return writer.uint(ballot.round).uint(ballot.replica).byteString(ballot.incarnation)
+}
+
+export function readBallot(reader: ByteReader): Ballot {
+  return { round: reader.uint(), replica: reader.uint(), incarnation: reader.byteString() }
 }

@@ -1,13 +1,19 @@
-// Encodes the value of a slot. A value is a batch of commands with the leader's timestamp, a new
-// cluster version for all later slots, a membership change, or empty (a noop). A value is encoded
-// once; the same bytes go to the log and to all followers.
+// Encodes the value of a slot. A value is a batch of commands with the leader's timestamp and
+// ballot, a new cluster version for all later slots, a membership change, or empty (a noop). A value
+// is encoded once; the same bytes go to the log and to all followers.
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.ts'
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
+import { type Ballot, readBallot, writeBallot } from './ballot.ts'
 import type { Member } from './message.ts'
 
-export type Batch = { readonly wallMs: number; readonly commands: readonly Uint8Array[] }
+export type Batch = {
+  readonly wallMs: number
+  /** The ballot of the leader that made the batch, from cluster version 6 on (batch-order.ts). */
+  readonly ballot?: Ballot | null
+  readonly commands: readonly Uint8Array[]
+}
 
 /**
  * A change to the cluster version `rules`. `without` lists the replicas, of any group, that the
@@ -25,12 +31,16 @@ export type NewMembers = {
 const BATCH = 1
 const RULES = 2
 const MEMBERS = 3
+const BATCH_WITH_BALLOT = 4
 
-export function encodeBatch(batch: Batch): Uint8Array {
-  let size = 24
-  for (const command of batch.commands) size += command.length + 5
-  const writer = new ByteWriter(size).u8(BATCH).uint(batch.wallMs).uint(batch.commands.length)
-  for (const command of batch.commands) writer.bytes(command)
+export function encodeBatch({ wallMs, ballot = null, commands }: Batch): Uint8Array {
+  let size = ballot === null ? 24 : 32 + ballot.incarnation.length
+  for (const command of commands) size += command.length + 5
+  const writer = new ByteWriter(size)
+  if (ballot === null) writer.u8(BATCH)
+  else writeBallot(writer.u8(BATCH_WITH_BALLOT), ballot)
+  writer.uint(wallMs).uint(commands.length)
+  for (const command of commands) writer.bytes(command)
   return writer.doneUnpooled()
 }
 
@@ -41,15 +51,18 @@ export function encodeBatch(batch: Batch): Uint8Array {
  */
 export function openBatch(value: Uint8Array): {
   readonly wallMs: number
+  readonly ballot: Ballot | null
   readonly count: number
   readonly reader: ByteReader
 } {
   const reader = new ByteReader(value)
   if (value.length === 0 || value[0] === RULES || value[0] === MEMBERS)
-    return { wallMs: 0, count: 0, reader }
+    return { wallMs: 0, ballot: null, count: 0, reader }
   const kind = reader.u8()
-  if (kind !== BATCH) throw new DecodeError(`value of an unknown kind ${kind}`)
-  return { wallMs: reader.uint(), count: reader.uint(), reader }
+  if (kind !== BATCH && kind !== BATCH_WITH_BALLOT)
+    throw new DecodeError(`value of an unknown kind ${kind}`)
+  const ballot = kind === BATCH ? null : readBallot(reader)
+  return { wallMs: reader.uint(), ballot, count: reader.uint(), reader }
 }
 
 export function encodeNewMembers(members: NewMembers): Uint8Array {

@@ -6,6 +6,7 @@
 
 import { assert, isStrict } from '../base/assert.ts'
 import { encodeBatch, encodeNewMembers } from './batch.ts'
+import { ballotAfterDecided } from './batch-order.ts'
 import { learnValue } from './learner.ts'
 import { pendingChangeSlot } from './members.ts'
 import type { Membership } from './message.ts'
@@ -20,7 +21,7 @@ export type RecoveryTicket = {
   readonly formation: string
   /**
    * A command that is applied before the survivor's undecided commands. The lost majority may have
-   * decided other values in their slots.
+   * decided other values in their slots. Applying it again must change nothing.
    */
   readonly prelude: Uint8Array
   /** A command that announces the recovery to the state machine before it serves requests. */
@@ -47,7 +48,10 @@ export function forceRecovery(
   const number = (state.change?.number ?? 0) + 1
   learnNext(encodeNewMembers({ number, before: [self], members: [self] }))
   while (pendingChangeSlot(state) !== Number.POSITIVE_INFINITY) learnNext()
-  if (ticket !== null) learnNext(encodeBatch({ wallMs: 0, commands: [ticket.command] }))
+  if (ticket !== null) {
+    const ballot = ballotAfterDecided(state)
+    learnNext(encodeBatch({ wallMs: 0, ballot, commands: [ticket.command] }))
+  }
   if (isStrict) assert(log.decided === log.highest, 'a forced recovery leaves no slot undecided')
   state.electionAt = state.now
 }

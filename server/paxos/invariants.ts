@@ -21,6 +21,7 @@ function assertRole(state: PeerState): void {
   const votes = role !== 'forming' && role !== 'stranger'
   assert(votes === isMember(state, state.self), 'exactly the members vote')
   assert(state.highestRound >= promised.round, 'the next ballot exceeds the promise')
+  assert(state.highestRound >= state.appliedBallot.round, 'the next ballot is not skipped')
   const after = withheldReplies[0]?.after ?? Number.POSITIVE_INFINITY
   assert(after > state.durable, 'no reply is withheld once its record is durable', after)
 }

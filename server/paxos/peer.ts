@@ -9,7 +9,8 @@ import { APPLY_BEHIND_SLOTS } from '../base/limits.ts'
 import { Pacer } from '../base/pacer.ts'
 import type { Store } from '../base/store.ts'
 import { onAccept, onPrepare } from './acceptor.ts'
-import { type Ballot, compareBallots } from './ballot.ts'
+import { type Ballot, compareBallots, ZERO_BALLOT } from './ballot.ts'
+import { isLeaderSuperseded, loadAppliedBallot } from './batch-order.ts'
 import { onHello, pingLeader, shouldPingLeader, tickBootstrap } from './bootstrap.ts'
 import { catchUpWakeAt, newCatchUp, onEntries, onFetch, tickCatchUp } from './catch-up.ts'
 import {
@@ -130,6 +131,7 @@ export function createPeer(options: PeerOptions): PeerState {
   }
   if (membership !== null) state.role = includesSelf(membership, state) ? 'follower' : 'stranger'
   restoreMembership(state)
+  loadAppliedBallot(state)
   delayElection(state)
   if (options.isForcedRecovery === true)
     forceRecovery(state, options.recovery ?? null, options.machine ?? {})
@@ -143,6 +145,8 @@ export function createPeer(options: PeerOptions): PeerState {
 function initialFields() {
   return {
     bootstrapIncarnations: new Map<number, string>(),
+    appliedBallot: ZERO_BALLOT,
+    ordersBatches: false,
     change: null,
     changeProposedAt: null,
     reportedMembership: null,
@@ -359,6 +363,7 @@ export function tickPeer(state: PeerState): void {
   // A repeated accept or prepare writes no record, so no `durable` input would release its reply.
   if (state.withheldReplies.length > 0) sendWithheldReplies(state)
   if (state.role === 'forming') return tickBootstrap(state)
+  if (isLeaderSuperseded(state)) stepDown(state, 'ballot')
   if (state.leadership !== null && state.leadership.membership !== state.membership)
     reelectAfterChange(state)
   if (state.leadership !== null) tickLeader(state, state.leadership)

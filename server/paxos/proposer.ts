@@ -5,6 +5,7 @@
 import { assert, isStrict } from '../base/assert.ts'
 import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
+import { encodeBatch } from './batch.ts'
 import type { AcceptorTiming, Resend } from './event.ts'
 import {
   emitDecided,
@@ -134,8 +135,17 @@ export function proposeInherited(state: PeerState, leadership: Leadership): void
     const value = inherited.get(leadership.nextSlot)?.value
     inherited.delete(leadership.nextSlot)
     const origin = value === undefined ? 'noop' : 'inherited'
-    proposeAt(state, leadership.nextSlot, { ...NOOP, value: value ?? NOOP.value, origin })
+    const noop = leadership.nextSlot === barrier ? barrierValue(state, leadership) : NOOP.value
+    proposeAt(state, leadership.nextSlot, { ...NOOP, value: value ?? noop, origin })
   }
+}
+
+/**
+ * The barrier carries the leader's ballot (batch-order.ts). A noop in a gap must not: an inherited
+ * batch after it may have been acknowledged.
+ */
+function barrierValue({ ordersBatches }: PeerState, { ballot }: Leadership): Uint8Array {
+  return ordersBatches ? encodeBatch({ wallMs: 0, ballot, commands: [] }) : NOOP.value
 }
 
 /** An empty value, for a slot that must be decided but has no commands. */

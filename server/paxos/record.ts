@@ -3,7 +3,7 @@
 
 import { ByteReader, ByteWriter, DecodeError } from '../base/bytes.ts'
 import { isRecord } from '../base/json.ts'
-import type { Ballot } from './ballot.ts'
+import { type Ballot, readBallot, writeBallot } from './ballot.ts'
 import { readMembers } from './batch.ts'
 import type { Membership, Slot } from './message.ts'
 
@@ -100,14 +100,6 @@ function readRecord(reader: ByteReader): LogRecord {
   if (kind === INSTALLED) return { type: 'installed', slot: reader.uint() }
   if (kind === MARKED) return { type: 'marked', rules: reader.uint() }
   throw new DecodeError(`record of an unknown kind ${kind}: written by a newer version?`)
-}
-
-function writeBallot(writer: ByteWriter, ballot: Ballot): ByteWriter {
-  return writer.uint(ballot.round).uint(ballot.replica).byteString(ballot.incarnation)
-}
-
-function readBallot(reader: ByteReader): Ballot {
-  return { round: reader.uint(), replica: reader.uint(), incarnation: reader.byteString() }
 }
 
 function readMembership(value: unknown): Membership {

@@ -131,6 +131,10 @@ export type PeerState = {
   leaseHeldUntil: number
   /** The highest round seen in any ballot. This replica's next ballot exceeds it. */
   highestRound: number
+  /** The highest ballot of an applied batch (batch-order.ts). Replicated state. */
+  appliedBallot: Ballot
+  /** Whether the applied cluster version has a leader put its ballot into its batches. */
+  ordersBatches: boolean
   /** When this replica starts an election, unless it hears from a leader first. */
   electionAt: number
   candidate: Candidate | null

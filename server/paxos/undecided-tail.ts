@@ -2,7 +2,7 @@
 // does not know to be decided.
 
 import type { Machine } from '../base/machine.ts'
-import { compareBallots } from './ballot.ts'
+import { type Ballot, compareBallots } from './ballot.ts'
 import { encodeBatch, openBatch } from './batch.ts'
 import { learnValue } from './learner.ts'
 import type { Log } from './log.ts'
@@ -11,6 +11,8 @@ import { NOOP } from './proposer.ts'
 import type { PeerState } from './state.ts'
 
 export type TailFilter = Pick<Machine<never, never>, 'omitsUndecided'>
+
+type Edit = (commands: readonly Uint8Array[], ballot: Ballot | null) => readonly Uint8Array[]
 
 /**
  * Decides all slots of the log. The command `prelude` is inserted before the first undecided one.
@@ -31,15 +33,18 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null, filter:
   const isKept = (command: Uint8Array): boolean =>
     isCertain || !filter.omitsUndecided?.(command, state.marker.rules)
   // The prelude joins the first batch, since an extra slot would shift the slot numbers to which
-  // commands refer.
-  const first = prelude === null ? [] : [prelude]
+  // commands refer. That batch may be skipped (batch-order.ts), so the prelude also joins every
+  // batch that could then be applied: those with a ballot.
+  const preludes = prelude === null ? [] : [prelude]
+  let isFirst = true
+  const edit: Edit = (commands, ballot) => {
+    const first = isFirst || ballot !== null ? preludes : []
+    isFirst = false
+    return [...first, ...commands.filter(isKept)]
+  }
   for (let slot = decided + 1; slot <= highest; slot++) {
     const value = (slot <= last ? log.get(slot)?.value : undefined) ?? NOOP.value
-    learnValue(
-      state,
-      slot,
-      editCommands(value, commands => [...first.splice(0), ...commands.filter(isKept)]),
-    )
+    learnValue(state, slot, editCommands(value, edit))
   }
 }
 
@@ -59,12 +64,9 @@ function lastUsable(log: Log): Slot {
 }
 
 /** Rewrites the commands of a batch. A value without commands is returned unchanged. */
-function editCommands(
-  value: Uint8Array,
-  edit: (commands: readonly Uint8Array[]) => readonly Uint8Array[],
-): Uint8Array {
-  const { wallMs, count, reader } = openBatch(value)
+function editCommands(value: Uint8Array, edit: Edit): Uint8Array {
+  const { wallMs, ballot, count, reader } = openBatch(value)
   if (count === 0) return value
-  const commands = edit(Array.from({ length: count }, () => reader.bytes()))
-  return encodeBatch({ wallMs, commands })
+  const commands = Array.from({ length: count }, () => reader.bytes())
+  return encodeBatch({ wallMs, ballot, commands: edit(commands, ballot) })
 }

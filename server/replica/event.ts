@@ -1,4 +1,5 @@
-// The events of the replica layer: state comparisons, and changes of the cluster version.
+// The events of the replica layer: state comparisons, changes of the cluster version, and skipped
+// batches.
 
 import type { Slot } from '../base/contract.ts'
 
@@ -24,9 +25,18 @@ export type RulesEvent = {
   readonly isLeader: boolean
 }
 
+/** The decided batch in `slot` had no effect: it came after a later leader's (batch-order.ts). */
+export type BatchEvent = {
+  readonly type: 'batchSkipped'
+  readonly slot: Slot
+  readonly commands: number
+  readonly isLeader: boolean
+}
+
 declare module '../base/contract.ts' {
   interface Events {
     readonly compare: CompareEvent
     readonly rules: RulesEvent
+    readonly batches: BatchEvent
   }
 }

@@ -22,6 +22,7 @@ import type { ReplicaStatus } from '../base/status.ts'
 import type { StoreTransaction } from '../base/store.ts'
 import { noteApplyLag } from '../paxos/apply-lag.ts'
 import { encodeBatch, openBatch } from '../paxos/batch.ts'
+import { admitBatch, loadAppliedBallot } from '../paxos/batch-order.ts'
 import { handOver } from '../paxos/hand-over.ts'
 import { assertPeer } from '../paxos/invariants.ts'
 import { canPropose, type Leadership } from '../paxos/leadership.ts'
@@ -134,15 +135,17 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     if (isStrict)
       assert(readApplied(peer.store) === peer.applied, 'a loaded store is at the applied slot')
     this.rules.load(peer.store)
+    loadAppliedBallot(peer)
     machine.load(peer.store)
     this.followConfiguration()
   }
 
-  /** Tells the peer which voters the state machine asks for, and on which machines. */
+  /** Tells the peer what the applied state asks of it: its voters, their machines, its batches. */
   private followConfiguration(): void {
     const { peer, machine } = this
     setDesiredVoters(peer, machine.replicas?.() ?? null)
     peer.seats = machine.seats?.() ?? null
+    peer.ordersBatches = this.rules.current.ordersBatches
   }
 
   step(now: Now, inputs: readonly Input<Request>[]): Output<Reply | GroupReply> {
@@ -292,6 +295,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       const batch = this.queue.takeBatch(settings)
       const value = encodeBatch({
         wallMs: this.now.wallMs,
+        ballot: peer.ordersBatches ? leadership.ballot : null,
         commands: batch.map(queued => queued.command),
       })
       proposeAt(peer, leadership.nextSlot, {
@@ -366,10 +370,11 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   /** Returns the number of the state machine's commands in the slot. */
   private applySlot(slot: Slot, entry: LogEntry, transaction: StoreTransaction): number {
     const { peer } = this
-    const { wallMs, count, reader } = openBatch(entry.value)
+    const { wallMs, ballot, count, reader } = openBatch(entry.value)
     const position = { slot, wallMs, rules: this.rules.current }
-    this.logTime.observe(wallMs, this.now.micros)
     if (this.rules.apply(slot, entry.value, transaction)) return 0
+    if (!admitBatch(peer, ballot, transaction) && count > 0) return this.skipBatch(slot, count)
+    this.logTime.observe(wallMs, this.now.micros)
     const waiters = peer.decidedWaiters.get(slot)
     assert(waiters === undefined || waiters.length === count, 'waiters match their commands', slot)
     let index = 0
@@ -386,6 +391,21 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     reader.end()
     if (waiters !== undefined) peer.decidedWaiters.delete(slot)
     return count
+  }
+
+  /**
+   * Passes over a batch that comes after a later leader's. A request that still waits for it had no
+   * effect.
+   */
+  private skipBatch(slot: Slot, commands: number): number {
+    const { peer } = this
+    const reply: GroupReply = { type: 'notLeader', leader: leaderOf(peer) }
+    for (const id of peer.decidedWaiters.get(slot) ?? []) {
+      if (id !== null) this.replies.push({ id, reply })
+    }
+    peer.decidedWaiters.delete(slot)
+    peer.effects.event({ type: 'batchSkipped', slot, commands, isLeader: peer.leadership !== null })
+    return 0
   }
 
   /**

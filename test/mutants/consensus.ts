@@ -2,6 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 
+const BATCH_ORDER = 'test/server/paxos/batch-order.test.ts'
 const ELECTION = 'test/server/paxos/election.test.ts'
 const AGREEMENT = 'test/server/paxos/agreement.test.ts'
 const ACCEPTOR = 'test/server/paxos/acceptor.test.ts'
@@ -98,9 +99,72 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
     name: 'noop-over-a-value',
     file: 'server/paxos/proposer.ts',
-    find: 'value: value ?? NOOP.value, origin',
-    replace: 'value: NOOP.value, origin',
+    find: 'value: value ?? noop, origin',
+    replace: 'value: noop, origin',
     by: { file: ELECTION, test: 'a hole is filled' },
+  },
+  {
+    name: 'deposed-leader-ends-a-lease',
+    file: 'server/paxos/batch-order.ts',
+    find: 'if (order <= 0) return order === 0',
+    replace: 'if (order <= 0) return true',
+    by: { simulation: '--leases --seeds 30' },
+  },
+  {
+    name: 'batch-ballot-not-stored',
+    file: 'server/paxos/batch-order.ts',
+    find: '  transaction.put(BALLOT_KEY, writeBallot(new ByteWriter(), ballot).done())\n',
+    replace: '',
+    by: { file: BATCH_ORDER, test: 'part of the store' },
+  },
+  {
+    name: 'barrier-without-ballot',
+    file: 'server/paxos/proposer.ts',
+    find: 'leadership.nextSlot === barrier ?',
+    replace: 'false ?',
+    by: { file: BATCH_ORDER, test: 'only served reads' },
+  },
+  {
+    name: 'gap-with-ballot',
+    file: 'server/paxos/proposer.ts',
+    find: 'leadership.nextSlot === barrier ?',
+    replace: 'true ?',
+    by: { file: BATCH_ORDER, test: 'behind a gap' },
+  },
+  {
+    name: 'ballots-in-version-5',
+    file: 'server/replica/replica.ts',
+    find: 'peer.ordersBatches = this.rules.current.ordersBatches',
+    replace: 'peer.ordersBatches = true',
+    by: { file: BATCH_ORDER, test: 'as released' },
+  },
+  {
+    name: 'prelude-skipped-with-its-batch',
+    file: 'server/paxos/undecided-tail.ts',
+    find: 'isFirst || ballot !== null',
+    replace: 'isFirst',
+    by: { file: BATCH_ORDER, test: 'raises the epoch' },
+  },
+  {
+    name: 'recovery-command-skipped',
+    file: 'server/paxos/forced-recovery.ts',
+    find: 'ballotAfterDecided(state)',
+    replace: 'null',
+    by: { file: BATCH_ORDER, test: "recovery's own command" },
+  },
+  {
+    name: 'survivor-below-the-applied-ballot',
+    file: 'server/paxos/batch-order.ts',
+    find: '  state.highestRound = Math.max(state.highestRound, ballot.round)\n',
+    replace: '',
+    by: { file: BATCH_ORDER, test: 'leads above that' },
+  },
+  {
+    name: 'superseded-leader-stays',
+    file: 'server/paxos/peer.ts',
+    find: "  if (isLeaderSuperseded(state)) stepDown(state, 'ballot')\n",
+    replace: '',
+    by: { file: BATCH_ORDER, test: 'elected anew' },
   },
   {
     name: 'decided-past-a-gap',

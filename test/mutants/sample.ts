@@ -17,6 +17,7 @@ export const SAMPLE: readonly string[] = [
   'seat-learner-bootstraps',
   'rules-before-their-slot',
   'old-copy-votes',
+  'prelude-skipped-with-its-batch',
   // Storage
   'log-not-synced',
   'damage-in-the-middle-cut',

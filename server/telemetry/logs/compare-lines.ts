@@ -1,6 +1,6 @@
-// Log lines for diverged replicas and for a new cluster version.
+// Log lines for diverged replicas, a new cluster version, and skipped batches.
 
-import type { CompareEvent, RulesEvent } from '../../replica/event.ts'
+import type { BatchEvent, CompareEvent, RulesEvent } from '../../replica/event.ts'
 import { info, type Line, warn } from './line.ts'
 
 /** The log line for a comparison of the replicas' states, or null if all agree. */
@@ -23,5 +23,13 @@ export function rulesLine({ slot, rules }: RulesEvent): Line {
   return info('raised the cluster version: older releases can no longer open this data', {
     slot,
     rules,
+  })
+}
+
+export function skippedBatchLine({ slot, commands, isLeader }: BatchEvent): Line | null {
+  if (!isLeader) return null
+  return info("skipped a deposed leader's commands, of which no client had a result", {
+    slot,
+    commands,
   })
 }

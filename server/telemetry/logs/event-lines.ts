@@ -4,7 +4,7 @@
 import type { Event, Now } from '../../base/contract.ts'
 import type { Log } from '../../process/log.ts'
 import type { EventSink } from '../telemetry.ts'
-import { compareLine, rulesLine } from './compare-lines.ts'
+import { compareLine, rulesLine, skippedBatchLine } from './compare-lines.ts'
 import type { Line } from './line.ts'
 import { MoveLines } from './move-lines.ts'
 import { PaxosLines } from './paxos-lines.ts'
@@ -83,6 +83,8 @@ function lineOf(event: Event, now: Now, { paxos, moves }: Formatters): Line | nu
       return compareLine(event)
     case 'rulesChanged':
       return rulesLine(event)
+    case 'batchSkipped':
+      return skippedBatchLine(event)
     default:
       return paxos.of(event, now.micros)
   }

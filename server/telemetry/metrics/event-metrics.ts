@@ -64,6 +64,9 @@ export class EventMetrics {
       case 'statesCompared':
       case 'stateDiffers':
         return this.paxos.onCompared(event)
+      case 'batchSkipped':
+        if (event.isLeader) this.paxos.skippedBatches += 1
+        return
       case 'copyDiffers': // these are only logged
       case 'dataMissing':
       case 'tokenChanged':

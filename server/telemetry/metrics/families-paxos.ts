@@ -62,6 +62,10 @@ export const PAXOS_FAMILIES = {
     'Instances proposed here, by outcome; learned: another replica reported the decision',
     { origin: ['own', 'inherited', 'noop'], outcome: ['decided', 'learned', 'abandoned'] },
   ),
+  paxos_skipped_batches_total: counter(
+    NODES,
+    "On the leader: decided instances without effect, as a deposed leader's commands came after a later leader's",
+  ),
   paxos_instance_duration_seconds: withExemplars(
     histogram(
       NODES,

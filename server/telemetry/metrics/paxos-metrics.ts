@@ -83,6 +83,7 @@ export class PaxosMetrics {
     lease: new Histogram(LATENCY_SECONDS),
   }
   resends = 0
+  skippedBatches = 0
   suspicions = 0
   leaderChanges = 0
   trimmedBelow = 0

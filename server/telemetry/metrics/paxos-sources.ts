@@ -65,6 +65,7 @@ export function paxosSources(numbers: NodeNumbers): SourcesOf<PaxosName> {
     paxos_elections_total: () => by('result', paxos.elections.entries()),
     paxos_election_duration_seconds: () => paxos.electionDurations,
     paxos_step_downs_total: () => by('reason', paxos.stepDowns.entries()),
+    paxos_skipped_batches_total: () => paxos.skippedBatches,
     state_comparisons_total: () => by('result', Object.entries(paxos.comparisons)),
     paxos_rejections_total: () => by('phase', paxos.rejections.entries()),
     paxos_refusals_total: () => named(paxos.refusals, ['phase', 'reason']),

@@ -211,6 +211,7 @@ export class EventSpans {
       case 'writesPaused':
       case 'stateDiffers':
       case 'rulesChanged':
+      case 'batchSkipped':
       case 'copyDiffers':
       case 'shardsReconciled':
       case 'transactionResolved':
