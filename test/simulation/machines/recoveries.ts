@@ -9,7 +9,7 @@ import { requestRecovery } from '../../../server/runtime/recovery-request.ts'
 import { placesOf } from '../../../server/shardmaster/config/config.ts'
 import { withReplica } from '../../../server/shardmaster/members/member-changes.ts'
 import type { Ledger } from '../operator/ledger.ts'
-import { allowPreviewedLoss, has } from '../operator/recoveries.ts'
+import { allowPreviewedLoss, hasAny } from '../operator/recoveries.ts'
 import { viewOf } from '../operator/terminal.ts'
 import type { Replica } from './replica.ts'
 import type { Site } from './site.ts'
@@ -58,7 +58,7 @@ export class Recoveries {
     const preview = await terminal.ask({ type: 'planRebuild' })
     if (preview?.type !== 'rebuildPlan' || !preview.plan.isComplete) return false
     const { absent: without, unlocated } = preview.plan
-    this.ledger.allowLoss(unlocated, entry => site.running().some(({ node }) => has(node, entry)))
+    this.ledger.allowLoss(unlocated, hasAny(site.running().map(({ node }) => node)))
     const request = {
       type: 'rebuild',
       without,

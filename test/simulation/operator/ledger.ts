@@ -14,6 +14,8 @@ export type Effect = {
   knownAt: number
   /** A preview has named it as possibly lost. */
   mayBeLost: boolean
+  /** The version that it got; null until a client has seen that. */
+  version: number | null
 }
 
 export type Entry = {
@@ -25,6 +27,9 @@ export type Entry = {
   /** All entries of its transaction, the coordinator's first. */
   readonly together: readonly Entry[]
 }
+
+/** Whether the copy that goes on has applied the entry's put, or its delete. */
+type SurvivorHas = (entry: Entry, effect: Effect) => boolean
 
 type Issued = { readonly write: string; readonly at: number }
 
@@ -52,7 +57,7 @@ export class Ledger {
   }
 
   newEffect(): Effect {
-    return { calledAt: this.world.now, knownAt: NEVER, mayBeLost: false }
+    return { calledAt: this.world.now, knownAt: NEVER, mayBeLost: false, version: null }
   }
 
   confirm(effect: Effect): void {
@@ -62,6 +67,7 @@ export class Ledger {
   /** A version is issued once, and is above all that were known when its write was called. */
   onVersion({ shard, key, put }: Entry, effect: Effect, version: number): void {
     const write = `${effect === put ? 'put' : 'delete'} of ${key}`
+    effect.version = version
     const issued = this.versions.get(shard) ?? new Map<number, Issued>()
     this.versions.set(shard, issued)
     const known = issued.get(version)
@@ -99,10 +105,11 @@ export class Ledger {
   }
 
   /** The survivor applies its undecided slots. A commit among them may be one that a dropped coordinator aborted. */
-  allowRevival({ kept, dropped }, survivorHas: (entry: Entry) => boolean): void {
+  allowRevival({ kept, dropped }, survivorHas: SurvivorHas): void {
     for (const entry of this.entries) {
       const isSplit = kept.includes(entry.shard) && dropped.includes(entry.together[0].shard)
-      if (isSplit && entry.put.knownAt === NEVER && !survivorHas(entry)) this.revivable.add(entry)
+      if (isSplit && entry.put.knownAt === NEVER && !survivorHas(entry, entry.put))
+        this.revivable.add(entry)
     }
   }
 
@@ -110,13 +117,12 @@ export class Ledger {
    * A preview has said that these shards lose what the survivor lacks, or everything if there is no survivor. Their
    * transactions may then be incomplete in other shards: the decision can be among what is lost.
    */
-  allowLoss(shards: readonly number[], survivorHas?: (entry: Entry) => boolean): void {
+  allowLoss(shards: readonly number[], survivorHas: SurvivorHas = () => false): void {
     for (const entry of this.entries) {
       if (!shards.includes(entry.shard)) continue
-      const isThere = survivorHas?.(entry) ?? false
-      // Even if the survivor lacks the key, it may have the put in its log or under a lock.
-      if (entry.deletion !== null) entry.deletion.mayBeLost = true
-      if (isThere) continue
+      const { deletion } = entry
+      if (deletion !== null && !survivorHas(entry, deletion)) deletion.mayBeLost = true
+      if (survivorHas(entry, entry.put)) continue
       const affected = entry.together[0] === entry ? entry.together : [entry]
       for (const { put } of affected) put.mayBeLost = true
     }

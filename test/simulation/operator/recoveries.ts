@@ -3,12 +3,14 @@
 
 import { previewRecovery, type RecoveryPreview } from '../../../ops/recovery/recovery-preview.ts'
 import { HISTORY_MAX } from '../../../server/base/limits.ts'
+import { prefixRange, type StoreReader } from '../../../server/base/store.ts'
 import { requestRecovery } from '../../../server/runtime/recovery-request.ts'
-import { dataKey } from '../../../server/shardkv/keyspace.ts'
+import { dataKey, shardRecordKey } from '../../../server/shardkv/keyspace.ts'
+import { decodeShard, isWhole } from '../../../server/shardkv/shard.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
 import { Random } from '../../support/random.ts'
 import type { AnyNode } from '../node.ts'
-import type { Entry, Ledger } from './ledger.ts'
+import type { Effect, Entry, Ledger } from './ledger.ts'
 import type { Site } from './site.ts'
 import { Terminal } from './terminal.ts'
 
@@ -61,7 +63,7 @@ export class Recoveries {
     if (this.wasRebuilt && without.length > 0 && site.world.now < site.faultsUntil + 3_000_000)
       return false
     const nodes = [...site.cluster.kv.values()]
-    this.ledger.allowLoss(preview.plan.unlocated, entry => nodes.some(node => has(node, entry)))
+    this.ledger.allowLoss(preview.plan.unlocated, hasAny(nodes))
     const servers = site.cluster.servers(0)
     const reply = await terminal.ask(
       { type: 'rebuild', without, servers, actor: 'operator', reason: '' },
@@ -190,12 +192,23 @@ export function allowPreviewedLoss(
   survivor: AnyNode,
   leaders: readonly AnyNode[],
 ): void {
-  ledger.allowLoss(shards.kept, entry => has(survivor, entry))
-  ledger.allowRevival(shards, entry => has(survivor, entry))
-  ledger.allowLoss(shards.fetched, entry => leaders.some(node => has(node, entry)))
+  ledger.allowLoss(shards.kept, hasAny([survivor]))
+  ledger.allowRevival(shards, hasAny([survivor]))
+  ledger.allowLoss(shards.fetched, hasAny(leaders))
   ledger.allowLoss([...shards.lost, ...shards.waiting])
 }
 
-export function has({ store }: AnyNode, { shard, key }: Entry): boolean {
-  return store.get(dataKey(shard, key)) !== undefined
+export function hasAny(nodes: readonly Pick<AnyNode, 'store'>[]) {
+  return (entry: Entry, effect: Effect) => nodes.some(({ store }) => has(store, entry, effect))
+}
+
+/** A key is also absent before its put, so only the shard's version shows a delete. */
+function has(store: StoreReader, { shard, key, put }: Entry, effect: Effect): boolean {
+  const isPresent = store.get(dataKey(shard, key)) !== undefined
+  if (effect === put) return isPresent
+  // Unlike `get`, a scan includes what the replica has yet to write to its store.
+  const [stored] = store.range(prefixRange(shardRecordKey(shard)))
+  if (isPresent || stored === undefined || effect.version === null) return false
+  const record = decodeShard(stored[1])
+  return isWhole(record) && record.version >= effect.version
 }
