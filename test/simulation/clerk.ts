@@ -89,7 +89,7 @@ type Attempted = {
 
 const NONE: Condition = { type: 'none' }
 /** µs of the world that pass at least in one ms of any clock. */
-const MS_AT_LEAST = 650
+export const MS_AT_LEAST = 650
 /** µs. */
 const SLOW_PAUSE_MAX = 200_000
 

@@ -20,6 +20,8 @@ type FaultKind =
   | OfNode<'crash' | 'crashInWrite' | 'crashInRound' | 'failedSync' | 'wipe'>
   | OfNode<'slowDisk' | 'fullDisk' | 'isolate' | 'deaf' | 'clog' | 'flush' | 'handOver'>
   | OfNode<'backlog'>
+  /** The leader of the node's group is cut off from its peers, and then gets its leadership back. */
+  | OfNode<'leaderStalls'>
   | { readonly type: 'crashAll' | 'crashLeaders' }
   | (OfNode<'damage'> & { readonly kind: DamageKind })
   | (OfNode<'pause'> & { readonly isInside: boolean })
@@ -80,6 +82,7 @@ const WEIGHTS: Readonly<Record<FaultType, number>> = {
   clockLeap: 0.5,
   storm: 0.3,
   backlog: 2,
+  leaderStalls: 0.7,
 }
 
 export const FAULT_TYPES: readonly FaultType[] = Object.keys(WEIGHTS).filter(isFaultType)
@@ -98,13 +101,25 @@ export function drawFaults(seed: number, shape: FaultShape): Fault[] {
     const least = random.pick([600, 1_500, 4_000]) * MS * (shape.isSingle ? 2 : 1)
     const gap = Math.floor(least / WEIGHTS[type])
     if (!isOn || (shape.isSingle && type === 'storm')) continue
-    let at = shape.from + random.between(0, gap)
-    while (at < shape.until) {
-      faults.push(draw(type, at, random, shape))
-      at += random.between(gap >> 2, gap * 2)
-    }
+    faults.push(...drawFaultsOf(type, gap, random, shape))
   }
   return faults.sort((a, b) => a.at - b.at)
+}
+
+/** Faults of one kind, about `gap` µs apart. */
+export function drawFaultsOf(
+  type: FaultType,
+  gap: number,
+  random: Random,
+  shape: FaultShape,
+): Fault[] {
+  const faults: Fault[] = []
+  let at = shape.from + random.between(0, gap)
+  while (at < shape.until) {
+    faults.push(draw(type, at, random, shape))
+    at += random.between(gap >> 2, gap * 2)
+  }
+  return faults
 }
 
 /** A fault's end does not outlast the time of faults. */

@@ -14,6 +14,9 @@ type Chaos = {
   readonly syncMax: number
 }
 
+/** Time for a former leader to hear of its successor. */
+const CATCH_UP_MICROS = 150_000
+
 type OfType<Type extends Fault['type']> = Extract<Fault, { type: Type }>
 
 /** Called before the fault's time. */
@@ -108,6 +111,8 @@ function beginAtNode(cluster: Cluster, fault: AtNode, chaos: Chaos, later: Later
       return node.flush()
     case 'handOver':
       return node.handOver()
+    case 'leaderStalls':
+      return stallLeader(cluster, node.address.gid, chaos, later)
     case 'slowDisk':
       node.disk.speed = { syncMin: 50_000, syncMax: 1_500_000 }
       return later(() => {
@@ -136,6 +141,27 @@ function beginAtNode(cluster: Cluster, fault: AtNode, chaos: Chaos, later: Later
 
 function isLeading(node: AnyNode): boolean {
   return node.status()?.role === 'leader'
+}
+
+/**
+ * Begins with the leader's next request. Clients still reach it, so it fills slots that no other
+ * replica hears of.
+ */
+function stallLeader(cluster: Cluster, gid: number, chaos: Chaos, later: Later): void {
+  const { world, nodes } = cluster
+  const leader = cluster.leader(gid)
+  if (leader === null) return
+  const handBack = () => {
+    const input = { type: 'handOver', to: leader.address.replica } as const
+    for (const peer of cluster.group(gid)) if (peer !== leader) peer.deliver(input)
+  }
+  leader.onNextRequest = () => {
+    if (world.now >= chaos.chaosUntil || !isLeading(leader)) return
+    // From other groups too, or they would relay.
+    const others = nodes.filter(node => node !== leader).map(({ place }) => place)
+    cut(cluster, linksBetween([[leader.place], others]), later)
+    later(() => world.after(CATCH_UP_MICROS, handBack))
+  }
 }
 
 /** An empty disk under the old name, if the group can bear the loss of the old one. */

@@ -113,6 +113,8 @@ export class SimulatedNode<Request, Reply> {
   /** How often it was started. */
   starts = 0
   stepHooks: StepHooks<Reply> | null = null
+  /** Called once, before the next request is delivered. */
+  onNextRequest: (() => void) | null = null
   private readonly options: NodeOptions<Request, Reply>
   private readonly io: SimulatedCatchUp | null
   private core: Replica<Request, Reply> | null = null
@@ -305,6 +307,7 @@ export class SimulatedNode<Request, Reply> {
   /** Whatever was to happen to it later does not. */
   spare(): void {
     this.stall = 0
+    this.onNextRequest = null
     this.store.isBacklogged = false
     this.disk.onNextWrite = null
     this.disk.onFailure = null
@@ -329,6 +332,9 @@ export class SimulatedNode<Request, Reply> {
 
   /** `done` is called once, or never when the process dies first. */
   submit(request: Request, done: (reply: Reply) => void): void {
+    const { onNextRequest } = this
+    this.onNextRequest = null
+    onNextRequest?.()
     const id = this.nextRequest++
     this.waiters.set(id, done)
     this.deliver({ type: 'request', id, request })

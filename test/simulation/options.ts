@@ -8,11 +8,12 @@ import { Random } from '../support/random.ts'
 import type { SimulatedAudit } from './audit.ts'
 import { drawRules, drawSettings, drawShardkvSettings } from './buggify.ts'
 import { drawFaults, type Fault } from './faults.ts'
+import { forLeases } from './leases.ts'
 import { lighten } from './light.ts'
 import { CALM, type NetworkWeather } from './network.ts'
 
-/** The newest cluster version of each earlier release. */
-const RELEASED = [0, 2]
+/** The cluster versions of earlier releases from which seeds are upgraded. */
+const RELEASED = [0, 2, 5]
 
 export type RunOptions = {
   readonly seed: number
@@ -30,6 +31,8 @@ export type RunOptions = {
   readonly hasCounters: boolean
   /** Further clients run transactions over all shards against each other: contenders.ts. */
   readonly hasContenders: boolean
+  /** Clients ask for locks, in place of all others that use TTLs or transactions: leases.ts. */
+  readonly hasLessees?: boolean
   readonly hasBackups: boolean
   readonly audit?: SimulatedAudit
   readonly keys: readonly string[]
@@ -74,12 +77,15 @@ export type RunShape = {
   readonly hasOperator?: boolean
   /** See machines/run-seed.ts. */
   readonly hasMachines?: boolean
+  /** See leases.ts. */
+  readonly hasLeases?: boolean
   readonly hasBackups?: boolean
   readonly hasAudit?: boolean
 }
 
 export function drawOptions(seed: number, shape: RunShape): RunOptions {
   const options = drawFullOptions(seed, shape)
+  if (shape.hasLeases) return forLeases(lighten(options))
   return shape.isLight ? lighten(options) : options
 }
 

@@ -22,6 +22,7 @@ import { Counters } from './counters.ts'
 import { Editor } from './editor.ts'
 import { Healing } from './healing.ts'
 import { inject } from './inject.ts'
+import { Lessees } from './leases.ts'
 import { CALM } from './network.ts'
 import type { RunOptions } from './options.ts'
 import { SnapshotReads } from './snapshot-reads.ts'
@@ -104,7 +105,7 @@ export class Run {
   private readonly admin: Admin | null
   private readonly banks: readonly Bank[]
   private readonly editors: readonly Editor[]
-  private readonly counters: (Counters | Contenders | SnapshotReads)[]
+  private readonly counters: (Counters | Contenders | SnapshotReads | Lessees)[]
   private readonly snapshots: SnapshotReads | null
   readonly transactions: TransactionRecord[] = []
   private readonly scans: ScanRecord[] = []
@@ -123,14 +124,16 @@ export class Run {
     this.clerks = Array.from({ length: options.clients }, (_, index) => this.newClerk(`c${index}`))
     this.admin = options.isSingle ? null : new Admin(this.cluster, new Random(seed, 'admin'))
     if (options.isLight) this.cluster.world.pollEvery = 20_000
-    const numbers = options.isSingle ? [] : [1, 2].slice(0, options.isLight ? 1 : 2)
+    const hasTransactions = !options.isSingle && !options.hasLessees
+    const numbers = !hasTransactions ? [] : [1, 2].slice(0, options.isLight ? 1 : 2)
     this.banks = numbers.map(number => this.newBank(`bank${number}`))
     this.editors = numbers.map(number => this.newEditor(`editor${number}`))
     this.counters = options.hasCounters ? [this.newCounters('counters')] : []
     if (options.hasContenders) this.counters.push(this.newContenders())
-    this.snapshots = options.isSingle
-      ? null
-      : new SnapshotReads(this.cluster, new Random(seed, 'snapshots'))
+    if (options.hasLessees) this.counters.push(this.newLessees())
+    this.snapshots = hasTransactions
+      ? new SnapshotReads(this.cluster, new Random(seed, 'snapshots'))
+      : null
     if (this.snapshots !== null) this.counters.push(this.snapshots)
     this.healing = new Healing(this.cluster, new Random(seed, 'healing'))
   }
@@ -199,6 +202,12 @@ export class Run {
     })
   }
 
+  private newLessees(): Lessees {
+    return new Lessees(this.cluster, (name, giveUpAfter) => {
+      return this.newClerk(name, [], false, giveUpAfter)
+    })
+  }
+
   private newEditor(name: string): Editor {
     const random = new Random(this.options.seed, name)
     const { world } = this.cluster
@@ -206,7 +215,12 @@ export class Run {
     return new Editor({ world, random, clerk: this.newClerk(name, []), ...shared })
   }
 
-  newClerk(name: string, history = this.history, isSlow = this.options.isLight === true): Clerk {
+  newClerk(
+    name: string,
+    history = this.history,
+    isSlow = this.options.isLight === true,
+    giveUpAfter = 6 * SECOND,
+  ): Clerk {
     const { options, cluster } = this
     return new Clerk({
       world: cluster.world,
@@ -220,7 +234,7 @@ export class Run {
       shardCount: options.shardCount,
       history,
       attemptTimeout: 250_000,
-      giveUpAfter: 6 * SECOND,
+      giveUpAfter,
       stray: options.stray,
       isSlow,
       hasLeaps: options.faults.some(({ type }) => type === 'clockLeap'),
@@ -236,7 +250,7 @@ export class Run {
     const value = `${clerk.name}.${this.written}`
     const action = randomAction(workload, {
       ...{ value, version: versions.get(key) ?? 1 },
-      hasLives: !options.isSingle,
+      hasLives: !options.isSingle && !options.hasLessees,
     })
     clerk.run(key, action, outcome => {
       if (outcome?.type === 'ok') versions.set(key, outcome.version)

@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { flagsOf } from '../lab/usage.ts'
 import { runElsewhere, runSeeds } from './jobs.ts'
+import { LEASE_SECONDS } from './leases.ts'
 import { LIGHT_SECONDS } from './light.ts'
 import { runPiece } from './long-run.ts'
 import { drawSiteOptions } from './machines/options.ts'
@@ -21,6 +22,7 @@ const USAGE = `npm run sim -- [flags]
   --light                       small clusters and slow clients: cheap seeds
   --operator                    light seeds with mistakes and disasters, repaired by the runbook
   --machines                    machines that fail, their agents, the controller and an operator
+  --leases                      quiet seeds with locks, in which leaders stall and return
   --backups                     light seeds with backups, each checked as one read of all keys;
                                 with --operator, a continuous backup through its disasters
   --audit                       with any but --machines: the audit gets the spans, and must find nothing
@@ -36,6 +38,7 @@ const { values } = flagsOf(USAGE, {
     seconds: { type: 'string' },
     operator: { type: 'boolean', default: false },
     machines: { type: 'boolean', default: false },
+    leases: { type: 'boolean', default: false },
     backups: { type: 'boolean', default: false },
     audit: { type: 'boolean', default: false },
     light: { type: 'boolean', default: false },
@@ -54,14 +57,20 @@ const { values } = flagsOf(USAGE, {
 if (values.machines && (values.single || values.operator || values.backups || values.audit)) {
   throw new Error('--machines excludes --single, --operator, --backups and --audit')
 }
-const isLight = values.light || values.operator || values.backups || values.machines
-const seconds = Number(values.seconds ?? (isLight ? LIGHT_SECONDS : 20))
+if (values.leases && (values.single || values.operator || values.backups || values.machines)) {
+  throw new Error('--leases excludes --single, --operator, --backups and --machines')
+}
+const MODES = ['light', 'operator', 'machines', 'backups', 'leases'] as const
+const isLight = MODES.some(mode => values[mode])
+const usualSeconds = values.leases ? LEASE_SECONDS : isLight ? LIGHT_SECONDS : 20
+const seconds = Number(values.seconds ?? usualSeconds)
 const shape = {
   isSingle: values.single,
   seconds,
   ...(isLight && { isLight }),
   ...(values.operator && { hasOperator: true }),
   ...(values.machines && { hasMachines: true }),
+  ...(values.leases && { hasLeases: true }),
   ...(values.backups && { hasBackups: true }),
   ...(values.audit && { hasAudit: true }),
 }
@@ -161,9 +170,7 @@ function printCounters(totals: Totals, shown: RegExp): void {
 }
 
 function describeShape(): string {
-  const modes = (['single', 'light', 'operator', 'machines', 'backups', 'audit'] as const).filter(
-    mode => values[mode],
-  )
+  const modes = (['single', ...MODES, 'audit'] as const).filter(mode => values[mode])
   return `--seconds ${seconds}${modes.map(mode => ` --${mode}`).join('')} (${commit()})`
 }
 

@@ -61,6 +61,7 @@ const EVERYWHERE = [
 ] as const
 
 const WITH_SHARDS = [
+  'batchSkipped',
   'clerk: list retried after a lock',
   'clerk: sessionExpired',
   'configuration',
@@ -83,6 +84,7 @@ const WITH_SHARDS = [
   'release: a newer one',
   'release: back to version 0',
   'release: back to version 2',
+  'release: back to version 5',
   'release: turned away',
   'requestRepeated',
   'rulesChanged',

@@ -9,6 +9,7 @@ import type { Recoveries } from './recoveries.ts'
 import { hasTypo } from './runbook.ts'
 import { LAST_GID, type Site } from './site.ts'
 import type { Terminal } from './terminal.ts'
+import type { Workload } from './workload.ts'
 
 /** No machine ever has this gid. */
 const PHANTOM_GID = 9
@@ -18,14 +19,22 @@ export class Incidents {
   private readonly site: Site
   private readonly terminal: Terminal
   private readonly recoveries: Recoveries
+  private readonly workload: Workload
   private readonly random: Random
   /** The newest that the operator has seen. */
   private config: Config
 
-  constructor(site: Site, terminal: Terminal, recoveries: Recoveries, config: Config) {
+  constructor(
+    site: Site,
+    terminal: Terminal,
+    recoveries: Recoveries,
+    workload: Workload,
+    config: Config,
+  ) {
     this.site = site
     this.terminal = terminal
     this.recoveries = recoveries
+    this.workload = workload
     this.config = config
     this.random = new Random(site.cluster.options.seed, 'incidents')
   }
@@ -110,29 +119,45 @@ export class Incidents {
     await this.reconfigure()
   }
 
-  /** Survivors may have missed writes and configurations. A leader that was cut off has also accepted others. */
+  /**
+   * Survivors may have missed writes and configurations. A leader that was cut off has also accepted others. One that
+   * was deposed holds these behind its successor's slots.
+   */
   private async loseMajority(gid: number): Promise<void> {
     const { random, site } = this
-    const past = random.pick(['current', 'down', 'down', 'cut off'])
-    const leader = past === 'cut off' ? site.cluster.leader(gid) : null
+    const past = random.pick(['current', 'down', 'down', 'cut off', 'deposed'])
+    const isCutOff = past === 'cut off' || past === 'deposed'
+    const leader = isCutOff ? site.cluster.leader(gid) : null
     const group = this.intact(gid).toSorted((a, b) => Number(b === leader) - Number(a === leader))
     if (group.length === 0) return
     const survivors = group.splice(0, group.length >> 1)
-    const heal = site.partition(placesOf(past === 'cut off' ? survivors : []), placesOf(group))
+    const heal = site.partition(placesOf(isCutOff ? survivors : []), placesOf(group))
     if (past === 'down') site.switchOff(survivors)
-    if (past !== 'current') {
+    if (past === 'deposed') {
+      await this.depose(gid, leader)
+      heal()
+      await site.time.sleep(random.between(50, 200))
+    } else if (past !== 'current') {
       await this.pause()
       for (let left = random.between(0, 3); left > 0; left--) await this.reconfigure()
     }
     site.destroy(group)
     site.switchOn(survivors)
-    heal()
+    if (past !== 'deposed') heal()
     site.note(
       'incident',
       `lost the majority of ${nameOf(gid)}, survivor was ${past}`,
       survivors[0]?.name,
     )
     site.damaged.set(gid, 'majority')
+  }
+
+  /** Waits until another replica leads, while clients fill slots of the one that is cut off. */
+  private async depose(gid: number, leader: AnyNode | null): Promise<void> {
+    const { cluster, time } = this.site
+    this.workload.burst()
+    const isSuccessor = (node: AnyNode) => node !== leader && node.status()?.role === 'leader'
+    await time.until(() => cluster.group(gid).some(isSuccessor), 3_000)
   }
 
   /** Only clients reach the group, so it misses what the operator does meanwhile. */

@@ -5,7 +5,7 @@
 // - no shard has two owners, and no configuration number two contents;
 // - no version is issued twice, and a shard's versions never fall;
 // - an acknowledged write is missing only if a preview named its shard or its transaction's
-//   coordinator, or its group lost all disks. A put that the surviving copy has is never lost;
+//   coordinator, or its group lost all disks. A put or delete that the surviving copy has is never lost;
 // - a transaction that was seen in one shard is whole, unless a recovery may have revived it from
 //   the survivor's undecided slots;
 // - a majority that the shardmasters hear is not given up.
@@ -68,10 +68,13 @@ export async function runOperatorSeed(
 }
 
 function adapted(options: RunOptions): RunOptions {
-  const { shardkv, rules } = options
+  const { shardkv, rules, settings } = options
+  // A leader that gathers no batches has more slots open when it is deposed.
+  const isHasty = new Random(options.seed, 'hasty').chance(0.5)
   return {
     ...options,
     replicas: new Random(options.seed, 'replicas').chance(0.1) ? 5 : 3,
+    settings: isHasty ? { ...settings, batchWaitRoundTrip: 0, pipelineSlots: 8 } : settings,
     // Shards hold dozens of keys here. Moving them one key per slot would take most of the run.
     shardkv: { ...shardkv, handoffChunkBytes: Math.max(shardkv.handoffChunkBytes, 200) },
     rules: RULES.map(row => ({ ...row, sweepKeys: Math.max(rules[row.number]!.sweepKeys, 10) })),
@@ -104,7 +107,13 @@ class OperatorRun {
     await this.join(1)
     workload.start()
     const checkBackup = this.options.hasBackups ? followThroughDisasters(site) : null
-    const incidents = new Incidents(site, this.terminal, this.recoveries, await this.join(2))
+    const incidents = new Incidents(
+      site,
+      this.terminal,
+      this.recoveries,
+      workload,
+      await this.join(2),
+    )
     await site.time.sleep(random.between(500, 1_500))
     if (random.chance(0.7)) this.injectFaults()
     for (let rounds = random.between(1, 2); rounds > 0; rounds--) {

@@ -167,6 +167,10 @@ export class Site {
     world.trace?.(`${world.now} ${node.name} ${JSON.stringify(event)}`)
     this.invariants.onEvent(node, event)
     if (event.type === 'electionWon') node.beforeStart = null
+    if (event.type === 'batchSkipped') {
+      const when = node.beforeStart === null ? 'after an election' : 'in a forced recovery'
+      this.note('outcome', `a deposed leader's batch was skipped ${when}`, node.name)
+    }
     if (event.type === 'outdated') this.quarantine(node)
   }
 

@@ -42,6 +42,13 @@ export class Workload {
     this.isStopped = true
   }
 
+  /** Impatient clients put three keys into each shard. */
+  burst(): void {
+    const { shards } = this
+    for (const shard of [...shards, ...shards, ...shards])
+      this.put(this.newClerk(400_000), shard, () => {})
+  }
+
   /** A fresh client writes to all shards at once, and others read every key that was ever written. */
   async audit(): Promise<void> {
     const { time } = this.site
