@@ -4,6 +4,7 @@
 //   retired, or at another address than its record?  → refused
 //   this start of the agent not verified yet?        → unverified, then refused, waiting or on
 //   the shardmasters lack data?                      → waiting, or merge (merge.ts)
+//   a volume that was mounted late?                  → waiting, and an action (returned-volume.ts)
 //   a new id under a barred name or host (bars.ts)?  → waiting
 //   a new id, while its predecessor may come back?   → waiting
 //   otherwise                                        → admit it if it is new, then its orders
@@ -19,6 +20,7 @@ import { needsMerge, wasRetired } from './merge.ts'
 import { urlAt } from './ports.ts'
 import type { MachineRecord } from './registry.ts'
 import type { Contact, MachineReport, Verification } from './report.ts'
+import { actionOnReturn } from './returned-volume.ts'
 import { endpointOf, type FleetState } from './state.ts'
 import { type Applicant, MACHINE_SILENT_MS } from './view.ts'
 
@@ -125,7 +127,7 @@ export class Admission {
   private objectionTo(report: MachineReport, { rules, isNew }: Circumstances): Rejection | null {
     const { id, name, host, basePort } = report
     if (rules.machinesMax === 0) return waiting(isNew ? 'the cluster is starting' : NO_FLEET_YET)
-    if (wasRetired(report, this.fleet)) {
+    if (wasRetired(report, this.fleet) && actionOnReturn(report, this.fleet) === null) {
       // Only a machine whose record is still kept can come back with its data.
       const first = this.fleet.get(id) === undefined ? 'move its data folder away and ' : ''
       return refused(
@@ -151,6 +153,8 @@ export class Admission {
     const { id, name, host, basePort, zone, isFilled, firstStart, record, retired } = report
     const known = fleet.get(id)
     if (at.doubt !== null) return waiting(at.doubt)
+    const action = actionOnReturn(report, fleet)
+    if (action !== null) return accepted(action)
     const bar = known === undefined ? fleet.barOn(record ?? report, at.rules) : undefined
     if (bar !== undefined) {
       const subject =

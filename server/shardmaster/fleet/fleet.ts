@@ -191,6 +191,12 @@ export class Fleet {
       isNew,
     })
     if (verdict.type !== 'accepted') return context.reply(id, { type: 'orders', orders: verdict })
+    if (verdict.command?.op === 'act') {
+      // An action's own reply is not one for an agent, whose next report repeats a lost command.
+      context.propose(encodeCommand({ type: 'fleet', command: verdict.command }), null)
+      const orders = { type: 'waiting', reason: verdict.command.reason } as const
+      return context.reply(id, { type: 'orders', orders })
+    }
     if (verdict.command !== null) return propose(id, verdict.command, context)
     context.reply(id, { type: 'orders', orders: this.ordersFor(report.id, context.store, current) })
   }

@@ -157,6 +157,8 @@ export const conditionFields = {
   hasStaleCredentials: optional(flag),
   /** Absent until its API port is asked to relay. */
   relayed: optional(relayCounts),
+  /** The id under which the agent has run until a volume was mounted over its data folder. */
+  hiddenId: optional(machineId),
   /** When its certificate expires, in ms since 1970. */
   certificateEnd: measured,
   version: text(100),

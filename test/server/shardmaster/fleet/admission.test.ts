@@ -212,6 +212,37 @@ test('a machine that replaces its own name does not wait for the mount', () => {
   assert.is(masters.recordOf(old).successor, idOf(101))
 })
 
+test('a volume that is mounted over the data that has replaced it gets its place back', () => {
+  for (const isRetired of [false, true]) {
+    const masters = new Shardmasters()
+    const [volume] = masters.admit(1)
+    const hidden = newDisk(replacing('m1'))
+    hidden.report(masters)
+    if (isRetired) masters.take({ op: 'retire', machine: volume.id })
+    const states = () => [volume, hidden].map(agent => masters.recordOf(agent).state)
+    const before = states()
+    Object.assign(volume.sent, { boot: 'f'.repeat(16), hiddenId: hidden.id })
+    volume.report(masters, UNREACHABLE)
+    assert.equal(states(), before)
+    assert.is(masters.run(3, [volume]).type, 'assigned')
+    assert.equal(states(), ['active', 'retired'])
+  }
+})
+
+test('a late mount takes back no decommissioning, and displaces no other machine', () => {
+  const masters = new Shardmasters()
+  const [volume, other] = masters.admit(2)
+  const hidden = newDisk(replacing('m1'))
+  hidden.report(masters)
+  masters.take({ op: 'retire', machine: volume.id })
+  volume.sent.hiddenId = other.id
+  assert.is(volume.report(masters).type, 'refused')
+  masters.run(3, [hidden, other])
+  masters.act({ op: 'decommission', name: 'm1' })
+  volume.sent.hiddenId = hidden.id
+  assert.is(volume.report(masters).type, 'refused')
+})
+
 test('a retired machine is refused until it is readmitted, and then runs its directories', () => {
   const masters = new Shardmasters()
   const [gone, second, third, spare] = masters.admit(4)
