@@ -9,6 +9,7 @@ import { followServices, urlsOf } from '../server/credentials/services-file.ts'
 import { dashboardToken } from '../server/http/gate/auth.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
+import { formatHostPort } from '../server/process/flag-values.ts'
 import {
   describe,
   type Lifecycle,
@@ -16,6 +17,7 @@ import {
   type Running,
   runProcess,
 } from '../server/process/lifecycle.ts'
+import { keepToDataFolder } from '../server/runtime/disk/data-folder.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { createDashboard } from './assembly.ts'
 import { LoginLink } from './auth/login-link.ts'
@@ -41,6 +43,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
       'without --peer-token-file, token changes arrive only while an admin is logged in',
     )
   }
+  keepToDataFolder(options.data)
   let following: Following | null = null
   const onFault = (error: unknown): void => {
     lifecycle.log('error', 'a request failed unexpectedly', { error: describe(error) })
@@ -79,8 +82,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   // A rollout goes on once the port responds, so the logins must be here by then.
   await dashboard.pairing?.start()
   const server = await startHttpServer({ ...options.listen, ...dashboard.http }).catch(cause => {
-    const { host, port } = options.listen
-    throw new Refusal(`cannot listen on ${host}:${port}`, { cause })
+    throw new Refusal(`cannot listen on ${formatHostPort(options.listen)}`, { cause })
   })
   dashboard.services.reader.start()
   lifecycle.log('info', 'serving', { url: options.advertise })

@@ -3,6 +3,7 @@
 
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
+import { isTransient } from '../server/process/transient.ts'
 import { serve } from './agent/served/serve.ts'
 import { add, refresh, remove, replace } from './deploy/commands.ts'
 import { convert } from './deploy/convert.ts'
@@ -44,5 +45,6 @@ try {
   else console.log((await command(argv)).join('\n'))
 } catch (error) {
   console.error(`shardglass ${name}: ${describe(error)}`)
-  process.exitCode = EXIT.refused
+  const isRestarted = ['run', 'serve', 'env'].includes(name) && isTransient(error)
+  process.exitCode = isRestarted ? EXIT.transient : EXIT.refused
 }

@@ -7,6 +7,7 @@ import { followServices } from '../server/credentials/services-file.ts'
 import { startHttpServer } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { trackCrashes } from '../server/process/crash-streak.ts'
+import { formatHostPort } from '../server/process/flag-values.ts'
 import { hasCode } from '../server/process/foreign-errors.ts'
 import {
   describe,
@@ -16,6 +17,7 @@ import {
   runProcess,
 } from '../server/process/lifecycle.ts'
 import { version } from '../server/process/version.ts'
+import { keepToDataFolder } from '../server/runtime/disk/data-folder.ts'
 import { nameOf } from '../server/runtime/options.ts'
 import { urlsOf } from '../server/shardmaster/fleet/report.ts'
 import { metricsRoute } from '../server/telemetry/metrics/metrics-route.ts'
@@ -66,6 +68,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   if (options.servicesFile !== undefined && !(options.listedAs && peerTokenFile))
     throw new Refusal('--services-file needs --listed-as and --peer-token-file')
   const tokens = new AcceptedTokens(options.tokensFile, peerTokens, lifecycle)
+  keepToDataFolder(data)
   const archive = await Archive.start({
     ...{ folder: data, sync, bytesMax: keepBytes, bodyBytesMax: bodyBytes },
     ageMsMax: keepDays * DAY_MS,
@@ -113,7 +116,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     onPeerPost: async () => ({ status: 404, body: '' }),
     onUpgrade: (_request, socket) => socket.destroy(),
   }).catch(cause => {
-    throw new Refusal(`cannot listen on ${listen.host}:${listen.port}`, { cause })
+    throw new Refusal(`cannot listen on ${formatHostPort(listen)}`, { cause })
   })
   trackCrashes(data, lifecycle.log)
   lifecycle.log('info', 'serving', { port: server.port, spans: archive.status().spans })

@@ -3,6 +3,7 @@
 import type { HttpBindings } from '@hono/node-server'
 import type { Context, Hono } from 'hono'
 import type { Auth } from '../../server/http/gate/auth.ts'
+import { peerAddress } from '../../server/process/address-families.ts'
 import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
 import type { Assets } from '../assets.ts'
 import type { CookieOptions } from '../auth/cookie.ts'
@@ -57,7 +58,8 @@ export type Request = Context<Env>
 
 /** The client's address, by which failed authentications are limited. */
 export function remoteAddressOf(request: Request): string {
-  return request.env?.incoming?.socket.remoteAddress ?? ''
+  const socket = request.env?.incoming?.socket
+  return (socket && peerAddress(socket)) ?? ''
 }
 
 /** Writes a path template such as `/groups/{gid}` in Hono's syntax. */

@@ -53,6 +53,8 @@ export type AgentOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   /** Base URLs by gid, as any node of the cluster last gave them. */
   readonly groups: () => Readonly<Record<string, readonly string[]>>
   readonly hasStaleCredentials?: (() => boolean) | undefined
+  /** The id of the data that this process has run on before a mount hid it. */
+  readonly hiddenId?: string | undefined
   readonly log: Log
   /** The memory to divide among the processes; Infinity leaves their heaps to Node. */
   readonly memoryMib: number
@@ -218,6 +220,7 @@ export class Agent {
       ...this.children.takeReport(),
       ...this.readiness.report(),
       ...(this.options.hasStaleCredentials?.() && { hasStaleCredentials: true }),
+      ...(this.options.hiddenId !== undefined && { hiddenId: this.options.hiddenId }),
       directories: this.listed,
       boot: this.identity.boot,
       wallMs: Date.now(),
@@ -260,6 +263,7 @@ export class Agent {
     const { state } = file
     await this.save()
     const isListed = await this.attempt('list the directories', () => {
+      file.checkOwn()
       this.listed = this.directories.list()
     })
     if (!isListed && state.refusal === null) return

@@ -64,7 +64,8 @@ const STATUS_TIMEOUT_MS = 5_000
 const COPIES_POLL_MS = 3_000
 /** A stop keeps the services up to this long, so that the archive gets the replicas' last spans. */
 const SERVICES_STAY_MS = 2_000
-const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '::1' }
+/** A listener on `::` takes IPv4 too, and a machine with IPv6 disabled has no ::1. */
+const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '127.0.0.1' }
 
 export class Children {
   private readonly options: ChildrenOptions

@@ -10,6 +10,7 @@ import { RELAY_HEADER } from '../../server/client/relay/protocol.ts'
 import { type Auth, FORWARDED_FOR } from '../../server/http/gate/auth.ts'
 import { hasNoBody } from '../../server/http/node-exchange.ts'
 import { peerCertificateProblem } from '../../server/http/tls-listener.ts'
+import { peerAddress } from '../../server/process/address-families.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { IDLE_MS, type ProbeTimes, ProxyTargets, VIA } from './proxy-targets.ts'
 
@@ -162,7 +163,7 @@ export class ClientProxy {
       ...{ host: target.hostname.replace(/^\[|\]$/g, ''), port: target.port, method, path },
       headers: [
         ...['Host', target.host, 'Via', VIA],
-        ...[FORWARDED_FOR, this.options.auth.signAddress(socket.remoteAddress ?? '')],
+        ...[FORWARDED_FOR, this.options.auth.signAddress(peerAddress(socket) ?? '')],
         ...(isSameOrigin ? ['Origin', target.origin] : []),
         ...without(rawHeaders, [...HOP_HEADERS, ...replaced]),
       ],

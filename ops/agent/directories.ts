@@ -14,6 +14,7 @@ import { quarantinedIn } from '../../server/runtime/quarantine.ts'
 import type { Directory } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { replaceDataFile } from '../../server/storage/atomic-file.ts'
 import { syncDirectory } from '../../server/storage/log/files.ts'
+import { checkPinned } from '../../server/storage/pinned-folder.ts'
 
 export type DirectoryOnDisk = Directory & { readonly path: string }
 
@@ -53,6 +54,7 @@ export class Directories {
 
   async create(gid: number, marker: Marker): Promise<void> {
     const path = join(this.data, replicaName(gid))
+    checkPinned(path)
     fs.mkdirSync(path, { recursive: true, mode: 0o700 })
     this.mark(path, marker)
     await syncDirectory(this.data)
@@ -131,6 +133,7 @@ function readIfPresent(file: string): Buffer | null {
 }
 
 async function move(from: string, to: string): Promise<string> {
+  checkPinned(from)
   fs.mkdirSync(dirname(to), { recursive: true, mode: 0o700 })
   fs.renameSync(from, to)
   await Promise.all([syncDirectory(dirname(from)), syncDirectory(dirname(to))])

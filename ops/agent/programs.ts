@@ -2,6 +2,7 @@
 
 import { isIP } from 'node:net'
 import type { ReplicaStatus } from '../../server/base/status.ts'
+import { ALL_ADDRESSES } from '../../server/process/address-families.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { type Listener, portIndexOf, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
@@ -31,7 +32,7 @@ export function listenAddress(
 ): { readonly host: string; readonly port: number } {
   const { bind, host } = machine
   // Many machines resolve their own name to a loopback address, which others cannot reach.
-  const own = isIP(host) !== 0 || host === 'localhost' ? host : '0.0.0.0'
+  const own = isIP(host) !== 0 || host === 'localhost' ? host : ALL_ADDRESSES
   return { host: bind ?? own, port: portOf(machine, listener) }
 }
 

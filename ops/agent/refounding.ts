@@ -18,6 +18,7 @@ import { FIRST_START_FILE } from './folder.ts'
 
 export const REFOUNDING_PATH = '/v1/agent/shardmasters'
 const BODY_BYTES_MAX = 16 * 1024
+const CHANGED = 'its data folder has just been mounted, and it is about to start from that'
 
 /** `restart`: also restart the processes whose flags this outdates. */
 const ORDER = z.strictObject({
@@ -50,7 +51,7 @@ export function refoundingRoutes({ file, machine, log }: AgentOptions, agent: Ag
     return {
       shardmasters: [...shardmastersOf(state)],
       revision: state.assignment?.record.revision ?? 0,
-      objection: objectionToRefounding(state, standing),
+      objection: file.isForeign ? CHANGED : objectionToRefounding(state, standing),
       canFound: canRefound(state),
       isFounder: refoundedEntry(state) !== undefined,
       hasGroupData: standing.directories.some(({ gid }) => gid !== 0),

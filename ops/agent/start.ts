@@ -3,7 +3,6 @@
 // of release 0.4.0 give up after 20 starts in a minute.
 
 import { once } from 'node:events'
-import { mkdirSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { followPeerTokens } from '../../server/credentials/peer-tokens.ts'
@@ -14,17 +13,14 @@ import { healthRoutes } from '../../server/http/routes/status-routes.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { AcceptedTokens } from '../../server/http/tokens/accepted-tokens.ts'
 import { lockFolder } from '../../server/node/identity-lock.ts'
-import { notMade } from '../../server/process/file-access.ts'
+import { listenOn } from '../../server/process/address-families.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
-import {
-  describe,
-  type Lifecycle,
-  Refusal,
-  type Running,
-  runProcess,
-} from '../../server/process/lifecycle.ts'
+import { describe, Refusal, runProcess } from '../../server/process/lifecycle.ts'
 import { retryTransient, transient } from '../../server/process/transient.ts'
 import { introductionRoute } from '../../server/runtime/discovery/introductions.ts'
+import { makeDataFolder } from '../../server/runtime/disk/data-folder.ts'
+import type { NodeRun } from '../../server/runtime/node-run.ts'
+import { hasLeftPin, pinFolder } from '../../server/storage/pinned-folder.ts'
 import { growReserve, reservedBytes } from '../../server/storage/reserve-file.ts'
 import { processTls, startTls } from '../../server/tls/process-tls.ts'
 import { followCluster } from '../membership/follow-cluster.ts'
@@ -32,6 +28,13 @@ import { Agent, type AgentOptions } from './agent.ts'
 import { credentialRoutes, finishInstall } from './credentials.ts'
 import { readAgentEnv } from './environment.ts'
 import { FILES, type FirstStartFile, type MachineFile, readMachineFile } from './folder.ts'
+import {
+  type AgentRun,
+  DataChanged,
+  type RunningAgent,
+  type StartAgent,
+  startOnCurrentData,
+} from './late-mount.ts'
 import { listenAddress } from './programs.ts'
 import { readinessRoutes } from './readiness/routes.ts'
 import { refoundingRoutes } from './refounding.ts'
@@ -73,14 +76,17 @@ export async function runAgent(folder: string, isSupervised: boolean): Promise<v
   )
   for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
   Object.assign(process.env, variables)
-  await runAgentProcess(lifecycle => startInFolder(folder, machine, isSupervised, lifecycle))
+  await runAgentProcess(folder, run => startInFolder(folder, isSupervised, run))
 }
 
-export function runAgentProcess(start: (lifecycle: Lifecycle) => Promise<Running>): Promise<void> {
+export function runAgentProcess(folder: string, start: StartAgent): Promise<void> {
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   if (process.env.npm_command !== undefined) process.env.SHARDGLASS_STARTER ??= `${process.ppid}`
+  const data = join(folder, FILES.data)
   // The agent kills a child that does not stop, and must outlast it.
-  return runProcess('agent', start, { stopMsMax: null })
+  return runProcess('agent', lifecycle => startOnCurrentData(data, lifecycle, start), {
+    stopMsMax: null,
+  })
 }
 
 export function printWait(error: Error): void {
@@ -88,13 +94,13 @@ export function printWait(error: Error): void {
 }
 
 /** Refuses an address that cannot be bound. */
-export async function checkAddress(address: Address): Promise<void> {
+export async function checkAddress(address: Address, isSupervised = false): Promise<void> {
   const server = createServer(socket => socket.destroy())
   try {
-    await once(server.listen(address), 'listening')
+    await listenOn(server, address)
     await once(server.close(), 'close')
   } catch (error) {
-    throw listenRefusal(address, error, false)
+    throw listenRefusal(address, error, isSupervised)
   }
 }
 
@@ -117,20 +123,26 @@ function inUse(what: string, isSupervised: boolean): Refusal {
 
 async function startInFolder(
   folder: string,
-  machine: MachineFile,
   isSupervised: boolean,
-  lifecycle: Lifecycle,
-): Promise<Running> {
-  const { log } = lifecycle
+  run: AgentRun,
+): Promise<RunningAgent> {
+  const { log } = run
+  const data = join(folder, FILES.data)
   const onWait = (error: Error): void =>
     log('warn', 'waiting to start', { reason: describe(error) })
   const step = <T>(work: () => T | Promise<T>): Promise<T> =>
-    lifecycle.unlessStopped(retryTransient(work, onWait))
+    run.unlessStopped(
+      retryTransient(() => {
+        if (hasLeftPin(data)) throw new DataChanged()
+        return work()
+      }, onWait),
+    )
+  const machine = await step(() => readMachineFile(folder))
   await step(() => readSecret(join(folder, FILES.tokens)))
   await step(() => finishInstall(folder))
-  await step(() => loadTls(folder, machine, lifecycle))
-  await step(() => prepareData(join(folder, FILES.data), isSupervised, lifecycle))
-  return await startAgent(lifecycle, {
+  await step(() => loadTls(folder, machine, run))
+  await step(() => prepareData(data, isSupervised, run))
+  return await startAgent(run, {
     ...{ folder, machine, isSupervised, step },
     // A deployment of release 0.4.0 may have a process that needs more than its share.
     memoryMib: Number.POSITIVE_INFINITY,
@@ -142,19 +154,20 @@ async function startInFolder(
 export function loadTls(
   folder: string,
   { host }: Pick<MachineFile, 'host'>,
-  lifecycle: Lifecycle,
+  run: NodeRun,
 ): Promise<void> {
   const at = (name: keyof typeof FILES): string => join(folder, FILES[name])
   const files = { tlsCert: at('tlsCert'), tlsKey: at('tlsKey'), tlsCa: at('tlsCa') }
-  return startTls(files, { isPeer: true, host }, lifecycle)
+  return startTls(files, { isPeer: true, host }, run, run.signal)
 }
 
-export async function startAgent(lifecycle: Lifecycle, setup: AgentSetup): Promise<Running> {
+export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<RunningAgent> {
   const { folder, machine, isSupervised, step } = setup
-  const { log } = lifecycle
+  const { log } = run
   const at = (name: keyof typeof FILES): string => join(folder, FILES[name])
-  const peerTokens = await step(() => followPeerTokens(at('peerToken'), lifecycle))
-  const tokens = await step(() => new AcceptedTokens(at('tokens'), peerTokens, lifecycle))
+  const peerTokens = await step(() => followPeerTokens(at('peerToken'), run, run.signal))
+  const tokens = await step(() => new AcceptedTokens(at('tokens'), peerTokens, run))
+  run.defer(() => tokens.stop())
   const tls = processTls()
   if (tls === null) throw new Refusal('the TLS files were not loaded')
   const file = await step(() => new StateFile(folder, log, setup.firstStart))
@@ -171,24 +184,29 @@ export async function startAgent(lifecycle: Lifecycle, setup: AgentSetup): Promi
       log,
     }),
   )
+  run.defer(() => following.stop())
   const options: AgentOptions = {
     ...{ folder, machine, file, tls, peerToken, log },
     memoryMib: setup.memoryMib,
     auth: tokens.auth,
     groups: following.groups,
     hasStaleCredentials: setup.hasStaleCredentials,
+    hiddenId: run.hiddenId,
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
   const agent = await step(() => new Agent(options))
   const attached = setup.attach(agent, options)
+  run.defer(() => attached.stop?.())
   const routes = [...routesOf(agent), ...refoundingRoutes(options, agent), ...attached.routes]
   const server = await step(() => listen(options, routes, isSupervised))
   log('info', 'serving', { machine: machine.name, id: file.state.id })
   if (file.state.refusal !== null)
     log('error', 'the cluster has refused this machine', { reason: file.state.refusal })
-  lifecycle.onReload(() => agent.reload())
+  run.onReload(() => agent.reload())
   agent.start()
   return {
+    id: file.state.id,
+    isOutdated: () => file.isForeign,
     stop: async () => {
       attached.stop?.()
       following.stop()
@@ -219,21 +237,24 @@ function routesOf(agent: Agent): readonly Route[] {
   ]
 }
 
-/** Creates and locks the folder. On a full or read-only disk, the port serves as the lock. */
+/** Creates, pins and locks the folder. On a full or read-only disk, the port serves as the lock. */
 export async function prepareData(
   data: string,
   isSupervised: boolean,
-  { log }: Lifecycle,
+  run: NodeRun,
 ): Promise<void> {
-  try {
-    mkdirSync(data, { recursive: true, mode: 0o700 })
-  } catch (error) {
-    throw notMade(data, error, why => new Refusal(`${data} cannot be created: ${why}`))
-  }
-  const warn = (error: unknown): void =>
-    log('warn', `cannot write to ${data}`, { error: describe(error) })
+  makeDataFolder(data)
+  const warn = (error: unknown): undefined =>
+    void run.log('warn', `cannot write to ${data}`, { error: describe(error) })
   const missing = RESERVE_BYTES - reservedBytes(data)
-  if ((await lockFolder(data).catch(warn)) === null) throw inUse(data, isSupervised)
+  const unpin = pinFolder(data)
+  const unlock = await lockFolder(data).catch(warn)
+  if (unlock === null) {
+    unpin()
+    throw inUse(data, isSupervised)
+  }
+  run.defer(unpin)
+  run.defer(() => unlock?.())
   if (missing > 0) await growReserve(data, missing).catch(warn)
 }
 

@@ -1,7 +1,7 @@
 // `data/agent.json`, which holds the machine's id and its last orders, and `data/services.json`.
 
 import { randomBytes } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import * as z from 'zod'
 import { accessProblem } from '../../server/process/file-access.ts'
@@ -12,6 +12,7 @@ import { type AgentState, initialState } from '../../server/shardmaster/fleet/ag
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { type Assignment, assignment } from '../../server/shardmaster/fleet/report.ts'
 import { moveFile, replaceDataFile } from '../../server/storage/atomic-file.ts'
+import { hasLeftPin } from '../../server/storage/pinned-folder.ts'
 import {
   FILES,
   FIRST_START_FILE,
@@ -81,10 +82,24 @@ export class StateFile {
     if (isFromFile) this.markFirstStartUsed(log)
   }
 
-  /** Throws if the disk has gone. What lies at its mount point must not take the machine's id. */
+  /** Whether the file is not the one that was read: a volume with a machine's data has appeared. */
+  get isForeign(): boolean {
+    const id = idIn(join(this.folder, FILES.state))
+    if (id === null) return false
+    return id !== this.state.id || hasLeftPin(join(this.folder, FILES.data))
+  }
+
+  /** Throws if the data folder has other data than this state describes. */
+  checkOwn(): void {
+    if (this.isForeign)
+      throw new Error(`${join(this.folder, FILES.data)} has changed since it was read`)
+  }
+
+  /** Also throws if the disk has gone. What lies at its mount point must not take the machine's id. */
   checkPresent(): void {
     const file = join(this.folder, FILES.state)
     if (!existsSync(file)) throw new Error(`${file} is gone: check the mount`)
+    this.checkOwn()
   }
 
   /** Writes what has changed. After an error, the next call tries again. */
@@ -96,6 +111,7 @@ export class StateFile {
 
   private write(path: string, text: string): void {
     if (this.written.get(path) === text) return
+    this.checkOwn()
     replaceDataFile(join(this.folder, FILES.data), basename(path), text)
     this.written.set(path, text)
   }
@@ -113,6 +129,15 @@ export class StateFile {
 function readState(file: string): AgentState {
   const { format: _, ...state } = readJsonFile(file, STATE_FILE)
   return state
+}
+
+/** Null if the file is missing or cannot be read. */
+function idIn(file: string): unknown {
+  try {
+    return JSON.parse(readFileSync(file, 'utf8')).id ?? null
+  } catch {
+    return null
+  }
 }
 
 function stateText(state: AgentState): string {

@@ -3,7 +3,6 @@
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { transient } from '../../server/process/transient.ts'
 import { type Db, lockFolder, NewerSegment, type OpenOptions } from './segment-schema.ts'
 import { type SegmentLabel, SegmentWriter } from './segment-writer.ts'
 import { DamagedBlock } from './span-block.ts'
@@ -97,7 +96,8 @@ function lockOf(folder: string): Db {
     return lockFolder(join(folder, 'lock.db'))
   } catch (cause) {
     if (!codeOf(cause).startsWith('SQLITE_BUSY')) throw cause
-    throw transient(new Error(`another archive is using the directory ${folder}`, { cause }))
+    // Only its text leaves this thread, so the code in it has to mark the error as transient.
+    throw new Error(`another archive is using the directory ${folder} (EBUSY)`, { cause })
   }
 }
 

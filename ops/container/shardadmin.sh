@@ -10,6 +10,8 @@ if [ -z "${token:-}" ]; then
   exit 2
 fi
 export SHARDGLASS_TOKEN="$token"
-export SHARDGLASS_SHARDMASTERS="https://${SHARDGLASS_HOST:-$(uname -n)}:$((${SHARDGLASS_BASE_PORT:-4100} + 100))"
+host=${SHARDGLASS_HOST:-$(uname -n)}
+case $host in [!\[]*:* | :*) host="[$host]" ;; esac # an IPv6 address
+export SHARDGLASS_SHARDMASTERS="https://$host:$((${SHARDGLASS_BASE_PORT:-4100} + 100))"
 export SHARDGLASS_TLS_CA="${SHARDGLASS_DATA:?must name the folder of shardglass serve}/tls/ca.crt"
 exec shardctl "$@"

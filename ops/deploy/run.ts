@@ -1,14 +1,15 @@
 // `shardglass run DIR`: runs a machine's agent. A folder of an earlier release has no machine.json;
 // it is checked, and its Procfile runs under foreman.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { constants, existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { Command } from 'commander'
 import { readSecret } from '../../server/credentials/secrets.ts'
+import { accessProblem } from '../../server/process/file-access.ts'
 import { hostPort } from '../../server/process/flag-values.ts'
 import { EXIT, Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
-import { retryTransient } from '../../server/process/transient.ts'
+import { retryTransient, transient } from '../../server/process/transient.ts'
 import { TlsContext } from '../../server/tls/tls-context.ts'
 import { isManaged } from '../agent/folder.ts'
 import { checkAddress, printWait, runAgent } from '../agent/start.ts'
@@ -29,6 +30,9 @@ export async function run(argv: readonly string[]): Promise<number> {
     .parse(argv, { from: 'user' })
   const [folder = ''] = command.args
   const isSupervised = command.opts().agentOnly === true
+  // A relative path would stay in a working directory that the mount hides.
+  const check = (): void => checkMounted(resolve(folder))
+  await (isSupervised ? retryTransient(check, printWait) : check())
   if (isSupervised || isManaged(folder)) {
     await runAgent(resolve(folder), isSupervised)
     return EXIT.stopped
@@ -45,6 +49,19 @@ export async function run(argv: readonly string[]): Promise<number> {
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   const isDaemon = process.env.npm_command === undefined && !process.stdout.isTTY
   return await stopOnSignal(startForeman(resolve(folder), env), { isDaemon })
+}
+
+function checkMounted(folder: string): void {
+  const denied = accessProblem(folder, constants.R_OK)
+  if (denied === null && existsSync(folder) && !isEmpty(folder)) return
+  const problem = denied ?? `${folder} is missing or empty`
+  throw transient(
+    new Refusal(`${problem}: mount it, or name one machine's folder, such as DIR/10.0.0.1`),
+  )
+}
+
+function isEmpty(folder: string): boolean {
+  return statSync(folder).isDirectory() && readdirSync(folder).length === 0
 }
 
 /** The supervisors would restart for ever what fails for these reasons. */

@@ -76,7 +76,7 @@ export const INIT_FLAGS = {
   ),
   bind: flag(
     '<ip>',
-    "address to listen on (default: the machine's IP address, or 0.0.0.0 for a name)",
+    "address to listen on (default: the machine's IP address, or all IPv4 and IPv6 addresses for a name)",
     valueKind('an IP address', text => (isIP(text) === 0 ? null : text))
       .nullable()
       .default(null),

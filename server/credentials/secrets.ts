@@ -3,6 +3,7 @@
 import { constants, statSync } from 'node:fs'
 import { accessProblem, isExposed } from '../process/file-access.ts'
 import { readTextFile } from '../process/text-file.ts'
+import { awaitingFile, transient } from '../process/transient.ts'
 import { createFile } from '../storage/atomic-file.ts'
 
 /** Returns the file's trimmed contents. Throws if other users can read the file. */
@@ -36,7 +37,9 @@ function readIfThere(path: string): string | null {
 }
 
 function refuseIfExposed(path: string): void {
-  const found = statSync(path)
+  const found = awaitingFile(() => statSync(path))
+  // A file is mounted onto an empty one, and a provisioner creates a file before it writes it.
+  if (found.isFile() && found.size === 0) throw transient(new Error(`${path} is empty`))
   if (found.isDirectory()) throw new Error(`${path} is a folder, not a file`)
   if (!isExposed(found)) return
   const isOwn = found.uid === process.getuid?.()

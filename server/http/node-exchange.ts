@@ -1,6 +1,7 @@
 // The exchange on Node's request and response objects. Serves whatever the fast path does not.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { peerAddress } from '../process/address-families.ts'
 import type { ClientCounters } from './clients/client-counters.ts'
 import {
   byteLength,
@@ -30,7 +31,7 @@ export class NodeExchange extends Exchange {
   }
 
   protected get socketAddress(): string {
-    return this.incoming.socket.remoteAddress ?? ''
+    return peerAddress(this.incoming.socket) ?? ''
   }
 
   get connection(): object {

@@ -10,6 +10,7 @@ import {
   CONNECTION_PATH,
   RELAY_PATH,
 } from '../network/transport.ts'
+import { peerAddress } from '../process/address-families.ts'
 import { type ExchangeShared, problemText } from './exchange.ts'
 import { type Problem, problem, problemResponse } from './gate/problem.ts'
 import { NodeExchange } from './node-exchange.ts'
@@ -57,7 +58,7 @@ export function isChannelRequest(request: IncomingMessage): boolean {
 /** Checks the peer's certificate and token. Returns null if both are valid. */
 function peerProblem({ handlers, shared }: PeerEndpoint, request: IncomingMessage): Problem | null {
   const { authorization } = request.headers
-  const remoteAddress = request.socket.remoteAddress ?? ''
+  const remoteAddress = peerAddress(request.socket) ?? ''
   const rejection =
     peerCertificateProblem(request.socket) ??
     shared.auth.peerProblem({ authorization, remoteAddress, connection: null })

@@ -20,6 +20,7 @@ import {
   HEADERS_MAX,
   HEADERS_TIMEOUT_MS,
 } from '../base/limits.ts'
+import { listenOn } from '../process/address-families.ts'
 import { processTls } from '../tls/process-tls.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { HttpApp } from './app.ts'
@@ -139,7 +140,7 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   const isPlain = router !== null && isFastPathWanted()
   const plain = isPlain ? plainFirst(server, { router, shared, toNode, ...bounds }) : null
   const destroyTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
-  await listening(server, host, port).catch(error => {
+  await listenOn(server, { host, port }).catch(error => {
     // Ends its timer, since the caller may try again.
     plain?.closeIdle()
     throw error
@@ -312,16 +313,6 @@ type LatestRequest = {
 function isResponseDue({ incoming, outgoing, waiting }: LatestRequest): boolean {
   if (outgoing.writableEnded) return !outgoing.writableFinished
   return waiting > 0 || outgoing.headersSent || incoming.complete
-}
-
-function listening(server: Server, host: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject)
-    server.listen({ host, port }, () => {
-      server.off('error', reject)
-      resolve()
-    })
-  })
 }
 
 function portOf(server: Server): number {

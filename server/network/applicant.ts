@@ -1,5 +1,6 @@
 // A peer's request for a channel, and the ways to answer it: on its own socket or on a stream.
 
+import { peerAddress } from '../process/address-families.ts'
 import { type Carrier, socketCarrier } from './carrier.ts'
 import { switchingProtocols } from './dial.ts'
 import type { PeerHeaders } from './identity.ts'
@@ -25,7 +26,7 @@ export function socketApplicant({ request, socket, head }: Upgrade): Applicant {
   socket.on('error', drop)
   return {
     headers: request.headers,
-    from: request.socket.remoteAddress ?? null,
+    from: peerAddress(request.socket),
     isGone: () => socket.destroyed,
     accept(headers) {
       socket.write(switchingProtocols(headers))

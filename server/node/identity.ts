@@ -9,6 +9,7 @@ import { isRecord } from '../base/json.ts'
 import type { StartCounts } from '../network/transport.ts'
 import {
   accessProblem,
+  closedMountPoint,
   foreignFile,
   isWritableByOthers,
   notMade,
@@ -18,7 +19,8 @@ import {
 import { transient } from '../process/transient.ts'
 import { replaceDataFile } from '../storage/atomic-file.ts'
 import { syncDirectory } from '../storage/log/files.ts'
-import { lockFolder } from './identity-lock.ts'
+import { checkPinned, pinFolder } from '../storage/pinned-folder.ts'
+import { lockFolder, type ReleaseLock } from './identity-lock.ts'
 import { openStartCounts, STARTS_FILE } from './start-counts.ts'
 import { VOTES_FILE } from './vote-file.ts'
 
@@ -72,9 +74,16 @@ export const INCARNATION_FILES: readonly string[] = [FILE, STARTS_FILE, VOTES_FI
 export async function openDataDirectory(options: DataDirectoryOptions): Promise<DataDirectory> {
   const { dir } = options
   await makePrivate(dir)
-  const release = await lockFolder(dir)
-  if (release === null) refuseLocked(options)
+  const unpin = pinFolder(dir)
+  let unlock: ReleaseLock | null = null
+  const release = async (): Promise<void> => {
+    await unlock?.()
+    unpin()
+  }
   try {
+    unlock = await lockFolder(dir)
+    if (unlock === null) refuseLocked(options)
+    checkPinned(dir)
     const found = readIdentity(dir)
     if (found !== null) checkIdentity(dir, found, options)
     const isKept = found !== null && options.isNewIncarnation !== true
@@ -103,6 +112,8 @@ async function makePrivate(dir: string): Promise<void> {
   const created = makeFolder(dir)
   if (created !== undefined) await syncDirectory(path.dirname(created))
   refuseShared(dir)
+  const denied = closedMountPoint(dir)
+  if (denied !== null) throw transient(new DataDirectoryError(`data directory ${denied}`))
   const foreign = accessProblem(dir) ?? foreignFile(dir)
   if (foreign === null) return
   refuse(

@@ -4,6 +4,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isRecord } from '../base/json.ts'
+import { checkPinned } from '../storage/pinned-folder.ts'
 import { describe, EXIT } from './lifecycle.ts'
 import type { Log } from './log.ts'
 
@@ -45,6 +46,7 @@ export function markInUse(dir: string, log: Log): { readonly streak: CrashStreak
   const streak = readStreak(path)
   const save = (isRunning: boolean): void => {
     try {
+      checkPinned(dir)
       writeFileSync(path, `${JSON.stringify({ ...streak, isRunning })}\n`, { mode: 0o600 })
     } catch (error) {
       // A full disk must not keep the process from serving reads and deletes.

@@ -76,7 +76,19 @@ export function notMade(folder: string, error: unknown, explain: (why: string) =
     return transient(explain(why))
   }
   if (!fs.statSync(above).isDirectory()) return explain(`${above} is a file, not a folder`)
+  const denied = closedMountPoint(above)
+  if (denied !== null) return transient(explain(denied))
   return explain(accessProblem(above) ?? (error instanceof Error ? error.message : String(error)))
+}
+
+/** Why this process cannot use a folder that may only lack its volume; otherwise null. */
+export function closedMountPoint(folder: string): string | null {
+  const problem = accessProblem(folder)
+  if (problem === null) return null
+  // One that cannot even be listed may be empty too.
+  const hasEntries =
+    accessProblem(folder, fs.constants.R_OK) === null && fs.readdirSync(folder).length > 0
+  return hasEntries ? null : `${problem}: mount its volume, or change its owner (chown -R)`
 }
 
 function linkTarget(file: string): string | null {

@@ -14,6 +14,7 @@ import { type Problem, problem } from '../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../http/route.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { replaceDataFile } from '../storage/atomic-file.ts'
+import { checkPinned } from '../storage/pinned-folder.ts'
 import { callLeader, type ShardmasterTransport } from './discovery/shardmaster-calls.ts'
 import { requestRecovery } from './recovery-request.ts'
 
@@ -50,6 +51,7 @@ function writeMarkerFile(dir: string, formation: string, ticket: RecoveryTicket 
 }
 
 export function clearPendingRecovery(dir: string): void {
+  checkPinned(dir)
   rmSync(join(dir, FILE), { force: true })
 }
 

@@ -5,6 +5,7 @@ import { followRetiredTokens } from '../credentials/peer-tokens.ts'
 import type { AppOptions } from '../http/app.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
+import { peerAddress } from '../process/address-families.ts'
 import { monotonicMicros } from '../process/clock.ts'
 import { version } from '../process/version.ts'
 import { failureLines, refusalLines } from '../telemetry/logs/client-lines.ts'
@@ -81,7 +82,7 @@ export class NodeProcess {
       ...options.listen,
       onPeerRejected: ({ headers, socket }, { detail }) => {
         const refused = { status: 401, detail }
-        this.peerLines.onNote(refusedNote(refused, headers, socket.remoteAddress ?? null))
+        this.peerLines.onNote(refusedNote(refused, headers, peerAddress(socket)))
       },
     })
     this.server = server

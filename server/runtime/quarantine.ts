@@ -7,6 +7,7 @@ import { rm } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { INCARNATION_FILES } from '../node/identity.ts'
 import { Refusal } from '../process/lifecycle.ts'
+import { checkPinned } from '../storage/pinned-folder.ts'
 
 /** How many quarantined copies are kept. More could fill the disk. */
 const KEPT_MAX = 2
@@ -15,6 +16,7 @@ const REPEAT_MS = 3_600_000
 
 /** Renames the store's folder by appending the time. */
 export function quarantineStore(storeDir: string, nowMs = Date.now()): void {
+  checkPinned(storeDir)
   renameSync(storeDir, `${storeDir}${DIVERGED_INFIX}${nowMs}`)
 }
 
@@ -78,6 +80,7 @@ export function quarantinedIn(dir: string): readonly string[] {
 }
 
 function moveData(dir: string, kept: string): void {
+  checkPinned(dir)
   mkdirSync(kept, { mode: 0o700 })
   for (const name of INCARNATION_FILES) {
     if (existsSync(join(dir, name))) renameSync(join(dir, name), join(kept, name))

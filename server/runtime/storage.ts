@@ -14,6 +14,7 @@ import { inTurns } from '../storage/in-turns.ts'
 import { type LmdbStore, openLmdbStore, WriterThreads } from '../storage/lmdb/lmdb-store.ts'
 import { openWal, SyncTurns, type Wal } from '../storage/log/log-writer.ts'
 import { MemoryStore } from '../storage/memory.ts'
+import { checkPinned } from '../storage/pinned-folder.ts'
 import { type DiskRetainedLog, openRetainedLog } from '../storage/retained/retained-log.ts'
 import type { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import type { StorageMetrics } from '../telemetry/metrics/storage-metrics.ts'
@@ -105,6 +106,7 @@ export async function openStorage(
   if (directory === null) return inMemory()
   const { identity, logDir, storeDir, startCounts } = directory
   const dir = dirname(storeDir)
+  checkPinned(dir)
   metrics.folder = dir
   metrics.quarantinedAt = watchQuarantine(storeDir)
   refuseIfDivergedTwice(storeDir)

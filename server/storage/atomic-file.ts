@@ -6,6 +6,7 @@ import fs from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isOutOfRoom } from './log/files.ts'
+import { checkPinned } from './pinned-folder.ts'
 import { reservedBytes, shrinkReserve } from './reserve-file.ts'
 
 export type ReplaceOptions = {
@@ -66,6 +67,7 @@ export function createFile(path: string, text: string): void {
 
 /** Renames a durable file within its folder. */
 export function moveFile(from: string, to: string): void {
+  checkPinned(to)
   fs.renameSync(from, to)
   syncFolder(dirname(to))
 }
@@ -74,6 +76,7 @@ export function moveFile(from: string, to: string): void {
 export async function commitDraft(draft: string, path: string): Promise<void> {
   const file = await fs.promises.open(draft, 'r+')
   await file.sync().finally(() => file.close())
+  checkPinned(path)
   await fs.promises.rename(draft, path)
   await syncAndClose(await fs.promises.open(dirname(path), 'r'))
 }
@@ -103,6 +106,7 @@ function writeDraft(
   content: string | Uint8Array,
   mode: ReplaceOptions['mode'],
 ): void {
+  checkPinned(draft)
   // A leftover would pass on its permissions.
   if (fs.lstatSync(draft, { throwIfNoEntry: false })?.isFile()) fs.unlinkSync(draft)
   const file = fs.openSync(draft, 'w', mode === 'umask' ? 0o666 : 0o600)

@@ -4,6 +4,7 @@
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { join } from 'node:path'
+import { checkPinned } from './pinned-folder.ts'
 
 const FILE = 'reserve'
 
@@ -15,11 +16,13 @@ export function reservedBytes(dir: string): number {
 export function shrinkReserve(dir: string, toBytes: number): boolean {
   const bytes = Math.max(0, toBytes)
   if (reservedBytes(dir) <= bytes) return false
+  checkPinned(dir)
   fs.truncateSync(join(dir, FILE), bytes)
   return true
 }
 
 /** Appends random bytes, because a compressing file system would not store zeros. */
-export function growReserve(dir: string, byBytes: number): Promise<void> {
-  return fs.promises.appendFile(join(dir, FILE), randomBytes(byBytes), { mode: 0o600, flush: true })
+export async function growReserve(dir: string, byBytes: number): Promise<void> {
+  checkPinned(dir)
+  await fs.promises.appendFile(join(dir, FILE), randomBytes(byBytes), { mode: 0o600, flush: true })
 }

@@ -4,6 +4,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { isCode, readSecret } from '../credentials/secrets.ts'
 import { BinaryFileError, readTextFile } from '../process/text-file.ts'
+import { transient } from '../process/transient.ts'
 
 export type Certificates = readonly [X509Certificate, ...X509Certificate[]]
 
@@ -14,15 +15,17 @@ const BLOCK = /-----BEGIN CERTIFICATE-----[^-]*(?:-----END CERTIFICATE-----)?/g
 const USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' }
 
 export function readCertificates(path: string): Certificates {
-  const [first, ...others] = (readPem(path, readTextFile).match(BLOCK) ?? []).map((block, at) => {
+  const text = readPem(path, readTextFile)
+  const [first, ...others] = (text.match(BLOCK) ?? []).map((block, at) => {
     try {
       return new X509Certificate(block)
     } catch {
       throw new Error(`certificate ${at + 1} in ${path} is damaged or incomplete`)
     }
   })
-  if (first === undefined) throw new Error(`${path} contains no certificate in PEM format`)
-  return [first, ...others]
+  if (first !== undefined) return [first, ...others]
+  const error = new Error(`${path} contains no certificate in PEM format`)
+  throw text === '' ? transient(error) : error
 }
 
 export function readKeyPair(paths: { readonly cert: string; readonly key: string }): KeyPair {
@@ -93,7 +96,7 @@ function readPem(path: string, read: (path: string) => string): string {
   try {
     return read(path)
   } catch (error) {
-    if (isCode(error, 'ENOENT')) throw new Error(`${path} does not exist`)
+    if (isCode(error, 'ENOENT')) throw transient(new Error(`${path} does not exist`))
     if (isCode(error, 'EISDIR')) throw new Error(`${path} is a folder, not a file`)
     if (error instanceof BinaryFileError) throw new Error(`${path} is binary: convert it to PEM`)
     throw error

@@ -45,12 +45,13 @@ function restrictPlainHttp(options: TlsOptions & GivenUrls): void {
 
 /**
  * Loads the TLS files and keeps reloading them. Await it before the first connection. Rejects if
- * the files cannot be used; a later reload that fails is only logged.
+ * the files cannot be used; a later reload that fails is only logged. `stopSignal` ends the polling.
  */
 export async function startTls(
   options: TlsOptions & GivenUrls,
   role: TlsRole,
   { log, onReload }: Pick<Lifecycle, 'log' | 'onReload'>,
+  stopSignal?: AbortSignal,
 ): Promise<void> {
   checkTlsFlags(options, role.isPeer)
   restrictPlainHttp(options)
@@ -78,5 +79,6 @@ export async function startTls(
     }
   }
   onReload(() => reload(true))
-  every(RELOAD_MS, () => void reload(false))
+  const stopPolls = every(RELOAD_MS, () => void reload(false))
+  stopSignal?.addEventListener('abort', stopPolls)
 }

@@ -4,8 +4,38 @@ import type { Mutant } from './mutant.ts'
 
 const FOUNDING = 'test/ops/agent/founding/founding.test.ts'
 const PARTICIPANT = 'test/ops/agent/founding/participant.test.ts'
+const LATE_MOUNT = 'test/ops/agent/late-mount.test.ts'
+const ADMISSION = 'test/server/shardmaster/fleet/admission.test.ts'
 
 export const FOUNDING_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'founding-overwrites-a-late-volume',
+    file: 'ops/agent/founding/volume-file.ts',
+    find: 'if (this.isStale) throw',
+    replace: 'if (false) throw',
+    by: { file: LATE_MOUNT, test: 'copied into the same folder' },
+  },
+  {
+    name: 'node-writes-to-a-late-volume',
+    file: 'server/storage/pinned-folder.ts',
+    find: 'pin !== undefined && isReplaced(pin)',
+    replace: 'false',
+    by: { file: LATE_MOUNT, test: 'a node changes nothing' },
+  },
+  {
+    name: 'late-volume-undoes-a-decommissioning',
+    file: 'server/shardmaster/fleet/returned-volume.ts',
+    find: "hidden?.state !== 'active'",
+    replace: 'hidden === undefined',
+    by: { file: ADMISSION, test: 'takes back no decommissioning' },
+  },
+  {
+    name: 'late-volume-displaces-another-machine',
+    file: 'server/shardmaster/fleet/returned-volume.ts',
+    find: '[own, hidden].some(',
+    replace: '[own].some(',
+    by: { file: ADMISSION, test: 'takes back no decommissioning' },
+  },
   {
     name: 'founding-starts-before-all-accept',
     file: 'ops/agent/founding/round.ts',

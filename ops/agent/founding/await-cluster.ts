@@ -16,6 +16,7 @@ import { NO_CLUSTER } from '../../views/reach/waiting-signs.ts'
 import type { Agent, AgentOptions } from '../agent.ts'
 import { Directories } from '../directories.ts'
 import type { FirstStartFile, MachineFile } from '../folder.ts'
+import { DataChanged } from '../late-mount.ts'
 import { listenAddress } from '../programs.ts'
 import { ListedMachines } from './listed-machines.ts'
 import { OldVolumeCheck } from './old-volume.ts'
@@ -53,7 +54,10 @@ const ASK_EVERY_MS = 1_000
 /** How long the ports stay open for a round that this machine coordinates. */
 const ROUND_MS = 5_000
 
-/** Call it once TLS is loaded. The ports are closed again when it resolves. */
+/**
+ * Call it once TLS is loaded. Rejects with DataChanged if the data folder changes during the wait.
+ * The ports are closed again when it settles.
+ */
 export async function awaitCluster(options: AwaitOptions): Promise<Membership> {
   const { data, self, join, joinTokens, lifecycle } = options
   const file = new VolumeFile(data)
@@ -89,6 +93,7 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
       servers.push(await openWaitingPort({ ...own, auth, onFault, reason: () => reason }))
     }
     const hasCluster = async (): Promise<boolean> => {
+      if (file.isStale) throw new DataChanged()
       if (clusterOf(file.volume) !== null) return true
       const replies = await listed.ask()
       if (clusterOf(file.volume) !== null) return true
@@ -104,6 +109,9 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
       return false
     }
     await poll(hasCluster, Boolean, { intervalMs: ASK_EVERY_MS })
+  } catch (error) {
+    void listed.close()
+    throw error
   } finally {
     await Promise.all(servers.map(server => server.close({ graceMs: ROUND_MS })))
   }
@@ -119,7 +127,7 @@ function adviceOn(replies: readonly Reply[]): string {
   if (silent !== undefined) return `it cannot ask ${silent.url} (${silent.standing})`
   return standings.some(({ volume }) => volume.stage !== 'blank')
     ? 'a founding is unfinished, and shardctl create resumes it'
-    : 'run shardctl create to found one, or check the mount of the data folder if there was one'
+    : 'if it had one, mount its data folder, and it starts from that by itself. Only for a new cluster, run shardctl create'
 }
 
 /** A machine replaces its own lost volume, so that it is admitted without `repair after`. */

@@ -34,6 +34,7 @@ type AgentStanding = Pick<Standing, 'isAdmitted' | 'isLive' | 'shardmasters'>
 const BODY_BYTES_MAX = 64 * 1024
 /** How long a seeker counts after its last call. It calls at least every 5 s. */
 const SEEKER_MS = 10_000
+const STALE = 'its data folder has changed since it was read'
 
 export class Participant {
   /** What the machine's agent knows, once there is one. */
@@ -111,6 +112,7 @@ export class Participant {
       return problem('forbidden', 'the two machines have different secrets')
     const uncertified = peerCertificateProblem(exchange.connection)
     if (uncertified !== null) return uncertified
+    if (this.options.file.isStale) return problem('not-ready', STALE)
     const name = exchange.query.get('seeker')?.slice(0, MACHINE_NAME_CHARS_MAX)
     if (name) this.seeker = { name, until: performance.now() + SEEKER_MS }
     return jsonResponse(this.standing)
@@ -120,6 +122,7 @@ export class Participant {
     const { file, log } = this.options
     const order = await readJson(exchange, ORDER, BODY_BYTES_MAX)
     if (isProblem(order)) return order
+    if (file.isStale) return problem('not-ready', STALE)
     const before = file.volume
     const next = withOrder(before, order)
     if (next === null) return problem('conflict', 'the machine has changed since it was asked')

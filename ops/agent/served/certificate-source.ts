@@ -2,6 +2,7 @@
 
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
+import { transient } from '../../../server/process/transient.ts'
 import {
   expiryMs,
   issuersOf,
@@ -42,7 +43,8 @@ export function selfIssued(
   const [ca] = secret.cas
   const root = new X509Certificate(ca.cert)
   const fault = validityFault(root)
-  if (fault !== null) throw new Error(`its CA ${fault}`)
+  // The clock may be wrong, as it often is at boot.
+  if (fault !== null) throw transient(new Error(`its CA ${fault}`))
   const own =
     storedIfFit(volume, root, names) ?? issueCertificate(ca, names[0], { days: VALID_DAYS }, names)
   return { ...own, ca: bundleOf(secret) }

@@ -9,6 +9,7 @@ import { TOKEN_HASH, TOKEN_NAME, type TokenRecord } from '../../../server/base/t
 import { RETIRED_TOKENS_MAX } from '../../../server/credentials/peer-tokens.ts'
 import { isCode, readSecret } from '../../../server/credentials/secrets.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
+import { transient } from '../../../server/process/transient.ts'
 import { parseKey } from '../../../server/tls/certificates.ts'
 import type { Issued } from '../../provision/x509.ts'
 
@@ -37,7 +38,7 @@ export function readClusterSecret(path: string): ClusterSecret {
     const { data } = CLUSTER_SECRET.safeParse(jsonOf(Buffer.from(readSecret(path))))
     if (data !== undefined) return data
   } catch (error) {
-    throw isCode(error, 'ENOENT') ? new Refusal(`${path} does not exist`) : error
+    throw isCode(error, 'ENOENT') ? transient(new Refusal(`${path} does not exist`)) : error
   }
   throw new Refusal(`${path} is damaged, or is not the cluster.secret of shardglass secret`)
 }

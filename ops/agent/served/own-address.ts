@@ -77,6 +77,7 @@ async function findHost(hosts: readonly string[], network: Network): Promise<str
   if (found[0] !== undefined) return found[0]
   const text = `--host is required: no name of --join is this machine (${own})`
   const unknown = hosts.filter((_, at) => resolved[at]?.length === 0)
-  if (unknown.length === 0) throw new Refusal(text)
-  throw transient(new Refusal(`${text}; cannot resolve ${unknown.join(', ')}`))
+  const unresolved = unknown.length === 0 ? '' : `; cannot resolve ${unknown.join(', ')}`
+  // At boot the machine may not have its address yet.
+  throw transient(new Refusal(text + unresolved))
 }

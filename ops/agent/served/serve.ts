@@ -4,10 +4,11 @@
 import { resolve } from 'node:path'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
 import { memoryLimit } from '../../../server/process/cgroup.ts'
-import { type Lifecycle, Refusal, type Running } from '../../../server/process/lifecycle.ts'
+import { Refusal } from '../../../server/process/lifecycle.ts'
 import { credentialRoutes } from '../credentials.ts'
 import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
 import { awaitCluster } from '../founding/await-cluster.ts'
+import type { AgentRun, RunningAgent } from '../late-mount.ts'
 import { listenAddress } from '../programs.ts'
 import { checkAddress, loadTls, prepareData, runAgentProcess, startAgent } from '../start.ts'
 import { joinTokensOf, readClusterSecret } from './cluster-secret.ts'
@@ -27,18 +28,19 @@ type Prepared = {
 /** Runs until it is stopped, and then exits the process. */
 export async function serve(argv: readonly string[]): Promise<void> {
   const options = takeSettings(argv)
-  await runAgentProcess(lifecycle => start(options, lifecycle))
+  await runAgentProcess(resolve(options.data), run => start(options, run))
 }
 
-async function start(options: ServeOptions, outer: Lifecycle): Promise<Running> {
-  const { self, volume, credentials } = await outer.unlessStopped(prepare(options, outer))
+async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent> {
+  const { self, volume, credentials } = await run.unlessStopped(prepare(options, run))
   const { folder } = volume
-  const lifecycle = reloadingOnChange(credentials, outer)
-  await loadTls(folder, self, lifecycle)
-  const tokens = new AcceptedTokens(volume.at(FILES.tokens), () => [], lifecycle)
-  const membership = await lifecycle.unlessStopped(
+  run.defer(credentials.follow(run, () => run.reload()))
+  await loadTls(folder, self, run)
+  const tokens = new AcceptedTokens(volume.at(FILES.tokens), () => [], run)
+  run.defer(() => tokens.stop())
+  const membership = await run.unlessStopped(
     awaitCluster({
-      ...{ self, lifecycle, auth: tokens.auth },
+      ...{ self, lifecycle: run, auth: tokens.auth },
       data: volume.at(FILES.data),
       join: joinPlaces(options),
       joinTokens: () => joinTokensOf(credentials.secret),
@@ -55,7 +57,7 @@ async function start(options: ServeOptions, outer: Lifecycle): Promise<Running> 
     seeds: [...seeds],
   }
   credentials.enter(machine)
-  return await startAgent(lifecycle, {
+  return await startAgent(run, {
     ...{ folder, machine, firstStart, isSupervised: false, memoryMib: memoryLimit() },
     hasStaleCredentials: () => credentials.problem !== null,
     step: async work => await work(),
@@ -69,16 +71,16 @@ async function start(options: ServeOptions, outer: Lifecycle): Promise<Running> 
 }
 
 /** Checks the settings against the machine, locks the volume, and writes the credentials. */
-async function prepare(options: ServeOptions, lifecycle: Lifecycle): Promise<Prepared> {
+async function prepare(options: ServeOptions, run: AgentRun): Promise<Prepared> {
   const { zone, bind } = options
   const secret = await blaming('--secret-file', () => readClusterSecret(options.secretFile))
   const address = await findOwnAddress(options)
   const volume = await blaming('--data', () => new Volume(resolve(options.data)))
-  await blaming('--data', () => prepareData(volume.at(FILES.data), false, lifecycle))
+  await blaming('--data', () => prepareData(volume.at(FILES.data), true, run))
   volume.makePrivate()
   const self = { ...address, name: nameIn(volume, address), zone, bind }
   await blaming(`${bind === null ? '--host' : '--bind'} or --base-port`, () =>
-    checkAddress(listenAddress(self, 'agent')),
+    checkAddress(listenAddress(self, 'agent'), true),
   )
   const credentials = new DerivedCredentials(volume, { ...options, host: self.host }, secret)
   await credentials.update()
@@ -92,15 +94,4 @@ function nameIn({ folder }: Volume, address: OwnAddress): string {
   throw new Refusal(
     `--host and --base-port give ${placeText(address)}, but ${folder} belongs to the machine at ${placeText(saved)}`,
   )
-}
-
-/** A lifecycle that reloads whenever the credentials have changed, as well as at SIGHUP. */
-function reloadingOnChange(credentials: DerivedCredentials, lifecycle: Lifecycle): Lifecycle {
-  const readers: (() => void)[] = []
-  const reload = (): void => {
-    for (const read of readers) read()
-  }
-  lifecycle.onReload(reload)
-  credentials.follow(lifecycle, reload)
-  return { ...lifecycle, onReload: read => void readers.push(read) }
 }

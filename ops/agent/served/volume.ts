@@ -4,9 +4,16 @@
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RETIRED_SUFFIX } from '../../../server/credentials/peer-tokens.ts'
-import { accessProblem, notMade, ownAccount } from '../../../server/process/file-access.ts'
+import {
+  accessProblem,
+  closedMountPoint,
+  notMade,
+  ownAccount,
+} from '../../../server/process/file-access.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
+import { transient } from '../../../server/process/transient.ts'
 import { replaceDataFile } from '../../../server/storage/atomic-file.ts'
+import { checkPinned } from '../../../server/storage/pinned-folder.ts'
 import { FILES } from '../folder.ts'
 
 const TLS_FOLDER = dirname(FILES.tlsKey)
@@ -25,6 +32,8 @@ export class Volume {
       throw notMade(folder, error, why => new Refusal(why))
     }
     for (const path of ['.', TLS_FOLDER, FILES.data]) {
+      const denied = closedMountPoint(this.at(path))
+      if (denied !== null) throw transient(new Refusal(denied))
       const problem = accessProblem(this.at(path))
       if (problem !== null) throw new Refusal(problem)
     }
@@ -41,6 +50,7 @@ export class Volume {
   /** Writes only what differs, so that a machine starts on a full disk. Returns whether any did. */
   write(files: Readonly<Record<string, string>>): boolean {
     const changed = Object.entries(files).filter(([path, text]) => this.read(path) !== text)
+    if (changed.length > 0) checkPinned(this.at(FILES.data))
     for (const [path, text] of changed)
       replaceDataFile(dirname(this.at(path)), basename(path), text)
     return changed.length > 0

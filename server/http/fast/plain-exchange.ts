@@ -9,6 +9,7 @@
 import type { Socket } from 'node:net'
 import { assert } from '../../base/assert.ts'
 import { HEADERS_MAX } from '../../base/limits.ts'
+import { peerAddress } from '../../process/address-families.ts'
 import {
   byteLength,
   EMPTY,
@@ -142,7 +143,7 @@ export class PlainExchange extends Exchange {
   }
 
   protected get socketAddress(): string {
-    return this.channel.socket.remoteAddress ?? ''
+    return peerAddress(this.channel.socket) ?? ''
   }
 
   get isClientGone(): boolean {

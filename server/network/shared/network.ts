@@ -8,6 +8,7 @@ import type { IncomingMessage } from 'node:http'
 import { Duplex } from 'node:stream'
 import { PEER_PING_MS } from '../../base/limits.ts'
 import { TlsSessions } from '../../client/connection/tls-sessions.ts'
+import { peerAddress } from '../../process/address-families.ts'
 import type { Lane } from '../carrier.ts'
 import { ENDPOINT, PROCESS, type Shared, switchingProtocols } from '../dial.ts'
 import type { PeerTokens } from '../identity.ts'
@@ -75,7 +76,7 @@ export class PeerNetwork {
   /** Takes over an authenticated connection that came through the endpoint's port. */
   accept(endpoint: string, lane: Lane, { request, socket, head }: Upgrade): void {
     socket.write(switchingProtocols({ [PROCESS]: this.id, [ENDPOINT]: endpoint }))
-    const options = this.serving(lane, request.socket.remoteAddress ?? null)
+    const options = this.serving(lane, peerAddress(request.socket))
     this.connections.set(new SharedConnection(socket, head, options), request.headers.authorization)
   }
 

@@ -6,6 +6,7 @@ import { isIPv6 } from 'node:net'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { readTextFile } from '../../process/text-file.ts'
+import { awaitingFile } from '../../process/transient.ts'
 import { type Config, nodesOf } from '../../shardmaster/config/config.ts'
 
 type Sources = {
@@ -28,7 +29,7 @@ export function followHosts(
 ): () => readonly string[] {
   let hosts = given
   try {
-    hosts = readHosts(given, log)
+    hosts = awaitingFile(() => readHosts(given, log))
   } catch (cause) {
     throw new Refusal('--join-hosts: its file cannot be read', { cause })
   }

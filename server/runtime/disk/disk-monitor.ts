@@ -13,6 +13,7 @@ import type { Log } from '../../process/log.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import { isOutOfRoom } from '../../storage/log/files.ts'
 import type { Wal } from '../../storage/log/log-writer.ts'
+import { checkPinned } from '../../storage/pinned-folder.ts'
 import { growReserve, reservedBytes, shrinkReserve } from '../../storage/reserve-file.ts'
 import type { DiskRetainedLog } from '../../storage/retained/retained-log.ts'
 import { retentionFor } from './retention.ts'
@@ -98,6 +99,8 @@ export class DiskMonitor {
 
   /** Measures now, and then periodically. */
   start(): void {
+    // A node that has started on a mount point ends, and its next start finds the volume.
+    checkPinned(this.options.dir)
     let intervalMs = INTERVAL_MS.ample
     try {
       intervalMs = this.check()

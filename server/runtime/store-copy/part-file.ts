@@ -9,6 +9,7 @@ import type { DataDirectory } from '../../node/identity.ts'
 import { DATA_FILE } from '../../storage/lmdb/lmdb-store.ts'
 import { syncDirectory } from '../../storage/log/files.ts'
 import { openWal } from '../../storage/log/log-writer.ts'
+import { checkPinned } from '../../storage/pinned-folder.ts'
 
 export type Folders = Pick<DataDirectory, 'logDir' | 'storeDir'>
 
@@ -69,6 +70,7 @@ export class PartFile {
     const { logDir, storeDir } = this.folders
     await this.file.close()
     await beginLog(logDir, records)
+    checkPinned(storeDir)
     fs.renameSync(join(storeDir, PART), join(storeDir, DATA_FILE))
     await syncDirectory(storeDir)
   }

@@ -12,6 +12,7 @@ import { syncFolder } from '../atomic-file.ts'
 import { DurableStore } from '../durable-store.ts'
 import { writeInPlace } from '../in-place.ts'
 import { syncDirectory } from '../log/files.ts'
+import { checkPinned } from '../pinned-folder.ts'
 import { LmdbBase } from './base.ts'
 import {
   DATA_FILE,
@@ -336,6 +337,7 @@ export class LmdbStore extends DurableStore<Layers> {
       unused = next
       rewrite.throwIfAborted()
       if (file.readers > 0) throw new Error('another replica is copying the store')
+      checkPinned(dir)
       fs.renameSync(path.join(dir, DATA_FILE), this.parts.path)
       unused = { file, writer }
       await this.switchTo(next, dir).catch(error => this.onFailure(error))
@@ -418,6 +420,7 @@ export class LmdbStore extends DurableStore<Layers> {
   private commitFile({ layers, ...opened }: OpenFile, from: string): void {
     assert(this.isPaused && !this.parts.writer.isBusy, 'no flush spans two files')
     const dir = path.dirname(this.parts.path)
+    checkPinned(dir)
     for (const name of [DATA_FILE, LOCK_FILE])
       fs.renameSync(path.join(from, name), path.join(dir, name))
     syncFolder(dir)

@@ -4,6 +4,7 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { promisify } from 'node:util'
+import { checkPinned } from '../pinned-folder.ts'
 
 /** A folder of log files. A failed operation throws, or rejects with, an error with a `code`. */
 export interface WalFiles {
@@ -42,7 +43,10 @@ const syncAll = promisify(fs.fsync)
 
 /** Implements WalFiles on Node's file system. */
 export function nodeWalFiles(folder: string): WalFiles {
-  const at = (name: string) => path.join(folder, name)
+  const at = (name: string): string => {
+    checkPinned(folder)
+    return path.join(folder, name)
+  }
   return {
     list: () => fs.readdirSync(folder),
     open: (name, mode) => fs.openSync(at(name), mode === 'create' ? 'wx+' : 'r+', 0o600),

@@ -9,6 +9,7 @@ import type { RetainedLog } from '../../base/catch-up-io.ts'
 import type { Slot } from '../../base/contract.ts'
 import { ENTRY_OVERHEAD_BYTES } from '../../base/limits.ts'
 import { isOutOfRoom } from '../log/files.ts'
+import { checkPinned } from '../pinned-folder.ts'
 import { BLOCK_BYTES, encodeBlocks, LENGTH_BYTES, readBlocks } from './blocks.ts'
 import { type Folder, findFiles, newFile, type RetainedFile, sealFile } from './files.ts'
 
@@ -176,6 +177,7 @@ export class DiskRetainedLog implements RetainedLog {
       this.bytes -= file.bytes
       this.first = Math.max(this.first, file.last + 1)
       if (this.active?.file === file) await this.closeActive()
+      checkPinned(file.path)
       await rm(file.path, { force: true })
     }
   }
@@ -206,6 +208,7 @@ export class DiskRetainedLog implements RetainedLog {
 
   private async create(first: Slot): Promise<{ file: RetainedFile; handle: FileHandle }> {
     const { dir } = this.options
+    checkPinned(dir)
     if (!existsSync(dir)) await mkdir(dir, { mode: 0o700 })
     const file = newFile(this.options, first)
     const handle = await open(file.path, 'w', 0o600)

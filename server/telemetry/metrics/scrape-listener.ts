@@ -4,6 +4,8 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { HEADERS_TIMEOUT_MS } from '../../base/limits.ts'
 import { serveTls } from '../../http/tls-listener.ts'
+import { listenOn } from '../../process/address-families.ts'
+import { formatHostPort } from '../../process/flag-values.ts'
 import { Refusal } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { processTls } from '../../tls/process-tls.ts'
@@ -23,14 +25,13 @@ export async function openScrapes(
   if (address === undefined) return null
   try {
     const listener = await listenForScrapes(registry, address)
-    const host = address.host.includes(':') ? `[${address.host}]` : address.host
+    const bound = formatHostPort({ ...address, port: listener.port })
     log('info', 'exposing metrics without authentication', {
-      url: `${schemeOf(processTls()?.options ?? {})}://${host}:${listener.port}`,
+      url: `${schemeOf(processTls()?.options ?? {})}://${bound}`,
     })
     return listener
   } catch (cause) {
-    const { host, port } = address
-    throw new Refusal(`cannot listen on ${host}:${port} for metrics`, { cause })
+    throw new Refusal(`cannot listen on ${formatHostPort(address)} for metrics`, { cause })
   }
 }
 
@@ -47,13 +48,7 @@ export async function listenForScrapes(
   })
   server.maxConnections = SCRAPERS_MAX
   const cutTls = serveTls(server, processTls(), { hasPeers: false, timeoutMs: HEADERS_TIMEOUT_MS })
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject)
-    server.listen(address, () => {
-      server.off('error', reject)
-      resolve()
-    })
-  })
+  await listenOn(server, address)
   const bound = server.address()
   const close = (): Promise<void> =>
     new Promise(resolve => {

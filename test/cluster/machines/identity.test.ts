@@ -81,7 +81,7 @@ steps.add('a broken folder makes the command fail, and names the cause', async c
   const cases = [
     [folder => edit(folder, { basePort: 'x' }), /machine\.json.*basePort/],
     [folder => edit(folder, { host: cluster.host(9) }), /node\.crt is for .* not for/],
-    [folder => fs.rmSync(join(folder, 'tls/node.key')), /node\.key/],
+    [folder => fs.writeFileSync(join(folder, 'tls/node.key'), 'no key'), /node\.key/],
     [folder => fs.chmodSync(join(folder, 'peer.token'), 0o644), /peer\.token/],
     [folder => fs.writeFileSync(join(folder, 'tokens.json'), '{'), /tokens\.json/],
     [folder => fs.writeFileSync(join(folder, 'data/agent.json'), ''), /agent\.json/],

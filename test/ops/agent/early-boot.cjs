@@ -35,6 +35,18 @@ for (const [call, original] of Object.entries({ openSync, readFileSync })) {
   }
 }
 
+// A mount point that belongs to another user can be read, and not written.
+const { accessSync, mkdirSync } = fs
+const isClosed = path => fault()[0] === 'closed' && String(path).startsWith(fault()[1])
+fs.accessSync = (path, rights) => {
+  accessSync(path, rights)
+  if (isClosed(path) && rights & fs.constants.W_OK) throw failure('access', 'EACCES')
+}
+fs.mkdirSync = (path, ...rest) => {
+  if (isClosed(path) && !existsSync(path)) throw failure('mkdir', 'EACCES')
+  return mkdirSync(path, ...rest)
+}
+
 // Under a memory limit, the process prints its first child's options and ends.
 const { spawn } = children
 children.spawn = (program, args, options) => {

@@ -63,7 +63,7 @@ async function untilSays(child: Child, pattern: RegExp): Promise<void> {
   assert.ok(child.isRunning, `${pattern}: ${child.ended} after ${child.output}`)
 }
 
-test('one agent outwaits every transient cause, names each, and then serves', async () => {
+test('one agent outwaits every transient cause, names each, serves, and follows a mount', async () => {
   const simulated = (text: string) => () => setFault(text)
   const [disk, holder] = [join(folder, 'disk'), createServer().unref()]
   fs.symlinkSync(disk, at('data'))
@@ -74,10 +74,16 @@ test('one agent outwaits every transient cause, names each, and then serves', as
     release = await lockFolder(`${disk}.new`)
     fs.renameSync(`${disk}.new`, disk)
   }
+  const mountHome = () => {
+    setFault('file EIO machine.json')
+    fs.renameSync(`${home}.away`, home)
+  }
   // In the order of the start: each change ends one cause and exposes the next.
   const causes = [
-    [simulated('file EIO machine.json'), /cannot read \S+machine\.json: open EIO/],
+    [() => fs.renameSync(home, `${home}.away`), /127\.0\.0\.1 is missing or empty/],
+    [mountHome, /cannot read \S+machine\.json: open EIO/],
     [simulated('file EMFILE tokens.json'), /open EMFILE/],
+    [simulated('file ENOENT node.key'), /node\.key does not exist/],
     [simulated('clock -3'), /node\.crt is not valid before/],
     [simulated('clock 31'), /node\.crt expired at/],
     [simulated('file ENOSPC agent.json'), /data links to \S+disk, which does not exist/],
@@ -97,6 +103,15 @@ test('one agent outwaits every transient cause, names each, and then serves', as
   assert.not.match(agent.output, 'serving')
   holder.close()
   await untilSays(agent, /info serving/)
+
+  // A volume with another id is mounted over the folder from which it runs.
+  const id = '0123456789abcdef'
+  const state = JSON.parse(fs.readFileSync(at('data/agent.json'), 'utf8'))
+  fs.mkdirSync(join(folder, 'volume'))
+  fs.writeFileSync(join(folder, 'volume/agent.json'), JSON.stringify({ ...state, id }))
+  fs.symlinkSync(join(folder, 'volume'), at('data.new'))
+  fs.renameSync(at('data.new'), at('data'))
+  await untilSays(agent, new RegExp(`data folder has changed.*info serving .*id=${id}`, 's'))
 })
 
 test('a waiting agent stops on request', async () => {
@@ -151,6 +166,9 @@ test('the other programs exit with 75 for a transient cause, and with 78 for a m
     ['shardkv', 'clock -3', 75, /is not valid before/],
     ['shardkv', 'file ENOSPC identity.json', 75, /ENOSPC/],
     ['shardkv', 'locked', 75, /in use by another process/],
+    ['shardkv', 'closed', 75, /mount its volume/],
+    ['shardkv', 'no tokens', 75, /ENOENT.*absent/],
+    ['archive', 'closed', 75, /mount its volume/],
     ['archive', 'listen EADDRINUSE', 75, /EADDRINUSE/],
     ['dashboard', 'listen ENOTFOUND', 75, /ENOTFOUND/],
   ]
@@ -158,9 +176,10 @@ test('the other programs exit with 75 for a transient cause, and with 78 for a m
     const [program, own] = programs[name]
     const data = join(folder, `data-${index}`)
     fs.mkdirSync(data, { mode: 0o700 })
-    setFault(fault)
+    setFault(fault === 'closed' ? `closed ${data}` : fault)
     const release = fault === 'locked' ? await lockFolder(data) : null
     const place = ['--data', data, '--listen', `127.0.0.1:${base + 1}`]
+    if (fault === 'no tokens') place.push('--tokens-file', at('absent'))
     const child = start(program, [...own.split(' '), ...common, ...place])
     assert.is(await child.gone(), code, `${name}, ${fault}: ${child.output}`)
     assert.match(child.output, reason)

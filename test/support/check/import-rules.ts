@@ -17,7 +17,7 @@ const SERVED = [
 /** What every process uses, node or not. */
 const PROCESS = [
   ...['server/process/', 'server/credentials/', 'server/tls/', 'server/telemetry/'],
-  'server/storage/atomic-file.ts',
+  ...['server/storage/atomic-file.ts', 'server/runtime/disk/data-folder.ts'],
 ]
 
 const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']

@@ -232,6 +232,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/machines/one-address-release.test.ts',
     'test/cluster/machines/one-address.test.ts',
     'test/cluster/machines/rollout.test.ts',
+    'test/cluster/served/boot.test.ts',
     'test/cluster/served/founding.test.ts',
     'test/cluster/served/scaling.test.ts',
     'test/cluster/served/stolen-machine.test.ts',

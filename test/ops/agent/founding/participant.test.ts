@@ -91,6 +91,16 @@ test('it accepts a founding only once that is on its disk', async () => {
   assert.equal(new VolumeFile(data).volume, volume)
 })
 
+test('it neither gives its standing nor takes an order once other data has appeared', async () => {
+  fs.writeFileSync(join(data, 'founding.json'), 'of the volume')
+  for (const { status, detail } of [
+    await call('GET', FOUNDING_PATH, 'join'),
+    await accept('admin'),
+  ])
+    assert.equal([status, detail], [503, 'its data folder has changed since it was read'])
+  assert.is(fs.readFileSync(join(data, 'founding.json'), 'utf8'), 'of the volume')
+})
+
 test('data without a readable founding.json does not count as blank', () => {
   fs.writeFileSync(join(data, 'agent.json'), '{}')
   assert.throws(() => new VolumeFile(data), /no founding.json that names its cluster/)

@@ -28,7 +28,7 @@ test('a machine finds itself by its host name, or else by its address', async ()
 
 test('a machine that cannot tell which one it is names the missing flag', async () => {
   await assert.rejects(find('a,c'), /--host is required: no name/)
-  await assert.rejects(find('a,unknown'), isTransient)
+  for (const join of ['a,unknown', 'a,c', '10.0.0.1']) await assert.rejects(find(join), isTransient)
   await assert.rejects(find('b,10.0.0.2'), /--host is required: b and 10.0.0.2/)
   await assert.rejects(find('b:5000,b:6000'), /--base-port is required/)
   await assert.rejects(find('b,b:4100'), /--join names b:4100 twice/)
