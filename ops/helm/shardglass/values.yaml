@@ -1,5 +1,9 @@
 # docs/operate/containers.md has the procedures.
 
+# The name of the pods and Services. Default: the release's. It cannot change after `shardctl create`.
+# Set it where this chart is a dependency, whose `condition` may name a value `enabled` here.
+fullnameOverride: ''
+
 # The number of machines. Decommission the highest pods before you lower it.
 replicas: 3
 
@@ -24,6 +28,9 @@ tls:
   secretName: ''
   # Or a cert-manager issuer with a CA of the cluster's own, as { name: …, kind: Issuer }.
   issuerRef: {}
+  # A ConfigMap whose ca.crt replaces the Secret's. cert-manager puts only one CA there, and a change
+  # of the CA needs two.
+  caConfigMapName: ''
   # Further names or IP addresses in the certificates, such as a load balancer's.
   aliases: []
 
@@ -49,6 +56,7 @@ dashboard:
   url: ''
 
 # required: a pod stays pending rather than share a node, or unbalance the zones. Or: preferred.
+# Zones are the nodes' label topology.kubernetes.io/zone, and `required` uses no node without it.
 spread:
   nodes: required
   zones: preferred

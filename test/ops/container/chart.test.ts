@@ -1,9 +1,11 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { parse, parseAllDocuments } from 'yaml'
+import { parse, parseAllDocuments, stringify } from 'yaml'
+import { tlsDirFiles } from '../../../ops/agent/served/certificate-source.ts'
 import { SERVE_FLAGS } from '../../../ops/agent/served/serve-flags.ts'
 import { DASHBOARD_URL } from '../../../ops/observe/dashboard-url.ts'
 import { variableNames } from '../../../server/process/flags.ts'
@@ -14,6 +16,7 @@ const hasHelm = spawnSync('helm', ['version']).status === 0
 const withHelm = hasHelm ? test : test.skip
 if (!hasHelm) console.log('SKIPPED: rendering the chart: helm is not installed')
 
+const CHART = join(ROOT, 'ops/helm/shardglass')
 const OPTIONS = [
   'tls.issuerRef.name=ca,tls.aliases={kv.example.com,192.0.2.1}',
   'backup.url=s3://bucket/prod,backup.secretName=backup',
@@ -21,19 +24,27 @@ const OPTIONS = [
 ]
 const specOf = (objects, kind: string) => objects.find(one => one.kind === kind).spec
 
+const objectsIn = (text: string) => parseAllDocuments(text).map(document => document.toJS())
+
+function helm(args: readonly string[], cwd = ROOT): string {
+  return execFileSync('helm', args, { cwd, encoding: 'utf8', stdio: 'pipe', maxBuffer: 2 ** 24 })
+}
+
+function inFolder(work: (folder: string) => void): void {
+  const folder = mkdtempSync(join(tmpdir(), 'chart-'))
+  try {
+    work(folder)
+  } finally {
+    rmSync(folder, { recursive: true })
+  }
+}
+
 function render(...settings: readonly string[]) {
   const flags = ['image.repository=image,secret.value="cas"', ...settings].flatMap(one => [
     '--set',
     one,
   ])
-  const args = ['template', 'kv', 'ops/helm/shardglass', '--namespace', 'prod', ...flags]
-  const text = execFileSync('helm', args, {
-    cwd: ROOT,
-    encoding: 'utf8',
-    stdio: 'pipe',
-    maxBuffer: 2 ** 24,
-  })
-  return parseAllDocuments(text).map(document => document.toJS())
+  return objectsIn(helm(['template', 'kv', CHART, '--namespace', 'prod', ...flags]))
 }
 
 withHelm('it has no hook, and runs only serve and the backup, without privileges', () => {
@@ -90,6 +101,81 @@ withHelm('the rules and dashboards arrive with links to the public URL', () => {
     )
 })
 
+withHelm('a pod is ready only after probes that span 5 s, whatever the version', () => {
+  const [{ readinessProbe }] = specOf(render(), 'StatefulSet').template.spec.containers
+  assert.ok((readinessProbe.successThreshold - 1) * readinessProbe.periodSeconds >= 5)
+})
+
+withHelm("the trusted CAs can come from a ConfigMap, beside cert-manager's key pair", () => {
+  const objects = render(...OPTIONS, 'tls.caConfigMapName=cas')
+  const { volumes } = specOf(objects, 'StatefulSet').template.spec
+  const files = volumes
+    .find(({ name }) => name === 'tls')
+    .projected.sources.flatMap(Object.entries)
+    .flatMap(([kind, { name, items }]) => items.map(one => [one.path, kind, name, one.key]))
+  const { secretName } = specOf(objects, 'Certificate')
+  assert.equal(
+    files,
+    tlsDirFiles('').map(file =>
+      file === 'ca.crt' ? [file, 'configMap', 'cas', file] : [file, 'secret', secretName, file],
+    ),
+  )
+})
+
+withHelm('the notes name what this version of Kubernetes lacks', () => {
+  const cases = [
+    ['v1.27.0', 3, []],
+    ['v1.34.9-eks-113cf36', 4, ['its zone']],
+    ['v1.35.0-gke.100', 4, ['delete that pod']],
+    ['v1.35.3+k3s1', 3, ['delete that pod']],
+    ['v1.35.4-eks-113cf36', 4, []],
+  ] as const
+  inFolder(folder => {
+    // Helm prints the notes only with a cluster, so the copy renders them as an object.
+    cpSync(CHART, folder, { recursive: true })
+    const notes = readFileSync(join(CHART, 'templates/NOTES.txt'), 'utf8')
+    const object = `{{ define "notes" }}${notes}{{ end }}notes: {{ include "notes" . | toJson }}`
+    writeFileSync(join(folder, 'templates/notes.yaml'), object)
+    for (const [version, replicas, expected] of cases) {
+      const values = `image.repository=image,secret.secretName=secret,replicas=${replicas}`
+      const flags = ['--kube-version', version, '--set', values, '-s', 'templates/notes.yaml']
+      const text = helm(['template', 'kv', folder, ...flags])
+      assert.equal(text.match(/its zone|delete that pod/g) ?? [], expected, version)
+    }
+  })
+})
+
+withHelm('as a dependency it follows its condition, and takes no name of its parent', () => {
+  inFolder(folder => {
+    const dependency = { name: 'shardglass', version: '*', repository: `file://${CHART}` }
+    const dependencies = [{ ...dependency, condition: 'shardglass.enabled' }]
+    const parent = { apiVersion: 'v2', name: 'shop', version: '1.0.0', dependencies }
+    writeFileSync(join(folder, 'Chart.yaml'), stringify(parent))
+    helm(['package', CHART, '--destination', 'charts'], folder)
+    const all = [...OPTIONS, 'monitoring.rules=true,monitoring.grafana=true']
+    const own = ['image.repository=image,secret.value="cas",fullnameOverride=kv', ...all].join()
+    const withValue = (enabled: boolean): string => {
+      const values = `enabled=${enabled},${own}`.replace(/[\w.]+=/g, 'shardglass.$&')
+      return helm(['template', 'shop', '.', '-n', 'prod', '--set', `global.a=b,${values}`], folder)
+    }
+    assert.equal(objectsIn(withValue(true)), render(...all))
+    assert.is(withValue(false).trim(), '')
+  })
+})
+
+withHelm('a name that YAML would read as a boolean or a number stays text', () => {
+  const values = [
+    'image.repository=image,secret.secretName=1,tls.issuerRef.name=ca,tls.secretName=2',
+    'backup.url=s3://bucket,backup.secretName=3',
+  ]
+  const text = helm(['template', 'true', CHART, '--set-string', values.join()])
+  const names = [...text.matchAll(/(?:name|Name): ([^\s,]+)/g)].map(([, name]) => parse(name))
+  assert.equal(
+    names.filter(name => typeof name !== 'string'),
+    [],
+  )
+})
+
 withHelm('a mistake in the values is refused by name', () => {
   const mistakes = {
     'replicaCount=5': /Error:.*replicaCount/s,
@@ -102,6 +188,9 @@ withHelm('a mistake in the values is refused by name', () => {
     'env.SHARDGLASS_DATA=/tmp': /the chart's own setting/,
     'backup.url=/tmp/backups,backup.secretName=backup': /Error:.*url/s,
     'backup.url=s3://bucket': /needs backup.secretName/,
+    'enabled=false': /only as the condition/,
+    'fullnameOverride=kv.prod': /a host name/,
+    'tls.caConfigMapName=cas': /needs tls.secretName or/,
     'monitoring.scrape=true': /needs monitoring.secretName/,
   }
   for (const [setting, message] of Object.entries(mistakes))

@@ -50,7 +50,7 @@ test("the chart's schema has exactly the keys of its values", () => {
     assert.equal(Object.keys(properties), Object.keys(values))
     for (const key of Object.keys(values)) compare(values[key], properties[key])
   }
-  const values = { ...parse(read('ops/helm/shardglass/values.yaml')), global: {} }
+  const values = { enabled: true, ...parse(read('ops/helm/shardglass/values.yaml')), global: {} }
   compare(values, JSON.parse(read('ops/helm/shardglass/values.schema.json')))
 })
 

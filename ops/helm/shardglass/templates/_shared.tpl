@@ -1,31 +1,36 @@
+{{/* The name of the StatefulSet and its Service, and the prefix of all other objects. */}}
+{{- define "shardglass.name" -}}
+{{ .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
 {{/* The headless Service's full name, which is also the domain of the pods' names. */}}
 {{- define "shardglass.peers" -}}
-{{ .Release.Name }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{ include "shardglass.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
 {{/* The machines' names, with commas, up to the limit of --join. */}}
 {{- define "shardglass.machines" -}}
 {{- range $i := until (min .Values.replicas 99 | int) -}}
-{{ if $i }},{{ end }}{{ $.Release.Name }}-{{ $i }}.{{ include "shardglass.peers" $ }}
+{{ if $i }},{{ end }}{{ include "shardglass.name" $ }}-{{ $i }}.{{ include "shardglass.peers" $ }}
 {{- end }}
 {{- end }}
 
 {{/* The names that lead to any machine, with commas. localhost is for kubectl port-forward. */}}
 {{- define "shardglass.aliases" -}}
-{{- $short := printf "%s.%s" .Release.Name .Release.Namespace -}}
+{{- $short := printf "%s.%s" (include "shardglass.name" .) .Release.Namespace -}}
 {{- $full := printf "%s.svc.%s" $short .Values.clusterDomain -}}
-{{- $own := list .Release.Name $short (print $short ".svc") $full (include "shardglass.peers" .) "localhost" -}}
+{{- $own := list (include "shardglass.name" .) $short (print $short ".svc") $full (include "shardglass.peers" .) "localhost" -}}
 {{ concat $own .Values.tls.aliases | uniq | join "," }}
 {{- end }}
 
 {{/* Empty if the machines issue their own certificates. */}}
 {{- define "shardglass.tlsSecret" -}}
-{{ .Values.tls.secretName | default (empty .Values.tls.issuerRef | ternary "" (print .Release.Name "-tls")) }}
+{{ .Values.tls.secretName | default (empty .Values.tls.issuerRef | ternary "" (print (include "shardglass.name" .) "-tls")) }}
 {{- end }}
 
 {{- define "shardglass.labels" -}}
 app.kubernetes.io/name: shardglass
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/instance: {{ include "shardglass.name" . | quote }}
 {{- end }}
 
 {{- define "shardglass.machineLabels" -}}

@@ -1,8 +1,9 @@
+{{- $name := include "shardglass.name" . }}
 {{- if .Values.backup.url }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  name: {{ .Release.Name }}-backup
+  name: {{ $name }}-backup
   {{- include "shardglass.metadata" . | nindent 2 }}
 spec:
   replicas: 1
@@ -27,7 +28,7 @@ spec:
           args: {{ concat (list "backup" "--follow" .Values.backup.url) .Values.backup.flags | toJson }}
           env:
             - name: SHARDGLASS_SHARDMASTERS
-              value: https://{{ .Release.Name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:4200
+              value: https://{{ $name }}.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}:4200
             - name: SHARDGLASS_TOKEN_FILE
               value: /secret/token
             - name: SHARDGLASS_TLS_CA
@@ -45,6 +46,6 @@ spec:
         - { name: tmp, emptyDir: {} }
         - name: secret
           secret:
-            secretName: {{ required "backup.url needs backup.secretName: a Secret with token and ca.crt" .Values.backup.secretName }}
+            secretName: {{ required "backup.url needs backup.secretName: a Secret with token and ca.crt" .Values.backup.secretName | quote }}
             defaultMode: 0440
 {{- end }}

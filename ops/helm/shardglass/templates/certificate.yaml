@@ -1,3 +1,4 @@
+{{- $name := include "shardglass.name" . }}
 {{- if .Values.tls.issuerRef }}
 {{- $names := list (print "*." (include "shardglass.peers" .)) }}
 {{- $addresses := list }}
@@ -12,12 +13,12 @@
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   {{- include "shardglass.metadata" . | nindent 2 }}
 spec:
-  secretName: {{ include "shardglass.tlsSecret" . }}
+  secretName: {{ include "shardglass.tlsSecret" . | quote }}
   issuerRef: {{ toJson .Values.tls.issuerRef }}
-  commonName: {{ .Release.Name }}
+  commonName: {{ quote $name }}
   dnsNames: {{ toJson $names }}
   {{- with $addresses }}
   ipAddresses: {{ toJson . }}

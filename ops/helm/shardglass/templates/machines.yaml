@@ -1,17 +1,24 @@
+{{- $name := include "shardglass.name" . }}
 {{- $tlsSecret := include "shardglass.tlsSecret" . }}
-{{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" .Release.Name) }}
-{{- fail "the release's name becomes a host name: use up to 52 of a-z, 0-9 and -, beginning with a letter" }}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" $name) }}
+{{- fail "the release's name, or fullnameOverride, becomes a host name: use up to 52 of a-z, 0-9 and -, beginning with a letter" }}
 {{- end }}
-{{- range $name := list "JOIN" "HOST" "ALIASES" "ZONE" "DATA" "SECRET_FILE" "TLS_DIR" "BASE_PORT" }}
-{{- if hasKey $.Values.env (print "SHARDGLASS_" $name) }}
-{{- fail (printf "env.SHARDGLASS_%s is the chart's own setting: remove it" $name) }}
+{{- if eq (toString .Values.enabled) "false" }}
+{{- fail "enabled: false takes effect only as the condition of a dependency: name it in the parent's Chart.yaml" }}
+{{- end }}
+{{- if and .Values.tls.caConfigMapName (not $tlsSecret) }}
+{{- fail "tls.caConfigMapName needs tls.secretName or tls.issuerRef" }}
+{{- end }}
+{{- range $setting := list "JOIN" "HOST" "ALIASES" "ZONE" "DATA" "SECRET_FILE" "TLS_DIR" "BASE_PORT" }}
+{{- if hasKey $.Values.env (print "SHARDGLASS_" $setting) }}
+{{- fail (printf "env.SHARDGLASS_%s is the chart's own setting: remove it" $setting) }}
 {{- end }}
 {{- end }}
 # The list of machines is outside the pod template, so that scaling restarts no pod.
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-machines
+  name: {{ $name }}-machines
   {{- include "shardglass.metadata" . | nindent 2 }}
 data:
   join: {{ include "shardglass.machines" . }}
@@ -19,15 +26,13 @@ data:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   {{- include "shardglass.metadata" . | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ .Release.Name }}-peers
+  serviceName: {{ $name }}-peers
   # No pod is ready without a majority, so none may wait for another to be ready.
   podManagementPolicy: Parallel
-  # A pod that fails just after its start still stops a rollout.
-  minReadySeconds: 5
   selector:
     matchLabels:
       {{- include "shardglass.machineLabels" . | nindent 6 }}
@@ -69,7 +74,7 @@ spec:
               value: $(POD_NAME).{{ include "shardglass.peers" . }}
             - name: SHARDGLASS_JOIN
               valueFrom:
-                configMapKeyRef: { name: {{ .Release.Name }}-machines, key: join }
+                configMapKeyRef: { name: {{ $name }}-machines, key: join }
             - name: SHARDGLASS_ZONE
               valueFrom:
                 fieldRef:
@@ -98,6 +103,9 @@ spec:
           readinessProbe:
             httpGet: { scheme: HTTPS, port: agent, path: /readyz/rollout }
             periodSeconds: 2
+            # A pod that fails just after its start still stops a rollout. Up to Kubernetes 1.34,
+            # minReadySeconds would not do that under the policy Parallel.
+            successThreshold: 4
             timeoutSeconds: 5
           # The agent restarts its own children. This probe is for an agent that hangs.
           livenessProbe:
@@ -121,13 +129,25 @@ spec:
         - { name: tmp, emptyDir: {} }
         - name: secret
           secret:
-            secretName: {{ .Values.secret.secretName | default (print .Release.Name "-secret") }}
+            secretName: {{ .Values.secret.secretName | default (print $name "-secret") | quote }}
             # Only this key, in case the Secret was made from the folder with the admin's token.
             items: [{ key: cluster.secret, path: cluster.secret }]
             defaultMode: 0440
         {{- if $tlsSecret }}
         - name: tls
-          secret: { secretName: {{ $tlsSecret }}, defaultMode: 0440 }
+          {{- with .Values.tls.caConfigMapName }}
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: {{ quote $tlsSecret }}
+                  items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
+              - configMap:
+                  name: {{ quote . }}
+                  items: [{ key: ca.crt, path: ca.crt }]
+          {{- else }}
+          secret: { secretName: {{ quote $tlsSecret }}, defaultMode: 0440 }
+          {{- end }}
         {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
@@ -146,7 +166,7 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   {{- include "shardglass.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1

@@ -8,6 +8,7 @@ tlsConfig:
     secret: { name: {{ quote $secret }}, key: ca.crt }
 {{- end }}
 
+{{- $name := include "shardglass.name" . }}
 {{- $labels := include "shardglass.labels" . | fromYaml }}
 {{- if .Values.monitoring.scrape }}
 ---
@@ -16,7 +17,7 @@ tlsConfig:
 apiVersion: monitoring.coreos.com/v1alpha1
 kind: ScrapeConfig
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ merge dict .Values.monitoring.labels $labels | toJson }}
 spec:
@@ -33,7 +34,7 @@ spec:
   relabelings:
     - action: replace
       targetLabel: cluster
-      replacement: {{ .Release.Name }}.{{ .Release.Namespace }}
+      replacement: {{ $name }}.{{ .Release.Namespace }}
 {{- end }}
 
 {{- /* files/ has links to the generated rules and dashboards, which `helm package` resolves. */}}
@@ -44,7 +45,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ merge dict .Values.monitoring.labels $labels | toJson }}
 spec:
@@ -60,7 +61,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $.Release.Name }}-grafana-{{ base $path | trimSuffix ".json" }}
+  name: {{ $name }}-grafana-{{ base $path | trimSuffix ".json" }}
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{ merge dict $.Values.monitoring.grafanaLabels $labels | toJson }}
 data:

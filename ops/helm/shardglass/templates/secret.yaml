@@ -1,3 +1,4 @@
+{{- $name := include "shardglass.name" . }}
 {{- if eq (empty .Values.secret.value) (empty .Values.secret.secretName) }}
 {{- fail "set one of secret.value and secret.secretName: `shardglass secret --out prod`, then --set-file secret.value=prod/cluster.secret" }}
 {{- end }}
@@ -8,7 +9,7 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name }}-secret
+  name: {{ $name }}-secret
   {{- include "shardglass.metadata" . | nindent 2 }}
   annotations:
     # The volumes outlast the release, and their cluster needs this secret.

@@ -1,8 +1,9 @@
+{{- $name := include "shardglass.name" . }}
 # For applications: the ready machines.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ quote $name }}
   {{- include "shardglass.metadata" . | nindent 2 }}
   annotations: {{ toJson .Values.service.annotations }}
 spec:
@@ -17,7 +18,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-dashboard
+  name: {{ $name }}-dashboard
   {{- include "shardglass.metadata" . | nindent 2 }}
 spec:
   publishNotReadyAddresses: true
@@ -30,7 +31,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-peers
+  name: {{ $name }}-peers
   {{- include "shardglass.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
