@@ -50,7 +50,8 @@ func (r *request) attempt(ctx context.Context, node *node) (response, *failure) 
 	}
 
 	var result response
-	incoming, err := newClient().Do(outgoing)
+	client := newClient()
+	incoming, err := client.Do(outgoing)
 	if err == nil {
 		result = response{Reply{Status: incoming.StatusCode, ETag: incoming.Header.Get("ETag")}, incoming.Header}
 		result.Body, err = io.ReadAll(progress{incoming.Body, func() { silent.Reset(r.silence) }})
@@ -60,6 +61,9 @@ func (r *request) attempt(ctx context.Context, node *node) (response, *failure) 
 		// A replaced http.DefaultTransport may report no dials.
 		isSent := connections.Load() > 0 || dials.Load() == 0
 		if exchange.Err() != nil {
+			if isSent && ctx.Err() == nil { // what silenced this connection has probably silenced the others
+				client.CloseIdleConnections()
+			}
 			err = fmt.Errorf("%s %s at %s: no response in time", r.Method, r.Path, node.url)
 			return response{}, &failure{code: "timeout", err: err, mayHaveRun: isSent}
 		}

@@ -1,4 +1,5 @@
-// The HTTP client. Go reads SSL_CERT_FILE once, so a process would not outlive a change of the CA.
+// The HTTP client: a copy of http.DefaultTransport that keeps a connection for each concurrent call,
+// and trusts the CA file as it is now. Go itself reads SSL_CERT_FILE once, and not on macOS or Windows.
 
 package shardglass
 
@@ -11,57 +12,78 @@ import (
 	"time"
 )
 
-var trust = struct {
+// Per node. Go's default of two would cost most concurrent calls a TLS handshake.
+const idleConnectionsMax = 1024
+
+var shared sharedTransport
+
+type sharedTransport struct {
 	sync.Mutex
-	modifiedAt time.Time       // of the CA file that is in use
-	transport  *http.Transport // nil until that file has changed
-}{modifiedAt: caModifiedAt()}
+	transport    *http.Transport
+	base         *http.Transport // what it is a copy of
+	baseTLS      *tls.Config
+	roots        *x509.CertPool // nil until the CA file has been read
+	caModifiedAt time.Time
+}
 
 func newClient() *http.Client {
 	// Go would repeat a redirected PUT as a GET, and report that one's success.
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &http.Client{CheckRedirect: stay, Transport: currentTransport()}
+	return &http.Client{CheckRedirect: stay, Transport: shared.current()}
 }
 
-// currentTransport returns http.DefaultTransport, or a copy that trusts the CA file as it is now. A
-// program that has set its own transport or CAs keeps them.
-func currentTransport() http.RoundTripper {
+// current leaves a program the transport, the CAs and the size of the pool that it has set itself.
+func (s *sharedTransport) current() http.RoundTripper {
 	base, isStandard := http.DefaultTransport.(*http.Transport)
 	if !isStandard {
 		return http.DefaultTransport
 	}
 	modifiedAt := caModifiedAt()
-	trust.Lock()
-	defer trust.Unlock()
-	if !modifiedAt.Equal(trust.modifiedAt) {
-		if next := withCAFile(base); next != nil {
-			if trust.transport != nil {
-				trust.transport.CloseIdleConnections()
-			}
-			trust.modifiedAt, trust.transport = modifiedAt, next
+	s.Lock()
+	defer s.Unlock()
+	hasNewRoots := !modifiedAt.Equal(s.caModifiedAt) && s.readRoots(modifiedAt)
+	if hasNewRoots || s.base != base || s.baseTLS != base.TLSClientConfig {
+		if s.transport != nil {
+			s.transport.CloseIdleConnections()
 		}
+		s.transport = copyTransport(base, s.roots)
+		s.base, s.baseTLS = base, base.TLSClientConfig // after the copy, which can set that field
 	}
-	if trust.transport == nil {
-		return base
-	}
-	return trust.transport
+	return s.transport
 }
 
-// withCAFile returns nil if the file has no certificate, as while it is being written.
-func withCAFile(base *http.Transport) *http.Transport {
-	roots := x509.NewCertPool()
+// readRoots returns false if the file has no certificate, as while it is being written.
+func (s *sharedTransport) readRoots(modifiedAt time.Time) bool {
 	pem, err := os.ReadFile(os.Getenv("SSL_CERT_FILE"))
-	if err != nil || !roots.AppendCertsFromPEM(pem) {
-		return nil
+	if err != nil {
+		return false
 	}
+	roots := x509.NewCertPool()
+	// The system's CAs count only until the file changes: Go's copy of them has the file's old CAs.
+	if system, err := x509.SystemCertPool(); err == nil && s.roots == nil {
+		roots = system
+	}
+	if !roots.AppendCertsFromPEM(pem) {
+		return false
+	}
+	s.roots, s.caModifiedAt = roots, modifiedAt
+	return true
+}
+
+func copyTransport(base *http.Transport, roots *x509.CertPool) *http.Transport {
 	next := base.Clone()
+	if next.MaxIdleConnsPerHost == 0 {
+		next.MaxIdleConns, next.MaxIdleConnsPerHost = 0, idleConnectionsMax
+	}
 	if next.TLSClientConfig == nil {
 		next.TLSClientConfig = &tls.Config{}
 	}
-	if next.TLSClientConfig.RootCAs != nil {
-		return nil
+	if next.TLSClientConfig.RootCAs == nil {
+		next.TLSClientConfig.RootCAs = roots
 	}
-	next.TLSClientConfig.RootCAs = roots
+	// Under HTTP/2, which a proxy may offer, every retry would use the connection that fell silent.
+	next.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
+	next.TLSClientConfig.NextProtos = nil
 	return next
 }
 

@@ -220,6 +220,17 @@ class Client(unittest.TestCase):
             os._exit(any(pool.idle for pool in shardglass._connections._pools.values()) or get("child") != b"c")
         self.assertEqual((get("parent"), os.waitpid(child, 0)[1]), (b"p", 0))
 
+    def test_many_threads_keep_their_connections(self):
+        pool = shardglass._connections._Pool(os.environ["SHARDGLASS_URL"])
+        self.addCleanup(pool.close_idle)
+        opened = set()
+        for _ in range(3):
+            taken = [pool.take(time.monotonic() + 60) for _ in range(64)]
+            opened.update(taken)
+            for connection in taken:
+                pool.keep(connection)
+        self.assertEqual(len(opened), 64)
+
     def test_the_proxy_of_the_environment_is_used(self):
         def respond():
             with proxy.accept()[0] as client:

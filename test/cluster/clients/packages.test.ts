@@ -59,8 +59,8 @@ test('each package passes its own tests against shardglass dev', async () => {
     shell('python3 -m unittest -v', PYTHON_PACKAGE, variables),
     shell('go test -v -vet=off -timeout=5m', GO_MODULE, variables),
   ])
-  assert.match(python, /^Ran 23 tests.*\n\nOK$/m)
-  assert.is(go.match(/^--- PASS/gm).length, 17, go)
+  assert.match(python, /^Ran 24 tests.*\n\nOK$/m)
+  assert.is(go.match(/^--- PASS/gm).length, 20, go)
   assert.ok(read('ops/clients/python/test_shardglass.py').includes(pageOf('python').setUp))
   assert.ok(read('ops/clients/go/shardglass_test.go').includes(pageOf('go').setUp))
 })
@@ -145,7 +145,9 @@ test('both packages trust the CA of SSL_CERT_FILE, and keep their connection', a
     ...{ SHARDGLASS_URL: `https://127.0.0.1:${node.address().port}`, SHARDGLASS_TOKEN: 't' },
     ...{ SSL_CERT_FILE: join(folder, 'ca.pem'), PYTHONPATH: PYTHON_PACKAGE },
   }
-  const python = `python3 -c 'from shardglass import *; [print(get("a").decode()) for _ in range(20)]'`
+  // A context without the default CAs stands for LibreSSL, which does not read the variable.
+  const libreSsl = 'import ssl; ssl.SSLContext.set_default_verify_paths = lambda _: None'
+  const python = `python3 -c '${libreSsl}; from shardglass import *; [print(get("a").decode()) for _ in range(20)]'`
   try {
     assert.is((await shell(python, folder, variables)).match(/^blue$/gm).length, 20)
     assert.ok(connections < 10, `${connections} connections`)

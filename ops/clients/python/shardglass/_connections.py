@@ -21,7 +21,7 @@ from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
 
 IDLE_SECONDS_MAX = 30  # a node closes an idle connection after 65 s
-IDLE_CONNECTIONS_MAX = 32
+IDLE_CONNECTIONS_MAX = 1024  # per node; each thread beyond them pays for a TLS handshake per call
 CONNECT_SECONDS_MAX = 15  # a connection that is too late for its request still serves the next
 UPLOAD_BYTES_PER_SECOND_MIN = 64_000  # an upload shows no progress, so it is granted the time of a slow link
 PROBE_SECONDS = 2  # how long a waiting request trusts a silent node
@@ -146,7 +146,10 @@ def _tls_context() -> ssl.SSLContext:
 
 @functools.lru_cache(maxsize=1)
 def _load_tls_context(*_cache_key: object) -> ssl.SSLContext:
-    return ssl._create_default_https_context()  # the hook that urllib uses too (PEP 476)
+    context = ssl._create_default_https_context()  # the hook that urllib uses too (PEP 476)
+    with suppress(KeyError, OSError):  # LibreSSL, as in the Python of macOS, ignores the variable
+        context.load_verify_locations(os.environ["SSL_CERT_FILE"])
+    return context
 
 
 class _Reader(io.RawIOBase):
