@@ -2,7 +2,15 @@
 // folder. In the full form that copy was never built, as in an installation from git. Install scripts
 // are left out: better-sqlite3 would be compiled for a minute. This tree's build of it is used instead.
 
-import { cpSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
@@ -15,6 +23,22 @@ import { isFullSize } from '../support/size.ts'
 const test = suite('package')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
 const PACKED_BYTES_MAX = 1_600_000
+/** What programs and scripts take from an installed release by its path. No entry is ever removed. */
+const OFFERED = Object.entries({
+  '.': 'Procfile Procfile.observe',
+  'dist/dashboard': 'start.js',
+  'dist/ops': `shardctl.js start.js reset.js deploy.js start-archive.js start-dev.js start-host.js
+    start-shardkv.js start-shardmaster.js dev/testing.js dev/testing.cjs observe/start-prometheus.js`,
+  'dist/server/client': 'clerk.js clerk.d.ts',
+  'docs/examples': 'leader.ts queue.ts rate-limit.ts sessions.ts settings.ts openapi-client.mjs',
+  'docs/examples/go': 'go.mod shardglass.go',
+  'docs/examples/python': 'shardglass.py',
+  grafana: 'provisioning/dashboards/shardglass.yml provisioning/datasources/shardglass.yml',
+  'grafana/dashboards':
+    'overview.json paxos.json runtime-and-tracing.json shards-and-handoff.json storage.json',
+  ops: 'alertmanager.yml alerts.yml prometheus.yml recording.yml node.sh shardglass.sh supervise.sh',
+  'ops/clients': 'go/go.mod python/pyproject.toml',
+}).flatMap(([folder, names]) => names.split(/\s+/).map(name => join(folder, name)))
 const local = await LocalStart.plan('app/data')
 const { folder } = local
 const app = join(folder, 'app')
@@ -48,6 +72,24 @@ test('the Python and Go packages are there whole, without their tests', () => {
   assert.equal(
     tracked.filter(file => found.includes(file)),
     tracked.filter(file => !/test_|_test/.test(file)),
+  )
+})
+
+test('nothing in the folders that ship is a link, which npm would leave out', () => {
+  const { files } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const shipped = files.filter(path => !path.startsWith('!')).map(path => `:(glob)${path}`)
+  const tracked = run('git', ['ls-files', '--stage', '--', ...shipped], ROOT).split('\n')
+  assert.ok(tracked.some(line => line.endsWith('docs/examples/queue.ts')))
+  assert.equal(
+    tracked.filter(line => line.startsWith('120000')),
+    [],
+  )
+})
+
+test('every file that a release offered to programs is still there', () => {
+  assert.equal(
+    OFFERED.filter(path => !existsSync(join(app, 'node_modules/shardglass', path))),
+    [],
   )
 })
 

@@ -1,8 +1,9 @@
-// The generated pages of docs/reference/. They are committed, so that they ship in the package; a
-// test regenerates and compares them.
+// The generated pages of docs/reference/, and the copy of the Go module. They are committed, so that
+// they ship in the package; a test regenerates and compares them.
 
 import { errorCodesPage } from './errors.ts'
 import { programFlagsPage, shardctlFlagsPage } from './flags.ts'
+import { goCopy } from './go-copy.ts'
 import { metricsPage } from './metrics.ts'
 
 /** Path in the project → content. */
@@ -12,5 +13,6 @@ export function referencePages(): ReadonlyMap<string, string> {
     ['docs/reference/shardctl-flags.md', shardctlFlagsPage()],
     ['docs/reference/metrics.md', metricsPage()],
     ['docs/reference/error-codes.md', errorCodesPage()],
+    ...goCopy(),
   ])
 }

@@ -1,4 +1,5 @@
-// `npm run references`: regenerates the references of flags, metrics and error codes.
+// `npm run references`: regenerates the references of flags, metrics and error codes, and the
+// copy of the Go module.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

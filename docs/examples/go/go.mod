@@ -1,0 +1,3 @@
+module shardglass
+
+go 1.19
