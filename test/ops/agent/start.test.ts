@@ -148,7 +148,7 @@ test('a folder without an agent waits for its address too', async () => {
   assert.match(run.output, 'started')
 })
 
-test('the other programs exit with 75 for a transient cause, and with 78 for a mistake', async () => {
+function startOther(name: string, data: string, more: readonly string[] = []): Child {
   const url = `https://127.0.0.1:${base + 1}`
   const files = ['tls/node.crt', 'tls/node.key', 'tls/ca.crt', 'tokens.json', 'peer.token']
   const flags = ['tls-cert', 'tls-key', 'tls-ca', 'tokens-file', 'peer-token-file']
@@ -160,6 +160,12 @@ test('the other programs exit with 75 for a transient cause, and with 78 for a m
     archive: ['ops/start-archive.js', `--shardmasters ${url}`],
     dashboard: ['dashboard/start.js', `--shardmasters ${url}`],
   }
+  const [program, own] = programs[name]
+  const place = ['--data', data, '--listen', `127.0.0.1:${base + 1}`]
+  return start(program, [...own.split(' '), ...common, ...place, ...more])
+}
+
+test('the other programs exit with 75 for a transient cause, and with 78 for a mistake', async () => {
   const cases = [
     ['shardmaster', 'listen EADDRNOTAVAIL', 75, /EADDRNOTAVAIL/],
     ['shardmaster', 'listen EACCES', 78, /EACCES/],
@@ -173,17 +179,35 @@ test('the other programs exit with 75 for a transient cause, and with 78 for a m
     ['dashboard', 'listen ENOTFOUND', 75, /ENOTFOUND/],
   ]
   for (const [index, [name, fault, code, reason]] of cases.entries()) {
-    const [program, own] = programs[name]
     const data = join(folder, `data-${index}`)
     fs.mkdirSync(data, { mode: 0o700 })
     setFault(fault === 'closed' ? `closed ${data}` : fault)
     const release = fault === 'locked' ? await lockFolder(data) : null
-    const place = ['--data', data, '--listen', `127.0.0.1:${base + 1}`]
-    if (fault === 'no tokens') place.push('--tokens-file', at('absent'))
-    const child = start(program, [...own.split(' '), ...common, ...place])
+    const child = startOther(
+      name,
+      data,
+      fault === 'no tokens' ? ['--tokens-file', at('absent')] : [],
+    )
     assert.is(await child.gone(), code, `${name}, ${fault}: ${child.output}`)
     assert.match(child.output, reason)
     await release?.()
+  }
+})
+
+test('the other programs exit once a volume hides their folder', async () => {
+  for (const name of ['shardmaster', 'archive', 'dashboard']) {
+    const [data, point, volume] = ['data', 'point', 'volume'].map(one => join(folder, name + one))
+    for (const path of [point, volume]) fs.mkdirSync(path, { mode: 0o700 })
+    fs.symlinkSync(point, data)
+    const child = startOther(name, data)
+    await untilSays(child, /info serving/)
+    if (name === 'archive') assert.is(await startOther(name, data).gone(), 75)
+    fs.symlinkSync(volume, `${data}.new`)
+    fs.renameSync(`${data}.new`, data)
+    await until(`the ${name} has ended`, () => !child.isRunning, PATIENCE_MS)
+    assert.is(await child.gone(), 70)
+    assert.match(child.output, 'a mount has changed')
+    if (name === 'shardmaster') assert.equal(fs.readdirSync(volume), [])
   }
 })
 
