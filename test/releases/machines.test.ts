@@ -1,5 +1,6 @@
-// An earlier release makes and runs machines under agents. This one takes over their folders, one
-// machine at a time. They are written anew each time, because certificates expire.
+// An earlier release makes and runs machines under agents. This one takes over their folders from
+// `init` or their volumes from `serve`, one machine at a time. They are written anew each time, because
+// certificates expire.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,14 +10,18 @@ import { RULES } from '../../server/base/rules.ts'
 import { ROOT } from '../support/cluster/child.ts'
 import { until } from '../support/cluster/cluster.ts'
 import { ManagedCluster, PATIENCE_MS } from '../support/cluster/managed.ts'
+import { ServedCluster } from '../support/cluster/served.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { CLUSTER_VERSION, releaseRoot, releasesSince } from '../support/releases/releases.ts'
 
-const test = suite('machine folders of earlier releases')
-const GIDS = [1, 2]
+const test = suite('machines of earlier releases')
 const MACHINES = [1, 2, 3]
+const CASES = [
+  ...releasesSince(4).map(release => ({ release, command: 'init', gids: [1, 2] })),
+  ...releasesSince(5).map(release => ({ release, command: 'serve', gids: [1] })),
+]
 
-for (const release of releasesSince(4)) {
+for (const { release, command, gids } of CASES) {
   const old = releaseRoot(release)
   let cluster: ManagedCluster
   let clerk: ReturnType<ManagedCluster['clerk']>
@@ -29,7 +34,7 @@ for (const release of releasesSince(4)) {
 
   /** Each builds on those before it. */
   const step = (name: string, work: () => Promise<void>) =>
-    test(`${release}: ${name}`, async () => {
+    test(`${release}, ${command}: ${name}`, async () => {
       assert.not(hasFailed, 'an earlier step failed')
       await work().catch(cause => {
         hasFailed = true
@@ -39,7 +44,7 @@ for (const release of releasesSince(4)) {
 
   /** What would differ if a machine were admitted anew, or a replica moved or rebuilt. */
   async function placement() {
-    const { machines } = await cluster.fullStrength(GIDS)
+    const { machines } = await cluster.fullStrength(gids)
     return machines.map(({ id, name, replicas, services, last }) => ({
       ...{ id, name, services },
       seats: replicas.map(({ gid, replica, since }) => [gid, replica, since]),
@@ -63,16 +68,21 @@ for (const release of releasesSince(4)) {
         one => cluster.numberOf(one) === number && one.last?.version.startsWith(version),
       ),
     )
-    await cluster.fullStrength(GIDS)
+    await cluster.fullStrength(gids)
   }
 
-  step('it writes the folders and runs them', async () => {
+  async function startFromFolders(): Promise<void> {
     cluster = await ManagedCluster.empty()
     cluster.root = old
     const hosts = MACHINES.map(number => cluster.host(number)).join()
-    const shape = `--groups ${GIDS.length} --shards 6 --base-port ${cluster.basePort}`.split(' ')
+    const shape = `--groups ${gids.length} --shards 6 --base-port ${cluster.basePort}`.split(' ')
     await cluster.shardglass('init', '--machines', hosts, ...shape)
     for (const number of MACHINES) cluster.start(number)
+  }
+
+  step('it makes the machines and runs them', async () => {
+    if (command === 'init') await startFromFolders()
+    else cluster = await ServedCluster.start({ root: old })
     before = await placement()
     clerk = cluster.clerk()
     await write()
@@ -129,10 +139,12 @@ for (const release of releasesSince(4)) {
     assert.equal([writers.unknown, writers.refused, await writers.check()], [0, 0, []])
   })
 
-  step('its admin folder renews the certificates and adds a machine', async () => {
+  step('a machine is added, and the token and the CA stay', async () => {
     const { token, ca } = cluster
-    await cluster.shardglass('renew')
-    await cluster.shardglass('add', '--machines', cluster.host(4), '--spare')
+    if (command === 'init') {
+      await cluster.shardglass('renew')
+      await cluster.shardglass('add', '--machines', cluster.host(4), '--spare')
+    }
     cluster.start(4)
     await cluster.untilFleet('machine 4 is admitted', ({ machines }) => machines.length === 4)
     assert.equal([cluster.token, cluster.ca], [token, ca])

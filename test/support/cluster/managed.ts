@@ -272,8 +272,8 @@ export class ManagedCluster {
   }
 
   /** At full strength, and with every shard where it belongs. */
-  async settled(gids: readonly number[] = [1]): Promise<void> {
-    const { machines } = await this.fullStrength(gids)
+  async settled(gids: readonly number[] = [1], size = 3): Promise<void> {
+    const { machines } = await this.fullStrength(gids, size)
     const nodes = machines.flatMap(machine =>
       machine.replicas
         .filter(({ order }) => order === 'run' && machine.state !== 'retired')

@@ -1,13 +1,15 @@
 // A cluster of machines under `shardglass serve`. `admin` is the folder of `shardglass secret`, and
 // `home(n)` a machine's --data.
 
+import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { secret } from '../../../ops/deploy/served/secret.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
-import type { Child } from './child.ts'
+import { type Child, ROOT } from './child.ts'
 import { until } from './cluster.ts'
-import { loopbackHosting, ManagedCluster, numbersTo, PATIENCE_MS, SHARDGLASS } from './managed.ts'
+import { loopbackHosting, ManagedCluster, numbersTo, PATIENCE_MS } from './managed.ts'
 import { shardctlSays } from './shardctl.ts'
 
 export type ServedOptions = {
@@ -15,6 +17,8 @@ export type ServedOptions = {
   readonly machines?: number
   /** Further flags of every `shardglass serve`. */
   readonly flags?: readonly string[]
+  /** The build that writes the secret, runs the agents and creates the cluster. */
+  readonly root?: string
 }
 
 export class ServedCluster extends ManagedCluster {
@@ -25,11 +29,13 @@ export class ServedCluster extends ManagedCluster {
   address: string | null = null
 
   /** Writes the secret, and starts nothing. */
-  static async init({ machines = 3, flags = [] }: ServedOptions = {}): Promise<ServedCluster> {
+  static async init({ machines = 3, flags = [], root = ROOT }: ServedOptions = {}) {
     const cluster = new ServedCluster(await loopbackHosting())
     cluster.founders = numbersTo(machines)
     cluster.flags = flags
-    await secret(['--out', cluster.admin])
+    cluster.root = root
+    if (root === ROOT) await secret(['--out', cluster.admin])
+    else await runIn(root, 'deploy', ['secret', '--out', cluster.admin])
     return cluster
   }
 
@@ -38,8 +44,10 @@ export class ServedCluster extends ManagedCluster {
     const cluster = await ServedCluster.init(options)
     try {
       await cluster.startAll()
-      await cluster.shardctl('create', '--shards', '6')
-      await cluster.settled()
+      const create = [...cluster.access, 'create', '--shards', '6']
+      if (cluster.root === ROOT) await shardctlSays(create, {})
+      else await runIn(cluster.root, 'shardctl', ['--timeout', '60', ...create])
+      await cluster.settled([1], Math.min(3, cluster.founders.length))
       return cluster
     } catch (error) {
       const report = cluster.report()
@@ -74,7 +82,7 @@ export class ServedCluster extends ManagedCluster {
       SHARDGLASS_HOST: this.host(number),
       SHARDGLASS_BASE_PORT: `${this.basePort}`,
     }
-    const command = ['sh', SHARDGLASS, 'serve', ...this.flags, ...flags]
+    const command = ['sh', join(this.root, 'ops/shardglass.sh'), 'serve', ...this.flags, ...flags]
     return this.agent(number).run(command, { ...settings, ...env }, { detached: true })
   }
 
@@ -116,4 +124,9 @@ export class ServedCluster extends ManagedCluster {
     const access = { token: this.token, ca: () => this.ca, timeoutMs: PATIENCE_MS }
     return this.keep(new Clerk({ endpoints, ...access, ...options }))
   }
+}
+
+/** Runs a program of another build. Rejects if it fails. */
+function runIn(root: string, program: string, args: readonly string[]): Promise<unknown> {
+  return promisify(execFile)(process.execPath, [join(root, `dist/ops/${program}.js`), ...args])
 }

@@ -17,6 +17,7 @@ export const STORIES: readonly string[] = [
   'test/releases/programs/compatibility.test.ts',
   'test/releases/programs/side-by-side.test.ts',
   'test/releases/upgrade-by-group.test.ts',
+  'test/releases/volumes.test.ts',
 ]
 
 /** In-process clusters, long randomized tests, and files that need other programs or root. */
@@ -124,6 +125,7 @@ export const CI: readonly string[] = [
   'test/releases/newer-data.test.ts',
   'test/releases/programs/inputs.test.ts',
   'test/releases/programs/metrics.test.ts',
+  'test/releases/programs/packages.test.ts',
   'test/releases/programs/post-transport.test.ts',
   'test/server/client/burst.test.ts',
   'test/server/client/fake-timers.test.ts',
