@@ -1,24 +1,26 @@
-// Two of three machines under agents are lost: one `recover`, two new machines, and full strength.
+// Three machines are deployed by the README's commands, and two are lost: one `recover`, two new
+// machines, and full strength.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Pages } from '../../lab/incidents/dashboard.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { ReadmeCluster } from '../../support/cluster/readme-cluster.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('recovering a cluster of machines')
 const KEYS = Array.from({ length: 30 }, (_, at) => `key/${at}`)
-let cluster: ManagedCluster
+let cluster: ReadmeCluster
 
 prepare(test, async () => {
-  cluster = await ManagedCluster.start()
+  cluster = await ReadmeCluster.deploy()
 })
 test.after(() => cluster?.stop())
 
 async function shardctl(code: number, ...args: string[]): Promise<string> {
-  const said = await runShardctl(['--context', cluster.admin, '--timeout', '60', ...args], {})
+  const said = await runShardctl([...cluster.access, '--timeout', '60', ...args], {})
   const text = `${said.out}${said.err}`
   assert.is(said.code, code, `${args.join(' ')}: ${text}\n${cluster.report()}`)
   return text
@@ -37,6 +39,11 @@ async function stateOf(number: number): Promise<string> {
 async function statusAt(number: number, gid: number) {
   return JSON.parse((await cluster.request(cluster.url(number, gid), '/v1/status')).body)
 }
+
+test("the README's commands leave a cluster of three machines that has its key", async () => {
+  assert.is(await shardctl(0, 'get', 'greeting'), 'hello')
+  for (const number of [1, 2, 3]) assert.is(await stateOf(number), 'active')
+})
 
 test('a drained machine may reboot, and a second one may not', async () => {
   assert.match(await shardctl(0, 'machine', 'drain', cluster.host(1)), 'is safe to reboot')
@@ -110,10 +117,7 @@ test('one recover brings the cluster back from one machine', async () => {
 })
 
 test('a decommission can be undone until the machine is retired', async () => {
-  for (const number of [4, 5]) {
-    await cluster.shardglass('add', '--machines', cluster.host(number), '--spare')
-    cluster.start(number)
-  }
+  for (const number of [4, 5]) cluster.start(number)
   await cluster.untilFleet('both are admitted', ({ machines }) => machines.length === 5)
   const order = ['machine', 'decommission', cluster.host(3)]
   assert.match(await shardctl(0, ...order), /moves to.*nothing moves until shardctl repair resume/s)
