@@ -37,7 +37,8 @@ export async function readKeyHistory(
   let unavailable = 0
   for (const url of urls) {
     const { value, error } = await callJson(url, { ...call, path }, keyHistory)
-    if (error === null) return { ...value, isNewest: query.before === null }
+    if (error === null)
+      return { ...value, entries: joinRecoveries(value.entries), isNewest: query.before === null }
     const { code, status, detail } = error
     if (status === null) continue
     if (status !== 404) problem = { code, status, detail }
@@ -46,6 +47,25 @@ export async function readKeyHistory(
     if ((status < 500 && status !== 404) || unavailable === UNAVAILABLE_MAX) break
   }
   return { problem }
+}
+
+/**
+ * A restore raises the versions at its start and at its end, and so leaves two gaps around its own
+ * writes. They become one, which spans both.
+ */
+export function joinRecoveries(entries: KeyHistory['entries']): KeyHistory['entries'] {
+  const joined: KeyHistory['entries'] = []
+  let open: HistoryGap | null = null
+  for (const entry of entries) {
+    if (entry.type === 'write' || entry.reason !== 'recovery') {
+      if (entry.type === 'gap' || !entry.op.startsWith('restore')) open = null
+      joined.push(entry)
+    } else if (open === null) {
+      open = { ...entry }
+      joined.push(open)
+    } else open.fromMs = entry.fromMs
+  }
+  return joined
 }
 
 const VERBS: Readonly<Record<string, string>> = {
