@@ -1164,6 +1164,18 @@ groups:
           action: "Check the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose."
           panel: "storage: Age of the last backup"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackupoverdue"
+      - alert: ShardglassBackupHousekeepingFailing
+        expr: |
+          min by (cluster, backup_job) ((shardglass_backup_job_housekeeping_failing unless on (cluster, role, group, replica, instance) up == 0)) == 1
+        for: 1800s
+        labels:
+          severity: warning
+        annotations:
+          summary: "Backup job {{ $labels.backup_job }} cannot delete old chains or begin a new one"
+          description: "Its cuts continue and can be restored, but its folder or bucket keeps growing."
+          action: "The job's output has the cause. If deletes are denied on purpose, run it with --keep forever."
+          panel: "storage: Age of the last backup"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackuphousekeepingfailing"
       - alert: ShardglassRestoreUnfinished
         expr: |
           min by (cluster) ((shardglass_restore_in_progress unless on (cluster, role, group, replica, instance) up == 0)) == 1

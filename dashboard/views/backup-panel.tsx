@@ -27,6 +27,7 @@ export function BackupPanel({
         <p>
           <b>{visible(job.name)}</b> <Time ms={job.at} text={ago(job.at, nowMs)} />
           {job.extent && ` · ${bytes(job.extent.bytes)}`} · <Deadline {...job} nowMs={nowMs} />
+          {job.isHousekeepingFailing && <b class="warn"> · housekeeping fails</b>}
           <br />
           <span class="dim">
             <RestorePoints {...job} />

@@ -90,6 +90,8 @@ export type Rules = {
   readonly hasIdentity: boolean
   /** How many backup jobs the shardmasters keep separate deadlines for; 0 if all share one. */
   readonly backupJobsMax: number
+  /** A backup job can report that its housekeeping fails. */
+  readonly recordsHousekeeping: boolean
   /** An add refuses a stored integer beyond ±(2^53 − 1), which it would round. */
   readonly addsExactly: boolean
   /**
@@ -185,6 +187,7 @@ const VERSION_0 = {
   hasJobRoles: false,
   hasIdentity: false,
   backupJobsMax: 0,
+  recordsHousekeeping: false,
   addsExactly: false,
   marksReplays: false,
   touchesInTransactions: false,
@@ -272,7 +275,12 @@ const VERSION_5 = {
   serviceCopies: 2,
 } as const
 
-const VERSION_6 = { ...VERSION_5, number: 6, ordersBatches: true } as const
+const VERSION_6 = {
+  ...VERSION_5,
+  number: 6,
+  ordersBatches: true,
+  recordsHousekeeping: true,
+} as const
 
 /**
  * The rules of each cluster version, indexed by version. Version 0 was released with commit

@@ -23,7 +23,12 @@ import { NO_FLEET_YET } from './fleet/limits.ts'
 import { machineReport, orders, verification } from './fleet/report.ts'
 import { actionResult, fleetAction } from './fleet/step.ts'
 import { fleetView } from './fleet/view.ts'
-import { backupExtent, JOB_NAME_CHARS_MAX, NO_JOBS_YET } from './last-backup.ts'
+import {
+  backupExtent,
+  JOB_NAME_CHARS_MAX,
+  NO_HOUSEKEEPING_YET,
+  NO_JOBS_YET,
+} from './last-backup.ts'
 import { addresses } from './message.ts'
 import { change, plan, type ShardmasterReply, type ShardmasterRequest } from './operation.ts'
 import { rebuildPlan } from './rebuild/messages.ts'
@@ -64,7 +69,9 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
   refusalAt: (version, request) => {
     const isBalancer = request.type === 'fleetAction' && request.action.op === 'balancer'
     const since5 = version < 5 && isBalancer ? NO_BALANCER_YET : undefined
-    const detail = since5 ?? (version < 4 ? SINCE_VERSION_4[request.type] : undefined)
+    const isHousekeeping = request.type === 'backupJob' && request.isHousekeepingFailing
+    const since6 = version < 6 && isHousekeeping ? NO_HOUSEKEEPING_YET : undefined
+    const detail = since6 ?? since5 ?? (version < 4 ? SINCE_VERSION_4[request.type] : undefined)
     return detail === undefined ? null : { type: 'refused', kind: 'conflict', detail, latest: 0 }
   },
   request: union<ShardmasterRequest, 'type'>('type', {
@@ -83,6 +90,7 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
       job: text(JOB_NAME_CHARS_MAX),
       alertAfterMs: nullable(uint),
       extent: optional(backupExtent),
+      isHousekeepingFailing: optional(flag),
     }),
     machineReport: variant({ report: machineReport, verification: nullable(verification) }),
     fleet: variant({ historyLimit: uint, isStale: optional(flag) }),

@@ -147,7 +147,8 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.uint(command.alertAfterMs).done()
     case 'backupJob':
       writeMaybe(writer.text(command.job), command.alertAfterMs)
-      return (command.extent === undefined ? writer : writeExtent(writer, command.extent)).done()
+      if (command.extent !== undefined) writeExtent(writer, command.extent)
+      return (command.isHousekeepingFailing ? writer.u8(1) : writer).done()
     case 'beginEmpty':
       writer.uint(command.gid).text(command.before).text(command.life)
       return writer.u8(Number(command.hasFlag)).done()
@@ -298,5 +299,8 @@ function readMaybe(reader: ByteReader): number | null {
 
 function readJobReport(reader: ByteReader): JobReport {
   const report = { job: reader.text(), alertAfterMs: readMaybe(reader) }
-  return reader.remaining === 0 ? report : { ...report, extent: readExtent(reader) }
+  // Both of the rest are optional. An extent has at least three bytes, and the flag has one.
+  const extent = reader.remaining > 1 && { extent: readExtent(reader) }
+  const failing = reader.remaining > 0 && { isHousekeepingFailing: reader.u8() === 1 }
+  return { ...report, ...extent, ...failing }
 }

@@ -4,7 +4,7 @@
 
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import { anyList, anyText, countOrZero } from '../base/lenient-schema.ts'
-import { type ObjectOf, object, optional, type ValueOf } from '../base/schema.ts'
+import { flag, type ObjectOf, object, optional, type ValueOf } from '../base/schema.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 
 const deadlineFields = {
@@ -16,7 +16,12 @@ const deadlineFields = {
 
 /** What a job holds: its size, and its first and last restore point in ms since 1970. */
 export const backupExtent = object({ bytes: countOrZero, from: countOrZero, to: countOrZero })
-const backupJob = object({ ...deadlineFields, name: anyText, extent: optional(backupExtent) })
+const backupJob = object({
+  ...deadlineFields,
+  name: anyText,
+  extent: optional(backupExtent),
+  isHousekeepingFailing: optional(flag),
+})
 
 /** The last backup of any job. Its deadline is the earliest of all jobs. Older releases omit `jobs`. */
 export const lastBackup = object({ ...deadlineFields, jobs: optional(anyList(backupJob)) })
@@ -31,16 +36,21 @@ export type JobReport = {
   readonly job: string
   readonly alertAfterMs: number | null
   readonly extent?: BackupExtent
+  /** The job makes cuts, but cannot delete old chains or begin a new one. From cluster version 6. */
+  readonly isHousekeepingFailing?: boolean
 }
 
 export const JOB_NAME_CHARS_MAX = 64
 export const JOB_NAME = new RegExp(`^[A-Za-z0-9][\\w.-]{0,${JOB_NAME_CHARS_MAX - 1}}$`)
 export const JOB_NAME_RULE = `up to ${JOB_NAME_CHARS_MAX} letters, digits and ._-, beginning with a letter or digit`
 export const NO_JOBS_YET = 'backup jobs need cluster version 4: see shardctl upgrade'
+export const NO_HOUSEKEEPING_YET =
+  'isHousekeepingFailing needs cluster version 6: see shardctl upgrade'
 
 const KEY = 'backup'
 const JOBS_KEY = 'backupJobs'
 const EXTENT_PREFIX = 'backupExtent/'
+const HOUSEKEEPING_PREFIX = 'backupHousekeeping/'
 const HOUR_MS = 3_600_000
 
 /**
@@ -64,7 +74,12 @@ export function readLastBackup(store: StoreReader): LastBackup | null {
   while (reader.remaining > 0) {
     const job = { name: reader.text(), ...readDeadline(reader) }
     const extent = store.get(EXTENT_PREFIX + job.name)
-    jobs.push(extent === undefined ? job : { ...job, extent: readExtent(new ByteReader(extent)) })
+    const isHousekeepingFailing = store.get(HOUSEKEEPING_PREFIX + job.name) !== undefined
+    jobs.push({
+      ...job,
+      ...(extent && { extent: readExtent(new ByteReader(extent)) }),
+      ...(isHousekeepingFailing && { isHousekeepingFailing }),
+    })
   }
   return { ...last, jobs }
 }
@@ -77,7 +92,7 @@ export function writeLastBackup(transaction: StoreTransaction, last: Deadline): 
 /** Records a job's backup, or retires the job. Returns why the report is refused, or null. */
 export function applyJobReport(
   transaction: StoreTransaction,
-  { job: name, alertAfterMs, extent }: JobReport,
+  { job: name, alertAfterMs, extent, isHousekeepingFailing }: JobReport,
   { wallMs, jobsMax }: { readonly wallMs: number; readonly jobsMax: number },
 ): string | null {
   const last = readLastBackup(transaction)
@@ -98,6 +113,9 @@ export function applyJobReport(
   // An earlier extent says nothing about this backup, which may have replaced the earlier files.
   if (extent === undefined || alertAfterMs === null) transaction.delete(EXTENT_PREFIX + name)
   else transaction.put(EXTENT_PREFIX + name, writeExtent(new ByteWriter(), extent).done())
+  if (isHousekeepingFailing) transaction.put(HOUSEKEEPING_PREFIX + name, Uint8Array.of(1))
+  else if (before.some(job => job.name === name && job.isHousekeepingFailing))
+    transaction.delete(HOUSEKEEPING_PREFIX + name)
   const at = alertAfterMs === null ? (last?.at ?? wallMs) : wallMs
   writeLastBackup(transaction, { at, alertAfterMs: untilFirstDeadline(jobs, at) })
   return null

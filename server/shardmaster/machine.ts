@@ -29,7 +29,7 @@ import { seatsOf } from './config/seats.ts'
 import { Fleet } from './fleet/fleet.ts'
 import type { Registry } from './fleet/registry.ts'
 import type { FleetView } from './fleet/view.ts'
-import { jobOfUnnamed, NO_JOBS_YET } from './last-backup.ts'
+import { jobOfUnnamed, NO_HOUSEKEEPING_YET, NO_JOBS_YET } from './last-backup.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { DepartedGroups } from './polls/departed-groups.ts'
 import { Holdings } from './polls/holdings.ts'
@@ -410,12 +410,16 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   private onBackupReport(id: number, request: BackupReport, context: Context): void {
     const { latest } = this.state.history
     if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
-    const { restores, backupJobsMax } = context.rules.current
+    const { restores, backupJobsMax, recordsHousekeeping } = context.rules.current
     const isUnnamed = request.type === 'backupMade'
     if (isUnnamed ? !restores : backupJobsMax === 0) {
       const detail = isUnnamed
         ? 'backups need cluster version 3: see shardctl upgrade'
         : NO_JOBS_YET
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
+    if (!isUnnamed && request.isHousekeepingFailing && !recordsHousekeeping) {
+      const detail = NO_HOUSEKEEPING_YET
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
     const command: BackupReport =

@@ -25,6 +25,19 @@ export const BACKUP_ALERTS: readonly Alert[] = [
     panel: ['storage', 'Age of the last backup'],
   },
   {
+    name: 'ShardglassBackupHousekeepingFailing',
+    expr: 'min by (cluster, backup_job) (shardglass_backup_job_housekeeping_failing) == 1',
+    forSeconds: 1_800,
+    findingSeconds: 0,
+    kind: 'maintenance',
+    severity: 'warning',
+    summary: 'Backup job {{ $labels.backup_job }} cannot delete old chains or begin a new one',
+    description: 'Its cuts continue and can be restored, but its folder or bucket keeps growing.',
+    action:
+      "The job's output has the cause. If deletes are denied on purpose, run it with --keep forever.",
+    panel: ['storage', 'Age of the last backup'],
+  },
+  {
     name: 'ShardglassRestoreUnfinished',
     expr: 'min by (cluster) (shardglass_restore_in_progress) == 1',
     forSeconds: 1_800,

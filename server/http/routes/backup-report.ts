@@ -21,7 +21,11 @@ const TIME = z.int().min(0).max(8.64e15)
 const EXTENT = z
   .strictObject({ bytes: z.int().min(0), from: TIME, to: TIME })
   .refine(({ from, to }) => from <= to, 'from must not be after to')
-const NAMED = JOB.extend({ ...UNNAMED.shape, extent: EXTENT.optional() })
+const NAMED = JOB.extend({
+  ...UNNAMED.shape,
+  extent: EXTENT.optional(),
+  isHousekeepingFailing: z.boolean().optional(),
+})
 
 const alertAfterMs = {
   type: 'integer',
@@ -35,6 +39,10 @@ const extent = {
     'the size of what the job holds, and its first and last restore point in ms since 1970',
   required: ['bytes', 'from', 'to'],
   properties: { bytes: { type: 'integer' }, from: { type: 'integer' }, to: { type: 'integer' } },
+}
+const isHousekeepingFailing = {
+  type: 'boolean',
+  description: 'the job cannot delete old chains or begin a new one; needs cluster version 6',
 }
 const RECORDED = {
   description: 'recorded',
@@ -74,7 +82,7 @@ export function backupReportRoutes(execute: Execute): readonly Route[] {
         requestBody: bodyOf(
           { job, alertAfterMs },
           { job: 'nightly', alertAfterMs: 93_600_000 },
-          { extent },
+          { extent, isHousekeepingFailing },
         ),
         responses: {
           200: RECORDED,
@@ -82,10 +90,11 @@ export function backupReportRoutes(execute: Execute): readonly Route[] {
           409: { description: 'conflict: the cluster version is below 4' },
         },
       },
-      handle: handler(NAMED, ({ extent: held, ...body }) => ({
+      handle: handler(NAMED, ({ extent: held, isHousekeepingFailing: isFailing, ...body }) => ({
         type: 'backupJob',
         ...body,
         ...(held && { extent: held }),
+        ...(isFailing && { isHousekeepingFailing: true }),
       })),
     },
     {

@@ -127,6 +127,11 @@ export const SHARD_FAMILIES = {
     "Age at which a job's next backup is overdue; 0: never",
     BACKUP_JOB,
   ),
+  backup_job_housekeeping_failing: gauge(
+    MASTERS,
+    '1 while a job cannot delete old chains or begin a new one',
+    BACKUP_JOB,
+  ),
   restore_in_progress: gauge(MASTERS, '1 while the cluster is restored and refuses clients'),
   master_groups: gauge(MASTERS, 'Groups in the latest configuration'),
   master_group_shards: gauge(

@@ -31,7 +31,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
   const byJob = (read: (job: BackupJob) => number) => () =>
     by(
       'backup_job',
-      (numbers.lastBackup?.()?.jobs ?? []).map(job => [job.name, read(job) / 1000] as const),
+      (numbers.lastBackup?.()?.jobs ?? []).map(job => [job.name, read(job)] as const),
     )
   const sources: ShardmasterSources = {
     client_sessions: sessions,
@@ -42,8 +42,9 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
       return last === undefined ? -1 : Math.max(0, Date.now() - last.at) / 1000
     },
     backup_alert_after_seconds: () => (numbers.lastBackup?.()?.alertAfterMs ?? 0) / 1000,
-    backup_job_age_seconds: byJob(({ at }) => Math.max(0, Date.now() - at)),
-    backup_job_alert_after_seconds: byJob(({ alertAfterMs }) => alertAfterMs),
+    backup_job_age_seconds: byJob(({ at }) => Math.max(0, Date.now() - at) / 1000),
+    backup_job_alert_after_seconds: byJob(({ alertAfterMs }) => alertAfterMs / 1000),
+    backup_job_housekeeping_failing: byJob(job => Number(job.isHousekeepingFailing === true)),
     restore_in_progress: () => Number(isRestoring(config())),
     master_groups: () => Object.keys(config()?.groups ?? {}).length,
     master_group_shards: () => {

@@ -235,7 +235,20 @@ const stored = (values: string): Record<string, string> => ({
   [of('archive_spans_total', archive, 'result="stored"')]: values,
 })
 
+const housekeeping = (values: string, replica = 0) => ({
+  [of('backup_job_housekeeping_failing', shardmaster(replica), 'backup_job="follow"')]: values,
+})
+
 export const TRACE_CASES: readonly AlertCase[] = [
+  {
+    alert: 'ShardglassBackupHousekeepingFailing',
+    fires: { what: 'the bucket denies deletes', series: housekeeping('1x400'), at: '31m' },
+    spares: {
+      what: 'only a shardmaster that is behind says so',
+      series: { ...housekeeping('1x400'), ...housekeeping('0x400', 1) },
+      at: '31m',
+    },
+  },
   {
     alert: 'ShardglassBackupOverdue',
     fires: {
