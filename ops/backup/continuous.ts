@@ -2,16 +2,22 @@
 // a new chain begins with a full scan, and the old chain continues until the new one has its first
 // cut, so no moment is left uncovered. A chain belongs to one cluster: if another appears at the
 // same addresses, the chain ends and that cluster gets its own.
+//
+// A failure ends as little as it can. A step that may succeed later is repeated, and the chain
+// continues. A chain that cannot be written is replaced by a new one. The backup ends only if that
+// fails too, and no other chain is left.
 
 import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { Capture, type CaptureOptions, type TakenCut } from './capture/capture.ts'
 import { CaptureError, ClusterReplaced, type Port } from './capture/port.ts'
 import { ChainWriter, chainsIn } from './folder.ts'
-import { inspectChains, isEncrypted, type KnownChain } from './inspection.ts'
+import { Housekeeping, type HousekeepingOptions, pauseMsAfter } from './housekeeping.ts'
+import { inspectChains } from './inspection.ts'
 import { clusterText, isStill } from './origin.ts'
-import { isBeingWritten, pruneFolder, removeAbandonedFiles } from './pruning.ts'
 import type { Origin } from './records.ts'
+import { BucketError } from './s3/bucket-error.ts'
+import type { Retry } from './sink.ts'
 import { Contents, type Description, type FinishedFile, type SourceCluster } from './source.ts'
 import { storageOf } from './storage/location.ts'
 import type { Storage } from './storage/storage.ts'
@@ -19,6 +25,8 @@ import type { Storage } from './storage/storage.ts'
 /** The interval between cuts while nothing changes. Such cuts only show that the backup runs. */
 const IDLE_CUT_MS = 60_000
 const RETRY_MS = 1_000
+/** Far below the minute after which an unused journal is freed. */
+const KEEP_JOURNALS_MS = 10_000
 /** The last cut waits this long for the tokens: the shardmasters may have been stopped first. */
 const LAST_TOKENS_MS = 2_000
 /**
@@ -26,31 +34,24 @@ const LAST_TOKENS_MS = 2_000
  */
 const AHEAD_MS = 60_000
 
-export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'> & {
-  readonly folder: string
-  readonly cluster: SourceCluster
-  /** Public age keys to encrypt to. */
-  readonly recipients?: readonly string[]
-  readonly cutEveryMs: number
-  readonly fullEveryMs: number
-  readonly keepMs: number
-  /** When aborted, the backup makes one more cut and then ends. */
-  readonly finishing: AbortSignal
-  /** Ends the backup at once. */
-  readonly signal: AbortSignal
-  readonly portWith: (signal: AbortSignal) => Port
-  readonly onScan: (capture: Capture) => void
-  readonly onFile: (file: FinishedFile) => void
-  /** Reports a temporary failure, after which the backup keeps trying. */
-  readonly onObstacle: (error: Error) => void
-  readonly onWarning: (text: string) => void
-  readonly onChainDeleted: (chain: KnownChain) => void
-  readonly onPartialDeleted: (path: string) => void
-}
+export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'> &
+  HousekeepingOptions & {
+    readonly cluster: SourceCluster
+    readonly cutEveryMs: number
+    readonly fullEveryMs: number
+    /** When aborted, the backup makes one more cut and then ends. */
+    readonly finishing: AbortSignal
+    readonly portWith: (signal: AbortSignal) => Port
+    readonly onScan: (capture: Capture) => void
+    /** `isHousekeepingFailing`: whether pruning or the next full backup failed at its last attempt. */
+    readonly onFile: (file: FinishedFile, isHousekeepingFailing: boolean) => void
+    /** Reports a temporary failure, after which the backup keeps trying. */
+    readonly onObstacle: (error: Error) => void
+  }
 
 /**
- * Resolves to whether the newest cut was begun after `finishing`. Rejects if files cannot be
- * written, or if not even the first cut can be made.
+ * Resolves to whether the newest cut was begun after `finishing`. Rejects if no chain can be
+ * written, or if the cluster does not even allow the first scan to begin.
  */
 export async function backUpContinuously(options: ContinuousOptions): Promise<boolean> {
   const chains = new Chains(options)
@@ -64,6 +65,8 @@ type Run = Description & {
   readonly port: Port
   readonly signal: AbortSignal
   readonly contents: Contents
+  /** Whether its full backup is stored. */
+  hasCut: boolean
 }
 
 type LastCut = { readonly origin: Origin; readonly at: number; readonly tokens: TokenList }
@@ -74,45 +77,31 @@ class Chains {
   private readonly running = new Map<AbortController, Promise<void>>()
   private readonly failures: unknown[] = []
   /** The abort signal, and thus the identity, of the chain with the newest finished full scan. */
+  private scanned: AbortSignal | null = null
+  /** That of the chain whose cuts can be restored, while there is one. */
   private current: AbortSignal | null = null
   private lastCut: LastCut | null = null
   private hasFinalCut = false
-  private readonly damaged = new Set<string>()
-  private pruneAt = 0
-  private pruning: Promise<void> | null = null
+  private readonly housekeeping: Housekeeping
+  /** When the current chain starts its successor; infinite while that is scanning. */
+  private successorAt = Number.POSITIVE_INFINITY
+  /** The successors in a row that have failed. */
+  private successorFailures = 0
 
   constructor(options: ContinuousOptions) {
     this.options = options
     this.storage = storageOf(options.folder)
+    this.housekeeping = new Housekeeping(options)
   }
 
   async run(): Promise<boolean> {
-    if (await this.storage.isFolder(this.options.folder)) await this.inspectFolder()
+    await this.housekeeping.prepareFolder()
     this.start()
     // The iterator also yields the chains that start meanwhile.
     for (const ended of this.running.values()) await ended
-    await this.pruning
+    await this.housekeeping.settle()
     if (this.failures.length > 0) throw this.failures[0]
     return this.hasFinalCut
-  }
-
-  /**
-   * Removes abandoned files, and warns of problems in the folder. A second writer causes only a
-   * warning, because after a reboot its pid may belong to an unrelated process.
-   */
-  private async inspectFolder(): Promise<void> {
-    const { folder, recipients, onPartialDeleted, onWarning } = this.options
-    for (const path of await removeAbandonedFiles(folder)) onPartialDeleted(path)
-    const chains = await chainsIn(folder)
-    const newest = chains.flatMap(({ files }) => files.slice(-1)).at(-1)
-    if (!recipients?.length && newest !== undefined && (await isEncrypted(newest.path)))
-      onWarning(`the earlier backups in ${folder} are encrypted, and the new ones are not`)
-    for (const chain of chains) {
-      if (!(await isBeingWritten(chain))) continue
-      onWarning(
-        `another process may be writing ${chain.path}: give each --follow its own folder, or the shortest --keep applies`,
-      )
-    }
   }
 
   stopAllBut(kept: AbortSignal | null): void {
@@ -121,7 +110,7 @@ class Chains {
 
   /** Stops the chains that are still in their full scan, which could delay the exit by hours. */
   stopScans(): void {
-    this.stopAllBut(this.current)
+    this.stopAllBut(this.scanned)
   }
 
   private fail(error: unknown): void {
@@ -146,64 +135,109 @@ class Chains {
     const port = this.options.portWith(signal)
     const description = await this.describe(port, signal)
     // Prune before the first write, because outdated chains may be what fills the disk.
-    await this.prune(description.origin, port)
+    await this.housekeeping.prune(description.origin, port)
+    const run = { ...description, port, signal, contents: new Contents(), hasCut: false }
     try {
-      await this.writeChain({ ...description, port, signal, contents: new Contents() })
+      await this.writeChain(run)
     } catch (error) {
-      if (!(error instanceof ClusterReplaced)) throw error
+      if (signal.aborted) return
+      const isReplaced = error instanceof ClusterReplaced
+      if (!(isReplaced || isStorageError(error))) throw error
+      if (!isReplaced && !run.hasCut) return this.postponeSuccessor(run, error)
+      if (this.current === signal) this.current = null
       this.options.onWarning(`${error.message}: a new chain begins, and the earlier ones stay`)
       await port.sleep(RETRY_MS)
-      this.start()
+      const isAlone = [...this.running.keys()].every(
+        stop => stop.signal === signal || stop.signal.aborted,
+      )
+      if (isReplaced || isAlone) this.start()
+    }
+  }
+
+  /** A chain has failed before its first cut. Throws its error, unless an older chain continues. */
+  private postponeSuccessor({ port }: Run, error: Error): void {
+    if (this.current === null || this.current.aborted) throw error
+    this.scanned = this.current
+    this.successorFailures += 1
+    const pauseMs = Math.min(this.options.fullEveryMs, pauseMsAfter(this.successorFailures))
+    this.successorAt = port.now() + pauseMs
+    this.options.onWarning(`the next full backup has failed, but cuts continue: ${error.message}`)
+  }
+
+  /**
+   * Repeats a step of the storage for as long as it takes. Until its first cut, a chain waits only
+   * for an outage: it must not hide a wrong setting, or keep the room that the current chain needs.
+   */
+  private retrier(run: Run): Retry {
+    const { origin, port, signal } = run
+    return async step => {
+      for (;;) {
+        try {
+          return await step()
+        } catch (error) {
+          const isOutage = isCode(error, 'bucket-unavailable')
+          const mayWait = isOutage || (run.hasCut && this.storage.mayPass(error))
+          if (!mayWait || signal.aborted || !(error instanceof Error)) throw error
+          this.options.onObstacle(error)
+          if (!isOutage) this.housekeeping.pruneIfDue(origin, port)
+          await port.sleep(RETRY_MS)
+        }
+      }
     }
   }
 
   private async writeChain(run: Run): Promise<void> {
     const { origin, config, port, signal, contents } = run
-    const { folder, recipients, fullEveryMs, finishing, onScan, onFile, onWarning } = this.options
+    const { folder, recipients, fullEveryMs, finishing, onScan, onFile } = this.options
     contents.addTokens(this.lastCutOf(origin)?.tokens ?? NO_TOKENS)
     // Each cut is dated after those before it, whatever the clocks do, or a restore would prefer an
     // older one.
-    let floor = Math.max(await this.lastCutInFolder(run), this.lastCutOf(origin)?.at ?? 0)
-    const chain = new ChainWriter(folder, origin, { recipients, at: port.wallMs() })
-    let successorAt = port.now() + fullEveryMs
-    let isFull = true
+    const retry = this.retrier(run)
+    const inFolder = await this.housekeeping.attempt("the folder's last cut is unknown", () =>
+      retry(() => this.lastCutInFolder(run)),
+    )
+    signal.throwIfAborted()
+    let floor = Math.max(inFolder ?? 0, this.lastCutOf(origin)?.at ?? 0)
+    const chain = new ChainWriter(folder, origin, { recipients, at: port.wallMs(), retry })
+    const successorAt = port.now() + fullEveryMs
     let file = await chain.next()
     const confirm = this.confirmation(run)
     const write: CaptureOptions['write'] = async records => {
-      if (isFull) onScan(capture)
+      if (!run.hasCut) onScan(capture)
       await Promise.all([contents.write(file, records), confirm(capture.restarts)])
     }
     const capture: Capture = new Capture({ ...this.options, config, port, write })
     const refreshTokens = this.tokenReader(run)
+    void keepJournals(capture, port)
     try {
       for (;;) {
+        const isFull = !run.hasCut
         const isFinal = finishing.aborted
         if (isFinal) await Promise.race([refreshTokens(true), port.sleep(LAST_TOKENS_MS)])
         const taken = await this.nextCut(capture)
-        if (isFull && !signal.aborted) this.current = signal
+        if (isFull && !signal.aborted) this.scanned = signal
         if (isFull) await refreshTokens(true)
         const cut = { ...taken, at: Math.max(taken.at, floor + 1) }
-        onFile({ origin, cut, written: await contents.finish(file, cut), isFull })
+        const written = await contents.finish(file, cut)
+        run.hasCut = true
+        if (isFull && !signal.aborted) this.takeOver(signal, successorAt)
+        const isFailing = this.housekeeping.isPruningFailing || this.successorFailures > 0
+        onFile({ origin, cut, written, isFull }, isFailing)
         floor = Math.max(cut.at, this.lastCutOf(origin)?.at ?? 0)
         this.lastCut = { origin, at: floor, tokens: contents.tokens }
         this.hasFinalCut ||= isFinal
         if (isFinal) return
-        if (isFull && !signal.aborted) this.stopAllBut(signal)
-        if (isFull || port.now() >= this.pruneAt) void this.prune(origin, port)
-        isFull = false
+        if (isFull) void this.housekeeping.prune(origin, port)
+        else this.housekeeping.pruneIfDue(origin, port)
         file = await chain.next()
-        const dueAt = Math.min(port.now() + IDLE_CUT_MS, successorAt)
+        const dueAt = Math.min(port.now() + IDLE_CUT_MS, this.successorAt)
         const isIdle = () => !capture.hasChanges && !contents.hasNewTokens && !finishing.aborted
         do {
           void refreshTokens(false)
           await capture.follow(this.options.cutEveryMs, finishing)
         } while (isIdle() && port.now() < dueAt)
         signal.throwIfAborted()
-        const isBroken = Number.isFinite(successorAt) && (await chain.hasLostFullBackup())
-        if (isBroken) onWarning(`the full backup of ${chain.path} is gone: a new chain begins`)
-        else if (port.now() < successorAt) continue
-        successorAt = Number.POSITIVE_INFINITY
-        this.start()
+        await this.startSuccessorIfDue(chain, run)
       }
     } finally {
       await file.abort()
@@ -211,12 +245,36 @@ class Chains {
     }
   }
 
+  /** Makes this chain the only one, now that its full backup is stored. */
+  private takeOver(signal: AbortSignal, successorAt: number): void {
+    this.current = signal
+    this.successorAt = successorAt
+    this.successorFailures = 0
+    this.stopAllBut(signal)
+  }
+
+  private async startSuccessorIfDue(chain: ChainWriter, { port, signal }: Run): Promise<void> {
+    if (!Number.isFinite(this.successorAt)) return
+    const isBroken = await this.housekeeping.attempt('the full backup cannot be checked', () =>
+      chain.hasLostFullBackup(),
+    )
+    signal.throwIfAborted()
+    if (isBroken)
+      this.options.onWarning(`the full backup of ${chain.path} is gone: a new chain begins`)
+    else if (port.now() < this.successorAt) return
+    this.successorAt = Number.POSITIVE_INFINITY
+    // A chain without its full backup restores nothing, so it is no reason to outlive its successor.
+    if (isBroken) this.current = null
+    this.start()
+  }
+
   private async nextCut(capture: Capture): Promise<TakenCut> {
     for (;;) {
       try {
         return await capture.cut()
       } catch (error) {
-        if (!(error instanceof CaptureError && this.lastCut !== null)) throw error
+        const hasProgress = this.lastCut !== null || capture.counts.scannedKeys > 0
+        if (!(error instanceof CaptureError && hasProgress)) throw error
         this.options.onObstacle(error)
         await capture.follow(RETRY_MS)
       }
@@ -313,39 +371,19 @@ class Chains {
     }
     return last.lastAt
   }
+}
 
-  /**
-   * Deletes outdated chains while the cuts continue, since a chain may have tens of thousands of
-   * files. Never rejects.
-   */
-  private prune(origin: Origin, port: Port): Promise<void> {
-    this.pruneAt = port.now() + this.storage.pruneEveryMs
-    this.pruning ??= this.deleteOutdated(origin, port).then(
-      () => {
-        this.pruning = null
-      },
-      error => {
-        if (this.options.signal.aborted) return
-        if (!isCode(error, 'ENOENT')) return this.fail(error)
-        // Another program is deleting files in the folder, which is no reason to stop the backup.
-        this.options.onWarning(`pruning is postponed: ${error.message}`)
-        this.pruning = null
-      },
-    )
-    return this.pruning
-  }
-
-  private async deleteOutdated(origin: Origin, port: Port): Promise<void> {
-    const { folder, keepMs, onChainDeleted: onDeleted } = this.options
-    const { storage, damaged } = this
-    if (!(await storage.isFolder(folder))) return
-    // A chain must be outdated by the clocks of the cluster, this machine and the storage: any of
-    // them may be ahead.
-    const keepFromMs = Math.min(port.wallMs(), Date.now(), storage.now()) - keepMs
-    const onDamaged = ({ path }: KnownChain, { message }: Error): void => {
-      damaged.add(path)
-      this.options.onWarning(`${message}; older chains stay until a later one can replace them`)
+/** Runs until the port's chain ends. A refused token is left for the chain's next request. */
+async function keepJournals(capture: Capture, port: Port): Promise<void> {
+  const keep = async (): Promise<never> => {
+    for (;;) {
+      await port.sleep(KEEP_JOURNALS_MS)
+      await capture.keepJournals()
     }
-    await pruneFolder(folder, { origin, keepFromMs, onDeleted, onDamaged, damaged })
   }
+  await Promise.allSettled([keep()])
+}
+
+function isStorageError(error: unknown): error is Error {
+  return error instanceof BucketError || (error instanceof Error && 'syscall' in error)
 }

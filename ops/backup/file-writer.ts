@@ -8,7 +8,7 @@ import { collectAfter } from '../../server/process/young-garbage.ts'
 import { Compressor } from './compression.ts'
 import { Encryption } from './encryption/encrypt.ts'
 import { checksumOf, FIRST_LINE, FRAME, type Header, headOf } from './frames.ts'
-import { type BackupRecord, type Cut, type Origin, writeRecord } from './records.ts'
+import { type BackupRecord, type Cut, isKeyRecord, type Origin, writeRecord } from './records.ts'
 import { type Sink, streamSink } from './sink.ts'
 import { storageOf } from './storage/location.ts'
 
@@ -20,6 +20,8 @@ const SPARE_BYTES = 32 * 1024
 export type Written = {
   readonly bytes: number
   readonly records: number
+  /** The puts and deletes among the records, which are what a restore counts. */
+  readonly keyRecords: number
   readonly checksum: string
 }
 
@@ -43,6 +45,7 @@ export class BackupWriter {
   private checksum: Buffer = FIRST_LINE
   private bytes = FIRST_LINE.length
   private records = 0
+  private keyRecords = 0
   /** Settles when all frames so far are written. After a failure no further frame is written. */
   private written: Promise<void>
 
@@ -72,6 +75,7 @@ export class BackupWriter {
     for (const record of records) {
       writeRecord(this.block, record)
       this.records += 1
+      if (isKeyRecord(record)) this.keyRecords += 1
       if (this.block.size >= BLOCK_BYTES) this.closeBlock()
     }
     return earlier
@@ -90,10 +94,10 @@ export class BackupWriter {
     this.enqueue(FRAME.cut, Buffer.from(JSON.stringify(stored)))
     await this.written
     const checksum = this.checksum.toString('hex')
-    const { header, records } = this
+    const { header, records, keyRecords } = this
     const encryptedBytes = await this.encryption?.finish({ header, cut: stored, records, checksum })
     await this.sink.commit(cut, checksum)
-    return { bytes: encryptedBytes ?? this.bytes, records, checksum }
+    return { bytes: encryptedBytes ?? this.bytes, records, keyRecords, checksum }
   }
 
   /** Removes an unfinished file. Harmless after `finish`. */

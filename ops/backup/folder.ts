@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { BackupWriter } from './file-writer.ts'
 import type { Cut, Origin } from './records.ts'
+import { NO_RETRY, type Retry } from './sink.ts'
 import { cutNamed, stampOf } from './storage/chain-names.ts'
 import { storageOf } from './storage/location.ts'
 import type { OpenChain } from './storage/storage.ts'
@@ -22,11 +23,12 @@ export type Chain = { readonly path: string; readonly files: readonly ChainFile[
 
 const CHAIN_NAME = /^\d{8}T\d{6}\.\d{3}Z-[\da-f]{8}$/
 
-type Naming = {
+type ChainOptions = {
   /** Public age keys to encrypt to. */
   readonly recipients?: readonly string[] | undefined
   /** The time in the directory's name, which is only informative. */
   readonly at?: number
+  readonly retry?: Retry
 }
 
 export class ChainWriter {
@@ -38,11 +40,12 @@ export class ChainWriter {
   private previous: string | null = null
   private fullPath: string | null = null
 
-  constructor(folder: string, origin: Origin, { recipients = [], at = Date.now() }: Naming = {}) {
+  constructor(folder: string, origin: Origin, options: ChainOptions = {}) {
+    const { recipients = [], at = Date.now(), retry = NO_RETRY } = options
     this.recipients = recipients
     this.origin = origin
     this.path = storageOf(folder).join(folder, `${stampOf(at)}-${randomBytes(4).toString('hex')}`)
-    this.files = storageOf(folder).openChain(this.path)
+    this.files = storageOf(folder).openChain(this.path, retry)
   }
 
   /** Whether the chain's full backup was deleted, without which no later file can be restored. */

@@ -27,7 +27,10 @@ export type Pruning = {
 /** A partial file from another host, whose process cannot be checked, is abandoned at this age. */
 const ABANDONED_MS = 3_600_000
 
-/** Removes the chains not needed to restore a moment from `keepFromMs` on. Returns their count. */
+/**
+ * Removes the chains not needed to restore a moment from `keepFromMs` on, and returns their count.
+ * A chain that cannot be removed does not keep the others: its error is thrown at the end.
+ */
 export async function pruneFolder(folder: string, pruning: Pruning): Promise<number> {
   const { origin: own, keepFromMs, onDeleted } = pruning
   const chains = (await inspectChains(await chainsIn(folder))).filter(
@@ -43,15 +46,23 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   if (outdated.length === 0 || !(await isRestorable(oldestNeeded, pruning))) return 0
   const isCovered = (await hasKeys(oldestNeeded)) === true
   let count = 0
+  const failures: unknown[] = []
   for (const chain of outdated) {
     // An empty chain never displaces one with keys: if the cluster has no identity, the empty chain
     // may belong to a cluster that was rebuilt under the same name.
     if (!isCovered && (await hasKeys(chain)) !== false) continue
     if (await isBeingWritten(chain)) continue
-    await removeChain(chain)
+    try {
+      await removeChain(chain)
+    } catch (error) {
+      if (isCode(error, 'bucket-unavailable')) throw error
+      failures.push(error)
+      continue
+    }
     onDeleted?.(chain)
     count += 1
   }
+  if (failures.length > 0) throw failures[0]
   return count
 }
 

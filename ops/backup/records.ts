@@ -99,3 +99,7 @@ export function readRecord(reader: ByteReader, shards: number): BackupRecord {
   if (value.length > VALUE_BYTES_MAX) throw new DecodeError('a value that is too large')
   return { type, shard, key, value, dueAt }
 }
+
+export function isKeyRecord(record: BackupRecord): record is KeyRecord {
+  return record.type === 'put' || record.type === 'delete'
+}

@@ -21,24 +21,38 @@ export type Sink = {
   discard(): Promise<void>
 }
 
+/** Runs a step of a write that is safe to repeat, and repeats it after failures that may pass. */
+export type Retry = <T>(step: () => Promise<T>) => Promise<T>
+
+export const NO_RETRY: Retry = step => step()
+
 export const PARTIAL_SUFFIX = '.partial'
 
 const READER_POLL_MS = 50
 
-/** Writes a temporary file beside `path`. `pathOf` gives its final name, in the same directory. */
+/**
+ * Writes a temporary file beside `path`. `pathOf` gives its final name, in the same directory. The
+ * commit is never repeated: after a failed sync, the next may succeed although data is lost.
+ */
 export async function fileSink(
   path: string,
   pathOf: (cut: Cut) => string = () => path,
+  retry = NO_RETRY,
 ): Promise<Sink> {
   const partial = `${path}.${randomBytes(4).toString('hex')}${PARTIAL_SUFFIX}`
-  const file = await open(partial, 'wx', 0o600)
+  const file = await retry(() => open(partial, 'wx', 0o600))
+  const writeAt = async (bytes: Uint8Array, start: number): Promise<void> => {
+    for (let at = 0; at < bytes.length; ) {
+      at += (await retry(() => file.write(bytes, at, bytes.length - at, start + at))).bytesWritten
+    }
+  }
+  let size = 0
   return {
-    write: bytes => file.writeFile(bytes),
-    async rewriteStart(bytes) {
-      for (let at = 0; at < bytes.length; ) {
-        at += (await file.write(bytes, at, bytes.length - at, at)).bytesWritten
-      }
+    write(bytes) {
+      size += bytes.length
+      return writeAt(bytes, size - bytes.length)
     },
+    rewriteStart: bytes => writeAt(bytes, 0),
     async commit(cut) {
       await file.close()
       await commitDraft(partial, pathOf(cut))

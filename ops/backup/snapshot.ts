@@ -7,7 +7,7 @@ import { type Chain, chainAt, chainsIn } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
 import { cutOf, firstReadable, hasKeys, inspectChains, type KnownChain } from './inspection.ts'
 import { chooseCluster, type Wanted } from './lineage.ts'
-import type { Cut, KeyRecord, Origin } from './records.ts'
+import { type Cut, isKeyRecord, type KeyRecord, type Origin } from './records.ts'
 import { tokensAfter } from './saved-tokens.ts'
 import { storageOf } from './storage/location.ts'
 import { readAhead } from './storage/read-ahead.ts'
@@ -29,6 +29,8 @@ export type Snapshot = {
   readonly files: number
   readonly bytes: number
   readonly records: number
+  /** The puts and deletes among the records; null if an encrypted file was not decrypted. */
+  readonly keyRecords: number | null
   /**
    * Whether the backup has no keys: no shard has a put record since its last scan began. Without
    * the key of an encrypted backup, any put counts.
@@ -172,6 +174,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   const filledShards = new Set<number>()
   let filledAt: number | null = null
   let hasUnreadPuts = false
+  let keyRecords: number | null = 0
   let tokens = NO_TOKENS
   let origin: Origin | null = null
   let last: { readonly id: string; readonly cut: Cut } | null = null
@@ -182,6 +185,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
         onRead?.(part.bytes)
         if (part.type === 'cut') totals.records += part.unreadRecords ?? 0
         if (part.type === 'cut' && part.unreadRecords) hasUnreadPuts ||= part.cut.puts !== 0
+        if (part.type === 'cut' && part.unreadRecords) keyRecords = null
         if (part.type === 'header') {
           origin = originOf(file, part.header, last?.id ?? null)
           index.ids.push(part.header.id)
@@ -191,6 +195,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
         } else {
           for (const record of part.records) {
             totals.records += 1
+            if (keyRecords !== null && isKeyRecord(record)) keyRecords += 1
             if (record.type === 'put') filledShards.add(record.shard)
             if (record.type === 'tokens') tokens = mergeTokens(tokens, record.tokens)
             if (record.type !== 'rescan') continue
@@ -210,7 +215,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   const laterTokens = () => Promise.resolve(NO_TOKENS)
   const isEmpty = filledShards.size === 0 && !hasUnreadPuts
   return {
-    snapshot: { ...last, ...totals, origin, isEmpty, tokens, laterTokens, writes },
+    snapshot: { ...last, ...totals, keyRecords, origin, isEmpty, tokens, laterTokens, writes },
     filledAt,
   }
 }
@@ -249,7 +254,7 @@ async function* writesIn(
       const writes: KeyRecord[] = []
       for (const record of part.records) {
         number += 1
-        if (record.type === 'rescan' || record.type === 'tokens') continue
+        if (!isKeyRecord(record)) continue
         if (number < (rescans.get(record.shard) ?? 0)) continue
         writes.push(record)
       }

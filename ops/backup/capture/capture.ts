@@ -133,6 +133,16 @@ export class Capture {
     }
   }
 
+  /**
+   * Keeps the groups' journals from expiring while the capture waits for its output, so that it
+   * can continue without a scan. Call it every few seconds; it may overlap with other calls.
+   */
+  async keepJournals(): Promise<void> {
+    const { port, silenceMs } = this.options
+    if (port.now() < this.surveyAt + SURVEY_EVERY_MS) return
+    await Promise.all(this.groups.map(group => group.callAny({ op: 'track' }, silenceMs)))
+  }
+
   private get pauseMs(): number {
     return Math.min(FENCE_MS_MAX, FENCE_MS * 2 ** this.fences)
   }

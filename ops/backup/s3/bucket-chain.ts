@@ -1,19 +1,21 @@
 // Writes the files of one chain into a bucket. An unfinished upload is invisible there, so a marker
 // object takes the place of a folder's `*.partial` file: it shows pruning that the chain is being
 // written, and tells a successor which upload to abort. The marker is no lock, because each process
-// writes chains of its own.
+// writes chains of its own. For the same reason a chain needs no conditional writes.
 
 import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { isCode } from '../../../server/credentials/secrets.ts'
 import type { Cut } from '../records.ts'
-import { PARTIAL_SUFFIX } from '../sink.ts'
+import { PARTIAL_SUFFIX, type Retry } from '../sink.ts'
 import { datedName, partialStem, undatedName } from '../storage/chain-names.ts'
 import type { ChainSink, OpenChain } from '../storage/storage.ts'
+import { BucketError } from './bucket-error.ts'
 import type { S3Client } from './client.ts'
+import { deleteObject } from './deletes.ts'
 import { readObject, statObject } from './reads.ts'
 import { Upload } from './upload.ts'
-import { beginMultipart, putObject } from './writes.ts'
+import { beginMultipart, putObject, type Target } from './writes.ts'
 
 /** A quarter of the age at which pruning takes a marker for abandoned. */
 const RENEW_MS = 900_000
@@ -23,19 +25,23 @@ const MARKER_BYTES_MAX = 4096
 export class BucketChain implements OpenChain {
   private readonly client: S3Client
   private readonly path: string
+  private readonly retry: Retry
   private readonly marker: string
   /** The marker's content: "SEQUENCE UPLOAD_ID" during a multipart upload. */
   private note = ''
   private renewal: NodeJS.Timeout | undefined
+  private isMarkFailing = false
 
-  constructor(client: S3Client, path: string) {
+  constructor(client: S3Client, path: string, retry: Retry) {
     this.client = client
+    this.retry = retry
     this.path = path
     this.marker = `${path}/${partialStem(0)}${PARTIAL_SUFFIX}`
   }
 
   async create(sequence: number): Promise<ChainSink> {
-    const { client } = this
+    const { client, retry } = this
+    const targetAt = (path: string): Target => ({ path, replaces: null, retry })
     if (this.renewal === undefined) {
       await this.mark()
       const renew = (): void => void this.mark().catch(error => client.warn(error.message))
@@ -43,7 +49,7 @@ export class BucketChain implements OpenChain {
     }
     const undated = `${this.path}/${undatedName(sequence)}`
     const upload = new Upload(async () => {
-      const multipart = await beginMultipart(client, { path: undated, replaces: null })
+      const multipart = await beginMultipart(client, targetAt(undated))
       this.note = `${sequence} ${multipart.id}`
       await this.mark()
       return multipart
@@ -51,10 +57,10 @@ export class BucketChain implements OpenChain {
     const pathOf = ({ at }: Cut): string =>
       upload.isMultipart ? undated : `${this.path}/${datedName(sequence, at, 'backup')}`
     const commit = async (cut: Cut): Promise<void> => {
-      await upload.finish(body => putObject(client, { path: pathOf(cut), replaces: null }, body))
+      await upload.finish(body => putObject(client, targetAt(pathOf(cut)), body))
       if (!upload.isMultipart) return
       const path = `${this.path}/${datedName(sequence, cut.at, 'cut')}`
-      await putObject(client, { path, replaces: null }, new Uint8Array(0))
+      await putObject(client, targetAt(path), new Uint8Array(0))
       this.note = ''
       await this.mark()
     }
@@ -67,8 +73,17 @@ export class BucketChain implements OpenChain {
     await this.client.cleanUp({ path: this.marker })
   }
 
+  /** The chain is whole without its marker, which a bucket that forbids overwriting cannot renew. */
   private async mark(): Promise<void> {
-    await this.client.send({ method: 'PUT', path: this.marker, body: Buffer.from(this.note) })
+    try {
+      await this.client.send({ method: 'PUT', path: this.marker, body: Buffer.from(this.note) })
+      this.isMarkFailing = false
+    } catch (error) {
+      if (!(error instanceof BucketError)) throw error
+      if (!this.isMarkFailing)
+        this.client.warn(`the chain's marker is not renewed: ${error.message}`)
+      this.isMarkFailing = true
+    }
   }
 }
 
@@ -80,7 +95,7 @@ export async function removeMarker(client: S3Client, marker: string): Promise<vo
     if ((await statObject(client, path)) === null)
       await client.cleanUp({ path, query: { uploadId } })
   }
-  await client.send({ method: 'DELETE', path: marker })
+  await deleteObject(client, marker)
 }
 
 async function noteIn(client: S3Client, marker: string): Promise<string> {

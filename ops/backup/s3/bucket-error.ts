@@ -14,7 +14,8 @@ export type Rejection = {
 }
 
 const MESSAGE_LENGTH_MAX = 400
-const TRANSIENT_STATUSES = [200, 408, 429, 500, 502, 503, 504]
+/** So are all statuses from 500 on, except for 501. */
+const TRANSIENT_STATUSES = [200, 408, 429]
 const TRANSIENT_REASONS = [
   'BadDigest',
   'ConditionalRequestConflict',
@@ -23,6 +24,8 @@ const TRANSIENT_REASONS = [
   'RequestTimeout',
   'Throttling',
 ]
+/** The codes after which a multipart upload cannot be completed. */
+const UPLOAD_LOST_REASONS = ['ConditionalRequestConflict', 'InvalidPart', 'NoSuchUpload']
 const ADVICE: Readonly<Record<string, string>> = {
   '': 'check that AWS_ENDPOINT_URL names an S3 API',
   AccessDenied: 'check the credentials and their policy',
@@ -30,7 +33,6 @@ const ADVICE: Readonly<Record<string, string>> = {
   ExpiredToken: 'renew the credentials',
   InvalidAccessKeyId: 'check the access key and AWS_ENDPOINT_URL',
   NoSuchBucket: 'check its name, or create it',
-  NotImplemented: 'backups need a server with conditional writes',
   SignatureDoesNotMatch: 'check the secret key',
 }
 
@@ -54,6 +56,17 @@ export function hasStatus(error: unknown, ...statuses: readonly number[]): error
   return error instanceof BucketError && statuses.includes(error.status)
 }
 
+/** Whether the server lacks the request or one of its headers. Not all say so with 501. */
+export function isUnsupported(error: unknown): boolean {
+  const reasons = ['NotImplemented', 'InvalidArgument', 'InvalidRequest']
+  return hasStatus(error, 501) || (hasStatus(error, 400) && reasons.includes(error.reason))
+}
+
+/** Whether the file can be stored only by uploading all of it again. */
+export function isUploadLost({ reason }: BucketError): boolean {
+  return UPLOAD_LOST_REASONS.includes(reason)
+}
+
 /** Describes an error response. Servers may echo the request, so `secrets` are blanked. */
 export function errorOf(
   { status, text, region }: Rejection,
@@ -65,7 +78,10 @@ export function errorOf(
     .filter(secret => secret !== '')
     .reduce((rest, secret) => rest.replaceAll(secret, '…'), textIn(text, 'Message'))
     .slice(0, MESSAGE_LENGTH_MAX)
-  const isTransient = TRANSIENT_STATUSES.includes(status) || TRANSIENT_REASONS.includes(reason)
+  const isTransient =
+    (status >= 500 && status !== 501) ||
+    TRANSIENT_STATUSES.includes(status) ||
+    TRANSIENT_REASONS.includes(reason)
   const isMisdirected = region !== '' && (status < 400 || reason === 'AuthorizationHeaderMalformed')
   const advice = isMisdirected ? `set AWS_REGION=${region}` : ADVICE[reason]
   const response = [status, reason, said && `(${said})`].filter(Boolean).join(' ')

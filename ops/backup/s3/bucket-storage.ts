@@ -1,26 +1,26 @@
 // Backups in S3. A path is s3://BUCKET/KEY, and a folder is a prefix that has objects.
 
-import type { Sink } from '../sink.ts'
+import type { Retry, Sink } from '../sink.ts'
 import type { Entry, FileInfo, OpenChain, Storage, Supervision } from '../storage/storage.ts'
 import { addressOf } from './address.ts'
 import { BucketChain, removeMarker } from './bucket-chain.ts'
 import { hasStatus } from './bucket-error.ts'
 import type { S3Client } from './client.ts'
-import { probeConditions } from './condition-probe.ts'
+import { probeIfMatch, type UploadKind } from './condition-probe.ts'
+import { deleteObjects } from './deletes.ts'
 import { listObjects, readObject, statObject } from './reads.ts'
-import { Upload } from './upload.ts'
-import { beginMultipart, putObject, type Target } from './writes.ts'
-import { textElement } from './xml.ts'
-
-/** S3's limit for one request. */
-const DELETED_KEYS_MAX = 1_000
+import { PART_BYTES, Upload } from './upload.ts'
+import { beginMultipart, changedMeanwhile, putObject, type Target } from './writes.ts'
 
 export class BucketStorage implements Storage {
   /** Listing a week of cuts takes over a hundred requests, and each is billed. */
   readonly pruneEveryMs = 3_600_000
   private readonly client: S3Client
+  private readonly partBytes: number
+  private isKnownVersioned = false
 
-  constructor(client: S3Client) {
+  constructor(client: S3Client, partBytes = PART_BYTES) {
+    this.partBytes = partBytes
     this.client = client
   }
 
@@ -33,7 +33,10 @@ export class BucketStorage implements Storage {
     // Some servers create a bucket at the first write. A listing reports a mistyped name instead.
     const path = prefix.replace(/\/$/, '')
     if (!(await this.isFolder(path)) && path !== prefix) await this.refuseObjectAt(path)
-    await probeConditions(this.client, prefix)
+  }
+
+  mayPass(error: unknown): boolean {
+    return this.client.mayPass(error)
   }
 
   join(folder: string, name: string): string {
@@ -72,8 +75,8 @@ export class BucketStorage implements Storage {
     return this.sinkTo({ path, replaces: earlier?.etag ?? null })
   }
 
-  openChain(path: string): OpenChain {
-    return new BucketChain(this.client, path)
+  openChain(path: string, retry: Retry): OpenChain {
+    return new BucketChain(this.client, path, retry)
   }
 
   /** Copies through this machine: a server's own copy ends at 5 GB, and few make it conditional. */
@@ -88,17 +91,11 @@ export class BucketStorage implements Storage {
   }
 
   async remove(paths: readonly string[]): Promise<void> {
-    for (let at = 0; at < paths.length; at += DELETED_KEYS_MAX) {
-      const batch = paths.slice(at, at + DELETED_KEYS_MAX).map(addressOf)
-      const objects = batch.map(({ key }) => `<Object>${textElement('Key', key)}</Object>`)
-      const body = Buffer.from(`<Delete><Quiet>true</Quiet>${objects.join('')}</Delete>`)
-      await this.client.send({
-        method: 'POST',
-        path: `s3://${batch[0]?.bucket}`,
-        query: { delete: '' },
-        body,
-      })
-    }
+    if (!(await deleteObjects(this.client, paths)) || this.isKnownVersioned) return
+    this.isKnownVersioned = true
+    this.client.warn(
+      'the bucket is versioned, so deleted chains take space until a lifecycle rule expires noncurrent versions',
+    )
   }
 
   removePartial(path: string): Promise<void> {
@@ -120,9 +117,34 @@ export class BucketStorage implements Storage {
   }
 
   private sinkTo(target: Target): Sink & { commit(): Promise<void> } {
-    const upload = new Upload(() => beginMultipart(this.client, target))
-    const commit = (): Promise<void> => upload.finish(body => putObject(this.client, target, body))
+    const upload = new Upload(async () => {
+      const multipart = await beginMultipart(this.client, await this.probed(target, 'multipart'))
+      return { ...multipart, complete: () => this.recheck(target).then(multipart.complete) }
+    }, this.partBytes)
+    const putWhole = async (body: Uint8Array): Promise<void> => {
+      const probed = await this.probed(target, 'whole')
+      await this.recheck(target)
+      await putObject(this.client, probed, body)
+    }
     const { write, rewriteStart, discard } = upload
-    return { write, rewriteStart, discard, commit }
+    return { write, rewriteStart, discard, commit: () => upload.finish(putWhole) }
+  }
+
+  private async probed(target: Target, kind: UploadKind): Promise<Target> {
+    if (target.replaces === null) return target
+    const ifMatch = await probeIfMatch(this.client, target.path, kind)
+    if (ifMatch === 'unsupported') {
+      const uploads = kind === 'multipart' ? ' on multipart uploads' : ''
+      this.client.warn(
+        `the bucket's server does not enforce If-Match${uploads}: let no other job write ${target.path}, or give each backup a new name`,
+      )
+    }
+    return { ...target, ifMatch }
+  }
+
+  /** The last look before a write, and the only guard on a server that ignores conditions. */
+  private async recheck({ path, replaces }: Target): Promise<void> {
+    const found = await statObject(this.client, path)
+    if ((found?.etag ?? null) !== replaces) throw changedMeanwhile(path)
   }
 }

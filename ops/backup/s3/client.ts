@@ -7,10 +7,10 @@ import { backoffMs } from '../../../server/client/calls/retry.ts'
 import { durationText } from '../../views/format.ts'
 import type { Supervision } from '../storage/storage.ts'
 import { addressOf } from './address.ts'
-import { BucketError, hasStatus } from './bucket-error.ts'
+import { BucketError, hasStatus, isUploadLost } from './bucket-error.ts'
 import { type CredentialSource, credentialSourceOf } from './credentials.ts'
 import { type Endpoint, endpointOf, requestUrl, variable } from './endpoint.ts'
-import { type Reply, Transport } from './transport.ts'
+import { type Reply, Transport, UNKNOWN_CA } from './transport.ts'
 import { elementsIn } from './xml.ts'
 
 export type S3Request = {
@@ -35,11 +35,15 @@ const WARNING_ATTEMPT = 5
 const CLEANUP_MS = 10_000
 /** Servers accept a signature whose time is off by 5 minutes or more. */
 const SKEW_MS_MAX = 60_000
+/** Servers differ in their status for credentials that they do not accept. */
+const REJECTED_STATUSES = [400, 401, 403]
 const ACTIONS = { GET: 'read', PUT: 'write', POST: 'write', DELETE: 'delete' } as const
 
 export class S3Client {
   supervision: Supervision | null = null
   readonly attemptsMax: number
+  /** The features that the server has refused, so that they are not tried again. */
+  readonly lacks = new Set<'bulk deletion' | `If-None-Match on ${S3Request['method']}`>()
   private readonly endpoint: Endpoint
   private readonly transport: Transport
   private readonly credentials: CredentialSource
@@ -74,12 +78,14 @@ export class S3Client {
         return await this.attempt(request, signal)
       } catch (error) {
         if (!(error instanceof BucketError)) throw error
-        error.message = `cannot ${ACTIONS[request.method]} ${request.path}: ${error.message}`
-        if (!isRenewed && [400, 401, 403].includes(error.status)) {
+        error.message = `cannot ${request.query?.delete === '' ? 'delete in' : ACTIONS[request.method]} ${request.path}: ${error.message}`
+        if (!isRenewed && REJECTED_STATUSES.includes(error.status)) {
           isRenewed = true
           this.renewSigning()
           continue
         }
+        // After a conflict, AWS lets a PUT be repeated, but not the completion of an upload.
+        if (request.method === 'POST' && isUploadLost(error)) throw error
         if (!this.mayRetry(error, attempt)) throw error
         if (attempt === WARNING_ATTEMPT) this.warn(`${error.message}; retrying`)
         await sleep(backoffMs(attempt, BACKOFF_MS_MAX), undefined, { signal })
@@ -99,6 +105,17 @@ export class S3Client {
     }
   }
 
+  /**
+   * Whether a request that `send` has given up may succeed later. The CAs and the variables are read
+   * once, so only a restart can mend a rejection of those.
+   */
+  mayPass(error: unknown): boolean {
+    if (!(error instanceof BucketError) || isUploadLost(error)) return false
+    if (error.code === 'bucket-unavailable') return true
+    const isRejected = REJECTED_STATUSES.includes(error.status)
+    return error.reason !== UNKNOWN_CA && !(isRejected && this.credentials.isFixed)
+  }
+
   private mayRetry({ code, status }: BucketError, attempt: number): boolean {
     if (code === 'bucket-refused' || attempt >= this.attemptsMax) return false
     return status !== 0 || this.transport.serverTime !== null || attempt < FIRST_CONTACT_ATTEMPTS
@@ -106,7 +123,7 @@ export class S3Client {
 
   /** Servers differ in their codes for a wrong clock and for old credentials, so both are mended. */
   private renewSigning(): void {
-    this.credentials.forget?.()
+    this.credentials.renewSoon?.()
     const behindMs = this.now() - Date.now()
     if (Math.abs(behindMs - this.correctionMs) < SKEW_MS_MAX) return
     this.correctionMs = behindMs

@@ -1,43 +1,46 @@
-// Tests a server's conditional writes on a temporary object. Some servers and proxies accept the
-// headers and ignore them, and two backups could then overwrite each other unnoticed.
+// Finds out on a temporary object how a server takes If-Match. Some servers and proxies ignore it,
+// some only on multipart uploads, and some match an ETag only without its quotes.
 
 import { randomBytes } from 'node:crypto'
-import { BucketError, hasStatus } from './bucket-error.ts'
+import { hasStatus, isUnsupported } from './bucket-error.ts'
 import type { S3Client } from './client.ts'
-import { beginMultipart, putObject } from './writes.ts'
+import { statObject } from './reads.ts'
+import { beginMultipart, type IfMatchForm, putObject, type Target } from './writes.ts'
+
+export type UploadKind = 'whole' | 'multipart'
 
 const BODY = Buffer.from('shardctl tests conditional writes with this object. It can be deleted.\n')
-const FALSE_CONDITIONS = { 'If-None-Match': null, 'If-Match': `"${'0'.repeat(32)}"` }
+const WRONG_ETAG = `"${'0'.repeat(32)}"`
 
-/** Rejects unless the server enforces both conditions on both kinds of upload. */
-export async function probeConditions(client: S3Client, prefix: string): Promise<void> {
+/** The form in which the server refuses a false condition and accepts a true one. */
+export async function probeIfMatch(
+  client: S3Client,
+  prefix: string,
+  kind: UploadKind,
+): Promise<IfMatchForm> {
   const path = `${prefix}.probe-${randomBytes(8).toString('hex')}`
   await putObject(client, { path, replaces: null }, BODY)
   try {
-    for (const [header, replaces] of Object.entries(FALSE_CONDITIONS)) {
-      await expectRefusal(putObject(client, { path, replaces }, BODY), header)
-      const multipart = await beginMultipart(client, { path, replaces })
-      try {
-        await multipart.send(1, BODY)
-        await expectRefusal(multipart.complete(), `${header} on multipart uploads`)
-      } finally {
-        await multipart.abort()
-      }
+    const etag = (await statObject(client, path))?.etag ?? WRONG_ETAG
+    for (const ifMatch of ['quoted', 'unquoted'] as const) {
+      if (await isAccepted(client, { path, replaces: WRONG_ETAG, ifMatch }, kind)) break
+      if (await isAccepted(client, { path, replaces: etag, ifMatch }, kind)) return ifMatch
     }
+    return 'unsupported'
   } finally {
     await client.cleanUp({ path })
   }
 }
 
-async function expectRefusal(write: Promise<void>, condition: string): Promise<void> {
+async function isAccepted(client: S3Client, target: Target, kind: UploadKind): Promise<boolean> {
+  const multipart = kind === 'multipart' ? await beginMultipart(client, target) : null
   try {
-    await write
+    await multipart?.send(1, BODY)
+    await (multipart?.complete() ?? putObject(client, target, BODY))
+    return true
   } catch (error) {
-    if (hasStatus(error, 412)) return
+    await multipart?.abort()
+    if (hasStatus(error, 412) || isUnsupported(error)) return false
     throw error
   }
-  throw new BucketError(
-    'bucket-refused',
-    `the bucket's server ignores ${condition}, so backups could overwrite each other: upgrade it, or back up to a folder and copy that`,
-  )
 }

@@ -20,15 +20,25 @@ export type Credentials = {
 
 export type CredentialSource = {
   current(signal: AbortSignal | undefined): Promise<Credentials>
-  /** Drops cached credentials that the server has rejected. */
-  forget?(): void
+  /** Makes the next call of `current` ask for new credentials. */
+  renewSoon?(): void
+  /** Whether the credentials cannot change while the process runs. */
+  readonly isFixed?: true
 }
 
+/** A role's credentials, and their end by `performance.now()`. */
+type Grant = { readonly credentials: Credentials; readonly expiresAt: number }
+
+type Assume = (signal: AbortSignal | undefined) => Promise<Grant>
 type Warn = (text: string) => void
 
 const NAMES = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN']
-/** A role's credentials last at least 15 minutes. A fixed period needs no correct clock. */
+/** A role's credentials last at least this long. */
+const LIFE_MS_MIN = 900_000
+/** A fixed period needs no correct clock. */
 const RENEW_MS = 600_000
+/** The pause after a failed renewal, since a silent STS delays the request that waits for it. */
+const RENEW_AGAIN_MS = 60_000
 
 export function credentialSourceOf(
   env: NodeJS.ProcessEnv,
@@ -38,12 +48,12 @@ export function credentialSourceOf(
   const values = NAMES.map(name => variable(env, name))
   if (values.some(Boolean)) {
     const fixed = credentialsOf(values, 'the environment')
-    return { current: async () => fixed }
+    return { current: async () => fixed, isFixed: true }
   }
   const tokenFile = variable(env, 'AWS_WEB_IDENTITY_TOKEN_FILE')
   if (tokenFile !== undefined) {
     const token = watched(tokenFile, path => readTextFile(path).trim(), warn)
-    return webIdentity(env, token, transport)
+    return renewed(roleAssumer(env, token, transport), warn)
   }
   const profile = variable(env, 'AWS_PROFILE') ?? 'default'
   const read = watched(credentialsFileOf(env), path => readProfile(path, profile), warn)
@@ -96,11 +106,35 @@ function credentialsOf(values: readonly (string | undefined)[], source: string):
   return { accessKeyId, secretAccessKey, sessionToken }
 }
 
-function webIdentity(
-  env: NodeJS.ProcessEnv,
-  token: () => string,
-  transport: Transport,
-): CredentialSource {
+/** Keeps a role's credentials fresh. While renewals fail, they are used until they expire. */
+function renewed(assume: Assume, warn: Warn): CredentialSource {
+  let grant: Grant | null = null
+  let renewAt = 0
+  let isFailing = false
+  return {
+    async current(signal) {
+      if (grant !== null && performance.now() < renewAt) return grant.credentials
+      try {
+        grant = await assume(signal)
+        renewAt = performance.now() + RENEW_MS
+        isFailing = false
+      } catch (error) {
+        const now = performance.now()
+        if (!(error instanceof BucketError) || signal?.aborted) throw error
+        if (grant === null || now >= grant.expiresAt) throw error
+        if (!isFailing) warn(`keeping the bucket's previous credentials: ${error.message}`)
+        renewAt = Math.min(now + RENEW_AGAIN_MS, grant.expiresAt)
+        isFailing = true
+      }
+      return grant.credentials
+    },
+    renewSoon() {
+      renewAt = 0
+    },
+  }
+}
+
+function roleAssumer(env: NodeJS.ProcessEnv, token: () => string, transport: Transport): Assume {
   const role = variable(env, 'AWS_ROLE_ARN')
   if (role === undefined) throw new RangeError('AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN')
   const { url } = endpointOf(env, 'sts')
@@ -111,37 +145,22 @@ function webIdentity(
     RoleArn: role,
     RoleSessionName: variable(env, 'AWS_ROLE_SESSION_NAME') ?? 'shardctl',
   }
-  let cached: { readonly credentials: Credentials; readonly renewAt: number } | null = null
-  return {
-    async current(signal) {
-      if (cached !== null && performance.now() < cached.renewAt) return cached.credentials
-      const secret = token()
-      const body = Buffer.from(`${new URLSearchParams({ ...form, WebIdentityToken: secret })}`)
-      const { text } = await transport.send({
-        method: 'POST',
-        url,
-        headers,
-        body,
-        signal,
-        secrets: [secret],
-      })
-      const values = ['AccessKeyId', 'SecretAccessKey', 'SessionToken'].map(name =>
-        textIn(text, name).trim(),
+  return async signal => {
+    const secret = token()
+    const body = Buffer.from(`${new URLSearchParams({ ...form, WebIdentityToken: secret })}`)
+    const call = { method: 'POST', url, headers, body, signal, secrets: [secret] }
+    const { text } = await transport.send(call)
+    const values = ['AccessKeyId', 'SecretAccessKey', 'SessionToken'].map(name =>
+      textIn(text, name).trim(),
+    )
+    if (values.includes('')) {
+      throw new BucketError(
+        'bucket-refused',
+        `${url.origin} gave no credentials: check AWS_ENDPOINT_URL_STS`,
       )
-      if (values.includes('')) {
-        throw new BucketError(
-          'bucket-refused',
-          `${url.origin} gave no credentials: check AWS_ENDPOINT_URL_STS`,
-        )
-      }
-      cached = {
-        credentials: credentialsOf(values, url.origin),
-        renewAt: performance.now() + RENEW_MS,
-      }
-      return cached.credentials
-    },
-    forget() {
-      cached = null
-    },
+    }
+    const lifeMs = Date.parse(textIn(text, 'Expiration')) - (transport.serverTime ?? Number.NaN)
+    const expiresAt = performance.now() + (lifeMs || LIFE_MS_MIN)
+    return { credentials: credentialsOf(values, url.origin), expiresAt }
   }
 }

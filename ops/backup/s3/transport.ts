@@ -13,6 +13,9 @@ const SILENCE_MS = 30_000
 /** A page of 1,000 of the longest keys, all escaped, is smaller than this. */
 const TEXT_BYTES_MAX = 8 * 1024 * 1024
 
+/** The `reason` of a BucketError for a certificate from a CA that is not trusted. */
+export const UNKNOWN_CA = 'UnknownCa'
+
 export type HttpRequest = {
   readonly method: string
   readonly url: URL
@@ -94,9 +97,11 @@ async function textOf(stream: AsyncIterable<Buffer>): Promise<string> {
 function unreachable({ origin }: URL, cause: NodeJS.ErrnoException): BucketError {
   const { code = '', message } = cause
   if (/CERT|UNABLE_TO_VERIFY/.test(code)) {
-    const advice = /SELF_SIGNED|UNABLE_TO/.test(code) ? '; give its CA with AWS_CA_BUNDLE' : ''
+    const isCaUnknown = /SELF_SIGNED|UNABLE_TO/.test(code)
+    const advice = isCaUnknown ? '; give its CA with AWS_CA_BUNDLE' : ''
     return new BucketError('bucket-refused', `${origin} is not trusted: ${message}${advice}`, {
       cause,
+      ...(isCaUnknown && { reason: UNKNOWN_CA }),
     })
   }
   const detail = code === 'EPROTO' ? 'the TLS handshake failed; is it http://?' : message || code

@@ -5,8 +5,9 @@ import { link, mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../../server/credentials/secrets.ts'
 import { syncFolder } from '../../../server/storage/atomic-file.ts'
+import { isOutOfRoom } from '../../../server/storage/log/files.ts'
 import type { Cut } from '../records.ts'
-import { fileSink, sinkAt } from '../sink.ts'
+import { fileSink, type Retry, sinkAt } from '../sink.ts'
 import { datedName, partialStem } from './chain-names.ts'
 import type { OpenChain, Storage } from './storage.ts'
 
@@ -17,6 +18,7 @@ export const FILE_SYSTEM: Storage = {
   pruneEveryMs: 60_000,
   now: () => Date.now(),
   prepareWrites: () => Promise.resolve(),
+  mayPass: isOutOfRoom,
   join,
   resolve: path => realpathSync(path),
   isFolder: async path => statSync(path, { throwIfNoEntry: false })?.isDirectory() === true,
@@ -52,15 +54,15 @@ export const FILE_SYSTEM: Storage = {
   },
 }
 
-function openChain(path: string): OpenChain {
+function openChain(path: string, retry: Retry): OpenChain {
   return {
     async create(sequence) {
       if (sequence === 0) {
-        await mkdir(path, { recursive: true, mode: 0o700 })
+        await retry(() => mkdir(path, { recursive: true, mode: 0o700 }))
         syncFolder(dirname(path))
       }
       const pathOf = ({ at }: Cut): string => join(path, datedName(sequence, at, 'backup'))
-      return { ...(await fileSink(join(path, partialStem(sequence)), pathOf)), pathOf }
+      return { ...(await fileSink(join(path, partialStem(sequence)), pathOf, retry)), pathOf }
     },
     async close() {
       // Removing the directory fails, as it should, if a file was completed.

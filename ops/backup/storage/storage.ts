@@ -2,7 +2,7 @@
 // replacing, pruning and choosing backups are written once, against this interface.
 
 import type { Cut } from '../records.ts'
-import type { Sink } from '../sink.ts'
+import type { Retry, Sink } from '../sink.ts'
 
 /** `modifiedAt` is in ms since 1970, by the storage's clock. */
 export type FileInfo = { readonly bytes: number; readonly modifiedAt: number }
@@ -31,8 +31,10 @@ export type Storage = {
   readonly pruneEveryMs: number
   /** The clock that dates the files; ms since 1970. */
   now(): number
-  /** Rejects unless files whose paths begin with `prefix` can be written safely. */
+  /** Rejects if files whose paths begin with `prefix` have no place here. */
   prepareWrites(prefix: string, supervision: Supervision): Promise<void>
+  /** Whether a step that has failed with this error may succeed later, in the same process. */
+  mayPass(error: unknown): boolean
 
   join(folder: string, name: string): string
   /** Follows symbolic links. */
@@ -47,7 +49,7 @@ export type Storage = {
 
   /** Opens a file that replaces the one at `path` when it is committed. */
   create(path: string, signal?: AbortSignal): Promise<Sink>
-  openChain(path: string): OpenChain
+  openChain(path: string, retry: Retry): OpenChain
   /** Makes the file available under an unused name, where it outlives its replacement. */
   keep(file: { readonly from: string; readonly to: string }): Promise<void>
 

@@ -86,8 +86,8 @@ export async function backup(
         progress.show(`scanned ${counts.scannedKeys} of about ${plural(expectedKeys, 'key')}`),
       onWarning,
     },
-    onFinished(measure) {
-      reporter.report(measure)
+    onFinished(measure, isHousekeepingFailing = false) {
+      reporter.report(measure, isHousekeepingFailing)
       progress.clear()
       const { skewMs } = clock
       if (skewMs !== 0 && !wasSkewed) onWarning(skewText(skewMs))
@@ -190,7 +190,7 @@ function folderOf(file: string | undefined, flags: BackupFlags): Folder {
     folder: givenLocation(folder),
     cutEveryMs: msOf(every, '--every'),
     fullEveryMs: msOf(fullEvery, '--full-every'),
-    keepMs: msOf(keep, '--keep'),
+    keepMs: keep === 'forever' ? Number.POSITIVE_INFINITY : msOf(keep, '--keep', ', or be forever'),
   }
 }
 
@@ -200,10 +200,10 @@ function isDirectory(path: string): boolean | undefined {
 }
 
 /** Parses a duration. The unit is required: `--keep 30` read as seconds would delete backups. */
-function msOf(text: string, flag: string): number {
+function msOf(text: string, flag: string, alternative = ''): number {
   const ms = (durationOf(text) ?? 0) / 1000
   if (ms >= DURATION_MS_MIN) return ms
   throw new UsageError(
-    `${flag} must be at least ${DURATION_MS_MIN}ms and have a unit, such as 5s, 12h or 7d, not "${text}"`,
+    `${flag} must be at least ${DURATION_MS_MIN}ms and have a unit, such as 5s, 12h or 7d${alternative}, not "${text}"`,
   )
 }

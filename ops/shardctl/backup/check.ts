@@ -66,7 +66,8 @@ async function checkChain(
   try {
     const found = await verify(files, meter(progress, 'verifying')).finally(() => progress.clear())
     const from = isoOf(files[0]?.at ?? found.cut.at)
-    const size = `${plural(found.records, 'record')}, ${bytesText(found.bytes)}`
+    const count = found.keyRecords === null ? '' : `${plural(found.keyRecords, 'record')}, `
+    const size = `${count}${bytesText(found.bytes)}`
     const cuts = files.length > 1 ? `, ${files.length} cuts since ${from}` : ''
     const isKeyUnused = !isEncrypted && (given.identities?.length ?? 0) > 0
     const caveat = isKeyUnused ? `\n${NOT_ENCRYPTED}` : recordsVerified ? '' : `\n${NOT_DECRYPTED}`

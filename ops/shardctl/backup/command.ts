@@ -25,7 +25,10 @@ export function addBackupCommand(program: Command, run: Run): Command {
     )
     .option('--every <duration>', 'with --follow: time between restore points (default: 5s)')
     .option('--full-every <duration>', 'with --follow: time between full backups (default: 24h)')
-    .option('--keep <duration>', 'with --follow: how far back restores can go (default: 7d)')
+    .option(
+      '--keep <duration>',
+      'with --follow: how far back restores can go, or forever (default: 7d)',
+    )
     .option('--no-record', 'do not tell the cluster; run backup record after the upload')
     .action(
       run(async (session, file: string | undefined, flags: BackupFlags) => {

@@ -9,13 +9,30 @@ import { isEncrypted } from '../../backup/inspection.ts'
 import { clusterText, isStill } from '../../backup/origin.ts'
 import type { Origin } from '../../backup/records.ts'
 import { isOtherFile, keepIfIrreplaceable } from '../../backup/replacement.ts'
+import { BucketError, isUploadLost } from '../../backup/s3/bucket-error.ts'
 import { Contents } from '../../backup/source.ts'
 import { storageOf } from '../../backup/storage/location.ts'
 import { plural } from '../../views/format.ts'
 import { CODE, say, show, UsageError } from '../session.ts'
 import { type BackupJob, resultOf, textOf } from './job.ts'
 
+/** An upload that is lost this often has a cause that will not pass. */
+const UPLOADS_MAX = 3
+
+/** An upload's parts are not kept here, so the backup is taken again if the bucket drops them. */
 export async function toFile(job: BackupJob, path: string): Promise<number> {
+  for (let upload = 1; ; upload++) {
+    try {
+      return await writeFile(job, path)
+    } catch (error) {
+      if (!(error instanceof BucketError && isUploadLost(error)) || upload === UPLOADS_MAX)
+        throw error
+      job.source.onWarning(`${error.message}; the backup begins again`)
+    }
+  }
+}
+
+async function writeFile(job: BackupJob, path: string): Promise<number> {
   const { session, source, interrupted: signal } = job
   const isPiped = path === '-'
   if (!isPiped) await checkDestination(job, path)

@@ -28,7 +28,9 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
     onWarning: source.onWarning,
   })
   const { keepMs } = folder
-  const retention = `restores can go back ${durationText(1000 * keepMs)}: older chains of this cluster are deleted from ${folder.folder}`
+  const retention = Number.isFinite(keepMs)
+    ? `restores can go back ${durationText(1000 * keepMs)}: older chains of this cluster are deleted from ${folder.folder}`
+    : `no chain is deleted from ${folder.folder}`
   note({ type: 'retention', keepMs }, retention)
   const extent = new FolderExtent(folder.folder)
   let obstacle: string | null = null
@@ -38,9 +40,9 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
     ...folder,
     finishing: interrupted,
     signal,
-    onFile(finished) {
+    onFile(finished, isHousekeepingFailing) {
       extent.add(finished)
-      job.onFinished(() => extent.measure())
+      job.onFinished(() => extent.measure(), isHousekeepingFailing)
       lastAt = isoOf(finished.cut.at)
       const isNews = session.isJson || finished.isFull || obstacle !== null || interrupted.aborted
       if (isNews) show(session, resultOf(finished), textOf(finished))

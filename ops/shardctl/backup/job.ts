@@ -29,7 +29,7 @@ export type BackupJob = {
   /** Aborted by a second SIGINT or SIGTERM. */
   readonly interruptedAgain: AbortSignal
   /** Must be called whenever a backup file has become durable. */
-  readonly onFinished: (measure: MeasureExtent) => void
+  readonly onFinished: (measure: MeasureExtent, isHousekeepingFailing?: boolean) => void
 }
 
 export function resultOf({ origin, cut, written, isFull }: FinishedFile) {
@@ -40,9 +40,9 @@ export function resultOf({ origin, cut, written, isFull }: FinishedFile) {
 }
 
 export function textOf(finished: FinishedFile): string {
-  const { at, isFull, records, bytes, cutMs, trace, lostShards } = resultOf(finished)
+  const { at, isFull, keyRecords, bytes, cutMs, trace, lostShards } = resultOf(finished)
   const lost = lostShards.length === 0 ? '' : `; lost shards are empty: ${lostShards.join(', ')}`
-  const size = `${plural(records, 'record')}, ${bytesText(bytes)}`
+  const size = `${plural(keyRecords, 'record')}, ${bytesText(bytes)}`
   return `backed up ${isFull ? 'the cluster' : 'changes'} as of ${at}: ${size}${lost}
 the cut took ${cutMs} ms: shardctl trace request ${trace}`
 }

@@ -40,22 +40,27 @@ export async function list(session: Session): Promise<number> {
   const views = await nodeViews(urls.filter(Boolean), session.token)
   if (views.every(({ status }) => status === null)) throw new Error('no shardmaster responds')
   const nowMs = Date.now()
-  const jobs = (lastBackupOf(views)?.jobs ?? []).map(({ name, at, alertAfterMs, extent }) => ({
-    name,
-    at: isoOf(at),
-    alertAfterMs,
-    isOverdue: alertAfterMs > 0 && nowMs > at + alertAfterMs,
-    bytes: extent?.bytes ?? null,
-    restorable: extent === undefined ? null : { from: isoOf(extent.from), to: isoOf(extent.to) },
-  }))
-  const rows = jobs.map(({ name, at, alertAfterMs, isOverdue, bytes, restorable }) => [
-    name,
-    at,
-    bytes === null ? '-' : bytesText(bytes),
-    restorable === null ? '-' : [...new Set([restorable.from, restorable.to])].join(' to '),
-    alertAfterMs === 0 ? 'never' : spanText(alertAfterMs),
-    isOverdue ? 'overdue' : 'ok',
-  ])
+  const jobs = (lastBackupOf(views)?.jobs ?? []).map(
+    ({ name, at, alertAfterMs, extent, isHousekeepingFailing = false }) => ({
+      name,
+      at: isoOf(at),
+      alertAfterMs,
+      isOverdue: alertAfterMs > 0 && nowMs > at + alertAfterMs,
+      isHousekeepingFailing,
+      bytes: extent?.bytes ?? null,
+      restorable: extent === undefined ? null : { from: isoOf(extent.from), to: isoOf(extent.to) },
+    }),
+  )
+  const rows = jobs.map(
+    ({ name, at, alertAfterMs, isOverdue, isHousekeepingFailing, bytes, restorable }) => [
+      name,
+      at,
+      bytes === null ? '-' : bytesText(bytes),
+      restorable === null ? '-' : [...new Set([restorable.from, restorable.to])].join(' to '),
+      alertAfterMs === 0 ? 'never' : spanText(alertAfterMs),
+      isOverdue ? 'overdue' : isHousekeepingFailing ? 'housekeeping fails' : 'ok',
+    ],
+  )
   const table = columns([
     ['JOB', 'LAST BACKUP', 'SIZE', 'RESTORE POINTS', 'ALERT AFTER', 'STATE'],
     ...rows,

@@ -33,6 +33,11 @@ const FOLLOW_DEADLINE_MS = 15 * 60_000
 /** The statuses that mean "no backup jobs": from an older release, or below cluster version 4. */
 const NO_JOBS_STATUSES = [404, 409]
 
+/** The statuses with which a cluster below version 6 refuses `isHousekeepingFailing`. */
+const NO_HOUSEKEEPING_STATUSES = [400, 409]
+
+type Details = { readonly extent?: BackupExtent | null; readonly isHousekeepingFailing?: boolean }
+
 /** Finds what the job holds now; null if unknown. */
 export type MeasureExtent = () => Promise<BackupExtent | null>
 
@@ -43,6 +48,7 @@ export class BackupReporter {
   private pending: Promise<void> | null = null
   /** A backup that finished while a report was in flight. */
   private next: MeasureExtent | null = null
+  private isHousekeepingFailing = false
   private isFailing = false
 
   constructor(session: Session, flags: JobFlags) {
@@ -56,7 +62,8 @@ export class BackupReporter {
     this.calls = new AdminCalls(session)
   }
 
-  report(measure: MeasureExtent): void {
+  report(measure: MeasureExtent, isHousekeepingFailing: boolean): void {
+    this.isHousekeepingFailing = isHousekeepingFailing
     this.next = measure
     if (this.job !== null) this.pending ??= this.send(this.job)
   }
@@ -72,7 +79,10 @@ export class BackupReporter {
       while (this.next !== null) {
         const measure = this.next
         this.next = null
-        await recordBackup(this.session, this.calls, job, await measure())
+        await recordBackup(this.session, this.calls, job, {
+          extent: await measure(),
+          isHousekeepingFailing: this.isHousekeepingFailing,
+        })
       }
       this.isFailing = false
     } catch (error) {
@@ -115,18 +125,23 @@ export async function recordBackup(
   session: Pick<Session, 'shardmasters'>,
   calls: AdminCalls,
   { job, alertAfterMs, unnamedAfterMs }: Job,
-  extent: BackupExtent | null = null,
+  { extent = null, isHousekeepingFailing = false }: Details = {},
 ): Promise<boolean> {
   const { 0: urls = [] } = await session.shardmasters.members()
-  try {
-    await calls.post(urls, () =>
-      jsonPost('/v1/backup-jobs', { job, alertAfterMs, ...(extent && { extent }) }),
-    )
-    return true
-  } catch (error) {
-    const status = error instanceof ShardglassError ? error.status : null
-    if (!NO_JOBS_STATUSES.includes(status ?? 0)) throw error
+  const isTaken = async (body: object, refusals: readonly number[]): Promise<boolean> => {
+    try {
+      await calls.post(urls, () => jsonPost('/v1/backup-jobs', body))
+      return true
+    } catch (error) {
+      if (error instanceof ShardglassError && refusals.includes(error.status ?? 0)) return false
+      throw error
+    }
   }
+  const report = { job, alertAfterMs, ...(extent && { extent }) }
+  const refusals = [...NO_HOUSEKEEPING_STATUSES, ...NO_JOBS_STATUSES]
+  if (isHousekeepingFailing && (await isTaken({ ...report, isHousekeepingFailing }, refusals)))
+    return true
+  if (await isTaken(report, NO_JOBS_STATUSES)) return true
   await calls.post(urls, () => jsonPost('/v1/last-backup', { alertAfterMs: unnamedAfterMs }))
   return false
 }

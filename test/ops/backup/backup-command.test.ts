@@ -1,19 +1,23 @@
 import {
   existsSync,
   mkdtempSync,
+  promises,
   readdirSync,
   readFileSync,
   rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { generateIdentity, identityToRecipient } from 'age-encryption'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { chainsIn } from '../../../ops/backup/folder.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
+import { stateOf } from '../../support/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
@@ -86,6 +90,9 @@ test('a file and a pipe get one instant of a busy cluster, and no request fails'
   const { size, mode } = statSync(file)
   assert.equal([size, mode & 0o777], [JSON.parse(`${written.out}`).bytes, 0o600])
   writeFileSync(copy, piped.out)
+  const restorable = (await Readable.from((await openSnapshot(copy)).writes()).toArray()).flat()
+  for (const said of [piped.err, `${(await backup('check', copy)).out}`])
+    assert.is(Number(/([\d,]+) records/.exec(said)[1].replace(',', '')), restorable.length)
   for (const path of [file, copy]) {
     const [cut] = await cutsInFiles([path])
     const { value, ttlMs } = cut.contents.get(Buffer.from('große/値').toString('latin1'))!
@@ -166,6 +173,50 @@ test('--follow begins a new chain when its full backup is deleted, and warns whe
     plain.kill('SIGTERM'),
   )
 })
+
+/** Makes a function of the file system fail with `code` while `isHit` holds for its arguments. */
+function breaking(owner, name, code, isHit) {
+  const original = owner[name]
+  owner[name] = function (...args) {
+    if (!isHit(...args)) return original.apply(this, args)
+    return Promise.reject(Object.assign(new Error(`${code}: ${name}`), { code, syscall: name }))
+  }
+  syncBuiltinESMExports()
+  return () => {
+    owner[name] = original
+    syncBuiltinESMExports()
+  }
+}
+
+for (const [what, name, code, warning, flags, fullBackups] of [
+  [
+    'deletes are denied',
+    'rm',
+    'EPERM',
+    /outdated chains are not deleted/,
+    ['--full-every', '300ms', '--keep', '100ms'],
+  ],
+  ['the disk is full', 'write', 'ENOSPC', /ENOSPC: write; retrying/, [], 1],
+  ['a file cannot be finished', 'rename', 'EIO', /EIO: rename: a new chain begins/, [], 2],
+]) {
+  test(`--follow goes on when ${what}`, async () => {
+    const follow = start('--follow', folder, '--every', '100ms', ...flags)
+    await until('the first cut', () => follow.results.length > 0)
+    const handle = await promises.open(folder)
+    await handle.close()
+    const owner = name === 'write' ? Object.getPrototypeOf(handle) : promises
+    const isHit = path => !warning.test(follow.err) && (name !== 'rm' || path.endsWith('.backup'))
+    const mend = breaking(owner, name, code, isHit)
+    await cluster.clerk().put('survivor', what)
+    await until('the warning', () => warning.test(follow.err)).finally(mend)
+    const cuts = follow.results.length
+    await cluster.clerk().put('survivor', what)
+    await until('another cut', () => follow.results.length > cuts)
+    assert.is(await follow.kill('SIGTERM'), 0, follow.err)
+    assert.is((await stateOf(await openSnapshot(folder))).survivor, what)
+    if (fullBackups) assert.is(follow.results.filter(({ isFull }) => isFull).length, fullBackups)
+  })
+}
 
 test('with a group down a backup names it, and --follow continues when it is back', async () => {
   const follow = start('--follow', folder, '--every', '100ms', '--timeout', '10')

@@ -44,6 +44,7 @@ test('records of all sizes come back in the order of the calls, also of overlapp
     files: 1,
     bytes,
     records: 4,
+    keyRecords: records.length,
     isEmpty: false,
   })
   assert.deepEqual((await Readable.from(writes()).toArray()).flat(), records)

@@ -382,7 +382,7 @@ test("a restored revocation of a file's token blocks its hash, and not its name"
 const LOCAL_CLOCK = {
   'ops/backup/capture/http-port.ts': [1, 'stored for diagnosis'],
   'ops/backup/cluster-clock.ts': [2, 'compared with the nodes'],
-  'ops/backup/continuous.ts': [1, 'can only delay pruning'],
+  'ops/backup/housekeeping.ts': [1, 'can only delay pruning'],
   'ops/backup/folder.ts': [1, 'names a directory'],
   'ops/backup/s3/client.ts': [3, "signs requests, until the server's clock corrects it"],
   'ops/backup/storage/file-system.ts': [1, "the age of another host's unfinished file"],

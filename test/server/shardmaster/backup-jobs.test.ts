@@ -121,4 +121,39 @@ test("a job's extent survives a restart, and ends with a report that has none", 
   assert.equal(last().jobs[0].extent, undefined)
 })
 
+test('failing housekeeping is recorded from version 6, until a report without it', () => {
+  const { group, upgrade, report, last } = masters(5)
+  const failing = {
+    type: 'backupJob',
+    job: 'follow',
+    alertAfterMs: HOUR,
+    isHousekeepingFailing: true,
+  }
+  const slots = group.log.length
+  assert.deepEqual([group.ask(failing).kind, group.log.length], ['conflict', slots])
+  assert.equal(shardmasterCalls.refusalAt(5, failing).kind, 'conflict')
+  upgrade(6)
+  for (const extent of [undefined, { bytes: 0, from: 0, to: 0 }]) {
+    group.ask({ ...failing, extent })
+    const [job] = group.replicas[1].restart().machine.status().lastBackup.jobs
+    assert.deepEqual([job.isHousekeepingFailing, job.extent], [true, extent])
+    report('follow', HOUR)
+    assert.equal(last().jobs[0].isHousekeepingFailing, undefined)
+  }
+})
+
+test('a cluster that knows nothing of housekeeping still records the backup', async () => {
+  const session = { shardmasters: { members: async () => ({ 0: [] }) } }
+  for (const status of [400, 409]) {
+    const posted = []
+    const post = async (_, request) => {
+      const { json } = request()
+      if (json.isHousekeepingFailing) throw new ShardglassError({ code: 'x', detail: '', status })
+      posted.push(json)
+    }
+    await recordBackup(session, { post }, jobOf({}, true), { isHousekeepingFailing: true })
+    assert.deepEqual(posted, [{ job: 'manual', alertAfterMs: 0 }])
+  }
+})
+
 test.run()

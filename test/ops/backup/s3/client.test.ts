@@ -107,6 +107,12 @@ test('the endpoint follows from the variables, and none is assumed', () => {
     urlOf({ AWS_ENDPOINT_URL: 'http://all', AWS_ENDPOINT_URL_S3: 'http://own:1/\n' }),
     'http://own:1/b/a%20b/c%2B',
   )
+  const styled = (AWS_S3_ADDRESSING_STYLE, AWS_ENDPOINT_URL?) =>
+    urlOf({ AWS_REGION, AWS_S3_ADDRESSING_STYLE, AWS_ENDPOINT_URL })
+  assert.equal(styled('virtual', 'http://own:1'), 'http://b.own:1/a%20b/c%2B')
+  assert.equal(styled('path'), 'https://s3.eu-west-1.amazonaws.com/b/a%20b/c%2B')
+  assert.throws(() => styled('virtual', 'http://[::1]:1'), /needs a host name/)
+  assert.throws(() => styled('host'), /must be auto, path or virtual/)
   assert.throws(() => urlOf({}), /needs AWS_REGION/)
   for (const typo of ['eu-west1', 'eu-west-1a', 'EU-WEST-1'])
     assert.throws(() => urlOf({ AWS_REGION: typo }), /must be a region/)
@@ -187,6 +193,45 @@ test('a role is assumed again with the rotated token when its credentials expire
   assert.equal(front.log.filter(line => line === 'POST /').length, 2)
   valid = 'another'
   assert.match(await checked(env), /^4 .*ExpiredTokenException/)
+})
+
+test("a role's credentials are used until they expire, however its renewal fails", async () => {
+  const env = {
+    ...NO_KEYS,
+    AWS_ROLE_ARN: 'role',
+    AWS_WEB_IDENTITY_TOKEN_FILE: saved('jwt', 'hush'),
+  }
+  const now = performance.now
+  let minutes = 0
+  performance.now = () => now.call(performance) + minutes * 60_000
+  try {
+    for (const failure of [
+      refusal(400, 'InvalidIdentityToken'),
+      refusal(503, 'ServiceUnavailable'),
+      'lost',
+      { status: 200 },
+    ]) {
+      const client = new S3Client({ ...process.env, ...env, AWS_MAX_ATTEMPTS: '1' })
+      const warnings = []
+      client.supervision = { onWarning: text => warnings.push(text) }
+      const body = `<AccessKeyId>first</AccessKeyId><SecretAccessKey>${KEYS.first}</SecretAccessKey><SessionToken>t</SessionToken><Expiration>${new Date(Date.now() + 3_600_000).toISOString()}</Expiration>`
+      const getAt = (minute, sts) => {
+        minutes = minute
+        front.fault = ({ url, method }) =>
+          url.pathname === '/' ? sts : method === 'DELETE' && refusal(403, 'AccessDenied')
+        return client.send({ method: 'GET', path: FILE })
+      }
+      await getAt(0, { status: 200, body })
+      await getAt(11, failure)
+      await assert.rejects(client.send({ method: 'DELETE', path: FILE }), /AccessDenied/)
+      await getAt(50, failure)
+      assert.equal(warnings.filter(text => text.includes('previous credentials')).length, 1)
+      await assert.rejects(getAt(61, failure), error => client.mayPass(error))
+      await getAt(61, { status: 200, body })
+    }
+  } finally {
+    performance.now = now
+  }
 })
 
 test("a writer whose request is lost does not take a rival's object for its own", async () => {

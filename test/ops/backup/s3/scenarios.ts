@@ -194,23 +194,18 @@ test('a backup that arrives after the overwrite checks is not replaced', async (
   assert.equal(await restored(file), 'irreplaceable')
 })
 
-test('a server that ignores a condition is refused, and gets no backup', async () => {
-  for (const method of ['PUT', 'POST']) {
-    for (const header of ['If-Match', 'If-None-Match']) {
-      const stored = { status: 200, headers: { etag: '"1"' }, body: '<ETag>1</ETag>' }
-      front.fault = async (call, backend) => {
-        const answer = await backend(call)
-        return answer.status === 412 &&
-          call.method === method &&
-          header.toLowerCase() in call.headers
-          ? stored
-          : answer
-      }
-      for (const args of [[file], ['--follow', folder]])
-        assert.match(await run(4, ['backup', ...args]), new RegExp(`ignores ${header}`))
-    }
+test('an upload that is lost at its completion is made again', async () => {
+  for (const { key, value } of LARGE) await cluster.clerk().put(key, value)
+  const lost = new Set()
+  front.fault = call => {
+    if (call.method !== 'POST' || !isCommit(call)) return
+    if (lost.size === 0) lost.add(call.url.search)
+    return lost.has(call.url.search) && refusal(409, 'ConditionalRequestConflict')
   }
-  assert.deepEqual(await namesIn(folder), [])
+  const said = await run(0, ['backup', file])
+  for (const { key } of LARGE) await cluster.clerk().delete(key)
+  assert.match(said, /ConditionalRequestConflict; the backup begins again/)
+  assert.deepEqual([await restored(file), await hasUploads()], ['live', false])
 })
 
 test('a 503 and a lost response of every write, and broken downloads, lose nothing', async () => {
@@ -248,15 +243,83 @@ test('a 503 and a lost response of every write, and broken downloads, lose nothi
   assert.deepEqual(await namesIn(path), [])
 })
 
-test('a lasting outage ends --follow loudly, and is never recorded as a backup', async () => {
-  const job = await follow(['--job', 'outage'], { AWS_MAX_ATTEMPTS: '2' })
-  front.fault = call => isCommit(call) && refusal(503, 'SlowDown')
+const isDelete = ({ method, url }) => method === 'DELETE' || url.searchParams.has('delete')
+const isFullBackup = call => isCommit(call) && call.url.pathname.includes('/00000000-')
+const fullBackupsOf = job => job.results.filter(({ isFull }) => isFull).length
+const recorded = async name =>
+  JSON.parse(await run(0, ['backup', 'jobs', '--json'])).jobs.find(job => job.name === name)
+
+/** Failures that pass: what each does to a request. */
+const OUTAGES = {
+  'a 503': call => isCommit(call) && refusal(503, 'SlowDown'),
+  'a full server': call => isCommit(call) && refusal(507, 'XMinioStorageFull'),
+  'a server that is away': () => 'lost',
+  "a proxy's own 404": () => ({ status: 404, body: 'page not found' }),
+  'writes whose responses are lost': async (call, backend) => {
+    await backend(call)
+    return 'lost'
+  },
+}
+
+test('--follow outlasts each outage in the same chain, and records no backup meanwhile', async () => {
+  const job = await follow(['--job', 'outage'], { AWS_MAX_ATTEMPTS: '1' })
+  for (const [what, fault] of Object.entries(OUTAGES)) {
+    job.err = ''
+    front.fault = fault
+    await cluster.clerk().put('k', what)
+    await until(`${what} is reported`, () => job.err.includes('"retrying"'))
+    assert.ok((await recorded('outage')).restorable.to <= job.results.at(-1).at)
+    front.fault = null
+    await backedUp(job, what)
+  }
+  assert.equal(fullBackupsOf(job), 1)
+  await run(0, ['backup', 'check', folder])
+})
+
+test('a --follow that is stopped in an outage names its last cut', async () => {
+  const job = await follow(['--timeout', '10'], { AWS_MAX_ATTEMPTS: '1' })
+  front.fault = OUTAGES['a 503']
   await cluster.clerk().put('k', 'unsaved')
+  await until('the outage is reported', () => job.err.includes('"retrying"'))
+  await until('a second signal ends it', () => Promise.race([job.kill('SIGTERM'), false]))
   assert.equal(await job.code, 3)
-  assert.match(job.err, /bucket-unavailable.*503 SlowDown/)
-  assert.equal(await restored(folder), 'live')
-  const recorded = JSON.parse(await run(0, ['backup', 'jobs', '--json'])).jobs
-  assert.equal(recorded.find(({ name }) => name === 'outage').restorable.to, job.results.at(-1).at)
+  assert.ok(job.err.includes(`changes after ${job.results.at(-1).at} are not backed up`), job.err)
+})
+
+for (const [what, isDenied, warning] of [
+  ['deletes are denied', isDelete, /outdated chains are not deleted.*AccessDenied/],
+  ['the next full backup fails', isFullBackup, /next full backup has failed.*AccessDenied/],
+]) {
+  test(`while ${what}, cuts continue and the cluster has a finding`, async () => {
+    const job = await follow(['--job', 'kept', '--full-every', '500ms', '--keep', '100ms'])
+    front.fault = call => isDenied(call) && refusal(403, 'AccessDenied')
+    await until('the warning', () => warning.test(job.err))
+    await until('the cluster knows', async () => (await recorded('kept')).isHousekeepingFailing)
+    await backedUp(job, 'saved')
+    const { out } = await runShardctl(['health'], env())
+    assert.match(`${out}`, /Backup job kept cannot delete old chains or begin a new one/)
+    front.fault = null
+    await until('it is over', async () => !(await recorded('kept')).isHousekeepingFailing)
+    assert.equal(await job.kill('SIGTERM'), 0, job.err)
+  })
+}
+
+test('--follow starts in a bucket that denies deletes and overwrites, and --keep forever prunes nothing', async () => {
+  const written = new Set()
+  front.fault = async (call, backend) => {
+    const { method, url } = call
+    if (isDelete(call) || (method === 'PUT' && written.has(url.href)))
+      return refusal(403, 'AccessDenied')
+    if (method === 'PUT') written.add(url.href)
+    return isFullBackup(call) && Promise.resolve(backend(call)).then(() => 'lost')
+  }
+  for (const keep of ['100ms', '100ms', '100ms', 'forever']) {
+    const job = await follow(['--keep', keep])
+    await backedUp(job, `kept ${written.size}`)
+    assert.equal(await job.kill('SIGTERM'), 0, job.err)
+    if (keep === 'forever') assert.doesNotMatch(job.err, /outdated chains/)
+  }
+  assert.equal((await chainsIn(folder)).length, 4)
 })
 
 test('an outage does not make a restore choose an older cut', async () => {
@@ -266,7 +329,7 @@ test('an outage does not make a restore choose an older cut', async () => {
   assert.match(await run(3, ['restore', folder, '--dry-run'], { AWS_MAX_ATTEMPTS: '1' }), /503/)
 })
 
-test('a rotated credentials file is read again, and expired credentials end the job', async () => {
+test('a rotated credentials file is read again, however late, and expired variables end the job', async () => {
   const path = join(cluster.folder, 'credentials')
   const rotate = key => {
     writeFileSync(
@@ -290,10 +353,16 @@ test('a rotated credentials file is read again, and expired credentials end the 
   expire('first')
   await backedUp(job, 'rotated')
   expire('second')
+  await cluster.clerk().put('k', 'late')
+  await until('it waits', () => /ExpiredToken: renew the credentials; retrying/.test(job.err))
+  rotate('first')
+  await backedUp(job, 'late')
+  assert.deepEqual([await job.kill('SIGTERM'), fullBackupsOf(job)], [0, 1])
+  const fixed = await follow()
+  expire('first')
   await cluster.clerk().put('k', 'unsaved')
-  assert.equal(await job.code, 4)
-  assert.match(job.err, /ExpiredToken: renew the credentials/)
-  assert.equal(await restored(folder), 'rotated')
+  assert.equal(await fixed.code, 4)
+  assert.equal(await restored(folder), 'late')
 })
 
 test('a mistyped bucket, folder or access key is named, and creates nothing', async () => {
