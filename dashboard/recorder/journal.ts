@@ -188,8 +188,9 @@ export class Journal<T> {
     for (let [oldest] = this.segments; oldest !== undefined; [oldest] = this.segments) {
       const isExpired = oldest.startedAt + SEGMENT_MS < now - RETENTION_MS
       if (!isExpired && this.bytes + this.pendingBytes < this.options.bytesMax) return
-      await rm(this.pathOf(oldest), { force: true })
+      // Forget it first, so that a file that cannot be deleted fails one flush and not all.
       this.segments.shift()
+      await rm(this.pathOf(oldest), { force: true })
     }
   }
 

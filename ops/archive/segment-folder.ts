@@ -3,6 +3,7 @@
 
 import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import { describe } from '../../server/process/lifecycle.ts'
 import { type Db, lockFolder, NewerSegment, type OpenOptions } from './segment-schema.ts'
 import { type SegmentLabel, SegmentWriter } from './segment-writer.ts'
 import { DamagedBlock } from './span-block.ts'
@@ -56,15 +57,24 @@ export class SegmentFolder {
     }
   }
 
+  /** A segment that stays is found again at the next start. */
   remove(number: number): void {
-    for (const file of this.files(number)) rmSync(file, { force: true })
+    try {
+      for (const file of this.files(number)) rmSync(file, { force: true })
+    } catch (error) {
+      this.note(`cannot delete a segment, which keeps its space: ${describe(error)}`)
+    }
   }
 
   quarantine(number: number, error: Error): void {
     const suffix = error instanceof NewerSegment ? 'newer' : 'damaged'
-    for (const file of this.files(number))
-      if (existsSync(file)) renameSync(file, `${file}.${suffix}`)
-    this.note(`quarantined a segment as ${this.path(number)}.${suffix}: ${error.message}`)
+    try {
+      for (const file of this.files(number))
+        if (existsSync(file)) renameSync(file, `${file}.${suffix}`)
+      this.note(`quarantined a segment as ${this.path(number)}.${suffix}: ${error.message}`)
+    } catch (cause) {
+      this.note(`ignoring a ${suffix} segment that cannot be renamed: ${describe(cause)}`)
+    }
   }
 
   /** A segment's size, including SQLite's write-ahead log. */

@@ -6,6 +6,7 @@ import { stampOf } from '../../../server/credentials/reloaded-file.ts'
 import { every } from '../../../server/process/aligned-timer.ts'
 import { describe, type Lifecycle, Refusal } from '../../../server/process/lifecycle.ts'
 import { isTransient, transient } from '../../../server/process/transient.ts'
+import { isOutOfRoom } from '../../../server/storage/log/files.ts'
 import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
 import { readTlsDir, selfIssued, tlsDirFiles } from './certificate-source.ts'
 import {
@@ -57,6 +58,18 @@ export class DerivedCredentials {
     })
     this.secret = secret
     return hasChanged
+  }
+
+  /**
+   * A member starts with the files that it has if the disk has no room for new ones, such as a
+   * certificate that is due for renewal. `follow` then reports it, and keeps trying.
+   */
+  async updateAtStart(): Promise<void> {
+    try {
+      await this.update()
+    } catch (error) {
+      if (this.machine === null || !isOutOfRoom(error)) throw error
+    }
   }
 
   /** Writes the files that need the cluster's id. */

@@ -83,7 +83,7 @@ async function prepare(options: ServeOptions, run: AgentRun): Promise<Prepared> 
     checkAddress(listenAddress(self, 'agent'), true),
   )
   const credentials = new DerivedCredentials(volume, { ...options, host: self.host }, secret)
-  await credentials.update()
+  await credentials.updateAtStart()
   return { self, volume, credentials }
 }
 

@@ -4,6 +4,7 @@
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { RETIRED_SUFFIX } from '../../../server/credentials/peer-tokens.ts'
+import { isCode } from '../../../server/credentials/secrets.ts'
 import {
   accessProblem,
   closedMountPoint,
@@ -69,6 +70,13 @@ export class Volume {
 function makePrivate(path: string, uid: number): void {
   const found = lstatSync(path, { throwIfNoEntry: false })
   if (found === undefined || found.uid !== uid || found.isSymbolicLink()) return
-  if ((found.mode & GROUP_AND_OTHERS) !== 0) chmodSync(path, found.mode & 0o7700)
-  if (found.isDirectory()) for (const name of readdirSync(path)) makePrivate(join(path, name), uid)
+  try {
+    if ((found.mode & GROUP_AND_OTHERS) !== 0) chmodSync(path, found.mode & 0o7700)
+    if (found.isDirectory())
+      for (const name of readdirSync(path)) makePrivate(join(path, name), uid)
+  } catch (error) {
+    // The child of a killed agent may still delete files, and some file systems have fixed modes.
+    // A secret that stays open is refused by its reader.
+    if (!['ENOENT', 'EPERM', 'ENOTSUP'].some(code => isCode(error, code))) throw error
+  }
 }

@@ -9,6 +9,7 @@ import { MIB } from '../../base/size.ts'
 import type { DiskStatus } from '../../base/status.ts'
 import { isCode } from '../../credentials/secrets.ts'
 import { alignedDelay } from '../../process/aligned-timer.ts'
+import { describe } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import { isOutOfRoom } from '../../storage/log/files.ts'
@@ -218,7 +219,9 @@ export class DiskMonitor {
     try {
       await growReserve(this.options.dir, bytes)
     } catch (error) {
-      if (!isOutOfRoom(error)) throw error
+      // The replica works without a reserve, and its own writes find a disk that has failed.
+      if (!isOutOfRoom(error))
+        this.options.log('warn', 'cannot grow the reserve file', { error: describe(error) })
       this.growAt = performance.now() + GROW_DELAY_MS
     }
     this.isGrowing = false

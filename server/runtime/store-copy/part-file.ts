@@ -20,9 +20,11 @@ const PART = 'copy.part'
  */
 const SEGMENT_BYTES = 64 * 1024
 
-/** Removes the file of an unfinished copy. */
+/** Removes the file of an unfinished copy. One that stays only takes space. */
 export function dropPart({ storeDir }: Folders): Promise<void> {
-  return fs.promises.rm(join(storeDir, PART), { force: true })
+  return fs.promises
+    .rm(join(storeDir, PART), { force: true })
+    .catch(error => process.emitWarning(error))
 }
 
 /** Whether the replica has never stored anything here, and so has promised and accepted nothing. */

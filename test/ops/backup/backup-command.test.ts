@@ -8,7 +8,6 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs'
-import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { generateIdentity, identityToRecipient } from 'age-encryption'
@@ -22,6 +21,7 @@ import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { ShardctlProcess } from '../../support/cluster/shardctl-process.ts'
+import { failCall } from '../../support/failing-call.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
 import { ClusterArchive } from '../../support/traces/cluster-archive.ts'
 
@@ -174,20 +174,6 @@ test('--follow begins a new chain when its full backup is deleted, and warns whe
   )
 })
 
-/** Makes a function of the file system fail with `code` while `isHit` holds for its arguments. */
-function breaking(owner, name, code, isHit) {
-  const original = owner[name]
-  owner[name] = function (...args) {
-    if (!isHit(...args)) return original.apply(this, args)
-    return Promise.reject(Object.assign(new Error(`${code}: ${name}`), { code, syscall: name }))
-  }
-  syncBuiltinESMExports()
-  return () => {
-    owner[name] = original
-    syncBuiltinESMExports()
-  }
-}
-
 for (const [what, name, code, warning, flags, fullBackups] of [
   [
     'deletes are denied',
@@ -206,7 +192,7 @@ for (const [what, name, code, warning, flags, fullBackups] of [
     await handle.close()
     const owner = name === 'write' ? Object.getPrototypeOf(handle) : promises
     const isHit = path => !warning.test(follow.err) && (name !== 'rm' || path.endsWith('.backup'))
-    const mend = breaking(owner, name, code, isHit)
+    const mend = failCall(owner, name, code, isHit)
     await cluster.clerk().put('survivor', what)
     await until('the warning', () => warning.test(follow.err)).finally(mend)
     const cuts = follow.results.length

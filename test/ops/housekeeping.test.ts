@@ -1,0 +1,143 @@
+// Housekeeping that fails, in a process whose main job does not need it. backup-command.test.ts and
+// s3/scenarios.ts have that of a continuous backup.
+
+import assert from 'node:assert/strict'
+import fs from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import * as z from 'zod'
+import { Journal } from '../../dashboard/recorder/journal.ts'
+import { FILES } from '../../ops/agent/folder.ts'
+import { DerivedCredentials } from '../../ops/agent/served/derived-credentials.ts'
+import { Volume } from '../../ops/agent/served/volume.ts'
+import { ProtobufDecoder } from '../../ops/archive/otlp-protobuf.ts'
+import { SegmentStore } from '../../ops/archive/segment-store.ts'
+import { secret } from '../../ops/deploy/served/secret.ts'
+import { SecretFolder } from '../../ops/deploy/served/secret-folder.ts'
+import { DiskMonitor } from '../../server/runtime/disk/disk-monitor.ts'
+import { dropPart } from '../../server/runtime/store-copy/part-file.ts'
+import { failCall } from '../support/failing-call.ts'
+import { instanceSpan, protobufBody } from '../support/traces/archive-spans.ts'
+import { until } from '../support/until.ts'
+
+const test = suite('housekeeping that fails')
+const DAY_MS = 86_400_000
+let folder: string
+let mend = () => {}
+
+test.before.each(() => {
+  folder = fs.mkdtempSync(join(tmpdir(), 'housekeeping-'))
+})
+test.after.each(() => {
+  mend()
+  fs.rmSync(folder, { recursive: true })
+})
+
+function archive() {
+  const clock = { ms: Date.UTC(2026, 10, 25) }
+  const notes = []
+  const limits = { sync: 'normal', bytesMax: 64 * 1024 ** 2, ageMsMax: DAY_MS }
+  const store = new SegmentStore({
+    folder,
+    ...limits,
+    nowMs: () => clock.ms,
+    onNote: note => notes.push(note),
+  })
+  const add = slot => {
+    const body = protobufBody([instanceSpan({ slot, startMicros: clock.ms * 1000 })])
+    return store.store([new ProtobufDecoder().decode(body).spans])[0].stored
+  }
+  return { store, clock, notes, add }
+}
+
+test('the archive stores spans although it cannot delete an expired segment', () => {
+  const { store, clock, notes, add } = archive()
+  add(1)
+  mend = failCall(fs, 'rmSync', 'EPERM')
+  for (const days of [2, 2]) {
+    clock.ms += days * DAY_MS
+    store.maintain()
+  }
+  assert.equal(add(2), 1)
+  assert.match(notes.join(), /cannot delete a segment.*EPERM/)
+  store.close()
+})
+
+test('the archive starts although it cannot rename a damaged segment', () => {
+  fs.writeFileSync(join(folder, 'spans-00000001.db'), 'no database'.repeat(100))
+  mend = failCall(fs, 'renameSync', 'EPERM')
+  const { store, notes, add } = archive()
+  assert.equal(add(1), 1)
+  assert.match(notes.join(), /ignoring a damaged segment/)
+  store.close()
+})
+
+test('the dashboard records although it cannot delete its oldest file', async () => {
+  const journal = new Journal({ folder, name: 'j', schema: z.number(), bytesMax: 1e6 })
+  journal.append(DAY_MS, 1)
+  await journal.flush(DAY_MS)
+  mend = failCall(fs.promises, 'rm', 'EPERM')
+  journal.append(999 * DAY_MS, 2)
+  await journal.flush(999 * DAY_MS)
+  assert.equal(typeof journal.problem, 'string')
+  await journal.flush(999 * DAY_MS)
+  assert.deepEqual(journal.load(998 * DAY_MS), [2])
+})
+
+test('a replica starts although it cannot delete an unfinished copy', async () => {
+  const { emitWarning } = process
+  const warnings = []
+  process.emitWarning = warning => warnings.push(warning)
+  mend = failCall(fs.promises, 'rm', 'EPERM')
+  await dropPart({ storeDir: folder }).finally(() => Object.assign(process, { emitWarning }))
+  assert.match(warnings.join(), /EPERM/)
+})
+
+test('a replica runs although it cannot grow its reserve file', async () => {
+  const logged = []
+  const monitor = new DiskMonitor({ dir: folder, log: (_, text) => logged.push(text) })
+  mend = failCall(fs.promises, 'appendFile', 'EACCES')
+  await monitor.grow(1)
+  assert.deepEqual(logged, ['cannot grow the reserve file'])
+})
+
+test('a machine starts although a file vanishes, or has a fixed mode', () => {
+  const volume = new Volume(folder)
+  volume.write({ [FILES.tlsCa]: '', [FILES.tlsKey]: '' })
+  for (const code of ['ENOENT', 'EPERM']) {
+    for (const file of [FILES.tlsCa, FILES.tlsKey]) fs.chmodSync(volume.at(file), 0o660)
+    mend = failCall(fs, 'chmodSync', code, path => path === volume.at(FILES.tlsCa))
+    volume.makePrivate()
+    mend()
+    assert.equal(fs.statSync(volume.at(FILES.tlsKey)).mode & 0o777, 0o600)
+  }
+})
+
+test('a member starts on a full disk with a certificate that is due for renewal', async () => {
+  const admin = new SecretFolder(join(folder, 'admin'))
+  await secret(['--out', join(folder, 'admin')])
+  const volume = new Volume(join(folder, 'volume'))
+  const options = { secretFile: admin.at('secret'), aliases: [], host: 'a' }
+  const credentials = new DerivedCredentials(volume, options, admin.read())
+  const fillDisk = () => failCall(fs, 'fsyncSync', 'ENOSPC')
+  mend = fillDisk()
+  await assert.rejects(credentials.updateAtStart(), /ENOSPC/)
+  mend()
+  await credentials.updateAtStart()
+  credentials.enter({ format: 1, cluster: 'one', host: 'a' })
+  const [cert, { now }] = [volume.read(FILES.tlsCert), Date]
+  mend = fillDisk()
+  Date.now = () => now() + 70 * DAY_MS
+  const stop = credentials.follow({ log() {}, onReload: poll => setImmediate(poll) }, () => {})
+  try {
+    await credentials.updateAtStart()
+    await until('the failure is reported', () => /ENOSPC/.test(credentials.problem))
+    assert.equal(volume.read(FILES.tlsCert), cert)
+  } finally {
+    stop()
+    Date.now = now
+  }
+})
+
+test.run()
