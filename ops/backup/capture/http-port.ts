@@ -26,6 +26,11 @@ type Options = {
 
 export function httpPort({ connections, shardmasters, token, clock, signal }: Options): Port {
   const always = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+  const isTokenRefused = (): Promise<boolean> =>
+    shardmasters.query(-1, { timeoutMs: CONFIG_MS }).then(
+      () => false,
+      error => error?.status === 401,
+    )
   return {
     async call({ url, relayTo }, { gid, step }, silenceMs) {
       const isOfCut = 'cut' in step
@@ -40,6 +45,9 @@ export function httpPort({ connections, shardmasters, token, clock, signal }: Op
         { timeoutMs: RESPONSE_MS_MAX, silenceMs, probeMs, signal: isOfCut ? undefined : signal },
       )
       if (step.op === 'track') clock.observe(url, answer, sentAt)
+      // A new replica learns the cluster's tokens a moment after it starts.
+      if (answer.type !== 'failed' && answer.status === 401 && !(await isTokenRefused()))
+        return { type: 'silent', cause: `${url}: ${readProblem(401, answer.body).detail}` }
       return responseOf(url, answer)
     },
     config: () => shardmasters.query(-1, { timeoutMs: CONFIG_MS }).catch(() => null),

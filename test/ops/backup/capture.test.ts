@@ -120,6 +120,18 @@ scenario(
   },
 )
 
+scenario('a capture that waits minutes for its output continues without a scan', async s => {
+  await s.put(s.keyOf(1, 'key'), 'old')
+  const backup = s.backup()
+  await backup.cut()
+  await s.put(s.keyOf(1, 'key'), 'new')
+  for (let round = 0; round < 12; round++) {
+    await s.tasks.sleep(10_000)
+    await backup.capture.keepJournals()
+  }
+  assert.equal([listed(await backup.cut()), backup.capture.counts.rescans], [{ key: 'new' }, 0])
+})
+
 scenario(
   'pages in flight together are applied in the order of their slots, so none is scanned twice',
   async s => {

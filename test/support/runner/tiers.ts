@@ -90,6 +90,7 @@ export const CI: readonly string[] = [
   'test/ops/backup/destinations.test.ts',
   'test/ops/backup/encryption.test.ts',
   'test/ops/backup/s3/fake.test.ts',
+  'test/ops/backup/s3/servers.test.ts',
   'test/ops/build.test.ts',
   'test/ops/client-package.test.ts',
   'test/ops/container/chart.test.ts',
