@@ -184,7 +184,7 @@ const backups: readonly Panel[] = [
     unit: 'seconds',
     width: 12,
     page: '/overview',
-    alerts: ['ShardglassBackupOverdue'],
+    alerts: ['ShardglassBackupOverdue', 'ShardglassBackupHousekeepingFailing'],
     queries: [
       {
         expr: `min(${inCluster('backup_age_seconds')} >= 0)`,
@@ -200,6 +200,11 @@ const backups: readonly Panel[] = [
         expr: `max by (backup_job) (${inCluster('backup_job_alert_after_seconds')} > 0)`,
         legend: '{{backup_job}} overdue after',
         emptyWhile: 'no backup was made',
+      },
+      {
+        expr: `min by (backup_job) (${inCluster('backup_job_housekeeping_failing')}) == 1`,
+        legend: '{{backup_job}} housekeeping fails',
+        emptyWhile: "no job's housekeeping fails",
       },
       { expr: `max(${inCluster('backup_alert_after_seconds')})`, legend: 'first deadline' },
     ],
