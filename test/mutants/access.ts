@@ -99,6 +99,13 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/ops/backup/s3/client.test.ts', test: 'a writer whose request is lost' },
   },
   {
+    name: 'bucket-writer-does-not-look-again',
+    file: 'ops/backup/s3/bucket-storage.ts',
+    find: 'throw changedMeanwhile(path)',
+    replace: 'return',
+    by: { file: 'test/ops/backup/s3/servers.test.ts', test: 'replaces only the examined object' },
+  },
+  {
     name: 'bucket-writer-claims-any-object',
     file: 'ops/backup/s3/writes.ts',
     find: 'found?.writeId === writeId',
