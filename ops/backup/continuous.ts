@@ -81,6 +81,8 @@ class Chains {
   /** That of the chain whose cuts can be restored, while there is one. */
   private current: AbortSignal | null = null
   private lastCut: LastCut | null = null
+  /** Whether an exit would lose a chain or a scan. Until then, a cluster that is down ends the backup. */
+  private hasProgress = false
   private hasFinalCut = false
   private readonly housekeeping: Housekeeping
   /** When the current chain starts its successor; infinite while that is scanning. */
@@ -190,9 +192,9 @@ class Chains {
     const { origin, config, port, signal, contents } = run
     const { folder, recipients, fullEveryMs, finishing, onScan, onFile } = this.options
     contents.addTokens(this.lastCutOf(origin)?.tokens ?? NO_TOKENS)
+    const retry = this.retrier(run)
     // Each cut is dated after those before it, whatever the clocks do, or a restore would prefer an
     // older one.
-    const retry = this.retrier(run)
     const inFolder = await this.housekeeping.attempt("the folder's last cut is unknown", () =>
       retry(() => this.lastCutInFolder(run)),
     )
@@ -204,6 +206,7 @@ class Chains {
     const confirm = this.confirmation(run)
     const write: CaptureOptions['write'] = async records => {
       if (!run.hasCut) onScan(capture)
+      this.hasProgress ||= capture.counts.scannedKeys > 0
       await Promise.all([contents.write(file, records), confirm(capture.restarts)])
     }
     const capture: Capture = new Capture({ ...this.options, config, port, write })
@@ -220,6 +223,7 @@ class Chains {
         const cut = { ...taken, at: Math.max(taken.at, floor + 1) }
         const written = await contents.finish(file, cut)
         run.hasCut = true
+        this.hasProgress = true
         if (isFull && !signal.aborted) this.takeOver(signal, successorAt)
         const isFailing = this.housekeeping.isPruningFailing || this.successorFailures > 0
         onFile({ origin, cut, written, isFull }, isFailing)
@@ -273,8 +277,7 @@ class Chains {
       try {
         return await capture.cut()
       } catch (error) {
-        const hasProgress = this.lastCut !== null || capture.counts.scannedKeys > 0
-        if (!(error instanceof CaptureError && hasProgress)) throw error
+        if (!(error instanceof CaptureError && this.hasProgress)) throw error
         this.options.onObstacle(error)
         await capture.follow(RETRY_MS)
       }
@@ -286,7 +289,7 @@ class Chains {
       try {
         return await this.options.cluster.describe(signal)
       } catch (error) {
-        if (!(error instanceof CaptureError && this.lastCut !== null)) throw error
+        if (!(error instanceof CaptureError && this.hasProgress)) throw error
         this.options.onObstacle(error)
         await port.sleep(RETRY_MS)
       }

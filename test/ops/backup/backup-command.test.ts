@@ -191,8 +191,10 @@ for (const [what, name, code, warning, flags, fullBackups] of [
     const handle = await promises.open(folder)
     await handle.close()
     const owner = name === 'write' ? Object.getPrototypeOf(handle) : promises
-    const isHit = path => !warning.test(follow.err) && (name !== 'rm' || path.endsWith('.backup'))
-    const mend = failCall(owner, name, code, isHit)
+    // The nodes run in this process too, and their files must keep working.
+    const isOfBackup = target => /^shardglass backup|\.backup$|\.partial$/.test(`${target}`)
+    const isHit = target => isOfBackup(target) && (name !== 'rm' || target.endsWith('.backup'))
+    const mend = failCall(owner, name, code, target => !warning.test(follow.err) && isHit(target))
     await cluster.clerk().put('survivor', what)
     await until('the warning', () => warning.test(follow.err)).finally(mend)
     const cuts = follow.results.length
