@@ -263,6 +263,7 @@ const OUTAGES = {
 
 test('--follow outlasts each outage in the same chain, and records no backup meanwhile', async () => {
   const job = await follow(['--job', 'outage'], { AWS_MAX_ATTEMPTS: '1' })
+  await until('the job is recorded', async () => Boolean((await recorded('outage'))?.restorable))
   for (const [what, fault] of Object.entries(OUTAGES)) {
     job.err = ''
     front.fault = fault
@@ -294,7 +295,7 @@ for (const [what, isDenied, warning] of [
     const job = await follow(['--job', 'kept', '--full-every', '500ms', '--keep', '100ms'])
     front.fault = call => isDenied(call) && refusal(403, 'AccessDenied')
     await until('the warning', () => warning.test(job.err))
-    await until('the cluster knows', async () => (await recorded('kept')).isHousekeepingFailing)
+    await until('the cluster knows', async () => (await recorded('kept'))?.isHousekeepingFailing)
     await backedUp(job, 'saved')
     const { out } = await runShardctl(['health'], env())
     assert.match(`${out}`, /Backup job kept cannot delete old chains or begin a new one/)
