@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 export type ProcessSample = {
   /** `working`: a thread runs, or waits for a CPU or a disk. `stopped`: by a signal or a debugger. */
   readonly state: 'working' | 'sleeping' | 'stopped'
-  /** Of all threads, since the start. */
+  /** Of the main thread, since the start. `ps` tells only that of all threads. */
   readonly cpuMs: number
   readonly parent: number
   readonly group: number
@@ -23,8 +23,8 @@ export function sampleProcess(pid: number): ProcessSample | null {
 
 function sampleFromProc(pid: number): ProcessSample | null {
   try {
-    const fields = statFields(`/proc/${pid}`)
     const tasks = `/proc/${pid}/task`
+    const fields = statFields(`${tasks}/${pid}`)
     const letters = readdirSync(tasks).map(task => statFields(`${tasks}/${task}`)[0])
     return {
       state: stateOf(letters.join('')),

@@ -13,8 +13,11 @@ export const WATCHDOG_TICK_MS = 5_000
 const QUIET_TICKS = 3
 /** A minute. With the quiet ticks and a restart, a process is replaced within two. */
 const HUNG_TICKS = 12
-/** Far more than any one turn of the event loop needs, the garbage collection included. */
-const TURN_CPU_MS_MAX = 30_000
+/**
+ * More than any one turn of the event loop needs, since long work is done in slices. An endless
+ * loop uses this much within two minutes even on an eighth of a core.
+ */
+const TURN_CPU_MS_MAX = 10_000
 
 /** An operator turns it off to hold a process in a debugger. */
 export function isWatchdogOn(env: NodeJS.ProcessEnv): boolean {

@@ -40,7 +40,7 @@ const HUNG = [
   ['is stopped while it loads', () => ['stopped', 0], /stopped/, { hasLoaded: false }],
   ['is deadlocked', () => ['sleeping', 0], /for 80 s: it is blocked/],
   ['loops', () => ['working', 1], /for 80 s: it is in an endless loop, and has used 60 s/],
-  ['loops on a third of a core', () => ['working', 1 / 3], /endless loop/],
+  ['loops on an eighth of a core', () => ['working', 1 / 8], /endless loop/],
   ['is stopped during a write', s => [s < 30 ? 'working' : 'stopped', 0], /stopped/],
 ]
 
@@ -52,13 +52,13 @@ for (const [what, at, reason, options] of HUNG) {
 
 const ALIVE = [
   ['is idle', s => ['sleeping', 0, s % 15 === 0]],
-  ['is saturated', s => ['working', 4, s % 15 === 0]],
-  ['needs 25 s of CPU for each turn, on 5 % of a core', s => ['working', 0.05, s % 500 === 0]],
+  ['is saturated', s => ['working', 1, s % 15 === 0]],
+  ['needs 9 s of CPU for each turn, on 3 % of a core', s => ['working', 0.03, s % 300 === 0]],
   ['is throttled by SIGSTOP and SIGCONT', s => ['stopped', 0.01, s % 600 === 0]],
   ['gets no CPU at all', () => ['working', 0]],
   ['replays its log from a slow disk', s => ['working', 0.01, s % 300 === 0]],
   ['is paused for 70 s again and again', s => ['stopped', 0, s % 70 === 0]],
-  ['collects garbage for 20 s with four threads', s => ['working', 4, s % 30 === 0]],
+  ['computes for a minute at a time', s => ['working', 1, s % 60 === 0]],
   ['takes long to load', () => ['working', 1], { hasLoaded: false }],
   ['is of a release without heartbeats', () => ['sleeping', 0], { hasLoaded: false }],
 ]
@@ -102,9 +102,9 @@ test('/proc and ps describe a process alike, and know none that is gone', async 
   }
   await once(child, 'exit')
   assert.equal([sampleProcess(child.pid), sampleFromPs(child.pid)], [null, null])
-  const ownMs = (): number => (process.cpuUsage().user + process.cpuUsage().system) / 1_000
-  const [before, { state, cpuMs }, after] = [ownMs(), sampleProcess(process.pid), ownMs()]
-  assert.ok(state === 'working' && cpuMs > before - 50 && cpuMs < after + 50, `${cpuMs}`)
+  const { state, cpuMs } = sampleProcess(process.pid)
+  const { user, system } = process.cpuUsage()
+  assert.ok(state === 'working' && cpuMs > 0 && cpuMs < (user + system) / 1_000 + 50, `${cpuMs}`)
 })
 
 const BEATS_ONCE = 'echo shardglass-heartbeat $$; echo up; exec sleep 600'
