@@ -331,7 +331,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   // No ballot is issued twice.
   {
     name: 'ballot-not-written',
-    file: 'server/paxos/record.ts',
+    file: 'server/paxos/ballot.ts',
     find: 'return writer.uint(ballot.round).uint(ballot.replica).byteString(ballot.incarnation)',
     replace: "return writer.uint(ballot.round).uint(ballot.replica).byteString('')",
     by: { file: RECORD, test: 'every record is decoded' },
