@@ -1,5 +1,5 @@
 // Directories that earlier releases wrote (see pack-data.ts) open whole, can be rolled back, and can be
-// upgraded. The small form takes a sample of them, and rolls back only to the last release.
+// upgraded. The small form takes the first two releases and the last, and rolls back only to the last.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -17,12 +17,7 @@ import {
   lockRequest,
   writesOf,
 } from '../support/releases/kept-facts.ts'
-import {
-  CLUSTER_VERSION,
-  RELEASES,
-  releaseRoot,
-  SAMPLED_RELEASES,
-} from '../support/releases/releases.ts'
+import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
 import { isFullSize, sized } from '../support/size.ts'
 import { differences } from './programs/differences.ts'
 import { featuresProgram } from './programs/features-program.ts'
@@ -35,7 +30,7 @@ let kept: KeptCluster
 
 test.after(() => kept?.stop())
 
-for (const release of sized(SAMPLED_RELEASES, RELEASES)) {
+for (const release of sized([...RELEASES.slice(0, 2), RELEASES.at(-1)], RELEASES)) {
   const hasTransactions = CLUSTER_VERSION[release] >= 2
   const isRolledBack = isFullSize || release === RELEASES.at(-1)
   let before: Facts & { readonly locked: readonly string[] }
