@@ -70,6 +70,8 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
             url: peerUrl ?? options.advertise,
             file: options.linkFile,
             tokenFile: options.linkTokenFile,
+            onFailure: error =>
+              lifecycle.log('warn', 'cannot write the login link', { error: describe(error) }),
           }),
   })
   following = await followCluster(`dashboard ${peerUrl ?? options.advertise}`, tokens, {

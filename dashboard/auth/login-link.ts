@@ -1,11 +1,10 @@
 // A one-time login link, for users who can read the cluster's folder anyway; `npm start` prints it.
 // The link carries a random code, not a token. Using the code replaces the link with a new one.
 
-import { mkdirSync, rmSync } from 'node:fs'
+import { mkdirSync, unlink } from 'node:fs'
 import { dirname } from 'node:path'
-import { readSecret } from '../../server/credentials/secrets.ts'
+import { isSystemError, readSecret } from '../../server/credentials/secrets.ts'
 import { replaceFile } from '../../server/storage/atomic-file.ts'
-import { isDiskFull } from '../recorder/journal.ts'
 import { isSameSecret, secret } from './session.ts'
 
 export type LoginLinkOptions = {
@@ -15,6 +14,8 @@ export type LoginLinkOptions = {
   readonly file: string
   /** The file with the token that the link logs in with. */
   readonly tokenFile: string
+  /** Called if the link cannot be written. */
+  readonly onFailure?: (error: Error) => void
 }
 
 export class LoginLink {
@@ -36,13 +37,14 @@ export class LoginLink {
   private renew(): void {
     const { url, file } = this.options
     this.code = secret()
-    mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
     try {
+      mkdirSync(dirname(file), { recursive: true, mode: 0o700 })
       replaceFile(file, `${url}/login?once=${this.code}\n`, { isShared: true })
     } catch (error) {
-      if (!isDiskFull(error)) throw error
-      // The dashboard runs without a link, and users log in with a token.
-      rmSync(file, { force: true })
+      if (!isSystemError(error)) throw error
+      this.options.onFailure?.(error)
+      // The dashboard runs without a link, and users log in with a token. The old link is void.
+      unlink(file, () => {})
     }
   }
 }

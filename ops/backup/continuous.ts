@@ -8,7 +8,7 @@
 // fails too, and no other chain is left.
 
 import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
-import { isCode } from '../../server/credentials/secrets.ts'
+import { isCode, isSystemError } from '../../server/credentials/secrets.ts'
 import { Capture, type CaptureOptions, type TakenCut } from './capture/capture.ts'
 import { CaptureError, ClusterReplaced, type Port } from './capture/port.ts'
 import { ChainWriter, chainsIn } from './folder.ts'
@@ -388,5 +388,5 @@ async function keepJournals(capture: Capture, port: Port): Promise<void> {
 }
 
 function isStorageError(error: unknown): error is Error {
-  return error instanceof BucketError || (error instanceof Error && 'syscall' in error)
+  return error instanceof BucketError || isSystemError(error)
 }

@@ -53,3 +53,8 @@ function refuseIfExposed(path: string): void {
 export function isCode(error: unknown, code: string): boolean {
   return error instanceof Error && 'code' in error && error.code === code
 }
+
+/** Whether a system call has failed, as opposed to this program. */
+export function isSystemError(error: unknown): error is Error {
+  return error instanceof Error && 'syscall' in error
+}

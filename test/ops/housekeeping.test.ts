@@ -7,10 +7,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as z from 'zod'
+import { LoginLink } from '../../dashboard/auth/login-link.ts'
 import { Journal } from '../../dashboard/recorder/journal.ts'
 import { FILES } from '../../ops/agent/folder.ts'
 import { DerivedCredentials } from '../../ops/agent/served/derived-credentials.ts'
 import { Volume } from '../../ops/agent/served/volume.ts'
+import { AuditService } from '../../ops/archive/audit/service.ts'
 import { ProtobufDecoder } from '../../ops/archive/otlp-protobuf.ts'
 import { SegmentStore } from '../../ops/archive/segment-store.ts'
 import { secret } from '../../ops/deploy/served/secret.ts'
@@ -100,6 +102,41 @@ test('a replica runs although it cannot grow its reserve file', async () => {
   mend = failCall(fs.promises, 'appendFile', 'EACCES')
   await monitor.grow(1)
   assert.deepEqual(logged, ['cannot grow the reserve file'])
+})
+
+test('a replica runs although it cannot measure its disk, and says so once', () => {
+  const logged = []
+  const monitor = new DiskMonitor({ dir: folder, log: (_, text) => logged.push(text) })
+  mend = failCall(fs, 'statfsSync', 'EIO')
+  for (const _ of [1, 2]) {
+    monitor.start()
+    monitor.stop()
+  }
+  assert.deepEqual(logged, ['cannot check the free space'])
+})
+
+test('the archive starts although it cannot rename unreadable audit results, and keeps them', () => {
+  const file = join(folder, 'audit.json')
+  fs.writeFileSync(file, 'newer')
+  mend = failCall(fs, 'renameSync', 'EPERM', from => from === file)
+  const audit = new AuditService(folder, () => {})
+  audit.observe([])
+  audit.close()
+  assert.equal(fs.readFileSync(file, 'utf8'), 'newer')
+  mend()
+  audit.close()
+  assert.equal(fs.readFileSync(`${file}.unreadable`, 'utf8'), 'newer')
+})
+
+test('the dashboard starts although it cannot write its login link', () => {
+  const failures = []
+  mend = failCall(fs, 'mkdirSync', 'EROFS')
+  new LoginLink({
+    url: '',
+    file: join(folder, 'link'),
+    onFailure: ({ code }) => failures.push(code),
+  })
+  assert.deepEqual(failures, ['EROFS'])
 })
 
 test('a machine starts although a file vanishes, or has a fixed mode', () => {

@@ -25,6 +25,8 @@ export class AuditService {
   private readonly auditor: Auditor
   private readonly timer: NodeJS.Timeout
   private isDirty = false
+  /** An unreadable file must be renamed before a save can replace it. */
+  private isUnreadableInPlace = false
   private saveProblem: string | null = null
 
   constructor(folder: string, log: Log) {
@@ -83,7 +85,8 @@ export class AuditService {
     try {
       return savedAudit.parse(JSON.parse(readFileSync(file, 'utf8')))
     } catch {
-      moveFile(file, join(this.folder, UNREADABLE))
+      this.isUnreadableInPlace = true
+      this.save()
       this.log('warn', 'the audit results are unreadable: starting anew', { keptAs: UNREADABLE })
       return undefined
     }
@@ -95,9 +98,11 @@ export class AuditService {
   }
 
   private save(): void {
-    if (!this.isDirty) return
+    if (!this.isDirty && !this.isUnreadableInPlace) return
     try {
-      replaceFile(join(this.folder, FILE), JSON.stringify(this.auditor.save()))
+      if (this.isUnreadableInPlace) moveFile(join(this.folder, FILE), join(this.folder, UNREADABLE))
+      this.isUnreadableInPlace = false
+      if (this.isDirty) replaceFile(join(this.folder, FILE), JSON.stringify(this.auditor.save()))
       this.isDirty = false
       this.saveProblem = null
     } catch (error) {

@@ -7,7 +7,7 @@ import { bytesText } from '../../base/bytes-text.ts'
 import type { DiskLevel, Message } from '../../base/contract.ts'
 import { MIB } from '../../base/size.ts'
 import type { DiskStatus } from '../../base/status.ts'
-import { isCode } from '../../credentials/secrets.ts'
+import { isSystemError } from '../../credentials/secrets.ts'
 import { alignedDelay } from '../../process/aligned-timer.ts'
 import { describe } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
@@ -91,6 +91,8 @@ export class DiskMonitor {
   /** The replica can neither write nor buffer more, so it drops replication messages. */
   private isExhausted = false
   private isGrowing = false
+  /** Whether the last check has failed. */
+  private isFailing = false
   /** The earliest time at which the reserve file may grow again. */
   private growAt = 0
 
@@ -105,9 +107,14 @@ export class DiskMonitor {
     let intervalMs = INTERVAL_MS.ample
     try {
       intervalMs = this.check()
+      this.isFailing = false
     } catch (error) {
-      // Open files still work without free descriptors, or when their directory was renamed.
-      if (!isOutOfRoom(error) && !isCode(error, 'ENOENT')) throw error
+      // Open files still work without free descriptors, or when their directory was renamed. The
+      // replica's own writes find a disk that has failed.
+      if (!isSystemError(error) && !isOutOfRoom(error)) throw error
+      if (!this.isFailing)
+        this.options.log('warn', 'cannot check the free space', { error: describe(error) })
+      this.isFailing = true
     }
     this.timer = setTimeout(() => this.start(), intervalMs).unref()
   }
