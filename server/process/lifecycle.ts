@@ -5,6 +5,7 @@
 import { closeSync, openSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
+import { inspect } from 'node:util'
 import { InvariantError } from '../base/assert.ts'
 import { startHeartbeats } from './heartbeat.ts'
 import { createLogs, type Log } from './log.ts'
@@ -160,7 +161,10 @@ export function isAlive(pid: number): boolean {
 
 /** An error in one line, with its causes. The stack is included only for bugs. */
 export function describe(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
+  if (!(error instanceof Error)) {
+    // An error of a library's own class arrives from a worker thread as a plain object.
+    return typeof error === 'object' ? inspect(error, { breakLength: Infinity }) : String(error)
+  }
   const cause = error.cause === undefined ? '' : ` (because: ${describe(error.cause)})`
   const isFault = error instanceof TypeError || error instanceof InvariantError
   const place = isFault ? ` ${error.stack?.split('\n').slice(1, 4).join(' ').trim()}` : ''

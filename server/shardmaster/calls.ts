@@ -44,7 +44,9 @@ export const leader = nullable(uint)
 /** The requests that need cluster version 4, with their rejections. */
 const SINCE_VERSION_4: Partial<Record<ShardmasterRequest['type'], string>> = {
   backupJob: NO_JOBS_YET,
-  machineReport: NO_FLEET_YET,
+  // A new cluster, too, is at version 0 for a moment.
+  machineReport:
+    'the cluster is starting, or is below cluster version 4: if this lasts, see shardctl upgrade',
   fleet: NO_FLEET_YET,
   fleetAction: NO_FLEET_YET,
 }

@@ -25,8 +25,9 @@ export const DETAIL_QUERIES = {
   unservedShards: `sum(group:shardglass_configured:max) - sum(${SERVED})`,
   movingShards: 'max by (group, direction) (shardglass_handoffs_in_progress) > 0',
   fullDisks: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
+  /** Half of the disk is free, or 16 times the default reserve. */
   fullButFreeDisks:
-    'shardglass_disk_is_full == 1 and shardglass_disk_free_bytes > shardglass_disk_size_bytes / 2',
+    'shardglass_disk_is_full == 1 and (shardglass_disk_free_bytes > shardglass_disk_size_bytes / 2 or shardglass_disk_free_bytes > 4294967296)',
   tightDisks: 'shardglass_disk_is_tight == 1',
   starting: 'cluster:shardglass_starting:max',
   /** Nodes that have just started, where none knows a configuration. Needs no shardmaster. */

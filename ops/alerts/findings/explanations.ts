@@ -181,12 +181,12 @@ export function diskFull(evidence: Evidence): Explanation {
     return { text: `${evidence.process}: its disk was full in the last 5 minutes.` }
   const isRefusing = gid !== 0 && 2 * full.length >= replicas.length
   const effect = isRefusing ? ', so writes that add data are refused' : ''
-  const isMostlyFree = evidence.ofGroup('fullButFreeDisks').length >= full.length
+  const hasFreeSpace = evidence.ofGroup('fullButFreeDisks').length >= full.length
   const action =
-    'Most of it is free: lower SHARDGLASS_DISK_RESERVE (MiB without a unit), or raise a quota.'
+    'Much of it is free: lower SHARDGLASS_DISK_RESERVE (MiB without a unit), or raise a quota.'
   return {
     text: `${group}: the disk is full on ${namesOf(full)}${effect}.`,
-    ...(isMostlyFree && { action }),
+    ...(hasFreeSpace && { action }),
     impact: isRefusing ? 'failing' : 'none',
   }
 }

@@ -74,7 +74,7 @@ export function checkReserve(dir: string, reserveMib: number | undefined, log: L
   const [reserveBytes, diskBytes] = [reserveMib * MIB, blocks * bsize]
   if (reserveBytes < diskBytes) return
   const text =
-    `--disk-reserve (SHARDGLASS_DISK_RESERVE) is ${bytesText(reserveBytes)}, but the whole disk has ` +
+    `the reserve (SHARDGLASS_DISK_RESERVE) is ${bytesText(reserveBytes)}, but the whole disk has ` +
     `${bytesText(diskBytes)}, so it counts as full: a number without a unit is in MiB`
   log('error', text, { event: 'diskReserveImpossible', reserveBytes, diskBytes })
 }

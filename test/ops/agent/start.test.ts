@@ -206,7 +206,7 @@ test('the other programs exit once a volume hides their folder', async () => {
     fs.renameSync(`${data}.new`, data)
     await until(`the ${name} has ended`, () => !child.isRunning, PATIENCE_MS)
     assert.is(await child.gone(), 70)
-    assert.match(child.output, 'a mount has changed')
+    assert.match(child.output, 'a mount has changed', `${name}: ${child.output}`)
     if (name === 'shardmaster') assert.equal(fs.readdirSync(volume), [])
   }
 })

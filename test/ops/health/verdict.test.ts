@@ -119,7 +119,12 @@ const INCIDENTS = {
   },
   'a reserve above the size of the disk': {
     make: it => it.set('kv1', { disk_is_full: 1, disk_free_bytes: 90, disk_size_bytes: 100 }),
-    line: /the disk is full on .* Most of it is free: lower SHARDGLASS_DISK_RESERVE \(MiB/,
+    line: /the disk is full on .* Much of it is free: lower SHARDGLASS_DISK_RESERVE \(MiB/,
+    symptoms: [],
+  },
+  'such a reserve on a disk that is mostly used': {
+    make: it => it.set('kv1', { disk_is_full: 1, disk_free_bytes: 8e10, disk_size_bytes: 25e10 }),
+    line: /the disk is full on .* Much of it is free: lower SHARDGLASS_DISK_RESERVE/,
     symptoms: [],
   },
   'an archive that is down': {

@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { describe } from '../../../server/process/lifecycle.ts'
 import { createLogs, LEVELS, type Level } from '../../../server/process/log.ts'
 import { LINES_MAX, LogRateLimit } from '../../../server/process/log-rate-limit.ts'
 
@@ -73,6 +74,10 @@ test('a burst of one level is cut and counted, and hides no other', () => {
   now = 20_000
   assert.is(admitted('info', 5), 5)
   assert.is(told.length, 1)
+})
+
+test("a worker thread's error is described by its fields", () => {
+  assert.is(describe({ code: 'SQLITE_READONLY_DBMOVED' }), "{ code: 'SQLITE_READONLY_DBMOVED' }")
 })
 
 test.run()
