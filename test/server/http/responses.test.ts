@@ -175,7 +175,7 @@ function watching({ feed, permits }) {
   return [{ ...sources, open: new Set() }, watched]
 }
 
-test('300 pollers and a stream get the same bytes of a change, and are woken over several turns', async () => {
+test('400 pollers and a stream get the same bytes of a change, and are woken over several turns', async () => {
   const groups = new Groups()
   const [sources, watched] = watching(groups)
   const control = new AbortController()
@@ -183,7 +183,7 @@ test('300 pollers and a stream get the same bytes of a change, and are woken ove
   const limits = { waitMs: 600_000, deadlineMs: 60_000, signal: control.signal }
   let turn = 0
   const turns = new Set()
-  const pages = times(300, () =>
+  const pages = times(400, () =>
     readChanges(sources, watched, limits).finally(() => turns.add(turn)),
   )
   const event = (async () => {
@@ -191,7 +191,7 @@ test('300 pollers and a stream get the same bytes of a change, and are woken ove
       if (body instanceof Body) return { body }
   })()
   const isLive = one => one.backlog().state === 'live'
-  await until('all wait', () => [...sources.open].filter(isLive).length === 301)
+  await until('all wait', () => [...sources.open].filter(isLive).length === 401)
   groups.write('a', 'x'.repeat(MIB / 2))
   const all = Promise.all([...pages, event])
   for (let isDone = false; !isDone; turn++) isDone = await Promise.race([all, nextTurn(false)])
