@@ -35,7 +35,7 @@ export class OldVolumeCheck {
         file.state = { ...file.state, refusal: null, isOldVolume: false }
       return
     }
-    const reason = `this data is of cluster ${volume.founding?.id}, but the machines in --join run cluster ${successor.volume.founding?.id}: start this machine with an empty data folder to let it join`
+    const reason = `this data is of cluster ${volume.founding?.id}, but the machines in --join run cluster ${successor.volume.founding?.id}. Keep this data, and check the mounts of the other machines: its cluster returns by itself once their volumes are back. Only to give this data up, start this machine with an empty data folder`
     this.refusedUntil = nowMs + REFUSAL_MS
     if (reason === before) return
     file.state = { ...file.state, refusal: reason, isOldVolume: true }

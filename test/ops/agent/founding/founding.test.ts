@@ -171,7 +171,8 @@ test('an old volume is refused for as long as the new cluster runs', () => {
   assert.is(file.state.refusal, null, 'its own cluster is live')
   check.onStandings([old, machines.standings[1]], 0)
   check.onStandings([old], REFUSAL_MS - 1)
-  assert.match(file.state.refusal, `run cluster ${machines.clusters[1]}: start this machine with`)
+  assert.match(file.state.refusal, `run cluster ${machines.clusters[1]}. Keep this data, and check`)
+  assert.match(file.state.refusal, /mounts of the other.* Only to give this data up, .* empty data/)
   check.onStandings([old], REFUSAL_MS)
   assert.is(file.state.refusal, null)
   file.state = { ...file.state, refusal: 'retired' }
