@@ -122,7 +122,7 @@ function adviceOn(replies: readonly Reply[]): string {
   if (standings.some(({ isLive }) => isLive)) return 'the machines in --join run different ones'
   const admitted = standings.find(({ isAdmitted }) => isAdmitted)
   if (admitted !== undefined)
-    return `it joins that of ${admitted.address.name} once its shardmasters have a majority. Check the mount of the data folder, and see shardctl health`
+    return `it joins that of ${admitted.address.name} once its shardmasters have a majority. Check the mount of the data folder`
   const silent = replies.find(({ standing }) => typeof standing === 'string')
   if (silent !== undefined) return `it cannot ask ${silent.url} (${silent.standing})`
   return standings.some(({ volume }) => volume.stage !== 'blank')

@@ -11,6 +11,7 @@ import {
 } from '../../../ops/alerts/scrape.ts'
 import { HealthMonitor } from '../../../ops/health/monitor.ts'
 import { verdictText } from '../../../ops/health/verdict-text.ts'
+import { withWaiting } from '../../../ops/health/waiting.ts'
 import { Names, processName } from '../../../ops/views/names.ts'
 import { fleetGauges, fleetOf } from '../../support/dashboard/simulated-fleet.ts'
 import { type Gauges, simulatedScrape } from '../../support/dashboard/simulated-metrics.ts'
@@ -44,6 +45,10 @@ function deployment(machines = 5, groups = 2) {
   return {
     cluster,
     watch,
+    waiting: (name: string) => ({
+      ...{ name, awaited: 'cluster', reason: 'check the mount' },
+      nodes: nodes.filter(({ machine }) => machine === name).map(({ url }) => url),
+    }),
     set(pattern: RegExp, gauges: Gauges): void {
       for (const { url } of matching(pattern))
         cluster.metrics.set(url, { ...cluster.metrics.get(url), ...gauges })
@@ -351,6 +356,22 @@ test('a reboot of all machines gets no advice to recover within its first minute
     assert.doesNotMatch(early, /shardctl recover/)
     it.watch()
     assert.match(advice(), /shardctl recover/)
+  }
+})
+
+test('machines that wait for their volumes are the first cause of a lost quorum, once each', () => {
+  for (const gauges of [{ process_start_time_seconds: 0 }, {}]) {
+    const it = deployment(3)
+    it.fail(/m[13]/)
+    it.set(/./, gauges)
+    const verdict = it.watch().at(-1)!
+    const text = verdictText(withWaiting(verdict, ['m1', 'm3'].map(it.waiting)))
+    assert.match(text, /^Critical: Machine m1 runs with an empty.*\nCritical: Machine m3 runs/)
+    assert.equal(text.match(/empty volume/g).length, 2)
+    assert.match(text, /lost quorum.* Mount the volume of m1, m3\. Only if .* shardctl recover 0/)
+    assert.doesNotMatch(text, /still be starting|Start |Nothing responds|unreachable/)
+    const mixed = verdictText(withWaiting(verdict, [it.waiting('m3')]))
+    assert.match(mixed, /lost quorum.* Mount the volume of m3 first\. .*shardmaster-m1/)
   }
 })
 
