@@ -12,12 +12,12 @@ import {
 } from '../alerts/scrape.ts'
 import { isNode, newestTargets, urlOfTarget } from '../membership/target-file.ts'
 import { Names } from '../views/names.ts'
-import { type Observer, outOfReach } from '../views/reach/out-of-reach.ts'
+import { type Observer, onReachedHosts, outOfReach } from '../views/reach/out-of-reach.ts'
 import { registeredMachines } from '../views/reach/registered-machines.ts'
-import { waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
+import { type WaitingMachine, waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
 import { HealthMonitor } from './monitor.ts'
-import { verdictOnEntry, withDoubt, withoutUnreached } from './reach.ts'
-import { verdictOnWaiting, withWaiting } from './waiting.ts'
+import { verdictOnEntry, verdictOnSilentReplicas, withDoubt, withoutUnreached } from './reach.ts'
+import { afterWaiting, verdictOnWaiting, withWaiting } from './waiting.ts'
 
 export type HealthCheckOptions = Observer & {
   /** The shardmasters' base URLs. */
@@ -51,7 +51,7 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
     const verdict = await verdictOnEntry(entry, options.token)
     if (verdict !== null) return verdict
   }
-  const found = withWaiting(await verdictOn(replicas, archives, options), waiting)
+  const found = await verdictOn(replicas, archives, options, waiting)
   const verdict = isUnlisted && options.nodes.length > 0 ? withSilentNodes(found) : found
   if (archives.length > 0) return verdict
   const note = unknown({
@@ -73,18 +73,20 @@ function withSilentNodes(verdict: Verdict): Verdict {
   return { ...verdict, findings: reworded }
 }
 
+/** `given` are the entries that are known to wait. */
 async function verdictOn(
   replicas: readonly Target[],
   archives: readonly string[],
   observer: Observer,
+  given: readonly WaitingMachine[],
 ): Promise<Verdict> {
   const { token } = observer
   if (replicas.length === 0) {
     const since = Date.now()
     const action = 'Check the addresses, the token and the CA.'
-    return verdictOf(since, [
-      unknown({ condition: 'NoGroups', text: 'No node listed the cluster.', action, since }),
-    ])
+    const text = 'No node listed the cluster.'
+    const finding = unknown({ condition: 'NoGroups', text, action, since })
+    return withWaiting(verdictOf(since, [finding]), given)
   }
   const listed = replicas.concat(archiveTargets(archives))
   const shardmasters = replicas.filter(({ gid }) => gid === 0).map(({ url }) => url)
@@ -114,13 +116,23 @@ async function verdictOn(
   const polling = { intervalMs: SETTLE_INTERVAL_MS }
   const last = await poll(round, ({ isCutOff }) => isCutOff || monitor.isSettled, polling)
   const { verdict, sightings, nodes } = last
-  if (last.isCutOff) return withoutUnreached(verdictOf(verdict.at, []), nodes)
-  if (last.isAllSilent) return withDoubt(verdict)
+  if (last.isAllSilent) {
+    const silent = nodes.map(({ url }) => url)
+    const waiting = given.length > 0 ? given : await waitingAt(observer.entries ?? [])
+    if (
+      waiting.length > 0 ||
+      (last.isCutOff && (await onReachedHosts(observer, silent)).length > 0)
+    )
+      return afterWaiting(verdictOnSilentReplicas(verdict.at, silent), waiting)
+    return last.isCutOff ? withoutUnreached(verdictOf(verdict.at, []), nodes) : withDoubt(verdict)
+  }
   const urls = await outOfReach(observer, sightings)
-  const unreached = targets.filter(({ url }) => urls.includes(url))
+  // A process that has started since the last scrape is among them too.
+  const reached = await onReachedHosts(observer, urls)
+  const unreached = targets.filter(({ url }) => urls.includes(url) && !reached.includes(url))
   const responding = nodes.filter(({ isSilent }) => !isSilent).map(({ url }) => url)
   const waiting = verdict.status === 'good' ? [] : await waitingAmong(machines, responding)
-  return withWaiting(withoutUnreached(verdict, unreached), waiting)
+  return withWaiting(withoutUnreached(verdict, unreached), [...waiting, ...given])
 }
 
 /** Lists the replicas and the archive. If no node responds, returns those that were given. */

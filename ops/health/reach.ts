@@ -50,6 +50,21 @@ export async function verdictOnEntry(url: string, token: string): Promise<Verdic
   return verdictOf(since, [finding])
 }
 
+/** The verdict when no replica responds, although a machine does, so the network is not at fault. */
+export function verdictOnSilentReplicas(since: number, nodes: readonly string[]): Verdict {
+  const finding = unknown({
+    condition: 'NoGroups',
+    level: 'bad',
+    impact: 'failing',
+    text: 'No replica responds, although a machine does.',
+    action:
+      'If a machine has just started or got its volume, check again in a minute. Otherwise read the logs of the agents.',
+    nodes,
+    since,
+  })
+  return verdictOf(since, [finding])
+}
+
 /** For a verdict on addresses of which none responds: the observer itself may be cut off. */
 export function withDoubt({ at, findings, notes }: Verdict): Verdict {
   const text =

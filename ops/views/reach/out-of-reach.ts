@@ -3,9 +3,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callNode } from '../../../server/client/connection/call-node.ts'
+import { RELAY_HEADER } from '../../../server/client/relay/protocol.ts'
 import { RelayError } from '../../../server/client/relay/relays.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { type NodeView, nodeViews } from '../cluster-view.ts'
+import { hostnameOf } from '../names.ts'
 import { machinesAt } from './registered-machines.ts'
 import { listedAt } from './views-behind.ts'
 
@@ -71,6 +73,20 @@ export async function outOfReachIn(
 
 function sightingOf({ url, error }: NodeView): Sighting {
   return { url, isSilent: error === 'unreachable' || error === 'timeout' }
+}
+
+/** Those of the `urls` on whose host an entry responds as an API port, so the network is not at fault. */
+export async function onReachedHosts(
+  { entries = [] }: Observer,
+  urls: readonly string[],
+): Promise<readonly string[]> {
+  const checks = entries.map(async entry => {
+    const beside = urls.filter(url => hostnameOf(url) === hostnameOf(entry))
+    if (beside.length === 0) return []
+    const answer = await callNode(entry, { path: '/healthz', timeoutMs: CALL_MS })
+    return answer.type === 'answer' && answer.headers[RELAY_HEADER] === 'offered' ? beside : []
+  })
+  return (await Promise.all(checks)).flat()
 }
 
 export function reachText(urls: readonly string[]): string {

@@ -18,7 +18,10 @@ import {
   AWAITS_CLUSTER,
   NO_CLUSTER,
 } from '../../../ops/views/reach/waiting-signs.ts'
+import { RELAY_HEADER } from '../../../server/client/relay/protocol.ts'
+import { targetsOf } from '../../../server/runtime/discovery/targets-route.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { HiddenAddresses } from '../../support/network/hidden-addresses.ts'
 import { loopbackCertificate } from '../../support/network/tls-files.ts'
 
 const test = suite('a machine with an empty volume')
@@ -52,6 +55,64 @@ test('health and status say that it waits for create', async () => {
       assert.not.match(out, 'http-503')
       assert.is(code, expected)
     }
+  }
+})
+
+/** Runs `health` with an API port that lists a shardmaster and an archive on its own host. */
+async function healthBeside({ isListing = true, running = '', others = [] }) {
+  const [master, archive] = [4101, 4300].map(port => `https://127.0.0.1:${port}`)
+  const targets = targetsOf({
+    ...{ cluster: 'c', shardmasters: () => [master], config: () => null, leavers: () => ({}) },
+    services: () => ({ archive }),
+  })
+  const api = createServer(loopbackCertificate(ca), ({ url }, response) => {
+    const isRelayed = url.startsWith('/v1/relay/')
+    if (!isListing || (isRelayed && !url.includes(`%3A${running}/`)))
+      return response.writeHead(503).end()
+    response.setHeader(RELAY_HEADER, isRelayed ? 'passed' : 'offered')
+    const gauges = ['paxos_is_voter', 'paxos_is_leader', 'node_info{gid="0"}']
+    const text = gauges.map(name => `shardglass_${name} 1\n`).join('')
+    response.end(url.endsWith('/metrics') ? text : JSON.stringify(targets))
+  })
+  await once(api.listen(0, '127.0.0.1'), 'listening')
+  const hidden = new HiddenAddresses(({ port }) => [4101, 4300].includes(Number(port)))
+  const entries = [`https://127.0.0.1:${api.address().port}`, ...others].join()
+  try {
+    return await runShardctl([
+      '--shardmasters',
+      entries,
+      '--tls-ca',
+      tlsCa,
+      '--token',
+      't',
+      'health',
+    ])
+  } finally {
+    hidden.close()
+    api.close().closeAllConnections()
+  }
+}
+
+test('health does not blame the network for closed ports beside an API port that it reaches', async () => {
+  for (const [running, expected] of [
+    ['4101', /archive is down/],
+    ['', /^Critical: No replica responds, although a machine does/],
+  ]) {
+    const { code, out } = await healthBeside({ running })
+    assert.match(`${out}`, expected, out)
+    assert.not.match(`${out}`, /from here/, out)
+    assert.is(code, 1)
+  }
+})
+
+test('while the first mounted machine starts, health begins with those that wait', async () => {
+  detail = `${NO_CLUSTER}: check the mount`
+  metrics = AWAITS_CLUSTER
+  for (const isListing of [false, true]) {
+    const { code, out } = await healthBeside({ isListing, others: [url()] })
+    assert.match(`${out}`, /^Critical: Machine \S+ runs with an empty.*\nCritical: No replica/, out)
+    assert.not.match(`${out}`, /from here|No given address|Replica down|recover/, out)
+    assert.is(code, 1)
   }
 })
 
