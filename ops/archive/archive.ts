@@ -3,7 +3,6 @@
 
 import type { Worker } from 'node:worker_threads'
 import type { Log } from '../../server/process/log.ts'
-import { checkPinned } from '../../server/storage/pinned-folder.ts'
 import type { ArchiveStatus } from '../../server/telemetry/otlp/archive-responses.ts'
 import { AuditService } from './audit/service.ts'
 import { Feed } from './copies/feed.ts'
@@ -170,7 +169,7 @@ export class Archive {
       let isOpen = false
       const fail = (error: unknown): void => {
         reject(error) // during startup, the caller of `start` reports the error
-        if (isOpen && !this.isClosing) this.options.onFatal(causeOf(error, this.options.folder))
+        if (isOpen && !this.isClosing) this.options.onFatal(error)
       }
       for (const worker of [this.writer, this.reader]) {
         worker.on('error', fail)
@@ -261,15 +260,5 @@ export class Archive {
 
   private postToReader(message: ToReader): void {
     this.reader.postMessage(message)
-  }
-}
-
-/** A thread may stumble over a new mount before the process has noticed it. */
-function causeOf(error: unknown, folder: string): unknown {
-  try {
-    checkPinned(folder)
-    return error
-  } catch (changedMount) {
-    return changedMount
   }
 }

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isatty } from 'node:tty'
 import { inspect } from 'node:util'
 import { InvariantError } from '../base/assert.ts'
+import { changedMount } from '../storage/pinned-folder.ts'
 import { startHeartbeats } from './heartbeat.ts'
 import { createLogs, type Log } from './log.ts'
 import { isTransient } from './transient.ts'
@@ -70,8 +71,11 @@ export async function runProcess(
 ): Promise<void> {
   const { log, always } = createLogs(name)
   const onFatal = (error: unknown): void => {
+    const text = describe(error)
+    const mount = changedMount()?.message ?? ''
     always('error', 'exiting after a fatal error', {
-      error: describe(error),
+      error: text,
+      ...(!text.includes(mount) && { cause: mount }),
     })
     process.exit(EXIT.failed)
   }

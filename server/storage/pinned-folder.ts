@@ -44,9 +44,18 @@ export function hasLeftPin(path: string): boolean {
 /** Call it before a change to the file or folder at this path. */
 export function checkPinned(path: string): void {
   const folder = replacedFolder(path)
-  if (folder === null) return
+  if (folder !== null) throw staleError(folder)
+}
+
+/** A changed mount, if there is one. A read that meets it first fails with any other error. */
+export function changedMount(): Error | null {
+  const pin = [...pins.values()].find(isReplaced)
+  return pin === undefined ? null : staleError(pin.path)
+}
+
+function staleError(folder: string): Error {
   const text = `${folder} is not the folder that this process has opened: a mount has changed`
-  throw Object.assign(new Error(`${text} (ESTALE)`), { code: 'ESTALE' })
+  return Object.assign(new Error(`${text} (ESTALE)`), { code: 'ESTALE' })
 }
 
 function isReplaced({ path, fd }: Pin): boolean {
