@@ -244,7 +244,7 @@ class Chains {
         await this.startSuccessorIfDue(chain, run)
       }
     } finally {
-      await file.abort()
+      await this.housekeeping.attempt('an unfinished file stays', () => file.abort())
       await chain.close()
     }
   }

@@ -3,7 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { constants, openSync, realpathSync, statSync } from 'node:fs'
-import { open, rm } from 'node:fs/promises'
+import { open, unlink } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -59,8 +59,17 @@ export async function fileSink(
     },
     async discard() {
       await file.close()
-      await rm(partial, { force: true })
+      await removeFile(partial)
     },
+  }
+}
+
+/** A missing file is no error. Node's `rm` would report a denied delete as ENOTDIR. */
+export async function removeFile(path: string): Promise<void> {
+  try {
+    await unlink(path)
+  } catch (error) {
+    if (!isCode(error, 'ENOENT')) throw error
   }
 }
 

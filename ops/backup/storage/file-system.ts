@@ -1,13 +1,13 @@
 // Backups in this machine's file system.
 
 import { createReadStream, existsSync, realpathSync, statSync } from 'node:fs'
-import { link, mkdir, readdir, rename, rm, rmdir, stat } from 'node:fs/promises'
+import { link, mkdir, readdir, rename, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../../server/credentials/secrets.ts'
 import { syncFolder } from '../../../server/storage/atomic-file.ts'
 import { isOutOfRoom } from '../../../server/storage/log/files.ts'
 import type { Cut } from '../records.ts'
-import { fileSink, type Retry, sinkAt } from '../sink.ts'
+import { fileSink, type Retry, removeFile, sinkAt } from '../sink.ts'
 import { datedName, partialStem } from './chain-names.ts'
 import type { OpenChain, Storage } from './storage.ts'
 
@@ -42,9 +42,9 @@ export const FILE_SYSTEM: Storage = {
     syncFolder(dirname(from))
   },
   async remove(paths) {
-    for (const path of paths) await rm(path, { force: true })
+    for (const path of paths) await removeFile(path)
   },
-  removePartial: path => rm(path, { force: true }),
+  removePartial: removeFile,
   async removeIfEmpty(folder) {
     try {
       await rmdir(folder)

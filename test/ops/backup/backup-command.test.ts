@@ -177,9 +177,9 @@ test('--follow begins a new chain when its full backup is deleted, and warns whe
 for (const [what, name, code, warning, flags, fullBackups] of [
   [
     'deletes are denied',
-    'rm',
+    'unlink',
     'EPERM',
-    /outdated chains are not deleted/,
+    /outdated chains are not deleted.*EPERM: unlink/,
     ['--full-every', '300ms', '--keep', '100ms'],
   ],
   ['the disk is full', 'write', 'ENOSPC', /ENOSPC: write; retrying/, [], 1],
@@ -193,7 +193,7 @@ for (const [what, name, code, warning, flags, fullBackups] of [
     const owner = name === 'write' ? Object.getPrototypeOf(handle) : promises
     // The nodes run in this process too, and their files must keep working.
     const isOfBackup = target => /^shardglass backup|\.backup$|\.partial$/.test(`${target}`)
-    const isHit = target => isOfBackup(target) && (name !== 'rm' || target.endsWith('.backup'))
+    const isHit = target => isOfBackup(target) && (name !== 'unlink' || target.endsWith('.backup'))
     const mend = failCall(owner, name, code, target => !warning.test(follow.err) && isHit(target))
     await cluster.clerk().put('survivor', what)
     await until('the warning', () => warning.test(follow.err)).finally(mend)
