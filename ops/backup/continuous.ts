@@ -4,8 +4,8 @@
 // same addresses, the chain ends and that cluster gets its own.
 //
 // A failure ends as little as it can. A step that may succeed later is repeated, and the chain
-// continues. A chain that cannot be written is replaced by a new one. The backup ends only if that
-// fails too, and no other chain is left.
+// continues. A chain that cannot be written is replaced by a new one. If that fails too, and no
+// other chain is left, the backup ends only before its first cut, or at a bucket's refusal.
 
 import { NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { isCode, isSystemError } from '../../server/credentials/secrets.ts'
@@ -25,6 +25,8 @@ import type { Storage } from './storage/storage.ts'
 /** The interval between cuts while nothing changes. Such cuts only show that the backup runs. */
 const IDLE_CUT_MS = 60_000
 const RETRY_MS = 1_000
+/** The pause between chains that fail before their first cut doubles up to this. */
+const RESTART_MS_MAX = 60_000
 /** Far below the minute after which an unused journal is freed. */
 const KEEP_JOURNALS_MS = 10_000
 /** The last cut waits this long for the tokens: the shardmasters may have been stopped first. */
@@ -67,6 +69,8 @@ type Run = Description & {
   readonly contents: Contents
   /** Whether its full backup is stored. */
   hasCut: boolean
+  /** Whether its unfinished file could not be deleted. */
+  hasStuckFile?: boolean
 }
 
 type LastCut = { readonly origin: Origin; readonly at: number; readonly tokens: TokenList }
@@ -89,6 +93,8 @@ class Chains {
   private successorAt = Number.POSITIVE_INFINITY
   /** The successors in a row that have failed. */
   private successorFailures = 0
+  /** The chains in a row that have failed before their first cut, with no other chain left. */
+  private restarts = 0
 
   constructor(options: ContinuousOptions) {
     this.options = options
@@ -145,7 +151,10 @@ class Chains {
       if (signal.aborted) return
       const isReplaced = error instanceof ClusterReplaced
       if (!(isReplaced || isStorageError(error))) throw error
-      if (!isReplaced && !run.hasCut) return this.postponeSuccessor(run, error)
+      if (!isReplaced && !run.hasCut) {
+        const hasOlder = this.current !== null && !this.current.aborted
+        return await (hasOlder ? this.postponeSuccessor(run, error) : this.restart(run, error))
+      }
       if (this.current === signal) this.current = null
       this.options.onWarning(`${error.message}: a new chain begins, and the earlier ones stay`)
       await port.sleep(RETRY_MS)
@@ -156,9 +165,21 @@ class Chains {
     }
   }
 
-  /** A chain has failed before its first cut. Throws its error, unless an older chain continues. */
+  /** The only chain has failed before its first cut. Throws its error if a setting may be wrong. */
+  private async restart({ port, hasStuckFile }: Run, error: Error): Promise<void> {
+    // A file that was made immutable while it was written says nothing about the next one.
+    const mayPass = this.lastCut !== null || (hasStuckFile && this.restarts === 0)
+    if (!mayPass || !isSystemError(error)) throw error
+    this.scanned = null
+    // Without the path, which differs each time, the obstacle is reported once.
+    const cause = error.message.replace(/ '.*'$/, '')
+    this.options.onObstacle(new Error(`cannot write to ${this.options.folder}: ${cause}`))
+    await port.sleep(Math.min(RESTART_MS_MAX, RETRY_MS * 2 ** this.restarts++))
+    this.start()
+  }
+
+  /** A chain has failed before its first cut, and an older one continues. */
   private postponeSuccessor({ port }: Run, error: Error): void {
-    if (this.current === null || this.current.aborted) throw error
     this.scanned = this.current
     this.successorFailures += 1
     const pauseMs = Math.min(this.options.fullEveryMs, pauseMsAfter(this.successorFailures))
@@ -244,7 +265,8 @@ class Chains {
         await this.startSuccessorIfDue(chain, run)
       }
     } finally {
-      await this.housekeeping.attempt('an unfinished file stays', () => file.abort())
+      const ended = await this.housekeeping.attempt('an unfinished file stays', () => file.abort())
+      run.hasStuckFile = ended === null
       await chain.close()
     }
   }
@@ -254,6 +276,7 @@ class Chains {
     this.current = signal
     this.successorAt = successorAt
     this.successorFailures = 0
+    this.restarts = 0
     this.stopAllBut(signal)
   }
 

@@ -206,6 +206,48 @@ for (const [what, name, code, warning, flags, fullBackups] of [
   })
 }
 
+/** Writes a value, and ends the job, whose last cut must have it. */
+async function assertBacksUp(follow, path, value) {
+  await cluster.clerk().put('survivor', value)
+  assert.is(await follow.kill('SIGTERM'), 0, follow.err)
+  assert.is((await stateOf(await openSnapshot(path))).survivor, value)
+}
+
+const fullBackupsOf = follow => follow.results.filter(({ isFull }) => isFull).length
+
+function deny(names, isHit) {
+  const isDenied = path => `${path}`.startsWith(folder) && isHit(path)
+  const mends = names.map(name => failCall(promises, name, 'EPERM', isDenied))
+  return () => mends.map(mend => mend())
+}
+
+test('--follow outlasts a denial of writes, unless it has made no cut', async () => {
+  const follow = start('--follow', folder, '--every', '100ms')
+  await until('the first cut', () => follow.results.length > 0)
+  const mend = deny(['mkdir', 'rename', 'unlink'], () => true)
+  try {
+    await cluster.clerk().put('survivor', 'denied')
+    await until('the obstacle', () => /cannot write to .*EPERM: mkdir; retrying/.test(follow.err))
+    assert.is(await start('--follow', join(folder, 'other')).code, 3)
+  } finally {
+    mend()
+  }
+  await until('a new chain', () => fullBackupsOf(follow) === 2)
+  await assertBacksUp(follow, folder, 'allowed')
+})
+
+test('--follow goes on when its first unfinished file is immutable', async () => {
+  let immutable = null
+  const mend = deny(['rename', 'unlink'], path => {
+    immutable ??= path
+    return path === immutable
+  })
+  const follow = start('--follow', folder)
+  await until('the first cut', () => follow.results.length > 0).finally(mend)
+  assert.match(follow.err, 'an unfinished file stays: EPERM: unlink')
+  await assertBacksUp(follow, folder, 'immutable')
+})
+
 test('with a group down a backup names it, and --follow continues when it is back', async () => {
   const follow = start('--follow', folder, '--every', '100ms', '--timeout', '10')
   await until('the first cut', () => follow.results.length > 0)
