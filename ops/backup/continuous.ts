@@ -19,6 +19,8 @@ import type { Origin } from './records.ts'
 import { BucketError } from './s3/bucket-error.ts'
 import type { Retry } from './sink.ts'
 import { Contents, type Description, type FinishedFile, type SourceCluster } from './source.ts'
+import { BackupVolume } from './storage/backup-volume.ts'
+import { FILE_SYSTEM } from './storage/file-system.ts'
 import { storageOf } from './storage/location.ts'
 import type { Storage } from './storage/storage.ts'
 
@@ -78,6 +80,7 @@ type LastCut = { readonly origin: Origin; readonly at: number; readonly tokens: 
 class Chains {
   private readonly options: ContinuousOptions
   private readonly storage: Storage
+  private readonly volume: BackupVolume | null
   private readonly running = new Map<AbortController, Promise<void>>()
   private readonly failures: unknown[] = []
   /** The abort signal, and thus the identity, of the chain with the newest finished full scan. */
@@ -99,6 +102,7 @@ class Chains {
   constructor(options: ContinuousOptions) {
     this.options = options
     this.storage = storageOf(options.folder)
+    this.volume = this.storage === FILE_SYSTEM ? new BackupVolume(options.folder) : null
     this.housekeeping = new Housekeeping(options)
   }
 
@@ -195,9 +199,16 @@ class Chains {
     const { origin, port, signal } = run
     return async step => {
       for (;;) {
+        const unmounted = await this.volume?.outage()
+        if (unmounted) {
+          this.options.onObstacle(unmounted)
+          await port.sleep(RETRY_MS)
+          continue
+        }
         try {
           return await step()
         } catch (error) {
+          if (await this.volume?.outage()) continue
           const isOutage = isCode(error, 'bucket-unavailable')
           const mayWait = isOutage || (run.hasCut && this.storage.mayPass(error))
           if (!mayWait || signal.aborted || !(error instanceof Error)) throw error
@@ -224,6 +235,7 @@ class Chains {
     const chain = new ChainWriter(folder, origin, { recipients, at: port.wallMs(), retry })
     const successorAt = port.now() + fullEveryMs
     let file = await chain.next()
+    await this.volume?.remember(chain.path)
     const confirm = this.confirmation(run)
     const write: CaptureOptions['write'] = async records => {
       if (!run.hasCut) onScan(capture)
@@ -254,6 +266,7 @@ class Chains {
         if (isFinal) return
         if (isFull) void this.housekeeping.prune(origin, port)
         else this.housekeeping.pruneIfDue(origin, port)
+        await this.volume?.remember(chain.path)
         file = await chain.next()
         const dueAt = Math.min(port.now() + IDLE_CUT_MS, this.successorAt)
         const isIdle = () => !capture.hasChanges && !contents.hasNewTokens && !finishing.aborted
@@ -282,9 +295,10 @@ class Chains {
 
   private async startSuccessorIfDue(chain: ChainWriter, { port, signal }: Run): Promise<void> {
     if (!Number.isFinite(this.successorAt)) return
-    const isBroken = await this.housekeeping.attempt('the full backup cannot be checked', () =>
+    const isMissing = await this.housekeeping.attempt('the full backup cannot be checked', () =>
       chain.hasLostFullBackup(),
     )
+    const isBroken = isMissing && !(await this.volume?.outage())
     signal.throwIfAborted()
     if (isBroken)
       this.options.onWarning(`the full backup of ${chain.path} is gone: a new chain begins`)

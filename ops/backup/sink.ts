@@ -3,7 +3,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { constants, openSync, realpathSync, statSync } from 'node:fs'
-import { open, unlink } from 'node:fs/promises'
+import { open, stat, unlink } from 'node:fs/promises'
 import { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -54,7 +54,14 @@ export async function fileSink(
     },
     rewriteStart: bytes => writeAt(bytes, 0),
     async commit(cut) {
+      const { dev } = await file.stat()
       await file.close()
+      // A volume that was mounted again may be a copy, which lacks the latest writes.
+      const found = await retry(() => stat(partial))
+      if (found.dev !== dev && found.size !== size) {
+        const message = `${partial} is incomplete, because its mount has changed`
+        throw Object.assign(new Error(message), { code: 'ESTALE', syscall: 'stat' })
+      }
       await commitDraft(partial, pathOf(cut))
     },
     async discard() {

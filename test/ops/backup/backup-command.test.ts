@@ -1,13 +1,17 @@
 import {
   existsSync,
+  mkdirSync,
   mkdtempSync,
   promises,
   readdirSync,
   readFileSync,
+  realpathSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
 } from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { generateIdentity, identityToRecipient } from 'age-encryption'
@@ -247,6 +251,46 @@ test('--follow goes on when its first unfinished file is immutable', async () =>
   assert.match(follow.err, 'an unfinished file stays: EPERM: unlink')
   await assertBacksUp(follow, folder, 'immutable')
 })
+
+for (const [what, isSame, fullBackups] of [
+  ['continues its chain when it returns as another device', true, 1],
+  ['begins a new chain on another volume', false, 2],
+]) {
+  test(`--follow waits for an unmounted volume, and ${what}`, async () => {
+    const [mount, away] = [join(realpathSync(folder), 'mount'), join(folder, 'away')]
+    const path = join(mount, 'backups')
+    const { stat, open } = promises
+    let device = -1
+    mkdirSync(mount)
+    promises.stat = async (target, options) => {
+      const stats = await stat(target, options)
+      return device && `${target}`.startsWith(mount) ? Object.assign(stats, { dev: device }) : stats
+    }
+    // Between two files, because an unmount within a commit ends the chain.
+    promises.open = (target, ...rest) => {
+      if (device === -1 && `${target}`.startsWith(mount) && target.includes('/00000001.')) {
+        renameSync(mount, away)
+        mkdirSync(mount)
+        device = 0
+      }
+      return open(target, ...rest)
+    }
+    syncBuiltinESMExports()
+    try {
+      const follow = start('--follow', path, '--every', '100ms')
+      await until('the outage', () => follow.err.includes(`is not mounted at ${mount}:`))
+      assert.equal(readdirSync(mount), [])
+      if (isSame) renameSync(away, mount)
+      device = -2
+      await until('the chain', () => fullBackupsOf(follow) === fullBackups)
+      await assertBacksUp(follow, path, what)
+      assert.is(fullBackupsOf(follow), fullBackups)
+    } finally {
+      Object.assign(promises, { stat, open })
+      syncBuiltinESMExports()
+    }
+  })
+}
 
 test('with a group down a backup names it, and --follow continues when it is back', async () => {
   const follow = start('--follow', folder, '--every', '100ms', '--timeout', '10')
