@@ -36,6 +36,8 @@ export type Snapshot = {
    * the key of an encrypted backup, any put counts.
    */
   readonly isEmpty: boolean
+  /** If the wanted time lies between two chains: the time of the later one's first cut. */
+  readonly resumedAt?: number | undefined
   /** The tokens as of the cut. */
   readonly tokens: TokenList
   /** Reads the tokens of the folder's newest cut, if that is later than this one. */
@@ -82,7 +84,9 @@ export async function openSnapshot(path: string, opening: Opening = {}): Promise
   if (isLatest) await refuseIfEmptied(found, chains, read)
   const { snapshot } = found
   const laterTokens = () => tokensAfter(choice.lineage, snapshot.cut.at, reading)
-  return notAfter(at, { ...snapshot, laterTokens })
+  const isCovered = chains.some(chain => chain.at <= at && at <= chain.lastAt)
+  const resumedAt = isCovered ? undefined : chains.find(chain => chain.at > at)?.at
+  return notAfter(at, { ...snapshot, laterTokens, resumedAt })
 }
 
 /**

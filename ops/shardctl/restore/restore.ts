@@ -156,10 +156,11 @@ function warnOfEmpty(session: Session, kept: readonly string[]): void {
   sayWarning(session, `the backup has no keys${hint}`)
 }
 
-function noteGap(at: number, { cut }: Snapshot): void {
-  if (!Number.isFinite(at) || at - cut.at < GAP_MS) return
+function noteGap(at: number, { cut, resumedAt }: Snapshot): void {
+  if (!Number.isFinite(at) || (at - cut.at < GAP_MS && resumedAt === undefined)) return
+  const next = resumedAt === undefined ? '' : `, and the next chain begins at ${isoOf(resumedAt)}`
   const gap = `the last cut is ${durationText(1000 * (at - cut.at))} before ${isoOf(at)}`
-  say(`shardctl: note: ${gap}: changes in between are not in this backup`)
+  say(`shardctl: note: ${gap}${next}: changes in between are not in this backup`)
 }
 
 async function previewAll(

@@ -238,6 +238,16 @@ test('--follow outlasts a denial of writes, unless it has made no cut', async ()
   }
   await until('a new chain', () => fullBackupsOf(follow) === 2)
   await assertBacksUp(follow, folder, 'allowed')
+  const [earlier, later] = await chainsIn(folder)
+  const preview = async at => {
+    const args = ['restore', folder, '--at', new Date(at).toISOString(), '--dry-run']
+    return (await runShardctl(args, env())).err
+  }
+  assert.match(
+    await preview(later.files[0].at - 1),
+    /the next chain begins at .*not in this backup/,
+  )
+  assert.not.match(await preview(earlier.files.at(-1).at), 'not in this backup')
 })
 
 test('--follow goes on when its first unfinished file is immutable', async () => {
