@@ -268,12 +268,12 @@ class Chains {
         else this.housekeeping.pruneIfDue(origin, port)
         await this.volume?.remember(chain.path)
         file = await chain.next()
-        const dueAt = Math.min(port.now() + IDLE_CUT_MS, this.successorAt)
+        const idleUntil = port.now() + IDLE_CUT_MS
         const isIdle = () => !capture.hasChanges && !contents.hasNewTokens && !finishing.aborted
         do {
           void refreshTokens(false)
           await capture.follow(this.options.cutEveryMs, finishing)
-        } while (isIdle() && port.now() < dueAt)
+        } while (isIdle() && port.now() < Math.min(idleUntil, this.successorAt))
         signal.throwIfAborted()
         await this.startSuccessorIfDue(chain, run)
       }
