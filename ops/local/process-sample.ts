@@ -6,7 +6,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 export type ProcessSample = {
   /** `working`: a thread runs, or waits for a CPU or a disk. `stopped`: by a signal or a debugger. */
   readonly state: 'working' | 'sleeping' | 'stopped'
-  /** Of the main thread, since the start. `ps` tells only that of all threads. */
+  /** The CPU time of the main thread since the start. `ps` tells only that of all threads. */
   readonly cpuMs: number
   readonly parent: number
   readonly group: number

@@ -85,7 +85,7 @@ export function notMade(folder: string, error: unknown, explain: (why: string) =
 export function closedMountPoint(folder: string): string | null {
   const problem = accessProblem(folder)
   if (problem === null) return null
-  // One that cannot even be listed may be empty too.
+  // A folder that cannot even be listed may be empty too.
   const hasEntries =
     accessProblem(folder, fs.constants.R_OK) === null && fs.readdirSync(folder).length > 0
   return hasEntries ? null : `${problem}: mount its volume, or change its owner (chown -R)`

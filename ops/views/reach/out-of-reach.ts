@@ -75,7 +75,7 @@ function sightingOf({ url, error }: NodeView): Sighting {
   return { url, isSilent: error === 'unreachable' || error === 'timeout' }
 }
 
-/** Those of the `urls` on whose host an entry responds as an API port, so the network is not at fault. */
+/** The `urls` on whose host an entry responds as an API port, so the network is not at fault. */
 export async function onReachedHosts(
   { entries = [] }: Observer,
   urls: readonly string[],
