@@ -4,8 +4,8 @@
 // Any other file system counts as a volume: one may return with another device number, or be
 // mounted over the folder later.
 
-import { realpath, stat } from 'node:fs/promises'
 import { dirname } from 'node:path'
+import { deviceOf, realPathOf } from './file-system.ts'
 
 type Place = {
   /** The real path of a chain that was written there. */
@@ -25,7 +25,7 @@ export class BackupVolume {
 
   /** Remembers the volume that holds this chain's directory, unless that is out of reach. */
   async remember(chainPath: string): Promise<void> {
-    const chain = await realpath(chainPath).catch(() => null)
+    const chain = await realPathOf(chainPath)
     if (chain === null) return
     const paths = ancestorsOf(chain)
     const devices = await Promise.all(paths.map(deviceOf))
@@ -55,11 +55,4 @@ export class BackupVolume {
 function ancestorsOf(path: string): readonly string[] {
   const parent = dirname(path)
   return parent === path ? [] : [parent, ...ancestorsOf(parent)]
-}
-
-function deviceOf(path: string): Promise<number | null> {
-  return stat(path).then(
-    ({ dev }) => dev,
-    () => null,
-  )
 }

@@ -1,7 +1,7 @@
 // Backups in this machine's file system.
 
 import { createReadStream, existsSync, realpathSync, statSync } from 'node:fs'
-import { link, mkdir, readdir, rename, rmdir, stat } from 'node:fs/promises'
+import { link, mkdir, readdir, realpath, rename, rmdir, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { isCode } from '../../../server/credentials/secrets.ts'
 import { syncFolder } from '../../../server/storage/atomic-file.ts'
@@ -74,4 +74,17 @@ function openChain(path: string, retry: Retry): OpenChain {
 /** Whether the file system has a file or a folder at this path. */
 export function existsLocally(path: string): boolean {
   return existsSync(path)
+}
+
+/** The device of the file system that holds the path; null if the path is out of reach. */
+export function deviceOf(path: string): Promise<number | null> {
+  return stat(path).then(
+    ({ dev }) => dev,
+    () => null,
+  )
+}
+
+/** The path without links; null if it is out of reach. */
+export function realPathOf(path: string): Promise<string | null> {
+  return realpath(path).catch(() => null)
 }
