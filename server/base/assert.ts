@@ -18,7 +18,7 @@ export function assert(condition: boolean, claim: string, subject?: number): ass
 
 /**
  * Whether to check the assertions that are costly, or that rest on stored data, on peers or on the
- * host. Only tests turn this on. Code under it must not change what a replica becomes.
+ * driver. Only tests turn this on. Code under it must not change what a replica becomes.
  */
 export let isStrict = false
 

@@ -1,4 +1,4 @@
-// The interfaces through which the HTTP layer reaches the local replica (node/host.ts) and its
+// The interfaces through which the HTTP layer reaches the local replica (node/driver.ts) and its
 // peers (network/transport.ts).
 
 import type { Address } from './contract.ts'

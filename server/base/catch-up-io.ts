@@ -1,4 +1,4 @@
-// What a host with a disk offers its core for catching up. As with the store, each call returns at
+// What a driver with a disk offers its core for catching up. As with the store, each call returns at
 // once. The I/O runs in the background, and its result is a later input (contract.ts).
 
 import type { Slot, StoreCopy } from './contract.ts'

@@ -1,5 +1,5 @@
-// The contract between a replica's pure core and its host (node/host.ts, or the simulation). The
-// core has one call, `step`, which takes inputs and returns effects. The host supplies time and
+// The contract between a replica's pure core and its driver (node/driver.ts, or the simulation). The
+// core has one call, `step`, which takes inputs and returns effects. The driver supplies time and
 // does all I/O, and performs an Output in this order:
 //
 //   records  are appended to the log in order. A `durable` input reports them synced.
@@ -62,7 +62,7 @@ export type Input<Request> =
   | { readonly type: 'flushed'; readonly slot: Slot }
   /** The disk's level has changed. A new core assumes that it has space. */
   | ({ readonly type: 'disk' } & DiskLevel)
-  /** Time has passed. The host sends this input when the last output's `wakeAt` is reached. */
+  /** Time has passed. The driver sends this input when the last output's `wakeAt` is reached. */
   | { readonly type: 'tick' }
   /** Transfer leadership, to the replica `to` if given. */
   | { readonly type: 'handOver'; readonly to?: number | undefined }
@@ -128,10 +128,10 @@ export type Output<Reply> = {
   readonly trimBelow: Slot
   /** When the core needs its next `tick` input, in µs of the monotonic clock. */
   readonly wakeAt: number
-  /** Whether a peer waits for these records. If so, the host writes them before other work. */
+  /** Whether a peer waits for these records. If so, the driver writes them before other work. */
   readonly isAwaited: boolean
   /**
-   * Whether the core is waiting for the next `durable` input. If not, the host may delay that input
+   * Whether the core is waiting for the next `durable` input. If not, the driver may delay that input
    * until it has another one to deliver.
    */
   readonly isDurableAwaited: boolean
@@ -164,7 +164,7 @@ export interface Replica<Request, Reply> {
   /** Called between steps: see `Backend.vouchFor`. */
   vouchFor?(request: Request): Request
   /**
-   * Applies a slice of the log that was found at startup. The host calls this before the first
+   * Applies a slice of the log that was found at startup. The driver calls this before the first
    * step, until it returns `done`. `paused` means that the store is backlogged.
    */
   replay?(): 'done' | 'more' | 'paused'

@@ -508,7 +508,7 @@ export const INIT_RULES_MS = 1_000
 /** The pause between two commands of session expiry, so that other commands get their turn. */
 export const SESSION_EXPIRY_PAUSE_MS = 100
 
-// Host.
+// Driver.
 /** Pending requests of this process's clients: as many as the core can queue. */
 export const WAITERS_MAX = QUEUE_OPS_MAX + READS_MAX
 /**

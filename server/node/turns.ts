@@ -4,7 +4,7 @@
 
 import { Alarm, type Clock } from '../process/clock.ts'
 
-/** A replica's host (host.ts). None of its functions may throw. */
+/** A replica's driver (driver.ts). None of its functions may throw. */
 export type Stepper = {
   /** When `onAlarm` is due, in µs; Infinity for never. Set through `wakeAt`. */
   alarmAt: number

@@ -72,7 +72,7 @@ export type PeerState = {
   /** `peers` without this replica. */
   others: readonly number[]
   readonly settings: Settings
-  /** Returns a number in [0, 1). Seeded by the host. */
+  /** Returns a number in [0, 1). Seeded by the driver. */
   readonly random: () => number
   readonly pacer: Pacer
   readonly store: Store

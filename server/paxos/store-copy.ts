@@ -1,5 +1,5 @@
 // A running replica whose missing slots no peer retains replaces its store by a copy of a peer's
-// file, which its host fetches (runtime/store-copy/). The copy is installed like a snapshot: the
+// file, which its driver fetches (runtime/store-copy/). The copy is installed like a snapshot: the
 // write-ahead log stays, and with it the promise and the accepted values. If no copy can be made,
 // as of a small store, the replica fetches a snapshot.
 

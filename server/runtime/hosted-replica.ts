@@ -1,4 +1,4 @@
-// One replica inside a process: its core, storage, transport, host and routes. It opens no port
+// One replica inside a process: its core, storage, transport, driver and routes. It opens no port
 // and reads no credentials: those belong to the process (node-process.ts).
 
 import { InvariantError } from '../base/assert.ts'
@@ -12,7 +12,7 @@ import type { Route } from '../http/route.ts'
 import { leaderRoutes } from '../http/routes/leader-routes.ts'
 import { linksRoute } from '../http/routes/links-route.ts'
 import { Transport } from '../network/transport.ts'
-import { Host } from '../node/host.ts'
+import { Driver } from '../node/driver.ts'
 import { Turns } from '../node/turns.ts'
 import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
 import { DEFAULT_SETTINGS } from '../paxos/settings.ts'
@@ -52,7 +52,7 @@ const TRANSFER_MS = 1_500
 const TURNS = new SharedPart<Turns>()
 
 export class HostedReplica<Request, Reply> {
-  readonly host: Host<Request, Reply | GroupReply>
+  readonly driver: Driver<Request, Reply | GroupReply>
   readonly transport: Transport<Request, Reply | GroupReply>
   private readonly core: GroupReplica<Request, Reply>
   private readonly parts: NodeParts<Request, Reply>
@@ -104,7 +104,7 @@ export class HostedReplica<Request, Reply> {
     this.core = core
     this.disk = this.createDisk()
     this.transport = this.createTransport()
-    this.host = this.createHost()
+    this.driver = this.createDriver()
     this.disk?.monitor.start()
     process.tracing?.reportOwnership(() => process.run.guard(() => core.attest()))
     this.placement = this.createPlacement()
@@ -115,7 +115,13 @@ export class HostedReplica<Request, Reply> {
     this.donor =
       onDisk === null
         ? null
-        : new Donor({ cluster, store: onDisk, core, host: this.host, pacer: pacerOf(process.run) })
+        : new Donor({
+            cluster,
+            store: onDisk,
+            core,
+            driver: this.driver,
+            pacer: pacerOf(process.run),
+          })
     process.run.onAbort(() => this.silence())
     process.run.defer(() => this.release())
   }
@@ -128,7 +134,7 @@ export class HostedReplica<Request, Reply> {
   /** Receives the log's report that its records up to `upTo` are durable. */
   onDurable(upTo: number): void {
     this.disk?.onDurable()
-    this.host.onDurable(upTo)
+    this.driver.onDurable(upTo)
   }
 
   /** The handlers that the process serves on its ports for this replica. */
@@ -152,7 +158,7 @@ export class HostedReplica<Request, Reply> {
   /** Transfers leadership and closes the log and the store. Forwarding goes on meanwhile. */
   async stop(): Promise<void> {
     this.stopTimers()
-    await this.host.stop({ graceMs: TRANSFER_MS })
+    await this.driver.stop({ graceMs: TRANSFER_MS })
   }
 
   private stopTimers(): void {
@@ -162,7 +168,7 @@ export class HostedReplica<Request, Reply> {
   }
 
   private silence(): void {
-    this.host.abort()
+    this.driver.abort()
     this.transport.close({ isAbrupt: true })
     this.stopTimers()
     this.disk?.witness.stop()
@@ -183,7 +189,7 @@ export class HostedReplica<Request, Reply> {
     const recorder = this.process.tracing?.history?.recorder
     if (recorder === undefined) return
     const onWrite = recorder.onWrite.bind(recorder)
-    this.parts.observeWrites?.({ onWrite, tokenOf: id => this.host.tokenOf(id) })
+    this.parts.observeWrites?.({ onWrite, tokenOf: id => this.driver.tokenOf(id) })
   }
 
   private createCatchUp(): DiskCatchUp | null {
@@ -192,7 +198,7 @@ export class HostedReplica<Request, Reply> {
     const { run, peerTokens, telemetry } = this.process
     return new DiskCatchUp({
       ...{ store, retained, pacer: pacerOf(run), onFatal: run.onFatal },
-      complete: input => this.host.complete(input),
+      complete: input => this.driver.complete(input),
       copier: () => ({
         ...{ ...directory.identity, folders: directory, peerTokens, log: run.log },
         urls: this.parts.addresses.of(this.parts.gid) ?? [],
@@ -212,8 +218,8 @@ export class HostedReplica<Request, Reply> {
       ...{ dir, store, wal, retained, reserveMib, log: this.process.run.log },
       self: { replica, incarnation },
       count: startCounts.count,
-      status: () => this.host.status(),
-      onChange: level => this.host.setDiskLevel(level),
+      status: () => this.driver.status(),
+      onChange: level => this.driver.setDiskLevel(level),
       send: (ids, message) => {
         const peers = ids.map(id => ({ gid, replica: id }))
         this.transport.send(
@@ -231,7 +237,7 @@ export class HostedReplica<Request, Reply> {
   private startReporter(): DiskReporter {
     const defrag = this.disk?.defrag
     const reporter = new DiskReporter({
-      status: () => this.host.status(),
+      status: () => this.driver.status(),
       isDraining: () => this.placement.isDraining,
       usage: () => defrag?.usage() ?? null,
       defragment: () => defrag?.start(),
@@ -259,7 +265,7 @@ export class HostedReplica<Request, Reply> {
     const { incarnation, startCounts } = this.storage
     const strays = new StrayLearners({
       strayOf: peer => this.transport.strayOf(peer),
-      voters: () => this.host.status().members,
+      voters: () => this.driver.status().members,
       log: this.process.run.log,
     })
     return new Transport<Request, Reply | GroupReply>({
@@ -285,21 +291,21 @@ export class HostedReplica<Request, Reply> {
       onMessage: (from, message) => {
         if (strays.intercepts(from, message) || this.reporter.intercepts(from, message)) return
         telemetry.storage.onMessage(message)
-        if (!this.disk?.intercepts(from, message)) this.host.deliver(from, message)
+        if (!this.disk?.intercepts(from, message)) this.driver.deliver(from, message)
       },
-      onCall: (request, done, _, requester) => this.host.submit(request, done, requester),
+      onCall: (request, done, _, requester) => this.driver.submit(request, done, requester),
       onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
       // A rolled-back directory has forgotten promises, so its vote could undo a decision.
       onRolledBack: () => this.quarantine('rolledBack', 'its data directory was rolled back'),
     })
   }
 
-  private createHost(): Host<Request, Reply | GroupReply> {
+  private createDriver(): Driver<Request, Reply | GroupReply> {
     const { core, transport } = this
     const { kind, options, overloaded, admission } = this.parts
     const { telemetry, run } = this.process
     const { store, wal } = this.storage
-    return new Host<Request, Reply | GroupReply>({
+    return new Driver<Request, Reply | GroupReply>({
       replica: core,
       log: wal,
       store: {
@@ -341,21 +347,21 @@ export class HostedReplica<Request, Reply> {
       void callNode(url, { method: 'POST', path, token, timeoutMs: TRANSFER_MS })
     }
     const groups = options.spreadLeaders ? () => addresses.all().groups : null
-    const host = { status: () => this.host.status(), handOver: () => this.host.handOver() }
-    return new LeaderPlacement({ ...host, groups, claimFrom }, performance.now())
+    const driver = { status: () => this.driver.status(), handOver: () => this.driver.handOver() }
+    return new LeaderPlacement({ ...driver, groups, claimFrom }, performance.now())
   }
 
   private createRegistry(): MetricRegistry {
-    const { host, transport } = this
+    const { driver, transport } = this
     const { telemetry, tracing } = this.process
     const { store, wal } = this.storage
     const parts = {
       name: this.parts.options.name,
-      status: () => ({ ...host.status(), ...this.diskStatus() }),
-      waiting: () => host.waiting,
-      admission: () => host.admissionStats(),
+      status: () => ({ ...driver.status(), ...this.diskStatus() }),
+      waiting: () => driver.waiting,
+      admission: () => driver.admissionStats(),
       pacer: pacerOf(this.process.run).core,
-      counters: host.counters,
+      counters: driver.counters,
       transport,
       links: () => transport.links.report(),
       store,
@@ -366,7 +372,7 @@ export class HostedReplica<Request, Reply> {
   }
 
   private createApp(registry: MetricRegistry): HttpApp {
-    const { host, transport } = this
+    const { driver, transport } = this
     const { auth, telemetry, tracing } = this.process
     const { gid, options } = this.parts
     const onFault = (error: unknown): void => this.onFault(error)
@@ -376,7 +382,7 @@ export class HostedReplica<Request, Reply> {
       ownHosts: [new URL(options.advertise).host],
       ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
       status: () => ({
-        ...withReplacement(host.status(), this.parts.found),
+        ...withReplacement(driver.status(), this.parts.found),
         ...this.diskStatus(),
         name: options.name,
         peers: transport.peers(),
@@ -384,7 +390,7 @@ export class HostedReplica<Request, Reply> {
         ...(this.placement.isDraining && { isDraining: true }),
       }),
       version,
-      backend: host,
+      backend: driver,
       pacer: pacerOf(this.process.run),
       traffic: telemetry.traffic,
       counted: telemetry,
@@ -392,8 +398,8 @@ export class HostedReplica<Request, Reply> {
       archive: tracing?.history?.archive ?? null,
       moreRoutes: [
         ...leaderRoutes({
-          status: () => host.status(),
-          handOver: to => host.handOver(to),
+          status: () => driver.status(),
+          handOver: to => driver.handOver(to),
           setDraining: isOn => this.placement.setDraining(isOn),
         }),
         ...(tracing?.routes ?? []),
@@ -406,7 +412,7 @@ export class HostedReplica<Request, Reply> {
         ...(this.parts.moreRoutes ?? []),
       ],
       gatewayOptions: {
-        backend: host,
+        backend: driver,
         peers: transport,
         self: { gid, replica: options.replica },
         replicas: () => idsIn(this.parts.addresses.of(gid)),
@@ -417,15 +423,15 @@ export class HostedReplica<Request, Reply> {
   }
 
   private recoveryRoute(): Route {
-    const { host, transport } = this
+    const { driver, transport } = this
     const { gid, options } = this.parts
     const { storage, data } = options
-    const end = (why: string): void => this.host.fail(new Error(why))
+    const end = (why: string): void => this.driver.fail(new Error(why))
     return recoveryRoute({
       reached: () => {
         const own = transport.peers().filter(peer => peer.gid === gid && peer.isConnected)
         // A peer that returned with an empty directory is connected, but is not a voter.
-        const voters = host
+        const voters = driver
           .status()
           .members.filter(({ incarnation }) => own.some(peer => peer.incarnation === incarnation))
         return voters.map(({ replica }) => replica)
@@ -441,7 +447,7 @@ export class HostedReplica<Request, Reply> {
           urlOf: replica => this.resolve({ gid: 0, replica }),
         }),
       dir: storage === 'disk' ? data : undefined,
-      status: () => host.status(),
+      status: () => driver.status(),
       end,
     })
   }
@@ -470,7 +476,7 @@ export class HostedReplica<Request, Reply> {
           this.quarantine('groupRecovered', 'its group was recovered with a different log')
         if (type !== 'stateDiffers') continue
         storage.quarantineStore()
-        this.host.fail(new Error('state diverged from the group: restarting as a learner'))
+        this.driver.fail(new Error('state diverged from the group: restarting as a learner'))
       }
     }
   }
@@ -481,7 +487,7 @@ export class HostedReplica<Request, Reply> {
     const kept = this.storage.quarantine(cause)
     const loss = MAY_HOLD_LOST_WRITES[cause] ? 'acknowledged writes may be lost: ' : ''
     const place = kept === null ? '' : `this replica's data is kept in ${kept}; `
-    this.host.fail(new Error(`${loss}${why}; ${place}restarting empty, as a learner`))
+    this.driver.fail(new Error(`${loss}${why}; ${place}restarting empty, as a learner`))
   }
 
   private resolve(address: Address): string | null {
@@ -493,7 +499,7 @@ export class HostedReplica<Request, Reply> {
 
   /** A broken invariant in a handler ends the run. Other errors affect only their request. */
   private onFault(error: unknown): void {
-    if (error instanceof InvariantError) this.host.fail(error)
+    if (error instanceof InvariantError) this.driver.fail(error)
     else
       this.process.run.log('error', 'a request failed unexpectedly', {
         error: describe(error),

@@ -6,7 +6,7 @@ import type { CopiedFrom } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
 import type { ReplicaStatus } from '../base/status.ts'
 import type { PeerNetwork, PeerTokens } from '../network/transport.ts'
-import type { Host } from '../node/host.ts'
+import type { Driver } from '../node/driver.ts'
 import type { DataDirectory } from '../node/identity.ts'
 import { Refusal, type Running } from '../process/lifecycle.ts'
 import type { PeerLines } from '../telemetry/logs/peer-lines.ts'
@@ -23,7 +23,7 @@ import { dropPart } from './store-copy/part-file.ts'
 import { StartupServer, statusOf } from './store-copy/startup-server.ts'
 
 export type StartedNode<Request, Reply> = Running & {
-  readonly host: Host<Request, Reply>
+  readonly driver: Driver<Request, Reply>
   readonly peers: PeerCaller<Request, Reply>
   readonly incarnation: string
   readonly network: PeerNetwork
@@ -64,16 +64,16 @@ export async function startNode<Request, Reply>(
   ])
   run.signal.throwIfAborted()
   replica = new HostedReplica(parts, process, storage, copied)
-  await replica.host.replayed
+  await replica.driver.replayed
   run.signal.throwIfAborted()
   const flagConflict = parts.flagConflict?.() ?? null
   if (flagConflict !== null) throw new Refusal(flagConflict)
   const port = await process.listen(replica.service())
   run.signal.throwIfAborted()
   replica.connectToPeers()
-  run.status = () => replica.host.status()
+  run.status = () => replica.driver.status()
   return {
-    host: replica.host,
+    driver: replica.driver,
     peers: replica.transport,
     incarnation: storage.incarnation,
     network: networkOf(run),

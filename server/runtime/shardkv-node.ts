@@ -6,7 +6,7 @@ import { followServices } from '../credentials/services-file.ts'
 import { createShardkvApp, type HttpApp } from '../http/app.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
-import type { RequestObserver } from '../node/host-options.ts'
+import type { RequestObserver } from '../node/driver-options.ts'
 import type { Running } from '../process/lifecycle.ts'
 import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
@@ -144,7 +144,7 @@ export async function startShardkv(
 
 /** Starts polling for addresses and, as the flags require, auto-join and address registration. */
 function startTasks(of: {
-  readonly node: Omit<StartedNode<never, never>, 'host' | 'peers'>
+  readonly node: Omit<StartedNode<never, never>, 'driver' | 'peers'>
   readonly options: ShardkvOptions
   readonly addresses: Addresses
   readonly found: JoinResult | null

@@ -15,7 +15,7 @@ const FORCED_RECOVERY = 'test/server/paxos/forced-recovery.test.ts'
 const SEATS = 'test/server/paxos/seats.test.ts'
 const DISK = 'test/server/runtime/disk.test.ts'
 const ROLLBACK_DETECTION = 'test/server/network/rollback-detection.test.ts'
-const HOST_ORDER = 'test/server/node/host-order.test.ts'
+const DRIVER_ORDER = 'test/server/node/driver-order.test.ts'
 
 export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   // One value per slot.
@@ -483,22 +483,22 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'awaited-record-written-last',
-    file: 'server/node/host.ts',
+    file: 'server/node/driver.ts',
     find: 'if (output.isAwaited) this.writeLog(true)',
     replace: '',
-    by: { file: HOST_ORDER, test: 'first when others wait for it' },
+    by: { file: DRIVER_ORDER, test: 'first when others wait for it' },
   },
   {
     name: 'sent-before-appended',
-    file: 'server/node/host.ts',
+    file: 'server/node/driver.ts',
     find: 'this.append(output.records)\n    for (const { to, message } of output.sends) transport.send(to, message)',
     replace:
       'for (const { to, message } of output.sends) transport.send(to, message)\n    this.append(output.records)',
-    by: { file: HOST_ORDER, test: 'in the documented order' },
+    by: { file: DRIVER_ORDER, test: 'in the documented order' },
   },
   {
     name: 'accepts-behind-shared-sync',
-    file: 'server/node/host.ts',
+    file: 'server/node/driver.ts',
     find: 'this.options.transport.flush()',
     replace: '',
     by: { file: 'test/server/node/turns.test.ts', test: 'their logs come last' },
@@ -512,9 +512,9 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-records-as-if-awaited',
-    file: 'server/node/host.ts',
+    file: 'server/node/driver.ts',
     find: 'this.writeLog(false)',
     replace: 'this.writeLog(true)',
-    by: { file: HOST_ORDER, test: 'last when nobody does' },
+    by: { file: DRIVER_ORDER, test: 'last when nobody does' },
   },
 ]

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const ACCEPTOR = 'test/server/paxos/acceptor.test.ts'
 const DURABILITY = 'test/server/replica/durability.test.ts'
-const HOST = 'test/server/node/host.test.ts'
+const DRIVER = 'test/server/node/driver.test.ts'
 const STORE = 'test/server/storage/store.test.ts'
 const LOG_WRITER = 'test/server/storage/log/log-writer.test.ts'
 const FAULT = 'test/server/storage/log/fault.test.ts'
@@ -60,17 +60,17 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'announced-too-much',
-    file: 'server/node/host.ts',
+    file: 'server/node/driver.ts',
     find: 'this.durable = Math.max(this.durable, upTo)',
     replace: 'this.durable = this.counters.records',
-    by: { file: HOST, test: 'inputs of one turn' },
+    by: { file: DRIVER, test: 'inputs of one turn' },
   },
   {
     name: 'flushed-slot-read-afterwards',
-    file: 'server/node/host.ts',
+    file: 'server/node/driver.ts',
     find: "this.feed({ type: 'flushed', slot })",
     replace: "this.feed({ type: 'flushed', slot: this.options.appliedSlot() })",
-    by: { file: HOST, test: 'with the slot read before' },
+    by: { file: DRIVER, test: 'with the slot read before' },
   },
   {
     name: 'held-back-into-the-next-state',

@@ -7,7 +7,7 @@
 //     └── the predicted wait is too long ─────▶ refused
 //
 // Reads and writes have separate windows and queues, so that a slow disk delays no read. There is
-// no timer or I/O here: the host drives admission in real time, and the simulation in virtual time.
+// no timer or I/O here: the driver drives admission in real time, and the simulation in virtual time.
 
 import { assert, isStrict } from '../../base/assert.ts'
 import type { Requester } from '../../base/backend.ts'

@@ -36,7 +36,7 @@ export type DonorOptions = {
   readonly cluster: string
   readonly store: Pick<LmdbStore, 'image' | 'usage'>
   readonly core: Pick<Replica<never, unknown>, 'marked' | 'durableState'>
-  readonly host: {
+  readonly driver: {
     status(): Pick<ReplicaStatus, 'gid' | 'role' | 'isReady' | 'slots'>
     /** Resolves once the core retains its log for this replica. */
     lend(replica: number, copied?: Copied): Promise<void>
@@ -101,7 +101,7 @@ export class Donor {
         ? json(this.finish(request.replica, session))
         : await this.chunk(session, request)
     }
-    const { gid, role, isReady } = this.options.host.status()
+    const { gid, role, isReady } = this.options.driver.status()
     if (request.cluster !== this.options.cluster || request.gid !== gid) {
       return rejection(421, 'it belongs to another group')
     }
@@ -125,11 +125,11 @@ export class Donor {
 
   private async begin(request: CopyRequest): Promise<PeerResponse> {
     const { replica } = request
-    const { store, core, host } = this.options
+    const { store, core, driver } = this.options
     const session = this.open(replica)
     const image = await this.tracked(session, async () => {
       // The log is retained first, so that no slot falls between the file and the retained log.
-      await host.lend(replica)
+      await driver.lend(replica)
       session.image = await store.image()
       return session.image
     })
@@ -147,13 +147,13 @@ export class Donor {
   }
 
   private open(replica: number): CopySession {
-    const { host, idleMs = COPY_IDLE_MS } = this.options
+    const { driver, idleMs = COPY_IDLE_MS } = this.options
     this.end(replica)
     const session: CopySession = {
       id: randomUUID(),
       startedAt: systemClock.now().micros,
       buffer: Buffer.allocUnsafeSlow(COPY_PIECE_BYTES),
-      renewal: setInterval(() => void host.lend(replica), SNAPSHOT_IDLE_MS / 4),
+      renewal: setInterval(() => void driver.lend(replica), SNAPSHOT_IDLE_MS / 4),
       idle: setTimeout(() => this.end(replica), idleMs),
       ...{ image: null, work: null, chunks: 0 },
     }
@@ -181,10 +181,10 @@ export class Donor {
   }
 
   private finish(replica: number, { startedAt, chunks, image }: CopySession): End {
-    const { host } = this.options
-    void host.lend(replica, { startedAt, chunks, bytes: image?.bytes ?? 0 })
+    const { driver } = this.options
+    void driver.lend(replica, { startedAt, chunks, bytes: image?.bytes ?? 0 })
     this.end(replica)
-    return { decided: host.status().slots.decided }
+    return { decided: driver.status().slots.decided }
   }
 
   private async tracked<T>(session: CopySession, work: () => Promise<T>): Promise<T> {

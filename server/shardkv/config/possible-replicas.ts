@@ -1,5 +1,5 @@
 // The fallback recipients when the known replicas of another group do not respond. The sender's
-// configuration may predate all current replicas, or name replacements that never started. The host
+// configuration may predate all current replicas, or name replacements that never started. The driver
 // resolves the ids that exist to addresses.
 
 import type { Address } from '../../base/contract.ts'

@@ -17,7 +17,7 @@ export type EventLinesOptions = {
   readonly incarnation: string
 }
 
-/** Creates the event sink that logs the core's events, for the host's `onEvents`. */
+/** Creates the event sink that logs the core's events, for the driver's `onEvents`. */
 export function eventLines(options: EventLinesOptions): EventSink {
   const { log, gid } = options
   const formatters: Formatters = { paxos: new PaxosLines(options), moves: new MoveLines(gid) }

@@ -8,7 +8,7 @@ import type { Traffic } from '../../http/traffic.ts'
 import type { NetworkReport } from '../../network/links/report.ts'
 import type { Transport } from '../../network/transport.ts'
 import type { AdmissionStats } from '../../node/admission/admission.ts'
-import type { HostCounters } from '../../node/host.ts'
+import type { DriverCounters } from '../../node/driver.ts'
 import type { DurableStore } from '../../storage/durable-store.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
 import type { WalStats } from '../../storage/log/log-writer.ts'
@@ -49,7 +49,7 @@ export type NodeNumbers = {
   /** Null on a shardmaster, which admits every request. */
   readonly admission?: () => AdmissionStats | null
   readonly pacer?: Pacer
-  readonly counters: HostCounters
+  readonly counters: DriverCounters
   readonly traffic: Traffic
   readonly events: EventMetrics
   readonly transport: Pick<Transport<unknown, unknown>, 'counters' | 'peers'>

@@ -7,7 +7,7 @@ import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Now } from '../../../server/base/contract.ts'
 import type { GroupReply } from '../../../server/base/machine.ts'
-import { Host } from '../../../server/node/host.ts'
+import { Driver } from '../../../server/node/driver.ts'
 import { openDataDirectory } from '../../../server/node/identity.ts'
 import {
   decodeRecord,
@@ -81,19 +81,19 @@ function fail(error: unknown): void {
   process.exit(70)
 }
 
-async function start(): Promise<Host<ShardmasterRequest, Reply>> {
+async function start(): Promise<Driver<ShardmasterRequest, Reply>> {
   const place = { cluster: 'crash', gid: 0, replica: 0, kind: 'shardmaster' } as const
   const directory = await openDataDirectory({ dir: folder, ...place })
   const log = join(folder, 'log')
   mkdirSync(log, { recursive: true, mode: 0o700 })
   let replica: GroupReplica<ShardmasterRequest, Reply> | null = null
-  let host: Host<ShardmasterRequest, Reply> | null = null
+  let driver: Driver<ShardmasterRequest, Reply> | null = null
   const { wal, recovered } = await openWal({
     dir: log,
     segmentBytes: SEGMENT_BYTES,
     files: crashing(nodeWalFiles(log), Number(crashAt)),
     header: () => replica?.durableState().map(encodeRecord) ?? [],
-    onDurable: upTo => host?.onDurable(upTo),
+    onDurable: upTo => driver?.onDurable(upTo),
     onFailure: fail,
   })
   const store = await openLmdbStore(join(folder, 'store'), { onFailure: fail })
@@ -108,7 +108,7 @@ async function start(): Promise<Host<ShardmasterRequest, Reply>> {
     nowMicros: clockNow().micros,
     machine: createShardmasterMachine({ shardCount: SHARDS, partitioner: 'hash' }),
   })
-  host = new Host<ShardmasterRequest, Reply>({
+  driver = new Driver<ShardmasterRequest, Reply>({
     replica,
     log: wal,
     store,
@@ -124,7 +124,7 @@ async function start(): Promise<Host<ShardmasterRequest, Reply>> {
     onEvents: () => undefined,
     onFatal: fail,
   })
-  return host
+  return driver
 }
 
 /** Groups join, then shards move. Each operation makes one configuration: its number is the same. */
@@ -137,11 +137,11 @@ function changeOf(number: number, { shards }: Config): Change {
 }
 
 async function ask(
-  host: Host<ShardmasterRequest, Reply>,
+  driver: Driver<ShardmasterRequest, Reply>,
   request: ShardmasterRequest,
 ): Promise<Extract<Reply, { type: 'config' }>> {
   for (;;) {
-    const reply = await new Promise<Reply>(done => host.submit(request, done))
+    const reply = await new Promise<Reply>(done => driver.submit(request, done))
     if (reply.type === 'config') return reply
     if (reply.type !== 'notLeader' && reply.type !== 'unknown' && reply.type !== 'overloaded') {
       throw new Error(JSON.stringify(reply))
@@ -152,17 +152,17 @@ async function ask(
 
 /** Says what it finds, runs what is left of the script, and says what is acknowledged. */
 async function main(): Promise<void> {
-  const host = await start()
-  let { config } = await ask(host, { type: 'query', num: -1 })
+  const driver = await start()
+  let { config } = await ask(driver, { type: 'query', num: -1 })
   console.log(`found ${config.num} ${JSON.stringify(config.shards)}`)
   for (let number = config.num + 1; number <= Number(operations); number++) {
     const session = { client: 'script', number, acked: number - 1 }
     const change = changeOf(number, config)
     const terms = { actor: 'script', reason: 'x'.repeat(200), ifConfig: null, session }
-    config = (await ask(host, { type: 'change', change, ...terms })).config
+    config = (await ask(driver, { type: 'change', change, ...terms })).config
     console.log(`acknowledged ${config.num} ${JSON.stringify(config.shards)}`)
   }
-  await host.stop({ graceMs: 100 })
+  await driver.stop({ graceMs: 100 })
   process.exit(0)
 }
 

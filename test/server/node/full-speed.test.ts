@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { APPLY_SLICE_BYTES } from '../../../server/base/limits.ts'
-import { Host } from '../../../server/node/host.ts'
+import { Driver } from '../../../server/node/driver.ts'
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { systemClock } from '../../../server/process/clock.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
@@ -33,7 +33,7 @@ function hostOn(store, machine) {
     ...{ gid: 1, self: { replica: 0, incarnation: 'a' }, peers: [0], nowMicros: 0 },
     ...{ settings: DEFAULT_SETTINGS, random: Math.random, machine, store, records: [] },
   })
-  return new Host({
+  return new Driver({
     ...{ replica, store, log: null, clock: systemClock, appliedSlot: () => replica.applied },
     ...{
       transport: { send: nothing, flush: nothing },
@@ -48,12 +48,12 @@ test('a turn applies one slice, and the event loop runs while the store catches 
   const limits = { flushBytes: APPLY_SLICE_BYTES, layerBytesMax: 2 * APPLY_SLICE_BYTES }
   const store = await openLmdbStore(dir, { ...limits, onFailure: assert.unreachable })
   const machine = new ImportMachine()
-  const host = hostOn(store, machine)
+  const driver = hostOn(store, machine)
   try {
-    await until(() => host.status().isReady)
+    await until(() => driver.status().isReady)
     const replies = []
     for (let left = WRITES; left > 0; left--)
-      host.submit('x'.repeat(APPLY_SLICE_BYTES), ({ type }) => replies.push(type))
+      driver.submit('x'.repeat(APPLY_SLICE_BYTES), ({ type }) => replies.push(type))
     let pausedTurns = 0
     while (replies.length < WRITES) {
       const before = machine.applied
@@ -65,7 +65,7 @@ test('a turn applies one slice, and the event loop runs while the store catches 
     assert.equal(replies, Array(WRITES).fill('ok'))
     assert.ok(pausedTurns > 0)
   } finally {
-    host.abort()
+    driver.abort()
     await store.close()
     fs.rmSync(dir, { recursive: true })
   }

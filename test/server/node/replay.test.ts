@@ -10,7 +10,7 @@ import { recoverInSlices } from '../../../server/paxos/recovery.ts'
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { AppendMachine } from '../../support/core/directed-group.ts'
-import { createRig, turns } from '../../support/core/host-rig.ts'
+import { createRig, turns } from '../../support/core/driver-rig.ts'
 import { TinyStore } from '../../support/storage/tiny-store.ts'
 
 const test = suite('replay')
@@ -32,13 +32,13 @@ test('records are read, and put into the log, in slices', () => {
   assert.is([...recoverInSlices(records, 0)].length, 2 * Math.floor(SLOTS / SLICE_RECORDS))
 })
 
-test('a host applies one slice per turn, and takes its first step after the last', async () => {
+test('a driver applies one slice per turn, and takes its first step after the last', async () => {
   const { core, rig } = start()
   for (let applied = 0; applied < SLOTS; applied += APPLY_SLICE_COMMANDS) {
     assert.equal([core.applied, rig.steps.length], [applied, 0])
     await nextTurn()
   }
-  await rig.host.replayed
+  await rig.driver.replayed
   assert.equal([core.applied, rig.steps.length], [SLOTS, 0])
   await nextTurn()
   assert.is(rig.steps.length, 1)
@@ -50,15 +50,15 @@ test('a replay waits for a backlogged store', async () => {
   await turns()
   assert.is(core.applied, 0)
   store.isBacklogged = false
-  await rig.host.replayed
+  await rig.driver.replayed
   assert.is(core.applied, SLOTS)
 })
 
 test('an abort ends a replay', async () => {
   const { core, rig } = start()
   await nextTurn()
-  rig.host.abort()
-  await rig.host.replayed
+  rig.driver.abort()
+  await rig.driver.replayed
   await turns()
   assert.is(core.applied, APPLY_SLICE_COMMANDS)
 })

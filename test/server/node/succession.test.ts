@@ -1,4 +1,4 @@
-// Requests at a leader that steps down voluntarily: a real host and gateway around a scripted core.
+// Requests at a leader that steps down voluntarily: a real driver and gateway around a scripted core.
 
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
@@ -13,7 +13,7 @@ import {
   type RetryDecision,
 } from '../../../server/http/gateway/retry-decision.ts'
 import type { StepDownReason } from '../../../server/paxos/event.ts'
-import { BEAT, createRig, PEER, type Reply, turns } from '../../support/core/host-rig.ts'
+import { BEAT, createRig, PEER, type Reply, turns } from '../../support/core/driver-rig.ts'
 
 const test = suite('succession')
 const ballot = { round: 1, replica: 0, incarnation: 'aa' }
@@ -34,7 +34,7 @@ class Leader {
   readonly rig = createRig()
   private readonly gateway = createForwarder<string, Reply>(
     {
-      backend: this.rig.host,
+      backend: this.rig.driver,
       peers: { call: async () => OK },
       self: { gid: 1, replica: 0 },
       replicas: () => [0, 1, 2],
@@ -65,7 +65,7 @@ class Leader {
       events: events.splice(0),
       replies: inputs.flatMap(input => (input.type === 'request' ? [{ id: input.id, reply }] : [])),
     })
-    this.rig.host.deliver(PEER, BEAT)
+    this.rig.driver.deliver(PEER, BEAT)
     return turns()
   }
 }
@@ -78,7 +78,7 @@ test('no request is refused while new members elect the same leader', async () =
     const later = leader.call()
     await turns()
     await leader.hears(0)
-    assert.is(leader.rig.host.nextLeader, null)
+    assert.is(leader.rig.driver.nextLeader, null)
     for (const { reply, tries } of [await queued, await later])
       assert.equal([reply, tries], [OK, 2])
   }
@@ -129,7 +129,7 @@ test('a leader that stops names its successor, also while its store closes', asy
     })
   const replies: (Reply | null)[] = []
   void leader.call().then(({ reply }) => replies.push(reply))
-  const stopped = rig.host.stop({ graceMs: 5_000 })
+  const stopped = rig.driver.stop({ graceMs: 5_000 })
   await leader.stepsDown('handedOver')
   assert.not(rig.effects.includes('flush store'), 'its vote may be needed')
   await leader.hears(1)

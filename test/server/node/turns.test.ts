@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Turns } from '../../../server/node/turns.ts'
 import { systemClock } from '../../../server/process/clock.ts'
-import { BEAT, createRig, PEER, RECORD, turns } from '../../support/core/host-rig.ts'
+import { BEAT, createRig, PEER, RECORD, turns } from '../../support/core/driver-rig.ts'
 import { until } from '../../support/network/peer-node.ts'
 
 const test = suite('the replicas of one process')
@@ -39,7 +39,7 @@ test('one that is aborted after its step writes no log, and its neighbour does',
   const { awaited, rigs } = createPair()
   rigs[0].answer = () => ({ records: [RECORD], isAwaited: true })
   rigs[1].answer = () => {
-    rigs[0].host.abort()
+    rigs[0].driver.abort()
     return { records: [RECORD] }
   }
   await turns()
@@ -54,9 +54,9 @@ test('equal deadlines are met in one turn, and a later one also after the neighb
       micros < first ? { wakeAt: first } : { sends: SENDS, wakeAt: micros + 50_000 }
   await until(() => effects.includes(SEND), 'the first deadline')
   assert.equal(effects.slice(-4), [SEND, SEND, 'flush sends', 'flush sends'])
-  rigs[0].host.abort()
+  rigs[0].driver.abort()
   await until(() => rigs[1].steps.length === 3, 'the second deadline')
-  rigs[1].host.abort()
+  rigs[1].driver.abort()
 })
 
 test.run()

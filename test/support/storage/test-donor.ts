@@ -66,7 +66,7 @@ export class TestDonor {
         },
         durableState: () => [FORMED, PROMISE, { type: 'marked', rules: this.marked }],
       },
-      host: {
+      driver: {
         status: () => ({ gid: 1, role: this.role, isReady: this.isReady, slots }),
         lend: async (_, copied) => void this.calls.push(copied ?? 'lend'),
       },

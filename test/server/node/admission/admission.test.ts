@@ -4,7 +4,7 @@ import { Admission } from '../../../../server/node/admission/admission.ts'
 import { SHARDKV_ADMISSION } from '../../../../server/node/admission/shardkv-policy.ts'
 import { Window } from '../../../../server/node/admission/window.ts'
 import { atomic, get, put } from '../../../simulation/overload/rig.ts'
-import { createRig } from '../../../support/core/host-rig.ts'
+import { createRig } from '../../../support/core/driver-rig.ts'
 
 const test = suite('admission')
 const IDLE = { writesSince: Number.POSITIVE_INFINITY, readsSince: Number.POSITIVE_INFINITY }
@@ -89,12 +89,12 @@ test('a token that fills its part of the queue leaves room for another', () => {
   assert.is(admission.queued, 0)
 })
 
-test('the host steps within a turn that reads thousands of requests', async () => {
-  const { host, steps } = createRig()
+test('the driver steps within a turn that reads thousands of requests', async () => {
+  const { driver, steps } = createRig()
   // As between the reads of two sockets, only microtasks run.
-  for (let count = 0; count < 2_100; count++) await host.submit('request', () => {})
+  for (let count = 0; count < 2_100; count++) await driver.submit('request', () => {})
   assert.is(steps.length, 4)
-  await host.stop({ graceMs: 0 })
+  await driver.stop({ graceMs: 0 })
 })
 
 test('a request that joins a batch late does not widen the window of a slow CPU', () => {

@@ -1,12 +1,12 @@
-// The order in which the host performs the output of a step.
+// The order in which the driver performs the output of a step.
 
 import '../../support/steady-clock.ts'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { BEAT, createRig, PEER, RECORD, turns, typesOf } from '../../support/core/host-rig.ts'
+import { BEAT, createRig, PEER, RECORD, turns, typesOf } from '../../support/core/driver-rig.ts'
 
-const test = suite('host order')
+const test = suite('driver order')
 
 for (const isAwaited of [true, false]) {
   const when = isAwaited ? 'first when others wait for it' : 'last when nobody does'
@@ -31,11 +31,11 @@ async function checkOrder(isAwaited: boolean): Promise<void> {
       isAwaited,
     }
   }
-  rig.host.submit('a', reply => {
+  rig.driver.submit('a', reply => {
     replies += 1
     rig.effects.push(`reply ${reply.type}`)
   })
-  assert.is(rig.host.waiting, 1)
+  assert.is(rig.driver.waiting, 1)
   await turns()
   assert.equal(rig.effects, [
     'append 6@7',
@@ -50,8 +50,8 @@ async function checkOrder(isAwaited: boolean): Promise<void> {
   ])
   assert.equal(flushed, [isAwaited])
   assert.is(replies, 1)
-  assert.is(rig.host.waiting, 0)
-  assert.equal([rig.host.counters.records, rig.host.counters.recordBytes], [2, 12])
+  assert.is(rig.driver.waiting, 0)
+  assert.equal([rig.driver.counters.records, rig.driver.counters.recordBytes], [2, 12])
 }
 
 test("a step's deferred work runs after its output is performed, before the local disk", async () => {
@@ -62,7 +62,7 @@ test("a step's deferred work runs after its output is performed, before the loca
     }
     return { events: [{ type: 'trimmed', below: 4 }] }
   }
-  rig.host.submit('a', () => {})
+  rig.driver.submit('a', () => {})
   await turns()
   const order = ['append 6@7', 'send heartbeat to 1', 'flush sends', 'flush sends']
   assert.equal(rig.effects, [...order, 'events trimmed', 'flush log'])
@@ -75,13 +75,13 @@ test("a step's deferred work waits a turn while others wait for the local disk",
     const isAsked = inputs.some(({ type }) => type === 'request')
     return isAsked ? { records: [RECORD], isAwaited: true, hasMore: true } : {}
   }
-  rig.host.submit('a', () => {})
+  rig.driver.submit('a', () => {})
   await turns()
   assert.equal(rig.effects, ['append 6@7', 'flush sends', 'flush log', 'flush sends'])
 })
 
 test('a wait for the local disk ends in the same turn if the write has finished', async () => {
-  const rig = createRig({ flushLog: ({ host }) => host.onDurable(1) })
+  const rig = createRig({ flushLog: ({ driver }) => driver.onDurable(1) })
   rig.answer = inputs => {
     if (inputs.some(({ type }) => type === 'request')) {
       return { records: [RECORD], isAwaited: true, hasMore: true }
@@ -92,7 +92,7 @@ test('a wait for the local disk ends in the same turn if the write has finished'
   await turns()
   rig.steps.length = 0
   rig.effects.length = 0
-  rig.host.submit('a', () => {})
+  rig.driver.submit('a', () => {})
   await nextTurn()
   const answer = ['flush sends', 'flush log', 'send heartbeat to 1', 'flush sends']
   assert.equal(rig.effects, ['append 6@7', ...answer, 'flush sends'])
@@ -105,10 +105,10 @@ test('commands that wait for others get the next turn, whatever it brings, and n
   rig.steps.length = 0
   let left = 2
   rig.answer = () => ({ isGathering: left-- > 0 })
-  rig.host.submit('a', () => {})
+  rig.driver.submit('a', () => {})
   await nextTurn()
   assert.equal(typesOf(rig.steps), ['request'])
-  rig.host.submit('b', () => {})
+  rig.driver.submit('b', () => {})
   await turns()
   assert.equal(typesOf(rig.steps), ['request', 'request', ''])
 })
@@ -117,10 +117,10 @@ test('a durable record from which nothing follows is reported with the next inpu
   const rig = createRig()
   rig.answer = () => ({ isDurableAwaited: false })
   await turns()
-  rig.host.onDurable(1)
+  rig.driver.onDurable(1)
   await turns()
   assert.equal(typesOf(rig.steps), ['tick'])
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await turns()
   assert.equal(typesOf(rig.steps), ['tick', 'durable message'])
 })
@@ -128,7 +128,7 @@ test('a durable record from which nothing follows is reported with the next inpu
 test('the core learns of a store copy before the store is asked for its file', async () => {
   const rig = createRig()
   await turns()
-  await rig.host.lend(2)
+  await rig.driver.lend(2)
   assert.equal(rig.steps.at(-1)?.inputs, [{ type: 'lent', replica: 2 }])
 })
 

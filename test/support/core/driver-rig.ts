@@ -1,9 +1,9 @@
-// A host around a scripted core, with every effect written down: for the host's tests.
+// A driver around a scripted core, with every effect written down: for the driver's tests.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Input, Message, Now, Output, Replica, Sender } from '../../../server/base/contract.ts'
-import { Host } from '../../../server/node/host.ts'
-import type { HostLog, HostOptions, HostStore } from '../../../server/node/host-options.ts'
+import { Driver } from '../../../server/node/driver.ts'
+import type { DriverLog, DriverOptions, DriverStore } from '../../../server/node/driver-options.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
 import { systemClock } from '../../../server/process/clock.ts'
 
@@ -23,11 +23,11 @@ export const BEAT: Message = {
 export const RECORD: LogRecord = { type: 'promise', ballot: BALLOT }
 export const OVERLOADED: Reply = { type: 'overloaded' }
 
-/** A host around a core that does what the test says. */
+/** A driver around a core that does what the test says. */
 export type Rig = {
-  readonly host: Host<string, Reply>
+  readonly driver: Driver<string, Reply>
   readonly steps: Step[]
-  /** What the host did, in order. */
+  /** What the driver did, in order. */
   readonly effects: string[]
   readonly fatal: unknown[]
   answer: Answer
@@ -35,13 +35,13 @@ export type Rig = {
   leader: number | null
   appliedSlot: number
   flushStore: () => Promise<void>
-  log: HostLog | null
+  log: DriverLog | null
 }
 
 type RigOptions = {
   readonly replay?: Replica<string, Reply>['replay']
   /** These two are for rigs that share a process. */
-  readonly turns?: HostOptions<string, Reply>['turns']
+  readonly turns?: DriverOptions<string, Reply>['turns']
   readonly effects?: string[]
   readonly isMemory?: boolean
   readonly recordBytes?: number
@@ -67,7 +67,7 @@ export function createRig(options: RigOptions = {}): Rig {
   const log = options.isMemory
     ? null
     : createLog(effects, isAwaited => options.flushLog?.(rig, isAwaited))
-  const host = new Host<string, Reply>({
+  const driver = new Driver<string, Reply>({
     replica,
     log,
     store: createStore(effects, () => rig.flushStore()),
@@ -85,7 +85,7 @@ export function createRig(options: RigOptions = {}): Rig {
     onFatal: error => void fatal.push(error),
   })
   const rig: Rig = {
-    host,
+    driver,
     steps,
     effects,
     fatal,
@@ -99,14 +99,14 @@ export function createRig(options: RigOptions = {}): Rig {
   return rig
 }
 
-function createTransport(effects: string[]): HostOptions<string, Reply>['transport'] {
+function createTransport(effects: string[]): DriverOptions<string, Reply>['transport'] {
   return {
     send: (to, message) => void effects.push(`send ${message.type} to ${to.length}`),
     flush: () => void effects.push('flush sends'),
   }
 }
 
-function createStore(effects: string[], flush: () => Promise<void>): HostStore {
+function createStore(effects: string[], flush: () => Promise<void>): DriverStore {
   return {
     flush: () => {
       effects.push('flush store')
@@ -116,7 +116,7 @@ function createStore(effects: string[], flush: () => Promise<void>): HostStore {
   }
 }
 
-function createLog(effects: string[], onFlush: (isAwaited: boolean) => void): HostLog {
+function createLog(effects: string[], onFlush: (isAwaited: boolean) => void): DriverLog {
   let appended = 0
   return {
     append(payload, slot) {

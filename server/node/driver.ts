@@ -30,13 +30,13 @@ import type { NodeStatus } from '../base/status.ts'
 import type { Slot } from '../paxos/message.ts'
 import type { LogRecord } from '../paxos/record.ts'
 import { Admission, type AdmissionStats } from './admission/admission.ts'
-import type { HostOptions } from './host-options.ts'
+import type { DriverOptions } from './driver-options.ts'
 import { Succession } from './succession.ts'
 import { type Stepper, Turns } from './turns.ts'
 import { Waiters } from './waiters.ts'
 
-/** The host's counters, as plain numbers that are read when metrics are scraped. */
-export type HostCounters = {
+/** The driver's counters, as plain numbers that are read when metrics are scraped. */
+export type DriverCounters = {
   steps: number
   inputs: number
   requests: number
@@ -48,8 +48,8 @@ export type HostCounters = {
 }
 
 /**
- * The host's state. `stopping` is the grace period of `stop`. No step runs after `stopped` or
- * `failed`. A failed host leaves the log and the store open.
+ * The driver's state. `stopping` is the grace period of `stop`. No step runs after `stopped` or
+ * `failed`. A failed driver leaves the log and the store open.
  */
 type Lifecycle = 'running' | 'stopping' | 'stopped' | 'failed'
 
@@ -60,8 +60,8 @@ type Lifecycle = 'running' | 'stopping' | 'stopped' | 'failed'
 const REQUESTS_PER_STEP_MAX = 512
 
 /** Starts the replica on construction. Its replay and its steps run in later turns. */
-export class Host<Request, Reply> implements Backend<Request, Reply> {
-  readonly counters: HostCounters = {
+export class Driver<Request, Reply> implements Backend<Request, Reply> {
+  readonly counters: DriverCounters = {
     steps: 0,
     inputs: 0,
     requests: 0,
@@ -70,11 +70,11 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
     storeFlushes: 0,
     stepMicros: 0,
   }
-  /** Resolves once the log that was found at startup is applied, or the host has ended. */
+  /** Resolves once the log that was found at startup is applied, or the driver has ended. */
   readonly replayed: Promise<void>
   /** Resolves `replayed`; null afterwards. */
   private onReplayed: (() => void) | null = null
-  private readonly options: HostOptions<Request, Reply>
+  private readonly options: DriverOptions<Request, Reply>
   private readonly startedAt: number
   private readonly waiters = new Waiters<Reply>()
   private readonly admission: Admission<Request, Reply> | null
@@ -84,7 +84,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   private stoppedReply: Reply | null = null
   private inputs: Input<Request>[] = []
   private lifecycle: Lifecycle = 'running'
-  /** Whether the host has stopped or failed. */
+  /** Whether the driver has stopped or failed. */
   private isOver = false
   private readonly turns: Turns
   private readonly stepper: Stepper = {
@@ -121,7 +121,7 @@ export class Host<Request, Reply> implements Backend<Request, Reply> {
   /** The timer that limits how long `stop` waits for pending requests. */
   private finishing: NodeJS.Timeout | null = null
 
-  constructor(options: HostOptions<Request, Reply>) {
+  constructor(options: DriverOptions<Request, Reply>) {
     this.options = options
     this.turns = options.turns ?? new Turns(options.clock)
     this.turns.join(this.stepper)

@@ -21,10 +21,10 @@ import {
   type Step,
   turns,
   typesOf,
-} from '../../support/core/host-rig.ts'
+} from '../../support/core/driver-rig.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 
-const test = suite('host')
+const test = suite('driver')
 runInVirtualTime(test)
 
 async function until(condition: () => boolean, what: string): Promise<void> {
@@ -45,19 +45,19 @@ function durableOf(step: Step | undefined): readonly number[] {
   })
 }
 
-test('the inputs of one turn form one step, after which the host is idle', async () => {
+test('the inputs of one turn form one step, after which the driver is idle', async () => {
   const rig = createRig()
-  rig.host.deliver(PEER, BEAT)
-  rig.host.submit('a', () => {})
-  rig.host.submit('b', () => {})
-  rig.host.onDurable(3)
-  rig.host.onDurable(5)
+  rig.driver.deliver(PEER, BEAT)
+  rig.driver.submit('a', () => {})
+  rig.driver.submit('b', () => {})
+  rig.driver.onDurable(3)
+  rig.driver.onDurable(5)
   await turns()
   assert.equal(typesOf(rig.steps), ['durable message request request tick'])
   assert.equal(durableOf(rig.steps[0]), [5])
   assert.equal(rig.steps[0]?.inputs[1], { type: 'message', from: PEER, message: BEAT })
-  rig.host.onDurable(5)
-  rig.host.onDurable(4)
+  rig.driver.onDurable(5)
+  rig.driver.onDurable(4)
   await turns()
   assert.equal(typesOf(rig.steps).slice(1).join(''), '', 'durability is told once')
 })
@@ -66,9 +66,9 @@ test('a reply that submits again is served by the next step', async () => {
   const rig = createRig()
   const order: string[] = []
   rig.answer = inputs => ({ replies: repliesTo(inputs) })
-  rig.host.submit('a', () => {
+  rig.driver.submit('a', () => {
     order.push('a')
-    rig.host.submit('b', () => order.push('b'))
+    rig.driver.submit('b', () => order.push('b'))
   })
   await turns()
   assert.equal(order, ['a', 'b'])
@@ -77,8 +77,8 @@ test('a reply that submits again is served by the next step', async () => {
 
 test('requests beyond the waiter limit are refused without reaching the core', async () => {
   const rig = createRig()
-  for (let count = 0; count < WAITERS_MAX; count++) rig.host.submit('a', () => {})
-  assert.equal(await new Promise(resolve => rig.host.submit('b', resolve)), OVERLOADED)
+  for (let count = 0; count < WAITERS_MAX; count++) rig.driver.submit('a', () => {})
+  assert.equal(await new Promise(resolve => rig.driver.submit('b', resolve)), OVERLOADED)
   await turns()
   assert.is(rig.steps[0]?.inputs.length, WAITERS_MAX + 1, 'and a tick')
 })
@@ -91,7 +91,7 @@ test('in memory, records are durable in the next turn, and counted from 1', asyn
   assert.equal(typesOf(rig.steps), ['tick', 'durable', 'durable'])
   assert.equal(durableOf(rig.steps[1]), [2])
   assert.equal(durableOf(rig.steps[2]), [4])
-  assert.is(rig.host.status().storage, 'memory')
+  assert.is(rig.driver.status().storage, 'memory')
 })
 
 test('a tick comes when it was asked for, by one timer however many steps there are', async () => {
@@ -102,7 +102,7 @@ test('a tick comes when it was asked for, by one timer however many steps there 
   wakeAt = systemClock.now().micros + 300_000
   const armed = await countTimers(async () => {
     for (let count = 0; count < 50; count++) {
-      rig.host.deliver(PEER, BEAT)
+      rig.driver.deliver(PEER, BEAT)
       await nextTurn()
       wakeAt += 10
     }
@@ -111,11 +111,11 @@ test('a tick comes when it was asked for, by one timer however many steps there 
   const before = rig.steps.length
   const expected = wakeAt
   wakeAt = Number.POSITIVE_INFINITY
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await turns()
   assert.is(rig.steps.length, before + 1)
   wakeAt = expected
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await nextTurn()
   wakeAt = Number.POSITIVE_INFINITY
   await until(() => rig.steps.at(-1)?.inputs[0]?.type === 'tick', 'the tick')
@@ -131,7 +131,7 @@ test('a timer that would wake for nothing is moved, but not at each step', async
   rig.answer = () => ({ wakeAt })
   const armed = await countTimers(async () => {
     for (let count = 0; count < 20; count++, wakeAt += 20_000) {
-      rig.host.deliver(PEER, BEAT)
+      rig.driver.deliver(PEER, BEAT)
       await nextTurn()
     }
   })
@@ -146,7 +146,7 @@ test('an earlier time replaces the timer', async () => {
   await turns()
   const soon = systemClock.now().micros + 10_000
   wakeAt = soon
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await nextTurn()
   wakeAt = Number.POSITIVE_INFINITY
   await until(() => typesOf(rig.steps).at(-1) === 'tick', 'the earlier tick')
@@ -156,7 +156,7 @@ test('an earlier time replaces the timer', async () => {
 test('a tick is handled after the messages that arrived before it', async () => {
   const rig = createRig()
   rig.answer = () => ({ wakeAt: 1 })
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await until(() => rig.steps.length > 2, 'more ticks')
   assert.is(typesOf(rig.steps)[0], 'message tick')
   rig.answer = () => ({})
@@ -171,12 +171,12 @@ test('an exception of the core is fatal: nothing of that step leaves, and no oth
     throw error
   }
   let replies = 0
-  rig.host.submit('a', () => {
+  rig.driver.submit('a', () => {
     replies += 1
   })
   await turns()
-  rig.host.deliver(PEER, BEAT)
-  rig.host.submit('b', () => {
+  rig.driver.deliver(PEER, BEAT)
+  rig.driver.submit('b', () => {
     replies += 1
   })
   await turns()
@@ -197,7 +197,7 @@ test('an append that throws is fatal before anything was sent', async () => {
     throw error
   }
   rig.answer = () => ({ records: [RECORD], sends: [{ to: [PEER], message: BEAT }] })
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await turns()
   assert.equal(rig.fatal, [error])
   assert.equal(rig.effects, [])
@@ -205,15 +205,15 @@ test('an append that throws is fatal before anything was sent', async () => {
 
 test('a log that fails while it is flushed answers nobody any more', async () => {
   const error = new Error('EIO')
-  const rig = createRig({ flushLog: current => current.host.fail(error) })
+  const rig = createRig({ flushLog: current => current.driver.fail(error) })
   await turns()
   rig.answer = inputs => ({ records: [RECORD], replies: repliesTo(inputs), isAwaited: true })
   let replies = 0
-  rig.host.submit('a', () => {
+  rig.driver.submit('a', () => {
     replies += 1
   })
   await turns()
-  rig.host.fail(new Error('again'))
+  rig.driver.fail(new Error('again'))
   assert.equal(rig.fatal, [error])
   assert.is(replies, 0)
 })
@@ -226,7 +226,7 @@ test('the store is flushed a second after the first change, with the slot read b
       finish = resolve
     })
   rig.appliedSlot = 4
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   const startedAt = performance.now()
   await turns()
   assert.is(rig.effects.includes('flush store'), false)
@@ -238,7 +238,7 @@ test('the store is flushed a second after the first change, with the slot read b
   assert.equal(rig.steps.at(-1)?.inputs, [{ type: 'flushed', slot: 4 }])
   assert.is(rig.effects.filter(effect => effect === 'flush store').length, 1)
   rig.flushStore = async () => {}
-  await rig.host.stop({ graceMs: 0 })
+  await rig.driver.stop({ graceMs: 0 })
 })
 
 test('a log that grows fast makes the store be flushed sooner, one flush at a time', async () => {
@@ -251,22 +251,22 @@ test('a log that grows fast makes the store be flushed sooner, one flush at a ti
   rig.appliedSlot = 4
   rig.answer = inputs =>
     inputs.some(input => input.type === 'message') ? { records: [RECORD] } : {}
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await turns()
   rig.effects.length = 0
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await turns()
   assert.is(rig.effects.filter(effect => effect === 'flush store').length, 1)
   rig.appliedSlot = 5
   for (let count = 0; count < 3; count++) {
-    rig.host.deliver(PEER, BEAT)
+    rig.driver.deliver(PEER, BEAT)
     await turns()
   }
   assert.is(rig.effects.filter(effect => effect === 'flush store').length, 1)
   rig.flushStore = async () => {}
   finish()
   await turns()
-  await rig.host.stop({ graceMs: 0 })
+  await rig.driver.stop({ graceMs: 0 })
 })
 
 test('an installed snapshot is made durable at once, or as soon as a flush has ended', async () => {
@@ -282,11 +282,11 @@ test('an installed snapshot is made durable at once, or as soon as a flush has e
       : {}
   const flushes = () => rig.effects.filter(effect => effect === 'flush store').length
   rig.appliedSlot = 4
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await until(() => flushes() === 1, 'the flush')
   rig.appliedSlot = 9
   const armed = await countTimers(async () => {
-    rig.host.deliver(PEER, BEAT)
+    rig.driver.deliver(PEER, BEAT)
     await new Promise(done => setTimeout(done, 30))
   })
   assert.is(armed, 1, 'only the timer of this test: nobody looks again and again')
@@ -295,7 +295,7 @@ test('an installed snapshot is made durable at once, or as soon as a flush has e
   rig.flushStore = async () => {}
   finish()
   await turns()
-  await rig.host.stop({ graceMs: 0 })
+  await rig.driver.stop({ graceMs: 0 })
 })
 
 test('a store that cannot be flushed is fatal', async () => {
@@ -322,30 +322,30 @@ test('a stopping replica hands over, finishes requests, then closes log and stor
   rig.role = 'leader'
   rig.answer = () => ({})
   let replies = 0
-  rig.host.submit('a', () => {
+  rig.driver.submit('a', () => {
     replies += 1
   })
   await turns()
   rig.effects.length = 0
   let isStopped = false
-  const stopped = rig.host.stop({ graceMs: 5_000 }).then(() => {
+  const stopped = rig.driver.stop({ graceMs: 5_000 }).then(() => {
     isStopped = true
   })
   await turns()
   assert.equal(typesOf(rig.steps).at(-1), 'handOver')
   assert.not(isStopped, 'it still leads')
   rig.role = 'follower'
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await turns()
   assert.not(isStopped, 'a request is not answered yet')
   rig.answer = () => ({ replies: [{ id: 1, reply: { type: 'ok' } }] })
-  rig.host.deliver(PEER, BEAT)
+  rig.driver.deliver(PEER, BEAT)
   await stopped
   assert.is(replies, 1)
   assert.equal(rig.effects.slice(-3), ['flush store', 'close log', 'close store'])
   const count = rig.steps.length
-  const late = await new Promise(resolve => rig.host.submit('late', resolve))
-  rig.host.deliver(PEER, BEAT)
+  const late = await new Promise(resolve => rig.driver.submit('late', resolve))
+  rig.driver.deliver(PEER, BEAT)
   await turns()
   assert.equal(late, { type: 'notLeader', leader: null })
   assert.is(rig.steps.length, count)
@@ -354,9 +354,9 @@ test('a stopping replica hands over, finishes requests, then closes log and stor
 
 test('a long poll does not use up the grace period', async () => {
   const rig = createRig()
-  rig.host.submit('watch', () => {})
+  rig.driver.submit('watch', () => {})
   const startedAt = performance.now()
-  await rig.host.stop({ graceMs: 60_000 })
+  await rig.driver.stop({ graceMs: 60_000 })
   const took = performance.now() - startedAt
   assert.ok(took >= STOP_FINISH_MS - 5 && took < 10 * STOP_FINISH_MS, `${took} ms`)
   assert.equal(rig.effects.slice(-2), ['close log', 'close store'])
@@ -366,7 +366,7 @@ test('a leader without a successor stops when the grace period ends', async () =
   const rig = createRig()
   rig.role = 'leader'
   const startedAt = performance.now()
-  await rig.host.stop({ graceMs: 50 })
+  await rig.driver.stop({ graceMs: 50 })
   assert.ok(performance.now() - startedAt >= 45)
   assert.equal(rig.effects.slice(-2), ['close log', 'close store'])
 })
@@ -374,7 +374,7 @@ test('a leader without a successor stops when the grace period ends', async () =
 test('a failure while stopping closes nothing, and ends the wait', async () => {
   const rig = createRig()
   rig.role = 'leader'
-  const stopped = rig.host.stop({ graceMs: 60_000 })
+  const stopped = rig.driver.stop({ graceMs: 60_000 })
   rig.answer = () => {
     throw new Error('does not hold')
   }
@@ -385,7 +385,7 @@ test('a failure while stopping closes nothing, and ends the wait', async () => {
 
 test('the status describes the replica and its process', () => {
   const rig = createRig()
-  const status = rig.host.status()
+  const status = rig.driver.status()
   assert.equal([status.kind, status.cluster, status.storage], ['shardkv', 'c', 'disk'])
   assert.is(status.role, 'follower')
   assert.ok(status.uptimeSeconds >= 0 && status.uptimeSeconds < 5)

@@ -1,4 +1,4 @@
-// The dependencies that a host (host.ts) gets from its process.
+// The dependencies that a driver (driver.ts) gets from its process.
 
 import type { Requester } from '../base/backend.ts'
 import type { Event, Now, Replica } from '../base/contract.ts'
@@ -11,8 +11,8 @@ import type { AdmissionPolicy } from './admission/admission.ts'
 import type { HostPacer } from './host-pacer.ts'
 import type { Turns } from './turns.ts'
 
-/** The part of the write-ahead log's writer that the host uses. */
-export type HostLog = {
+/** The part of the write-ahead log's writer that the driver uses. */
+export type DriverLog = {
   append(payload: Uint8Array, slot: Slot, tail: Uint8Array | null): number
   /**
    * Writes the appended records. If `isAwaited` is false, no quorum waits for this write, so a
@@ -24,10 +24,10 @@ export type HostLog = {
 }
 
 /**
- * The part of the store that the host uses: flushing and closing. The core does the reads and
+ * The part of the store that the driver uses: flushing and closing. The core does the reads and
  * writes.
  */
-export type HostStore = {
+export type DriverStore = {
   /** Resolves when everything applied before the call is durable. */
   flush(): Promise<void> | void
   close?(): Promise<void> | void
@@ -39,11 +39,11 @@ export type RequestObserver<Request, Reply> = (
   requester?: Requester,
 ) => ((reply: Reply) => void) | null
 
-export type HostOptions<Request, Reply> = {
+export type DriverOptions<Request, Reply> = {
   readonly replica: Replica<Request, Reply>
   /** The write-ahead log. Null with `--storage memory`, where every record is durable at once. */
-  readonly log: HostLog | null
-  readonly store: HostStore
+  readonly log: DriverLog | null
+  readonly store: DriverStore
   readonly transport: Pick<Transport<Request, Reply>, 'send' | 'flush'>
   readonly clock: Clock
   /** Shared by the replicas of one process; default its own. */
