@@ -3,6 +3,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { resultOf } from '../../run.ts'
 import { OPS_ORDER, SERVER_ORDER } from './import-rules.ts'
+import { lineSaverFindings } from './line-savers.ts'
 import { findings, type Source } from './tidy.ts'
 
 const test = suite('tidy')
@@ -60,6 +61,44 @@ test('a second way to replace a file, or a branch on a message, is found in the 
     assert.is(found('test/support/a.ts', `${line}\n`).length, 0, line)
   }
   assert.equal(found('ops/views/a.ts', "if (reason === 'timeout') renameSync(a, b)\n"), [])
+})
+
+test('a spread object literal and a destructured array literal are found, in tests too', () => {
+  for (const code of [
+    'f({ ...{ a, b }, c })',
+    'f({\n  ...{\n    a: { b },\n  },\n})',
+    'f({ ...({ a, b } as const), c })',
+    'const [a, b] = [x, y]',
+    'let [a, b]: [A, () => B] = [x[0], y]',
+    'const [[a], b = 1] = [x.map(f), "]."] as const',
+    'const [\n  a,\n  b,\n] =\n  [x, y]',
+    'for (let [a, b] = [0, 1]; a < b; a += 1) f()',
+    'f("https://host", "data/*"); const [a, b] = [x, y] /* both */',
+  ]) {
+    assert.is(found('ops/views/a.ts', `${code}\n`).length, 1, code)
+    assert.is(found('test/support/a.ts', `${code}\n`).length, 1, code)
+  }
+})
+
+test('other spreads and destructurings are allowed', () => {
+  for (const code of [
+    'f({ ...(isOn && { a }), ...(isOn ? { a } : {}), ...{ a, b }[key] })',
+    'const [a, b] = [x, y].map(f)',
+    'const [a, b] = [...all]\n  .sort()',
+    'const [a, b] = await Promise.all([x, y])',
+    'for (const [a, b] of [[x, y]]) c = [a, b]',
+    ';[a, b] = [b, a]',
+    'f("...{ a, b }") // const [a, b] = [x, y]',
+  ]) {
+    assert.equal(found('ops/views/a.ts', `${code}\n`), [], code)
+  }
+})
+
+test('an older file may keep or lose its uses of these forms, but not gain one', () => {
+  const withUses = count =>
+    lineSaverFindings('a.ts', 'f({ ...{ a } })\n'.repeat(count), { 'a.ts': 2 })
+  assert.equal([0, 1, 2].flatMap(withUses), [])
+  assert.match(withUses(3).join(), /^a\.ts:1,2,3: .*3 uses, of which 2 may stay/)
 })
 
 test('words in comments and names are no impurity', () => {

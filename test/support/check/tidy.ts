@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url'
 import { LISTED } from '../runner/plan.ts'
 import { ringFindings } from './import-cycles.ts'
 import { arrowFindings } from './import-rules.ts'
+import { lineSaverFindings } from './line-savers.ts'
 import { oneWayFindings } from './one-way.ts'
 
 export type Source = { readonly path: string; readonly text: string }
@@ -37,6 +38,7 @@ export function findings(sources: readonly Source[], testRun: string): readonly 
     ...purityFindings(source),
     ...styleFindings(source),
     ...copyFindings(source),
+    ...lineSaverFindings(source.path, source.text),
     ...oneWayFindings(source.path, withoutComments(source.text)),
     ...runFindings(source, testRun),
   ])
