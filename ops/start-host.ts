@@ -30,7 +30,6 @@ async function start(run: NodeRun): Promise<Running> {
   const files = ['--tls-cert', FILES.tlsCert, '--tls-key', FILES.tlsKey, '--tls-ca', FILES.tlsCa]
   const tls = { ...parseFlags('start-host', TLS_FLAGS, files), peers: [urlAt(machine, 'agent')] }
   await startTls(tls, { isPeer: true, host: machine.host }, run)
-  const api = new MachineApi(run)
   const host = new ReplicaHost(run, message =>
     send(
       message.type === 'report'
@@ -38,6 +37,7 @@ async function start(run: NodeRun): Promise<Running> {
         : message,
     ),
   )
+  const api: MachineApi = new MachineApi(host.host, host.api)
   process.on('message', (order: HostOrder) => {
     if (order.plan !== undefined) api.follow(order.plan)
     host.obey(order)

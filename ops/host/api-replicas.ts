@@ -11,7 +11,6 @@ import type { Route } from '../../server/http/route.ts'
 import { poll } from '../../server/process/poll.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
 import type { ShardkvNode } from '../../server/runtime/shardkv-node.ts'
-import { SharedPart } from '../../server/runtime/shared-part.ts'
 import { cachedFor } from '../../server/telemetry/metrics/metric-sources.ts'
 import { endOfBase, kindOf } from '../agent/cluster-paths.ts'
 
@@ -32,12 +31,6 @@ const READINESS_MS = 250
 const DRAIN_MS = 250
 const DRAIN_CHECK_MS = 10
 const STOPPED = problem('not-ready', 'the replica has stopped: repeat the request')
-
-const API_REPLICAS = new SharedPart<ApiReplicas>()
-
-export function apiReplicasOf(run: NodeRun): ApiReplicas {
-  return API_REPLICAS.of(run, () => new ApiReplicas())
-}
 
 /** As a router, it gives the fast path the routes of the replica that suits each request. */
 export class ApiReplicas implements Router {

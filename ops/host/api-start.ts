@@ -4,15 +4,14 @@ import { assert } from '../../server/base/assert.ts'
 import { createAuth, dashboardToken } from '../../server/http/gate/auth.ts'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import { parseFlags } from '../../server/process/flags.ts'
-import { peerTokensOf } from '../../server/runtime/host-credentials.ts'
-import type { NodeRun } from '../../server/runtime/node-run.ts'
+import type { Host } from '../../server/runtime/host.ts'
 import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import { processTls } from '../../server/tls/process-tls.ts'
 import { FILES } from '../agent/folder.ts'
 import type { HostPlan } from '../agent/host-protocol.ts'
 import { listenAddress } from '../agent/programs.ts'
 import { ApiPort } from './api-port.ts'
-import { apiReplicasOf } from './api-replicas.ts'
+import type { ApiReplicas } from './api-replicas.ts'
 import { type ApiTargets, apiTargetsOf } from './api-targets.ts'
 
 export class MachineApi {
@@ -28,7 +27,7 @@ export class MachineApi {
   private port: ApiPort | null = null
 
   /** Throws a Refusal if the peer token or a setting cannot be read. */
-  constructor(run: NodeRun) {
+  constructor(host: Host, replicas: ApiReplicas) {
     const tls = processTls()
     assert(tls !== null, 'a host has loaded its certificate')
     const { corsOrigin = [] } = parseFlags(
@@ -36,12 +35,12 @@ export class MachineApi {
       { corsOrigin: API_SERVER_FLAGS.corsOrigin },
       [],
     )
-    const peerTokens = peerTokensOf(run, FILES.peerToken)
+    const peerTokens = host.peerTokensIn(FILES.peerToken)
     // The replica that serves a request checks its token.
     const auth = createAuth({ tokens: [], peerTokens })
     this.open = ({ machine }) =>
       new ApiPort({
-        ...{ tls, auth, corsOrigins: corsOrigin, log: run.log, replicas: apiReplicasOf(run) },
+        ...{ tls, auth, corsOrigins: corsOrigin, log: host.run.log, replicas },
         address: listenAddress(machine, 'api'),
         readerToken: () => dashboardToken(peerTokens()[0] ?? ''),
         targets: () => this.targets,

@@ -1,31 +1,16 @@
 // The tokens that all replicas of a process accept. One poll of each shardmaster keeps them current.
 // Every replica's directory holds a copy, so that it can also start alone or in another host.
 
-import { type FollowedPeerTokens, followPeerTokens } from '../credentials/peer-tokens.ts'
+import type { FollowedPeerTokens } from '../credentials/peer-tokens.ts'
 import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
 import { TokenFollower } from '../http/tokens/token-follower.ts'
 import type { PeerTokens } from '../network/transport.ts'
 import type { Log } from '../process/log.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeRun } from './node-run.ts'
-import { SharedPart } from './shared-part.ts'
 
-type Files = { readonly tokensFile: string; readonly peerTokenFile: string }
 type Replica = Pick<NodeParts<unknown, unknown>, 'gid' | 'options' | 'addresses'>
 type Following = { readonly follower: TokenFollower; readonly started: Promise<void> }
-
-const PEER_TOKENS = new SharedPart<FollowedPeerTokens>()
-const CREDENTIALS = new SharedPart<HostCredentials>()
-
-/** Throws if the files cannot be used. */
-export function credentialsOf(run: NodeRun, files: Files): HostCredentials {
-  return CREDENTIALS.of(run, host => new HostCredentials(files, host))
-}
-
-/** A part of its own, since a broken tokens file has the credentials created again and again. */
-export function peerTokensOf(run: NodeRun, file: string): FollowedPeerTokens {
-  return PEER_TOKENS.of(run, host => followPeerTokens(file, host, host.signal))
-}
 
 export class HostCredentials {
   readonly peerTokens: PeerTokens
@@ -35,8 +20,7 @@ export class HostCredentials {
   /** Null without replicas. */
   private following: Following | null = null
 
-  constructor({ tokensFile, peerTokenFile }: Files, host: NodeRun) {
-    const peerTokens = peerTokensOf(host, peerTokenFile)
+  constructor(tokensFile: string, peerTokens: FollowedPeerTokens, host: NodeRun) {
     this.log = host.log
     this.peerTokens = peerTokens
     this.tokens = new AcceptedTokens(tokensFile, peerTokens, host)

@@ -13,7 +13,6 @@ import { leaderRoutes } from '../http/routes/leader-routes.ts'
 import { linksRoute } from '../http/routes/links-route.ts'
 import { Transport } from '../network/transport.ts'
 import { Driver } from '../node/driver.ts'
-import { Turns } from '../node/turns.ts'
 import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
 import { DEFAULT_SETTINGS } from '../paxos/settings.ts'
 import { every } from '../process/aligned-timer.ts'
@@ -36,20 +35,16 @@ import { checkReserve } from './disk/disk-monitor.ts'
 import { DiskReporter } from './disk/disk-reporter.ts'
 import { ReplicaDisk } from './disk/replica-disk.ts'
 import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-recovery.ts'
-import { pacerOf } from './host-parts.ts'
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
-import { networkOf } from './peer-network.ts'
 import { MAY_HOLD_LOST_WRITES, type QuarantineCause } from './quarantine.ts'
-import { SharedPart } from './shared-part.ts'
 import type { Storage } from './storage.ts'
 import { DiskCatchUp } from './store-copy/disk-catch-up.ts'
 import { Donor } from './store-copy/donor.ts'
 
 /** Time for the leadership transfer at shutdown. */
 const TRANSFER_MS = 1_500
-const TURNS = new SharedPart<Turns>()
 
 export class HostedReplica<Request, Reply> {
   readonly driver: Driver<Request, Reply | GroupReply>
@@ -95,7 +90,7 @@ export class HostedReplica<Request, Reply> {
       isLearner: options.learner && !('beginEmpty' in options && options.beginEmpty),
       settings: { ...DEFAULT_SETTINGS, readPath: options.reads },
       random: Math.random,
-      pacer: pacerOf(process.run).core,
+      pacer: process.host.pacer.core,
       defersReplay: true,
       recovery: isForcedRecovery && options.data !== undefined ? storedTicket(options.data) : null,
       nowMicros: systemClock.now().micros,
@@ -120,7 +115,7 @@ export class HostedReplica<Request, Reply> {
             store: onDisk,
             core,
             driver: this.driver,
-            pacer: pacerOf(process.run),
+            pacer: process.host.pacer,
           })
     process.run.onAbort(() => this.silence())
     process.run.defer(() => this.release())
@@ -197,7 +192,7 @@ export class HostedReplica<Request, Reply> {
     if (store === null || retained === null || directory === null) return null
     const { run, peerTokens, telemetry } = this.process
     return new DiskCatchUp({
-      ...{ store, retained, pacer: pacerOf(run), onFatal: run.onFatal },
+      ...{ store, retained, pacer: this.process.host.pacer, onFatal: run.onFatal },
       complete: input => this.driver.complete(input),
       copier: () => ({
         ...{ ...directory.identity, folders: directory, peerTokens, log: run.log },
@@ -276,7 +271,7 @@ export class HostedReplica<Request, Reply> {
       peerTokens,
       leastRules: () => this.core.marked,
       isListed: (this.parts.found?.formerUrl ?? null) === null,
-      network: networkOf(this.process.run),
+      network: this.process.host.network,
       mode: options.peerTransport,
       calls,
       startCounts:
@@ -319,8 +314,8 @@ export class HostedReplica<Request, Reply> {
       },
       transport: { send: transport.queue, flush: transport.flush },
       clock: systemClock,
-      turns: TURNS.of(run, () => new Turns(systemClock)),
-      pacer: pacerOf(run),
+      turns: this.process.host.turns,
+      pacer: this.process.host.pacer,
       overloaded,
       admission,
       observe: this.parts.createObserver?.(this.process.tracing?.callers),
@@ -360,7 +355,7 @@ export class HostedReplica<Request, Reply> {
       status: () => ({ ...driver.status(), ...this.diskStatus() }),
       waiting: () => driver.waiting,
       admission: () => driver.admissionStats(),
-      pacer: pacerOf(this.process.run).core,
+      pacer: this.process.host.pacer.core,
       counters: driver.counters,
       transport,
       links: () => transport.links.report(),
@@ -391,7 +386,7 @@ export class HostedReplica<Request, Reply> {
       }),
       version,
       backend: driver,
-      pacer: pacerOf(this.process.run),
+      pacer: this.process.host.pacer,
       traffic: telemetry.traffic,
       counted: telemetry,
       trace: tracing?.requests,
@@ -440,7 +435,7 @@ export class HostedReplica<Request, Reply> {
         openShardmasters({
           options: { ...options, gid },
           incarnation: this.storage.incarnation,
-          network: networkOf(this.process.run),
+          network: this.process.host.network,
           startId: this.process.run.startId,
           peerTokens: this.process.peerTokens,
           peerLines: this.process.peerLines,

@@ -3,14 +3,14 @@
 // Between two runs its port is closed, so clients and peers turn to other replicas at once.
 
 import type { ReplicaStatus } from '../base/status.ts'
-import { describe, type Running } from '../process/lifecycle.ts'
+import { describe, type Lifecycle, type Running } from '../process/lifecycle.ts'
 import { isTransient } from '../process/transient.ts'
-import { type NodeLifecycle, NodeRun, type StartNode } from './node-run.ts'
+import { NodeRun, type StartNode } from './node-run.ts'
 
 /** `failed`: the node refuses to start until an operator acts, and is retried only rarely. */
 export type KeptState = 'waiting' | 'copying' | 'running' | 'failed'
 
-export type KeeperOptions = Omit<NodeLifecycle, 'onReload'> & {
+export type KeeperOptions = Omit<Lifecycle, 'onReload'> & {
   /** Called when a run fails or refuses to start. */
   readonly onFailure?: (error: unknown) => void
 }
@@ -42,7 +42,7 @@ export class NodeKeeper<Node extends Running> implements Running {
   /** Null unless the state is `running`. */
   node: Node | null = null
   private readonly startNode: StartNode<Node>
-  private readonly process: KeeperOptions & NodeLifecycle
+  private readonly process: KeeperOptions & Lifecycle
   private readonly times: KeeperTimes
   private run: NodeRun
   /** The current run's functions for SIGHUP. */

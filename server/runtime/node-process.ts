@@ -4,18 +4,21 @@
 import { followRetiredTokens } from '../credentials/peer-tokens.ts'
 import type { AppOptions } from '../http/app.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
+import { Traffic } from '../http/traffic.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
 import { peerAddress } from '../process/address-families.ts'
 import { monotonicMicros } from '../process/clock.ts'
+import { recentCrashes } from '../process/crash-streak.ts'
 import { version } from '../process/version.ts'
 import { failureLines, refusalLines } from '../telemetry/logs/client-lines.ts'
 import { type PeerLines, peerLines } from '../telemetry/logs/peer-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
+import { utilizationMeter } from '../telemetry/metrics/process-metrics.ts'
 import { openScrapes } from '../telemetry/metrics/scrape-listener.ts'
 import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
 import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
-import { credentialsOf, type HostCredentials } from './host-credentials.ts'
-import { archiveOf, createTraffic, processMetricsOf } from './host-parts.ts'
+import type { Host } from './host.ts'
+import type { HostCredentials } from './host-credentials.ts'
 import { listen } from './listen.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeRun } from './node-run.ts'
@@ -34,6 +37,7 @@ const SPANS_MS = 600
 
 export class NodeProcess {
   readonly run: NodeRun
+  readonly host: Host
   readonly auth: AppOptions['auth']
   readonly peerTokens: PeerTokens
   /** Logs changes in the state of peers. */
@@ -48,21 +52,25 @@ export class NodeProcess {
   private tracingStopped: Promise<void> | undefined
 
   /** Throws a Refusal if the credentials cannot be read. */
-  constructor(parts: ProcessParts, run: NodeRun) {
+  constructor(parts: ProcessParts, run: NodeRun, host: Host) {
+    this.host = host
     this.parts = parts
     this.run = run
-    this.credentials = credentialsOf(run, parts.options)
+    this.credentials = host.credentialsFor(parts.options)
     this.peerTokens = this.credentials.peerTokens
     this.auth = this.credentials.tokens.auth
     this.peerLines = peerLines(run.log, undefined, parts.options.machineId !== undefined)
-    this.telemetry = new NodeTelemetry(
-      parts.gid,
-      processMetricsOf(run),
-      createTraffic(run, parts.gid),
-    )
-    this.telemetry.traffic.clients.tokens = this.credentials.tokens
-    this.telemetry.traffic.clients.onRefusal = refusalLines(run.log)
-    this.telemetry.traffic.clients.onFailure = failureLines(run.log)
+    const traffic = new Traffic(parts.gid, host.responses, host.traffics)
+    run.onAbort(() => host.traffics.delete(traffic))
+    const processMetrics = {
+      ...host.processMetrics,
+      recent_crashes: () => recentCrashes(run.crashes),
+      event_loop_utilization_ratio: utilizationMeter(),
+    }
+    this.telemetry = new NodeTelemetry(parts.gid, processMetrics, traffic)
+    traffic.clients.tokens = this.credentials.tokens
+    traffic.clients.onRefusal = refusalLines(run.log)
+    traffic.clients.onFailure = failureLines(run.log)
   }
 
   /**
@@ -118,8 +126,8 @@ export class NodeProcess {
       resource: { cluster, kind, name, gid, replica, version },
       peerTokens: this.peerTokens,
       retiredTokens: followRetiredTokens(options.peerTokenFile, log),
-      ...archiveOf(this.run, options, this.peerTokens),
-      ...(this.run.host !== this.run && { startedAt: this.startedAt }),
+      ...this.host.archiveFor(options),
+      ...(this.host.run !== this.run && { startedAt: this.startedAt }),
       ratio: options.traceSample,
       slowMs: options.traceSlowMs,
       reads,

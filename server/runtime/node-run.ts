@@ -17,12 +17,7 @@ export type BackgroundTask = { stop(): void }
 
 export type StartNode<Node extends Running> = (run: NodeRun) => Promise<Node>
 
-/** `host`: the run of the process, if that holds several replicas. */
-export type NodeLifecycle = Lifecycle & { readonly host?: NodeRun }
-
 export class NodeRun implements Lifecycle {
-  /** Owns what the replicas of a process share (shared-part.ts). A lone node is its own host. */
-  readonly host: NodeRun
   /** Tells this run from others on the same directory (network/starts.ts). */
   readonly startId: string = randomBytes(8).toString('hex')
   /** Whether the run is fetching a peer's store, before its replica exists. */
@@ -42,8 +37,7 @@ export class NodeRun implements Lifecycle {
   private aborting: Promise<void> | null = null
 
   /** `onFailure` is called when the replica cannot go on. By default that ends the process. */
-  constructor(process: NodeLifecycle, onFailure: Lifecycle['onFatal'] = process.onFatal) {
-    this.host = process.host ?? this
+  constructor(process: Lifecycle, onFailure: Lifecycle['onFatal'] = process.onFatal) {
     this.process = process
     this.onFailure = onFailure
     this.unlessStopped = process.unlessStopped

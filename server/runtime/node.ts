@@ -12,11 +12,11 @@ import { Refusal, type Running } from '../process/lifecycle.ts'
 import type { PeerLines } from '../telemetry/logs/peer-lines.ts'
 import { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import { untilIdIsFree } from './discovery/duplicate-replica.ts'
+import type { Host } from './host.ts'
 import { HostedReplica } from './hosted-replica.ts'
 import type { NodeParts } from './node-parts.ts'
 import { NodeProcess } from './node-process.ts'
 import type { NodeRun } from './node-run.ts'
-import { networkOf } from './peer-network.ts'
 import { openDirectory, openStorage } from './storage.ts'
 import { copyStore } from './store-copy/copier.ts'
 import { dropPart } from './store-copy/part-file.ts'
@@ -39,9 +39,10 @@ export type StartedNode<Request, Reply> = Running & {
 export async function startNode<Request, Reply>(
   parts: NodeParts<Request, Reply>,
   run: NodeRun,
+  host: Host,
 ): Promise<StartedNode<Request, Reply | GroupReply>> {
   const { kind, gid, options } = parts
-  const process = new NodeProcess(parts, run)
+  const process = new NodeProcess(parts, run, host)
   await run.unlessStopped(waitIfDuplicate(parts, process))
   const directory = await openDirectory({ node: options, kind, gid })
   run.defer(() => directory?.release())
@@ -54,6 +55,7 @@ export async function startNode<Request, Reply>(
   // Open the store and load tracing in parallel: each can take half a second, in its own thread.
   const [storage] = await Promise.all([
     openStorage(directory, run, {
+      host,
       header: () => replica?.header() ?? [],
       onDurable: upTo => replica?.onDurable(upTo),
       metrics: process.telemetry.storage,
@@ -76,7 +78,7 @@ export async function startNode<Request, Reply>(
     driver: replica.driver,
     peers: replica.transport,
     incarnation: storage.incarnation,
-    network: networkOf(run),
+    network: host.network,
     startId: run.startId,
     status: run.status,
     peerTokens: process.peerTokens,

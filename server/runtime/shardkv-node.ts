@@ -20,14 +20,13 @@ import { cachedFor } from '../telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../telemetry/metrics/shardkv-metrics.ts'
 import { READING_MS } from '../telemetry/node-telemetry.ts'
 import type { CallerSpans } from '../telemetry/traces/caller-spans.ts'
-import { startAddressPolling } from './discovery/address-poller.ts'
 import { Addresses } from './discovery/addresses.ts'
 import { startAutoJoin } from './discovery/auto-join.ts'
 import type { JoinResult } from './discovery/join.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
-import { createHostedApp } from './hosted-app.ts'
+import { Host } from './host.ts'
 import { type StartedNode, startNode } from './node.ts'
 import type { BackgroundTask, NodeRun } from './node-run.ts'
 import type { ShardkvOptions } from './options.ts'
@@ -46,6 +45,7 @@ export type ShardkvNode = Running & {
 export async function startShardkv(
   { options, found }: NodeSetup<ShardkvOptions>,
   run: NodeRun,
+  host: Host = new Host(run),
 ): Promise<ShardkvNode> {
   const { cluster, gid, replica, shardmasters, peers } = options
   const machine = createShardkvMachine({
@@ -111,29 +111,34 @@ export async function startShardkv(
             sourceOf: (shard: number) => machine.sourceOf(shard),
           }),
         }
-        app = createHostedApp(run, createShardkvApp, {
-          ...parts,
-          ...routing,
-          moreRoutes: [
-            ...moreRoutes,
-            historyRoute({ ...routing, archive, identity: () => config()?.identity?.id ?? '' }),
-            topRoute({
-              shardCount,
-              report: query => events.shards.byKey.activity.report(query, nowMicros()),
-            }),
-          ],
-        })
+        app = host.reads.add(run, hosted =>
+          createShardkvApp({
+            ...parts,
+            statusHeaders: hosted.statusHeaders,
+            ...routing,
+            moreRoutes: [
+              ...moreRoutes,
+              ...hosted.moreRoutes,
+              historyRoute({ ...routing, archive, identity: () => config()?.identity?.id ?? '' }),
+              topRoute({
+                shardCount,
+                report: query => events.shards.byKey.activity.report(query, nowMicros()),
+              }),
+            ],
+          }),
+        )
         return app
       },
     },
     run,
+    host,
   )
   assert(app !== undefined, 'a node that listens has its routes')
   const { clients } = app.shared.traffic
   locks.onLost = name => clients.note({ grant: { name }, op: 'lock' }, 'lock-lost')
   run.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
-  const known = { node, options, addresses, found, hasJoined, run }
+  const known = { node, options, addresses, found, hasJoined, run, host }
   const isSettledAt = (num: number): boolean =>
     node.status().isReady && config()?.num === num && !machine.hasMoves()
   return run.withTasks(
@@ -151,15 +156,12 @@ function startTasks(of: {
   readonly hasJoined: boolean
   readonly hasMoves: () => boolean
   readonly run: NodeRun
+  readonly host: Host
 }): readonly BackgroundTask[] {
   const { node, options, addresses, found, hasJoined, hasMoves, run } = of
   const { log } = run
-  const poller = startAddressPolling(run, {
-    caller: options,
-    addresses,
-    status: node.status,
-    hasMoves,
-  })
+  const status = () => run.guard(node.status) ?? { isReady: false }
+  const poller = of.host.pollerFor(options).add({ addresses, status, hasMoves })
   if (!options.autoJoin && found === null) return [poller]
   const urlOf = (master: number) => addresses.of(0)?.[master] || null
   const masters = openShardmasters({ ...node, options, urlOf })

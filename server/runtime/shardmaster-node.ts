@@ -15,13 +15,13 @@ import { urlAt } from '../shardmaster/fleet/ports.ts'
 import { createShardmasterMachine } from '../shardmaster/machine.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../shardmaster/operation.ts'
 import { shardmasterSources } from '../telemetry/metrics/shardmaster-metrics.ts'
-import { startAddressPolling } from './discovery/address-poller.ts'
 import { Addresses } from './discovery/addresses.ts'
 import { probeAgent } from './discovery/agent-probe.ts'
 import { silentAgents, startIntroductions } from './discovery/introductions.ts'
 import { followHosts } from './discovery/join-hosts.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
 import { targetsRoute } from './discovery/targets-route.ts'
+import { Host } from './host.ts'
 import { startNode } from './node.ts'
 import type { NodeRun } from './node-run.ts'
 import type { ShardmasterOptions } from './options.ts'
@@ -35,6 +35,7 @@ export async function startShardmaster(
   { options, found }: NodeSetup<ShardmasterOptions>,
   run: NodeRun,
 ): Promise<Running> {
+  const host = new Host(run)
   const { cluster, peers, joinHosts, holdUpgrade: isUpgradeHeld } = options
   const machine = createShardmasterMachine({
     shardCount: options.shards ?? SHARDS,
@@ -120,10 +121,11 @@ export async function startShardmaster(
       },
     },
     run,
+    host,
   )
   run.log('info', 'serving', { url: options.advertise, replica: options.replica })
   const tasks = [
-    startAddressPolling(run, { caller: options, addresses, status: node.status }),
+    host.pollerFor(options).add({ addresses, status: node.status }),
     startIntroductions(options, () => silentAgents(machine.fleetView(systemClock.now()))),
   ]
   if (found === null) return run.withTasks(node, tasks)

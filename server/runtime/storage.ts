@@ -11,8 +11,8 @@ import { describe } from '../process/lifecycle.ts'
 import { readApplied } from '../replica/store-meta.ts'
 import type { DurableStore } from '../storage/durable-store.ts'
 import { inTurns } from '../storage/in-turns.ts'
-import { type LmdbStore, openLmdbStore, WriterThreads } from '../storage/lmdb/lmdb-store.ts'
-import { openWal, SyncTurns, type Wal } from '../storage/log/log-writer.ts'
+import { type LmdbStore, openLmdbStore, type WriterThreads } from '../storage/lmdb/lmdb-store.ts'
+import { openWal, type SyncTurns, type Wal } from '../storage/log/log-writer.ts'
 import { MemoryStore } from '../storage/memory.ts'
 import { checkPinned } from '../storage/pinned-folder.ts'
 import { type DiskRetainedLog, openRetainedLog } from '../storage/retained/retained-log.ts'
@@ -30,10 +30,6 @@ import {
   refuseIfDivergedTwice,
   watchQuarantine,
 } from './quarantine.ts'
-import { SharedPart } from './shared-part.ts'
-
-const WRITER_THREADS = new SharedPart<WriterThreads>()
-const SYNC_TURNS = new SharedPart<SyncTurns>()
 
 export type Storage = {
   readonly incarnation: string
@@ -65,6 +61,7 @@ export type StorageOwner = {
 }
 
 export type StorageOptions = {
+  readonly host: { readonly writerThreads: WriterThreads; readonly syncTurns: SyncTurns }
   /** Payloads with which a new log segment begins. */
   readonly header: () => readonly Uint8Array[]
   readonly onDurable: (upTo: number) => void
@@ -101,7 +98,7 @@ export async function openDirectory({
 export async function openStorage(
   directory: DataDirectory | null,
   run: NodeRun,
-  { header, onDurable, metrics, lines }: StorageOptions,
+  { host, header, onDurable, metrics, lines }: StorageOptions,
 ): Promise<Storage> {
   if (directory === null) return inMemory()
   const { identity, logDir, storeDir, startCounts } = directory
@@ -113,7 +110,7 @@ export async function openStorage(
   let retained: DiskRetainedLog | null = null
   // The store comes first: its own thread opens it while this thread reads the log.
   const openingStore = openLmdbStore(storeDir, {
-    threads: WRITER_THREADS.of(run, () => new WriterThreads()),
+    threads: host.writerThreads,
     onFailure: run.onDiskFailure,
     // A restart replays only the slots after the flush, so the earlier ones must be in the files.
     onFlushing: () => retained?.flush(),
@@ -128,7 +125,7 @@ export async function openStorage(
   })
   const openingLog = openWal({
     dir: logDir,
-    turns: SYNC_TURNS.of(run, () => new SyncTurns()),
+    turns: host.syncTurns,
     // On a nearly full disk the log allocates its full size while there is still space.
     startsSmall: hasAmpleSpace(dir),
     header,

@@ -4,7 +4,7 @@ import { suite } from 'uvu'
 import { HostBatches } from '../../dashboard/model/host-batches.ts'
 import { HOST_READS_PATH } from '../../server/client/monitoring.ts'
 import { createAuth, hashToken } from '../../server/http/gate/auth.ts'
-import { createHostedApp } from '../../server/runtime/hosted-app.ts'
+import { HostReads } from '../../server/http/host-reads.ts'
 import { NodeRun } from '../../server/runtime/node-run.ts'
 import { AUTH_OPTIONS, KvNode, TOKENS } from '../support/http/kv-node.ts'
 
@@ -14,19 +14,31 @@ const tokens = [...AUTH_OPTIONS.tokens, { name: 'm', role: 'monitor', hash: hash
 
 /** Replicas a1 to a3 share a host, b1 and b2 another, and c1 is a lone node. */
 async function fixture() {
-  const hosts = { a: new NodeRun({}), b: new NodeRun({}) }
+  const hosts = { a: new HostReads('a'), b: new HostReads('b') }
   const [nodes, runs, failures] = [new Map(), new Map(), new Map()]
   const clock = { now: 0 }
   const open = new Set<string>()
   const sent: string[] = []
   const start = (name: string, moreRoutes = []): void => {
-    const run = new NodeRun({ host: hosts[name[0]] })
+    const run = new NodeRun({})
     const options = {
       status: () => ({ ...nodes.get(name).backend.status(), name }),
       auth: createAuth({ ...AUTH_OPTIONS, tokens }),
       moreRoutes,
     }
-    createHostedApp(run, all => nodes.set(name, new KvNode(all)).get(name).app, options)
+    const create = (hosted = {}) =>
+      nodes
+        .set(
+          name,
+          new KvNode({
+            ...options,
+            ...hosted,
+            moreRoutes: [...moreRoutes, ...(hosted.moreRoutes ?? [])],
+          }),
+        )
+        .get(name).app
+    if (name[0] in hosts) hosts[name[0]].add(run, create)
+    else create()
     runs.set(name, run)
     failures.delete(name)
     run.onAbort(() => failures.set(name, 'unreachable'))

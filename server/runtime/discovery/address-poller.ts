@@ -12,7 +12,6 @@
 
 import type { ReplicaStatus } from '../../base/status.ts'
 import type { BackgroundTask, NodeRun } from '../node-run.ts'
-import { SharedPart } from '../shared-part.ts'
 import type { Addresses, MemberAddresses } from './addresses.ts'
 import { FallbackAddresses } from './fallback-addresses.ts'
 import { type Caller, fetchMembers } from './fetch-members.ts'
@@ -32,17 +31,7 @@ const SEARCH_MS_MAX = 8_000
 /** Intervals vary by this share in both directions, so that nodes do not poll in step. */
 const JITTER = 0.2
 
-const POLLER = new SharedPart<AddressPoller>()
-
-export function startAddressPolling(
-  run: NodeRun,
-  { caller, ...replica }: PolledReplica & { readonly caller: Caller },
-): BackgroundTask {
-  const status = () => run.guard(replica.status) ?? { isReady: false }
-  return POLLER.of(run, host => startPoller(caller, host)).add({ ...replica, status })
-}
-
-function startPoller(caller: Caller, host: NodeRun): AddressPoller {
+export function startPoller(caller: Caller, host: NodeRun): AddressPoller {
   const poller = new AddressPoller(caller, performance.now())
   const poll = async (): Promise<void> => {
     await poller.poll(performance.now())

@@ -14,7 +14,7 @@ async function start(run) {
   process.on('SIGUSR2', () => {
     isPlanted = true
     const { keeper } = [...host.slots.values()][turn++ % host.slots.size]
-    keeper.node?.host.fail(new Error('planted failure'))
+    keeper.node?.driver.fail(new Error('planted failure'))
     isPlanted = false
   })
   host.obey({ sequence: 1, plan: JSON.parse(process.argv[2]) })

@@ -78,7 +78,7 @@ test('a failed assertion, in a step or a status, restarts and counts only its re
   const neighbours = [runOf(1), runOf(3)]
   for (const [at, method] of ['step', 'status'].entries()) {
     const { node } = keeperOf(2)
-    node.host.options.replica[method] = () => {
+    node.driver.options.replica[method] = () => {
       throw new InvariantError('planted')
     }
     // The failure comes from whichever timer calls the replica first.

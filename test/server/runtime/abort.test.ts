@@ -22,7 +22,7 @@ async function openIn(run: NodeRun) {
   const directory = await openDirectory({ node, kind: 'shardkv', gid: 1 })
   run.defer(() => directory.release())
   const [metrics, lines] = [new StorageMetrics(), new StorageLines(log)]
-  return openStorage(directory, run, { header: () => [], onDurable: log, metrics, lines })
+  return openStorage(directory, run, { host: {}, header: () => [], onDurable: log, metrics, lines })
 }
 
 test('an abort writes nothing that was only in memory', async () => {

@@ -4,10 +4,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { NO_TOKENS } from '../../../server/base/tokens.ts'
 import { TokenFollower } from '../../../server/http/tokens/token-follower.ts'
+import { Traffic } from '../../../server/http/traffic.ts'
 import { watchUsage } from '../../../server/http/watch/capacity.ts'
 import { alignedDelay } from '../../../server/process/aligned-timer.ts'
-import { createTraffic } from '../../../server/runtime/host-parts.ts'
-import { NodeRun } from '../../../server/runtime/node-run.ts'
 import { ArchiveConnection } from '../../../server/telemetry/traces/archive-connection.ts'
 import { until } from '../../support/until.ts'
 import { scriptedNode } from '../client/scripted-node.ts'
@@ -19,16 +18,11 @@ test('timers meet at multiples of their period, and one that fires early skips t
   assert.equal(dueAt, [4_000, 4_000, 4_000, 5_000])
 })
 
-test('replicas share the response budget and the file descriptors, while they run', async () => {
-  const host = new NodeRun({})
-  const runs = [new NodeRun({ host }), new NodeRun({ host }), new NodeRun({})]
-  const [one, neighbour, stranger] = runs.map(run => createTraffic(run, 1))
-  assert.is(one.responses, neighbour.responses)
-  assert.is.not(one.responses, stranger.responses)
+test('replicas share the file descriptors of their process', () => {
+  const inProcess = new Set()
+  const [one, neighbour] = [1, 2].map(gid => new Traffic(gid, undefined, inProcess))
   for (let wait = 0; wait < 84; wait++) neighbour.waits.add({})
-  assert.equal([watchUsage(one, 100), watchUsage(stranger, 100)], [1, 0])
-  await runs[1].abort()
-  assert.is(watchUsage(one, 100), 0)
+  assert.equal([watchUsage(one, 100), watchUsage(new Traffic(1), 100)], [1, 0])
 })
 
 test('batches of spans leave together up to 1 MiB, and each rejected span counts once', async () => {
