@@ -6,6 +6,7 @@
 // the tick input comes after the messages that waited in the sockets.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { assert, isStrict } from '../base/assert.ts'
 import type { Backend, Requester } from '../base/backend.ts'
 import type {
   Copied,
@@ -278,6 +279,7 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
     await this.quiet(graceMs)
     await this.nextLeader
     if (this.isOver) return
+    assert(!this.isStepping && this.held === null, 'a driver stops between turns')
     this.lifecycle = 'stopped'
     this.isOver = true
     this.redirectClients()
@@ -322,8 +324,11 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
   private stepIfDue(isShared: boolean): void {
     if (!this.isStepDue) return
     this.isStepDue = false
-    if (isShared) this.held = { isAwaited: false }
     try {
+      assert(!this.isOver, 'no step is due after the driver has ended')
+      assert(!this.isStepping, 'steps do not nest')
+      assert(this.held === null && !this.isUnwritten, 'a step follows the writes of the last one')
+      if (isShared) this.held = { isAwaited: false }
       this.step()
     } catch (error) {
       this.fail(error)
@@ -408,7 +413,9 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
 
   private stepCore(now: Now, inputs: readonly Input<Request>[]): Output<Reply> {
     const { replica, clock } = this.options
+    assert(this.onReplayed === null, 'the core steps only once its log is replayed')
     const output = replica.step(now, inputs)
+    if (isStrict) assert(!Number.isNaN(output.wakeAt), 'the next tick has a time')
     this.counters.steps += 1
     this.counters.inputs += inputs.length
     this.counters.stepMicros += clock.micros() - now.micros
@@ -479,7 +486,11 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
   }
 
   private answer(replies: Output<Reply>['replies']): void {
-    for (const { id, reply } of replies) this.waiters.take(id)?.(reply)
+    for (const { id, reply } of replies) {
+      const done = this.waiters.take(id)
+      if (isStrict) assert(done !== undefined || this.isOver, 'a reply has its request', id)
+      done?.(reply)
+    }
   }
 
   /** Sets the alarm for the core's next tick or the next store flush, whichever is earlier. */
@@ -519,6 +530,8 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
    */
   private async flushStore(slot: Slot): Promise<void> {
     try {
+      assert(this.flushing === null, 'the store has one flush at a time')
+      if (isStrict) assert(slot >= this.flushedSlot, 'the flushed slot never falls', slot)
       await this.options.store.flush()
       this.flushing = null
       this.flushedSlot = slot
@@ -554,6 +567,7 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
   }
 
   private halt(): void {
+    assert(this.isOver, 'a driver that halts takes no more input')
     this.isStepDue = false
     this.onReplayed?.()
     this.turns.leave(this.stepper)

@@ -2,6 +2,7 @@
 // run back to back. Only then are their messages written, in one system call per peer, and after
 // that their logs, so that no accept waits for a disk. A replica that steps alone writes at once.
 
+import { assert, isStrict } from '../base/assert.ts'
 import { Alarm, type Clock } from '../process/clock.ts'
 
 /** A replica's driver (driver.ts). None of its functions may throw. */
@@ -25,6 +26,7 @@ export class Turns {
   }
 
   join(stepper: Stepper): void {
+    assert(!this.steppers.includes(stepper), 'a replica joins once')
     this.steppers = [...this.steppers, stepper]
   }
 
@@ -35,6 +37,7 @@ export class Turns {
 
   /** Steps the replica once the event loop has read its sockets. */
   schedule(stepper: Stepper): void {
+    if (isStrict) assert(this.steppers.includes(stepper), 'only a replica that has joined steps')
     if (this.due.length === 0) setImmediate(this.run)
     if (!this.due.includes(stepper)) this.due.push(stepper)
   }
@@ -46,6 +49,7 @@ export class Turns {
 
   private readonly run = (): void => {
     const { due } = this
+    assert(due.length > 0, 'a turn runs once for the replicas that are due')
     const isShared = due.length > 1
     this.due = []
     for (const stepper of due) stepper.step(isShared)

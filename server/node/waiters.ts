@@ -3,6 +3,8 @@
 // promotes their contents to the old generation. That costs a third of a replica's garbage
 // collection.
 
+import { assert } from '../base/assert.ts'
+
 /**
  * The capacity of the table. An id combines an index into the table with the number of times that
  * the index was used.
@@ -29,6 +31,8 @@ export class Waiters<Reply> {
    */
   add(done: (reply: Reply) => void, tokenName: string | null = null): number {
     const index = this.free.pop() ?? this.waiting.length
+    assert(index < INDEXES, 'the pending requests fit the table')
+    assert(!this.waiting[index], 'a free index has no request', index)
     const next = (this.ids[index] ?? index + 1 - INDEXES) + INDEXES
     const id = next < IDS_END ? next : index + 1
     this.waiting[index] = done

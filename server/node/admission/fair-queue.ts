@@ -6,6 +6,7 @@
 // empty again. An earlier prediction would rest on the rate of a stall or a cold start, and would
 // refuse bursts that fit.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import { Fifo } from '../../base/fifo.ts'
 import { ADMISSION_COST_MAX, HOT_KEY_REQUESTS } from '../../base/limits.ts'
 import { nextInTurn } from './round-robin.ts'
@@ -116,12 +117,18 @@ export class FairQueue<Item extends Demand> {
     if (flow.cost === 0) share.flows.delete(flow.id)
     if (share.cost === 0) this.shares.delete(item.tokenName)
     for (const key of item.keys) addTo(this.keyCounts, key, sign)
+    if (isStrict && this.length === 0)
+      assert(
+        this.cost + this.shares.size + this.keyCounts.size === 0,
+        'an empty queue keeps nothing',
+      )
   }
 }
 
 /** Changes a count, and forgets it at 0. */
 export function addTo(counts: Map<string, number>, name: string, change: number): void {
   const count = (counts.get(name) ?? 0) + change
+  assert(count >= 0, 'only what was counted is taken away')
   if (count === 0) counts.delete(name)
   else counts.set(name, count)
 }

@@ -1,6 +1,7 @@
 // Divides a leader's ATOMICS_MAX open transactions among tokens and keys. A transaction that waits
 // for a lock uses no room in the window, so those on one hot key could otherwise take every place.
 
+import { assert } from '../../base/assert.ts'
 import { ATOMICS_MAX } from '../../base/limits.ts'
 import { addTo } from './fair-queue.ts'
 
@@ -23,6 +24,7 @@ export class TransactionShares {
   /** Counts a transaction that starts (1) or ends (−1). */
   count(tokenName: string, keys: readonly string[], change: 1 | -1): void {
     this.open += change
+    assert(this.open <= ATOMICS_MAX, 'the open transactions keep their limit')
     addTo(this.byToken, tokenName, change)
     for (const key of keys) addTo(this.byKey, key, change)
   }

@@ -7,6 +7,8 @@
 // quorum keeps its pipeline full, while a slow CPU gets short steps. If the disk turns slow under
 // load, the window shrinks to its minimum, measures that wait there, and grows again.
 
+import { assert, isStrict } from '../../base/assert.ts'
+
 /** Sizes are in units of cost (`AdmissionPolicy.costOf`). The minimum is 128 small requests. */
 const SIZE_MIN = 256
 /**
@@ -56,6 +58,8 @@ export class Window {
   }
 
   add(cost: number): void {
+    assert(this.hasRoom, 'a request starts only if the window has room')
+    if (isStrict) assert(Number.isInteger(cost) && cost > 0, 'a cost is a positive integer', cost)
     this.isNextUnloaded = this.load < SIZE_MIN || this.requests < REQUESTS_MIN
     this.requests += 1
     this.nextRequests += 1
@@ -65,6 +69,7 @@ export class Window {
 
   /** Starts a cohort with the requests that were added since the last step. */
   beforeStep(now: number, busyMicros: number): void {
+    if (isStrict) this.assertCounts()
     if (this.nextCost === 0) return
     const { nextCost: cost, nextRequests: requests, load, isNextUnloaded: isUnloaded } = this
     this.cohorts.push({ startedAt: now, busyMicros, cost, requests, load, isUnloaded })
@@ -125,6 +130,18 @@ export class Window {
     const fitting = load * Math.min(GROWTH_MAX, target / Math.max(latency, batchBusy))
     const size = latency > target ? Math.min(this.size, fitting) : Math.max(this.size, fitting)
     this.size = Math.max(SIZE_MIN, Math.min(SIZE_MAX, size))
+  }
+
+  private assertCounts(): void {
+    let cost = this.nextCost
+    let requests = this.nextRequests
+    for (const cohort of this.cohorts) {
+      assert(cohort.requests > 0, 'a cohort ends with its last request')
+      cost += cohort.cost
+      requests += cohort.requests
+    }
+    assert(cost === this.load && requests === this.requests, 'the load is that of the cohorts')
+    assert(this.size >= SIZE_MIN && this.size <= SIZE_MAX, 'a window keeps its bounds', this.size)
   }
 
   /** Takes one sample per round trip and limits its effect, so that one stall predicts little. */
