@@ -3,6 +3,7 @@
 // that their logs, so that no accept waits for a disk. A replica that steps alone writes at once.
 
 import { assert, isStrict } from '../base/assert.ts'
+import { runChoresEarly } from '../process/aligned-timer.ts'
 import { Alarm, type Clock } from '../process/clock.ts'
 
 /** A replica's driver (driver.ts). None of its functions may throw. */
@@ -48,6 +49,8 @@ export class Turns {
   }
 
   private readonly run = (): void => {
+    // Chores come first, so that their frames leave with those of the steps.
+    runChoresEarly()
     const { due } = this
     assert(due.length > 0, 'a turn runs once for the replicas that are due')
     const isShared = due.length > 1

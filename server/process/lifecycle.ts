@@ -8,6 +8,7 @@ import { isatty } from 'node:tty'
 import { inspect } from 'node:util'
 import { InvariantError } from '../base/assert.ts'
 import { changedMount } from '../storage/pinned-folder.ts'
+import { every } from './aligned-timer.ts'
 import { startHeartbeats } from './heartbeat.ts'
 import { createLogs, type Log } from './log.ts'
 import { isTransient } from './transient.ts'
@@ -133,13 +134,12 @@ function untilStopRequested(log: Log, reload: () => void): Promise<string> {
       .filter(pid => Number.isInteger(pid) && pid > 0)
     if (watched.length === 0) return
     const beat = startHeartbeats()
-    const timer = setInterval(() => {
+    const stop = every(WATCH_MS, () => {
       beat()
       if (watched.every(isAlive)) return
-      clearInterval(timer)
+      stop()
       resolve('the parent process exited')
-    }, WATCH_MS)
-    timer.unref()
+    })
     log('info', 'starting', { pid: process.pid })
   })
 }

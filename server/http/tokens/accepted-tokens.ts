@@ -17,6 +17,7 @@ import {
 import type { FollowedPeerTokens } from '../../credentials/peer-tokens.ts'
 import { TOKEN_LIST } from '../../credentials/token-sync.ts'
 import { followTokens, readTokens } from '../../credentials/tokens-file.ts'
+import { every } from '../../process/aligned-timer.ts'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
 import { replaceDataFile } from '../../storage/atomic-file.ts'
 import { type Auth, bearerToken, type Caller, createAuth, hashToken } from '../gate/auth.ts'
@@ -38,7 +39,7 @@ export class AcceptedTokens {
   /** Folder → the tokens in its copy. */
   private readonly copies = new Map<string, TokenList>()
   private isFailureLogged = false
-  private expiryTimer: NodeJS.Timeout | undefined
+  private stopExpiryChecks: (() => void) | null = null
   private readonly log: Lifecycle['log']
   private readonly fileWatch: { stop(): void }
 
@@ -95,7 +96,7 @@ export class AcceptedTokens {
 
   stop(): void {
     this.fileWatch.stop()
-    clearInterval(this.expiryTimer)
+    this.stopExpiryChecks?.()
   }
 
   private adopt(cluster: string, tokens: TokenList): void {
@@ -117,11 +118,11 @@ export class AcceptedTokens {
       if (state !== 'valid') reasons.set(entry.hash, `the token ${entry.name} is ${state}`)
     }
     this.auth.replaceTokens(valid, reasons)
-    clearInterval(this.expiryTimer)
+    this.stopExpiryChecks?.()
     const next = Math.min(...valid.flatMap(({ expiresAt }) => expiresAt ?? []))
     if (!Number.isFinite(next)) return
     const check = (): void => (Date.now() >= next ? this.apply() : undefined)
-    this.expiryTimer = setInterval(check, EXPIRY_CHECK_MS).unref()
+    this.stopExpiryChecks = every(EXPIRY_CHECK_MS, check)
   }
 
   /** Writes one copy per turn of the event loop, since each waits for the disk. */

@@ -6,9 +6,11 @@
 import { randomBytes } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import { Duplex } from 'node:stream'
+import { assert } from '../../base/assert.ts'
 import { PEER_PING_MS } from '../../base/limits.ts'
 import { TlsSessions } from '../../client/connection/tls-sessions.ts'
 import { peerAddress } from '../../process/address-families.ts'
+import { every } from '../../process/aligned-timer.ts'
 import type { Lane } from '../carrier.ts'
 import { ENDPOINT, PROCESS, type Shared, switchingProtocols } from '../dial.ts'
 import type { PeerTokens } from '../identity.ts'
@@ -51,23 +53,25 @@ export class PeerNetwork {
   private readonly endpoints = new Map<string, Endpoint>()
   /** Each connection → the Authorization header with which it was accepted, if it was. */
   private readonly connections = new Map<SharedConnection, string | undefined>()
-  private sweeper: NodeJS.Timeout | undefined
+  private stopSweeps: (() => void) | null = null
   private sweeps = 0
 
   /** Returns the endpoint's id. */
   join(endpoint: Endpoint): string {
     const id = randomId()
-    if (this.endpoints.size === 0)
-      this.sweeper = setInterval(() => this.tick(), PEER_PING_MS).unref()
+    assert((this.stopSweeps === null) === (this.endpoints.size === 0), 'sweeps serve endpoints')
+    this.stopSweeps ??= every(PEER_PING_MS, () => this.tick(), PEER_PING_MS)
     this.endpoints.set(id, endpoint)
     return id
   }
 
   /** Call it once the endpoint has closed its streams. */
   leave(endpoint: string, graceMs: number): void {
+    assert(this.endpoints.has(endpoint), 'an endpoint leaves once')
     this.endpoints.delete(endpoint)
     if (this.endpoints.size > 0) return
-    clearInterval(this.sweeper)
+    this.stopSweeps?.()
+    this.stopSweeps = null
     this.readDelay.stop()
     for (const connection of this.connections.keys()) connection.close(null, graceMs)
     this.connections.clear()

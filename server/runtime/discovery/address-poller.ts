@@ -11,6 +11,7 @@
 // share their polls.
 
 import type { ReplicaStatus } from '../../base/status.ts'
+import { every } from '../../process/aligned-timer.ts'
 import type { BackgroundTask, NodeRun } from '../node-run.ts'
 import type { Addresses, MemberAddresses } from './addresses.ts'
 import { FallbackAddresses } from './fallback-addresses.ts'
@@ -33,12 +34,14 @@ const JITTER = 0.2
 
 export function startPoller(caller: Caller, host: NodeRun): AddressPoller {
   const poller = new AddressPoller(caller, performance.now())
+  let isPolling = false
   const poll = async (): Promise<void> => {
+    if (isPolling) return
+    isPolling = true
     await poller.poll(performance.now())
-    if (!host.signal.aborted) timer = setTimeout(() => void poll(), jittered(POLL_MS))
+    isPolling = false
   }
-  let timer = setTimeout(() => void poll(), jittered(POLL_MS))
-  host.onAbort(() => clearTimeout(timer))
+  host.onAbort(every(POLL_MS, poll, jittered(POLL_MS)))
   return poller
 }
 

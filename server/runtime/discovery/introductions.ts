@@ -6,6 +6,7 @@ import { Connections } from '../../client/connection/connections.ts'
 import { readPeerTokens } from '../../credentials/peer-tokens.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
+import { every } from '../../process/aligned-timer.ts'
 import { parseBaseUrl } from '../../shardmaster/config/base-url.ts'
 import { urlAt } from '../../shardmaster/fleet/ports.ts'
 import { type FleetView, MACHINE_SILENT_MS } from '../../shardmaster/fleet/view.ts'
@@ -37,10 +38,10 @@ export function startIntroductions(
     await callNode(url, { method: 'POST', path, token, timeoutMs: TIMEOUT_MS, connections })
   }
   // A call that fails is repeated in the next round.
-  const timer = setInterval(() => void Promise.allSettled(agents().map(introduce)), everyMs)
+  const stopCalls = every(everyMs, () => void Promise.allSettled(agents().map(introduce)))
   return {
     stop: () => {
-      clearInterval(timer)
+      stopCalls()
       void connections.close()
     },
   }

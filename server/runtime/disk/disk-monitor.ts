@@ -8,7 +8,7 @@ import type { DiskLevel, Message } from '../../base/contract.ts'
 import { MIB } from '../../base/size.ts'
 import type { DiskStatus } from '../../base/status.ts'
 import { isSystemError } from '../../credentials/secrets.ts'
-import { alignedDelay } from '../../process/aligned-timer.ts'
+import { every } from '../../process/aligned-timer.ts'
 import { describe } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import type { LmdbStore } from '../../storage/lmdb/lmdb-store.ts'
@@ -83,7 +83,7 @@ export class DiskMonitor {
   private readonly options: DiskMonitorOptions
   private readonly gauge = new SpaceGauge()
   private readonly startedAt = performance.now()
-  private timer: NodeJS.Timeout | undefined
+  private checks: { readonly intervalMs: number; stop(): void } | null = null
   private reserveBytes = 0
   private reclaimableBytes = 0
   /** The log's write count at the last check, or -1 if no record was waiting then. */
@@ -116,7 +116,9 @@ export class DiskMonitor {
         this.options.log('warn', 'cannot check the free space', { error: describe(error) })
       this.isFailing = true
     }
-    this.timer = setTimeout(() => this.start(), intervalMs).unref()
+    if (this.checks?.intervalMs === intervalMs) return
+    this.stop()
+    this.checks = { intervalMs, stop: every(intervalMs, () => this.start()) }
   }
 
   /**
@@ -146,7 +148,8 @@ export class DiskMonitor {
   }
 
   stop(): void {
-    clearTimeout(this.timer)
+    this.checks?.stop()
+    this.checks = null
   }
 
   /** Returns the time until the next check. */
@@ -163,7 +166,7 @@ export class DiskMonitor {
     const hasReleased = this.adjustReserve(freeBytes, isBlocked)
     if (hasChanged || hasReleased) store.setLowOnSpace(this.gauge.isLow)
     const isAmple = freeBytes >= AMPLE_BYTES && !this.gauge.isLow
-    return isAmple ? alignedDelay(INTERVAL_MS.ample) : INTERVAL_MS.scarce
+    return isAmple ? INTERVAL_MS.ample : INTERVAL_MS.scarce
   }
 
   /**

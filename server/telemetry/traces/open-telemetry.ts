@@ -25,6 +25,7 @@ import { JsonTraceSerializer, ProtobufTraceSerializer } from '@opentelemetry/otl
 import { resources, tracing } from '@opentelemetry/sdk-node'
 import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
 import { stampOf } from '../../credentials/reloaded-file.ts'
+import { every } from '../../process/aligned-timer.ts'
 import { describe, type Lifecycle } from '../../process/lifecycle.ts'
 import type { Log } from '../../process/log.ts'
 import { postSpans } from '../otlp/otlp-post.ts'
@@ -61,11 +62,8 @@ export async function collectorSender(options: CollectorOptions): Promise<Sender
       agent = (await reloadAgent(protocol, log)) ?? agent
     }
     onReload(reload)
-    const timer = setInterval(
-      () => certificateStamps() !== stamps && reload(),
-      CERTIFICATE_POLL_MS,
-    ).unref()
-    options.signal?.addEventListener('abort', () => clearInterval(timer))
+    const stopPolls = every(CERTIFICATE_POLL_MS, () => certificateStamps() !== stamps && reload())
+    options.signal?.addEventListener('abort', stopPolls)
   }
   const coding = compression === 'gzip' ? { 'Content-Encoding': 'gzip' } : {}
   const agentName = { 'User-Agent': `Shardglass-OTLP-Exporter-JavaScript/${resource.version}` }
