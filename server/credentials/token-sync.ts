@@ -6,8 +6,10 @@ import * as z from 'zod'
 import { ROLES, TOKEN_HASH, TOKEN_NAME, TOKEN_PREFIX_LENGTH_MAX } from '../base/tokens.ts'
 
 export const SYNC_PATH = '/v1/tokens/sync'
-/** A shardmaster responds after this long even if nothing has changed. */
+/** A shardmaster is silent for at most this long, even if nothing has changed. */
 export const SYNC_HOLD_MS = 15_000
+/** How many such holds a request with `takesSpaces` lasts. Its report must not seem retired. */
+export const SYNC_HOLDS_MAX = 20
 /** At most this many tokens of a tokens file can be listed and revoked through the cluster. */
 export const REPORTED_TOKENS_MAX = 2_000
 
@@ -61,6 +63,11 @@ export const SYNC_REQUEST = z.object({
   jobTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX).optional(),
   /** Entries that the sender has and the last response lacked. The shardmaster merges them. */
   missing: z.array(entry),
+  /**
+   * The shardmaster may show that it is alive by a space before its response's JSON, which costs
+   * both sides less than a new request. Releases up to 0.5.0 ignore this, and respond instead.
+   */
+  takesSpaces: z.boolean().optional(),
 })
 
 export const SYNC_RESPONSE = z.object({

@@ -280,6 +280,13 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/server/network/shared-connections.test.ts', test: 'whose port is gone' },
   },
   {
+    name: 'token-poll-outlasts-a-silent-shardmaster',
+    file: 'server/http/tokens/token-follower.ts',
+    find: '      silenceMs: SYNC_HOLD_MS + RESPONSE_MS,\n',
+    replace: '',
+    by: { file: 'test/server/credentials/token-sync.test.ts', test: 'falls silent' },
+  },
+  {
     name: 'stream-to-any-process',
     file: 'server/network/shared/locator.ts',
     find: 'old?.isSound ? old : this.connect(dialled, lane)',

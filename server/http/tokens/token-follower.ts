@@ -9,10 +9,12 @@ import {
   NAMES_MAX,
   REPORTED_TOKENS_MAX,
   SYNC_HOLD_MS,
+  SYNC_HOLDS_MAX,
   SYNC_PATH,
   SYNC_RESPONSE,
   type SyncRequest,
 } from '../../credentials/token-sync.ts'
+import { every } from '../../process/aligned-timer.ts'
 import type { Log } from '../../process/log.ts'
 import type { AcceptedTokens } from './accepted-tokens.ts'
 
@@ -28,6 +30,8 @@ export type FollowerOptions = Pick<SyncRequest, 'cluster' | 'usesArchive'> & {
 }
 
 type Synced = ReturnType<typeof SYNC_RESPONSE.parse>
+/** A waiting request, and the `summary` when it was sent. */
+type Poll = { readonly summary: string; readonly cancels: (() => void)[] }
 type Progress = Pick<SyncRequest, 'position' | 'missing'>
 
 const RETRY_MS = 500
@@ -41,38 +45,47 @@ export class TokenFollower {
   private readonly connections = new Connections({ perNode: NAMES_MAX })
   /** The base URLs of shardmasters of earlier releases. */
   private readonly earlier = new Set<string>()
-  /** Base URL → cancels the request that is waiting there. */
-  private readonly loops = new Map<string, () => void>()
-  private timer: NodeJS.Timeout | undefined
+  /** By base URL. Null until the loop's first request. */
+  private readonly loops = new Map<string, Poll | null>()
+  private stopChecks: (() => void) | null = null
   private lastRejection = ''
 
   constructor(options: FollowerOptions) {
     this.options = options
     options.tokens.onFileChange = () => {
-      for (const cancel of this.loops.values()) cancel()
+      for (const poll of this.loops.values()) cancel(poll)
     }
   }
 
   /** Resolves once each shardmaster has been tried, or after a second. */
   async start(): Promise<void> {
-    this.timer = setInterval(() => this.followNew(), 2 * RETRY_MS)
+    this.stopChecks = every(2 * RETRY_MS, () => this.followNew())
     await Promise.race([this.followNew(), sleep(FIRST_SYNC_MS, null, { ref: false })])
   }
 
   stop(): void {
-    clearInterval(this.timer)
+    this.stopChecks?.()
     void this.connections.close()
+  }
+
+  /** What a request says about this process, apart from its tokens. A change ends the request. */
+  private get summary(): string {
+    const { names, tokens, credential } = this.options
+    return `${names()} ${tokens.isSaved} ${credential()}`
   }
 
   private followNew(): Promise<unknown> {
     const urls = [...new Set(this.options.shardmasters())]
+    const { summary } = this
+    for (const [url, poll] of this.loops)
+      if (poll?.summary !== summary || !urls.includes(url)) cancel(poll)
     const added = urls.filter(url => url !== '' && !this.loops.has(url))
     return Promise.all(added.map(url => new Promise<void>(tried => void this.follow(url, tried))))
   }
 
   private async follow(url: string, onTried: () => void): Promise<void> {
     let progress: Progress = { position: null, missing: [] }
-    this.loops.set(url, () => undefined)
+    this.loops.set(url, null)
     while (!this.connections.isClosed && this.options.shardmasters().includes(url)) {
       const result = await this.poll(url, progress)
       if (result !== null) this.earlier.delete(url)
@@ -94,17 +107,18 @@ export class TokenFollower {
       ...{ process, usesArchive, ...progress },
       cluster: tokens.cluster ?? cluster,
       isSaved: tokens.isSaved,
+      // Each response retries a failed save.
+      takesSpaces: tokens.isSaved,
       fileTokens: reported.filter(record => !hasJobRole(record)),
       jobTokens: reported.filter(hasJobRole),
     }
     const cancels: (() => void)[] = []
-    this.loops.set(url, () => {
-      for (const cancel of cancels) cancel()
-    })
+    this.loops.set(url, { summary: this.summary, cancels })
     const call = {
       ...({ method: 'POST', path: SYNC_PATH, token: credential } as const),
-      timeoutMs: SYNC_HOLD_MS + RESPONSE_MS,
-      onStart: (cancel: () => void) => cancels.push(cancel),
+      timeoutMs: SYNC_HOLDS_MAX * (SYNC_HOLD_MS + RESPONSE_MS),
+      silenceMs: SYNC_HOLD_MS + RESPONSE_MS,
+      onStart: (end: () => void) => cancels.push(end),
       connections: this.connections,
     }
     const send = (json: SyncRequest) => callJson(url, { ...call, json }, SYNC_RESPONSE)
@@ -133,4 +147,8 @@ export class TokenFollower {
     }
     return REJECTED_RETRY_MS
   }
+}
+
+function cancel(poll: Poll | null): void {
+  for (const end of poll?.cancels ?? []) end()
 }

@@ -12,6 +12,7 @@ import {
 } from '../../base/tokens.ts'
 import {
   SYNC_HOLD_MS,
+  SYNC_HOLDS_MAX,
   SYNC_PATH,
   SYNC_REQUEST,
   type SyncRequest,
@@ -156,9 +157,10 @@ const sync: Handler = async (options, exchange) => {
   return { status: 200, headers, body: { events, isInternal: true } }
 }
 
-async function* nextChange(
+/** The body of the response to a process's poll. */
+export async function* nextChange(
   options: TokenRoutesOptions,
-  { position, missing, jobTokens }: SyncRequest,
+  { position, missing, jobTokens, takesSpaces }: SyncRequest,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const { roster, gateway, cluster } = options
@@ -169,8 +171,12 @@ async function* nextChange(
     const action = { op: 'merge', entries: entries.slice(0, TOKEN_BATCH_MAX) } as const
     await gateway.call({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
   }
-  await roster.until(hasNews, isAhead ? LAG_MS : SYNC_HOLD_MS, signal)
-  if (signal.aborted) return
+  for (let holds = takesSpaces && !isAhead ? SYNC_HOLDS_MAX : 1; holds > 0; holds--) {
+    const isChanged = await roster.until(hasNews, isAhead ? LAG_MS : SYNC_HOLD_MS, signal)
+    if (signal.aborted) return
+    if (isChanged) break
+    if (holds > 1) yield ' '
+  }
   const list = isAhead || hasNews() ? roster.table.list() : null
   const isEarlierRelease = jobTokens === undefined
   const tokens =
