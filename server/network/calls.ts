@@ -2,6 +2,7 @@
 // reply, at its deadline, or when its connection closes. A call that fails before it is written to
 // a socket had no effect; after that its outcome is unknown.
 
+import { assert } from '../base/assert.ts'
 import type { Requester, Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
@@ -86,7 +87,10 @@ export class PeerCalls<Reply> {
 
   onWritten(id: number, carrier: Carrier): void {
     const call = this.pending.get(id)
-    if (call !== undefined) call.carrier = carrier
+    if (call === undefined) return
+    // A second write could execute the request twice.
+    assert(call.carrier === null, 'a call is written once', id)
+    call.carrier = carrier
   }
 
   /** Delivers a reply, unless it is late, duplicated or from another connection. */

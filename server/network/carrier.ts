@@ -11,8 +11,8 @@ export type CarrierListener = FrameListener & {
   /** The peer has pinged the shared connection. One of its links is also asked for the pong. */
   readonly onSharedPing: (ping: Ping) => void
   readonly pongFor: (ping: Ping, bytes: number) => Outgoing
-  /** Answers the link's oldest pending ping. */
-  readonly onSharedPong: (pong: Pong, bytes: number) => void
+  /** Answers the link's oldest pending ping, which the connection wrote at `sentAt`, in µs. */
+  readonly onSharedPong: (pong: Pong, bytes: number, sentAt: number) => void
 }
 
 /** `main` and `bulk` are the two connections to another process. `local` stays in this one. */

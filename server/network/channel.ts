@@ -4,7 +4,7 @@
 // pong, replaced. Waiting would be slower, since TCP's own backoff keeps growing during a
 // partition. Silence is also reported to paths.ts, which may move the channel to a relay.
 
-import { assert } from '../base/assert.ts'
+import { assert, isStrict } from '../base/assert.ts'
 import {
   PEER_CONNECT_MS,
   PEER_IDLE_MS,
@@ -164,6 +164,14 @@ export class PeerChannel {
     this.resetUnanswered()
   }
 
+  /** A heartbeat was answered after `micros`. Unless the channel is suspect, it went this way. */
+  onEcho(micros: number): void {
+    if (this.link === null || this.isSuspect) return
+    const { socket } = this.link.carrier
+    socket.echoedAt = performance.now()
+    socket.echoMicros = micros
+  }
+
   /** Checks the connection at once, because the peer has found the link between them broken. */
   suspect(): void {
     if (this.relay !== null) return
@@ -280,6 +288,9 @@ export class PeerChannel {
   }
 
   private dial(): void {
+    // These rest on the transport's callbacks, which must not send while a dial is being settled.
+    if (isStrict) assert(this.cancelDial === null, 'a channel has one dial at a time')
+    if (isStrict) assert(this.backoff === null, 'a channel does not dial while it backs off')
     this.dialledAt = performance.now()
     this.context.counters.dials += 1
     const relay = this.paths.relayOf(this.to.url)
@@ -314,6 +325,7 @@ export class PeerChannel {
   }
 
   private onDialled(dialled: Dialled, relay: string | null): void {
+    assert(this.cancelDial !== null, 'a cancelled dial has no result')
     const { context } = this
     const hasJustFailed = this.openedAt > 0 && this.failures <= SEARCHING_FAILURES
     const maySearch = this.measuringDial === null || hasJustFailed
@@ -384,6 +396,7 @@ export class PeerChannel {
         handlers.onClosed(closed, failure)
       },
     })
+    if (isStrict) assert(this.backoff === null, 'a channel that backs off gets no connection')
     link.channel = this
     this.link = link
     if (this.relay !== null && relay === null) {
@@ -408,6 +421,7 @@ export class PeerChannel {
 
   /** Backs off, counted from `since`, then dials again if frames are queued. */
   private backOff(since: number): void {
+    assert(this.link === null, 'only a channel without a connection backs off')
     const backoffMs = Math.min(PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS * 2 ** this.failures)
     const delay = Math.max(0, since + backoffMs - performance.now())
     this.failures += 1

@@ -7,6 +7,7 @@ import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
 import { MESSAGE_BYTES_MAX, PEER_CHANNELS_PER_PEER_MAX } from '../base/limits.ts'
 import type { Schema } from '../base/schema.ts'
+import { monotonicMicros } from '../process/clock.ts'
 import { BULK_TYPES, BulkChannels } from './bulk.ts'
 import { CALL_FRAMES_WIRE, type CallFrame, decodeCallFrame, encodeCallFrame } from './call-frame.ts'
 import { type PeerCalls, WITHOUT_EFFECT } from './calls.ts'
@@ -20,6 +21,7 @@ import { LinkMonitor } from './links/monitor.ts'
 import { type PeerFrame, type Ping, PONG, peerFrameSchema, pingFrame, wireOf } from './messages.ts'
 import { Paths, relaysBetween } from './paths.ts'
 import { Relay } from './relay.ts'
+import { isRepeated, Repeats } from './repeats.ts'
 import { REQUESTER_WIRE } from './requester.ts'
 import type { Presence } from './starts.ts'
 import type { TransportContext } from './transport.ts'
@@ -45,6 +47,7 @@ export class PeerChannels<Request, Reply> {
   /** The accepted connections that came without a relay. */
   private readonly direct = new WeakSet<PeerLink>()
   private readonly bulk: BulkChannels
+  private readonly sent = new Repeats()
   private isClosed = false
 
   constructor(context: TransportContext<Request, Reply>, calls: PeerCalls<Reply>) {
@@ -81,9 +84,9 @@ export class PeerChannels<Request, Reply> {
         countSent(counters, 'pong', pong.size)
         return pong
       },
-      onSharedPong: (pong, bytes, link) => {
+      onSharedPong: (bytes, link) => {
         countReceived(counters, 'pong', bytes)
-        if (this.onHeard(link)) link.onPong(pong)
+        return this.onHeard(link)
       },
       onDropped(items, failure) {
         counters.failures[failure] += items.length
@@ -93,6 +96,7 @@ export class PeerChannels<Request, Reply> {
         context.onRoundTrip(peer, micros)
         this.monitor.probeOf(peer)?.onRoundTrip(micros)
       },
+      onEcho: (peer, micros) => this.monitor.probeOf(peer)?.onRoundTrip(micros),
       onClosed(link, failure) {
         if (failure !== null) counters.failures[failure] += 1
         starts.leave(link.presence, link)
@@ -104,7 +108,10 @@ export class PeerChannels<Request, Reply> {
   /** Encodes a frame. Returns null, and counts a failure, if it is too large to send. */
   encode(frame: PeerFrame<Request, Reply>, call: number | null): Outgoing | null {
     const wire = wireOf(frame.type, frame.type === 'call' && this.isLater(frame.request))
-    return this.outgoing(encodeFrame(this.schema, frame), frame.type, wire, call)
+    const bytes = isRepeated(frame)
+      ? this.sent.frameOf(frame, () => encodeFrame(this.schema, frame))
+      : encodeFrame(this.schema, frame)
+    return this.outgoing(bytes, frame.type, wire, call)
   }
 
   /** The usual route: an open channel to the peer's current URL, with nothing to check. */
@@ -279,7 +286,13 @@ export class PeerChannels<Request, Reply> {
     link.onSkipped ??= skippingOf(counters, link.presence.versions)
     const { onSkipped } = link
     const call = calls.form && decodeCallFrame(calls.form, bytes, onSkipped)
-    return call ?? decodeFrame(this.schema, bytes, onSkipped)
+    const known = call ?? link.repeats.messageOf(bytes)
+    if (known !== null) return known
+    const frame = decodeFrame(this.schema, bytes, onSkipped)
+    // A message with skipped fields is decoded each time, so that it is counted each time.
+    if (frame !== null && isRepeated(frame) && !counters.skipped.has(frame.type))
+      link.repeats.keep(frame, bytes)
+    return frame
   }
 
   /** Whether the request needs wire version 4 or later. */
@@ -333,7 +346,9 @@ export class PeerChannels<Request, Reply> {
     const frame = this.decode(bytes, link)
     if (frame === null) return
     countReceived(counters, frame.type, bytes.length)
-    this.dialled.get(link.key)?.onHeard(link, link.carrier.socket.heardAt)
+    const channel = this.dialled.get(link.key)
+    channel?.onHeard(link, link.carrier.socket.heardAt)
+    if (frame.type === 'heartbeatReply') channel?.onEcho(monotonicMicros() - frame.sentAt)
     switch (frame.type) {
       case 'call':
         if (frame.request === null) this.reply(link, frame.id, null)

@@ -30,6 +30,9 @@ export class FrameSocket {
   isLoaded = false
   /** When the last bytes arrived, in ms of `performance.now`; 0 if none have. */
   heardAt = 0
+  /** When a heartbeat sent here was last answered, on any connection, and its round trip. */
+  echoedAt = Number.NEGATIVE_INFINITY
+  echoMicros = 0
   /** The size of the frames that wait for `write`. */
   addedBytes = 0
   private added: Buffer[] = []

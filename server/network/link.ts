@@ -2,6 +2,7 @@
 // bytes. Further frames wait in a bounded queue, which drops its oldest frames if the peer does not
 // read. Pings measure the round trip and detect a dead connection.
 
+import { assert } from '../base/assert.ts'
 import { DecodeError } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
 import {
@@ -9,6 +10,7 @@ import {
   PEER_PINGS_MAX,
   PEER_QUEUE_BYTES_MAX,
   PEER_QUEUE_FRAMES_MAX,
+  PEER_SILENT_MS,
 } from '../base/limits.ts'
 import { monotonicMicros } from '../process/clock.ts'
 import type { Carrier } from './carrier.ts'
@@ -16,6 +18,7 @@ import type { PeerFailure } from './counters.ts'
 import type { OnSkipped } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { PING, type Ping } from './messages.ts'
+import { Repeats } from './repeats.ts'
 import type { Presence } from './starts.ts'
 
 /** The fields of a pong that answers a measuring ping (links/probe.ts). */
@@ -49,13 +52,15 @@ export type LinkHandlers = {
   onWritten(item: Outgoing, link: PeerLink): void
   /** Handles a received frame. If it throws a DecodeError, the connection is closed. */
   onFrame(frame: Buffer, link: PeerLink): void
-  /** See CarrierListener. */
+  /** See CarrierListener. `onSharedPong` returns false if it has closed the link. */
   onSharedPing(ping: Ping, link: PeerLink): void
   pongFor(ping: Ping, bytes: number): Outgoing
-  onSharedPong(pong: Pong, bytes: number, link: PeerLink): void
+  onSharedPong(bytes: number, link: PeerLink): boolean
   onDropped(items: readonly Outgoing[], failure: PeerFailure): void
   /** A ping was answered. */
   onRoundTrip(peer: Sender, micros: number): void
+  /** The round trip of the heartbeat that stands in for a ping. */
+  onEcho(peer: Sender, micros: number): void
   /** Called once when the link closes. `failure` is null if either side closed on purpose. */
   onClosed(link: PeerLink, failure: PeerFailure | null): void
 }
@@ -69,6 +74,7 @@ export class PeerLink {
   readonly key: number
   /** Kept for the decoder of this link's frames. */
   onSkipped: OnSkipped | null = null
+  readonly repeats = new Repeats()
   /** The peer's process, which all connections to it share (starts.ts). */
   readonly presence: Presence
   queue: PeerQueue<Outgoing>
@@ -131,7 +137,9 @@ export class PeerLink {
       onClosed: failure => this.finish(failure),
       onSharedPing: ping => handlers.onSharedPing(ping, this),
       pongFor: handlers.pongFor,
-      onSharedPong: (pong, bytes) => handlers.onSharedPong(pong, bytes, this),
+      onSharedPong: (pong, bytes, sentAt) => {
+        if (handlers.onSharedPong(bytes, this)) this.onPong(pong, sentAt)
+      },
     })
   }
 
@@ -178,10 +186,10 @@ export class PeerLink {
   }
 
   /** Handles a pong, which answers the oldest pending ping, and records the round trip. */
-  onPong(pong: Pong): void {
+  onPong(pong: Pong, sentAt?: number): void {
     const answered = this.pendingPings.shift()
     if (answered === undefined) return
-    const micros = monotonicMicros() - answered.at
+    const micros = monotonicMicros() - (sentAt ?? answered.at)
     answered.ping.onPong?.(pong, micros)
     if (!answered.isFirst) return
     this.roundTripMicros = micros
@@ -199,6 +207,8 @@ export class PeerLink {
     const isProven = this.hasReceived && this.carrier.lane !== null && this.roundTripMicros !== null
     this.hasReceived = false
     if (isProven) return
+    if (this.isUsed && this.isEchoed)
+      return this.handlers.onEcho(this.peer, this.carrier.socket.echoMicros)
     if (this.isPingWaiting) {
       // No frame was written since the ping was queued, so write the ping alone.
       this.isPingWaiting = false
@@ -217,6 +227,16 @@ export class PeerLink {
     this.isPingWaiting = this.unanswered === 1
     this.push(PING)
     if (!this.isPingWaiting && mayWrite) this.flush()
+  }
+
+  /**
+   * Whether a heartbeat of any group has just shown that the connection delivers. Its reply takes
+   * the peer's connection, so it cannot answer a ping that is pending on this one.
+   */
+  private get isEchoed(): boolean {
+    if (this.roundTripMicros === null || this.isPingWaiting || this.pendingPings.length > 0)
+      return false
+    return performance.now() - this.carrier.socket.echoedAt < PEER_SILENT_MS
   }
 
   /** Writes the queued frames and closes, by force after `graceMs`. With 0 it writes nothing. */
@@ -266,6 +286,7 @@ export class PeerLink {
     this.isOpen = false
     if (failure === 'silent') this.carrier.doubt()
     this.handlers.onClosed(this, failure)
+    assert(!this.presence.links.has(this), 'a closed link has left its process')
   }
 }
 
@@ -307,6 +328,7 @@ export class PeerQueue<T extends { readonly size: number }> {
     const item = this.items.shift()
     this.length = this.items.length
     this.bytes -= item?.size ?? 0
+    assert(this.length > 0 || this.bytes === 0, 'an empty queue holds no bytes', this.bytes)
     return item
   }
 

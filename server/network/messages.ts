@@ -111,7 +111,15 @@ export function pingFrame(ping: PingFrame, wire = MEASURING_WIRE): Outgoing {
   return { frame, size: frame.length, type: ping.type, wire, call: null }
 }
 
+/** The frames that never change, without their length prefix, and what they decode to. */
+const CONSTANT_PINGS = [PING, PONG, CLOCK_PING, PADDED_PING, EXAMINING_PING].map(({ frame }) => ({
+  bytes: frame.subarray(4),
+  ping: decodeFrameOf(pingSchema, frame.subarray(4)),
+}))
+
 /** Decodes a ping or pong without its length prefix. Skips the fields of a later release. */
 export function decodePing(frame: Buffer): PingFrame | null {
+  for (const { bytes, ping } of CONSTANT_PINGS)
+    if (bytes.length === frame.length && bytes.equals(frame)) return ping
   return decodeFrameOf(pingSchema, frame, () => undefined)
 }

@@ -511,6 +511,20 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/server/network/shared-connections.test.ts', test: 'behind the copies' },
   },
   {
+    name: 'old-heartbeat-replaces-pings',
+    file: 'server/network/link.ts',
+    find: 'performance.now() - this.carrier.socket.echoedAt < PEER_SILENT_MS',
+    replace: 'this.carrier.socket.echoedAt > 0',
+    by: { file: 'test/server/network/shared-connections.test.ts', test: 'earlier heartbeats' },
+  },
+  {
+    name: 'changed-message-taken-for-a-repeat',
+    file: 'server/network/repeats.ts',
+    find: 'last.frame.length === frame.length && last.frame.equals(frame)',
+    replace: 'last.frame.length === frame.length',
+    by: { file: 'test/server/network/shared-connections.test.ts', test: 'arrives changed' },
+  },
+  {
     name: 'own-records-as-if-awaited',
     file: 'server/node/driver.ts',
     find: 'this.writeLog(false)',

@@ -5,8 +5,10 @@
 // vouches for each of them: a stream that had ended at the peer would have been closed before it.
 
 import type { Duplex } from 'node:stream'
+import { assert } from '../../base/assert.ts'
 import { DecodeError } from '../../base/bytes.ts'
 import { PEER_IDLE_MS, PEER_PING_MS, PEER_QUEUE_BYTES_MAX } from '../../base/limits.ts'
+import { monotonicMicros } from '../../process/clock.ts'
 import type { CarrierListener, Lane } from '../carrier.ts'
 import type { PeerFailure } from '../counters.ts'
 import { FrameSocket } from '../frame-socket.ts'
@@ -49,7 +51,8 @@ const PINGS: readonly Buffer[] = [PING, CLOCK_PING, PADDED_PING, EXAMINING_PING]
   ({ frame }) => frame,
 )
 
-type SharedPing = { rank: number; endsDoubt: boolean; readonly streams: Stream[] }
+/** `sentAt` is in µs of the monotonic clock. */
+type SharedPing = { rank: number; endsDoubt: boolean; sentAt: number; readonly streams: Stream[] }
 
 export class SharedConnection {
   readonly socket: FrameSocket
@@ -87,6 +90,7 @@ export class SharedConnection {
 
   /** Opens a stream. `done` gets null if it closes without a response. */
   request(request: StreamRequest, done: (response: StreamResponse | null) => void): Stream {
+    assert(this.options.onRequest === null, 'only the side that has dialled opens streams')
     do this.lastId = (this.lastId % STREAM_ID_MAX) + 1
     while (this.streams.has(this.lastId))
     const stream = this.createStream(this.lastId)
@@ -133,7 +137,9 @@ export class SharedConnection {
     if (!this.isOpen) return
     const { nextPing, socket } = this
     if (nextPing !== null) {
+      assert(this.isWriteDue, 'a ping has asked for its write')
       this.nextPing = null
+      nextPing.sentAt = monotonicMicros()
       this.sentPings.push(nextPing)
       this.control(SHARED_PING, 0, PINGS[nextPing.rank])
     }
@@ -159,6 +165,8 @@ export class SharedConnection {
   }
 
   private createStream(id: number): Stream {
+    assert(this.isOpen, 'a closed connection gets no stream')
+    assert(!this.streams.has(id), 'an id names one open stream', id)
     const stream = new Stream(this, id)
     this.streams.set(id, stream)
     this.idleSweeps = 0
@@ -166,7 +174,7 @@ export class SharedConnection {
   }
 
   private ping(frame: Buffer): SharedPing {
-    this.nextPing ??= { rank: 0, endsDoubt: false, streams: [] }
+    this.nextPing ??= { rank: 0, endsDoubt: false, sentAt: 0, streams: [] }
     this.nextPing.rank = Math.max(this.nextPing.rank, PINGS.indexOf(frame))
     this.writeSoon()
     return this.nextPing
@@ -189,6 +197,7 @@ export class SharedConnection {
   private readonly onClosed = (failure: PeerFailure | null): void => {
     this.isOpen = false
     for (const stream of this.streams.values()) stream.onClosed(failure)
+    assert(this.streams.size === 0, 'no stream outlives its connection')
   }
 
   /** Frames of a stream that this side has closed may still arrive, and are dropped. */
@@ -243,6 +252,6 @@ export class SharedConnection {
     const ping = this.sentPings.shift()
     if (pong?.type !== 'pong' || ping === undefined) throw new DecodeError('unexpected pong')
     if (ping.endsDoubt) this.isDoubted = false
-    for (const { listener } of ping.streams) listener?.onSharedPong(pong, frame.length)
+    for (const { listener } of ping.streams) listener?.onSharedPong(pong, frame.length, ping.sentAt)
   }
 }

@@ -5,6 +5,7 @@
 // response names the process and the replica's run, its *endpoint*. If a connection to that process
 // is open already, the new one is closed. The result is kept while streams use it and the run lasts.
 
+import { assert } from '../../base/assert.ts'
 import { PEER_CONNECT_MS } from '../../base/limits.ts'
 import type { Lane } from '../carrier.ts'
 import { type Dialled, type Dialler, type DialTarget, dial, type Shared } from '../dial.ts'
@@ -101,6 +102,7 @@ export class Locator {
     const others: Search[] = []
     this.waiting.set(key, others)
     this.dial(search, result => {
+      assert(this.waiting.get(key) === others, 'the searches wait until their dial ends')
       this.waiting.delete(key)
       for (const other of others) this.resume(other, url, result)
     })
@@ -122,6 +124,7 @@ export class Locator {
   }
 
   private dial(search: Search, onEnd: (result: Shared | Dialled | null) => void): void {
+    assert(!search.isOver && search.cancelDial === null, 'a search has one dial at a time')
     const { target, dialler } = search
     const startedAt = performance.now()
     const cancel = dial(target, dialler, result => {

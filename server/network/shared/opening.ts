@@ -1,6 +1,7 @@
 // Opens a channel as a stream, with the handshake of a dial (dial.ts). If no response comes, the
 // connection may have died unnoticed, so a replacement is dialled meanwhile.
 
+import { assert } from '../../base/assert.ts'
 import { PEER_SILENT_MS } from '../../base/limits.ts'
 import { HANDSHAKE_TIMEOUT_MS } from '../../client/connection/connect.ts'
 import type { PeerFailure } from '../counters.ts'
@@ -24,6 +25,7 @@ export class Opening {
   private cancelSearch: (() => void) | null = null
   private timer: NodeJS.Timeout | undefined
   private requests = 0
+  private isFinished = false
 
   /** Calls `done` once, later, unless `cancel` comes first. */
   constructor(target: SharedTarget, context: LinkContext, done: (dialled: Dialled) => void) {
@@ -96,6 +98,8 @@ export class Opening {
   }
 
   private finish(dialled: Dialled): void {
+    assert(!this.isFinished, 'an opening has one result')
+    this.isFinished = true
     this.cancel()
     this.done(dialled)
   }

@@ -2,6 +2,7 @@
 // frames between two replicas. A receiver handles each frame at once, so only senders need a limit.
 // Each stream has its own window in the socket's buffer; the rest waits in its link's bounded queue.
 
+import { assert } from '../../base/assert.ts'
 import type { Carrier, CarrierListener, Lane } from '../carrier.ts'
 import type { PeerFailure } from '../counters.ts'
 import type { FrameSocket } from '../frame-socket.ts'
@@ -41,6 +42,7 @@ export class Stream implements Carrier {
   }
 
   listen(listener: CarrierListener): void {
+    assert(this.listener === null, 'a stream carries one link')
     this.listener = listener
   }
 

@@ -4,10 +4,11 @@ import '../../support/steady-clock.ts'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { PEER_QUEUE_BYTES_MAX } from '../../../server/base/limits.ts'
+import { HEARTBEAT_MS, PEER_QUEUE_BYTES_MAX } from '../../../server/base/limits.ts'
 import { LANE } from '../../../server/network/dial.ts'
 import { encodeControl, REQUEST, SHARED_PONG } from '../../../server/network/shared/control.ts'
 import { PeerNetwork } from '../../../server/network/transport.ts'
+import { monotonicMicros } from '../../../server/process/clock.ts'
 import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
 import { closed, dialRaw, rawFrame } from '../../support/network/raw-peer.ts'
@@ -276,6 +277,58 @@ test('measuring the links of four groups takes no more writes than those of one'
     return writes
   }
   assert.equal(await Promise.all([writesOf(1), writesOf(4)]), [16, 16])
+})
+
+/** Makes `leader` send heartbeats, which `follower` answers. */
+function lead(leader: PeerNode, follower: PeerNode): void {
+  follower.onMessage = (from, { ballot, sentAt }) => {
+    const reply = { type: 'heartbeatReply', ballot, confirm: 0, sentAt, decided: 0, applied: 0 }
+    follower.transport.send([from], reply)
+  }
+  const beat = () => leader.transport.send([follower.self], { ...BEAT, sentAt: monotonicMicros() })
+  const timer = setInterval(beat, HEARTBEAT_MS)
+  open.push({ close: () => clearInterval(timer) })
+}
+
+const pingsOf = (nodes: readonly PeerNode[]) =>
+  nodes.reduce((sum, { transport }) => sum + (transport.counters.sent.ping ?? 0), 0)
+
+test('answered heartbeats replace the pings of all groups on their connection', async () => {
+  const { near, far } = await startHosts({ groups: 2 })
+  lead(near[0], far[0])
+  lead(far[1], near[1])
+  await sleep(3_000)
+  const before = pingsOf([...near, ...far])
+  await sleep(3_000)
+  assert.is(pingsOf([...near, ...far]), before)
+})
+
+test('the replies to earlier heartbeats do not keep a dead connection open', async () => {
+  const { near, far } = await startHosts({ groups: 1 })
+  lead(near[0], far[0])
+  await sleep(3_000)
+  // The peer is heard on its own connection too often for a suspicion.
+  const timer = setInterval(() => far[0].transport.send([near[0].self], BEAT), 50)
+  open.push({ close: () => clearInterval(timer) })
+  for (const socket of socketsAt(far)) socket.pause()
+  await until(() => near[0].transport.counters.failures.silent > 0, 'a silent connection')
+})
+
+test('a repeated message is decoded once, and a changed one arrives changed', async () => {
+  const { near, far } = await startHosts({ groups: 1 })
+  const formation = { id: 'a', members: [{ replica: 0, incarnation: 'aa' }] }
+  const hellos = [
+    { formation },
+    { formation },
+    { formation, isLearner: true },
+    { formation },
+    { formation: { ...formation, id: 'b' } },
+  ].map(fields => ({ type: 'hello', ...fields }))
+  for (const hello of hellos) near[0].transport.send([far[0].self], hello)
+  await until(() => far[0].received.length === hellos.length, 'all messages')
+  const received = far[0].received.map(({ message }) => message)
+  assert.equal(received, hellos)
+  assert.is(received[1], received[0])
 })
 
 test('a removed token closes a connection whose port is gone', async () => {
