@@ -145,7 +145,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     services,
     sessions,
     pairing,
-    http: { app: httpApp(app, pairing, options), ...NO_PEERS, hasPeers: false },
+    http: { app: httpApp(app, pairing, options), hasPeers: false },
     close: async () => {
       app.endStreams()
       await pairing?.close()
@@ -176,10 +176,4 @@ function httpApp(app: Dashboard, pairing: Pairing | undefined, { auth, onFault }
     endStreams: () => app.endStreams(),
     router: null,
   }
-}
-
-/** Handlers that the server requires but never calls: the dashboard accepts no peer credential. */
-const NO_PEERS: Pick<HttpServerOptions, 'onPeerPost' | 'onUpgrade'> = {
-  onPeerPost: () => Promise.reject(new Error('a dashboard has no peers')),
-  onUpgrade: (_request, socket) => void socket.destroy(),
 }

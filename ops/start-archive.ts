@@ -107,14 +107,11 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     copiedFrom: () => copier.copiedFrom,
     bodyBytesMax: bodyBytes,
     onExport: status => metrics.onExport(status),
-    moreRoutes: [metricsRoute(metrics.registry)],
+    moreRoutes: [metricsRoute(() => metrics.registry)],
   })
   const server = await startHttpServer({
     app,
     ...listen,
-    // The archive is not a replica, so it rejects peer traffic.
-    onPeerPost: async () => ({ status: 404, body: '' }),
-    onUpgrade: (_request, socket) => socket.destroy(),
   }).catch(cause => {
     throw new Refusal(`cannot listen on ${formatHostPort(listen)}`, { cause })
   })

@@ -37,7 +37,7 @@ async function start(run: NodeRun): Promise<Running> {
         : message,
     ),
   )
-  const api: MachineApi = new MachineApi(host.host, host.api)
+  const api: MachineApi = new MachineApi(host.host)
   process.on('message', (order: HostOrder) => {
     if (order.plan !== undefined) api.follow(order.plan)
     host.obey(order)

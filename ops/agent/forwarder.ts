@@ -2,15 +2,13 @@
 // and bookmarks name addresses. To peers, and to requests about one replica, the port stays dead.
 // Every machine without a dashboard forwards that port, so that any of them leads to one.
 
-import type { IncomingMessage, ServerResponse } from 'node:http'
-import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
-import { problem } from '../../server/http/gate/problem.ts'
+import { createApp, type GateOptions } from '../../server/http/app.ts'
+import { type Problem, problem } from '../../server/http/gate/problem.ts'
 import { splitTarget } from '../../server/http/gate/target.ts'
-import { NodeExchange } from '../../server/http/node-exchange.ts'
 import type { HttpServer } from '../../server/http/server.ts'
 import { listen } from '../../server/runtime/listen.ts'
 import type { Listener } from '../../server/shardmaster/fleet/ports.ts'
-import { ClientProxy, type ProxyOptions } from './client-proxy.ts'
+import { type Call, ClientProxy, type ProxyOptions } from './client-proxy.ts'
 import { kindOf } from './cluster-paths.ts'
 
 export type ForwarderOptions = Pick<GateOptions, 'onFault'> &
@@ -27,31 +25,23 @@ const CLOSE_MS = 200
 
 export class Forwarder {
   private readonly options: ForwarderOptions
-  private readonly app: HttpApp
   private readonly proxy: ClientProxy
   private server: HttpServer | null = null
 
   private constructor(options: ForwarderOptions) {
     this.options = options
-    this.app = createApp(options, [])
     this.proxy = new ClientProxy(options)
   }
 
   /** Rejects with a Refusal if the port is in use. */
   static async open(options: ForwarderOptions): Promise<Forwarder> {
     const forwarder = new Forwarder(options)
-    const listener: HttpApp['listener'] = (incoming, outgoing) =>
-      void forwarder.serve(incoming, outgoing).catch(error => {
-        outgoing.destroy()
-        options.onFault(error)
-      })
     forwarder.server = await listen({
       ...options.address,
       ...(options.tls !== null && { tls: options.tls }),
       hasPeers: options.listener !== 'dashboard',
-      app: { ...forwarder.app, listener, router: null },
+      app: createApp({ ...options, otherwise: call => forwarder.serve(call) }, []),
       onPeerPost: async () => ({ status: 410, body: JSON.stringify({ detail: MOVED }) }),
-      onUpgrade: (_, socket) => socket.destroy(),
     })
     return forwarder
   }
@@ -61,13 +51,11 @@ export class Forwarder {
     await this.proxy.close()
   }
 
-  private async serve(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+  private async serve(call: Call): Promise<Problem | null> {
     const { listener, targets } = this.options
-    const { path } = splitTarget(incoming.url ?? '')
+    const { path } = splitTarget(call.incoming.url ?? '')
     const isWanted = typeof listener === 'string' || kindOf(path) !== null
-    if (isWanted && (await this.proxy.forward({ incoming, outgoing }, targets()))) return
-    const exchange = new NodeExchange({ incoming, outgoing }, this.app.shared)
-    exchange.begin(null)
-    exchange.respond(problem('not-ready', listener === 'dashboard' ? NO_DASHBOARD : MOVED))
+    if (isWanted && (await this.proxy.forward(call, targets()))) return null
+    return problem('not-ready', listener === 'dashboard' ? NO_DASHBOARD : MOVED)
   }
 }

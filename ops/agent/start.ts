@@ -270,8 +270,6 @@ async function listen(
       ...address,
       app: createApp({ ...options, notFoundHint }, routes),
       isPlainServed: false,
-      onPeerPost: async () => ({ status: 404, body: '{"detail":"an agent has no peers"}' }),
-      onUpgrade: (_, socket) => socket.destroy(),
     })
   } catch (cause) {
     throw listenRefusal(address, cause, isSupervised)

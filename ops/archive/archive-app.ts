@@ -9,7 +9,8 @@ import { auditRoutes } from './audit/routes.ts'
 import { copyRoutes } from './copies/routes.ts'
 import { historyRoutes } from './history/history-routes.ts'
 
-export type ArchiveAppOptions = GateOptions & ArchiveRoutesOptions & { readonly version: string }
+export type ArchiveAppOptions = GateOptions &
+  ArchiveRoutesOptions & { readonly version: string; readonly moreRoutes?: readonly Route[] }
 
 export function createArchiveApp(options: ArchiveAppOptions): HttpApp {
   const { archive, version, moreRoutes = [] } = options

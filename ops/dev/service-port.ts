@@ -1,12 +1,15 @@
 // The port of `shardglass dev --listen`. It is a machine's API port without TLS, so it is the only
 // one that a container has to publish.
 
+import { Entries } from '../../server/http/entries.ts'
 import { createAuth } from '../../server/http/gate/auth.ts'
+import { ResponseBudget } from '../../server/http/responses/budget.ts'
+import { Listener } from '../../server/http/server.ts'
 import { formatHostPort, type HostPort } from '../../server/process/flag-values.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
+import { type ShardkvEntry, shardkvTable } from '../../server/runtime/node-routes.ts'
 import { ApiPort } from '../host/api-port.ts'
-import { ApiReplicas } from '../host/api-replicas.ts'
 import type { DevCluster } from './cluster.ts'
 import type { ClusterAccess } from './testing.ts'
 
@@ -26,13 +29,15 @@ export async function openServicePort(
   const any = [...shardmasters, ...keys]
   const ownPorts = any.map(url => new URL(url).host)
   const targets = { keys, shardmasters, any, planned: any, agent: [], ownPorts }
+  // Each node is a host of its own, so the port forwards everything.
+  const entries = new Entries<ShardkvEntry>()
   // The port would log that it keeps trying, whereas this command ends.
   let onLog: Log = () => undefined
   const port = await new ApiPort({
     address,
     tls: null,
     auth: createAuth({ tokens: [], peerTokens: () => [credentials.peerToken] }),
-    replicas: new ApiReplicas(),
+    host: { entries, table: shardkvTable(entries, new ResponseBudget()), listener: new Listener() },
     targets: () => targets,
     readerToken: () => token,
     log: (...line) => onLog(...line),

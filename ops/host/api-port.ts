@@ -1,31 +1,34 @@
 // A machine's port for the whole API, which host 0 serves. A request for keys goes to a ready replica
-// in this process (api-replicas.ts). Without one, and for the shardmasters' routes, it is forwarded.
+// in this process (http/entries.ts). Without one, and for the shardmasters' routes, it is forwarded.
 // A request that names its process is relayed there (api-relay.ts).
 
-import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { RELAY_HEADER, RELAY_PATH } from '../../server/client/relay/protocol.ts'
-import { createApp, type GateOptions, type HttpApp } from '../../server/http/app.ts'
+import { createApp, type GateOptions, type HttpApp, type Router } from '../../server/http/app.ts'
+import { STOPPED } from '../../server/http/entries.ts'
+import type { Exchange } from '../../server/http/exchange.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
-import { prefixHint, splitTarget } from '../../server/http/gate/target.ts'
-import { NodeExchange } from '../../server/http/node-exchange.ts'
+import { percentDecoded, prefixHint, splitTarget } from '../../server/http/gate/target.ts'
+import { refuse } from '../../server/http/node-exchange.ts'
+import type { Route } from '../../server/http/route.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
+import type { ShardkvEntry } from '../../server/runtime/node-routes.ts'
+import type { ShardkvHost } from '../../server/runtime/shardkv-host.ts'
 import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import { GROUP_IDS_HEADER } from '../../server/shardmaster/fleet/view.ts'
 import { type Call, ClientProxy, type ProxyOptions } from '../agent/client-proxy.ts'
-import { kindOf } from '../agent/cluster-paths.ts'
+import { endOfBase, kindOf } from '../agent/cluster-paths.ts'
 import { OwnNodes } from './api-nodes.ts'
 import { counted, relay } from './api-relay.ts'
-import type { ApiReplicas } from './api-replicas.ts'
 import { apiPortRoutes } from './api-routes.ts'
 import type { ApiTargets } from './api-targets.ts'
 
 export type ApiPortOptions = Pick<GateOptions, 'corsOrigins'> &
   ProxyOptions & {
     readonly address: { readonly host: string; readonly port: number }
-    readonly replicas: ApiReplicas
+    readonly host: Pick<ShardkvHost, 'entries' | 'table' | 'listener'>
     readonly targets: () => ApiTargets
     /** For the port's own reads of the cluster's addresses. No client's request gets it. */
     readonly readerToken: () => string
@@ -62,13 +65,20 @@ export class ApiPort {
           [GROUP_IDS_HEADER]: 'all',
         }),
     })
-    const routes = apiPortRoutes({
-      isReady: async () => options.replicas.readyFor('') !== null || this.reachesReadyNode(),
-      readDocument: kind => this.read(kind, '/openapi.json'),
-    })
+    const { entries, table } = options.host
+    const isReady = async () => entries.readyFor(null) !== null || this.reachesReadyNode()
     const onFault = (error: unknown): void =>
       options.log('error', 'a request failed unexpectedly', { error: describe(error) })
-    this.app = createApp({ ...options, onFault }, routes)
+    const app = createApp(
+      { ...options, onFault, otherwise: call => this.serve(call) },
+      apiPortRoutes(table.routes, isReady),
+    )
+    const listener: HttpApp['listener'] = (incoming, outgoing) => {
+      const kind = kindOf(splitTarget(incoming.url ?? '').path)
+      if (kind !== 'keys' && kind !== null) outgoing.setHeader(RELAY_HEADER, 'offered')
+      app.listener(incoming, outgoing)
+    }
+    this.app = { ...app, listener, router: this.fastRouter() }
     this.opening = this.open()
   }
 
@@ -96,19 +106,13 @@ export class ApiPort {
   }
 
   private async open(): Promise<HttpServer | null> {
-    const { address, tls, replicas, log } = this.options
-    const listener: HttpApp['listener'] = (incoming, outgoing) =>
-      void this.serve(incoming, outgoing).catch(error => {
-        outgoing.destroy()
-        this.app.shared.onFault(error)
-      })
+    const { address, host, log } = this.options
     try {
       const server = await startHttpServer({
         ...address,
-        ...(tls !== null && { tls }),
-        app: { ...this.app, listener, router: replicas },
+        listener: host.listener,
+        app: this.app,
         onPeerPost: async () => ({ status: 404, body: NO_PEERS }),
-        onUpgrade: (_, socket) => socket.destroy(),
       })
       log('info', 'serving the API', { port: address.port })
       this.lastError = ''
@@ -126,42 +130,60 @@ export class ApiPort {
     }
   }
 
-  private async serve(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
-    const { path } = splitTarget(incoming.url ?? '')
-    const call = { incoming, outgoing }
-    if (incoming.url?.startsWith(RELAY_PATH)) {
-      const refusal = await relay(call, this.nodes, this.proxy)
-      this.relayed = counted(this.relayed, refusal)
-      if (refusal !== null) this.refuse(call, refusal)
-      return
+  /** The fast path takes requests for keys while a replica is ready. */
+  private fastRouter(): Router {
+    const { entries, table } = this.options.host
+    const served = new Set(table.routes.filter(({ path }) => kindOf(path) === 'keys'))
+    return {
+      find: exchange => {
+        const route = table.find(exchange)
+        return route && served.has(route) && entries.readyFor(null) ? route : null
+      },
+      serve: (exchange: Exchange, route: Route<ShardkvEntry> | null) => {
+        // Under load, a request starts some turns after its route was found.
+        const entry = this.readyFor(exchange.path) ?? entries.first
+        if (entry === undefined) exchange.respond(STOPPED)
+        else table.serve(exchange, route, entry)
+      },
     }
-    if (path === '/readyz/rollout') return this.refuse(call, onAgentPort(this.options.targets()))
-    const kind = kindOf(path)
-    if (kind !== 'keys' && kind !== null) outgoing.setHeader(RELAY_HEADER, 'offered')
-    const targets = this.options.targets()
-    if (kind === 'port') return this.app.listener(incoming, outgoing)
-    if (kind === 'keys' && (await this.serveHere(path, incoming, outgoing))) return
-    if (kind !== null && (await this.proxy.forward(call, targets[kind]))) return
-    const wanted = kind === 'shardmasters' ? 'shardmaster' : 'key/value node'
-    // Only a replica's counters are scraped, so one of them counts the wrong path for its client.
-    if (kind === null)
-      return this.refuse(call, notHere(path, targets), this.options.replicas.first?.app)
-    // A load balancer can give the client's next connection to another machine. While only the
-    // shardmasters are down, that would cost a handshake per retry and gain nothing.
-    if (this.options.replicas.readyFor('') === null) outgoing.shouldKeepAlive = false
-    this.refuse(call, problem('not-ready', `this machine reaches no ${wanted}`))
   }
 
-  private refuse(call: Call, refusal: Problem, { shared }: HttpApp = this.app): void {
-    const exchange = new NodeExchange(call, shared)
-    exchange.begin(null)
-    exchange.respond(refusal)
+  private readyFor(path: string): ShardkvEntry | null {
+    const { entries } = this.options.host
+    const end = entries.running.size > 1 ? endOfBase(path) : -1
+    return entries.readyFor(end < 0 ? null : percentDecoded(path.slice(end + 1)))
+  }
+
+  /** Serves what is not the port's own. Resolves to the refusal, if any. */
+  private async serve(call: Call): Promise<Problem | null> {
+    const { entries } = this.options.host
+    const { path } = splitTarget(call.incoming.url ?? '')
+    if (call.incoming.url?.startsWith(RELAY_PATH)) {
+      const refusal = await relay(call, this.nodes, this.proxy)
+      this.relayed = counted(this.relayed, refusal)
+      return refusal
+    }
+    const targets = this.options.targets()
+    if (path === '/readyz/rollout') return onAgentPort(targets)
+    const kind = kindOf(path)
+    if (kind === null || kind === 'port') {
+      // Only a replica's counters are scraped, so one of them counts the wrong path for its client.
+      refuse(call, (entries.first ?? this.app).shared, notHere(path, targets))
+      return null
+    }
+    if (kind === 'keys' && (await this.serveHere(path, call))) return null
+    if (await this.proxy.forward(call, targets[kind])) return null
+    // A load balancer can give the client's next connection to another machine. While only the
+    // shardmasters are down, that would cost a handshake per retry and gain nothing.
+    if (entries.readyFor(null) === null) call.outgoing.shouldKeepAlive = false
+    const wanted = kind === 'shardmasters' ? 'shardmaster' : 'key/value node'
+    return problem('not-ready', `this machine reaches no ${wanted}`)
   }
 
   private async read(
-    kind: 'keys' | 'shardmasters' | 'any',
+    kind: 'shardmasters' | 'any',
     path: string,
-    headers: Readonly<Record<string, string>> = {},
+    headers: Readonly<Record<string, string>>,
   ): Promise<unknown> {
     const { targets } = this.proxy
     const choice = await targets.choose(this.options.targets()[kind])
@@ -169,20 +191,16 @@ export class ApiPort {
   }
 
   /** An unready replica serves only if no other is ready: it still has stale reads, and waits for a leader. */
-  private async serveHere(
-    path: string,
-    incoming: IncomingMessage,
-    outgoing: ServerResponse,
-  ): Promise<boolean> {
-    const { replicas } = this.options
-    const ready = replicas.readyFor(path)
+  private async serveHere(path: string, { incoming, outgoing }: Call): Promise<boolean> {
+    const { entries, table } = this.options.host
+    const ready = this.readyFor(path)
     if (ready === null) this.detoured.add(incoming.socket)
     // Only a new connection gets back on the fast path.
     else if (this.detoured.has(incoming.socket)) outgoing.shouldKeepAlive = false
-    if (ready === null && replicas.first && (await this.reachesReadyNode())) return false
-    const replica = ready ?? replicas.first
-    if (replica !== undefined) replicas.pass(replica, incoming, outgoing)
-    return replica !== undefined
+    if (ready === null && entries.first && (await this.reachesReadyNode())) return false
+    const entry = ready ?? entries.first
+    if (entry !== undefined && !outgoing.destroyed) table.listenerFor(entry)(incoming, outgoing)
+    return entry !== undefined
   }
 
   private async reachesReadyNode(): Promise<boolean> {

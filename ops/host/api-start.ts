@@ -4,14 +4,13 @@ import { assert } from '../../server/base/assert.ts'
 import { createAuth, dashboardToken } from '../../server/http/gate/auth.ts'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import { parseFlags } from '../../server/process/flags.ts'
-import type { Host } from '../../server/runtime/host.ts'
+import type { ShardkvHost } from '../../server/runtime/shardkv-host.ts'
 import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import { processTls } from '../../server/tls/process-tls.ts'
 import { FILES } from '../agent/folder.ts'
 import type { HostPlan } from '../agent/host-protocol.ts'
 import { listenAddress } from '../agent/programs.ts'
 import { ApiPort } from './api-port.ts'
-import type { ApiReplicas } from './api-replicas.ts'
 import { type ApiTargets, apiTargetsOf } from './api-targets.ts'
 
 export class MachineApi {
@@ -27,7 +26,7 @@ export class MachineApi {
   private port: ApiPort | null = null
 
   /** Throws a Refusal if the peer token or a setting cannot be read. */
-  constructor(host: Host, replicas: ApiReplicas) {
+  constructor(host: ShardkvHost) {
     const tls = processTls()
     assert(tls !== null, 'a host has loaded its certificate')
     const { corsOrigin = [] } = parseFlags(
@@ -40,7 +39,11 @@ export class MachineApi {
     const auth = createAuth({ tokens: [], peerTokens })
     this.open = ({ machine }) =>
       new ApiPort({
-        ...{ tls, auth, corsOrigins: corsOrigin, log: host.run.log, replicas },
+        tls,
+        auth,
+        host,
+        corsOrigins: corsOrigin,
+        log: host.run.log,
         address: listenAddress(machine, 'api'),
         readerToken: () => dashboardToken(peerTokens()[0] ?? ''),
         targets: () => this.targets,

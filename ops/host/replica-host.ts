@@ -1,25 +1,23 @@
 // The replicas of one host process: starts and stops them as the agent's plan says, and reports.
 
 import { describe } from '../../server/process/lifecycle.ts'
-import { Host } from '../../server/runtime/host.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
+import { ShardkvHost } from '../../server/runtime/shardkv-host.ts'
 import { obstacleIn } from '../agent/exits.ts'
 import type { HostedPlan, HostMessage, HostOrder } from '../agent/host-protocol.ts'
-import { ApiReplicas } from './api-replicas.ts'
 import { ReplicaSlot } from './replica-slot.ts'
 
 export class ReplicaHost {
   /** By gid. */
   readonly slots = new Map<number, ReplicaSlot>()
-  readonly host: Host
-  readonly api = new ApiReplicas()
+  readonly host: ShardkvHost
   private readonly send: (message: HostMessage) => void
   private wanted: readonly HostedPlan[] = []
   private sequence = 0
   private isStopping = false
 
   constructor(run: NodeRun, send: (message: HostMessage) => void) {
-    this.host = new Host(run)
+    this.host = new ShardkvHost(run)
     this.send = send
     run.onReload(() => {
       for (const { keeper } of this.slots.values()) keeper.reload()
@@ -57,7 +55,7 @@ export class ReplicaHost {
     const { gid } = plan
     const onFailure = (error: unknown): void =>
       this.send({ type: 'failure', gid, obstacle: obstacleIn(describe(error)) })
-    this.slots.set(gid, new ReplicaSlot(plan, this.host, this.api, onFailure))
+    this.slots.set(gid, new ReplicaSlot(plan, this.host, onFailure))
   }
 
   private async remove(slot: ReplicaSlot): Promise<void> {

@@ -4,16 +4,15 @@
 import { markInUse } from '../../server/process/crash-streak.ts'
 import { STOP_MS_MAX } from '../../server/process/lifecycle.ts'
 import { createLogs, type Logs } from '../../server/process/log.ts'
-import type { Host } from '../../server/runtime/host.ts'
 import { NodeKeeper } from '../../server/runtime/node-keeper.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
 import { nameOf, shardkvOptions } from '../../server/runtime/options.ts'
+import type { ShardkvHost } from '../../server/runtime/shardkv-host.ts'
 import { type ShardkvNode, startShardkv } from '../../server/runtime/shardkv-node.ts'
 import { epochOf, observe } from '../../server/shardmaster/fleet/observe.ts'
 import type { HostedPlan, HostedReport } from '../agent/host-protocol.ts'
 import { missesPeer } from '../agent/programs.ts'
 import { replicaProblem } from '../agent/readiness/decision.ts'
-import type { ApiReplicas } from './api-replicas.ts'
 
 /** Starts the replica on construction. */
 export class ReplicaSlot {
@@ -24,10 +23,10 @@ export class ReplicaSlot {
   private startedAs: readonly string[] = []
   private stopping: Promise<void> | null = null
 
-  constructor(plan: HostedPlan, host: Host, api: ApiReplicas, onFailure: (error: unknown) => void) {
+  constructor(plan: HostedPlan, host: ShardkvHost, onFailure: (error: unknown) => void) {
     this.plan = plan
     this.logs = createLogs(nameOf(plan.flags, 'shardkv'))
-    this.keeper = new NodeKeeper(run => this.start(run, host, api), {
+    this.keeper = new NodeKeeper(run => this.start(run, host), {
       onFailure,
       log: this.logs.log,
       onFatal: host.run.onFatal,
@@ -75,17 +74,16 @@ export class ReplicaSlot {
     this.logs.always('info', 'stopped')
   }
 
-  private async start(run: NodeRun, host: Host, api: ApiReplicas): Promise<ShardkvNode> {
+  private async start(run: NodeRun, host: ShardkvHost): Promise<ShardkvNode> {
     this.startedAs = this.plan.flags
     const options = shardkvOptions(this.startedAs)
     const node = await startShardkv({ options, found: null }, run, host)
     const { storage, data } = options
     const mark = storage === 'disk' && data !== undefined ? markInUse(data, run.log) : null
     if (mark !== null) run.crashes = mark.streak
-    const leaveApiPort = api.add(options.gid, node, run)
     const stop = async (): Promise<void> => {
       mark?.clear()
-      await leaveApiPort()
+      await host.entries.withdraw(node.entry)
       if (!run.signal.aborted) await node.stop()
     }
     return { ...node, stop }

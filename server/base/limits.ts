@@ -58,9 +58,9 @@ export const STEP_READ_BYTES_MAX = 16 * 1024 * 1024
 export const SNAPSHOT_KEYS_MAX = 10_000
 /** The size of a snapshot read's keys, and of the values that it returns. */
 export const SNAPSHOT_BYTES_MAX = 8 * 1024 * 1024
-/** Snapshot reads in flight on one node or leader. A leader tests each write against all of them. */
+/** Snapshot reads in flight in a process or leader. A leader tests each write against all of them. */
 export const SNAPSHOT_READS_MAX = 256
-/** The keys and values that all snapshot reads of one node may hold. */
+/** The keys and values that all snapshot reads of one process may hold. */
 export const SNAPSHOT_NODE_BYTES_MAX = 128 * 1024 * 1024
 /** How long writers wait for a snapshot read whose node has died, on a fast network. */
 export const SNAPSHOT_PAUSE_MS = 100

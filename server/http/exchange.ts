@@ -52,6 +52,7 @@ export type EventStream = {
 }
 
 export const EMPTY = Buffer.alloc(0)
+const LOOPBACK = /^(localhost|\[::1\]|127(\.\d{1,3}){3})(:\d{1,5})?$/i
 const NO_HEADERS: readonly string[] = []
 const NO_CALLERS: readonly BatchCaller[] = []
 
@@ -106,9 +107,7 @@ export abstract class Exchange implements Caller {
   /** The sampled callers of a shared batch. */
   batchCallers = NO_CALLERS
   protected shared: ExchangeShared
-  private route: Route | null = null
-  /** Whether `shared.traffic` currently counts the request as in flight. */
-  private isCounted = false
+  private route: Route<never> | null = null
   /** Whether the request was offered to the tracer. */
   private isOffered = false
   /** Set if the request's span is kept. */
@@ -144,11 +143,6 @@ export abstract class Exchange implements Caller {
     return (forwarded && this.shared.auth.signedAddress(forwarded)) || this.socketAddress
   }
 
-  /** Whether the request has begun and has no response yet. */
-  get isInFlight(): boolean {
-    return this.isCounted
-  }
-
   get isTraceable(): boolean {
     return this.shared.trace !== undefined
   }
@@ -159,24 +153,20 @@ export abstract class Exchange implements Caller {
     return this.knownChildTrace
   }
 
-  /** Gives the request to another app of the process, before it begins. */
-  moveTo(shared: ExchangeShared): void {
-    this.shared = shared
-  }
-
   /** Whether the method can change state. Error responses then include an `outcome`. */
   get mayChange(): boolean {
     return this.method !== 'GET' && this.method !== 'HEAD'
   }
 
-  /** Counts the request as in flight until its response. */
-  begin(route: Route | null): void {
+  /** Counts the request as in flight at an entry, until its response. */
+  begin(route: Route<never> | null, shared: ExchangeShared = this.shared): void {
+    this.shared = shared
     this.route = route
     this.op = route?.op ?? 'other'
     this.startedAt = performance.now()
     this.bodyReadAt = this.startedAt
-    this.isCounted = true
-    this.shared.traffic.begun += 1
+    shared.open.add(this)
+    shared.traffic.begun += 1
   }
 
   /** Counts, for the request's client, an ending that no response reports. */
@@ -197,9 +187,10 @@ export abstract class Exchange implements Caller {
 
   /** Offers an authenticated request to the tracer if it concerns keys, or its caller sampled it. */
   private withDefaultSpan(response: HttpResponse): HttpResponse {
-    const { route, isCounted } = this
+    const { route } = this
     if (route === null || this.grant === null) return response
     if ((route.scope !== 'key' || this.op === 'other') && this.childTrace === null) return response
+    const isCounted = this.shared.open.has(this)
     const outcome = isCounted ? (response.problem ?? 'ok') : 'aborted'
     const isFailed = isCounted && response.status >= 500
     const headers = this.traced(isFailed, () => defaultSummary(this, route, outcome))
@@ -331,34 +322,32 @@ export abstract class Exchange implements Caller {
   /** Returns why a body of `length` bytes is rejected, or null. `length` includes `heldBytes`. */
   protected bodyProblem(length: number, bytesMax: number): Problem | null {
     if (length > bytesMax) return problem('too-large', `the body exceeds ${bytesMax} bytes`)
-    if (this.shared.bodyBytes + length - this.heldBytes <= BODIES_BYTES_MAX) return null
+    if (this.shared.bodies.bytes + length - this.heldBytes <= BODIES_BYTES_MAX) return null
     return problem('overloaded', 'too many bodies are being received')
   }
 
   protected chargeBody(bytes: number): void {
     this.heldBytes += bytes
-    this.shared.bodyBytes += bytes
+    this.shared.bodies.bytes += bytes
   }
 
   protected releaseBody(): void {
-    this.shared.bodyBytes -= this.heldBytes
+    this.shared.bodies.bytes -= this.heldBytes
     this.heldBytes = 0
   }
 
   /** Records the response in the metrics and releases the request body. */
   protected end(response: HttpResponse, bytesOut: number): void {
-    if (this.isCounted) this.shared.traffic.end(this, response, bytesOut)
-    this.isCounted = false
+    if (this.shared.open.delete(this)) this.shared.traffic.end(this, response, bytesOut)
     this.releaseBody()
   }
 
   /** Ends the exchange without counting a response, as when the client has disconnected. */
   protected abandon(ending: Ending): void {
-    if (this.isCounted) {
+    if (this.shared.open.delete(this)) {
       this.shared.traffic.ended += 1
       this.note(ending)
     }
-    this.isCounted = false
     this.releaseBody()
   }
 }
@@ -370,7 +359,7 @@ function afterCleanup(signal: AbortSignal): Promise<Problem> {
   })
 }
 
-/** State shared by all exchanges of one app. */
+/** State shared by all exchanges of one entry. */
 export type ExchangeShared = {
   readonly auth: Auth
   /** Receives errors that no handler expected. Must end the process on a broken invariant. */
@@ -383,8 +372,11 @@ export type ExchangeShared = {
   isClosing: boolean
   /** A connection is closed if its client does not read the response for this long. */
   readonly responseTimeoutMs: number
-  /** Total size of the bodies of requests in flight. */
-  bodyBytes: number
+  /** Total size of the bodies of the process's requests in flight. */
+  readonly bodies: { bytes: number }
+  /** The requests that have begun and have no response yet. */
+  readonly open: Set<Exchange>
+  readonly isOwnHost: (host: string) => boolean
 }
 
 export type SharedOptions = Pick<ExchangeShared, 'auth' | 'onFault'> & {
@@ -393,16 +385,28 @@ export type SharedOptions = Pick<ExchangeShared, 'auth' | 'onFault'> & {
   readonly trace?: RequestTrace | undefined
   /** The counters to update. Default: new ones that nothing reads. */
   readonly traffic?: Traffic
+  readonly bodies?: ExchangeShared['bodies']
+  /** Hosts, as in a Host header, that an absolute request target may name. */
+  readonly ownHosts?: readonly string[]
   /** Overrides RESPONSE_TIMEOUT_MS, for tests. */
   readonly responseTimeoutMs?: number
 }
 
 export function newShared(options: SharedOptions): ExchangeShared {
   const { auth, onFault, corsOrigins = [], trace, traffic = new Traffic() } = options
-  const { responseTimeoutMs = RESPONSE_TIMEOUT_MS } = options
+  const { responseTimeoutMs = RESPONSE_TIMEOUT_MS, bodies = { bytes: 0 }, ownHosts = [] } = options
+  const hosts = new Set(ownHosts.map(host => host.toLowerCase()))
   return {
-    ...{ auth, onFault, cors: new Cors(corsOrigins), trace, traffic, responseTimeoutMs },
-    ...{ isClosing: false, bodyBytes: 0 },
+    auth,
+    onFault,
+    trace,
+    traffic,
+    responseTimeoutMs,
+    bodies,
+    cors: new Cors(corsOrigins),
+    isClosing: false,
+    open: new Set(),
+    isOwnHost: host => hosts.has(host.toLowerCase()) || LOOPBACK.test(host),
   }
 }
 

@@ -4,25 +4,19 @@
 import * as z from 'zod'
 import { anyObject, described, opaque } from '../base/schema.ts'
 import {
-  HOST_HEADER,
   HOST_READS_PATH,
   type HostReadResult,
   hostReadResults,
   isHostRead,
 } from '../client/monitoring.ts'
-import type { AppOptions, HttpApp } from './app.ts'
-import { EMPTY, Exchange, type HttpResponse } from './exchange.ts'
+import type { Entries, KvEntry } from './entries.ts'
+import { EMPTY, Exchange, type ExchangeShared, type HttpResponse } from './exchange.ts'
 import { readJson } from './gate/json.ts'
 import type { Problem } from './gate/problem.ts'
 import { jsonBody, jsonResponse, jsonWith, type OperationDoc, type Route } from './route.ts'
 
-/** What the app of a hosted replica adds to its options. */
-export type HostReadOptions = Required<Pick<AppOptions, 'moreRoutes' | 'statusHeaders'>>
-
-type Run = { readonly startId: string; onAbort(silence: () => void): void }
 type Served = Omit<HostReadResult, 'heldMs'> & { readonly at: number }
-type Settle = (served: Served | null) => void
-type Member = { readonly app: HttpApp; readonly pending: Set<Settle> }
+type Settle = (served: Served) => void
 
 /** Enough for a thousand replicas. A batch names each at most once, which bounds its response. */
 const BODY_BYTES_MAX = 128 * 1024
@@ -48,40 +42,29 @@ const DOC: OperationDoc = {
   },
 }
 
-export class HostReads {
-  private readonly hostId: string
-  /** By the id of their run. */
-  private readonly members = new Map<string, Member>()
-
-  constructor(hostId: string) {
-    this.hostId = hostId
-  }
-
-  /** Creates a replica's app, and serves reads from it until its run ends. */
-  add(run: Run, createApp: (options: HostReadOptions) => HttpApp): HttpApp {
-    const route: Route = {
-      method: 'POST',
-      path: HOST_READS_PATH,
-      role: 'monitor',
-      doc: DOC,
-      handle: exchange => this.handle(exchange),
-    }
-    const statusHeaders = [HOST_HEADER, `${this.hostId}/${run.startId}`]
-    const app = createApp({ moreRoutes: [route], statusHeaders })
-    const pending = new Set<Settle>()
-    this.members.set(run.startId, { app, pending })
-    run.onAbort(() => {
-      this.members.delete(run.startId)
-      for (const settle of pending) settle(null)
+export function hostReadsRoute<Entry extends KvEntry>(
+  entries: Entries<Entry>,
+  serve: (exchange: Exchange, entry: Entry) => void,
+): Route {
+  /** Resolves to null if the run does not serve here, ends first, or is too slow. */
+  const read = (batch: Exchange, run: string, target: string): Promise<Served | null> =>
+    new Promise(resolve => {
+      const entry = [...entries.running.values()].find(({ startId }) => startId === run)
+      if (entry === undefined || entry.shared.isClosing) return resolve(null)
+      const timer = target.startsWith('/v1/kv')
+        ? setTimeout(resolve, PROBE_MS_MAX, null)
+        : undefined
+      const settle: Settle = served => {
+        clearTimeout(timer)
+        resolve(entry.shared.isClosing ? null : served)
+      }
+      serve(new BatchedRead(entry.shared, batch, target, settle), entry)
     })
-    return app
-  }
-
-  private async handle(batch: Exchange): Promise<HttpResponse | Problem> {
+  const handle = async (batch: Exchange): Promise<HttpResponse | Problem> => {
     const body = await readJson(batch, BODY, BODY_BYTES_MAX)
     if (!('reads' in body)) return body
     const reads = Object.entries(body.reads)
-    const served = await Promise.all(reads.map(read => this.serve(batch, read)))
+    const served = await Promise.all(reads.map(([run, target]) => read(batch, run, target)))
     const now = performance.now()
     const results: Record<string, HostReadResult> = {}
     for (const [index, [run]] of reads.entries()) {
@@ -90,23 +73,7 @@ export class HostReads {
     }
     return jsonResponse({ results })
   }
-
-  /** Resolves to null if the run does not serve here, ends first, or is too slow. */
-  private serve(batch: Exchange, [run, target]: readonly [string, string]): Promise<Served | null> {
-    return new Promise(resolve => {
-      const member = this.members.get(run)
-      if (!member?.app.router || member.app.shared.isClosing) return resolve(null)
-      const settle: Settle = served => {
-        clearTimeout(timer)
-        member.pending.delete(settle)
-        resolve(served)
-      }
-      const timer = target.startsWith('/v1/kv') ? setTimeout(settle, PROBE_MS_MAX, null) : undefined
-      member.pending.add(settle)
-      const read = new BatchedRead(member.app, batch, target, settle)
-      member.app.router.serve(read, member.app.router.find(read))
-    })
-  }
+  return { method: 'POST', path: HOST_READS_PATH, role: 'monitor', doc: DOC, handle }
 }
 
 class BatchedRead extends Exchange {
@@ -116,8 +83,8 @@ class BatchedRead extends Exchange {
   private readonly batch: Exchange
   private readonly settle: Settle
 
-  constructor(app: HttpApp, batch: Exchange, target: string, settle: Settle) {
-    super(app.shared, 'GET', target)
+  constructor(shared: ExchangeShared, batch: Exchange, target: string, settle: Settle) {
+    super(shared, 'GET', target)
     this.socketAddress = batch.remoteAddress
     this.connection = batch.connection
     this.batch = batch

@@ -18,7 +18,7 @@ import type { Problem } from './gate/problem.ts'
 import { Body, CHUNK_BYTES } from './responses/body.ts'
 import { sendBody } from './responses/sender.ts'
 
-type NodeObjects = { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse }
+export type NodeObjects = { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse }
 
 export class NodeExchange extends Exchange {
   private readonly incoming: IncomingMessage
@@ -198,6 +198,17 @@ export class NodeExchange extends Exchange {
       if (dropped > DRAIN_BYTES_MAX) incoming.socket.destroy()
     })
   }
+}
+
+/** Responds to a request that reaches no route. */
+export function refuse(
+  call: NodeObjects,
+  shared: ExchangeShared,
+  refusal: HttpResponse | Problem,
+): void {
+  const exchange = new NodeExchange(call, shared)
+  exchange.begin(null)
+  exchange.respond(refusal)
 }
 
 /** Ends the response after a timeout: a client that sent `Expect` may never send the body. */

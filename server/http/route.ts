@@ -67,7 +67,8 @@ export const jsonWith = (fields: Readonly<Record<string, Schema<unknown>>>) =>
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE'
 
-export type Route = {
+/** `Served`: what the handler needs of the request's entry (route-table.ts). */
+export type Route<Served = unknown> = {
   /** A GET route also serves HEAD. */
   readonly method: Method
   /**
@@ -94,7 +95,10 @@ export type Route = {
   /** Formats an error for another protocol. Returning null selects problem+json. */
   problemResponse?(failure: Problem, exchange: Exchange): HttpResponse | null
   /** Returns the response, or null if the handler calls `exchange.respond` itself. */
-  handle(exchange: Exchange): HttpResponse | Problem | Promise<HttpResponse | Problem> | null
+  readonly handle: (
+    exchange: Exchange,
+    entry: Served,
+  ) => HttpResponse | Problem | Promise<HttpResponse | Problem> | null
 }
 
 export function admits({ role: needed, isForBackups }: Omit<Route, 'handle'>, role: Role): boolean {

@@ -1,4 +1,5 @@
-// A node's HTTP server: Node's server with explicit limits, serving the peer endpoint and the app.
+// The HTTP server of a process: Node's server with explicit limits, behind TLS and the fast path.
+// It has any number of ports (port.ts), each of which selects an app and a peer endpoint.
 // Requests that Node's parser rejects also get problem+json, unless an earlier response is still
 // due on the connection.
 
@@ -9,8 +10,9 @@ import {
   type Server,
   type ServerResponse,
 } from 'node:http'
-import { type AddressInfo, Server as NetServer, type Socket } from 'node:net'
+import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { assert } from '../base/assert.ts'
 import { parseBoolean } from '../base/boolean.ts'
 import {
   BODY_TIMEOUT_MS,
@@ -20,48 +22,53 @@ import {
   HEADERS_MAX,
   HEADERS_TIMEOUT_MS,
 } from '../base/limits.ts'
-import { listenOn } from '../process/address-families.ts'
 import { processTls } from '../tls/process-tls.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { HttpApp } from './app.ts'
 import { problemText } from './exchange.ts'
-import { PlainConnections, type PlainOptions } from './fast/plain-connections.ts'
+import { PlainConnections } from './fast/plain-connections.ts'
 import { KEEP_ALIVE_MS, PIPELINED_MAX, WATCHERS_MAX } from './gate/bounds.ts'
 import { type Problem, parserProblem, problem, problemResponse } from './gate/problem.ts'
 import { isHost } from './gate/target.ts'
-import { NodeExchange } from './node-exchange.ts'
+import { refuse } from './node-exchange.ts'
 import {
   isChannelRequest,
   PEER_PREFIX,
-  type PeerEndpoint,
   type PeerHandlers,
   servePeerPost,
   servePeerUpgrade,
 } from './peer-endpoint.ts'
+import { Port } from './port.ts'
 import { serveTls } from './tls-listener.ts'
 import type { Traffic } from './traffic.ts'
 
-export type HttpServerOptions = PeerHandlers & {
-  readonly app: HttpApp
-  readonly host: string
-  /** 0 picks a free port. */
-  readonly port: number
+type ListenerOptions = {
   /** Default: the process's TLS context. */
   readonly tls?: TlsContext
   /** False: never ask for a client certificate, which makes some browsers prompt for one. */
   readonly hasPeers?: boolean
   /** Overrides the default limits, for tests. */
   readonly bounds?: Partial<ServerBounds>
-  /** False disables the fast path, for tests. */
+  /** False disables the fast path. */
   readonly isPlainServed?: boolean
 }
 
-/**
- * After this much silence the kernel probes a client, and drops it if ten probes in 10 s fail. A
- * waiting request writes nothing, so a client that vanished would otherwise keep its place in a
- * lock's queue, and then hold the lock for a TTL.
- */
-const TCP_IDLE_MS = 5_000
+export type HttpServerOptions = ListenerOptions &
+  Partial<PeerHandlers> & {
+    readonly app: HttpApp
+    readonly host: string
+    /** 0 picks a free port. */
+    readonly port: number
+    /** The server of a process that has several ports. Default: one for this port alone. */
+    readonly listener?: Listener
+  }
+
+export type HttpServer = Pick<Port, 'port' | 'drain' | 'close'>
+
+const NO_PEERS: PeerHandlers = {
+  onPeerPost: async () => ({ status: 404, body: '{"detail":"this is not a replica"}' }),
+  onUpgrade: (_, socket) => void socket.destroy(),
+}
 
 export const BOUNDS = {
   headersTimeoutMs: HEADERS_TIMEOUT_MS,
@@ -73,88 +80,143 @@ export const BOUNDS = {
 }
 type ServerBounds = Readonly<typeof BOUNDS>
 
-export type HttpServer = {
-  readonly port: number
-  /**
-   * Stops accepting connections, and ends each open one with its next response. Unlike `close`, it
-   * leaves idle connections open, on which a request may be under way. Resolves when all have ended.
-   */
-  drain(): Promise<void>
-  /**
-   * Stops accepting connections, ends event streams and lets requests in flight finish. Destroys
-   * the connections that remain after the grace period; with none, before it returns.
-   */
-  close(options: { readonly graceMs: number }): Promise<void>
+/** Resolves once the port listens. Rejects if it cannot, for example if it is taken. */
+export function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
+  return (options.listener ?? new Listener(options)).open(options)
 }
 
-/** Resolves once the server listens. Rejects if it cannot, for example if the port is taken. */
-export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const { app, host, port, tls = processTls(), hasPeers = true } = options
-  const { shared } = app
-  const bounds = { ...BOUNDS, ...options.bounds }
-  const server = createServer(nodeOptions(bounds))
-  server.maxConnections = bounds.connectionsMax
-  // Node silently drops headers beyond this count, so allow one more to detect the excess.
-  server.maxHeadersCount = HEADERS_MAX + 1
-  const connections = new Connections(shared.traffic)
-  // Peers have a separate budget for bodies, so that clients cannot starve them.
-  const endpoint: PeerEndpoint = { handlers: options, shared: { ...shared, bodyBytes: 0 } }
-  const serve = handlerOf(app, endpoint, connections)
-  server.on('request', serve)
-  // 100 Continue is sent only when the body is read, after the token and length are checked.
-  server.on('checkContinue', serve)
-  server.on('checkExpectation', (incoming, outgoing) => {
-    const rejection = problem('expectation-failed', 'Expect supports only 100-continue')
-    reject(new NodeExchange({ incoming, outgoing }, shared), rejection)
-  })
-  server.on('clientError', (error: NodeJS.ErrnoException, socket) => {
-    connections.reject(socket, parserProblem(error.code))
-  })
-  const upgraded = new Set<Duplex>()
-  const kept = new Set<Socket>()
-  const toNode = nodeListener(server)
-  server.on('upgrade', (request, socket, head) => {
-    socket.off('error', ignored).on('error', ignored)
-    if (!isChannelRequest(request)) {
-      return connections.whenIdle(socket, () => {
-        request.socket.setTimeout(0).unshift(withoutUpgrade(request, head))
-        toNode(request.socket)
-      })
-    }
-    socket.on('close', () => upgraded.delete(socket))
-    upgraded.add(socket)
-    servePeerUpgrade(endpoint, request, socket, head, () => {
-      upgraded.delete(socket)
-      kept.add(request.socket)
-      socket.on('close', () => kept.delete(request.socket))
+export class Listener {
+  private readonly bounds: ServerBounds
+  /** Parses and times requests. It never listens: the ports give it their connections. */
+  private readonly server: Server
+  private readonly toNode: (socket: Socket) => void
+  private readonly plain: PlainConnections | null
+  private readonly connections = new Connections()
+  private readonly ports = new Set<Port>()
+  private readonly portOf = new WeakMap<Duplex, Port>()
+  /** Peers have a separate budget for bodies, so that clients cannot starve them. */
+  private readonly peerBodies = { bytes: 0 }
+  /** Runs while there are ports. */
+  private timer: NodeJS.Timeout | undefined
+
+  constructor({
+    tls = processTls() ?? undefined,
+    hasPeers = true,
+    ...options
+  }: ListenerOptions = {}) {
+    const bounds = { ...BOUNDS, ...options.bounds }
+    const server = createServer(nodeOptions(bounds))
+    const toNode = nodeListener(server)
+    const isPlain = options.isPlainServed !== false && isFastPathWanted()
+    this.bounds = bounds
+    this.server = server
+    this.toNode = toNode
+    this.plain = isPlain ? new PlainConnections({ toNode, ...bounds }) : null
+    // Node silently drops headers beyond this count, so allow one more to detect the excess.
+    server.maxHeadersCount = HEADERS_MAX + 1
+    server.removeAllListeners('connection').on('connection', socket => this.onConnection(socket))
+    serveTls(server, tls ?? null, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
+    server.on('request', this.onRequest)
+    // 100 Continue is sent only when the body is read, after the token and length are checked.
+    server.on('checkContinue', this.onRequest)
+    server.on('checkExpectation', (incoming, outgoing) => {
+      const rejection = problem('expectation-failed', 'Expect supports only 100-continue')
+      refuse(
+        { incoming, outgoing },
+        this.appAt(incoming.socket).shared,
+        problemResponse(rejection, true),
+      )
     })
-  })
-  server.on('connect', (_, socket) => {
-    socket.on('error', ignored)
-    connections.reject(
-      socket,
-      problem('bad-request', 'this node is not a proxy: connect to it directly'),
+    server.on('clientError', (error: NodeJS.ErrnoException, socket) =>
+      this.reject(socket, parserProblem(error.code)),
     )
-  })
-  const router = options.isPlainServed === false ? null : app.router
-  const isPlain = router !== null && isFastPathWanted()
-  const plain = isPlain ? plainFirst(server, { router, shared, toNode, ...bounds }) : null
-  const destroyTls = serveTls(server, tls, { hasPeers, timeoutMs: bounds.headersTimeoutMs })
-  await listenOn(server, { host, port }).catch(error => {
-    // Ends its timer, since the caller may try again.
-    plain?.closeIdle()
-    throw error
-  })
-  const close = (grace: { graceMs: number }) => {
-    shared.isClosing = true
-    return closed({ server, app, upgraded, kept, plain, destroyTls }, grace.graceMs)
+    server.on('upgrade', (request, _, head) => this.onUpgrade(request, head))
+    server.on('connect', (_, socket) => {
+      socket.on('error', ignored)
+      this.reject(
+        socket,
+        problem('bad-request', 'this node is not a proxy: connect to it directly'),
+      )
+    })
   }
-  const drain = (): Promise<void> => {
-    shared.isClosing = true
-    // The HTTP server's own method would close the idle connections.
-    return new Promise(resolve => NetServer.prototype.close.call(server, () => resolve()))
+
+  async open(options: HttpServerOptions): Promise<HttpServer> {
+    const { app } = options
+    const port = new Port({
+      app,
+      endpoint: {
+        handlers: { ...NO_PEERS, ...options },
+        shared: { ...app.shared, bodies: this.peerBodies },
+      },
+      connectionsMax: this.bounds.connectionsMax,
+      onConnection: socket => this.server.emit('connection', socket),
+      isBusy: socket =>
+        this.plain?.isBusy(socket) || this.connections.isBusy(socket) || socket.writableLength > 0,
+    })
+    await port.listen({ host: options.host, port: options.port })
+    if (this.ports.add(port).size === 1) this.startTimers()
+    const close: HttpServer['close'] = async grace => {
+      await port.close(grace)
+      if (!this.ports.delete(port) || this.ports.size > 0) return
+      clearInterval(this.timer)
+      this.server.close()
+    }
+    return { port: port.port, drain: () => port.drain(), close }
   }
-  return { port: portOf(server), drain, close }
+
+  private startTimers(): void {
+    // Node times out slow requests only from this event on.
+    this.server.emit('listening')
+    this.timer = setInterval(() => this.plain?.check(), this.bounds.checkMs).unref()
+  }
+
+  private onConnection(socket: Socket): void {
+    const port = [...this.ports].find(one => one.claim(socket))
+    // The connection has been reset, or its port has closed during the handshake.
+    if (port === undefined) return void socket.destroy()
+    const { router, shared } = port.options.app
+    this.portOf.set(socket, port)
+    if (this.plain === null || router === null) this.toNode(socket)
+    else this.plain.accept(socket, { router, shared })
+  }
+
+  private portAt(socket: Duplex): Port {
+    const port = this.portOf.get(socket)
+    assert(port !== undefined, 'every connection came through a port')
+    return port
+  }
+
+  private appAt(socket: Duplex): HttpApp {
+    return this.portAt(socket).options.app
+  }
+
+  private readonly onRequest: RequestListener = (incoming, outgoing) => {
+    const { app, endpoint } = this.portAt(incoming.socket).options
+    this.connections.runInOrder(incoming, outgoing, () => {
+      if (app.shared.isClosing) outgoing.shouldKeepAlive = false
+      const rejection = headersProblem(incoming)
+      if (rejection !== null)
+        refuse({ incoming, outgoing }, app.shared, problemResponse(rejection, true))
+      else if (incoming.url?.startsWith(PEER_PREFIX)) servePeerPost(endpoint, incoming, outgoing)
+      else app.listener(incoming, outgoing)
+    })
+  }
+
+  private onUpgrade(request: IncomingMessage, head: Buffer): void {
+    const { socket } = request
+    const port = this.portAt(socket)
+    socket.off('error', ignored).on('error', ignored)
+    if (isChannelRequest(request))
+      return servePeerUpgrade(port.options.endpoint, request, socket, head, port.upgrade(socket))
+    this.connections.whenIdle(socket, () => {
+      socket.setTimeout(0).unshift(withoutUpgrade(request, head))
+      this.toNode(socket)
+    })
+  }
+
+  private reject(socket: Duplex, failure: Problem): void {
+    this.connections.reject(socket, failure, this.appAt(socket).shared.traffic)
+  }
 }
 
 function isFastPathWanted(): boolean {
@@ -169,37 +231,6 @@ function nodeListener(server: Server): (socket: Socket) => void {
   }
 }
 
-/** Sends new connections to the fast path, which passes them to Node's handler when needed. */
-function plainFirst(server: Server, options: PlainOptions): PlainConnections {
-  const plain = new PlainConnections(options)
-  server.removeAllListeners('connection').on('connection', socket => plain.accept(socket))
-  return plain
-}
-
-/** Responds with an error to a request that never reaches the app. */
-function reject(exchange: NodeExchange, rejection: Problem): void {
-  exchange.begin(null)
-  exchange.respond(problemResponse(rejection, true))
-}
-
-/** Dispatches each request from Node's parser to the peer endpoint or the app. */
-function handlerOf(
-  { shared, listener }: HttpApp,
-  endpoint: PeerEndpoint,
-  connections: Connections,
-): RequestListener {
-  const serveOne: RequestListener = (incoming, outgoing) => {
-    if (shared.isClosing) outgoing.shouldKeepAlive = false
-    const rejection = headersProblem(incoming)
-    if (rejection !== null) reject(new NodeExchange({ incoming, outgoing }, shared), rejection)
-    else if (incoming.url?.startsWith(PEER_PREFIX)) servePeerPost(endpoint, incoming, outgoing)
-    else listener(incoming, outgoing)
-  }
-  return (incoming, outgoing) => {
-    connections.runInOrder(incoming, outgoing, () => serveOne(incoming, outgoing))
-  }
-}
-
 function nodeOptions(bounds: ServerBounds) {
   return {
     maxHeaderSize: HEADER_BYTES_MAX,
@@ -207,9 +238,6 @@ function nodeOptions(bounds: ServerBounds) {
     requestTimeout: bounds.bodyTimeoutMs,
     connectionsCheckingInterval: bounds.checkMs,
     keepAliveTimeout: bounds.keepAliveMs,
-    noDelay: true,
-    keepAlive: true,
-    keepAliveInitialDelay: TCP_IDLE_MS,
     /** Newer Node versions call this before they emit `upgrade`. */
     shouldUpgradeCallback: isChannelRequest,
     insecureHTTPParser: false,
@@ -251,10 +279,9 @@ function withoutUpgrade(request: IncomingMessage, unparsed: Buffer): Buffer {
  */
 class Connections {
   private readonly latest = new WeakMap<Duplex, LatestRequest>()
-  private readonly traffic: Traffic
 
-  constructor(traffic: Traffic) {
-    this.traffic = traffic
+  isBusy(socket: Duplex): boolean {
+    return this.latest.get(socket)?.outgoing.writableFinished === false
   }
 
   /** Runs `work` once the previous request on the connection has its response. */
@@ -289,7 +316,7 @@ class Connections {
     })
   }
 
-  reject(socket: Duplex, failure: Problem): void {
+  reject(socket: Duplex, failure: Problem, traffic: Traffic): void {
     const latest = this.latest.get(socket)
     if (!socket.writable || (latest !== undefined && isResponseDue(latest))) {
       socket.destroy()
@@ -297,7 +324,7 @@ class Connections {
     }
     // If the error is in a body, it replaces that request's response; the request is already
     // counted.
-    if (latest === undefined || latest.incoming.complete) this.traffic.rejected(failure.code)
+    if (latest === undefined || latest.incoming.complete) traffic.rejected(failure.code)
     socket.end(problemText(failure), () => socket.destroy())
   }
 }
@@ -315,57 +342,5 @@ function isResponseDue({ incoming, outgoing, waiting }: LatestRequest): boolean 
   return waiting > 0 || outgoing.headersSent || incoming.complete
 }
 
-function portOf(server: Server): number {
-  const address: AddressInfo | string | null = server.address()
-  return address === null || typeof address === 'string' ? 0 : address.port
-}
-
 /** Node stops handling a socket's errors after an upgrade. `close` follows each error. */
 function ignored(): void {}
-
-const IDLE_CHECK_MS = 25
-
-type Closing = {
-  readonly server: Server
-  readonly app: HttpApp
-  readonly upgraded: ReadonlySet<Duplex>
-  /** Connections that serve other replicas of the process too, and stay open. */
-  readonly kept: ReadonlySet<Socket>
-  readonly plain: PlainConnections | null
-  readonly destroyTls: (kept: Iterable<Socket>) => void
-}
-
-function closed(
-  { server, app, upgraded, kept, plain, destroyTls }: Closing,
-  graceMs: number,
-): Promise<void> {
-  return new Promise(resolve => {
-    const destroy = (): void => {
-      server.closeAllConnections()
-      plain?.destroy()
-      for (const socket of upgraded) socket.destroy()
-      destroyTls(kept)
-      // Node would wait for the kept connections, although the port is free.
-      if (kept.size > 0) setImmediate(finish)
-    }
-    const idle = setInterval(() => {
-      server.closeIdleConnections()
-      // Peer channels never end by themselves. Keep them while client requests may need them.
-      server.getConnections((_, count) => {
-        if (count <= upgraded.size + kept.size) destroy()
-      })
-    }, IDLE_CHECK_MS)
-    const grace = setTimeout(destroy, graceMs)
-    const finish = (): void => {
-      clearInterval(idle)
-      clearTimeout(grace)
-      for (const socket of upgraded) socket.destroy()
-      resolve()
-    }
-    server.close(finish)
-    if (graceMs === 0) destroy()
-    app.endStreams()
-    server.closeIdleConnections()
-    plain?.closeIdle()
-  })
-}

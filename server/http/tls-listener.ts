@@ -36,14 +36,13 @@ export function peerCertificateProblem(connection: object | null): Problem | nul
 
 /**
  * Takes over the server's `connection` listeners, unless there is no certificate. Returns a
- * function that destroys all connections, including those that the HTTP server has not seen yet,
- * except the `kept` ones.
+ * function that destroys all connections, including those that the HTTP server has not seen yet.
  */
 export function serveTls(
   server: Server,
   tls: TlsContext | null,
   options: TlsListenerOptions,
-): (kept?: Iterable<Socket>) => void {
+): () => void {
   if (tls?.options.tlsCert === undefined) return () => {}
   const listeners = server.listeners('connection')
   const serve = (socket: Socket): void => {
@@ -74,15 +73,9 @@ export function serveTls(
       socket.resume()
     })
   })
-  return (kept = []) => {
-    const spared = new Set(Array.from(kept, endsOf))
-    for (const socket of open) if (!spared.has(endsOf(socket))) socket.destroy()
+  return () => {
+    for (const socket of open) socket.destroy()
   }
-}
-
-/** Identifies a connection to one port, whether by its TLS socket or by the TCP socket beneath. */
-function endsOf({ localAddress, remoteAddress, remotePort }: Socket): string {
-  return `${localAddress} ${remoteAddress} ${remotePort}`
 }
 
 /**

@@ -67,9 +67,9 @@ export type RecoveryOptions = {
   readonly end: (why: string) => void
 }
 
-export function recoveryRoute(options: RecoveryOptions): Route {
-  // Requests run one at a time: a second decision by the shardmasters would supersede the first.
-  let last: Promise<unknown> = Promise.resolve()
+export function recoveryRoute(): Route<{ readonly recovery: RecoveryOptions }> {
+  // A replica's requests run in turn: a second decision by the shardmasters would supersede the first.
+  const latest = new WeakMap<RecoveryOptions, Promise<unknown>>()
   return {
     method: 'POST',
     path: '/v1/recover',
@@ -97,9 +97,12 @@ export function recoveryRoute(options: RecoveryOptions): Route {
         503: { description: 'no-leader: this replica cannot reach the shardmasters' },
       },
     },
-    handle: exchange => {
-      const response = last.then(() => recover(options, exchange))
-      last = response.catch(() => undefined)
+    handle: (exchange, { recovery }) => {
+      const response = Promise.resolve(latest.get(recovery)).then(() => recover(recovery, exchange))
+      latest.set(
+        recovery,
+        response.catch(() => undefined),
+      )
       return response
     },
   }

@@ -3,8 +3,8 @@
 
 import { type FollowedPeerTokens, followPeerTokens } from '../credentials/peer-tokens.ts'
 import { followArchive } from '../credentials/services-file.ts'
-import { HostReads } from '../http/host-reads.ts'
 import { ResponseBudget } from '../http/responses/budget.ts'
+import { Listener } from '../http/server.ts'
 import type { Traffic } from '../http/traffic.ts'
 import { PeerNetwork } from '../network/transport.ts'
 import { HostPacer } from '../node/host-pacer.ts'
@@ -26,10 +26,11 @@ import type { ShardkvOptions } from './options.ts'
 type ArchiveAccess = Pick<TracingOptions, 'archive' | 'spanConnection' | 'historyConnections'>
 type Flags = Pick<ShardkvOptions, 'archive' | 'servicesFile' | 'tokensFile' | 'peerTokenFile'>
 
-/** The parts that depend on flags are made for the first replica, since all have the same. */
+/** Create it once TLS is set up. The parts that depend on flags take those of the first replica. */
 export class Host {
   /** The run of the process. That of a node by hand is also its replica's. */
   readonly run: NodeRun
+  readonly listener = new Listener()
   readonly network = new PeerNetwork()
   readonly turns = new Turns(systemClock)
   readonly pacer = new HostPacer()
@@ -37,7 +38,7 @@ export class Host {
   readonly syncTurns = new SyncTurns()
   readonly responses = new ResponseBudget()
   readonly traffics = new Set<Traffic>()
-  readonly reads: HostReads
+  readonly bodies = { bytes: 0 }
   readonly processMetrics: ReturnType<typeof watchProcess>['sources']
   private peerTokens: FollowedPeerTokens | undefined
   private credentials: HostCredentials | undefined
@@ -46,7 +47,6 @@ export class Host {
 
   constructor(run: NodeRun) {
     this.run = run
-    this.reads = new HostReads(run.startId)
     const { sources, stop } = watchProcess(version)
     this.processMetrics = sources
     run.onAbort(stop)

@@ -8,9 +8,7 @@ import type { NodeStatus } from '../base/status.ts'
 import { DeadlineList } from '../client/calls/deadline-list.ts'
 import { callNode } from '../client/connection/call-node.ts'
 import type { HttpApp } from '../http/app.ts'
-import type { Route } from '../http/route.ts'
-import { leaderRoutes } from '../http/routes/leader-routes.ts'
-import { linksRoute } from '../http/routes/links-route.ts'
+import { newShared } from '../http/exchange.ts'
 import { Transport } from '../network/transport.ts'
 import { Driver } from '../node/driver.ts'
 import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
@@ -21,23 +19,21 @@ import { describe } from '../process/lifecycle.ts'
 import { commit, version } from '../process/version.ts'
 import { createReplica, type GroupReplica } from '../replica/replica.ts'
 import { DISK_REPORT_EVERY_MS } from '../shardmaster/balancer/messages.ts'
-import { clientRoutes } from '../telemetry/clients/client-routes.ts'
 import { eventLines } from '../telemetry/logs/event-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
-import { metricsRoute } from '../telemetry/metrics/metrics-route.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
 import { idsIn } from './discovery/addresses.ts'
 import { withReplacement } from './discovery/join.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
 import { StrayLearners } from './discovery/stray-learners.ts'
-import { defragRoute } from './disk/defrag.ts'
 import { checkReserve } from './disk/disk-monitor.ts'
 import { DiskReporter } from './disk/disk-reporter.ts'
 import { ReplicaDisk } from './disk/replica-disk.ts'
-import { clearPendingRecovery, recoveryRoute, storedTicket } from './forced-recovery.ts'
+import { clearPendingRecovery, type RecoveryOptions, storedTicket } from './forced-recovery.ts'
 import { LeaderPlacement, PLACEMENT_CHECK_MS } from './leader-placement.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeProcess, Service } from './node-process.ts'
+import type { NodeEntry } from './node-routes.ts'
 import { MAY_HOLD_LOST_WRITES, type QuarantineCause } from './quarantine.ts'
 import type { Storage } from './storage.ts'
 import { DiskCatchUp } from './store-copy/disk-catch-up.ts'
@@ -368,14 +364,20 @@ export class HostedReplica<Request, Reply> {
 
   private createApp(registry: MetricRegistry): HttpApp {
     const { driver, transport } = this
-    const { auth, telemetry, tracing } = this.process
-    const { gid, options } = this.parts
+    const { auth, telemetry, tracing, host } = this.process
+    const { gid, options, addresses, targets } = this.parts
+    const { traffic } = telemetry
     const onFault = (error: unknown): void => this.onFault(error)
-    return this.parts.createApp({
-      auth,
-      onFault,
-      ownHosts: [new URL(options.advertise).host],
-      ...(options.corsOrigin && { corsOrigins: options.corsOrigin }),
+    const entry: NodeEntry = {
+      shared: newShared({
+        auth,
+        onFault,
+        traffic,
+        trace: tracing?.requests,
+        bodies: host.bodies,
+        ownHosts: [new URL(options.advertise).host],
+        corsOrigins: options.corsOrigin ?? [],
+      }),
       status: () => ({
         ...withReplacement(driver.status(), this.parts.found),
         ...this.diskStatus(),
@@ -384,45 +386,37 @@ export class HostedReplica<Request, Reply> {
         links: transport.links.groupStates(),
         ...(this.placement.isDraining && { isDraining: true }),
       }),
-      version,
-      backend: driver,
-      pacer: this.process.host.pacer,
-      traffic: telemetry.traffic,
-      counted: telemetry,
-      trace: tracing?.requests,
+      handOver: to => driver.handOver(to),
+      setDraining: isOn => this.placement.setDraining(isOn),
+      traffic,
+      registry,
+      addresses,
+      targets,
+      traces: tracing?.routeOptions ?? null,
       archive: tracing?.history?.archive ?? null,
-      moreRoutes: [
-        ...leaderRoutes({
-          status: () => driver.status(),
-          handOver: to => driver.handOver(to),
-          setDraining: isOn => this.placement.setDraining(isOn),
-        }),
-        ...(tracing?.routes ?? []),
-        metricsRoute(registry),
-        ...clientRoutes(telemetry.traffic.clients),
-        linksRoute(() => transport.links.report()),
-        defragRoute(this.disk?.defrag ?? null),
-        this.parts.addresses.route(),
-        this.recoveryRoute(),
-        ...(this.parts.moreRoutes ?? []),
-      ],
+      links: () => transport.links.report(),
+      defrag: this.disk?.defrag ?? null,
+      recovery: this.recoveryOptions(),
+    }
+    return this.parts.createApp(entry, {
+      counted: telemetry,
       gatewayOptions: {
         backend: driver,
         peers: transport,
         self: { gid, replica: options.replica },
-        replicas: () => idsIn(this.parts.addresses.of(gid)),
+        replicas: () => idsIn(addresses.of(gid)),
         deadlines: this.deadlines,
         onFault,
       },
     })
   }
 
-  private recoveryRoute(): Route {
+  private recoveryOptions(): RecoveryOptions {
     const { driver, transport } = this
     const { gid, options } = this.parts
     const { storage, data } = options
     const end = (why: string): void => this.driver.fail(new Error(why))
-    return recoveryRoute({
+    return {
       reached: () => {
         const own = transport.peers().filter(peer => peer.gid === gid && peer.isConnected)
         // A peer that returned with an empty directory is connected, but is not a voter.
@@ -444,7 +438,7 @@ export class HostedReplica<Request, Reply> {
       dir: storage === 'disk' ? data : undefined,
       status: () => driver.status(),
       end,
-    })
+    }
   }
 
   private sinks(): readonly EventSink[] {

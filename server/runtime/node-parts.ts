@@ -1,39 +1,27 @@
 // What differs between a shardmaster and a shardkv node. shardmaster-node.ts and shardkv-node.ts
 // pass it to `startNode`.
 
-import type { Backend } from '../base/backend.ts'
 import type { GroupReply, Machine } from '../base/machine.ts'
 import type { CallSchema } from '../base/schema.ts'
-import type { AppOptions, HttpApp } from '../http/app.ts'
+import type { HttpApp } from '../http/app.ts'
 import type { GatewayOptions } from '../http/gateway/context.ts'
-import type { RequestTrace } from '../http/request-trace.ts'
-import type { Route } from '../http/route.ts'
-import type { StatusRoutesOptions } from '../http/routes/status-routes.ts'
 import type { AdmissionPolicy } from '../node/admission/admission.ts'
 import type { RequestObserver } from '../node/driver-options.ts'
-import type { HostPacer } from '../node/host-pacer.ts'
 import type { WriteObserver } from '../shardkv/kv/write-feed.ts'
-import type { ArchiveLink } from '../telemetry/history/archive-link.ts'
 import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
 import type { Counted } from '../telemetry/node-telemetry.ts'
 import type { EventSink } from '../telemetry/telemetry.ts'
 import type { CallerSpans } from '../telemetry/traces/caller-spans.ts'
 import type { Addresses } from './discovery/addresses.ts'
 import type { JoinResult } from './discovery/join.ts'
+import type { NodeEntry } from './node-routes.ts'
 import type { ShardkvOptions, ShardmasterOptions } from './options.ts'
 
-/** What a node's routes are built from. */
-export type AppParts<Request, Reply> = AppOptions &
-  StatusRoutesOptions & {
-    readonly gatewayOptions: GatewayOptions<Request, Reply>
-    readonly backend: Backend<Request, Reply>
-    readonly pacer: HostPacer
-    /** The node's counters, for routes that report them. */
-    readonly counted: Counted
-    readonly trace: RequestTrace | undefined
-    /** Looks up the history of keys; null without an archive. */
-    readonly archive: ArchiveLink | null
-  }
+/** What the entry of either kind of node is built from, in addition to the common part. */
+export type AppParts<Request, Reply> = {
+  readonly gatewayOptions: GatewayOptions<Request, Reply>
+  readonly counted: Counted
+}
 
 export type NodeParts<Request, Reply> = {
   readonly kind: 'shardmaster' | 'shardkv'
@@ -52,11 +40,10 @@ export type NodeParts<Request, Reply> = {
   readonly addresses: Addresses
   /** What --join discovered; null without that flag. */
   readonly found: JoinResult | null
-  readonly createApp: (parts: AppParts<Request, Reply | GroupReply>) => HttpApp
+  readonly createApp: (common: NodeEntry, parts: AppParts<Request, Reply | GroupReply>) => HttpApp
   /** The metrics that only this kind of node has. */
   readonly ownMetrics: (counted: Counted) => OwnSources
-  /** Routes that this kind of node serves in addition to its API. */
-  readonly moreRoutes?: readonly Route[]
+  readonly targets: NodeEntry['targets']
   /** Why the flags contradict the stored data, or null. Checked once the data is loaded. */
   readonly flagConflict?: () => string | null
   /** Connects the recorder of key history, if the node has one, to the state machine. */

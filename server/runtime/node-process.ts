@@ -2,7 +2,7 @@
 // share in the credentials and connections of its host.
 
 import { followRetiredTokens } from '../credentials/peer-tokens.ts'
-import type { AppOptions } from '../http/app.ts'
+import type { Auth } from '../http/gate/auth.ts'
 import type { HttpServer, HttpServerOptions } from '../http/server.ts'
 import { Traffic } from '../http/traffic.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
@@ -38,7 +38,7 @@ const SPANS_MS = 600
 export class NodeProcess {
   readonly run: NodeRun
   readonly host: Host
-  readonly auth: AppOptions['auth']
+  readonly auth: Auth
   readonly peerTokens: PeerTokens
   /** Logs changes in the state of peers. */
   readonly peerLines: PeerLines
@@ -88,6 +88,7 @@ export class NodeProcess {
     const server = await listen({
       ...handlers,
       ...options.listen,
+      listener: this.host.listener,
       onPeerRejected: ({ headers, socket }, { detail }) => {
         const refused = { status: 401, detail }
         this.peerLines.onNote(refusedNote(refused, headers, peerAddress(socket)))

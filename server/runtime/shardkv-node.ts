@@ -2,8 +2,11 @@
 // background tasks. A process may start several nodes.
 
 import { assert } from '../base/assert.ts'
+import { Numbering } from '../client/calls/numbering.ts'
+import { HOST_HEADER } from '../client/monitoring.ts'
 import { followServices } from '../credentials/services-file.ts'
-import { createShardkvApp, type HttpApp } from '../http/app.ts'
+import { appOf } from '../http/app.ts'
+import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
 import type { RequestObserver } from '../node/driver-options.ts'
@@ -12,10 +15,7 @@ import type { ShardkvRequest } from '../shardkv/kv/operation.ts'
 import { createShardkvMachine } from '../shardkv/machine.ts'
 import { shardkvCalls } from '../shardkv/wire/calls.ts'
 import type { ShardkvReply } from '../shardkv/wire/reply.ts'
-import { clientLocksRoute } from '../telemetry/clients/client-routes.ts'
 import { LockActivity } from '../telemetry/clients/lock-activity.ts'
-import { historyRoute } from '../telemetry/history/history-route.ts'
-import { topRoute } from '../telemetry/keys/top-route.ts'
 import { cachedFor } from '../telemetry/metrics/metric-sources.ts'
 import { shardkvSources } from '../telemetry/metrics/shardkv-metrics.ts'
 import { READING_MS } from '../telemetry/node-telemetry.ts'
@@ -25,27 +25,27 @@ import { startAutoJoin } from './discovery/auto-join.ts'
 import type { JoinResult } from './discovery/join.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
 import { openShardmasters } from './discovery/shardmaster-calls.ts'
-import { targetsRoute } from './discovery/targets-route.ts'
-import { Host } from './host.ts'
 import { type StartedNode, startNode } from './node.ts'
+import type { ShardkvEntry } from './node-routes.ts'
 import type { BackgroundTask, NodeRun } from './node-run.ts'
 import type { ShardkvOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
+import { ShardkvHost } from './shardkv-host.ts'
 
 export type ShardkvNode = Running & {
-  /** Its routes, which another port of the process may serve too. */
-  readonly app: HttpApp
-  /** The key's group in the replica's configuration; 0 if it has none. */
-  readonly groupOf: (key: string) => number
+  readonly entry: ShardkvEntry
   /** Whether the replica is ready, has adopted configuration `num`, and has no shard in transit. */
   isSettledAt(num: number): boolean
 }
+
+/** A status costs too much to read for each request. */
+const READINESS_MS = 250
 
 /** Resolves once the node listens. Call it through `NodeRun.start`. */
 export async function startShardkv(
   { options, found }: NodeSetup<ShardkvOptions>,
   run: NodeRun,
-  host: Host = new Host(run),
+  host: ShardkvHost = new ShardkvHost(run),
 ): Promise<ShardkvNode> {
   const { cluster, gid, replica, shardmasters, peers } = options
   const machine = createShardkvMachine({
@@ -62,7 +62,7 @@ export async function startShardkv(
     return group === gid ? shard : null
   })
   const addresses = new Addresses({ cluster, gid, peers, shardmasters, config: membersConfig })
-  let app: HttpApp | undefined
+  let entry: ShardkvEntry | undefined
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {
       kind: 'shardkv',
@@ -85,56 +85,52 @@ export async function startShardkv(
           locks,
           nowMicros,
         }),
-      moreRoutes: [
-        clientLocksRoute(locks),
-        targetsRoute({
-          cluster,
-          shardmasters: () => addresses.of(0) ?? [],
-          config: membersConfig,
-          leavers: () => ({}),
-          services: followServices(options.servicesFile),
-        }),
-      ],
+      targets: {
+        cluster,
+        shardmasters: () => addresses.of(0) ?? [],
+        config: membersConfig,
+        leavers: () => ({}),
+        services: followServices(options.servicesFile),
+      },
       addresses,
       found,
-      createApp: ({ counted: { events, nowMicros }, moreRoutes = [], archive, ...parts }) => {
-        const routing = {
+      createApp: (common, { gatewayOptions, counted: { events, nowMicros } }) => {
+        const own: ShardkvEntry = {
+          ...common,
+          gid,
+          locks,
+          startId: run.startId,
+          statusHeaders: [HOST_HEADER, `${host.run.startId}/${run.startId}`],
+          isReady: cachedFor(READINESS_MS, () => run.guard(() => run.status?.().isReady) === true),
+          numbering: new Numbering(LANE_OUTSTANDING_MAX),
           gateway: createGateway({
-            ...parts.gatewayOptions,
+            ...gatewayOptions,
+            state: host.gateway,
             groups: () => ({ ...config()?.groups, ...membersConfig()?.groups }),
             movedSince: (num, other) => addresses.movedSince(num, other),
           }),
-          describe: (key: string) => locations.of(key),
+          describe: key => locations.of(key),
           cluster: () => ({
             ...locations.cluster(),
             identity: addresses.identity,
             sourceOf: (shard: number) => machine.sourceOf(shard),
           }),
+          top: {
+            shardCount,
+            report: query => events.shards.byKey.activity.report(query, nowMicros()),
+          },
         }
-        app = host.reads.add(run, hosted =>
-          createShardkvApp({
-            ...parts,
-            statusHeaders: hosted.statusHeaders,
-            ...routing,
-            moreRoutes: [
-              ...moreRoutes,
-              ...hosted.moreRoutes,
-              historyRoute({ ...routing, archive, identity: () => config()?.identity?.id ?? '' }),
-              topRoute({
-                shardCount,
-                report: query => events.shards.byKey.activity.report(query, nowMicros()),
-              }),
-            ],
-          }),
-        )
-        return app
+        entry = own
+        host.entries.add(own)
+        run.onAbort(() => host.entries.remove(own))
+        return appOf(host.table, own)
       },
     },
     run,
     host,
   )
-  assert(app !== undefined, 'a node that listens has its routes')
-  const { clients } = app.shared.traffic
+  assert(entry !== undefined, 'a node that listens has its entry')
+  const { clients } = entry.traffic
   locks.onLost = name => clients.note({ grant: { name }, op: 'lock' }, 'lock-lost')
   run.log('info', 'serving', { url: options.advertise, gid, replica })
   const hasJoined = Object.hasOwn(machine.config()?.groups ?? {}, String(gid))
@@ -142,7 +138,7 @@ export async function startShardkv(
   const isSettledAt = (num: number): boolean =>
     node.status().isReady && config()?.num === num && !machine.hasMoves()
   return run.withTasks(
-    { ...node, isSettledAt, app, groupOf: (key: string) => locations.of(key).group },
+    { ...node, isSettledAt, entry },
     startTasks({ ...known, hasMoves: () => machine.hasMoves() }),
   )
 }
@@ -156,7 +152,7 @@ function startTasks(of: {
   readonly hasJoined: boolean
   readonly hasMoves: () => boolean
   readonly run: NodeRun
-  readonly host: Host
+  readonly host: ShardkvHost
 }): readonly BackgroundTask[] {
   const { node, options, addresses, found, hasJoined, hasMoves, run } = of
   const { log } = run

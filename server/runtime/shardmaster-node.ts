@@ -1,12 +1,13 @@
 // Assembles a node that is one shardmaster: its state machine, routes, metrics and
 // background tasks. A process may start several nodes.
 
+import { Numbering } from '../client/calls/numbering.ts'
 import { followServices } from '../credentials/services-file.ts'
-import { createShardmasterApp } from '../http/app.ts'
+import { appOf } from '../http/app.ts'
+import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
 import { hasDeparted } from '../http/tokens/departures.ts'
 import { Roster } from '../http/tokens/roster.ts'
-import { tokenRoutes } from '../http/tokens/token-routes.ts'
 import { systemClock } from '../process/clock.ts'
 import type { Running } from '../process/lifecycle.ts'
 import { shardmasterCalls } from '../shardmaster/calls.ts'
@@ -20,9 +21,9 @@ import { probeAgent } from './discovery/agent-probe.ts'
 import { silentAgents, startIntroductions } from './discovery/introductions.ts'
 import { followHosts } from './discovery/join-hosts.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
-import { targetsRoute } from './discovery/targets-route.ts'
 import { Host } from './host.ts'
 import { startNode } from './node.ts'
+import { shardmasterTable } from './node-routes.ts'
 import type { NodeRun } from './node-run.ts'
 import type { ShardmasterOptions } from './options.ts'
 import type { NodeSetup } from './process-setup.ts'
@@ -83,15 +84,13 @@ export async function startShardmaster(
           fleet: () => machine.fleetView({ micros: nowMicros(), wallMs: Date.now() }),
           events,
         }),
-      moreRoutes: [
-        targetsRoute({
-          cluster,
-          shardmasters: masters,
-          config,
-          leavers,
-          services: followServices(options.servicesFile),
-        }),
-      ],
+      targets: {
+        cluster,
+        shardmasters: masters,
+        config,
+        leavers,
+        services: followServices(options.servicesFile),
+      },
       flagConflict,
       onEvents: () => {
         warnOfFlagConflict()
@@ -99,23 +98,16 @@ export async function startShardmaster(
       },
       addresses,
       found,
-      createApp: parts => {
-        const gateway = createShardmasterGateway(parts.gatewayOptions)
-        const moreRoutes = [
-          ...(parts.moreRoutes ?? []),
-          ...tokenRoutes({
-            cluster,
-            roster,
-            gateway,
-            config,
-            clusterVersion: () => parts.status().rules.current,
-          }),
-        ]
-        return createShardmasterApp({
-          ...parts,
+      createApp: (common, { gatewayOptions }) => {
+        const gateway = createShardmasterGateway(gatewayOptions)
+        const clusterVersion = () => common.status().rules.current
+        return appOf(shardmasterTable(), {
+          ...common,
           gateway,
           allowedHosts,
-          moreRoutes,
+          backend: gatewayOptions.backend,
+          numbering: new Numbering(LANE_OUTSTANDING_MAX),
+          tokens: { cluster, roster, gateway, config, clusterVersion },
           probeAgent: url => probeAgent(url, options),
         })
       },

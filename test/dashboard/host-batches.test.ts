@@ -2,9 +2,10 @@ import '../support/steady-clock.ts'
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { HostBatches } from '../../dashboard/model/host-batches.ts'
-import { HOST_READS_PATH } from '../../server/client/monitoring.ts'
+import { HOST_HEADER, HOST_READS_PATH } from '../../server/client/monitoring.ts'
+import { Entries } from '../../server/http/entries.ts'
 import { createAuth, hashToken } from '../../server/http/gate/auth.ts'
-import { HostReads } from '../../server/http/host-reads.ts'
+import { hostReadsRoute } from '../../server/http/host-reads.ts'
 import { NodeRun } from '../../server/runtime/node-run.ts'
 import { AUTH_OPTIONS, KvNode, TOKENS } from '../support/http/kv-node.ts'
 
@@ -14,31 +15,25 @@ const tokens = [...AUTH_OPTIONS.tokens, { name: 'm', role: 'monitor', hash: hash
 
 /** Replicas a1 to a3 share a host, b1 and b2 another, and c1 is a lone node. */
 async function fixture() {
-  const hosts = { a: new HostReads('a'), b: new HostReads('b') }
+  const hosts = { a: new Entries(), b: new Entries() }
   const [nodes, runs, failures] = [new Map(), new Map(), new Map()]
   const clock = { now: 0 }
   const open = new Set<string>()
   const sent: string[] = []
   const start = (name: string, moreRoutes = []): void => {
     const run = new NodeRun({})
-    const options = {
+    const entries = hosts[name[0]]
+    const serve = (exchange, { router }) => router.serve(exchange, router.find(exchange))
+    const node = new KvNode({
       status: () => ({ ...nodes.get(name).backend.status(), name }),
       auth: createAuth({ ...AUTH_OPTIONS, tokens }),
-      moreRoutes,
-    }
-    const create = (hosted = {}) =>
-      nodes
-        .set(
-          name,
-          new KvNode({
-            ...options,
-            ...hosted,
-            moreRoutes: [...moreRoutes, ...(hosted.moreRoutes ?? [])],
-          }),
-        )
-        .get(name).app
-    if (name[0] in hosts) hosts[name[0]].add(run, create)
-    else create()
+      moreRoutes: [...moreRoutes, ...(entries ? [hostReadsRoute(entries, serve)] : [])],
+      statusHeaders: entries && [HOST_HEADER, `${name[0]}/${run.startId}`],
+    })
+    const entry = { ...node.app.entry, gid: name, startId: run.startId, router: node.app.router }
+    nodes.set(name, node)
+    entries?.add(entry)
+    run.onAbort(() => entries?.remove(entry))
     runs.set(name, run)
     failures.delete(name)
     run.onAbort(() => failures.set(name, 'unreachable'))

@@ -17,8 +17,8 @@ export function busyNode() {
     activity.on({ type: 'keySampled', shard: 9_999, key: KEY, isWrite: false, weight: 100 }, 0)
     activity.on({ type: 'keyConflicted', shard: 9_999, key: KEY }, 0)
   }
-  const route = topRoute({ report: query => activity.report(query, 0), shardCount: () => SHARDS })
-  return new KvNode({ moreRoutes: [route] })
+  const top = { report: query => activity.report(query, 0), shardCount: () => SHARDS }
+  return new KvNode({ moreRoutes: [topRoute()], top })
 }
 
 /** One group, whose replicas are these nodes. */

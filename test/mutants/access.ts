@@ -349,7 +349,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tls-peer-route-without-certificate',
-    file: 'server/http/app.ts',
+    file: 'server/http/gate/gate.ts',
     find: 'peerCertificateProblem(exchange.connection) ??',
     replace: '',
     by: { file: LISTENER, test: 'counts only with a certificate' },

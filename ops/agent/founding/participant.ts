@@ -57,8 +57,9 @@ export class Participant {
     handle: exchange => this.onCreate(exchange),
   }
 
+  private readonly registry = registryOfSome('agent', { agent_is_waiting: () => this.waits() })
   readonly waitsRoute: Route = {
-    ...metricsRoute(registryOfSome('agent', { agent_is_waiting: () => this.waits() })),
+    ...metricsRoute(() => this.registry),
     // An empty volume knows no monitor's token, and /readyz tells anyone as much.
     role: 'public',
   }

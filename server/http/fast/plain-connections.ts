@@ -13,8 +13,9 @@ import { sendBody } from '../responses/sender.ts'
 import { Intake } from './intake.ts'
 import { type PlainChannel, type PlainHead, readPlainRequest } from './plain-exchange.ts'
 
-export type PlainOptions = Pick<HttpApp, 'shared'> & {
-  readonly router: Router
+type PlainApp = Pick<HttpApp, 'shared'> & { readonly router: Router }
+
+type PlainOptions = {
   /** Node's built-in connection handler. */
   readonly toNode: (socket: Socket) => void
   /** The interval of the check for idle connections. */
@@ -24,30 +25,24 @@ export type PlainOptions = Pick<HttpApp, 'shared'> & {
 
 export class PlainConnections {
   private readonly options: PlainOptions
-  private readonly open = new Set<PlainConnection>()
-  private readonly timer: NodeJS.Timeout
+  private readonly open = new Map<Socket, PlainConnection>()
 
   constructor(options: PlainOptions) {
     this.options = options
-    this.timer = setInterval(() => {
-      for (const connection of this.open) connection.check()
-    }, options.checkMs)
-    this.timer.unref()
   }
 
-  accept(socket: Socket): void {
-    const connection = new PlainConnection(socket, this.options, () => this.open.delete(connection))
-    this.open.add(connection)
+  accept(socket: Socket, app: PlainApp): void {
+    const onRemoved = (): void => void this.open.delete(socket)
+    this.open.set(socket, new PlainConnection(socket, app, this.options, onRemoved))
   }
 
-  /** Closes idle connections at shutdown. Busy ones close after their response. */
-  closeIdle(): void {
-    clearInterval(this.timer)
-    for (const connection of this.open) if (!connection.isBusy) connection.destroy()
+  isBusy(socket: Socket): boolean {
+    return this.open.get(socket)?.isBusy === true
   }
 
-  destroy(): void {
-    for (const connection of this.open) connection.destroy()
+  /** Call it every `checkMs`. */
+  check(): void {
+    for (const connection of this.open.values()) connection.check()
   }
 }
 
@@ -66,6 +61,7 @@ class PlainConnection implements PlainChannel {
   /** A request is in flight. */
   isBusy = false
   private readonly options: PlainOptions
+  private readonly router: Router
   private readonly onRemoved: () => void
   /** The head of this connection's last request; null before the first. */
   private head: PlainHead | null = null
@@ -76,17 +72,19 @@ class PlainConnection implements PlainChannel {
   /** The response that `sendSoon` has queued. */
   private text = ''
 
-  constructor(socket: Socket, options: PlainOptions, onRemoved: () => void) {
+  constructor(
+    socket: Socket,
+    { router, shared }: PlainApp,
+    options: PlainOptions,
+    onRemoved: () => void,
+  ) {
     this.socket = socket
-    this.shared = options.shared
+    this.shared = shared
+    this.router = router
     this.options = options
     this.onRemoved = onRemoved
     socket.on('data', this.onData).on('end', this.onEnd)
     socket.on('error', ignored).on('close', onRemoved)
-  }
-
-  destroy(): void {
-    this.socket.destroy()
   }
 
   check(): void {
@@ -98,7 +96,7 @@ class PlainConnection implements PlainChannel {
     if (this.head === null) return this.handToNode(null)
     const { checkMs, keepAliveMs } = this.options
     // This also closes a connection whose client does not read its response.
-    if ((this.idleChecks - 1) * checkMs > keepAliveMs) this.destroy()
+    if ((this.idleChecks - 1) * checkMs > keepAliveMs) this.socket.destroy()
   }
 
   private readonly onData = (bytes: Buffer): void => {
@@ -114,7 +112,7 @@ class PlainConnection implements PlainChannel {
     const exchange = isClientReading ? readPlainRequest(this, bytes, this.head ?? latestHead) : null
     // Leave HEAD to Node, which omits the response body.
     if (exchange === null || exchange.method === 'HEAD') return this.handToNode(bytes)
-    const { router } = this.options
+    const { router } = this
     const route = router.find(exchange)
     if (route?.isHot !== true) return this.handToNode(bytes)
     // A waiting request must notice a disconnect, which only Node's exchange reports.

@@ -169,7 +169,7 @@ export class PlainExchange extends Exchange {
     this.hasResponded = true
     const length = byteLength(body)
     this.end(response, length)
-    // On an API port the exchange has moved to a replica, but the connection is the port's.
+    // On an API port the exchange belongs to a replica, but the connection is the port's.
     const head = headOf(response, length, this.channel.shared.isClosing)
     if (body === null) this.channel.sendSoon(head)
     else if (body instanceof Body || length > CHUNK_BYTES) this.channel.sendLarge(head, body, this)

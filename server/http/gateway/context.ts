@@ -1,11 +1,12 @@
 // The gateway's options and callbacks, and the context that all its requests share.
 
 import type { Backend, PeerCaller } from '../../base/backend.ts'
-import type { DeadlineList } from '../../client/calls/deadline-list.ts'
+import { DeadlineList } from '../../client/calls/deadline-list.ts'
 import type { AdmissionPolicy } from '../../node/admission/admission.ts'
 import type { Attempt } from '../request-trace.ts'
-import type { GroupHints } from './group-hints.ts'
+import { GroupHints } from './group-hints.ts'
 import type { Groups } from './group-search.ts'
+import type { PeerQueue } from './peer-queue.ts'
 import type { RetryDecision } from './retry-decision.ts'
 
 /** How the gateway interprets requests and replies. Shardkv nodes and shardmasters differ here. */
@@ -36,16 +37,23 @@ export type GatewayOptions<Request, Reply> = Topology & {
   readonly peers: PeerCaller<Request, Reply>
   readonly deadlines: DeadlineList
   readonly onFault: (error: unknown) => void
+  /** Default: one of its own. */
+  readonly state?: GatewayState<Request, Reply>
   readonly nowMs?: () => number
   readonly random?: () => number
 }
 
-export type Context<Request, Reply> = Required<GatewayOptions<Request, Reply>> & {
-  readonly rules: GatewayRules<Request, Reply>
-  readonly hints: GroupHints
+/** What the gateway keeps for a process. Each request brings the replica at which it starts. */
+export class GatewayState<Request, Reply> {
+  readonly hints = new GroupHints()
   /** The deadline list that all `LocalCheck`s (waiting.ts) share, so that they need one timer. */
-  readonly localChecks: DeadlineList
+  readonly localChecks = new DeadlineList()
+  /** gid → replica → the calls that wait to be sent there. */
+  readonly queues = new Map<number, PeerQueue<Request, Reply>[]>()
 }
+
+export type Context<Request, Reply> = Required<Omit<GatewayOptions<Request, Reply>, 'state'>> &
+  GatewayState<Request, Reply> & { readonly rules: GatewayRules<Request, Reply> }
 
 export type ExecuteOptions = {
   /** The request's timeout, counted from now. */

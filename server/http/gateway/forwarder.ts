@@ -19,8 +19,6 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   private readonly context: Context<Request, Reply>
   /** Replica of the local group → when it last served or shed a call. */
   private readonly ledAt: number[] = []
-  /** gid → replica → the calls that wait to be sent there. */
-  private readonly queues = new Map<number, PeerQueue<Request, Reply>[]>()
 
   constructor(context: Context<Request, Reply>) {
     this.context = context
@@ -139,8 +137,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   ): PeerQueue<Request, Reply> | null {
     const { rules, nowMs } = this.context
     if (!rules.admission?.kindOf(request)) return null
-    const queues = this.queues.get(gid) ?? []
-    if (queues.length === 0) this.queues.set(gid, queues)
+    const queues = this.context.queues.get(gid) ?? []
+    if (queues.length === 0) this.context.queues.set(gid, queues)
     queues[replica] ??= new PeerQueue(rules.admission, nowMs)
     return queues[replica]
   }

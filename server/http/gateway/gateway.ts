@@ -32,11 +32,15 @@
 // may have taken effect, and group-hints.ts what requests have learned about other groups.
 
 import type { Unreachable } from '../../base/backend.ts'
-import { DeadlineList } from '../../client/calls/deadline-list.ts'
 import type { Attempt } from '../request-trace.ts'
-import type { ExecuteOptions, GatewayOptions, GatewayRules, OnOutcome } from './context.ts'
+import {
+  type ExecuteOptions,
+  type GatewayOptions,
+  type GatewayRules,
+  GatewayState,
+  type OnOutcome,
+} from './context.ts'
 import { Forwarder } from './forwarder.ts'
-import { GroupHints } from './group-hints.ts'
 
 /** The arguments of `OnOutcome`, as one value. */
 export type Outcome<Reply> = {
@@ -65,8 +69,7 @@ export function createForwarder<Request, Reply extends { readonly type: string }
     movedSince: options.movedSince ?? (() => null),
     nowMs: options.nowMs ?? (() => performance.now()),
     random: options.random ?? Math.random,
-    hints: new GroupHints(),
-    localChecks: new DeadlineList(),
+    ...(options.state ?? new GatewayState<Request, Reply>()),
   })
   return {
     execute: (request, routing, onOutcome) => forwarder.start(request, routing, onOutcome),

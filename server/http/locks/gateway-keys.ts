@@ -18,7 +18,7 @@ import { countRun, type KvRoutesOptions, replyProblem } from '../routes/kv-repli
 
 export class GatewayKeys {
   readonly routing: RoutingOptions
-  private readonly options: KvRoutesOptions
+  readonly options: KvRoutesOptions
   private readonly exchange: Pick<Exchange, 'childTrace' | 'waitedMs'>
 
   constructor(

@@ -28,7 +28,7 @@ type LockCall = { readonly exchange: Exchange; readonly name: string; readonly k
 type Handler = (call: LockCall) => Promise<Result>
 
 const PATH = '/v1/locks'
-/** Acquires of one lock in progress at one node. Each reads the whole queue, and renews an entry. */
+/** Acquires of one lock in progress in one process. Each reads the whole queue, and renews an entry. */
 const ACQUIRES_MAX = 1_000
 /** Accepts the weak tag of a compressing proxy, and the bare number from the response's body. */
 const TOKEN_TAG = /^(?:W\/)?("?)([1-9]\d{0,15})\1$/
@@ -38,24 +38,27 @@ const PARAMETERS_IN_BODY = [
   ['wait', /[{,]\s*"(?:wait|timeout)(?:_?ms)?"\s*:|(?:^|&)(?:wait|timeout)(?:_?ms)?=/i],
 ] as const
 
-export function lockRoutes(options: KvRoutesOptions, watches: Watches): readonly Route[] {
-  const locks = new Locks(options, new LockWatches(watches))
+export function lockRoutes(watches: Watches): readonly Route<KvRoutesOptions>[] {
+  const locks = new Locks(new LockWatches(watches))
   return [
-    ...routesOf(options, 'POST', ['ttl', 'wait'], call => locks.acquire(call)),
-    ...routesOf(options, 'PUT', ['ttl'], renew),
-    ...routesOf(options, 'DELETE', [], call => locks.release(call)),
-    ...routesOf(options, 'GET', [], inspect),
+    ...routesOf('POST', ['ttl', 'wait'], call => locks.acquire(call)),
+    ...routesOf('PUT', ['ttl'], renew),
+    ...routesOf('DELETE', [], call => locks.release(call)),
+    ...routesOf('GET', [], inspect),
   ]
 }
 
 /** Returns a method's two routes: with the name in the path, and as `?key=`, which fits any name. */
 function routesOf(
-  options: KvRoutesOptions,
   method: Route['method'],
   query: readonly string[],
   handler: Handler,
-): readonly Route[] {
-  const handle = (exchange: Exchange, key: ByteString | Problem): Problem | Promise<Result> => {
+): readonly Route<KvRoutesOptions>[] {
+  const handle = (
+    exchange: Exchange,
+    options: KvRoutesOptions,
+    key: ByteString | Problem,
+  ): Problem | Promise<Result> => {
     if (typeof key !== 'string') return key
     const denied = exchange.grant === null ? null : keyProblem(exchange.grant, key)
     const routing = denied ?? routingOf(exchange)
@@ -65,10 +68,11 @@ function routesOf(
     const keys = new GatewayKeys(options, routing, exchange)
     return handler({ exchange, name: textOf(key), keys }).catch(problemOf)
   }
-  const inPath = (exchange: Exchange) => handle(exchange, keyInPath(exchange.path, `${PATH}/`))
-  const inQuery = (exchange: Exchange) => {
+  const inPath = (exchange: Exchange, options: KvRoutesOptions) =>
+    handle(exchange, options, keyInPath(exchange.path, `${PATH}/`))
+  const inQuery = (exchange: Exchange, options: KvRoutesOptions) => {
     const key = exchange.query.get('key')
-    if (key !== undefined) return handle(exchange, checkedKey(key))
+    if (key !== undefined) return handle(exchange, options, checkedKey(key))
     return problem('bad-request', `name the lock: ${PATH}/NAME, or ?key=NAME`)
   }
   const role = method === 'GET' ? 'reader' : 'writer'
@@ -88,20 +92,18 @@ function routesOf(
 }
 
 class Locks {
-  private readonly options: KvRoutesOptions
   private readonly watches: LockWatches
   /** name → the number of acquires in progress. */
   private readonly acquires = new Map<string, number>()
 
-  constructor(options: KvRoutesOptions, watches: LockWatches) {
-    this.options = options
+  constructor(watches: LockWatches) {
     this.watches = watches
   }
 
   async acquire({ exchange, name, keys }: LockCall): Promise<Result> {
     const request = await acquireRequestOf(exchange, name)
     if (isProblem(request)) return request
-    const rejection = request.waitMs > 0 ? feedProblem(this.options) : null
+    const rejection = request.waitMs > 0 ? feedProblem(keys.options) : null
     if (rejection !== null) return rejection
     try {
       if (this.count(name, 1) > ACQUIRES_MAX) {

@@ -31,7 +31,7 @@ export class LockWatches {
 
   /** Yields the key's state and then its changes, like a Clerk's watch. */
   async *events(keys: GatewayKeys, key: string, signal: AbortSignal): AsyncGenerator<KeyEvent> {
-    const listener = this.watches.listen(keyBytes(key), signal)
+    const listener = this.watches.listen(keys.options, keyBytes(key), signal)
     let deleting = 0
     const unsubscribe = this.subscribe(key, version => {
       deleting = version

@@ -11,10 +11,10 @@ import { jsonSchemaOf, readJson } from '../gate/json.ts'
 import { isProblem, type Problem } from '../gate/problem.ts'
 import { jsonBody, jsonOf, type Route } from '../route.ts'
 
-type Apply = (
+type Apply<Served> = (
+  entry: Served,
   exchange: Exchange,
-  change: RecoveryChange,
-  reason?: string,
+  input: { readonly change: RecoveryChange; readonly reason: string | undefined },
 ) => Promise<HttpResponse | Problem>
 
 const BODY = z.strictObject({
@@ -23,7 +23,7 @@ const BODY = z.strictObject({
   reason: z.string().max(REASON_LENGTH_MAX).optional(),
 })
 
-export function acceptDataRoute(apply: Apply): Route {
+export function acceptDataRoute<Served>(apply: Apply<Served>): Route<Served> {
   const example = { gid: 1, formation: '1f2e3d4c-5b6a7988-0a1b2c3d' }
   return {
     method: 'POST',
@@ -42,11 +42,14 @@ export function acceptDataRoute(apply: Apply): Route {
         409: { description: 'conflict: the group still runs with its current data' },
       },
     },
-    handle: async exchange => {
+    handle: async (exchange, entry) => {
       const body = await readJson(exchange, BODY, CHANGE_BYTES_MAX)
       if (isProblem(body)) return body
       const { gid, formation, reason } = body
-      return apply(exchange, { op: 'recover', gid, replica: null, formation }, reason)
+      return apply(entry, exchange, {
+        change: { op: 'recover', gid, replica: null, formation },
+        reason,
+      })
     },
   }
 }

@@ -6,13 +6,12 @@ import { anyInteger } from '../../base/lenient-schema.ts'
 import { described } from '../../base/schema.ts'
 import { JOB_NAME, JOB_NAME_RULE } from '../../shardmaster/last-backup.ts'
 import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
-import type { Exchange, HttpResponse } from '../exchange.ts'
+import type { Exchange } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readJson } from '../gate/json.ts'
-import { isProblem, type Problem } from '../gate/problem.ts'
+import { isProblem } from '../gate/problem.ts'
 import { jsonWith, type Route } from '../route.ts'
-
-type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<HttpResponse | Problem>
+import type { Execute } from './machine-routes.ts'
 
 const UNNAMED = z.strictObject({ alertAfterMs: z.int().min(0) })
 const JOB = z.strictObject({ job: z.string().regex(JOB_NAME, `must be ${JOB_NAME_RULE}`) })
@@ -49,12 +48,12 @@ const RECORDED = {
   ...jsonWith({ at: described(anyInteger, 'ms since 1970') }),
 }
 
-export function backupReportRoutes(execute: Execute): readonly Route[] {
+export function backupReportRoutes<Served>(execute: Execute<Served>): readonly Route<Served>[] {
   const handler =
     <Body extends object>(schema: z.ZodType<Body>, requestOf: (body: Body) => ShardmasterRequest) =>
-    async (exchange: Exchange) => {
+    async (exchange: Exchange, entry: Served) => {
       const body = await readJson(exchange, schema, CHANGE_BYTES_MAX)
-      return isProblem(body) ? body : execute(exchange, requestOf(body))
+      return isProblem(body) ? body : execute(entry, exchange, requestOf(body))
     }
   return [
     {

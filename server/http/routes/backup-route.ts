@@ -68,8 +68,8 @@ const DOC: OperationDoc = {
   },
 }
 
-export function backupRoute(options: KvRoutesOptions): Route {
-  const handle = (exchange: Exchange) => handleStep(options, exchange)
+export function backupRoute(): Route<KvRoutesOptions> {
+  const handle = (exchange: Exchange, options: KvRoutesOptions) => handleStep(options, exchange)
   return { method: 'POST', path: BACKUP_PATH, role: 'backup', doc: DOC, handle }
 }
 

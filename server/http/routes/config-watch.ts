@@ -26,11 +26,12 @@ const STREAM_HEADERS = [...contentHeaders('text/event-stream'), 'X-Accel-Bufferi
 /** A stream with pings ends after this many leaderless ticks, which outlast an election. */
 const LEADERLESS_TICKS_MAX = 3
 
-export function configWatch(
+export function configWatch(): (
+  exchange: Exchange,
   options: ConfigWatchOptions,
-): (exchange: Exchange) => HttpResponse | Problem {
+) => HttpResponse | Problem {
   let open = 0
-  return exchange => {
+  return (exchange, options) => {
     const given = exchange.header('last-event-id') ?? exchange.query.get('after') ?? null
     if (given !== null && !/^\d{1,15}$/.test(given)) {
       return problem(

@@ -30,9 +30,9 @@ import {
   replyProblem,
   withReplayHeader,
 } from './kv-replies.ts'
-import type { SnapshotReads } from './snapshot-reads.ts'
+import { type SnapshotBudget, SnapshotReads } from './snapshot-reads.ts'
 
-export function atomicRoute(options: KvRoutesOptions, snapshots: SnapshotReads): Route {
+export function atomicRoute(budget: SnapshotBudget): Route<KvRoutesOptions> {
   return {
     method: 'POST',
     path: '/v1/atomic',
@@ -42,7 +42,8 @@ export function atomicRoute(options: KvRoutesOptions, snapshots: SnapshotReads):
     scope: 'key',
     isHot: true,
     doc: ATOMIC_DOC,
-    handle: exchange => handleAtomic(options, snapshots, exchange),
+    handle: (exchange, options) =>
+      handleAtomic(options, new SnapshotReads(options, budget), exchange),
   }
 }
 

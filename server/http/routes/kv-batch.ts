@@ -44,7 +44,7 @@ import { BATCH_DOC } from './kv-docs.ts'
 import { type KvRoutesOptions, withReplayHeader } from './kv-replies.ts'
 import { paced, pacedKindOf } from './paced-calls.ts'
 
-export function batchRoute(options: KvRoutesOptions): Route {
+export function batchRoute(): Route<KvRoutesOptions> {
   return {
     method: 'POST',
     path: '/v1/batch',
@@ -54,7 +54,7 @@ export function batchRoute(options: KvRoutesOptions): Route {
     scope: 'key',
     isHot: true,
     doc: BATCH_DOC,
-    handle: exchange => withinBudget(options, counted => handleBatch(counted, exchange)),
+    handle: (exchange, options) => withinBudget(options, counted => handleBatch(counted, exchange)),
   }
 }
 

@@ -29,7 +29,7 @@ const BATCH_KEYS = 250
 const ROUND_KEYS = 2 * BATCH_KEYS
 const DELETE = { name: 'delete', write: { op: 'delete' }, condition: NO_CONDITION } as const
 
-export function deletePrefixRoute(options: KvRoutesOptions): Route {
+export function deletePrefixRoute(): Route<KvRoutesOptions> {
   return {
     method: 'DELETE',
     path: '/v1/keys',
@@ -38,7 +38,7 @@ export function deletePrefixRoute(options: KvRoutesOptions): Route {
     query: ['prefix', 'after', 'skipLost'],
     unreadBody: 'refused',
     doc: DELETE_PREFIX_DOC,
-    handle: exchange => handleDelete(options, exchange),
+    handle: (exchange, options) => handleDelete(options, exchange),
   }
 }
 

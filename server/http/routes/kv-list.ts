@@ -19,7 +19,7 @@ import { LINES_TYPE, LIST_DOC } from './kv-docs.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
 import { pageRequestOf } from './list-query.ts'
 import { paced, pacedKindOf } from './paced-calls.ts'
-import type { SnapshotReads } from './snapshot-reads.ts'
+import { type SnapshotBudget, SnapshotReads } from './snapshot-reads.ts'
 
 /**
  * Reads the first page of a range, and passes it to `encode`. Each page gets the request's full
@@ -39,7 +39,7 @@ const DEFAULT_LIMIT = 100
 const ACCEPTS_LINES = /\bapplication\/(?:x-ndjson|ndjson|jsonl)\b/i
 const LINES_HEADERS = [...contentHeaders(LINES_TYPE), 'X-Accel-Buffering', 'no']
 
-export function listRoute(options: KvRoutesOptions, snapshots: SnapshotReads): Route {
+export function listRoute(budget: SnapshotBudget): Route<KvRoutesOptions> {
   const streams = { open: 0 }
   return {
     method: 'GET',
@@ -52,8 +52,12 @@ export function listRoute(options: KvRoutesOptions, snapshots: SnapshotReads): R
       ...['limit', 'values', 'count', 'skipLost', 'reverse', 'delimiter', 'consistency'],
     ],
     doc: LIST_DOC,
-    handle: exchange =>
-      handleList(forToken(options, exchange.grant?.name), { streams, snapshots }, exchange),
+    handle: (exchange, options) =>
+      handleList(
+        forToken(options, exchange.grant?.name),
+        { streams, snapshots: new SnapshotReads(options, budget) },
+        exchange,
+      ),
   }
 }
 

@@ -43,8 +43,9 @@ const DOC: OperationDoc = {
   },
 }
 
-export function restoreRoute(options: KvRoutesOptions): Route {
-  const handle = (exchange: Exchange) => encodingProblem(exchange) ?? load(options, exchange)
+export function restoreRoute(): Route<KvRoutesOptions> {
+  const handle = (exchange: Exchange, options: KvRoutesOptions) =>
+    encodingProblem(exchange) ?? load(options, exchange)
   return { method: 'POST', path: '/v1/restore', role: 'admin', doc: DOC, handle }
 }
 

@@ -27,6 +27,7 @@ import { lockRoutes } from '../locks/lock-routes.ts'
 import { withinBudget } from '../responses/reservation.ts'
 import type { OperationDoc, Route } from '../route.ts'
 import { sizesRoute } from '../sizes/sizes-route.ts'
+import type { ClusterFeed } from '../watch/cluster-feed.ts'
 import { backupRoute } from './backup-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
@@ -38,23 +39,24 @@ import { restoreRoute } from './kv-restore.ts'
 import { WaitingReads } from './kv-wait.ts'
 import { Watches, watchRoutes } from './kv-watch.ts'
 import { bodyBytesOf, expiryOf, writeOf } from './single-write.ts'
-import { SnapshotReads } from './snapshot-reads.ts'
+import { SnapshotBudget } from './snapshot-reads.ts'
 
-export function kvRoutes(options: KvRoutesOptions): readonly Route[] {
-  const snapshots = new SnapshotReads(options)
-  const watches = new Watches(options)
-  const waitingReads = new WaitingReads(options, watches)
+/** Call it once per process: the routes share their watches, waits and limits among all entries. */
+export function kvRoutes(feed: ClusterFeed): readonly Route<KvRoutesOptions>[] {
+  const snapshots = new SnapshotBudget()
+  const watches = new Watches(feed)
+  const waitingReads = new WaitingReads(watches)
   return [
-    ...OPERATION_NAMES.flatMap(op => routesOf(options, op, waitingReads)),
-    atomicRoute(options, snapshots),
-    batchRoute(options),
-    listRoute(options, snapshots),
-    sizesRoute(options),
-    deletePrefixRoute(options),
-    restoreRoute(options),
+    ...OPERATION_NAMES.flatMap(op => routesOf(op, waitingReads)),
+    atomicRoute(snapshots),
+    batchRoute(),
+    listRoute(snapshots),
+    sizesRoute(),
+    deletePrefixRoute(),
+    restoreRoute(),
     ...watchRoutes(watches),
-    ...lockRoutes(options, watches),
-    backupRoute(options),
+    ...lockRoutes(watches),
+    backupRoute(),
   ]
 }
 
@@ -77,15 +79,18 @@ function queryParametersOf(op: OperationName): readonly string[] {
  * Returns an operation's two routes: with the key in the path, and as `?key=`, which fits any key.
  */
 function routesOf(
-  options: KvRoutesOptions,
   op: OperationName,
   waitingReads: WaitingReads,
-): readonly Route[] {
+): readonly Route<KvRoutesOptions>[] {
   const { path: base, method, role } = OPERATIONS[op]
   const common = { method, op, doc: DOCS[op], role, scope: 'key' } as const
   const parameters = queryParametersOf(op)
   const prefix = `${base}/`
-  const handle = (exchange: Exchange, key: ByteString | Problem): ReturnType<Route['handle']> => {
+  const handle = (
+    exchange: Exchange,
+    options: KvRoutesOptions,
+    key: ByteString | Problem,
+  ): ReturnType<Route['handle']> => {
     if (typeof key !== 'string') return key
     const { grant } = exchange
     const denied = grant === null ? null : keyProblem(grant, key)
@@ -102,13 +107,13 @@ function routesOf(
       path: `${base}/{key}`,
       isHot: true,
       query: parameters,
-      handle: exchange => handle(exchange, keyInPath(exchange.path, prefix)),
+      handle: (exchange, options) => handle(exchange, options, keyInPath(exchange.path, prefix)),
     },
     {
       ...common,
       path: base,
       query: ['key', ...parameters],
-      handle: exchange => handle(exchange, keyInQuery(exchange)),
+      handle: (exchange, options) => handle(exchange, options, keyInQuery(exchange)),
     },
   ]
 }

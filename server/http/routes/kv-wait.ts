@@ -15,6 +15,8 @@ import type { Watches } from './kv-watch.ts'
 
 type Result = HttpResponse | Problem
 type Read = {
+  readonly options: KvRoutesOptions
+
   readonly exchange: Exchange
   readonly key: ByteString
   readonly routing: RoutingOptions
@@ -24,21 +26,19 @@ const TAGS = /^(?:\*|(?:W\/)?"(?:0|[1-9]\d*)"(?:\s*,\s*(?:W\/)?"(?:0|[1-9]\d*)")
 const ABSENT_TAG = '"0"'
 
 export class WaitingReads {
-  private readonly options: KvRoutesOptions
   private readonly watches: Watches
   /** Reads that have not been sent yet. All requests that one change wakes share one. */
   private readonly unsent = new Map<string, Promise<KeyReply | null>>()
   /** The large values of those reads, so that the budget counts each once. */
   private readonly pieces = new WeakMap<Uint8Array, SharedPiece>()
 
-  constructor(options: KvRoutesOptions, watches: Watches) {
-    this.options = options
+  constructor(watches: Watches) {
     this.watches = watches
   }
 
   handle(read: Read): Problem | Promise<Result> {
     const { exchange, key } = read
-    const { shard, group: gid } = this.options.describe(key)
+    const { shard, group: gid } = read.options.describe(key)
     exchange.op = 'wait'
     exchange.subject = { key, shard, gid }
     const waitMs = waitMsOf(exchange)
@@ -53,11 +53,11 @@ export class WaitingReads {
       return problem('bad-request', detail)
     }
     if (waitMs === 0 || known === '') return this.respond(read)
-    return feedProblem(this.options) ?? exchange.wait(signal => this.wait(read, waitMs, signal))
+    return feedProblem(read.options) ?? exchange.wait(signal => this.wait(read, waitMs, signal))
   }
 
   private async wait(read: Read, waitMs: number, signal: AbortSignal): Promise<Result> {
-    const listener = this.watches.listen(read.key, signal)
+    const listener = this.watches.listen(read.options, read.key, signal)
     let isOver = false
     const timer = setTimeout(() => {
       isOver = true
@@ -80,7 +80,7 @@ export class WaitingReads {
   private async respond(read: Read): Promise<Result> {
     const { exchange, key, routing } = read
     const reply = await this.get(read)
-    const location = this.options.describe(key)
+    const location = read.options.describe(key)
     const context = { request: getOf(key), isRead: true, location, trace: [], ...routing }
     const result = kvResponse(exchange, reply, true, context)
     if (reply?.type !== 'noSuchKey') return this.withSharedBody(result)
@@ -99,13 +99,17 @@ export class WaitingReads {
     return { ...result, body: new Body([piece]) }
   }
 
-  private get({ key, routing: { callers: _, ...routing } }: Read): Promise<KeyReply | null> {
-    const { traffic, describe } = this.options
+  private get({
+    options,
+    key,
+    routing: { callers: _, ...routing },
+  }: Read): Promise<KeyReply | null> {
+    const { traffic, describe } = options
     const id = JSON.stringify(routing) + key
     const send = async (): Promise<KeyReply | null> => {
       // A request that joined a read in flight could get a state from before its own start.
       this.unsent.delete(id)
-      const outcome = await withinBudget(this.options, ({ gateway }) =>
+      const outcome = await withinBudget(options, ({ gateway }) =>
         gateway.call(getOf(key), routing),
       )
       const reply = singleReply(outcome.reply)

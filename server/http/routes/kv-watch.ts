@@ -12,7 +12,7 @@ import { checkedKey } from '../gate/target.ts'
 import { withinBudget } from '../responses/reservation.ts'
 import { contentHeaders, type Route } from '../route.ts'
 import { readChanges } from '../watch/change-page.ts'
-import { ClusterFeed } from '../watch/cluster-feed.ts'
+import type { ClusterFeed } from '../watch/cluster-feed.ts'
 import { CURSOR_BYTES_MAX, clusterTag, parseCursor, START } from '../watch/cursor.ts'
 import { keyEvents, shardToFollow, type Watched, type WatchSources } from '../watch/key-events.ts'
 import { KeyListener } from '../watch/key-listener.ts'
@@ -36,11 +36,15 @@ const KEY_READS_MAX = 16
 const CURSOR_CLUSTER_VERSION = 3
 
 type Result = HttpResponse | Problem
-type Handler = (exchange: Exchange, cursor: string) => Result | Promise<Result>
+type Handler = (
+  exchange: Exchange,
+  options: KvRoutesOptions,
+  cursor: string,
+) => Result | Promise<Result>
 
-export function watchRoutes(watches: Watches): readonly Route[] {
-  const open: Handler = (exchange, cursor) => watches.open(exchange, cursor)
-  const poll: Handler = (exchange, cursor) => watches.poll(exchange, cursor)
+export function watchRoutes(watches: Watches): readonly Route<KvRoutesOptions>[] {
+  const open: Handler = (...request) => watches.open(...request)
+  const poll: Handler = (...request) => watches.poll(...request)
   const query = ['prefix', 'key', 'list']
   const stream = { path: '/v1/watch', op: 'watch', role: 'reader', scope: 'key' } as const
   const pages = { ...stream, path: '/v1/changes', op: 'wait' } as const
@@ -53,43 +57,42 @@ export function watchRoutes(watches: Watches): readonly Route[] {
 }
 
 function cursorInQuery(query: readonly string[], handler: Handler) {
-  const handle = (exchange: Exchange) => handler(exchange, exchange.query.get('after') ?? '')
+  const handle = (exchange: Exchange, options: KvRoutesOptions) =>
+    handler(exchange, options, exchange.query.get('after') ?? '')
   return { method: 'GET', query: [...query, 'after'], handle } as const
 }
 
 function cursorInBody(query: readonly string[], handler: Handler) {
-  const handle = async (exchange: Exchange): Promise<Result> => {
+  const handle = async (exchange: Exchange, options: KvRoutesOptions): Promise<Result> => {
     const body = await new Promise<Buffer | Problem>(done =>
       exchange.readBody(CURSOR_BYTES_MAX, done),
     )
-    return isProblem(body) ? body : handler(exchange, body.toString().trim())
+    return isProblem(body) ? body : handler(exchange, options, body.toString().trim())
   }
   return { method: 'POST', query, handle } as const
 }
 
-/** State shared by all watches and waiting requests of one node. */
+/** State shared by all watches and waiting requests of a process. */
 export class Watches {
-  private readonly options: KvRoutesOptions
   private readonly feed: ClusterFeed
   private readonly pagePermits = new Permits(PAGES_MAX)
   private readonly keyPermits = permitsByNumber(KEY_READS_MAX)
-  private readonly linger: (shard: number | null) => void
+  private readonly linger: ReturnType<typeof lingering>
   private name: string | null = null
   private clusterVersion = 0
   private versionReadAt = Number.NEGATIVE_INFINITY
 
-  constructor(options: KvRoutesOptions) {
-    this.options = options
-    this.feed = new ClusterFeed(options, options.traffic.responses)
-    this.linger = lingering(this.feed, options.traffic)
+  constructor(feed: ClusterFeed) {
+    this.feed = feed
+    this.linger = lingering(feed)
   }
 
-  open(exchange: Exchange, cursor: string): HttpResponse | Problem {
-    const watched = watchedBy(this.options, exchange, cursor)
+  open(exchange: Exchange, options: KvRoutesOptions, cursor: string): HttpResponse | Problem {
+    const watched = watchedBy(options, exchange, cursor)
     if (isProblem(watched)) return watched
-    const { watches, clients } = this.options.traffic
+    const { watches, clients } = options.traffic
     const sources: WatchSources = {
-      ...this.sourcesOf(exchange, watched),
+      ...this.sourcesOf(options, exchange, watched),
       open: watches,
       ofClient: clients.of(exchange.grant)?.subscriptions,
       onTrouble: ending => exchange.note(ending),
@@ -98,29 +101,33 @@ export class Watches {
     return { status: 200, headers: STREAM_HEADERS, body: { events } }
   }
 
-  poll(exchange: Exchange, cursor: string): Problem | Promise<Result> {
+  poll(exchange: Exchange, options: KvRoutesOptions, cursor: string): Problem | Promise<Result> {
     const waitMs = waitMsOf(exchange)
     if (typeof waitMs !== 'number') return waitMs
     const routing = routingOf(exchange)
     if (isProblem(routing)) return routing
-    const watched = watchedBy(this.options, exchange, cursor)
+    const watched = watchedBy(options, exchange, cursor)
     if (isProblem(watched)) return watched
     return exchange.wait(signal => {
-      const sources = this.sourcesOf(exchange, watched)
-      this.linger(shardToFollow(sources, watched))
+      const sources = this.sourcesOf(options, exchange, watched)
+      this.linger(shardToFollow(sources, watched), options.traffic)
       return readChanges(sources, watched, { ...routing, waitMs, signal })
     })
   }
 
   /** The caller must close the listener. */
-  listen(key: ByteString, signal: AbortSignal): KeyListener {
-    const { shard } = this.options.describe(key)
-    if (!signal.aborted) this.linger(shard)
+  listen(options: KvRoutesOptions, key: ByteString, signal: AbortSignal): KeyListener {
+    const { shard } = options.describe(key)
+    if (!signal.aborted) this.linger(shard, options.traffic)
     return new KeyListener(this.feed, key, shard, signal)
   }
 
-  private sourcesOf(exchange: Exchange, { prefix, isExact }: Watched): WatchSources {
-    const { options, feed } = this
+  private sourcesOf(
+    options: KvRoutesOptions,
+    exchange: Exchange,
+    { prefix, isExact }: Watched,
+  ): WatchSources {
+    const { feed } = this
     const { watchResets } = options.traffic
     const shardOf = (key: ByteString): number => options.describe(key).shard
     this.name ??= options.status().cluster
@@ -133,7 +140,7 @@ export class Watches {
           (isExact ? pageOfKey : pageOfPrefix)(counted, prefix, after),
         ),
       permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
-      hasOldNodes: () => this.hasOldNodes(),
+      hasOldNodes: () => this.hasOldNodes(options),
       onReset: reason => {
         watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1)
         exchange.note(`watch-${reason}`)
@@ -145,12 +152,12 @@ export class Watches {
    * Whether the cluster may have nodes that accept only the old cursor format. This is called for
    * every event and building the status is costly, so the cluster version is cached.
    */
-  private hasOldNodes(): boolean {
+  private hasOldNodes(options: KvRoutesOptions): boolean {
     if (
       this.clusterVersion < CURSOR_CLUSTER_VERSION &&
       performance.now() - this.versionReadAt > TICK_MS
     ) {
-      this.clusterVersion = this.options.status().rules.current
+      this.clusterVersion = options.status().rules.current
       this.versionReadAt = performance.now()
     }
     return this.clusterVersion < CURSOR_CLUSTER_VERSION

@@ -26,8 +26,7 @@ export function canLead({ lagSlots, silentMicros }: NodeStatus['members'][number
   return lagSlots <= LAG_SLOTS_MAX && silentMicros <= ELECTION_TIMEOUT_MAX_MS * 1_000
 }
 
-export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
-  const { status, handOver } = options
+export function leaderRoutes(): readonly Route<LeaderRoutesOptions>[] {
   return [
     {
       method: 'POST',
@@ -45,7 +44,7 @@ export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
           409: { description: 'This replica is not the leader; `leader` names the one that is' },
         },
       },
-      handle: () => {
+      handle: (_, { status, handOver }) => {
         const { role, leader, ballot, members } = status()
         if (role !== 'leader') return notLeader(leader)
         if (members.length < 2)
@@ -54,15 +53,15 @@ export function leaderRoutes(options: LeaderRoutesOptions): readonly Route[] {
         return jsonResponse({ ballot })
       },
     },
-    transferRoute(options),
-    drainRoute(options, true),
-    drainRoute(options, false),
+    transferRoute(),
+    drainRoute(true),
+    drainRoute(false),
   ]
 }
 
 const BY_ADMIN = { method: 'POST', unreadBody: [], role: 'admin' } as const
 
-function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
+function transferRoute(): Route<LeaderRoutesOptions> {
   return {
     ...BY_ADMIN,
     path: '/v1/leader/transfer',
@@ -79,7 +78,7 @@ function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
         409: { description: 'This replica is not the leader, or the other cannot take over' },
       },
     },
-    handle: ({ query }) => {
+    handle: ({ query }, { status, handOver }) => {
       const { role, leader, ballot, members, rules } = status()
       const to = query.get('to') ?? ''
       if (!/^\d$/.test(to)) return problem('bad-request', 'to must be a replica id')
@@ -96,7 +95,7 @@ function transferRoute({ status, handOver }: LeaderRoutesOptions): Route {
   }
 }
 
-function drainRoute({ setDraining }: LeaderRoutesOptions, isDraining: boolean): Route {
+function drainRoute(isDraining: boolean): Route<LeaderRoutesOptions> {
   const response = jsonWith({ isDraining: flag })
   return {
     ...BY_ADMIN,
@@ -106,7 +105,7 @@ function drainRoute({ setDraining }: LeaderRoutesOptions, isDraining: boolean): 
       summary: isDraining ? 'Avoid leadership until the next restart' : 'Accept leadership again',
       responses: { 200: { description: 'the new state', ...response } },
     },
-    handle: () => {
+    handle: (_, { setDraining }) => {
       setDraining(isDraining)
       return jsonResponse({ isDraining })
     },

@@ -3,7 +3,7 @@
 import { type NetworkReport, networkReport } from '../../network/links/report.ts'
 import { jsonBody, jsonResponse, type Route } from '../route.ts'
 
-export function linksRoute(report: () => NetworkReport): Route {
+export function linksRoute(): Route<{ readonly links: () => NetworkReport }> {
   return {
     method: 'GET',
     path: '/v1/links',
@@ -13,6 +13,6 @@ export function linksRoute(report: () => NetworkReport): Route {
       summary: 'Round trip, loss and clock offset to the peers that this node measures',
       responses: { 200: { description: 'links', ...jsonBody(networkReport.json) } },
     },
-    handle: () => jsonResponse(report()),
+    handle: (_, { links }) => jsonResponse(links()),
   }
 }

@@ -27,6 +27,13 @@ import { actionDoc, MACHINES_DOC, REPORT_DOC } from './machine-docs.ts'
 
 type Result = HttpResponse | Problem
 
+/** Runs a request at the leader, with a trace. */
+export type Execute<Served> = (
+  entry: Served,
+  exchange: Exchange,
+  request: ShardmasterRequest,
+) => Promise<Result>
+
 export type MachineRoutesOptions = {
   readonly gateway: Gateway<ShardmasterRequest, ShardmasterReply>
   /** Runs a request at the leader, with a trace. */
@@ -56,7 +63,9 @@ const ACTION = z.discriminatedUnion('op', [
 /** Wrapped, so that a body cannot pass for a problem. */
 const ANY_OBJECT = z.looseObject({}).transform(json => ({ json }))
 
-export function machineRoutes(options: MachineRoutesOptions): readonly Route[] {
+export function machineRoutes<Served>(
+  optionsOf: (entry: Served) => MachineRoutesOptions,
+): readonly Route<Served>[] {
   return [
     {
       method: 'GET',
@@ -64,7 +73,7 @@ export function machineRoutes(options: MachineRoutesOptions): readonly Route[] {
       role: 'monitor',
       query: ['history', 'stale'],
       doc: MACHINES_DOC,
-      handle: exchange => view(options, exchange),
+      handle: (exchange, entry) => view(optionsOf(entry), exchange),
     },
     {
       method: 'POST',
@@ -72,7 +81,7 @@ export function machineRoutes(options: MachineRoutesOptions): readonly Route[] {
       role: 'admin',
       query: ['preview'],
       doc: actionDoc(jsonSchemaOf(ACTION)),
-      handle: exchange => act(options, exchange),
+      handle: (exchange, entry) => act(optionsOf(entry), exchange),
     },
     {
       method: 'POST',
@@ -80,7 +89,7 @@ export function machineRoutes(options: MachineRoutesOptions): readonly Route[] {
       role: 'admin',
       isForPeers: true,
       doc: REPORT_DOC,
-      handle: exchange => report(options, exchange),
+      handle: (exchange, entry) => report(optionsOf(entry), exchange),
     },
   ]
 }

@@ -2,22 +2,19 @@
 
 import * as z from 'zod'
 import { GID_MAX, GROUPS_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'
-import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
 import { rebuildPlan } from '../../shardmaster/rebuild/messages.ts'
-import type { Exchange, HttpResponse } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { jsonSchemaOf, readJson } from '../gate/json.ts'
-import { isProblem, type Problem } from '../gate/problem.ts'
+import { isProblem } from '../gate/problem.ts'
 import { jsonBody, jsonOf, type Route } from '../route.ts'
-
-type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<HttpResponse | Problem>
+import type { Execute } from './machine-routes.ts'
 
 const BODY = z.strictObject({
   without: z.array(z.int().min(1).max(GID_MAX)).max(GROUPS_MAX).optional(),
   reason: z.string().max(REASON_LENGTH_MAX).optional(),
 })
 
-export function rebuildRoutes(execute: Execute): readonly Route[] {
+export function rebuildRoutes<Served>(execute: Execute<Served>): readonly Route<Served>[] {
   return [
     {
       method: 'GET',
@@ -29,7 +26,7 @@ export function rebuildRoutes(execute: Execute): readonly Route[] {
         description: 'Needs no leader. Repeat it until `isComplete`, which takes up to 3 s.',
         responses: { 200: { description: 'the preview', ...jsonBody(rebuildPlan.json) } },
       },
-      handle: exchange => execute(exchange, { type: 'planRebuild' }),
+      handle: (exchange, entry) => execute(entry, exchange, { type: 'planRebuild' }),
     },
     {
       method: 'POST',
@@ -49,12 +46,12 @@ export function rebuildRoutes(execute: Execute): readonly Route[] {
           },
         },
       },
-      handle: async exchange => {
+      handle: async (exchange, entry) => {
         const body = await readJson(exchange, BODY, CHANGE_BYTES_MAX)
         if (isProblem(body)) return body
         const { without = [], reason = '' } = body
         const actor = exchange.grant?.name ?? ''
-        return execute(exchange, { type: 'rebuild', without, servers: [], actor, reason })
+        return execute(entry, exchange, { type: 'rebuild', without, servers: [], actor, reason })
       },
     },
   ]

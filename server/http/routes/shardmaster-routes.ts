@@ -77,6 +77,8 @@ export type ShardmasterRoutesOptions = ConfigWatchOptions & {
   readonly probeAgent: MachineRoutesOptions['probeAgent']
 }
 
+type ShardmasterRoute = Route<ShardmasterRoutesOptions>
+
 const gid = z.int()
 const reason = z.string().max(REASON_LENGTH_MAX).optional()
 const servers = z.array(z.string().max(BASE_URL_LENGTH_MAX)).min(1).max(GROUP_SERVERS_MAX)
@@ -109,24 +111,24 @@ export const CHANGE_SCHEMAS = {
   }),
 } as const
 
-export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
+export function shardmasterRoutes(): readonly ShardmasterRoute[] {
   const { join, leave, move, moves, address, cancel } = CHANGE_SCHEMAS
   return [
-    changeRoute(options, 'join', join, ({ gid, servers }) => ({ op: 'join', gid, servers })),
-    changeRoute(options, 'leave', leave, ({ gid }) => ({ op: 'leave', gid })),
-    changeRoute(options, 'move', move, ({ shard, gid }) => ({ op: 'move', shard, gid })),
-    changeRoute(options, 'moves', moves, ({ moves, pin = null }) => ({ op: 'moves', moves, pin })),
-    changeRoute(options, 'address', address, ({ gid, servers }) => ({
+    changeRoute('join', join, ({ gid, servers }) => ({ op: 'join', gid, servers })),
+    changeRoute('leave', leave, ({ gid }) => ({ op: 'leave', gid })),
+    changeRoute('move', move, ({ shard, gid }) => ({ op: 'move', shard, gid })),
+    changeRoute('moves', moves, ({ moves, pin = null }) => ({ op: 'moves', moves, pin })),
+    changeRoute('address', address, ({ gid, servers }) => ({
       op: 'address',
       gid,
       servers,
     })),
-    changeRoute(options, 'reopen', CHANGE_SCHEMAS.reopen, ({ shards }) => ({
+    changeRoute('reopen', CHANGE_SCHEMAS.reopen, ({ shards }) => ({
       op: 'reopen',
       shards,
     })),
-    changeRoute(options, 'abandon', CHANGE_SCHEMAS.abandon, ({ gid }) => ({ op: 'abandon', gid })),
-    changeRoute(options, 'cancel', cancel, ({ gid = 0, shards = [], force = false }) => ({
+    changeRoute('abandon', CHANGE_SCHEMAS.abandon, ({ gid }) => ({ op: 'abandon', gid })),
+    changeRoute('cancel', cancel, ({ gid = 0, shards = [], force = false }) => ({
       op: 'cancel',
       gid,
       shards,
@@ -138,28 +140,21 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       path: '/v1/config/handoffs',
       scope: 'key',
       doc: HANDOFFS_DOC,
-      handle: exchange => execute(options, exchange, { type: 'handoffs' }),
+      handle: (exchange, options) => execute(options, exchange, { type: 'handoffs' }),
     },
-    changeRoute(
-      options,
-      'restore',
-      CHANGE_SCHEMAS.restore,
-      ({ step, backup, version, source }) => ({
-        op: 'restore',
-        step,
-        backup,
-        version,
-        ...(source !== undefined && { source }),
-      }),
-    ),
-    ...backupReportRoutes((exchange, request) => execute(options, exchange, request)),
-    ...configRoutes(options),
-    acceptDataRoute((exchange, change, reason) =>
-      applyChange(options, exchange, { change, reason }),
-    ),
-    ...rebuildRoutes((exchange, request) => execute(options, exchange, request)),
-    ...upgradeRoutes((exchange, request) => execute(options, exchange, request)),
-    ...machineRoutes({
+    changeRoute('restore', CHANGE_SCHEMAS.restore, ({ step, backup, version, source }) => ({
+      op: 'restore',
+      step,
+      backup,
+      version,
+      ...(source !== undefined && { source }),
+    })),
+    ...backupReportRoutes(execute),
+    ...configRoutes(),
+    acceptDataRoute(applyChange),
+    ...rebuildRoutes(execute),
+    ...upgradeRoutes(execute),
+    ...machineRoutes((options: ShardmasterRoutesOptions) => ({
       ...options,
       execute: (exchange, request) => execute(options, exchange, request),
       respond: (exchange, { reply, isDefinite }) => responseOf(exchange, reply, isDefinite, []),
@@ -167,12 +162,12 @@ export function shardmasterRoutes(options: ShardmasterRoutesOptions): readonly R
       mayProbe: ({ grant }, url) =>
         grant === PEER_GRANT ||
         isAllowedHost(new URL(url).hostname, options.allowedHosts?.() ?? []),
-    }),
+    })),
   ]
 }
 
 /** The read-only routes. */
-function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
+function configRoutes(): readonly ShardmasterRoute[] {
   return [
     {
       ...READ,
@@ -181,7 +176,7 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
       path: '/v1/config/balance',
       query: ['by', 'pin'],
       doc: BALANCE_DOC,
-      handle: exchange => balance(options, exchange),
+      handle: (exchange, options) => balance(options, exchange),
     },
     {
       ...READ,
@@ -191,7 +186,7 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
       // A client with a key prefix also needs the configuration to find its keys' groups.
       scope: 'key',
       doc: CONFIG_DOC,
-      handle: exchange => execute(options, exchange, { type: 'query', num: -1 }),
+      handle: (exchange, options) => execute(options, exchange, { type: 'query', num: -1 }),
     },
     {
       ...READ,
@@ -199,7 +194,7 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
       path: '/v1/config/history',
       query: ['limit'],
       doc: HISTORY_DOC,
-      handle: exchange => history(options, exchange),
+      handle: (exchange, options) => history(options, exchange),
     },
     {
       ...READ,
@@ -207,14 +202,14 @@ function configRoutes(options: ShardmasterRoutesOptions): readonly Route[] {
       path: '/v1/config/watch',
       query: ['after'],
       doc: WATCH_DOC,
-      handle: configWatch(options),
+      handle: configWatch(),
     },
     {
       ...READ,
       op: 'config',
       path: '/v1/config/{num}',
       doc: QUERY_DOC,
-      handle: exchange => queryByNumber(options, exchange),
+      handle: (exchange, options) => queryByNumber(options, exchange),
     },
   ]
 }
@@ -229,11 +224,10 @@ type ConditionalChange = ChangeInput & {
 }
 
 function changeRoute<Given extends Body>(
-  options: ShardmasterRoutesOptions,
   op: keyof typeof CHANGE_DOC,
   schema: z.ZodType<Given>,
   changeOf: (body: Given) => AnyChange,
-): Route {
+): ShardmasterRoute {
   return {
     method: 'POST',
     path: `/v1/config/${op}`,
@@ -241,7 +235,7 @@ function changeRoute<Given extends Body>(
     role: 'admin',
     query: ['dryRun'],
     doc: CHANGE_DOC[op],
-    handle: async exchange => {
+    handle: async (exchange, options) => {
       const body = await readJson(exchange, schema, CHANGE_BYTES_MAX)
       if (isProblem(body)) return body
       const change = changeOf(body)

@@ -28,14 +28,20 @@ const TOO_LARGE =
   `a snapshot is limited to ${SNAPSHOT_KEYS_MAX} keys and ${SNAPSHOT_BYTES_MAX >> 20} MiB: ` +
   'select fewer keys, or use a backup (shardctl backup)'
 
+/** The running reads of a process. */
+export class SnapshotBudget {
+  /** Each read, with the size of its copies. */
+  readonly sizes = new Map<string, number>()
+  bytes = 0
+}
+
 export class SnapshotReads {
   private readonly options: KvRoutesOptions
-  /** Each running read, with the size of its copies. */
-  private readonly sizes = new Map<string, number>()
-  private bytes = 0
+  private readonly budget: SnapshotBudget
 
-  constructor(options: KvRoutesOptions) {
+  constructor(options: KvRoutesOptions, budget: SnapshotBudget) {
     this.options = options
+    this.budget = budget
   }
 
   /** Reads the whole range, and returns its first `limit` keys and folders. */
@@ -71,7 +77,7 @@ export class SnapshotReads {
   async read(selection: Selection, routing: RoutingOptions): Promise<Snapshot | Problem> {
     const shards = this.shardsOf(selection)
     if (isProblem(shards)) return shards
-    if (this.sizes.size >= SNAPSHOT_READS_MAX) {
+    if (this.budget.sizes.size >= SNAPSHOT_READS_MAX) {
       return problem('overloaded', 'too many snapshot reads are running', NOT_APPLIED)
     }
     const reader = randomUUID()
@@ -84,7 +90,7 @@ export class SnapshotReads {
       return outcome.type === 'read' ? outcome : this.problemOf(outcome)
     } finally {
       this.resize(reader, 0)
-      this.sizes.delete(reader)
+      this.budget.sizes.delete(reader)
     }
   }
 
@@ -120,7 +126,7 @@ export class SnapshotReads {
       },
       nowMs: () => performance.now(),
       groupsOf: (shards, isWide) => this.groupsOf(shards, isWide),
-      reserve: bytes => this.sizes.has(reader) && this.resize(reader, bytes),
+      reserve: bytes => this.budget.sizes.has(reader) && this.resize(reader, bytes),
     }
   }
 
@@ -130,11 +136,11 @@ export class SnapshotReads {
     return [...gids, ...shards.flatMap(shard => sourceOf?.(shard) ?? [])]
   }
 
-  /** Returns whether the node's reads still fit into their memory. */
+  /** Returns whether the process's reads still fit into their memory. */
   private resize(reader: string, bytes: number): boolean {
-    this.bytes += bytes - (this.sizes.get(reader) ?? 0)
-    this.sizes.set(reader, bytes)
-    return this.bytes <= SNAPSHOT_NODE_BYTES_MAX
+    this.budget.bytes += bytes - (this.budget.sizes.get(reader) ?? 0)
+    this.budget.sizes.set(reader, bytes)
+    return this.budget.bytes <= SNAPSHOT_NODE_BYTES_MAX
   }
 
   private problemOf(outcome: Exclude<SnapshotOutcome, Snapshot>): Problem {

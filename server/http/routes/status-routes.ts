@@ -2,38 +2,62 @@
 
 import { machineProblem } from '../../base/machine-problem.ts'
 import type { NodeStatus } from '../../base/status.ts'
+import { version } from '../../process/version.ts'
 import type { HttpResponse } from '../exchange.ts'
 import { problem } from '../gate/problem.ts'
 import { jsonResponse, type Route } from '../route.ts'
-import { type ApiDocument, DOCS_CSP, docsPage, openApiDocument } from './openapi.ts'
+import { type Entry, RouteTable } from '../route-table.ts'
+import {
+  type ApiDocument,
+  type DescribedRoute,
+  DOCS_CSP,
+  docsPage,
+  openApiDocument,
+} from './openapi.ts'
+import { SHARDKV_SCHEMAS, SHARDMASTER_SCHEMAS } from './schemas.ts'
 
 export type StatusRoutesOptions = {
   readonly status: () => NodeStatus
   /** Further headers of the status, as a flat list of names and values. */
   readonly statusHeaders?: readonly string[]
-  /** Release of this software. */
-  readonly version: string
 }
 
 export type ApiDescription = {
   readonly title: string
   /** All routes of the node, these included. */
-  readonly routes: () => readonly Route[]
+  readonly routes: () => readonly DescribedRoute[]
   readonly schemas: Readonly<Record<string, unknown>>
 }
 
+/** The hint says what the port serves, since clients mistake one kind for the other. */
+const KINDS = {
+  shardkv: {
+    title: 'Shardglass key/value node',
+    schemas: SHARDKV_SCHEMAS,
+    hint: 'this node serves keys at /v1/kv/KEY, and /docs lists its routes',
+  },
+  shardmaster: {
+    title: 'Shardglass shardmaster',
+    schemas: SHARDMASTER_SCHEMAS,
+    hint: 'this is a shardmaster, which serves no keys, and /docs lists its routes',
+  },
+}
 const GET = { method: 'GET' } as const
 
 /**
- * Returns the routes. The health checks and the API description need no token: the former reveal no
- * data, and the latter is open source.
+ * Adds health, status and the API description to a node's routes. The first and the last need no
+ * token: the health checks reveal no data, and the description is open source.
  */
-export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription): readonly Route[] {
+export function nodeTable<Served extends Entry & StatusRoutesOptions>(
+  others: readonly Route<Served>[],
+  kind: keyof typeof KINDS,
+): RouteTable<Served> {
   const unready = 'the leader is unreachable or unknown, or this replica is not caught up'
-  return [
-    ...healthRoutes({
+  const routes: readonly Route<Served>[] = [
+    ...others,
+    ...healthRoutes<Served>({
       summary: 'The replica has a leader and is caught up; 503 otherwise',
-      unready: () => {
+      unready: options => {
         const status = options.status()
         return status.isReady ? null : (machineProblem(status) ?? unready)
       },
@@ -46,17 +70,18 @@ export function statusRoutes(options: StatusRoutesOptions, api: ApiDescription):
       doc: described('status', 'Status of this replica and its group', 'role, slots, members, …', {
         $ref: '#/components/schemas/Status',
       }),
-      handle: () => jsonResponse(options.status(), options.statusHeaders),
+      handle: (_, options) => jsonResponse(options.status(), options.statusHeaders),
     },
-    ...apiRoutes(options.version, api),
+    ...apiRoutes(version, { ...KINDS[kind], routes: () => routes }),
   ]
+  return new RouteTable(routes, KINDS[kind].hint)
 }
 
 /** Returns the routes that serve the API description, as JSON and as an HTML page. */
-export function apiRoutes(version: string, api: ApiDescription): readonly Route[] {
+export function apiRoutes(release: string, api: ApiDescription): readonly Route[] {
   let cached: ApiDocument | null = null
   const document = (): ApiDocument => {
-    cached ??= openApiDocument({ title: api.title, version }, api.routes(), api.schemas)
+    cached ??= openApiDocument({ title: api.title, version: release }, api.routes(), api.schemas)
     return cached
   }
   return [
@@ -83,13 +108,16 @@ export function apiRoutes(version: string, api: ApiDescription): readonly Route[
   ]
 }
 
-type Readiness = {
+type Readiness<Served> = {
   readonly summary: string
   /** Returns why the process is not ready, or null if it is. */
-  readonly unready: () => string | null
+  readonly unready: (entry: Served) => string | null | Promise<string | null>
 }
 
-export function healthRoutes({ summary, unready }: Readiness): readonly Route[] {
+export function healthRoutes<Served>({
+  summary,
+  unready,
+}: Readiness<Served>): readonly Route<Served>[] {
   return [
     {
       ...GET,
@@ -103,8 +131,8 @@ export function healthRoutes({ summary, unready }: Readiness): readonly Route[] 
       path: '/readyz',
       role: 'public',
       doc: described('readyz', summary, 'the check passed', HEALTH),
-      handle: () => {
-        const reason = unready()
+      handle: async (_, entry) => {
+        const reason = await unready(entry)
         return reason === null ? jsonResponse({ status: 'ready' }) : problem('not-ready', reason)
       },
     },
@@ -119,7 +147,7 @@ function described(operationId: string, summary: string, description: string, sc
 
 const HEALTH = { $ref: '#/components/schemas/Health' }
 
-export function pageResponse(page: string): HttpResponse {
+function pageResponse(page: string): HttpResponse {
   const headers = [
     'Content-Type',
     'text/html; charset=utf-8',

@@ -3,15 +3,13 @@
 
 import * as z from 'zod'
 import type { Address } from '../../base/contract.ts'
-import type { ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { UpgradeState, UpgradeView } from '../../shardmaster/upgrade-view.ts'
-import type { Exchange, HttpResponse } from '../exchange.ts'
+import type { Exchange } from '../exchange.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
 import { readBody, readJson } from '../gate/json.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { jsonOf, type Route } from '../route.ts'
-
-type Execute = (exchange: Exchange, request: ShardmasterRequest) => Promise<HttpResponse | Problem>
+import type { Execute } from './machine-routes.ts'
 
 const replica = z.string().regex(/^(?:0|[1-9]\d{0,9})\/\d$/)
 
@@ -19,7 +17,7 @@ export const FINISH_SCHEMA = z.strictObject({ without: z.array(replica).optional
 
 const VIEW = { description: 'the state of the upgrade', ...jsonOf('Upgrade') }
 
-export function upgradeRoutes(execute: Execute): readonly Route[] {
+export function upgradeRoutes<Served>(execute: Execute<Served>): readonly Route<Served>[] {
   return [
     {
       method: 'GET',
@@ -30,7 +28,7 @@ export function upgradeRoutes(execute: Execute): readonly Route[] {
         summary: 'The cluster version, what each replica supports, and what blocks an upgrade',
         responses: { 200: VIEW },
       },
-      handle: exchange => execute(exchange, { type: 'upgrade' }),
+      handle: (exchange, entry) => execute(entry, exchange, { type: 'upgrade' }),
     },
     {
       method: 'POST',
@@ -49,10 +47,10 @@ export function upgradeRoutes(execute: Execute): readonly Route[] {
           409: { description: 'conflict: a replica is unreachable, or runs an older release' },
         },
       },
-      handle: async exchange => {
+      handle: async (exchange, entry) => {
         const body = await bodyOf(exchange)
         if (isProblem(body)) return body
-        return execute(exchange, {
+        return execute(entry, exchange, {
           type: 'finishUpgrade',
           without: (body.without ?? []).map(addressOf),
         })

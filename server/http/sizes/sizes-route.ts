@@ -14,7 +14,7 @@ import { pageRequestOf } from '../routes/list-query.ts'
 import { GroupPages } from './group-pages.ts'
 import { Survey } from './survey.ts'
 
-/** The surveys that a node runs at once. Each keeps up to about 15 MB of folder names. */
+/** The surveys that a process runs at once. Each keeps up to about 15 MB of folder names. */
 export const SURVEYS_MAX = 8
 const DEFAULT_LIMIT = 20
 const DEFAULT_DELIMITER = '/'
@@ -56,7 +56,7 @@ const DOC: OperationDoc = {
 }
 
 /** The route has no `op`: its seconds are neither a client's latency nor its load. */
-export function sizesRoute(options: KvRoutesOptions): Route {
+export function sizesRoute(): Route<KvRoutesOptions> {
   let running = 0
   return {
     method: 'GET',
@@ -65,7 +65,7 @@ export function sizesRoute(options: KvRoutesOptions): Route {
     scope: 'key',
     query: [...Object.keys(TEXT_PARAMETERS), 'limit'],
     doc: DOC,
-    handle: exchange => {
+    handle: (exchange, options) => {
       if (running >= SURVEYS_MAX) return TOO_MANY
       running += 1
       return handleSizes(options, exchange).finally(() => {

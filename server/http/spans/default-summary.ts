@@ -12,12 +12,16 @@ const LOCK_OPS: Readonly<Record<Method, string>> = {
   GET: 'lockInfo',
 }
 
-export function defaultSummary(exchange: Exchange, route: Route, outcome: string): RequestSummary {
+export function defaultSummary(
+  exchange: Exchange,
+  route: Route<never>,
+  outcome: string,
+): RequestSummary {
   const op = opOf(exchange, route)
   return { ...KEYLESS, ...exchange.subject, op, outcome, attempts: [], tries: 1 }
 }
 
-function opOf({ op }: Exchange, route: Route): string {
+function opOf({ op }: Exchange, route: Route<never>): string {
   if (op === 'lock') return LOCK_OPS[route.method]
   // Metrics count several routes as `other`, and /v1/changes as `wait`.
   return route.op === undefined || route.op === 'wait' ? (route.path.split('/')[2] ?? op) : op

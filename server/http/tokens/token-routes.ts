@@ -50,10 +50,12 @@ const LAG_MS = 1_000
 const IMPORT_BYTES_MAX = 1024 * 1024
 const SYNC_BYTES_MAX = 16 * 1024 * 1024
 
-export function tokenRoutes(options: TokenRoutesOptions): readonly Route[] {
-  const by = (handler: Handler): Pick<Route, 'role' | 'handle'> => ({
+type WithTokens = { readonly tokens: TokenRoutesOptions }
+
+export function tokenRoutes(): readonly Route<WithTokens>[] {
+  const by = (handler: Handler): Pick<Route<WithTokens>, 'role' | 'handle'> => ({
     role: 'admin',
-    handle: exchange => handler(options, exchange),
+    handle: (exchange, { tokens }) => handler(tokens, exchange),
   })
   return [
     { method: 'GET', path: '/v1/tokens', doc: docs.LIST_DOC, ...by(list) },

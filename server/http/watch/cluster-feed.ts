@@ -1,4 +1,4 @@
-// One feed of changes, shared by all watches at this node. It follows only the shards that its
+// One feed of changes, shared by all watches of a process. It follows only the shards that its
 // listeners need: one for a single key, and all for a prefix. It polls the groups that serve those
 // shards, and all groups while a shard or one of its changes is missing. Each group is polled
 // separately, so a group that is down delays only its own shards.

@@ -1,4 +1,4 @@
-// Keeps the node's feed on a shard between the requests of a client that waits in a loop. Each new
+// Keeps the process's feed on a shard between the requests of a client that waits in a loop. Each new
 // start would cost a round trip, and leave a long poll behind at the group.
 
 import type { Traffic } from '../traffic.ts'
@@ -11,14 +11,11 @@ const IDLE: Listener = { prefix: '\xff', onChanges: () => undefined, onLost: () 
 
 /**
  * Returns a function that makes the feed follow a shard (null: all shards) for LINGER_MS, or until
- * the server closes.
+ * the replica that counts this traffic stops.
  */
-export function lingering(
-  feed: ClusterFeed,
-  { streams, internalStreams }: Traffic,
-): (shard: number | null) => void {
+export function lingering(feed: ClusterFeed): (shard: number | null, traffic: Traffic) => void {
   const timers = new Map<number | null, NodeJS.Timeout>()
-  const start = (shard: number | null): NodeJS.Timeout => {
+  const start = (shard: number | null, { streams, internalStreams }: Traffic): NodeJS.Timeout => {
     const control = new AbortController()
     const listener = { ...IDLE }
     for (const set of [streams, internalStreams]) set.add(control)
@@ -31,7 +28,7 @@ export function lingering(
     })
     return setTimeout(() => control.abort(), LINGER_MS).unref()
   }
-  return shard => {
-    timers.set(shard, timers.get(shard)?.refresh() ?? start(shard))
+  return (shard, traffic) => {
+    timers.set(shard, timers.get(shard)?.refresh() ?? start(shard, traffic))
   }
 }

@@ -188,31 +188,7 @@ export class Addresses {
     return { config: this.config, groups, moved: known?.addresses ?? {} }
   }
 
-  /**
-   * Returns the route `GET /v1/members`. It serves other nodes (fetch-members.ts), and clients
-   * whose shardmasters have all moved.
-   */
-  route(): Route {
-    return {
-      method: 'GET',
-      path: '/v1/members',
-      role: 'monitor',
-      isForBackups: true,
-      isForPeers: true,
-      // A client with access to any key must be able to find that key's group.
-      scope: 'key',
-      doc: {
-        operationId: 'members',
-        summary:
-          "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
-        parameters: [KNOWN_CONFIG_PARAMETER],
-        responses: { 200: { description: 'groups', ...jsonBody(membersReport.json) } },
-      },
-      handle: exchange => this.respond(exchange),
-    }
-  }
-
-  private respond(exchange: Exchange): HttpResponse | Problem {
+  respond(exchange: Exchange): HttpResponse | Problem {
     const { cluster, shardmaster, config } = this.sources
     const known = exchange.header(KNOWN_CONFIG_HEADER) ?? null
     if (known !== null && !/^\d{1,16}$/.test(known)) {
@@ -243,5 +219,29 @@ export class Addresses {
     const { gid: own, peers, shardmasters, config } = this.sources
     if (gid !== own && gid !== 0) return null
     return config()?.addresses?.[gid] ?? (gid === own ? peers : shardmasters)
+  }
+}
+
+/**
+ * Returns the route `GET /v1/members`. It serves other nodes (fetch-members.ts), and clients
+ * whose shardmasters have all moved.
+ */
+export function membersRoute(): Route<{ readonly addresses: Addresses }> {
+  return {
+    method: 'GET',
+    path: '/v1/members',
+    role: 'monitor',
+    isForBackups: true,
+    isForPeers: true,
+    // A client with access to any key must be able to find that key's group.
+    scope: 'key',
+    doc: {
+      operationId: 'members',
+      summary:
+        "Base URLs of all replicas of the cluster, by group and id; '' where one was removed; 0: the shardmasters",
+      parameters: [KNOWN_CONFIG_PARAMETER],
+      responses: { 200: { description: 'groups', ...jsonBody(membersReport.json) } },
+    },
+    handle: (exchange, { addresses }) => addresses.respond(exchange),
   }
 }

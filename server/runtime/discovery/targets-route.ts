@@ -29,7 +29,7 @@ export type TargetOptions = {
   readonly services?: () => ServiceUrls
 }
 
-export function targetsRoute(options: TargetOptions): Route {
+export function targetsRoute(): Route<{ readonly targets: TargetOptions }> {
   return {
     method: 'GET',
     path: '/v1/targets',
@@ -44,7 +44,7 @@ export function targetsRoute(options: TargetOptions): Route {
         },
       },
     },
-    handle: () => {
+    handle: (_, { targets: options }) => {
       const config = String(options.config()?.num ?? -1)
       return jsonResponse(targetsOf(options), [CONFIG_HEADER, config])
     },

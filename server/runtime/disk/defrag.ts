@@ -109,7 +109,7 @@ function volumeOf(dir: string): Pick<DiskUsage, 'volume' | 'freeBytes'> {
 }
 
 /** Returns the route. `defrag` is null if the replica keeps its data in memory. */
-export function defragRoute(defrag: Defrag | null): Route {
+export function defragRoute(): Route<{ readonly defrag: Defrag | null }> {
   return {
     method: 'POST',
     path: '/v1/defrag',
@@ -129,7 +129,7 @@ export function defragRoute(defrag: Defrag | null): Route {
         507: { description: 'there is no space for a copy of the live data' },
       },
     },
-    handle: () => {
+    handle: (_, { defrag }) => {
       if (defrag === null) return problem('conflict', 'this replica stores nothing on disk')
       return defrag.start() ?? jsonResponse({ state: 'running' })
     },

@@ -4,10 +4,8 @@
 
 import { RULES } from '../../base/rules.ts'
 import type { NodeStatus } from '../../base/status.ts'
-import { createApp, type GateOptions, type HttpApp } from '../../http/app.ts'
+import { createApp, type GateOptions } from '../../http/app.ts'
 import { problem } from '../../http/gate/problem.ts'
-import { splitTarget } from '../../http/gate/target.ts'
-import { NodeExchange } from '../../http/node-exchange.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
 import { healthRoutes } from '../../http/routes/status-routes.ts'
 import type { Identity } from '../../node/identity.ts'
@@ -74,7 +72,7 @@ async function open(
   const status = () => jsonResponse({ ...statusOf(identity), ...details() })
   const routes: readonly Route[] = [
     ...healthRoutes({ summary: 'Not ready during the store copy', unready: () => why }),
-    metricsRoute(registry),
+    metricsRoute(() => registry),
     {
       method: 'GET',
       path: '/v1/status',
@@ -85,10 +83,9 @@ async function open(
     },
   ]
   const server = await listen({
-    app: rejectingOtherPaths(createApp({ auth, onFault }, routes), why),
+    app: createApp({ auth, onFault, otherwise: () => problem('not-ready', why) }, routes),
     ...options.listen,
     onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: why }) }),
-    onUpgrade: (_, socket) => socket.destroy(),
   })
   const scrapes = await openScrapes(registry, options.metricsListen, log)
   return {
@@ -97,18 +94,6 @@ async function open(
       await Promise.all([server.close({ graceMs: 100 }), scrapes?.close()])
     },
   }
-}
-
-/** Intercepts unknown paths before the app, which would reject them as the client's mistake. */
-function rejectingOtherPaths(app: HttpApp, why: string): HttpApp {
-  const listener: HttpApp['listener'] = (incoming, outgoing) => {
-    const { path } = splitTarget(incoming.url ?? '')
-    if (app.routes.some(route => route.path === path)) return app.listener(incoming, outgoing)
-    const exchange = new NodeExchange({ incoming, outgoing }, app.shared)
-    exchange.begin(null)
-    exchange.respond(problem('not-ready', why))
-  }
-  return { ...app, listener, router: null }
 }
 
 /** The status of a learner that has received nothing yet. */

@@ -21,7 +21,9 @@ import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../htt
 import type { LockActivity } from './lock-activity.ts'
 import { LOCKS_LISTED_MAX, locksReport } from './lock-report.ts'
 
-export function clientRoutes(table: ClientTable): readonly Route[] {
+export function clientRoutes(): readonly Route<{
+  readonly traffic: { readonly clients: ClientTable }
+}>[] {
   const limit = { type: 'integer', minimum: 1, maximum: CLIENT_LIMIT_MAX, default: CLIENT_LIMIT }
   return [
     {
@@ -44,7 +46,7 @@ export function clientRoutes(table: ClientTable): readonly Route[] {
         ],
         responses: responsesOf(clientsReport),
       },
-      handle: exchange => listClients(table, exchange),
+      handle: (exchange, { traffic }) => listClients(traffic.clients, exchange),
     },
     {
       method: 'GET',
@@ -55,7 +57,7 @@ export function clientRoutes(table: ClientTable): readonly Route[] {
         summary: 'When this node last accepted each token',
         responses: responsesOf(usageReport),
       },
-      handle: () => {
+      handle: (_, { traffic: { clients: table } }) => {
         const clients = table
           .rows()
           .flatMap(({ name, lastUsedAt }) => (lastUsedAt === null ? [] : { name, lastUsedAt }))
@@ -65,7 +67,7 @@ export function clientRoutes(table: ClientTable): readonly Route[] {
   ]
 }
 
-export function clientLocksRoute(activity: LockActivity): Route {
+export function clientLocksRoute(): Route<{ readonly locks: LockActivity }> {
   return {
     method: 'GET',
     path: '/v1/clients/locks',
@@ -83,7 +85,7 @@ export function clientLocksRoute(activity: LockActivity): Route {
       ],
       responses: responsesOf(locksReport),
     },
-    handle: ({ query, grant }) => {
+    handle: ({ query, grant }, { locks: activity }) => {
       const name = query.get('name')
       const rows = activity
         .all()

@@ -19,7 +19,6 @@ import { BATCH_MS } from './write-recorder.ts'
 export type HistoryRouteOptions = Pick<KvRoutesOptions, 'gateway' | 'describe' | 'cluster'> & {
   /** Null on a node without an archive. */
   readonly archive: Pick<ArchiveLink, 'lookUp'> | null
-  readonly identity: () => string
 }
 
 const HEAD_MS = 1_000
@@ -63,7 +62,7 @@ const DOC: OperationDoc = {
   },
 }
 
-export function historyRoute(options: HistoryRouteOptions): Route {
+export function historyRoute(): Route<HistoryRouteOptions> {
   return {
     method: 'GET',
     path: '/v1/history',
@@ -71,7 +70,7 @@ export function historyRoute(options: HistoryRouteOptions): Route {
     scope: 'key',
     query: ['key', 'limit', 'before'],
     doc: DOC,
-    handle: exchange => handleHistory(options, exchange),
+    handle: (exchange, options) => handleHistory(options, exchange),
   }
 }
 
@@ -85,12 +84,12 @@ async function handleHistory(
   if (isProblem(page)) return page
   const { archive } = options
   if (archive === null) return problem('conflict', NO_ARCHIVE)
-  const { shards, epoch = 0 } = options.cluster()
+  const { shards, epoch = 0, identity } = options.cluster()
   if (shards === 0) return problem('no-group', 'this node has no configuration yet')
   const { shard, group } = options.describe(key)
   const range = { ...page, shard, epoch, head: await versionOf(shard, group, options) }
   const found = await poll(
-    () => archive.lookUp(key, options.identity(), range),
+    () => archive.lookUp(key, identity?.id ?? '', range),
     one =>
       typeof one === 'string' ||
       !one.entries.some(entry => entry.type === 'gap' && entry.reason === 'pending'),

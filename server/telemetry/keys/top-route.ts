@@ -48,7 +48,7 @@ const TOP_DOC: OperationDoc = {
   },
 }
 
-export function topRoute(options: TopOptions): Route {
+export function topRoute(): Route<{ readonly top: TopOptions }> {
   return {
     method: 'GET',
     path: '/v1/top',
@@ -56,7 +56,7 @@ export function topRoute(options: TopOptions): Route {
     scope: 'key',
     query: ['shard', 'limit'],
     doc: TOP_DOC,
-    handle: exchange => handleTop(options, exchange),
+    handle: (exchange, { top }) => handleTop(top, exchange),
   }
 }
 

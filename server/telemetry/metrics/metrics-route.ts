@@ -6,7 +6,7 @@ import { CONTENT_TYPES, type Format, type MetricRegistry } from './metric-regist
 
 const TEXT = { schema: { type: 'string' } }
 
-export function metricsRoute(registry: MetricRegistry): Route {
+export function metricsRoute<Served>(registryOf: (entry: Served) => MetricRegistry): Route<Served> {
   return {
     method: 'GET',
     path: '/metrics',
@@ -24,9 +24,9 @@ export function metricsRoute(registry: MetricRegistry): Route {
         },
       },
     },
-    handle: async exchange => {
+    handle: async (exchange, entry) => {
       const format = formatFor(exchange.header('accept'))
-      const body = await registry.scrape(format, exchange.header(FAMILIES_HEADER))
+      const body = await registryOf(entry).scrape(format, exchange.header(FAMILIES_HEADER))
       return { status: 200, headers: headersOf(format), body }
     },
   }

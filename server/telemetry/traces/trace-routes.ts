@@ -48,7 +48,18 @@ export type TraceRoutesOptions = {
   readonly pause: (seconds: number) => void
 }
 
-export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
+type Traced = { readonly traces: TraceRoutesOptions | null }
+
+const UNTRACED = problem('not-found', 'this node has no traces: it runs with --traces off')
+
+export function traceRoutes(): readonly Route<Traced>[] {
+  return routesOfTraces().map(route => ({
+    ...route,
+    handle: (exchange, { traces }) => (traces === null ? UNTRACED : route.handle(exchange, traces)),
+  }))
+}
+
+function routesOfTraces(): readonly Route<TraceRoutesOptions>[] {
   const reader = { method: 'GET', role: 'reader' } as const
   const switched = {
     ...({ method: 'POST', role: 'admin' } as const),
@@ -61,13 +72,13 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
       path: '/v1/instances',
       query: ['limit'],
       doc: docOf('instances', 'The last Paxos instances that this node led', INSTANCES),
-      handle: exchange => instances(options, exchange),
+      handle: (exchange, options) => instances(options, exchange),
     },
     {
       ...reader,
       path: '/v1/instances/{slot}',
       doc: docOf('instance', 'The span of a recent instance', INSTANCE),
-      handle: exchange => instance(options, exchange),
+      handle: (exchange, options) => instance(options, exchange),
     },
     {
       ...reader,
@@ -85,7 +96,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
           },
         ],
       },
-      handle: ({ query }) => {
+      handle: ({ query }, options) => {
         const key = checkedKey(query.get('key') ?? '')
         return typeof key === 'string' ? jsonResponse({ hash: options.hashKey(key) }) : key
       },
@@ -98,7 +109,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
         'Temporarily record a span for every response of this acceptor',
         UNTIL,
       ),
-      handle: exchange => forSeconds(exchange, 1, options.startDeepTrace),
+      handle: (exchange, options) => forSeconds(exchange, 1, options.startDeepTrace),
     },
     {
       ...switched,
@@ -108,7 +119,7 @@ export function traceRoutes(options: TraceRoutesOptions): readonly Route[] {
         'Pause tracing of instances and requests; 0 seconds resumes it',
         UNTIL,
       ),
-      handle: exchange => forSeconds(exchange, 0, options.pause),
+      handle: (exchange, options) => forSeconds(exchange, 0, options.pause),
     },
   ]
 }

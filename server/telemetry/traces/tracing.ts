@@ -5,7 +5,6 @@ import type { Histogram } from '../../base/histogram.ts'
 import type { Attestation } from '../../base/ownership.ts'
 import type { Connections } from '../../client/connection/connections.ts'
 import type { RequestTrace } from '../../http/request-trace.ts'
-import type { Route } from '../../http/route.ts'
 import type { ClockOffset } from '../../network/links/report.ts'
 import type { PeerTokens } from '../../network/transport.ts'
 import { every } from '../../process/aligned-timer.ts'
@@ -28,7 +27,7 @@ import type { Resource } from './resource.ts'
 import { SpanContext } from './span-context.ts'
 import type { SpanExport } from './span-export.ts'
 import { emptySpanCounters, type SpanCounters } from './span-queue.ts'
-import { traceRoutes } from './trace-routes.ts'
+import type { TraceRoutesOptions } from './trace-routes.ts'
 
 export type TracingOptions = {
   readonly resource: Resource
@@ -70,7 +69,7 @@ export type Tracing = {
   readonly onEvents: EventSink
   readonly requests: RequestTrace
   readonly callers: CallerSpans
-  readonly routes: readonly Route[]
+  readonly routeOptions: TraceRoutesOptions
   /** Shifts later spans to the cluster's time. */
   correctClock(offset: ClockOffset): void
   /** The history of keys; null on a shardmaster, and without an archive. */
@@ -124,13 +123,13 @@ export async function startTracing(options: TracingOptions): Promise<Tracing> {
     history,
     requests,
     callers: new CallerSpans(context, events),
-    routes: traceRoutes({
+    routeOptions: {
       events,
       resource,
       startDeepTrace,
       pause,
       hashKey: key => requests.hash(key),
-    }),
+    },
     correctClock: offset => context.time.correct(offset),
     counters: () => countersOf(exports, events.missed, history?.archive.droppedWrites ?? 0),
     reportOwnership: attest => {

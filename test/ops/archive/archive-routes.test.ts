@@ -65,7 +65,7 @@ prepare(test, async () => {
     nowMs: () => NOW_MS,
     bodyBytesMax: BODY_BYTES_MAX,
     onExport: status => metrics.onExport(status),
-    moreRoutes: [metricsRoute(metrics.registry)],
+    moreRoutes: [metricsRoute(() => metrics.registry)],
   })
   server = await startHttpServer({
     ...{ app, host: '127.0.0.1', port: 0 },

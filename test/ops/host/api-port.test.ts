@@ -9,16 +9,17 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { VIA } from '../../../ops/agent/proxy-targets.ts'
 import { ApiPort } from '../../../ops/host/api-port.ts'
-import { ApiReplicas } from '../../../ops/host/api-replicas.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { createCa } from '../../../ops/provision/x509.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
-import { createApp } from '../../../server/http/app.ts'
+import { Entries } from '../../../server/http/entries.ts'
+import { newShared } from '../../../server/http/exchange.ts'
 import { PlainExchange } from '../../../server/http/fast/plain-exchange.ts'
 import { createAuth, FORWARDED_FOR } from '../../../server/http/gate/auth.ts'
 import { jsonResponse } from '../../../server/http/route.ts'
-import { NodeRun } from '../../../server/runtime/node-run.ts'
+import { RouteTable } from '../../../server/http/route-table.ts'
+import { Listener } from '../../../server/http/server.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { HIDINGS, HiddenAddresses } from '../../support/network/hidden-addresses.ts'
 import { loadBalancer } from '../../support/network/load-balancer.ts'
@@ -82,10 +83,12 @@ async function machine({
   certificate = {},
 } = {}) {
   const address = { host: '127.0.0.1', port: port || (await freePorts(1))[0] }
-  const [replicas, lines] = [new ApiReplicas(), []]
+  const entries = new Entries()
+  const host = { entries, table: new RouteTable(ROUTES), listener: new Listener({ tls }) }
+  const lines = []
   const urls = nodes => nodes.map(({ url }) => url)
   const api = new ApiPort({
-    ...{ address, tls, auth, replicas, corsOrigins: [ORIGIN], log: (_, text) => lines.push(text) },
+    ...{ address, tls, auth, host, corsOrigins: [ORIGIN], log: (_, text) => lines.push(text) },
     times: { freshMs: 0, hedgeMs: PATIENCE_MS, silenceMs: PATIENCE_MS, ...times },
     readerToken: () => 'of the machine',
     targets: () => ({
@@ -131,40 +134,57 @@ async function machine({
     url,
     stop: () => api.stop(),
     port: address.port,
-    add: gid => local(replicas, gid),
+    add: gid => local(entries, gid),
   }
 }
 
-/** A key begins with its gid. Requests for a key that ends in `held` get no response. */
-function local(replicas: ApiReplicas, gid: number) {
-  const run = new NodeRun({ onFatal: error => assert.unreachable(String(error)) })
-  const replica = { run, isReady: true, held: [] }
-  const handle = exchange => {
-    const isFast = exchange instanceof PlainExchange
-    if (!exchange.path.endsWith('held'))
-      return jsonResponse({ by: gid, isFast, address: exchange.remoteAddress })
-    replica.held.push(exchange)
-    return null
+/** Requests for a key that ends in `held` get no response. */
+function handle(exchange, { gid, held }) {
+  const isFast = exchange instanceof PlainExchange
+  if (!exchange.path.endsWith('held'))
+    return jsonResponse({ by: gid, isFast, address: exchange.remoteAddress })
+  held.push(exchange)
+  return null
+}
+
+async function* events(signal) {
+  yield 'first'
+  await once(signal, 'abort')
+}
+
+const HOT = { method: 'GET', role: 'public', isHot: true, doc: { summary: 'of a replica' }, handle }
+const ROUTES = [
+  { ...HOT, path: '/v1/kv/{key}' },
+  { ...HOT, path: '/v1/kv/{key}', method: 'DELETE' },
+  { ...HOT, path: '/metrics' },
+  {
+    ...HOT,
+    path: '/v1/watch',
+    isHot: false,
+    handle: () => ({ status: 200, headers: [], body: { events } }),
+  },
+]
+
+/** A key begins with its gid. */
+function local(entries: Entries, gid: number) {
+  const shared = newShared({ auth, onFault: error => assert.unreachable(String(error)) })
+  const entry = {
+    gid,
+    shared,
+    held: [],
+    isReady: () => replica.isReady,
+    describe: key => ({ group: Number(key[0]) }),
+    cluster: () => ({}),
   }
-  async function* events(signal) {
-    yield 'first'
-    await once(signal, 'abort')
+  const replica = {
+    isReady: true,
+    held: entry.held,
+    traffic: shared.traffic,
+    leave: () => entries.withdraw(entry),
+    abort: () => entries.remove(entry),
   }
-  const common = { method: 'GET', role: 'public', isHot: true, handle }
-  const app = createApp({ auth, onFault: run.onFatal }, [
-    { ...common, path: '/v1/kv/{key}' },
-    { ...common, path: '/v1/kv/{key}', method: 'DELETE' },
-    { ...common, path: '/metrics' },
-    {
-      ...common,
-      path: '/v1/watch',
-      isHot: false,
-      handle: () => ({ status: 200, headers: [], body: { events } }),
-    },
-  ])
-  run.status = () => replica
-  const leave = replicas.add(gid, { app, groupOf: key => Number(key[0]) }, run)
-  return Object.assign(replica, { leave, traffic: app.shared.traffic })
+  entries.add(entry)
+  return replica
 }
 
 test("a key is served and counted by its group's replica in the process, or else by any", async () => {
@@ -184,9 +204,8 @@ test("an abort ends its replica's requests and watches, and no others", async ()
   const stream = await watch()
   const [lost, kept] = [ask('/v1/kv/1held', 'DELETE'), ask('/v1/kv/2held', 'DELETE')]
   await until('both have arrived', () => first.held.length + second.held.length === 2)
-  await first.run.abort()
-  const { outcome, isDefinite } = await lost
-  assert.ok(first.held[0] instanceof PlainExchange ? outcome === 'unknown' : isDefinite === false)
+  first.abort()
+  assert.is((await lost).outcome, 'unknown')
   await until('the watch has ended', () => !stream.isOpen)
   second.held[0].respond(jsonResponse({ by: 2 }))
   assert.equal([(await kept).by, (await ask('/v1/kv/1a')).by], [2, 2])
@@ -201,7 +220,7 @@ test('a replica that stops in order takes no new request, and finishes those tha
   await until('it has arrived', () => replica.held.length === 1)
   setImmediate(() => replica.held[0].respond(jsonResponse({ by: 1 })))
   await replica.leave()
-  await replica.run.abort()
+  replica.abort()
   assert.equal([(await answer).by, (await ask('/v1/kv/1a')).by], [1, 'other'])
 })
 
@@ -290,7 +309,15 @@ test("the port's own refusals name the cause, and have the CORS headers", async 
     [status, outcome, headers['access-control-allow-origin']],
     [503, 'not_applied', ORIGIN],
   )
-  assert.is((await ask('/openapi.json')).status, 503)
+})
+
+test('the port describes what it serves and forwards, also while no node runs', async () => {
+  const { paths } = await (await machine()).ask('/openapi.json')
+  const some = ['/v1/kv/{key}', '/v1/config', '/v1/tokens', '/readyz', '/metrics', '/v1/status']
+  assert.equal(
+    some.filter(path => path in paths),
+    some.slice(0, 4),
+  )
 })
 
 const relayed = ({ port }, path: string) => `/v1/relay/127.0.0.1:${port}${path}`
@@ -306,9 +333,8 @@ test("a relayed request reaches an unready node with the caller's token, and no 
 })
 
 test('a replica counts a wrong path at the port for its token', async () => {
-  const { ask, add, api } = await machine()
-  add(1)
-  const { clients } = api.options.replicas.first.app.shared.traffic
+  const { ask, add } = await machine()
+  const { clients } = add(1).traffic
   clients.tokens = { entryOf: () => ({ name: 'web' }) }
   await ask('/kv/a', 'PUT')
   await ask('/v1/status')
@@ -323,7 +349,6 @@ test("the probe for rollouts is referred to the agent's port", async () => {
 
 test('the relay is described, and counts its results', async () => {
   const [node, dead] = [await remote('node'), await remote('dead')]
-  node.pages['/openapi.json'] = response => response.end('{"paths":{},"components":{}}')
   const { api, ask } = await machine({ keys: [node, dead], shardmasters: [node] })
   dead.close()
   const { get } = (await ask('/openapi.json')).paths['/v1/relay/{node}/{target}']

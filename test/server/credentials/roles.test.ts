@@ -25,6 +25,7 @@ const ACCESS = {
     ...['/v1/config/{num}', '/v1/config/history', '/v1/config/watch', '/v1/config/handoffs'],
     'GET /v1/machines',
     '/v1/links',
+    'POST /v1/host/reads',
     ...['/v1/clients', '/v1/clients/usage'],
   ],
   'reader writer': [

@@ -114,8 +114,8 @@ test('batches that each exceed the budget all finish, and read little more than 
   const route = node.app.routes.find(({ path }) => path === '/v1/batch')
   const { handle } = route
   let peak = 0
-  route.handle = async exchange => {
-    const response = await handle(exchange)
+  route.handle = async (...request) => {
+    const response = await handle(...request)
     peak = Math.max(peak, budget.bytes)
     assert.is(response.body.pieces.filter(piece => piece.length === MIB).length, 32)
     return { ...response, body: '{"results":[]}' }

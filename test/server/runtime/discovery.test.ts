@@ -169,7 +169,7 @@ async function pollBytes(addresses: Addresses, remote: Addresses): Promise<numbe
   let bytes = 0
   for (const node of nodes) {
     node.answer = ({ headers }) => {
-      const { status, body } = remote.route().handle({ header: name => headers[name] })
+      const { status, body } = remote.respond({ header: name => headers[name] })
       bytes += body.length
       return { status, body }
     }
@@ -206,9 +206,7 @@ test('a response without addresses still settles whether there is an identity', 
 test('a known configuration that is not a number is refused', () => {
   for (const known of ['', '-1', '"5"', 'latest']) {
     assert.match(
-      addressesAt(5, 2)
-        .route()
-        .handle({ header: () => known }).detail,
+      addressesAt(5, 2).respond({ header: () => known }).detail,
       'must be a configuration number',
     )
   }

@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { clockNote } from '../../../ops/views/clock-note.ts'
+import { traceRoutes } from '../../../server/telemetry/traces/trace-routes.ts'
 import { startTracing } from '../../../server/telemetry/traces/tracing.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
 
@@ -14,7 +15,7 @@ test('a span has the time of the cluster, and says that it was corrected', async
     ...{ peerTokens: () => ['p'], archive: null, ratio: 1, slowMs: 250 },
     ...{ reads: 'quorum', isDeep: false, log: () => undefined, env: {} },
   })
-  const kv = new KvNode({ moreRoutes: tracing.routes })
+  const kv = new KvNode({ moreRoutes: traceRoutes(), traces: tracing.routeOptions })
   const decide = async (slot: number) => {
     const facts = { slot, ballot: BALLOT, origin: 'own', commands: 1, bytes: 9, resends: [] }
     const times = { queuedAt: 0, proposedAt: 1, decidedAt: 1, acceptors: [], isLearned: false }

@@ -247,8 +247,8 @@ test('/v1/top names only the keys that the token may read, and rejects bad param
     activity.on({ type: 'keySampled', shard, key, isWrite: true, weight: 1 }, 0)
     activity.on({ type: 'keyConflicted', shard, key }, 0)
   }
-  const route = topRoute({ report: query => activity.report(query, 0), shardCount: () => 16 })
-  const node = new KvNode({ moreRoutes: [route] })
+  const options = { report: query => activity.report(query, 0), shardCount: () => 16 }
+  const node = new KvNode({ moreRoutes: [topRoute()], top: options })
   const top = async (query, token = TOKENS.reader) => {
     const response = await node.request('GET', `/v1/top${query}`, { token })
     const { shards, hottest, contended } = await response.json()

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import type { Event } from '../../../server/base/contract.ts'
 import { monotonicMicros } from '../../../server/process/clock.ts'
 import { instancesAnswer } from '../../../server/telemetry/otlp/archive-responses.ts'
+import { traceRoutes } from '../../../server/telemetry/traces/trace-routes.ts'
 import { startTracing, type Tracing } from '../../../server/telemetry/traces/tracing.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
 
@@ -29,7 +30,11 @@ test('spans skipped during a pause are counted as dropped; then tracing resumes'
     ...{ resource: RESOURCE, peerTokens: () => ['p'], archive: null, ratio: 1, slowMs: 250 },
     ...{ reads: 'quorum', isDeep: false, log: () => undefined, env: {} },
   })
-  const kv = new KvNode({ moreRoutes: tracing.routes, trace: tracing.requests })
+  const kv = new KvNode({
+    moreRoutes: traceRoutes(),
+    traces: tracing.routeOptions,
+    trace: tracing.requests,
+  })
   const pause = async (seconds: number) => {
     const path = `/v1/trace-pause?seconds=${seconds}`
     assert.is((await kv.request('POST', path, { token: TOKENS.admin })).status, 200)

@@ -54,8 +54,8 @@ function node(ratio = 0) {
     reads: 'quorum',
     keySecret: () => 's',
   })
-  const moreRoutes = traceRoutes({ events, resource: RESOURCE, startDeepTrace, pause })
-  return { collector, deep, paused, kv: new KvNode({ moreRoutes, trace }) }
+  const traces = { events, resource: RESOURCE, startDeepTrace, pause }
+  return { collector, deep, paused, kv: new KvNode({ moreRoutes: traceRoutes(), traces, trace }) }
 }
 
 test("the last instances are shown in the archive's own shapes", async () => {

@@ -2,10 +2,17 @@
 
 import { connect, type Socket } from 'node:net'
 import { DeadlineList } from '../../../server/client/calls/deadline-list.ts'
-import { type AppOptions, createShardkvApp, type HttpApp } from '../../../server/http/app.ts'
+import { Numbering } from '../../../server/client/calls/numbering.ts'
+import { appOf, type HttpApp } from '../../../server/http/app.ts'
+import { newShared } from '../../../server/http/exchange.ts'
 import { createAuth, hashToken } from '../../../server/http/gate/auth.ts'
+import { LANE_OUTSTANDING_MAX } from '../../../server/http/gate/bounds.ts'
 import { createGateway, keyLocation } from '../../../server/http/routes/kv-replies.ts'
+import { kvRoutes } from '../../../server/http/routes/kv-routes.ts'
+import { nodeTable } from '../../../server/http/routes/status-routes.ts'
 import { type HttpServer, startHttpServer } from '../../../server/http/server.ts'
+import { Traffic } from '../../../server/http/traffic.ts'
+import { ClusterFeed } from '../../../server/http/watch/cluster-feed.ts'
 import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { KvBackend, Peers } from './kv-backend.ts'
 import { ask } from './web-exchange.ts'
@@ -30,6 +37,13 @@ export const AUTH_OPTIONS = {
 
 export const SERVERS = ['http://127.0.0.1:1', 'http://127.0.0.1:2', 'http://127.0.0.1:3']
 
+/** An app with a table of its own, which also shows its `entry`. */
+export function testApp(options, ofKind, kind) {
+  const table = nodeTable([...ofKind, ...(options.moreRoutes ?? [])], kind)
+  const entry = { ...options, shared: newShared(options) }
+  return { ...appOf(table, entry), entry }
+}
+
 export class KvNode {
   readonly backend = new KvBackend()
   readonly peers = new Peers()
@@ -37,7 +51,8 @@ export class KvNode {
   readonly app: HttpApp
   private readonly deadlines = new DeadlineList()
 
-  constructor(more: Partial<AppOptions> = {}) {
+  /** `more` goes into the entry and its gate. Its `moreRoutes` are added to those for keys. */
+  constructor(more = {}) {
     const onFault = (error: unknown) => this.faults.push(error)
     const { backend, peers, deadlines } = this
     const gateway = createGateway({
@@ -51,16 +66,19 @@ export class KvNode {
     const places = Array.from({ length: 16 }, (_, shard) =>
       keyLocation({ config: 3, shard, group: 1, servers: SERVERS }),
     )
-    this.app = createShardkvApp({
+    const options = {
+      numbering: new Numbering(LANE_OUTSTANDING_MAX),
+      traffic: new Traffic(),
       gateway,
       describe: key => places[shardOf(key, 'hash', places.length)] ?? places[0]!,
       cluster: () => ({ shards: 16, gids: [1] }),
       status: () => backend.status(),
-      version: '0.1.0',
       auth: createAuth(AUTH_OPTIONS),
       onFault,
       ...more,
-    })
+    }
+    const routes = kvRoutes(new ClusterFeed(options, options.traffic.responses))
+    this.app = testApp(options, routes, 'shardkv')
   }
 
   /** Calls the app without a server. */

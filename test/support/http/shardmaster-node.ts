@@ -4,16 +4,18 @@
 import type { Backend } from '../../../server/base/backend.ts'
 import type { NodeStatus } from '../../../server/base/status.ts'
 import { DeadlineList } from '../../../server/client/calls/deadline-list.ts'
-import { type AppOptions, createShardmasterApp, type HttpApp } from '../../../server/http/app.ts'
+import { Numbering } from '../../../server/client/calls/numbering.ts'
+import type { HttpApp } from '../../../server/http/app.ts'
 import { createAuth } from '../../../server/http/gate/auth.ts'
+import { LANE_OUTSTANDING_MAX } from '../../../server/http/gate/bounds.ts'
 import {
   createShardmasterGateway,
-  type ShardmasterRoutesOptions,
+  shardmasterRoutes,
 } from '../../../server/http/routes/shardmaster-routes.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../../server/shardmaster/operation.ts'
 import { Group } from '../../server/shardmaster/group.ts'
 import { STATUS } from './kv-backend.ts'
-import { AUTH_OPTIONS, type RequestOptions, TOKENS } from './kv-node.ts'
+import { AUTH_OPTIONS, type RequestOptions, TOKENS, testApp } from './kv-node.ts'
 import { ask } from './web-exchange.ts'
 
 type Done = (reply: ShardmasterReply) => void
@@ -57,8 +59,6 @@ export class ShardmasterBackend implements Backend<ShardmasterRequest, Shardmast
   }
 }
 
-type Options = Partial<AppOptions & ShardmasterRoutesOptions>
-
 /** Replica `replica` of a group of three; the others can be called. */
 export class ShardmasterNode {
   readonly group = new Group({ replicas: 3, shardCount: 10 }).begin()
@@ -67,7 +67,7 @@ export class ShardmasterNode {
   readonly faults: unknown[] = []
   readonly app: HttpApp
 
-  constructor(replica = 0, more: Options = {}) {
+  constructor(replica = 0, more = {}) {
     const backend = this.backends[replica]!
     this.backend = backend
     const onFault = (error: unknown) => this.faults.push(error)
@@ -84,16 +84,17 @@ export class ShardmasterNode {
       deadlines: new DeadlineList(),
       onFault,
     })
-    this.app = createShardmasterApp({
+    const options = {
+      numbering: new Numbering(LANE_OUTSTANDING_MAX),
       gateway,
       backend,
       status: () => backend.status(),
-      version: '0.1.0',
       auth: createAuth(AUTH_OPTIONS),
       onFault,
       probeAgent: async () => ({ type: 'failed', cause: 'this node has no network' }),
       ...more,
-    })
+    }
+    this.app = testApp(options, shardmasterRoutes(), 'shardmaster')
   }
 
   /** Virtual time passes in the group, and waiting requests are answered. */

@@ -85,7 +85,7 @@ test('a client that left before the answer leaves nothing behind', async () => {
     await moment()
     waiting[0]!()
     const { begun, ended } = node.app.shared.traffic
-    assert.equal([begun, ended, node.app.shared.bodyBytes], [1, 1, 0])
+    assert.equal([begun, ended, node.app.shared.bodies.bytes], [1, 1, 0])
     assert.equal(node.faults, [])
   })
 })

@@ -96,7 +96,7 @@ const LAST =
 function effects({ app, backend, faults }: KvNode) {
   const data = [...backend.data].map(([key, held]) => [key, held.version, String(held.value)])
   const { begun, ended, bytesIn } = app.shared.traffic
-  const held = [app.shared.bodyBytes, begun - ended]
+  const held = [app.shared.bodies.bytes, begun - ended]
   return { seen: backend.seen.length, data, bytesIn, held, faults }
 }
 

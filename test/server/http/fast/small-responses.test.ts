@@ -15,7 +15,7 @@ function connections() {
   const told: string[] = []
   assert.ok(router !== null)
   const toNode = (): void => void told.push('left to Node')
-  const options = { router, shared, toNode, checkMs: 1_000, keepAliveMs: 1_000 }
+  const options = { toNode, checkMs: 1_000, keepAliveMs: 1_000 }
   const accepting = new PlainConnections(options)
   /** Sends a request on a new connection. */
   const ask = (more: Partial<Socket> = {}): void => {
@@ -29,7 +29,7 @@ function connections() {
     const own = { writable: true, writableLength: 0, on, write, unshift: () => undefined }
     const streaming = { off: chained, pause: chained, resume: chained }
     const socket = { ...own, ...streaming, ...more } as unknown as Socket
-    accepting.accept(socket)
+    accepting.accept(socket, { router, shared })
     onData(Buffer.from(PUT))
   }
   return { told, ask }

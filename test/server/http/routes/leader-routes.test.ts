@@ -16,8 +16,8 @@ function nodeOf(role: NodeStatus['role'], members: number) {
     ballot: '7.0',
     members: Array.from({ length: members }, (_, replica) => ({ replica, ...MEMBER })),
   })
-  const moreRoutes = leaderRoutes({ status, handOver: () => (handedOver += 1) })
-  const node = new KvNode({ moreRoutes })
+  const handOver = () => (handedOver += 1)
+  const node = new KvNode({ moreRoutes: leaderRoutes(), status, handOver })
   const stepDown = (token: string | null) => {
     return node.request('POST', '/v1/leader/step-down', { token })
   }

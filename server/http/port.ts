@@ -1,0 +1,102 @@
+// One port of a process's HTTP server (server.ts): its listening socket, and the connections that
+// came through it, which end with it.
+
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { assert } from '../base/assert.ts'
+import { listenOn } from '../process/address-families.ts'
+import type { HttpApp } from './app.ts'
+import type { PeerEndpoint } from './peer-endpoint.ts'
+
+export type PortOptions = {
+  readonly app: HttpApp
+  readonly endpoint: PeerEndpoint
+  readonly connectionsMax: number
+  readonly onConnection: (socket: Socket) => void
+  /** Whether a response is due on the connection. */
+  readonly isBusy: (socket: Socket) => boolean
+}
+
+/**
+ * After this much silence the kernel probes a client, and drops it if ten probes in 10 s fail. A
+ * waiting request writes nothing, so a client that vanished would otherwise keep its place in a
+ * lock's queue, and then hold the lock for a TTL.
+ */
+const TCP_IDLE_MS = 5_000
+const IDLE_CHECK_MS = 25
+
+export class Port {
+  /** 0 until it listens. */
+  port = 0
+  readonly options: PortOptions
+  private readonly server: Server
+  /** By their ends, which a TLS socket has in common with the TCP socket that it replaces here. */
+  private readonly sockets = new Map<string, Socket>()
+  /** Connections that have become channels of peers, which never end by themselves. */
+  private readonly channels = new WeakSet<Socket>()
+
+  constructor(options: PortOptions) {
+    this.options = options
+    const tcp = { noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_IDLE_MS }
+    this.server = createServer({ ...tcp, allowHalfOpen: true }, socket => {
+      const ends = endsOf(socket)
+      this.sockets.set(ends, socket)
+      socket.on('close', () => this.sockets.delete(ends))
+      options.onConnection(socket)
+    })
+    this.server.maxConnections = options.connectionsMax
+  }
+
+  async listen(address: { readonly host: string; readonly port: number }): Promise<void> {
+    assert(this.port === 0, 'a port listens once', this.port)
+    await listenOn(this.server, address)
+    const bound: AddressInfo | string | null = this.server.address()
+    assert(bound !== null && typeof bound !== 'string', 'a TCP server has a port')
+    this.port = bound.port
+  }
+
+  /** Takes note of a connection that is ready for HTTP. Returns whether it came through this port. */
+  claim(socket: Socket): boolean {
+    if (socket.localPort !== this.port || !this.sockets.has(endsOf(socket))) return false
+    this.sockets.set(endsOf(socket), socket)
+    return true
+  }
+
+  /** Returns a function after which the channel serves the whole process, and outlives the port. */
+  upgrade(socket: Socket): () => void {
+    this.channels.add(socket)
+    return () => void this.sockets.delete(endsOf(socket))
+  }
+
+  /**
+   * Stops accepting connections, and ends each open one with its next response. Unlike `close`, it
+   * leaves idle connections open, on which a request may be under way. Resolves when all have ended.
+   */
+  drain(): Promise<void> {
+    this.options.app.shared.isClosing = true
+    return new Promise(resolve => this.server.close(() => resolve()))
+  }
+
+  /**
+   * Stops accepting connections, ends event streams and lets requests in flight finish. Destroys
+   * the connections that remain after the grace period; with none, before it returns.
+   */
+  async close({ graceMs }: { readonly graceMs: number }): Promise<void> {
+    const { app, isBusy } = this.options
+    const deadline = performance.now() + graceMs
+    void this.drain()
+    if (graceMs > 0) app.endStreams()
+    // The requests of clients may need the channels, which therefore close last.
+    while (performance.now() < deadline) {
+      const clients = [...this.sockets.values()].filter(socket => !this.channels.has(socket))
+      for (const socket of clients) if (!isBusy(socket)) socket.destroy()
+      if (clients.every(socket => socket.destroyed)) break
+      await new Promise(resolve => setTimeout(resolve, Math.min(graceMs, IDLE_CHECK_MS)))
+    }
+    for (const socket of this.sockets.values()) socket.destroy()
+    app.endStreams()
+  }
+}
+
+function endsOf({ localAddress, remoteAddress, remotePort }: Socket): string {
+  return `${localAddress} ${remoteAddress} ${remotePort}`
+}
