@@ -1,6 +1,7 @@
 // etcd with the machine to itself. In a pair our idle deployment slows etcd's turn, which flatters
 // the ratio.
 
+import { isDeepStrictEqual } from 'node:util'
 import type { Bench } from './bench.ts'
 import { drive } from './drive.ts'
 import { type PairsOptions, spreadOf } from './pairs.ts'
@@ -22,7 +23,7 @@ const HEADS = [
   'ours ÷ etcd alone',
 ]
 
-/** Measures the deployed rows on a new etcd, and leaves no system running. */
+/** Measures each load of the deployed rows once, on a new etcd, and leaves no system running. */
 export async function measureAlone(
   bench: Bench,
   rows: readonly Row[],
@@ -31,7 +32,13 @@ export async function measureAlone(
   const rates: Record<string, number> = {}
   const warmUps = new WarmUps()
   await bench.have([])
-  for (const { name, theirs } of rows.filter(row => row.theirs.system === 'etcd-tls')) {
+  const measured = rows.filter(row => row.theirs.system === 'etcd-tls' && !row.isQuiet)
+  for (const { name, theirs } of measured) {
+    const same = measured.find(row => row.name in rates && isDeepStrictEqual(row.theirs, theirs))
+    if (same !== undefined) {
+      rates[name] = rates[same.name]
+      continue
+    }
     await bench.have([theirs.system])
     const etcd = bench.system(theirs.system)
     const seconds = warmUpSeconds(theirs.system, options.warmup)

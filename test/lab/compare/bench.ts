@@ -94,8 +94,12 @@ export class Bench {
       case 'etcd-tls':
         return startEtcd(this.folder, { hasTls: true })
       case 'deployed':
-        return Deployed.start()
+        return Deployed.startDefault()
       case 'deployed-other':
+        return Deployed.startDefault(other)
+      case 'deployed-2':
+        return Deployed.start()
+      case 'deployed-2-other':
         return Deployed.start(other)
       case 'deployed-8':
         return Deployed.start({ groups: 8 })

@@ -23,6 +23,8 @@ import { BareLeader, startBareFollower } from './bare-log.ts'
 import { Bench } from './bench.ts'
 import { drive, type Figures, httpGenerator } from './drive.ts'
 import { spreadOf } from './pairs.ts'
+import { Program } from './program.ts'
+import { measureQuiet } from './quiet.ts'
 import { growthText, markdownText, writeSection } from './report.ts'
 import { againstOther, ROWS, rowsNamed } from './rows.ts'
 import { linesOf, pageTable, textTable } from './table.ts'
@@ -43,6 +45,33 @@ test('a row is met by the median of its pairs, in the direction that is wanted',
   assert.equal([p99?.isMet, cpu?.isMet], [true, false])
   assert.match(textTable([throughput!]), /43\.0\/s +10\.0\/s +4\.30 \(1\.00–5\.00\) +≥ 4\.2 +ok$/)
   assert.match(pageTable([throughput!]), '| put-64 | puts | 43.0/s | 10.0/s | 4.30 (1.00–5.00) |')
+})
+
+test('the comparison leads with the default deployment, whose idle CPU is bounded from above', () => {
+  const [row] = ROWS
+  assert.equal([row.name, row.ours.system], ['deployed-cpu-idle', 'deployed'])
+  const lineAt = (corePercent: number, of = row) =>
+    linesOf({ row: of, pairs: [{ ours: { corePercent }, theirs: { corePercent: 4 } }] })[0]
+  assert.equal([lineAt(8).isMet, lineAt(9).isMet], [true, false])
+  assert.match(textTable([lineAt(9)]), /9\.00 % of a core +4\.00 % of a core +2\.25 /)
+  const { work, isMet } = lineAt(9, againstOther([row])[0])
+  assert.equal([work, isMet], ['CPU at idle', null])
+})
+
+test('the idle CPU of a system is that of all its processes, and of no others', async () => {
+  const sleeping = new Program('sleep', ['600'])
+  const busy = new Program('sh', ['-c', 'while :; do :; done'])
+  const side = (...pids) => ({ system: { pids, leaderUrl: () => '' }, load: { clients: 0 } })
+  const isBusyCounted = async (): Promise<boolean> => {
+    const sides = [side(sleeping.pid, busy.pid), side(sleeping.pid)]
+    const { ours, theirs } = await measureQuiet(...sides, { seconds: 0.02, warmup: 0 })
+    return ours.corePercent > 0 && theirs.corePercent === 0
+  }
+  try {
+    assert.ok(await eventually(isBusyCounted, 30_000))
+  } finally {
+    await Promise.all([sleeping.stop(), busy.stop()])
+  }
 })
 
 test('a row without a target never misses', () => {

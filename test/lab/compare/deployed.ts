@@ -1,9 +1,9 @@
-// The cluster that `shardglass init` makes for three machines, with TLS, agents, the archive and the
-// dashboard.
+// A deployment of three machines, with TLS, agents, archives and dashboards.
 
 import { join, resolve } from 'node:path'
 import { ROOT } from '../../support/cluster/child.ts'
 import { ManagedCluster } from '../../support/cluster/managed.ts'
+import { ServedCluster } from '../../support/cluster/served.ts'
 import type { System } from './system.ts'
 
 const MACHINES = [1, 2, 3]
@@ -19,7 +19,15 @@ export class Deployed implements System {
     this.gids = Array.from({ length: groups }, (_, index) => index + 1)
   }
 
-  /** `root`: the checkout whose build runs. */
+  /** What `shardglass serve` and `shardctl create` make without options: one group. */
+  static async startDefault({ root = ROOT } = {}): Promise<Deployed> {
+    const options = { root: resolve(root), sharesSession: true, createFlags: [] }
+    const system = new Deployed(await ServedCluster.start(options), 1)
+    system.listener = 'api'
+    return system
+  }
+
+  /** From the folders of `shardglass init`. `root`: the checkout whose build runs. */
   static async start({ groups = 2, root = ROOT } = {}): Promise<Deployed> {
     // Linux shares the CPU among sessions first, so the agents stay in this one, as etcd does.
     const options = { groups, root: resolve(root), sharesSession: true, flags: ['--shards', '64'] }

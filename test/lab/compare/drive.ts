@@ -50,6 +50,8 @@ export type Figures = {
   readonly p99: number
   readonly systemMicros: number
   readonly clientMicros: number
+  /** The system's processor time, in percent of one core. Only where quiet.ts measures. */
+  readonly corePercent?: number
 }
 
 export type Generator = 'wrk' | 'load'

@@ -38,7 +38,8 @@ export async function measurePairs(
     const run = () => drive(system, load, options)
     return beside?.(system, run) ?? run()
   }
-  for (const { system, load } of [ours, theirs]) await drive(system, load, warmUp)
+  // load.go leaves out the first second of each turn by itself.
+  for (const { system, load } of [ours, theirs]) if (!load.isGo) await drive(system, load, warmUp)
   const pairs: Pair[] = []
   for (let index = 0; index < options.pairs; index++) {
     const isOursFirst = index % 2 === 0

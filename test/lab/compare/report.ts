@@ -24,9 +24,10 @@ export function markdownText({ machine, outcomes, terms }: Report): string {
   const short = lines
     .filter(({ isMet }) => isMet === false)
     .map(({ row, work }) => `${row} (${work})`)
-  const repeated = outcomes.flatMap(({ row: { name, times } }) =>
-    times === undefined ? [] : ` ${name}: ${times} times as many, in one cluster.`,
-  )
+  const repeated = outcomes.flatMap(({ row: { name, times, isQuiet } }) => {
+    if (isQuiet) return ` ${name}: one measurement of both at once.`
+    return times === undefined ? [] : ` ${name}: ${times} times as many, in one cluster.`
+  })
   return [
     machineText(machine),
     '',

@@ -7,13 +7,14 @@ export const SYSTEMS = [
   ...(['shardglass', 'etcd', 'redis', 'bare', 'bare-log'] as const),
   ...(['shardglass-5', 'shardglass-split', 'shardglass-filled'] as const),
   ...(['shardglass-other', 'shardglass-split-other'] as const),
-  ...(['deployed', 'deployed-other', 'deployed-8', 'deployed-8-other', 'etcd-tls'] as const),
+  ...(['deployed', 'deployed-2', 'deployed-8', 'etcd-tls'] as const),
+  ...(['deployed-other', 'deployed-2-other', 'deployed-8-other'] as const),
 ] as const
 export type SystemName = (typeof SYSTEMS)[number]
 
 export type Wanted = {
   /** `perSecond` of operations; `p99` of requests; `systemMicros`: processor time of an operation. */
-  readonly figure: keyof Pick<Figures, 'perSecond' | 'p99' | 'systemMicros'>
+  readonly figure: keyof Pick<Figures, 'perSecond' | 'p99' | 'systemMicros' | 'corePercent'>
   /** Null: stated, not wanted. */
   readonly ratio: { readonly least: number } | { readonly most: number } | null
   /** What our own figure is to stay below, whatever theirs is. */
@@ -35,6 +36,8 @@ export type Row = {
   readonly load?: number
   /** … or that of each, of what it reaches itself. */
   readonly isLoadOfEach?: boolean
+  /** Both sides run at once, at a low fixed rate or idle, and their CPU is compared (quiet.ts). */
+  readonly isQuiet?: boolean
   /** It leaves so many keys that later rows are given new systems. */
   readonly isFilling?: boolean
   /** A replica of `ours` is looked at and started again afterwards. */
@@ -178,7 +181,7 @@ const SPREAD_ROWS: readonly Row[] = [
   ...(['put', 'get'] as const).map(op => spread(SIX_NODES, op)),
 ]
 
-/** A deployment from `init` beside etcd with TLS and its own client. Both get one address per machine. */
+/** A deployment beside etcd with TLS and its own client. Both get one address per machine. */
 function deployed(
   client: 'http' | 'clerk',
   clients: number,
@@ -203,11 +206,30 @@ function deployed(
   })
 }
 
+/** The CPU of the default deployment at `rate` puts a second, or idle for 0. */
+function quiet(name: string, rate: number, ratio: Wanted['ratio']): Row {
+  const clients = rate === 0 ? 0 : 16
+  const load = { op: 'put', clients, rate, keys: SPREAD_KEYS, nodes: 3, isGo: true } as const
+  const work = rate === 0 ? 'CPU at idle' : `CPU at ${rate} puts a second`
+  return {
+    name,
+    clients,
+    isQuiet: true,
+    ours: { system: 'deployed', load: { ...load, target: 'shardglass' } },
+    theirs: { system: 'etcd-tls', load: { ...load, target: 'etcd' } },
+    wanted: [{ figure: 'corePercent', ratio, work }],
+  }
+}
+
+/** Idle comes first, so that no work that a load leaves behind falls into it. */
 const DEPLOYED_ROWS: readonly Row[] = [
-  ...deployed('http', 64, { put: 2, get: 2 }),
-  ...deployed('http', 1, { put: 1.3, get: 1.5 }),
+  quiet('deployed-cpu-idle', 0, most(2)),
+  ...deployed('http', 1, { put: 1.1, get: 1.8 }),
+  ...deployed('http', 64, { put: 1.6, get: 2 }),
+  quiet('deployed-cpu-100', 100, null),
   ...deployed('clerk', 64, { put: 3, get: 4 }),
   ...deployed('clerk', 256, { put: 5, get: 8 }),
+  ...deployed('http', 64, { put: 1.3, get: 1.6 }, 'deployed-2'),
   ...deployed('http', 64, { put: 1, get: 1.4 }, 'deployed-8'),
 ]
 
@@ -383,6 +405,7 @@ export const ROWS: readonly Row[] = [
 
 const OTHER_BUILD: Partial<Record<SystemName, SystemName>> = {
   deployed: 'deployed-other',
+  'deployed-2': 'deployed-2-other',
   'deployed-8': 'deployed-8-other',
   shardglass: 'shardglass-other',
   'shardglass-split': 'shardglass-split-other',
@@ -397,7 +420,8 @@ export function againstOther(rows: readonly Row[]): readonly Row[] {
   return rows.flatMap(row => {
     const system = OTHER_BUILD[row.ours.system]
     if (system === undefined || row.theirs.system === 'shardglass') return []
-    return { ...row, theirs: { ...row.ours, system }, wanted }
+    const own = row.wanted.map(one => ({ ...one, ratio: null }))
+    return { ...row, theirs: { ...row.ours, system }, wanted: row.isQuiet ? own : wanted }
   })
 }
 

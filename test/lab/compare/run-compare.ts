@@ -4,7 +4,8 @@
 // The `deployed` rows need Debian's etcd-server, golang-go and golang-etcd-server-dev. etcd is
 // called by its own Go client, one key per request, and also measured alone (alone.ts). Go's
 // net/http calls our three API ports in turn. We trace every instance, and the CPU time of all our
-// processes counts.
+// processes counts. `deployed` is the default deployment, with one group; `deployed-2` and
+// `deployed-8` have that many groups.
 //
 // In the rows without TLS, wrk calls the leader of one group, and etcd's JSON gateway, which is
 // slower than its own client. `spread` rows call all three nodes, and `groups` and `six` three or
@@ -21,6 +22,7 @@ import { drive, type Generator, httpGenerator, needsWrk } from './drive.ts'
 import { missingForGo } from './go-load.ts'
 import { busyness, describeMachine } from './machine.ts'
 import { measurePairs, type PairsOptions, type Side } from './pairs.ts'
+import { measureQuiet } from './quiet.ts'
 import { markdownText, writeSection } from './report.ts'
 import { lookAtReplica } from './restarts.ts'
 import { againstOther, FILLED_KEYS, ROWS, type Row, type RowSide, rowsNamed } from './rows.ts'
@@ -38,7 +40,8 @@ const PROBE_SECONDS = 3
 const HELP = `npm run compare -- [flags]: Shardglass beside other systems, in turns
 
   --row NAME,…      rows, or groups of them such as put (default all); --list names them
-  --pairs N         measurements of each side (default 5), of --seconds S (3)
+  --pairs N         measurements of each side (default 5), of --seconds S (3);
+                    a deployed-cpu row has one measurement, ten times as long
   --warmup S        of one group by each kind of work, before it is measured (default ${WARM_UP_SECONDS})
   --markdown FILE   writes the tables into its section; --json FILE: all figures
   --generator G     wrk or load (default wrk where it is installed)
@@ -89,9 +92,14 @@ async function rated(bench: Bench, row: Row, options: PairsOptions): Promise<Row
 
 async function run(bench: Bench, given: Row, options: PairsOptions): Promise<Outcome> {
   await bench.have([...new Set([given.ours.system, given.theirs.system])])
-  for (const { system, load } of [given.ours, given.theirs]) {
+  for (const { system, load } of [given.ours, given.theirs].filter(one => one.load.clients > 0)) {
     const seconds = warmUpSeconds(system, Number(values.warmup))
     await warmUps.ensure(bench.system(system), load, { seconds, generator: options.generator })
+  }
+  if (given.isQuiet) {
+    const terms = { ...options, warmup: Number(values.warmup) }
+    const pair = await measureQuiet(sideOf(bench, given.ours), sideOf(bench, given.theirs), terms)
+    return { row: given, pairs: [pair] }
   }
   const row = await rated(bench, given, options)
   const pairs = await measurePairs(sideOf(bench, row.ours), sideOf(bench, row.theirs), {
@@ -157,7 +165,7 @@ async function main(): Promise<number> {
   const named = rowsNamed(values.row === '' ? [] : values.row.split(','))
   const rows = values.against === undefined ? named : againstOther(named)
   if (values.list || rows.length === 0) {
-    for (const { name, wanted } of ROWS) console.log(`${name.padEnd(16)} ${wanted[0]?.work}`)
+    for (const { name, wanted } of ROWS) console.log(`${name.padEnd(24)} ${wanted[0]?.work}`)
     return values.list ? 0 : 2
   }
   const { against } = values

@@ -25,7 +25,12 @@ export type Line = {
   readonly isMet: boolean | null
 }
 
-const UNITS = { perSecond: '/s', p99: ' ms', systemMicros: ' µs' } as const
+const UNITS = {
+  perSecond: '/s',
+  p99: ' ms',
+  systemMicros: ' µs',
+  corePercent: ' % of a core',
+} as const
 
 export function linesOf({ row, pairs, replica }: Outcome): readonly Line[] {
   const lines = row.wanted.map(wanted => lineOf(row, wanted, pairs))
@@ -144,7 +149,8 @@ export function markdownTable(
 /** Behind each ratio: throughput, latency and processor time of both sides, medians over the pairs. */
 export function detailTable(outcomes: readonly Outcome[]): string {
   const heads = ['row', 'side', 'per second', 'p50 ms', 'p99 ms', 'CPU µs', 'client µs', 'failed']
-  const lines = outcomes.flatMap(({ row, pairs }) => {
+  const loaded = outcomes.filter(({ row }) => row.clients > 0)
+  const lines = loaded.flatMap(({ row, pairs }) => {
     const side = (name: 'ours' | 'theirs'): readonly string[] => {
       const median = (figure: keyof Figures): number =>
         spreadOf(pairs.map(pair => pair[name][figure])).median

@@ -22,8 +22,8 @@ export function warmUpSeconds(system: SystemName, seconds: number): number {
   return system.startsWith('shardglass-split') ? 2 * seconds : seconds
 }
 
-/** A new deployment compiles for this many warm-ups: it has six replicas, and TLS slows the load. */
-const FIRST_OF_DEPLOYMENT = 6
+/** A new deployment compiles for this many warm-ups: it has six replicas or more, and TLS slows the load. */
+export const FIRST_OF_DEPLOYMENT = 6
 
 export type WarmUp = { readonly seconds: number; readonly generator: Generator }
 

@@ -59,7 +59,7 @@ export class ManagedCluster {
   readonly basePort: number
   /** The build whose `shardglass` runs the next commands and agents. */
   root = ROOT
-  private readonly hosting: Hosting
+  protected readonly hosting: Hosting
   /** By folder. */
   private readonly agents = new Map<string, Child>()
   private readonly clients: { close(): Promise<void> }[] = []

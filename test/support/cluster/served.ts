@@ -9,7 +9,7 @@ import { secret } from '../../../ops/deploy/served/secret.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { type Child, ROOT } from './child.ts'
 import { until } from './cluster.ts'
-import { loopbackHosting, ManagedCluster, numbersTo, PATIENCE_MS } from './managed.ts'
+import { type Hosting, loopbackHosting, ManagedCluster, numbersTo, PATIENCE_MS } from './managed.ts'
 import { shardctlSays } from './shardctl.ts'
 
 export type ServedOptions = {
@@ -19,6 +19,9 @@ export type ServedOptions = {
   readonly flags?: readonly string[]
   /** The build that writes the secret, runs the agents and creates the cluster. */
   readonly root?: string
+  /** The flags of `shardctl create`. Default: few shards. */
+  readonly createFlags?: readonly string[]
+  readonly sharesSession?: Hosting['sharesSession']
 }
 
 export class ServedCluster extends ManagedCluster {
@@ -29,8 +32,8 @@ export class ServedCluster extends ManagedCluster {
   address: string | null = null
 
   /** Writes the secret, and starts nothing. */
-  static async init({ machines = 3, flags = [], root = ROOT }: ServedOptions = {}) {
-    const cluster = new ServedCluster(await loopbackHosting())
+  static async init({ machines = 3, flags = [], root = ROOT, sharesSession }: ServedOptions = {}) {
+    const cluster = new ServedCluster(await loopbackHosting(sharesSession))
     cluster.founders = numbersTo(machines)
     cluster.flags = flags
     cluster.root = root
@@ -44,7 +47,7 @@ export class ServedCluster extends ManagedCluster {
     const cluster = await ServedCluster.init(options)
     try {
       await cluster.startAll()
-      const create = [...cluster.access, 'create', '--shards', '6']
+      const create = [...cluster.access, 'create', ...(options.createFlags ?? ['--shards', '6'])]
       if (cluster.root === ROOT) await shardctlSays(create, {})
       else await runIn(cluster.root, 'shardctl', ['--timeout', '60', ...create])
       await cluster.settled([1], Math.min(3, cluster.founders.length))
@@ -83,7 +86,8 @@ export class ServedCluster extends ManagedCluster {
       SHARDGLASS_BASE_PORT: `${this.basePort}`,
     }
     const command = ['sh', join(this.root, 'ops/shardglass.sh'), 'serve', ...this.flags, ...flags]
-    return this.agent(number).run(command, { ...settings, ...env }, { detached: true })
+    const detached = !this.hosting.sharesSession
+    return this.agent(number).run(command, { ...settings, ...env }, { detached })
   }
 
   /** Boots the founders, and waits until they are live. */
