@@ -7,9 +7,8 @@ import { reloadedFile } from '../server/credentials/reloaded-file.ts'
 import { readSecret } from '../server/credentials/secrets.ts'
 import { followServices, urlsOf } from '../server/credentials/services-file.ts'
 import { dashboardToken } from '../server/http/gate/auth.ts'
-import { startHttpServer } from '../server/http/server.ts'
+import { listen } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
-import { formatHostPort } from '../server/process/flag-values.ts'
 import {
   describe,
   type Lifecycle,
@@ -83,9 +82,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   })
   // A rollout goes on once the port responds, so the logins must be here by then.
   await dashboard.pairing?.start()
-  const server = await startHttpServer({ ...options.listen, ...dashboard.http }).catch(cause => {
-    throw new Refusal(`cannot listen on ${formatHostPort(options.listen)}`, { cause })
-  })
+  const server = await listen({ ...options.listen, ...dashboard.http })
   dashboard.services.reader.start()
   lifecycle.log('info', 'serving', { url: options.advertise })
   return {

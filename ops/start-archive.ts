@@ -4,10 +4,9 @@
 import { constants, setPriority } from 'node:os'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { followServices } from '../server/credentials/services-file.ts'
-import { startHttpServer } from '../server/http/server.ts'
+import { listen } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { trackCrashes } from '../server/process/crash-streak.ts'
-import { formatHostPort } from '../server/process/flag-values.ts'
 import { hasCode } from '../server/process/foreign-errors.ts'
 import {
   describe,
@@ -59,7 +58,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   lowerPriority(lifecycle) // before any thread starts: threads inherit the priority
   const options = archiveOptions(expandLocal(argv), text => lifecycle.log('warn', text))
   await startTls(options, { isPeer: true }, lifecycle)
-  const { peerTokenFile, keepBytes, keepDays, sync, data, listen, bodyBytes } = options
+  const { peerTokenFile, keepBytes, keepDays, sync, data, bodyBytes } = options
   const peerTokens =
     peerTokenFile === undefined ? () => [] : followPeerTokens(peerTokenFile, lifecycle)
   if (options.shardmasters.length > 0 && peerTokenFile === undefined) {
@@ -109,12 +108,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     onExport: status => metrics.onExport(status),
     moreRoutes: [metricsRoute(() => metrics.registry)],
   })
-  const server = await startHttpServer({
-    app,
-    ...listen,
-  }).catch(cause => {
-    throw new Refusal(`cannot listen on ${formatHostPort(listen)}`, { cause })
-  })
+  const server = await listen({ app, ...options.listen })
   trackCrashes(data, lifecycle.log)
   lifecycle.log('info', 'serving', { port: server.port, spans: archive.status().spans })
   return {

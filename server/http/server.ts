@@ -22,6 +22,8 @@ import {
   HEADERS_MAX,
   HEADERS_TIMEOUT_MS,
 } from '../base/limits.ts'
+import { formatHostPort } from '../process/flag-values.ts'
+import { Refusal } from '../process/lifecycle.ts'
 import { processTls } from '../tls/process-tls.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { HttpApp } from './app.ts'
@@ -83,6 +85,13 @@ type ServerBounds = Readonly<typeof BOUNDS>
 /** Resolves once the port listens. Rejects if it cannot, for example if it is taken. */
 export function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
   return (options.listener ?? new Listener(options)).open(options)
+}
+
+/** Like `startHttpServer`, but a failure is a Refusal that names the address. */
+export function listen(options: HttpServerOptions): Promise<HttpServer> {
+  return startHttpServer(options).catch(cause => {
+    throw new Refusal(`cannot listen on ${formatHostPort(options)}`, { cause })
+  })
 }
 
 export class Listener {

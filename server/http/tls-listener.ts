@@ -34,31 +34,23 @@ export function peerCertificateProblem(connection: object | null): Problem | nul
   return problem('forbidden', `${TLS_PREFIX}the connecting peer's certificate ${fault}`)
 }
 
-/**
- * Takes over the server's `connection` listeners, unless there is no certificate. Returns a
- * function that destroys all connections, including those that the HTTP server has not seen yet.
- */
+/** Takes over the server's `connection` listeners, unless there is no certificate. */
 export function serveTls(
   server: Server,
   tls: TlsContext | null,
   options: TlsListenerOptions,
-): () => void {
-  if (tls?.options.tlsCert === undefined) return () => {}
+): void {
+  if (tls?.options.tlsCert === undefined) return
   const listeners = server.listeners('connection')
   const serve = (socket: Socket): void => {
     for (const listener of listeners) listener.call(server, socket)
   }
   const handshake = handshaker(tls, options, serve)
-  const open = new Set<Socket>()
   server.removeAllListeners('connection').on('connection', socket => {
     const destroy = (): void => void socket.destroy()
     const timer = setTimeout(destroy, options.timeoutMs)
-    open.add(socket)
     socket.on('error', destroy).on('end', destroy)
-    socket.once('close', () => {
-      clearTimeout(timer)
-      open.delete(socket)
-    })
+    socket.once('close', () => clearTimeout(timer))
     socket.once('data', (bytes: Buffer) => {
       socket.off('end', destroy)
       const isTls = bytes[0] === HANDSHAKE
@@ -73,9 +65,6 @@ export function serveTls(
       socket.resume()
     })
   })
-  return () => {
-    for (const socket of open) socket.destroy()
-  }
 }
 
 /**

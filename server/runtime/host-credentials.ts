@@ -1,6 +1,7 @@
 // The tokens that all replicas of a process accept. One poll of each shardmaster keeps them current.
 // Every replica's directory holds a copy, so that it can also start alone or in another host.
 
+import { assert } from '../base/assert.ts'
 import type { FollowedPeerTokens } from '../credentials/peer-tokens.ts'
 import { AcceptedTokens } from '../http/tokens/accepted-tokens.ts'
 import { TokenFollower } from '../http/tokens/token-follower.ts'
@@ -31,6 +32,11 @@ export class HostCredentials {
   add(replica: Replica): Promise<void> {
     const { storage, data } = replica.options
     if (storage === 'disk' && data !== undefined) this.tokens.keepIn(data)
+    assert(!this.replicas.has(replica), 'a replica is added once', replica.gid)
+    assert(
+      (this.following === null) === (this.replicas.size === 0),
+      'tokens are followed for replicas',
+    )
     this.replicas.add(replica)
     this.following ??= this.follow(replica)
     return this.following.started

@@ -7,6 +7,7 @@ import type { GroupReply } from '../base/machine.ts'
 import type { NodeStatus } from '../base/status.ts'
 import { DeadlineList } from '../client/calls/deadline-list.ts'
 import { callNode } from '../client/connection/call-node.ts'
+import { followServices } from '../credentials/services-file.ts'
 import type { HttpApp } from '../http/app.ts'
 import { newShared } from '../http/exchange.ts'
 import { Transport } from '../network/transport.ts'
@@ -19,12 +20,13 @@ import { describe } from '../process/lifecycle.ts'
 import { commit, version } from '../process/version.ts'
 import { createReplica, type GroupReplica } from '../replica/replica.ts'
 import { DISK_REPORT_EVERY_MS } from '../shardmaster/balancer/messages.ts'
+import { shardmasterCalls } from '../shardmaster/calls.ts'
 import { eventLines } from '../telemetry/logs/event-lines.ts'
 import type { MetricRegistry } from '../telemetry/metrics/metric-registry.ts'
 import { type EventSink, fanOut } from '../telemetry/telemetry.ts'
 import { idsIn } from './discovery/addresses.ts'
 import { withReplacement } from './discovery/join.ts'
-import { openShardmasters } from './discovery/shardmaster-calls.ts'
+import type { ShardmasterTransport } from './discovery/shardmaster-calls.ts'
 import { StrayLearners } from './discovery/stray-learners.ts'
 import { checkReserve } from './disk/disk-monitor.ts'
 import { DiskReporter } from './disk/disk-reporter.ts'
@@ -140,6 +142,28 @@ export class HostedReplica<Request, Reply> {
       onUpgrade: (...upgrade) => transport.handleUpgrade(...upgrade),
     }
   }
+
+  /** Opens a transport that only sends requests to the shardmasters. */
+  readonly openShardmasters = (): ShardmasterTransport =>
+    new Transport({
+      self: {
+        gid: this.parts.gid,
+        replica: this.parts.options.replica,
+        incarnation: this.storage.incarnation,
+      },
+      start: this.process.run.startId,
+      cluster: this.parts.options.cluster,
+      peerTokens: this.process.peerTokens,
+      // A channel would be taken for that of the replica itself, and get its messages.
+      mode: 'post',
+      network: this.process.host.network,
+      sharesPosts: true,
+      calls: shardmasterCalls,
+      resolve: ({ replica }) => this.resolve({ gid: 0, replica }),
+      onMessage: () => undefined,
+      onCall: () => undefined,
+      onNote: this.process.peerLines.onNote,
+    })
 
   connectToPeers(): void {
     const { gid, addresses } = this.parts
@@ -365,7 +389,7 @@ export class HostedReplica<Request, Reply> {
   private createApp(registry: MetricRegistry): HttpApp {
     const { driver, transport } = this
     const { auth, telemetry, tracing, host } = this.process
-    const { gid, options, addresses, targets } = this.parts
+    const { gid, options, addresses } = this.parts
     const { traffic } = telemetry
     const onFault = (error: unknown): void => this.onFault(error)
     const entry: NodeEntry = {
@@ -391,7 +415,12 @@ export class HostedReplica<Request, Reply> {
       traffic,
       registry,
       addresses,
-      targets,
+      targets: {
+        ...this.parts.targets,
+        cluster: options.cluster,
+        shardmasters: () => addresses.of(0) ?? [],
+        services: followServices(options.servicesFile),
+      },
       traces: tracing?.routeOptions ?? null,
       archive: tracing?.history?.archive ?? null,
       links: () => transport.links.report(),
@@ -425,16 +454,7 @@ export class HostedReplica<Request, Reply> {
           .members.filter(({ incarnation }) => own.some(peer => peer.incarnation === incarnation))
         return voters.map(({ replica }) => replica)
       },
-      openShardmasters: () =>
-        openShardmasters({
-          options: { ...options, gid },
-          incarnation: this.storage.incarnation,
-          network: this.process.host.network,
-          startId: this.process.run.startId,
-          peerTokens: this.process.peerTokens,
-          peerLines: this.process.peerLines,
-          urlOf: replica => this.resolve({ gid: 0, replica }),
-        }),
+      openShardmasters: this.openShardmasters,
       dir: storage === 'disk' ? data : undefined,
       status: () => driver.status(),
       end,

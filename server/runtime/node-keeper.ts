@@ -2,6 +2,7 @@
 // own exits and is started again, to heal or after a broken invariant, this one restarts in place.
 // Between two runs its port is closed, so clients and peers turn to other replicas at once.
 
+import { assert } from '../base/assert.ts'
 import type { ReplicaStatus } from '../base/status.ts'
 import { describe, type Lifecycle, type Running } from '../process/lifecycle.ts'
 import { isTransient } from '../process/transient.ts'
@@ -120,6 +121,10 @@ export class NodeKeeper<Node extends Running> implements Running {
   }
 
   private begin(): NodeRun {
+    assert(
+      !this.isEnded && this.node === null,
+      'a run begins only after the last, and before the end',
+    )
     clearTimeout(this.timer)
     this.timer = undefined
     this.isRestarting = false

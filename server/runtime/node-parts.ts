@@ -43,7 +43,7 @@ export type NodeParts<Request, Reply> = {
   readonly createApp: (common: NodeEntry, parts: AppParts<Request, Reply | GroupReply>) => HttpApp
   /** The metrics that only this kind of node has. */
   readonly ownMetrics: (counted: Counted) => OwnSources
-  readonly targets: NodeEntry['targets']
+  readonly targets: Pick<NodeEntry['targets'], 'config' | 'leavers'>
   /** Why the flags contradict the stored data, or null. Checked once the data is loaded. */
   readonly flagConflict?: () => string | null
   /** Connects the recorder of key history, if the node has one, to the state machine. */

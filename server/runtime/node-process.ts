@@ -1,9 +1,10 @@
 // What surrounds a node's replica (hosted-replica.ts): its listening ports, its telemetry, and its
 // share in the credentials and connections of its host.
 
+import { assert } from '../base/assert.ts'
 import { followRetiredTokens } from '../credentials/peer-tokens.ts'
 import type { Auth } from '../http/gate/auth.ts'
-import type { HttpServer, HttpServerOptions } from '../http/server.ts'
+import { type HttpServer, type HttpServerOptions, listen } from '../http/server.ts'
 import { Traffic } from '../http/traffic.ts'
 import { type PeerTokens, refusedNote } from '../network/transport.ts'
 import { peerAddress } from '../process/address-families.ts'
@@ -19,7 +20,6 @@ import { NodeTelemetry } from '../telemetry/node-telemetry.ts'
 import { startTracing, type Tracing } from '../telemetry/traces/tracing.ts'
 import type { Host } from './host.ts'
 import type { HostCredentials } from './host-credentials.ts'
-import { listen } from './listen.ts'
 import type { NodeParts } from './node-parts.ts'
 import type { NodeRun } from './node-run.ts'
 
@@ -84,6 +84,7 @@ export class NodeProcess {
 
   /** Opens the API and metrics ports, and returns the former. Rejects with a Refusal. */
   async listen({ registry, ...handlers }: Service): Promise<number> {
+    assert(this.server === null, 'a run opens its port once')
     const { options } = this.parts
     const server = await listen({
       ...handlers,
@@ -95,13 +96,9 @@ export class NodeProcess {
       },
     })
     this.server = server
-    let closing: Promise<void> | undefined
-    this.run.onAbort(() => {
-      closing = server.close({ graceMs: 0 })
-    })
-    this.run.defer(() => closing)
+    this.run.onAbort(() => void server.close({ graceMs: 0 }))
     const scrapes = await openScrapes(registry, options.metricsListen, this.run.log)
-    this.run.defer(() => scrapes?.close())
+    this.run.defer(() => scrapes?.close({ graceMs: 0 }))
     return server.port
   }
 

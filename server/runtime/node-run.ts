@@ -7,6 +7,7 @@
 // the disk, as after a crash.
 
 import { randomBytes } from 'node:crypto'
+import { assert } from '../base/assert.ts'
 import type { ReplicaStatus } from '../base/status.ts'
 import type { CrashStreak } from '../process/crash-streak.ts'
 import type { Lifecycle, Running } from '../process/lifecycle.ts'
@@ -111,6 +112,7 @@ export class NodeRun implements Lifecycle {
 
   /** Starts the node. A start that fails or is aborted rejects, once all is released. */
   async start<Node extends Running>(startNode: StartNode<Node>): Promise<Node> {
+    assert(this.aborting === null, 'a run that has ended never starts')
     try {
       const starting = startNode(this)
       this.transition = starting
@@ -142,6 +144,7 @@ export class NodeRun implements Lifecycle {
 
   private async release(): Promise<void> {
     await Promise.allSettled([this.transition])
+    assert(this.signal.aborted && this.silencers.length === 0, 'a run is silent before it releases')
     for (const release of this.releases.splice(0).reverse()) await release()
   }
 }

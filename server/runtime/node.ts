@@ -5,13 +5,13 @@ import type { PeerCaller } from '../base/backend.ts'
 import type { CopiedFrom } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
 import type { ReplicaStatus } from '../base/status.ts'
-import type { PeerNetwork, PeerTokens } from '../network/transport.ts'
+import type { PeerTokens } from '../network/transport.ts'
 import type { Driver } from '../node/driver.ts'
 import type { DataDirectory } from '../node/identity.ts'
 import { Refusal, type Running } from '../process/lifecycle.ts'
-import type { PeerLines } from '../telemetry/logs/peer-lines.ts'
 import { StorageLines } from '../telemetry/logs/storage-lines.ts'
 import { untilIdIsFree } from './discovery/duplicate-replica.ts'
+import type { ShardmasterTransport } from './discovery/shardmaster-calls.ts'
 import type { Host } from './host.ts'
 import { HostedReplica } from './hosted-replica.ts'
 import type { NodeParts } from './node-parts.ts'
@@ -26,12 +26,10 @@ export type StartedNode<Request, Reply> = Running & {
   readonly driver: Driver<Request, Reply>
   readonly peers: PeerCaller<Request, Reply>
   readonly incarnation: string
-  readonly network: PeerNetwork
-  readonly startId: string
+  /** The caller closes the transport. */
+  readonly openShardmasters: () => ShardmasterTransport
   readonly status: () => ReplicaStatus
   readonly peerTokens: PeerTokens
-  /** Logs changes in the state of peers. Shared by all transports of the node. */
-  readonly peerLines: PeerLines
   readonly port: number
 }
 
@@ -78,11 +76,9 @@ export async function startNode<Request, Reply>(
     driver: replica.driver,
     peers: replica.transport,
     incarnation: storage.incarnation,
-    network: host.network,
-    startId: run.startId,
+    openShardmasters: replica.openShardmasters,
     status: run.status,
     peerTokens: process.peerTokens,
-    peerLines: process.peerLines,
     port,
     stop: async () => {
       await replica.stop()
@@ -98,14 +94,21 @@ export async function startNode<Request, Reply>(
  */
 async function waitIfDuplicate<Request, Reply>(
   { kind, gid, options, found }: NodeParts<Request, Reply>,
-  { auth, peerTokens, run }: NodeProcess,
+  { auth, peerTokens, run, host }: NodeProcess,
 ): Promise<void> {
   const url = found?.formerUrl ?? null
   if (url === null) return
   const { cluster, replica } = options
   const identity = { kind, cluster, gid, replica, incarnation: '' }
   const { log, signal } = run
-  const startupServer = new StartupServer({ auth, onFault: run.onFatal, options, identity, log })
+  const startupServer = new StartupServer({
+    auth,
+    onFault: run.onFatal,
+    options,
+    identity,
+    log,
+    host,
+  })
   const token = () => peerTokens()[0]
   const onConflict = (why: string) => startupServer.refuse(why)
   try {
@@ -122,14 +125,21 @@ async function waitIfDuplicate<Request, Reply>(
 async function copyIfNew<Request, Reply>(
   { options, addresses, found }: NodeParts<Request, Reply>,
   directory: DataDirectory | null,
-  { auth, peerTokens, run, telemetry }: NodeProcess,
+  { auth, peerTokens, run, telemetry, host }: NodeProcess,
 ): Promise<CopiedFrom | null> {
   if (directory === null) return null
   await dropPart(directory)
   if (found === null && !options.learner && options.machineId === undefined) return null
   const { identity } = directory
   const { log, signal } = run
-  const startupServer = new StartupServer({ auth, onFault: run.onFatal, options, identity, log })
+  const startupServer = new StartupServer({
+    auth,
+    onFault: run.onFatal,
+    options,
+    identity,
+    log,
+    host,
+  })
   const urls = addresses.of(identity.gid) ?? []
   try {
     return await copyStore({

@@ -4,7 +4,6 @@
 import { assert } from '../base/assert.ts'
 import { Numbering } from '../client/calls/numbering.ts'
 import { HOST_HEADER } from '../client/monitoring.ts'
-import { followServices } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
 import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
@@ -24,7 +23,6 @@ import { Addresses } from './discovery/addresses.ts'
 import { startAutoJoin } from './discovery/auto-join.ts'
 import type { JoinResult } from './discovery/join.ts'
 import { startAddressRegistration } from './discovery/register-address.ts'
-import { openShardmasters } from './discovery/shardmaster-calls.ts'
 import { type StartedNode, startNode } from './node.ts'
 import type { ShardkvEntry } from './node-routes.ts'
 import type { BackgroundTask, NodeRun } from './node-run.ts'
@@ -85,13 +83,7 @@ export async function startShardkv(
           locks,
           nowMicros,
         }),
-      targets: {
-        cluster,
-        shardmasters: () => addresses.of(0) ?? [],
-        config: membersConfig,
-        leavers: () => ({}),
-        services: followServices(options.servicesFile),
-      },
+      targets: { config: membersConfig, leavers: () => ({}) },
       addresses,
       found,
       createApp: (common, { gatewayOptions, counted: { events, nowMicros } }) => {
@@ -159,8 +151,7 @@ function startTasks(of: {
   const status = () => run.guard(node.status) ?? { isReady: false }
   const poller = of.host.pollerFor(options).add({ addresses, status, hasMoves })
   if (!options.autoJoin && found === null) return [poller]
-  const urlOf = (master: number) => addresses.of(0)?.[master] || null
-  const masters = openShardmasters({ ...node, options, urlOf })
+  const masters = node.openShardmasters()
   const tasks: BackgroundTask[] = [poller, { stop: () => masters.close() }]
   if (options.autoJoin) {
     // A group that --join found is in the configuration, whatever this replica has on its disk.

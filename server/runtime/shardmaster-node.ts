@@ -2,7 +2,6 @@
 // background tasks. A process may start several nodes.
 
 import { Numbering } from '../client/calls/numbering.ts'
-import { followServices } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
 import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
@@ -84,13 +83,7 @@ export async function startShardmaster(
           fleet: () => machine.fleetView({ micros: nowMicros(), wallMs: Date.now() }),
           events,
         }),
-      targets: {
-        cluster,
-        shardmasters: masters,
-        config,
-        leavers,
-        services: followServices(options.servicesFile),
-      },
+      targets: { config, leavers },
       flagConflict,
       onEvents: () => {
         warnOfFlagConflict()

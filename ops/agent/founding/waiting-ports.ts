@@ -5,8 +5,7 @@ import { createApp, type GateOptions } from '../../../server/http/app.ts'
 import { problem } from '../../../server/http/gate/problem.ts'
 import type { Route } from '../../../server/http/route.ts'
 import { healthRoutes } from '../../../server/http/routes/status-routes.ts'
-import type { HttpServer } from '../../../server/http/server.ts'
-import { listen } from '../../../server/runtime/listen.ts'
+import { type HttpServer, listen } from '../../../server/http/server.ts'
 
 export type WaitingPortOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly address: { readonly host: string; readonly port: number }

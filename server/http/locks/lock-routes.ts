@@ -3,17 +3,16 @@
 
 import { isUtf8 } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
-import { type ByteString, textOf } from '../../base/bytes.ts'
+import { textOf } from '../../base/bytes.ts'
 import { LABEL_BYTES_MAX, type LockClient, readLock, requestTag } from '../../client/locks/info.ts'
 import { stopwatch } from '../../client/locks/lease.ts'
 import { LOCK_TTL_MS, LockHeldError } from '../../client/locks/lock.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
-import { keyProblem } from '../gate/auth.ts'
-import { encodingProblem, exactNumber, routingOf, sessionOf, tagsHeader } from '../gate/headers.ts'
+import { encodingProblem, exactNumber, sessionOf, tagsHeader } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
-import { checkedKey, keyInPath } from '../gate/target.ts'
 import { jsonResponse, type Route } from '../route.ts'
+import { keyRoutes } from '../routes/key-routes.ts'
 import type { KvRoutesOptions } from '../routes/kv-replies.ts'
 import type { Watches } from '../routes/kv-watch.ts'
 import { expiryOf } from '../routes/single-write.ts'
@@ -54,41 +53,16 @@ function routesOf(
   query: readonly string[],
   handler: Handler,
 ): readonly Route<KvRoutesOptions>[] {
-  const handle = (
-    exchange: Exchange,
-    options: KvRoutesOptions,
-    key: ByteString | Problem,
-  ): Problem | Promise<Result> => {
-    if (typeof key !== 'string') return key
-    const denied = exchange.grant === null ? null : keyProblem(exchange.grant, key)
-    const routing = denied ?? routingOf(exchange)
-    if (isProblem(routing)) return routing
+  const role = method === 'GET' ? 'reader' : 'writer'
+  const body = method === 'PUT' || method === 'DELETE' ? { unreadBody: [] } : {}
+  const route = { method, path: PATH, role, op: 'lock', doc: LOCK_DOCS[method], query } as const
+  const unnamed = problem('bad-request', `name the lock: ${PATH}/NAME, or ?key=NAME`)
+  return keyRoutes({ ...route, ...body }, unnamed, ({ options, exchange, key, routing }) => {
     const { shard, group: gid } = options.describe(key)
     exchange.subject = { key, shard, gid }
     const keys = new GatewayKeys(options, routing, exchange)
     return handler({ exchange, name: textOf(key), keys }).catch(problemOf)
-  }
-  const inPath = (exchange: Exchange, options: KvRoutesOptions) =>
-    handle(exchange, options, keyInPath(exchange.path, `${PATH}/`))
-  const inQuery = (exchange: Exchange, options: KvRoutesOptions) => {
-    const key = exchange.query.get('key')
-    if (key !== undefined) return handle(exchange, options, checkedKey(key))
-    return problem('bad-request', `name the lock: ${PATH}/NAME, or ?key=NAME`)
-  }
-  const role = method === 'GET' ? 'reader' : 'writer'
-  const body = method === 'PUT' || method === 'DELETE' ? { unreadBody: [] } : {}
-  const common = {
-    method,
-    role,
-    op: 'lock',
-    scope: 'key',
-    doc: LOCK_DOCS[method],
-    ...body,
-  } as const
-  return [
-    { ...common, path: `${PATH}/{key}`, query, handle: inPath },
-    { ...common, path: PATH, query: ['key', ...query], handle: inQuery },
-  ]
+  })
 }
 
 class Locks {

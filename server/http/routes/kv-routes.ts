@@ -1,27 +1,21 @@
 // The key routes of a shardkv node: decode the request, pass it to the gateway, and respond. This
 // is the hot path, so it uses no promises, web API objects or schemas.
 
-import type { ByteString } from '../../base/bytes.ts'
 import { OPERATION_NAMES, OPERATIONS, type OperationName } from '../../base/operations.ts'
 import { isProbeKey } from '../../base/probe-key.ts'
 import type { Condition, KeyRequest, Write } from '../../shardkv/kv/operation.ts'
 import { type KeyReply, type ShardkvReply, singleReply } from '../../shardkv/wire/reply.ts'
-import type { Exchange } from '../exchange.ts'
-import { keyProblem } from '../gate/auth.ts'
 import {
   type AssignedId,
   assignId,
   conditionsOf,
   encodingProblem,
   fulfilledBy,
-  type RoutingOptions,
   requestNamed,
-  routingOf,
   sessionOf,
   TOO_MANY_WRITES,
 } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
-import { checkedKey, keyInPath } from '../gate/target.ts'
 import type { OnOutcome } from '../gateway/context.ts'
 import { lockRoutes } from '../locks/lock-routes.ts'
 import { withinBudget } from '../responses/reservation.ts'
@@ -29,6 +23,7 @@ import type { OperationDoc, Route } from '../route.ts'
 import { sizesRoute } from '../sizes/sizes-route.ts'
 import type { ClusterFeed } from '../watch/cluster-feed.ts'
 import { backupRoute } from './backup-route.ts'
+import { type KeyCall, keyRoutes } from './key-routes.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
 import { deletePrefixRoute } from './kv-delete-prefix.ts'
@@ -75,59 +70,16 @@ function queryParametersOf(op: OperationName): readonly string[] {
   return [...(ttl === 'none' ? [] : ['ttl']), ...(takesKeepTtl ? ['keepTtl'] : [])]
 }
 
-/**
- * Returns an operation's two routes: with the key in the path, and as `?key=`, which fits any key.
- */
 function routesOf(
   op: OperationName,
   waitingReads: WaitingReads,
 ): readonly Route<KvRoutesOptions>[] {
-  const { path: base, method, role } = OPERATIONS[op]
-  const common = { method, op, doc: DOCS[op], role, scope: 'key' } as const
-  const parameters = queryParametersOf(op)
-  const prefix = `${base}/`
-  const handle = (
-    exchange: Exchange,
-    options: KvRoutesOptions,
-    key: ByteString | Problem,
-  ): ReturnType<Route['handle']> => {
-    if (typeof key !== 'string') return key
-    const { grant } = exchange
-    const denied = grant === null ? null : keyProblem(grant, key)
-    if (denied !== null) return denied
-    const routing = routingOf(exchange)
-    if (isProblem(routing)) return routing
-    const keyCall = { options, exchange, key, routing }
-    if (op !== 'get') return startWrite(keyCall, op)
-    return exchange.query.has('wait') ? waitingReads.handle(keyCall) : startRead(keyCall)
-  }
-  return [
-    {
-      ...common,
-      path: `${base}/{key}`,
-      isHot: true,
-      query: parameters,
-      handle: (exchange, options) => handle(exchange, options, keyInPath(exchange.path, prefix)),
-    },
-    {
-      ...common,
-      path: base,
-      query: ['key', ...parameters],
-      handle: (exchange, options) => handle(exchange, options, keyInQuery(exchange)),
-    },
-  ]
-}
-
-function keyInQuery({ query }: Exchange): ByteString | Problem {
-  const key = query.get('key')
-  return key === undefined ? problem('bad-request', 'give the key as ?key=') : checkedKey(key)
-}
-
-type KeyCall = {
-  readonly options: KvRoutesOptions
-  readonly exchange: Exchange
-  readonly key: ByteString
-  readonly routing: RoutingOptions
+  const { path, method, role } = OPERATIONS[op]
+  const route = { method, path, op, role, doc: DOCS[op], query: queryParametersOf(op), isHot: true }
+  return keyRoutes(route, problem('bad-request', 'give the key as ?key='), call => {
+    if (op !== 'get') return startWrite(call, op)
+    return call.exchange.query.has('wait') ? waitingReads.handle(call) : startRead(call)
+  })
 }
 
 function startRead(keyCall: KeyCall): Problem | null {

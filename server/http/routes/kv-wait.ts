@@ -4,23 +4,17 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
 import { type KeyReply, singleReply } from '../../shardkv/wire/reply.ts'
-import type { Exchange, HttpResponse } from '../exchange.ts'
-import { type RoutingOptions, tagsHeader } from '../gate/headers.ts'
+import type { HttpResponse } from '../exchange.ts'
+import { tagsHeader } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { Body, CHUNK_BYTES, type SharedPiece } from '../responses/body.ts'
 import { withinBudget } from '../responses/reservation.ts'
 import { feedProblem, waitMsOf } from '../watch/wait.ts'
-import { countRun, type KvRoutesOptions, kvResponse } from './kv-replies.ts'
+import type { KeyCall } from './key-routes.ts'
+import { countRun, kvResponse } from './kv-replies.ts'
 import type { Watches } from './kv-watch.ts'
 
 type Result = HttpResponse | Problem
-type Read = {
-  readonly options: KvRoutesOptions
-
-  readonly exchange: Exchange
-  readonly key: ByteString
-  readonly routing: RoutingOptions
-}
 
 const TAGS = /^(?:\*|(?:W\/)?"(?:0|[1-9]\d*)"(?:\s*,\s*(?:W\/)?"(?:0|[1-9]\d*)")*)?$/
 const ABSENT_TAG = '"0"'
@@ -36,7 +30,7 @@ export class WaitingReads {
     this.watches = watches
   }
 
-  handle(read: Read): Problem | Promise<Result> {
+  handle(read: KeyCall): Problem | Promise<Result> {
     const { exchange, key } = read
     const { shard, group: gid } = read.options.describe(key)
     exchange.op = 'wait'
@@ -56,7 +50,7 @@ export class WaitingReads {
     return feedProblem(read.options) ?? exchange.wait(signal => this.wait(read, waitMs, signal))
   }
 
-  private async wait(read: Read, waitMs: number, signal: AbortSignal): Promise<Result> {
+  private async wait(read: KeyCall, waitMs: number, signal: AbortSignal): Promise<Result> {
     const listener = this.watches.listen(read.options, read.key, signal)
     let isOver = false
     const timer = setTimeout(() => {
@@ -77,7 +71,7 @@ export class WaitingReads {
   }
 
   /** Like an ordinary read, except that an absent key has a tag too. */
-  private async respond(read: Read): Promise<Result> {
+  private async respond(read: KeyCall): Promise<Result> {
     const { exchange, key, routing } = read
     const reply = await this.get(read)
     const location = read.options.describe(key)
@@ -103,7 +97,7 @@ export class WaitingReads {
     options,
     key,
     routing: { callers: _, ...routing },
-  }: Read): Promise<KeyReply | null> {
+  }: KeyCall): Promise<KeyReply | null> {
     const { traffic, describe } = options
     const id = JSON.stringify(routing) + key
     const send = async (): Promise<KeyReply | null> => {

@@ -8,6 +8,7 @@ import { createApp, type GateOptions } from '../../http/app.ts'
 import { problem } from '../../http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../http/route.ts'
 import { healthRoutes } from '../../http/routes/status-routes.ts'
+import { listen } from '../../http/server.ts'
 import type { Identity } from '../../node/identity.ts'
 import { formatBallot, ZERO_BALLOT } from '../../paxos/ballot.ts'
 import type { Running } from '../../process/lifecycle.ts'
@@ -15,9 +16,8 @@ import type { Log } from '../../process/log.ts'
 import { commit, version } from '../../process/version.ts'
 import { registryOfSome } from '../../telemetry/metrics/metric-registry.ts'
 import { metricsRoute } from '../../telemetry/metrics/metrics-route.ts'
-import { watchProcess } from '../../telemetry/metrics/process-metrics.ts'
 import { openScrapes } from '../../telemetry/metrics/scrape-listener.ts'
-import { listen } from '../listen.ts'
+import type { Host } from '../host.ts'
 import type { ShardkvOptions, ShardmasterOptions } from '../options.ts'
 import type { Progress } from './copier.ts'
 
@@ -25,6 +25,7 @@ export type StartupServerOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly options: Pick<ShardmasterOptions | ShardkvOptions, 'listen' | 'metricsListen'>
   readonly identity: Identity
   readonly log: Log
+  readonly host: Pick<Host, 'listener' | 'processMetrics'>
 }
 
 const WHY = "this node is copying its group's data: try another node"
@@ -64,10 +65,9 @@ async function open(
   why: string,
   details: () => Partial<NodeStatus>,
 ): Promise<Running> {
-  const { auth, onFault, options, identity, log } = startupServer
-  const watched = watchProcess(version)
+  const { auth, onFault, options, identity, log, host } = startupServer
   // Without this gauge, the alerts take the node for one of the first release.
-  const sources = { ...watched.sources, rules_newest: () => statusOf(identity).rules.newest }
+  const sources = { ...host.processMetrics, rules_newest: () => statusOf(identity).rules.newest }
   const registry = registryOfSome(identity.kind, sources)
   const status = () => jsonResponse({ ...statusOf(identity), ...details() })
   const routes: readonly Route[] = [
@@ -85,13 +85,13 @@ async function open(
   const server = await listen({
     app: createApp({ auth, onFault, otherwise: () => problem('not-ready', why) }, routes),
     ...options.listen,
+    listener: host.listener,
     onPeerPost: async () => ({ status: 503, body: JSON.stringify({ detail: why }) }),
   })
   const scrapes = await openScrapes(registry, options.metricsListen, log)
   return {
     stop: async () => {
-      watched.stop()
-      await Promise.all([server.close({ graceMs: 100 }), scrapes?.close()])
+      await Promise.all([server.close({ graceMs: 100 }), scrapes?.close({ graceMs: 0 })])
     },
   }
 }

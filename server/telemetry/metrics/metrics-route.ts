@@ -48,7 +48,7 @@ export function formatFor(accept: string | undefined): Format {
   return openMetrics > 0 && openMetrics >= text ? 'openMetrics' : 'text'
 }
 
-export function headersOf(format: Format): readonly string[] {
+function headersOf(format: Format): readonly string[] {
   const plain = ['Cache-Control', 'no-store', 'X-Content-Type-Options', 'nosniff']
   return ['Content-Type', CONTENT_TYPES[format], ...plain]
 }
