@@ -1,4 +1,4 @@
-// Reads one metric family from its source at scrape time, in the form that prom-client prints.
+// Reads one metric family from its source at scrape time, and prints it.
 // Hot paths count in plain numbers and histograms, so they never pay for a lookup by labels.
 
 import { ExemplarHistogram, Histogram } from '../../base/histogram.ts'
@@ -7,89 +7,91 @@ import type { AnySource, HistogramSeries } from './metric-sources.ts'
 
 type Labels = Readonly<Record<string, string | number>>
 
-type Exemplar = {
-  readonly labelSet: Labels
-  readonly value: number
-  /** Wall time in seconds. */
-  readonly timestamp: string
-}
-
-type Series = {
-  readonly labels: Labels
-  readonly value: number
-  readonly metricName?: string
-  readonly exemplar?: Exemplar | null
-}
+export type Format = 'text' | 'openMetrics'
 
 /** A counter with at most this many possible series exports all of them from the start. */
 const ZEROS_MAX = 16
 
 export class FamilyCollector {
   readonly name: string
-  private readonly family: Family
+  private readonly labelNames: readonly string[]
   private readonly source: AnySource
   /**
    * The series that are exported as 0 until they have a value, because Prometheus sees no increase
-   * in a series' first sample.
+   * in a series' first sample: `keyOf` → its line.
    */
-  private readonly zeros: readonly Labels[]
+  private readonly zeros: ReadonlyMap<string, string>
+  private readonly heads: Readonly<Record<Format, string>>
+  /** Most histograms do not change between two scrapes, and have most of the lines. */
+  private readonly printed = new WeakMap<Histogram, { state: string; lines: string }>()
   /** Label values and bucket → its latest exemplar's time, monotonic and by the wall clock. */
   private readonly exemplarTimes = new Map<string, { ms: number; wallMs: number }>()
 
   /** `key` is the family's name without `shardglass_`. */
   constructor(key: string, family: Family, kind: ProcessKind, source: AnySource) {
     this.name = PREFIX + key
-    this.family = family
+    this.labelNames = Object.keys(family.labels)
     this.source = source
     const named = family.fromStart?.[kind]
     const combinations = family.type === 'counter' ? combinationsOf(named ?? family.labels) : []
     const isMany = named === undefined && combinations.length > ZEROS_MAX
-    this.zeros = isMany ? [] : combinations
+    const zeros = isMany ? [] : combinations
+    this.zeros = new Map(zeros.map(labels => [this.keyOf(labels), lineOf(this.name, labels, 0)]))
+    const help = family.help.replace(/[\\\n]/g, escaped)
+    const headOf = (name: string) => `# HELP ${name} ${help}\n# TYPE ${name} ${family.type}`
+    this.heads = { text: headOf(this.name), openMetrics: headOf(openMetricsName(this.name)) }
   }
 
-  get(): Pick<Family, 'type' | 'help'> & { readonly values: readonly Series[] } {
-    const { type, help } = this.family
-    const values = this.read()
-    if (this.zeros.length === 0) return { type, help, values }
-    const present = new Set(values.map(({ labels }) => this.keyOf(labels)))
-    const missing = this.zeros.filter(labels => !present.has(this.keyOf(labels)))
-    return { type, help, values: values.concat(missing.map(labels => ({ labels, value: 0 }))) }
-  }
-
-  private read(): readonly Series[] {
+  /** The family's lines, without a final line break. */
+  print(format: Format): string {
     const read = this.source()
-    if (typeof read === 'number') return [{ labels: {}, value: read }]
-    if (read instanceof Histogram) return this.histogram({ labels: {}, histogram: read })
-    return [...read].flatMap(one => ('histogram' in one ? this.histogram(one) : one))
+    const all =
+      typeof read === 'number'
+        ? [{ labels: {}, value: read }]
+        : read instanceof Histogram
+          ? [{ labels: {}, histogram: read }]
+          : read
+    const missing = this.zeros.size === 0 ? null : new Map(this.zeros)
+    let text = this.heads[format]
+    for (const one of all) {
+      missing?.delete(this.keyOf(one.labels))
+      if (!('histogram' in one)) text += lineOf(this.name, one.labels, one.value)
+      else text += format === 'text' ? this.plainHistogram(one) : this.histogram(one)
+    }
+    return missing === null ? text : text + [...missing.values()].join('')
   }
 
-  private histogram(series: HistogramSeries): readonly Series[] {
+  private plainHistogram({ labels, histogram }: HistogramSeries): string {
+    const state = `${this.keyOf(labels)} ${histogram.sum} ${histogram.counts.join()}`
+    const last = this.printed.get(histogram)
+    if (last?.state === state) return last.lines
+    const lines = this.histogram({ labels, histogram })
+    this.printed.set(histogram, { state, lines })
+    return lines
+  }
+
+  private histogram(series: HistogramSeries): string {
     const { labels, histogram } = series
-    const metricName = `${this.name}_bucket`
+    const pairs = pairsOf(labels)
     let count = 0
     const buckets = [...histogram.bounds, '+Inf'].map((le, index) => {
       count += histogram.counts[index] ?? 0
-      const exemplar = this.exemplar(series, index)
-      return { metricName, labels: { le, ...labels }, value: count, exemplar }
+      const line = `\n${this.name}_bucket{le="${le}"${pairs && `,${pairs}`}} ${count}`
+      return line + this.exemplar(series, index)
     })
-    return [
-      ...buckets,
-      { metricName: `${this.name}_sum`, labels, value: histogram.sum },
-      { metricName: `${this.name}_count`, labels, value: count },
-    ]
+    const sum = lineOf(`${this.name}_sum`, labels, histogram.sum)
+    return [...buckets, sum, lineOf(`${this.name}_count`, labels, count)].join('')
   }
 
-  private exemplar(
-    { labels, histogram, traceOf }: HistogramSeries,
-    index: number,
-  ): Exemplar | null {
-    if (traceOf === undefined || !(histogram instanceof ExemplarHistogram)) return null
+  /** The end of a bucket's line; empty without an exemplar. */
+  private exemplar({ labels, histogram, traceOf }: HistogramSeries, index: number): string {
+    if (traceOf === undefined || !(histogram instanceof ExemplarHistogram)) return ''
     const mark = histogram.marks[index] ?? 0
     const trace = mark === 0 ? null : traceOf(mark)
-    if (trace === null) return null
+    if (trace === null) return ''
     const wallMs = this.wallMsOf(`${this.keyOf(labels)} ${index}`, histogram.times[index] ?? 0)
-    const timestamp = (wallMs / 1000).toFixed(3)
-    return { labelSet: { trace_id: trace }, value: histogram.values[index] ?? 0, timestamp }
+    const value = numberText(histogram.values[index] ?? 0)
+    return ` # {${pairsOf({ trace_id: trace })}} ${value} ${(wallMs / 1000).toFixed(3)}`
   }
 
   /**
@@ -108,10 +110,37 @@ export class FamilyCollector {
   }
 
   private keyOf(labels: Labels): string {
-    return Object.keys(this.family.labels)
-      .map(label => labels[label])
-      .join(' ')
+    let key = ''
+    for (const name of this.labelNames) key += ` ${labels[name]}`
+    return key
   }
+}
+
+/** OpenMetrics names a counter's family without the suffix of its samples. */
+export function openMetricsName(name: string): string {
+  return name.replace(/_total$/, '')
+}
+
+/** A sample's line, with the line break before it. */
+function lineOf(name: string, labels: Labels, value: number): string {
+  const pairs = pairsOf(labels)
+  return `\n${name}${pairs && `{${pairs}}`} ${numberText(value)}`
+}
+
+function pairsOf(labels: Labels): string {
+  let text = ''
+  for (const name in labels)
+    text += `${text && ','}${name}="${String(labels[name]).replace(/[\\\n"]/g, escaped)}"`
+  return text
+}
+
+function escaped(character: string): string {
+  return character === '\n' ? '\\n' : `\\${character}`
+}
+
+function numberText(value: number): string {
+  if (Number.isFinite(value) || Number.isNaN(value)) return `${value}`
+  return value < 0 ? '-Inf' : '+Inf'
 }
 
 /** Every combination of label values. Empty if a label's values are known only at run time. */

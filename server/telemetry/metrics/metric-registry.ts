@@ -1,15 +1,14 @@
-// Prints the metrics of a process with prom-client: the families of metric-catalog.ts, and
-// prom-client's own metrics about Node. The Prometheus text format and OpenMetrics have a registry
-// each; only OpenMetrics has exemplars.
+// Prints the metrics of a process: the families of metric-catalog.ts, and prom-client's own metrics
+// about Node. The formats are Prometheus text and OpenMetrics; only the latter has exemplars.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { collectDefaultMetrics, type Metric, Registry, type RegistryContentType } from 'prom-client'
-import { FamilyCollector } from './family-collector.ts'
+import { FamilyCollector, type Format, openMetricsName } from './family-collector.ts'
 import { FAMILIES } from './metric-catalog.ts'
 import { type Family, PREFIX, type ProcessKind } from './metric-family.ts'
 import type { AnySource, Sources } from './metric-sources.ts'
 
-export type Format = 'text' | 'openMetrics'
+export type { Format }
 
 export const CONTENT_TYPES: Readonly<Record<Format, RegistryContentType>> = {
   text: Registry.PROMETHEUS_CONTENT_TYPE,
@@ -75,51 +74,42 @@ function registryOf(
     return new FamilyCollector(key, family, kind, source)
   })
   const all = options.isBare === true ? own : [...own, ...processCollectors()]
-  const registries = { text: register(all, 'text'), openMetrics: register(all, 'openMetrics') }
+  // A scraper asks for the same families each time.
+  let selection = { only: '', collectors: selected(all, '') }
   const inFlight = new Map<string, Promise<string>>()
   return {
     scrape: (format, only) => {
       const key = only === undefined ? format : `${format} ${only}`
       const known = inFlight.get(key)
       if (known !== undefined) return known
-      const text = scrape(registries[format], format, only).finally(() => inFlight.delete(key))
+      if (only !== undefined && only !== selection.only)
+        selection = { only, collectors: selected(all, only) }
+      const collectors = only === undefined ? all : selection.collectors
+      const text = scrape(collectors, format).finally(() => inFlight.delete(key))
       inFlight.set(key, text)
       return text
     },
   }
 }
 
-async function scrape(
-  registry: Registry<RegistryContentType>,
-  format: Format,
-  only: string | undefined,
-): Promise<string> {
-  const wanted = only === undefined ? null : new Set(only.split(',').map(name => name.trim()))
+type Collector = { readonly name: string; print(format: Format): string | Promise<string> }
+
+function selected(all: readonly Collector[], only: string): readonly Collector[] {
+  const wanted = new Set(only.split(',').map(name => name.trim()))
+  return all.filter(({ name }) => wanted.has(name) || wanted.has(name.replace(PREFIX, '')))
+}
+
+async function scrape(collectors: readonly Collector[], format: Format): Promise<string> {
   const parts: string[] = []
   let since = performance.now()
-  for (const { name } of registry.getMetricsAsArray()) {
-    if (wanted !== null && !wanted.has(name) && !wanted.has(name.replace(PREFIX, ''))) continue
-    parts.push(await registry.getSingleMetricAsString(name))
+  for (const collector of collectors) {
+    const part = collector.print(format)
+    parts.push(typeof part === 'string' ? part : await part)
     if (performance.now() - since < SLICE_MS) continue
     await nextTurn()
     since = performance.now()
   }
   return format === 'text' ? `${parts.join('\n\n')}\n` : `${parts.join('\n')}\n# EOF\n`
-}
-
-/** The part of a metric that a registry uses. prom-client's own types admit only its classes. */
-type Collector = { readonly name: string; get(): object | Promise<object> }
-
-function register(collectors: readonly Collector[], format: Format): Registry<RegistryContentType> {
-  const registry = new Registry<RegistryContentType>()
-  registry.setContentType(CONTENT_TYPES[format])
-  for (const collector of collectors) {
-    // OpenMetrics names a counter's family without the suffix of its samples.
-    const name = format === 'text' ? collector.name : collector.name.replace(/_total$/, '')
-    const get = async (): Promise<object> => ({ ...(await collector.get()), name })
-    registry.registerMetric({ name: collector.name, get } as Collector & Metric)
-  }
-  return registry
 }
 
 /** Made once per process, since each set observes the garbage collector for good. */
@@ -137,8 +127,15 @@ function defaultCollectors(): readonly Collector[] {
     eventLoopMonitoringPrecision: MONITOR_MS,
     gcDurationBuckets: GC_SECONDS,
   })
-  return defaults.getMetricsAsArray().flatMap(({ name }) => {
+  const open = new Registry<RegistryContentType>()
+  open.setContentType(CONTENT_TYPES.openMetrics)
+  return defaults.getMetricsAsArray().flatMap(({ name }): Collector[] => {
     const metric = defaults.getSingleMetric(name)
-    return metric === undefined || UNWANTED.test(name) ? [] : { name, get: () => metric.get() }
+    if (metric === undefined || UNWANTED.test(name)) return []
+    const get = async () => ({ ...(await metric.get()), name: openMetricsName(name) })
+    // prom-client's types admit only its own classes, but a registry uses no more than this.
+    open.registerMetric({ name, get } as unknown as Metric)
+    const registries = { text: defaults, openMetrics: open }
+    return [{ name, print: format => registries[format].getSingleMetricAsString(name) }]
   })
 }

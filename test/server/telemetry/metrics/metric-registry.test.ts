@@ -96,6 +96,18 @@ test("a histogram's buckets add up, with sum and count", async () => {
   assert.ok(lines.includes(`${name}_sum ${0.0001 + 0.0003 + 0.0003 + 9}`))
 })
 
+test('a histogram is printed again only when it has changed', async () => {
+  const tally = new Histogram(LATENCY_SECONDS)
+  let prints = 0
+  Object.defineProperty(tally, 'bounds', { get: () => ++prints && LATENCY_SECONDS })
+  const registry = archive({ archive_write_duration_seconds: () => tally })
+  const scrape = () => registry.scrape('text', 'archive_write_duration_seconds')
+  assert.is(await scrape(), await scrape())
+  assert.is(prints, 1)
+  tally.add(0)
+  assert.match(await scrape(), '_count 1\n')
+})
+
 test('values of labels are escaped', async () => {
   const lines = linesOf(await archive().scrape('text'), 'shardglass_build_info')
   assert.ok(lines[1]?.includes('node_version="v\\"20\\\\"'), lines[1])
