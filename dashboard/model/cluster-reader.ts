@@ -264,7 +264,10 @@ export class ClusterReader {
     const version = before.version + 1
     this.view = { version, at, config, configError: found.error, recent, nodes }
     this.handoffs.note(before, this.view)
-    this.health.scrapeIfDue(this.view, token, at - this.watchedAt < WATCH_EXPIRY_MS)
+    const isWatched = at - this.watchedAt < WATCH_EXPIRY_MS
+    // A standby's polls are too far apart for rates, and nobody reads its verdict.
+    if (isWatched || !this.options.isStandby?.())
+      this.health.scrapeIfDue(this.view, token, isWatched)
     this.changes.emit('poll')
   }
 

@@ -84,6 +84,7 @@ export function scrapeOf(text: string): Scrape {
   const shards = new Map<number, number>()
   const unlabelled = new Map<string, number>()
   for (const { name, labelText, value } of parseSamples(text)) {
+    if (name === REQUESTS && value === 0) continue
     const { op, code, le, shard, cause = '' } = parseLabels(labelText)
     if (name === REQUESTS) {
       // Health checks, status requests and scrapes are not client traffic.

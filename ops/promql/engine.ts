@@ -1,5 +1,7 @@
 // Evaluates the subset of PromQL that the alert rules use, so that the dashboard and `shardctl
 // health` apply the same rules without a Prometheus. Anything else is rejected at compile time.
+//
+// A result that equals the previous one is the same object, so what is derived from it stands too.
 
 import type { SyntaxNode } from '@lezer/common'
 import { parser } from '@prometheus-io/lezer-promql'
@@ -72,7 +74,8 @@ export class Engine {
   }
 
   private evaluator(node: Node): Evaluator {
-    if (Number.isFinite(Number(node.text))) return () => Number(node.text)
+    const constant = Number(node.text)
+    if (Number.isFinite(constant)) return () => constant
     switch (node.type) {
       case 'ParenExpr':
         return this.shared(node.children[0])
@@ -92,11 +95,14 @@ export class Engine {
   private selector(node: Node): Query {
     const name = node.children[0]?.text ?? ''
     const matchers = childrenOf(node, 'LabelMatchers').map(matcherOf)
+    if (matchers.length > 0) {
+      const all = this.vector({ ...node, text: name, children: node.children.slice(0, 1) })
+      return derived(all, series => series.filter(one => matchers.every(test => test(one.labels))))
+    }
     const recorded = this.recordings.get(name)
-    if (recorded === undefined) this.metrics.add(name)
-    const all: Query =
-      recorded === undefined ? ({ metrics }) => metrics.get(name) ?? [] : this.compile(recorded)
-    return snapshot => all(snapshot).filter(({ labels }) => matchers.every(test => test(labels)))
+    if (recorded !== undefined) return this.compile(recorded)
+    this.metrics.add(name)
+    return ({ metrics }) => metrics.get(name) ?? []
   }
 
   private binary(node: Node): Evaluator {
@@ -107,14 +113,21 @@ export class Engine {
       many: side === undefined ? null : side.type === 'GroupLeft' ? 'left' : 'right',
     })
     const [left, right] = [this.shared(node.children[0]), this.shared(node.children.at(-1))]
-    return snapshot => apply(left(snapshot), right(snapshot))
+    let last: { readonly one: Value; readonly other: Value; readonly result: Value } | null = null
+    return snapshot => {
+      const one = left(snapshot)
+      const other = right(snapshot)
+      if (last?.one !== one || last.other !== other)
+        last = { one, other, result: apply(one, other) }
+      return last.result
+    }
   }
 
   private aggregation(node: Node): Query {
     const by = childrenOf(node, 'AggregateModifier')[1]?.children.map(({ text }) => text) ?? []
     const apply = aggregation(node.children[0]?.text ?? '', by)
     const input = this.vector(childrenOf(node, 'FunctionCallBody')[0])
-    return snapshot => apply(input(snapshot))
+    return derived(input, apply)
   }
 
   private call(name: string, [first, ...rest]: readonly Node[]): Evaluator {
@@ -123,16 +136,20 @@ export class Engine {
     const input = this.vector(name === 'histogram_quantile' ? rest[0] : first)
     switch (name) {
       case 'histogram_quantile':
-        return snapshot => histogramQuantile(Number(first?.text), input(snapshot))
+        return derived(input, series => histogramQuantile(Number(first?.text), series))
       case 'floor':
-        return snapshot => input(snapshot).map(one => ({ ...one, value: Math.floor(one.value) }))
+        return derived(input, series =>
+          series.map(one => ({ ...one, value: Math.floor(one.value) })),
+        )
       case 'absent': {
         const labels = requiredLabels(first)
         return snapshot => (input(snapshot).length === 0 ? [{ labels, value: 1 }] : [])
       }
       case 'label_replace': {
         const relabel = relabelling(rest.map(stringOf))
-        return snapshot => input(snapshot).map(one => ({ ...one, labels: relabel(one.labels) }))
+        return derived(input, series =>
+          series.map(one => ({ ...one, labels: relabel(one.labels) })),
+        )
       }
       default:
         return unsupported(name)
@@ -165,9 +182,36 @@ function childrenOf(node: Node, childType: string): readonly Node[] {
 function oncePerSnapshot(evaluate: Evaluator): Evaluator {
   let last: { readonly snapshot: Snapshot; readonly value: Value } | null = null
   return snapshot => {
-    if (last?.snapshot !== snapshot) last = { snapshot, value: evaluate(snapshot) }
+    if (last?.snapshot === snapshot) return last.value
+    const value = evaluate(snapshot)
+    last = { snapshot, value: last !== null && isSame(last.value, value) ? last.value : value }
     return last.value
   }
+}
+
+/** Computes its result only when its input has changed. */
+function derived(input: Query, compute: (series: Vector) => Vector): Query {
+  let last: { readonly series: Vector; readonly result: Vector } | null = null
+  return snapshot => {
+    const series = input(snapshot)
+    if (last?.series !== series) last = { series, result: compute(series) }
+    return last.result
+  }
+}
+
+/** Labels count as equal only if they are the same object. */
+function isSame(before: Value, now: Value): boolean {
+  if (before === now) return true
+  if (typeof before === 'number' || typeof now === 'number') return false
+  return (
+    before.length === now.length &&
+    now.every(({ labels, value, isLowerBound }, index) => {
+      const old = before[index]
+      return (
+        old?.labels === labels && Object.is(old.value, value) && old.isLowerBound === isLowerBound
+      )
+    })
+  )
 }
 
 function stringOf(node: Node | undefined): string {

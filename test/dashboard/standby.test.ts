@@ -70,6 +70,23 @@ test('the standby does not poll, and records the death of the recorder at its ti
   assert.ok((await recorderOf(second).samples(diedAt - 60_000, diedAt)).samples.length > 0)
 })
 
+test('a standby scrapes no metrics until a page is open or it takes over', async () => {
+  const [first, second] = await pair()
+  const { reader } = second.dashboard.services
+  let verdicts = 0
+  reader.changes.on('verdict', () => verdicts++)
+  await team.run(20)
+  await reader.poll()
+  await reader.health.scraping
+  assert.is(verdicts, 0)
+  await second.poll()
+  assert.is(verdicts, 1)
+  await team.run(20)
+  team.stopped.add(first)
+  await team.run(4)
+  assert.ok(verdicts > 1)
+})
+
 for (const how of ['wakes', 'restarts']) {
   test(`a recorder that ${how} stands by, and doubles no event`, async () => {
     const [first, second] = await pair()
@@ -81,6 +98,8 @@ for (const how of ['wakes', 'restarts']) {
     await team.run(40)
     team.stopped.clear()
     await (how === 'wakes' ? first.poll() : team.restart(first))
+    // The clock must not jump during a request, which would look like an offset between the clocks.
+    await first.dashboard.pairing.failover.waking
     await team.run(4)
     assert.equal(recording(), [false, true])
     assert.equal(timeline(first), timeline(second))
