@@ -14,6 +14,14 @@ const OWNERSHIP = 'test/server/shardkv/handoff/ownership.test.ts'
 const CHANGE = 'test/server/shardmaster/change.test.ts'
 
 export const MACHINES_MUTANTS: readonly Mutant[] = [
+  // A replica is repaired only once it has been down for `repair after`.
+  {
+    name: 'rest-counts-as-downtime',
+    file: 'server/shardmaster/fleet/fleet.ts',
+    find: 'this.runRound(context)\n      this.endRest(context.now)',
+    replace: 'this.endRest(context.now)',
+    by: { file: 'test/server/shardmaster/fleet/rest.test.ts', test: 'has its full time' },
+  },
   // A rollout passes a machine only when its groups can spare the next one.
   {
     name: 'ready-between-two-copies',

@@ -81,7 +81,11 @@ export class Balancer {
   }
 
   isDue({ micros }: Now): boolean {
-    return micros - this.ranAt >= ROUND_MICROS
+    return micros >= this.dueAt
+  }
+
+  get dueAt(): number {
+    return this.ranAt + ROUND_MICROS
   }
 
   /** Runs a round. `precedent` names other work that goes first, if there is any. */

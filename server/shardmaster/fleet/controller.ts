@@ -21,6 +21,7 @@ import { cleanUp } from './controller-cleanup.ts'
 import { follow, join } from './controller-groups.ts'
 import { lossOf } from './controller-losses.ts'
 import { decommission, failuresOf, repair } from './controller-repair.ts'
+import { isAtRest } from './controller-rest.ts'
 import { type Memory, Round } from './controller-round.ts'
 import { keepServices } from './controller-services.ts'
 import type { ControllerInputs } from './controller-survey.ts'
@@ -36,6 +37,8 @@ export type Decision = ControllerStatus & { readonly steps: readonly ReasonedSte
 const NOTE_MICROS = 2_000_000
 
 export class Controller {
+  /** Whether the last round has found nothing to do or to wait for (controller-rest.ts). */
+  mayRest = false
   private memory: Memory = new Map()
 
   next(inputs: ControllerInputs): Decision {
@@ -50,6 +53,7 @@ export class Controller {
       if (state === 'blocked') note(round, purpose, reason)
     }
     this.memory = round.memory
+    this.mayRest = standstill === null && isAtRest(round)
     return { standstill, work: round.work, steps: round.steps }
   }
 }

@@ -23,6 +23,8 @@ export class Driver {
   status: ControllerStatus = { standstill: null, work: [] }
   /** A batch has been proposed, and is not applied yet. */
   isInFlight = false
+  /** What the last round has seen, if the next may wait for the balancer's (controller-rest.ts). */
+  rest: { readonly revision: number; readonly config: number } | null = null
   readonly balancer: Balancer
   private readonly controller = new Controller()
   private readonly guards: Guards
@@ -40,6 +42,8 @@ export class Driver {
       ? this.balancer.next(latest, precedentOf(inputs, decision), context)
       : null
     const wanted = balancing === null ? decision.steps : [balancing]
+    const seen = { revision: inputs.registry.revision, config: latest.num }
+    this.rest = this.controller.mayRest && wanted.length === 0 ? seen : null
     const isSettled = wanted.length > 0 && this.guards.sizes.isSettled(latest)
     const blocked: Work[] = []
     const steps: ReasonedStep[] = []
@@ -60,7 +64,6 @@ export class Driver {
     this.status = { standstill, work: [...blocked, ...work, ...taken] }
     if (steps.length === 0) return
     const identity = identityToPropose(latest, this.guards, context)
-    const seen = { revision: inputs.registry.revision, config: latest.num }
     const command = {
       op: 'steps',
       ...seen,

@@ -21,6 +21,7 @@ import { type Replicated, sceneOf } from './apply.ts'
 import { assignmentOf } from './assignment.ts'
 import type { FleetCommand } from './command.ts'
 import type { ControllerInputs } from './controller.ts'
+import { hasNews } from './controller-rest.ts'
 import { Driver } from './driver.ts'
 import { FLEET_HISTORY_MAX, NO_BARS_YET, NO_FLEET_YET, NO_HIGH_GIDS_YET } from './limits.ts'
 import { GROUP_PORTS } from './ports.ts'
@@ -120,16 +121,24 @@ export class Fleet {
 
   onApplied({ now }: Context): void {
     if (this.wakeAt === NEVER) this.runSoon(now)
+    const { fleet, history } = this.state
+    const rest = this.driver?.rest
+    if (rest && (rest.revision !== fleet.registry.revision || rest.config !== history.latestNum))
+      this.endRest(now)
   }
 
   tick(context: Context): void {
+    if (context.now.micros >= this.wakeAt) this.runRound(context)
+  }
+
+  private runRound(context: Context): void {
     const { now, store } = context
-    if (now.micros < this.wakeAt) return
     this.wakeAt = this.hasTimer ? now.micros + ROUND_MICROS : NEVER
     this.admission.prune(now.micros)
     const scene = sceneOf(this.state, store)
     if (scene === null || this.driver === null || this.driver.isInFlight) return
     this.driver.run(this.inputsOf(scene.latest, context), scene, context)
+    if (this.hasTimer && this.driver.rest !== null) this.wakeAt = this.driver.balancer.dueAt
   }
 
   /** The machines as this replica sees them. Only the leader hears from them. */
@@ -176,6 +185,12 @@ export class Fleet {
     if (this.driver !== null && this.hasTimer) this.wakeAt = micros
   }
 
+  private endRest({ micros }: Now): void {
+    if (!this.driver?.rest || !this.hasTimer) return
+    this.driver.rest = null
+    this.wakeAt = Math.min(this.wakeAt, micros + ROUND_MICROS)
+  }
+
   private onReport(id: number, request: RequestOf<'machineReport'>, context: Context): void {
     const { report, verification } = request
     const { current, newest, without } = context.rules
@@ -183,10 +198,17 @@ export class Fleet {
     // No group has joined yet, so there is no data to keep readable for a rollback.
     const isNew = this.state.history.latestNum === 0
     if (current.machinesMax === 0 && isNew) context.rules.change({ rules: newest, without })
+    const doubt = this.doubt(context)
+    const last = this.admission.contacts.get(report.id)?.report
+    if (this.driver?.rest && this.hasTimer && (doubt !== null || hasNews(last, report))) {
+      // This round notes how long all was well. The time to a repair counts from there.
+      this.runRound(context)
+      this.endRest(context.now)
+    }
     const verdict = this.admission.onReport(report, verification, {
       now: context.now,
       rules: current,
-      doubt: this.doubt(context),
+      doubt,
       isRebuilt: this.state.history.first > 0,
       isNew,
     })
