@@ -1,6 +1,7 @@
 // The entry point of the dashboard process. Configured by flags or environment variables: see
 // --help.
 
+import { answerAgent } from '../ops/agent/inquiry.ts'
 import { type Following, followCluster } from '../ops/membership/follow-cluster.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../server/credentials/reloaded-file.ts'
@@ -85,8 +86,10 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const server = await listen({ ...options.listen, ...dashboard.http })
   dashboard.services.reader.start()
   lifecycle.log('info', 'serving', { url: options.advertise })
+  const answers = answerAgent(() => ({ copiedFrom: dashboard.pairing?.failover.copiedFrom ?? [] }))
   return {
     stop: async () => {
+      answers.stop()
       following?.stop()
       await server.close({ graceMs: REQUESTS_MS })
       await dashboard.close()

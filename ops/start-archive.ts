@@ -21,6 +21,7 @@ import { nameOf } from '../server/runtime/options.ts'
 import { urlsOf } from '../server/shardmaster/fleet/report.ts'
 import { metricsRoute } from '../server/telemetry/metrics/metrics-route.ts'
 import { startTls } from '../server/tls/process-tls.ts'
+import { answerAgent } from './agent/inquiry.ts'
 import { Archive } from './archive/archive.ts'
 import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'
@@ -111,8 +112,10 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const server = await listen({ app, ...options.listen })
   trackCrashes(data, lifecycle.log)
   lifecycle.log('info', 'serving', { port: server.port, spans: archive.status().spans })
+  const answers = answerAgent(() => ({ copiedFrom: copier.copiedFrom }))
   return {
     stop: async () => {
+      answers.stop()
       follower.stop()
       await server.close({ graceMs: SHUTDOWN_GRACE_MS })
       metrics.stop()

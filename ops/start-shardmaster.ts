@@ -6,6 +6,7 @@ import { NodeRun } from '../server/runtime/node-run.ts'
 import { nameOf, shardmasterOptions } from '../server/runtime/options.ts'
 import { setUpProcess } from '../server/runtime/process-setup.ts'
 import { startShardmaster } from '../server/runtime/shardmaster-node.ts'
+import { answerAgent } from './agent/inquiry.ts'
 import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)
@@ -15,7 +16,7 @@ async function start(run: NodeRun): Promise<Running> {
   const node = await startShardmaster(setup, run)
   const { storage, data } = setup.options
   if (storage === 'disk' && data !== undefined) trackCrashes(data, run.log)
-  return node
+  return run.withTasks(node, [answerAgent(() => run.status && run.guard(run.status))])
 }
 
 await runProcess(nameOf(argv, 'shardmaster'), lifecycle => new NodeRun(lifecycle).start(start))

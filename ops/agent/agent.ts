@@ -10,10 +10,12 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { GateOptions } from '../../server/http/app.ts'
 import { isLocked } from '../../server/node/identity-lock.ts'
+import { alignedDelay } from '../../server/process/aligned-timer.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { version } from '../../server/process/version.ts'
 import {
+  type AgentState,
   buildReport,
   isCurrent,
   type MachinePlan,
@@ -94,6 +96,8 @@ export class Agent {
   private isStopping = false
   private reporting: Promise<void> | null = null
   private acting: Promise<void> | null = null
+  /** The inputs of the last `act`, if that found nothing to create or move. */
+  private settledOn: string | null = null
   private purging: Promise<unknown> | null = null
 
   /** Throws if the data directory cannot be read. */
@@ -117,6 +121,7 @@ export class Agent {
     this.readiness = new Readiness(() => this.facts(), options.log)
     this.reporter = new Reporter({
       peerToken,
+      leader: () => shardmastersOf(file.state)[this.children.shardmasterLeader ?? -1],
       shardmasters: () => [
         this.introduced,
         ...shardmastersOf(file.state),
@@ -163,7 +168,7 @@ export class Agent {
 
   private async keepReporting(): Promise<void> {
     for (let limitMs = FIRST_REPORT_MS; !this.isStopping; limitMs = REPORT_TIMEOUT_MS) {
-      const dueAt = performance.now() + REPORT_EVERY_MS
+      const dueAt = performance.now() + alignedDelay(REPORT_EVERY_MS)
       const news = new Promise<void>(resolve => {
         this.reportSoon = resolve
       })
@@ -172,13 +177,16 @@ export class Agent {
       if (this.isStopping) return
       this.accept(outcome)
       void this.checkReach()
-      this.acting ??= this.act().finally(() => {
-        this.acting = null
-      })
-      await sleep(REPORT_PAUSE_MS_MIN)
+      if (this.failures.size > 0 || this.inputsOf(this.options.file.state) !== this.settledOn) {
+        this.acting ??= this.act().finally(() => {
+          this.acting = null
+        })
+      }
+      const earliestAt = performance.now() + REPORT_PAUSE_MS_MIN
       const timer = setTimeout(this.reportSoon, Math.max(0, dueAt - performance.now()))
       await news
       clearTimeout(timer)
+      if (performance.now() < earliestAt) await sleep(earliestAt - performance.now())
     }
   }
 
@@ -258,7 +266,13 @@ export class Agent {
     else log('error', 'the cluster refuses this machine: running nothing', { reason })
   }
 
+  /** All that `act` depends on, as a text to compare. */
+  private inputsOf(state: AgentState): string {
+    return JSON.stringify([state, this.listed, this.isConfirmed, this.children.epochs])
+  }
+
   private async act(): Promise<void> {
+    this.settledOn = null
     const { machine: address, file } = this.options
     const { state } = file
     await this.save()
@@ -269,6 +283,7 @@ export class Agent {
     if (!isListed && state.refusal === null) return
     const { listed: directories, isConfirmed } = this
     const plan = planMachine(state, { address, directories, isConfirmed })
+    const inputs = this.inputsOf(state)
     if ((await this.children.stopOthers(plan)) > 0) this.reportSoon()
     const isAdmitted = state.assignment !== null && state.refusal === null
     const isMember = isAdmitted || plan.replicas.length > 0
@@ -290,6 +305,9 @@ export class Agent {
     this.purging ??= this.attempt('delete data', () => this.directories.purge()).finally(() => {
       this.purging = null
     })
+    const { setAside, bringBack, remove, keep, replicas } = plan
+    const changes = [setAside, bringBack, remove, keep, replicas.filter(({ isNew }) => isNew)]
+    if (changes.flat().length === 0) this.settledOn = inputs
   }
 
   private async save(): Promise<void> {

@@ -11,6 +11,7 @@ import { sampleProcess } from '../local/process-sample.ts'
 import { isWatchdogOn, logHang, WATCHDOG_TICK_MS, Watchdog } from '../local/watchdog.ts'
 import { type Exit, Exits, obstacleIn } from './exits.ts'
 import type { HostMessage, HostOrder } from './host-protocol.ts'
+import { Inquiry } from './inquiry.ts'
 
 export type ChildOptions = {
   readonly name: string
@@ -21,7 +22,7 @@ export type ChildOptions = {
   readonly log: Log
   readonly print: (line: string) => void
   readonly onExit: (exit: Exit) => void
-  /** Given for a host process, which then gets an IPC channel. */
+  /** Given for a host process, which has a protocol of its own. */
   readonly onMessage?: (message: HostMessage) => void
 }
 
@@ -46,6 +47,8 @@ export class Child {
   /** The command of the latest start. */
   startedAs: readonly string[] = []
   readonly exits = new Exits()
+  /** Null for a host, and between two runs. */
+  inquiry: Inquiry | null = null
   private readonly options: ChildOptions
   private process: ChildProcess | null = null
   private watchdog: Watchdog | null = null
@@ -111,9 +114,9 @@ export class Child {
     this.startedAs = command()
     const [program = '', ...args] = this.startedAs
     this.exits.onRunning()
-    const channel = onMessage === undefined ? 'ignore' : 'ipc'
-    const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe', channel] })
-    if (onMessage !== undefined) child.on('message', onMessage)
+    const child = spawn(program, args, { cwd, env, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    if (onMessage === undefined) this.inquiry = new Inquiry(child)
+    else child.on('message', onMessage)
     this.process = child
     const stopWatching = this.watch(child)
     let lastLine = ''
@@ -133,6 +136,7 @@ export class Child {
     this.ended = new Promise(resolve => {
       child.on('close', (code, signal) => {
         this.process = null
+        this.inquiry = null
         stopWatching()
         resolve()
         if (this.exits.isSteady) this.quickExits = 0

@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { lenient } from '../../server/base/lenient-schema.ts'
-import { nodeStatus } from '../../server/base/status.ts'
+import { replicaStatus } from '../../server/base/status.ts'
 import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
 import { serverNameError } from '../../server/client/connection/connect.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
@@ -68,6 +68,8 @@ const SERVICES_STAY_MS = 2_000
 const LOOPBACK: Readonly<Record<string, string>> = { '0.0.0.0': '127.0.0.1', '::': '127.0.0.1' }
 
 export class Children {
+  /** The replica id of the shardmasters' leader, by the word of this machine's shardmaster. */
+  shardmasterLeader: number | null = null
   private readonly options: ChildrenOptions
   private readonly connections: Connections
   /** By gid. */
@@ -187,6 +189,11 @@ export class Children {
     return running !== undefined && isSameReplica(running.planned, replica) ? running.epoch : 0
   }
 
+  /** `epochOf` for all running replicas. */
+  get epochs(): readonly number[] {
+    return Array.from(this.replicas.values(), ({ epoch }) => epoch)
+  }
+
   /** Each status is reported once. */
   takeReport(): {
     processes: ReplicaProcess[]
@@ -304,14 +311,24 @@ export class Children {
     return callJson(url, { path, token, timeoutMs: STATUS_TIMEOUT_MS, connections })
   }
 
+  /** What the child's route responds: null for an error, and undefined for no response. */
+  private async stateOf({ inquiry }: Child, listener: Listener, path: string): Promise<unknown> {
+    if (inquiry?.isOffered) return (await inquiry.ask(STATUS_TIMEOUT_MS)) ?? undefined
+    const { value, error } = await this.get(
+      listener,
+      path,
+      dashboardToken(this.options.peerToken()),
+    )
+    return error?.status === null ? undefined : value
+  }
+
   private async probeServices(): Promise<void> {
-    for (const [service, { exits }] of this.services) {
+    for (const [service, child] of this.services) {
       const at = performance.now()
       const isKnown = at - (this.copies.get(service)?.at ?? 0) < COPIES_POLL_MS
-      if (!exits.isRunning || (isKnown && this.isServing(service))) continue
-      const token = dashboardToken(this.options.peerToken())
-      const { value: body, error } = await this.get(service, COPIES_PATH, token)
-      if (error?.status !== null) this.servedAt.set(service, performance.now())
+      if (!child.exits.isRunning || (isKnown && this.isServing(service))) continue
+      const body = await this.stateOf(child, service, COPIES_PATH)
+      if (body !== undefined) this.servedAt.set(service, performance.now())
       this.copies.set(service, { at, urls: lenient(copies)(body)?.copiedFrom ?? [] })
     }
   }
@@ -320,9 +337,9 @@ export class Children {
     const [running, child] = [this.replicas.get(0), this.shardmaster]
     if (running === undefined || !child?.exits.isRunning) return
     const { gid, replica } = running.planned
-    const token = dashboardToken(this.options.peerToken())
-    const status = lenient(nodeStatus)((await this.get(gid, '/v1/status', token)).value)
+    const status = lenient(replicaStatus)(await this.stateOf(child, gid, '/v1/status'))
     if (status?.gid !== gid || status.replica !== replica) return
+    this.shardmasterLeader = status.leader
     running.observed = observe(status)
     running.seen = { problem: replicaProblem(status), at: performance.now() }
     running.epoch = Math.max(running.epoch, epochOf(status))

@@ -15,6 +15,8 @@ export type ReportOutcome = Orders | { readonly type: 'failed'; readonly reason:
 export type ReporterOptions = {
   /** Base URLs, the most promising first. */
   readonly shardmasters: () => readonly string[]
+  /** The base URL of their leader, if it is known. The others would have to forward a report. */
+  readonly leader?: () => string | undefined
   readonly peerToken: () => string
 }
 
@@ -34,7 +36,9 @@ export class Reporter {
   private readonly connections = new Connections({ perNode: 1 })
   /** The shardmasters that have not responded to an earlier report yet. */
   private readonly busy = new Set<string>()
-  private lastResponder = ''
+  /** The last to respond, or a new leader. One that cannot be reached thus delays a single report. */
+  private preferred = ''
+  private leader: string | undefined
 
   constructor(options: ReporterOptions) {
     this.options = options
@@ -42,8 +46,11 @@ export class Reporter {
 
   /** Resolves to the first orders that arrive. Never rejects. */
   send(report: MachineReport, timeoutMs: number): Promise<ReportOutcome> {
+    const leader = this.options.leader?.()
+    if (leader !== undefined && leader !== this.leader) this.preferred = leader
+    this.leader = leader
     const known = this.options.shardmasters().filter(Boolean)
-    const urls = [...new Set([...known.filter(url => url === this.lastResponder), ...known])]
+    const urls = [...new Set([...known.filter(url => url === this.preferred), ...known])]
     const waiting = urls.values()
     const failures = new Map<string, string>()
     const body = JSON.stringify(report)
@@ -69,7 +76,7 @@ export class Reporter {
         const outcome = await this.post(url, body)
         if (isSettled) return
         if (outcome.type !== 'failed') {
-          this.lastResponder = url
+          this.preferred = url
           return settle(outcome)
         }
         failures.set(url, outcome.reason)

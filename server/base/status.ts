@@ -141,6 +141,7 @@ export const statusFields = {
 }
 
 export const nodeStatus = object(statusFields)
+export const replicaStatus = object(replicaFields)
 
 /** The core's part of the status. */
 export type ReplicaStatus = ObjectOf<typeof replicaFields>

@@ -88,6 +88,7 @@ export function machineRoutes<Served>(
       path: '/v1/machines/report',
       role: 'admin',
       isForPeers: true,
+      isHot: true,
       doc: REPORT_DOC,
       handle: (exchange, entry) => report(optionsOf(entry), exchange),
     },

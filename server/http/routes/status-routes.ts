@@ -65,6 +65,7 @@ export function nodeTable<Served extends Entry & StatusRoutesOptions>(
     {
       ...GET,
       path: '/v1/status',
+      isHot: true,
       role: 'monitor',
       isForBackups: true,
       doc: described('status', 'Status of this replica and its group', 'role, slots, members, …', {

@@ -230,6 +230,7 @@ export function membersRoute(): Route<{ readonly addresses: Addresses }> {
   return {
     method: 'GET',
     path: '/v1/members',
+    isHot: true,
     role: 'monitor',
     isForBackups: true,
     isForPeers: true,

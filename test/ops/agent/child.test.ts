@@ -24,6 +24,33 @@ test('a process that fails is restarted and counted, and its output gets its nam
   assert.match(lines[1], /^\S+Z kv1 trouble$/)
 })
 
+test('a child answers over IPC once it offers to, and with null when it is frozen or stops', async () => {
+  const program = `
+    import { answerAgent } from './ops/agent/inquiry.ts'
+    let asked = 0
+    const answers = answerAgent(() => ({ asked: ++asked }))
+    process.on('SIGHUP', () => console.log(answers.stop()))
+    setInterval(() => {}, 60_000)`
+  const flags = ['--import', 'tsx', '--input-type=module', '--eval']
+  const { child, lines } = start([process.execPath, ...flags, program])
+  const { inquiry } = child
+  try {
+    assert.not(inquiry.isOffered)
+    await until('the offer', () => inquiry.isOffered, 60_000)
+    assert.equal(await inquiry.ask(60_000), { asked: 1 })
+    child.process.kill('SIGSTOP')
+    for (let round = 0; round < 3; round++) assert.is(await inquiry.ask(1), null)
+    child.process.kill('SIGCONT')
+    assert.equal(await inquiry.ask(60_000), { asked: 2 })
+    assert.equal(await inquiry.ask(60_000), { asked: 3 })
+    child.reload()
+    await until('the end of its answers', () => lines.length > 0, 60_000)
+    assert.is(await inquiry.ask(60_000), null)
+  } finally {
+    await child.stop()
+  }
+})
+
 test('a program that does not exist counts as a failure', async () => {
   const { child } = start(['/nonexistent/program'])
   await until('two exits', () => child.exits.uncleanExits >= 2)

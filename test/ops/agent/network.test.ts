@@ -193,6 +193,24 @@ test('a report gets past dead, silent and failing shardmasters, and then goes st
   assert.match(reason, `http://${dead}: connect ECONNREFUSED`)
 })
 
+test('a report goes to a new leader, and only once to one that fails', async () => {
+  const asked = []
+  const serving = async (name, status) => {
+    const server = createPlainServer((_, response) => {
+      asked.push(name)
+      response.writeHead(status).end('{"type":"waiting","reason":"x"}')
+    })
+    return `http://${await listening(server)}`
+  }
+  const urls = [await serving('a', 200), await serving('b', 200), await serving('failing', 503)]
+  let leader: string | undefined
+  const options = { shardmasters: () => urls, leader: () => leader, peerToken: () => PEER_TOKEN }
+  const reporter = new Reporter(options)
+  cleanUps.push(() => reporter.close())
+  for (leader of [undefined, urls[1], urls[1], urls[2], urls[2]]) await reporter.send({}, 60_000)
+  assert.equal(asked, ['a', 'b', 'b', 'failing', 'a', 'a'])
+})
+
 test("the shardmasters' leader gives a silent agent its address, with the peer token", async () => {
   const named = []
   const auth = createAuth({ tokens: [], peerTokens: () => [PEER_TOKEN] })

@@ -1,0 +1,61 @@
+// How an agent asks its shardmaster and its services for their state: over Node's IPC channel, which
+// costs both sides a fraction of an HTTPS request. The answer has the shape of the route that the
+// agent calls otherwise: while the process starts, or if it is of an earlier release.
+
+import type { ChildProcess } from 'node:child_process'
+import type { BackgroundTask } from '../../server/runtime/node-run.ts'
+
+const OFFER = 'shardglass-answers'
+const QUESTION = 'shardglass-state'
+
+/** The child's side. Does nothing in a process without an agent. */
+export function answerAgent(state: () => object | null): BackgroundTask {
+  let isStopped = false
+  // The agent may have gone.
+  const send = (message: unknown): void => void process.send?.(message, () => undefined)
+  if (process.connected) {
+    process.on('message', message => {
+      if (message === QUESTION) send({ state: isStopped ? null : state() })
+    })
+    process.channel?.unref()
+    send(OFFER)
+  }
+  return {
+    stop: () => {
+      isStopped = true
+    },
+  }
+}
+
+/** The agent's side, for one run of a child. */
+export class Inquiry {
+  isOffered = false
+  private readonly child: ChildProcess
+  /** Questions do not pile up at a frozen child. */
+  private isAsking = false
+  private settle: (state: unknown) => void = () => {}
+
+  constructor(child: ChildProcess) {
+    this.child = child
+    child.on('message', message => {
+      if (message === OFFER) this.isOffered = true
+      if (typeof message !== 'object' || !('state' in message)) return
+      this.isAsking = false
+      this.settle(message.state)
+    })
+    child.on('close', () => this.settle(null))
+  }
+
+  /** Resolves to null if the child stops, or does not answer in time. One caller at a time. */
+  ask(timeoutMs: number): Promise<unknown> {
+    if (!this.isAsking) this.child.send(QUESTION, () => undefined)
+    this.isAsking = true
+    return new Promise(resolve => {
+      const timer = setTimeout(resolve, timeoutMs, null)
+      this.settle = state => {
+        clearTimeout(timer)
+        resolve(state)
+      }
+    })
+  }
+}
