@@ -9,6 +9,7 @@ import { anyList, anyText } from '../../server/base/lenient-schema.ts'
 import { object, type ValueOf } from '../../server/base/schema.ts'
 import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
+import { every } from '../../server/process/aligned-timer.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { memberFields } from '../../server/runtime/discovery/addresses.ts'
@@ -44,7 +45,7 @@ type Members = ValueOf<typeof MEMBERS>
 
 export class AddressBook {
   private readonly options: AddressBookOptions
-  private readonly timer: NodeJS.Timeout
+  private readonly stopRefreshes: () => void
   private members: Members | null
   /** How many more refreshes to skip. */
   private skips = 0
@@ -59,7 +60,7 @@ export class AddressBook {
   constructor(options: AddressBookOptions) {
     this.options = options
     this.members = this.load()
-    this.timer = setInterval(() => void this.refresh(), REFRESH_MS)
+    this.stopRefreshes = every(REFRESH_MS, () => void this.refresh())
     void this.refresh()
   }
 
@@ -73,7 +74,7 @@ export class AddressBook {
   }
 
   stop(): void {
-    clearInterval(this.timer)
+    this.stopRefreshes()
     void this.connections.close()
   }
 
@@ -82,7 +83,10 @@ export class AddressBook {
     this.refreshesUntilSearch -= 1
     if (token === null || this.skips-- > 0) return
     const isSearchDelayed = this.witness === null && this.refreshesUntilSearch > 0
-    const masters = this.shardmasters().filter(Boolean)
+    const all = this.shardmasters().filter(Boolean)
+    // While all agree, the shardmasters take turns.
+    const turn = this.witnessQueries % all.length
+    const masters = this.witness === null ? all : all.slice(turn, turn + 1)
     const others = isSearchDelayed ? [] : this.otherNodes()
     const results = await Promise.all([
       ...others.map(url => this.fetchMembers(url, { token, connections: this.connections })),

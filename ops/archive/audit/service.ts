@@ -3,6 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { every } from '../../../server/process/aligned-timer.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { Log } from '../../../server/process/log.ts'
 import { moveFile, replaceFile } from '../../../server/storage/atomic-file.ts'
@@ -23,7 +24,7 @@ export class AuditService {
   private readonly folder: string
   private readonly log: Log
   private readonly auditor: Auditor
-  private readonly timer: NodeJS.Timeout
+  private readonly stopSaves: () => void
   private isDirty = false
   /** An unreadable file must be renamed before a save can replace it. */
   private isUnreadableInPlace = false
@@ -33,7 +34,7 @@ export class AuditService {
     this.folder = folder
     this.log = log
     this.auditor = new Auditor(randomBytes(6).toString('hex'), Date.now(), this.load())
-    this.timer = setInterval(() => this.save(), SAVE_MS).unref()
+    this.stopSaves = every(SAVE_MS, () => this.save())
   }
 
   get stamp(): string {
@@ -74,7 +75,7 @@ export class AuditService {
   }
 
   close(): void {
-    clearInterval(this.timer)
+    this.stopSaves()
     this.save()
   }
 

@@ -8,6 +8,7 @@ import * as z from 'zod'
 import { jsonOf } from '../../../server/base/json.ts'
 import { callJson } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
+import { every } from '../../../server/process/aligned-timer.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { Log } from '../../../server/process/log.ts'
 import { replaceFile } from '../../../server/storage/atomic-file.ts'
@@ -53,7 +54,7 @@ export class Copier {
   private readonly options: CopierOptions
   private readonly connections = new Connections({ perNode: 1 })
   private readonly sources = new Map<string, Source>()
-  private readonly timer: NodeJS.Timeout
+  private readonly stopTicks: () => void
 
   constructor(options: CopierOptions) {
     this.options = options
@@ -61,7 +62,7 @@ export class Copier {
     const saved = existsSync(path) ? SAVED.safeParse(jsonOf(readFileSync(path))).data : undefined
     rmSync(path, { force: true })
     this.followPeers(saved)
-    this.timer = setInterval(() => this.followPeers(), RETRY_MS).unref()
+    this.stopTicks = every(RETRY_MS, () => this.followPeers())
   }
 
   /** The base URLs of the archives that this one has caught up with. */
@@ -76,7 +77,7 @@ export class Copier {
     const { archive, folder, log } = this.options
     const valid = [...this.sources].filter(([, { losses }]) => losses === archive.losses)
     const cursors = Object.fromEntries(valid.map(([url, { cursor }]) => [url, cursor]))
-    clearInterval(this.timer)
+    this.stopTicks()
     this.sources.clear()
     await this.connections.close()
     try {
