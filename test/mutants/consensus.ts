@@ -108,7 +108,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: 'server/paxos/batch-order.ts',
     find: 'if (order <= 0) return order === 0',
     replace: 'if (order <= 0) return true',
-    by: { simulation: '--leases --seeds 30' },
+    by: { simulation: '--leases --from 41 --seeds 60' },
   },
   {
     name: 'batch-ballot-not-stored',

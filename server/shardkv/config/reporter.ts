@@ -4,6 +4,7 @@
 // own; otherwise a cluster that lost the majority of both the group and the shardmasters could not
 // be repaired.
 
+import { nextMultiple } from '../../base/cadence.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
 import type { GroupReport, ReportedShard, Reservation } from '../../shardmaster/rebuild/messages.ts'
@@ -52,7 +53,8 @@ export class Reporter {
   tick(context: Context): void {
     const { now, isLeader, leaderSilentMicros, life, rules } = context
     if (now.micros < this.wakeAt) return
-    this.wakeAt = now.micros + LEADERLESS_MICROS
+    // Two checks in a row stay apart, so that a stall of this process cannot pass for both.
+    this.wakeAt = nextMultiple(now.micros + LEADERLESS_MICROS / 2, LEADERLESS_MICROS)
     const isLeaderless = leaderSilentMicros >= LEADERLESS_MICROS && this.state.config !== null
     const isDue = isLeader ? this.isSurveyed : isLeaderless && this.wasLeaderless
     this.wasLeaderless = isLeaderless
