@@ -9,5 +9,12 @@
 #   under load ran a full collection every 1.5 s, which took a tenth of its CPU time.
 # --no-memory-reducer, for shardkv: some seconds after the load ends, V8 would shrink the heap, and
 #   with it discard the optimized code of the request path. Each burst would compile it again.
+
+# The nodes of the local cluster start from a code cache, if the build has one (build/bundle.ts).
+script=${1%/*}/../scripts/${1##*/}
+if [ "${2:-}" = --local ] && [ -f "$script" ]; then
+  shift
+  set -- "$script" "$@"
+fi
 case $1 in *start-shardkv.js | *start-host.js) set -- --no-memory-reducer "$@" ;; esac
 exec "${NODE:-node}" --v8-pool-size=1 --heap-growing-percent=300 "$@"

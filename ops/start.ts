@@ -5,23 +5,14 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { checkFlags, type GivenFlags, readFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
-import { poll } from '../server/process/poll.ts'
 import { refuseIfTaken } from './local/conflicts.ts'
-import { JOINING, type LocalCluster, localCluster } from './local/defaults.ts'
+import { type LocalCluster, localCluster } from './local/defaults.ts'
 import { START_FLAGS } from './local/flags.ts'
 import { ROOT, startForeman, stopOnSignal } from './local/foreman.ts'
 import { logFileWriter } from './local/log-file.ts'
 import type { OutputLine } from './local/output.ts'
-import { unreadyNodes } from './local/ports.ts'
 import { ensureSecrets } from './local/setup.ts'
-import { applyLocalEnv } from './local/variables.ts'
-
-/**
- * The longest time for which the spare group and the dashboard wait for the first nodes to be
- * ready.
- */
-const LOADING_MS_MAX = 20_000
-const LOADING_POLL_MS = 250
+import { applyLocalEnv, mayUseTls } from './local/variables.ts'
 
 /** The folder in which the `shardglass` command was called; undefined under `npm start`. */
 const SHARDGLASS_HOME = process.env.SHARDGLASS_HOME || undefined
@@ -49,13 +40,16 @@ async function main(): Promise<void> {
     SHARDGLASS_DATA: resolve(cluster.folder), // the Procfile runs in another folder
     SHARDGLASS_LOADING: resolve(cluster.loading),
   }
+  // Every process of Node 20 would parse these certificates, and its own, at its start.
+  if (!mayUseTls(process.env)) delete process.env.NODE_EXTRA_CA_CERTS
   if (isQuiet) console.log('Starting the local cluster …')
   const foreman = startForeman(ROOT, variables, printer(cluster, isQuiet))
   const stopped = stopOnSignal(foreman)
   const isOver = (): boolean => foreman.exitCode !== null || foreman.signalCode !== null
-  await untilFirstNodesReady(cluster, isOver)
+  // These are imported only now, so that the nodes need not wait for them.
+  const { untilFirstGroupsServe } = await import('./local/first-groups.ts')
+  await untilFirstGroupsServe(cluster, isOver)
   rmSync(cluster.loading, { force: true })
-  // Import this only now, because loading it takes as long as loading a node.
   const { announce } = await import('./local/announce.ts')
   await Promise.race([stopped, announce(cluster, { isOver, command: COMMAND, isQuiet })])
   process.exitCode = await stopped
@@ -82,24 +76,6 @@ function printer({ log }: LocalCluster, isQuiet: boolean): (line: OutputLine) =>
     const shown = isQuiet ? notice : text
     if (shown !== null) console.log(shown)
   }
-}
-
-/**
- * Waits until the shardmasters and each auto-joining group have a ready replica. Only these are
- * needed to serve keys, so the other processes load afterwards: a dozen that load at once on a few
- * cores would delay the elections.
- */
-async function untilFirstNodesReady({ nodes }: LocalCluster, isOver: () => boolean): Promise<void> {
-  const gids = [0, ...JOINING]
-  const first = nodes.filter(({ gid }) => gids.includes(gid))
-  const areReady = (unready: readonly unknown[]): boolean =>
-    gids.every(gid => first.some(node => node.gid === gid && !unready.includes(node)))
-  const timeoutMs = LOADING_MS_MAX - performance.now()
-  await poll(() => unreadyNodes(first), areReady, {
-    intervalMs: LOADING_POLL_MS,
-    timeoutMs,
-    isOver,
-  })
 }
 
 try {

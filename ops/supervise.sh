@@ -79,7 +79,7 @@ end_child() {
 
 # Leave the CPUs to the first groups: `npm start` removes this file once they serve.
 case $name in
-  kv3* | dashboard)
+  kv3* | archive | dashboard)
     while [ -e "${SHARDGLASS_LOADING:-}" ] && [ -z "$is_stopping" ] && ! starter_is_gone; do
       sleep 0.3
     done ;;

@@ -3,7 +3,8 @@
 // Dependencies are bundled too, unless they are native or need files of their own.
 // Run by ops/build.sh: node DIST/ops/build/bundle.js DIST
 
-import { copyFile, readFile, realpath } from 'node:fs/promises'
+import { execFileSync } from 'node:child_process'
+import { copyFile, readFile, realpath, writeFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin, transform } from 'esbuild'
 import { keepReachableDeclarations } from './declarations.ts'
@@ -28,6 +29,8 @@ const PROGRAMS = [
   'server/storage/lmdb/writer',
   'dashboard/start',
 ]
+/** The programs that `npm start` runs a dozen times, in ops/. */
+const NODES = ['start-shardmaster', 'start-shardkv']
 const BUNDLED_PACKAGES = [
   '@hono/node-server',
   '@opentelemetry/api',
@@ -59,18 +62,74 @@ async function minified(path: string): Promise<string> {
  * Transforms our own modules. `import.meta.url` is rewritten to the module's original location, so
  * that relative paths still resolve from a bundle.
  */
-function modules(dist: string): Plugin {
+async function transformed(dist: string, path: string): Promise<string> {
+  const relativePath = relative(dist, path)
+  if (relativePath.startsWith('..')) return minified(path)
+  const text = withStableShapes(withoutDocComments(await readFile(path, 'utf8')))
+  const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
+  return text.replaceAll('import.meta.url', originalUrl)
+}
+
+/** By path. Several bundles contain the same module. */
+const contents = new Map<string, string>()
+
+/** An esbuild plugin that loads each module transformed, and then passes it through `edit`. */
+function modules(dist: string, edit = (text: string): string => text): Plugin {
   return {
     name: 'modules',
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
-        const relativePath = relative(dist, path)
-        if (relativePath.startsWith('..')) return { contents: await minified(path) }
-        const text = withStableShapes(withoutDocComments(await readFile(path, 'utf8')))
-        const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
-        return { contents: text.replaceAll('import.meta.url', originalUrl) }
+        const text = contents.get(path) ?? (await transformed(dist, path))
+        contents.set(path, text)
+        return { contents: edit(text) }
       })
     },
+  }
+}
+
+/** A script cannot await its program's run, and its store's thread is the script beside it. */
+function forScript(text: string): string {
+  return text
+    .replace('\nawait runProcess(', '\nvoid runProcess(')
+    .replace(/new URL\('writer\.js', .*?\.href\)/, `new URL('writer.js', import.meta.url)`)
+}
+
+/**
+ * Writes the nodes once more, into dist/scripts/, each as one script with a code cache
+ * (cached-script.ts). They then start with half of the CPU time. ops/node.sh runs them for the local
+ * cluster. A cache fits only the Node that made it, so the package has none of this.
+ */
+async function buildScripts(): Promise<void> {
+  const outdir = resolve(dist, 'scripts')
+  const entry = (path: string, out: string) => ({ in: resolve(dist, `${path}.js`), out })
+  const script = {
+    ...common,
+    ...COMMON_JS,
+    outdir,
+    sourcemap: false,
+    minifyWhitespace: true,
+    minifySyntax: true,
+    lineLimit: 400,
+    logOverride: { 'empty-import-meta': 'silent' },
+    plugins: [packages, modules(dist, forScript)],
+  } satisfies BuildOptions
+  await build({
+    ...script,
+    entryPoints: NODES.map(name => entry(`ops/${name}`, name)),
+    outExtension: { '.js': '.bundle' },
+    banner: { js: `'use strict';` },
+  })
+  const runners = NODES.map(name => entry('ops/build/cached-script', name))
+  await build({ ...script, entryPoints: runners, plugins: [] })
+  await build({ ...script, entryPoints: [entry('server/storage/lmdb/writer', 'writer')] })
+  await writeFile(resolve(outdir, 'package.json'), '{ "type": "commonjs" }\n')
+  for (const name of NODES) {
+    const args = [
+      resolve(dist, '../ops/node.sh'),
+      resolve(outdir, `${name}.js`),
+      '--write-code-cache',
+    ]
+    execFileSync('sh', args, { env: { ...process.env, NODE: process.execPath } })
   }
 }
 
@@ -87,6 +146,12 @@ function realTimers(folder: string): Plugin {
   }
 }
 
+const COMMON_JS = {
+  format: 'cjs',
+  define: { 'import.meta.url': '$url' },
+  banner: { js: `'use strict'; const $url = require('node:url').pathToFileURL(__filename).href;` },
+} satisfies BuildOptions
+
 const dist = resolve(process.argv[2] ?? 'dist')
 const common = {
   outbase: dist,
@@ -101,6 +166,7 @@ const common = {
   plugins: [packages, modules(dist)],
 } satisfies BuildOptions
 
+await buildScripts() // first, since the next step replaces the entry files
 await build({
   ...common,
   entryPoints: PROGRAMS.map(program => resolve(dist, `${program}.js`)),
@@ -128,10 +194,8 @@ const testing = resolve(dist, 'ops/dev/testing')
 await build({
   entryPoints: [`${testing}.js`],
   outfile: `${testing}.cjs`,
-  format: 'cjs',
   platform: 'node',
-  define: { 'import.meta.url': '$url' },
-  banner: { js: `'use strict'; const $url = require('node:url').pathToFileURL(__filename).href;` },
+  ...COMMON_JS,
 })
 await copyFile(`${testing}.d.ts`, `${testing}.d.cts`)
 keepReachableDeclarations(dist, [resolve(dist, 'server/client/clerk.d.ts'), `${testing}.d.ts`])

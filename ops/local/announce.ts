@@ -7,7 +7,7 @@ import { type ConfigView, nodesOf, ShardmasterClient } from '../../server/client
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { poll } from '../../server/process/poll.ts'
 import { haveAdopted, nodeViews, progressOf } from '../views/cluster-view.ts'
-import type { LocalCluster } from './defaults.ts'
+import { FIRST_CONFIG, type LocalCluster } from './defaults.ts'
 import { answeringNodes, unreadyNodes } from './ports.ts'
 
 const POLL_MS = 250
@@ -16,8 +16,6 @@ const STRAGGLER_MS_MAX = 10_000
 /** The time of the first progress message. Later intervals double, up to the maximum. */
 const FIRST_REPORT_MS = 15_000
 const REPORT_INTERVAL_MS_MAX = 300_000
-/** Groups 1 and 2 join at the first start, each with a configuration of its own. */
-const FIRST_CONFIG = 2
 
 /**
  * Startup progress. `config` is null until each of its groups has a leader that has adopted it.

@@ -34,8 +34,8 @@ export type LocalCluster = {
     readonly basePort: string
   }
   /**
-   * A marker file that exists until the first groups serve. The spare group and the dashboard delay
-   * their start until it is gone.
+   * A marker file that exists until the first groups serve. The spare group, the archive and the
+   * dashboard delay their start until it is gone.
    */
   readonly loading: string
   /** File with a link that logs in to the dashboard once. */
@@ -60,6 +60,8 @@ const REPLICAS = ['a', 'b', 'c']
 const GROUPS = [1, 2, 3]
 /** The groups that join at the first start. Group 3 runs as a spare. */
 export const JOINING = new Set([1, 2])
+/** The configuration after their joins, each of which makes one. */
+export const FIRST_CONFIG = JOINING.size
 
 /** Returns the layout. SHARDGLASS_BASE_PORT sets the ports, and SHARDGLASS_DATA the folder. */
 export function localCluster(env: NodeJS.ProcessEnv = process.env): LocalCluster {

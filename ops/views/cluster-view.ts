@@ -152,7 +152,7 @@ export function haveAdopted(views: readonly NodeView[], num: number): boolean {
  * Returns the shards in transit. A shard that is frozen because no group owns it (peer 0) has no
  * destination, and does not count.
  */
-function movingShards(shards: readonly HeldShard[]): readonly number[] {
+export function movingShards(shards: readonly HeldShard[]): readonly number[] {
   return shards
     .filter(held => held.phase === 'awaited' || isOutgoing(held))
     .map(({ shard }) => shard)

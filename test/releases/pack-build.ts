@@ -21,7 +21,7 @@ import { RELEASES, releaseFile } from '../support/releases/releases.ts'
 const ROOT = resolve(import.meta.dirname, '../..')
 /** Programs, threads, the client library and the bundler, below `dist/`. */
 const ENTRY_POINT =
-  /(\/start[^/]*|-thread|lmdb.writer|^ops\/(shardctl|reset|deploy|(build\/)?bundle|build\/library\/\w+|dev\/testing)|client\/clerk)\.js$/
+  /(\/start[^/]*|-thread|lmdb.writer|^ops\/(shardctl|reset|deploy|(build\/)?bundle|build\/cached-script|build\/library\/\w+|dev\/testing)|client\/clerk)\.js$/
 const BENCHMARK = /^ops\/(load|compare)\//
 /** What the programs read beside their code. */
 const BESIDE = ['package.json', 'ops/node.sh', 'ops/RUNBOOK.md', 'dashboard/assets']

@@ -147,14 +147,16 @@ test('nothing is started again for a starter that is gone', async () => {
   assert.match(one.output(), /is gone/)
 })
 
-test('spare groups and the dashboard start only once the first groups have loaded', async () => {
+test('spare groups and services start only once the first groups have loaded', async () => {
   const loading = join(folder, 'loading')
   writeFileSync(loading, '')
   const env = { SHARDGLASS_LOADING: loading }
-  const [spare, dashboard] = ['kv3a', 'dashboard'].map(name => supervise(OBEDIENT, env, name))
+  const [spare, dashboard, archive] = ['kv3a', 'dashboard', 'archive'].map(name =>
+    supervise(OBEDIENT, env, name),
+  )
   const others = [supervise(OBEDIENT, env, 'kv2c'), supervise(OBEDIENT, {}, 'kv3a')]
   await until('the others', () => others.every(({ output }) => output().includes('up')))
-  assert.equal([spare?.pids(), dashboard?.pids()], [[], []])
+  assert.equal([spare?.pids(), dashboard?.pids(), archive?.pids()], [[], [], []])
   dashboard?.child.kill('SIGTERM')
   assert.is((await dashboard?.ended)?.code, 0)
   assert.equal(dashboard?.pids(), [], 'a signal ends the waiting')
