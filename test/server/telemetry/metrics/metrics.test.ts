@@ -336,7 +336,7 @@ test('readers alone may scrape, except on a listener of its own', async () => {
   for (const path of ['/', '/v1/status', '/metrics?x']) {
     assert.is((await fetch(open + path)).status, 404, path)
   }
-  assert.is((await fetch(`${open}/metrics`, { method: 'POST' })).status, 404)
+  assert.is((await fetch(`${open}/metrics`, { method: 'POST' })).status, 405)
 })
 
 test('shardmasters list every node of the cluster for discovery', async () => {
