@@ -333,9 +333,10 @@ test('readers alone may scrape, except on a listener of its own', async () => {
   const answer = await fetch(`${open}/metrics`, { headers: OPEN_METRICS })
   assert.match(answer.headers.get('content-type') ?? '', /^application\/openmetrics-text/)
   assert.ok((await answer.text()).endsWith('# EOF\n'))
-  for (const path of ['/', '/v1/status', '/metrics?x']) {
+  for (const path of ['/', '/v1/status']) {
     assert.is((await fetch(open + path)).status, 404, path)
   }
+  assert.is((await fetch(`${open}/metrics?x`)).status, 400)
   assert.is((await fetch(`${open}/metrics`, { method: 'POST' })).status, 405)
 })
 
