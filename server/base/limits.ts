@@ -163,6 +163,10 @@ export const MESSAGE_BYTES_MAX = 16 * 1024 * 1024
 export const GATHER_MS = 5
 /** A batch of this size does not wait, since the overhead per slot no longer matters. */
 export const GATHER_BYTES = 256 * 1024
+/** The longest interval at which a busy leader proposes small batches (paxos/batching.ts). */
+export const GATHER_INTERVAL_MS_MAX = 33
+/** A batch of this many commands does not wait for that interval, since its slot adds little. */
+export const GATHER_COMMANDS = 32
 /** Reads wait for more to share their confirmation, until there are this many. */
 export const GATHER_READS = 64
 /** Slots proposed and not yet decided. */

@@ -7,6 +7,7 @@ import type { Sender } from '../base/contract.ts'
 import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
 import { isStoreStalled } from './apply-lag.ts'
 import { compareBallots } from './ballot.ts'
+import { batchInterval } from './batching.ts'
 import { pingLeaderEarly } from './bootstrap.ts'
 import { type Leadership, noteReply, stepDown } from './leadership.ts'
 import { learnWatermark, noteLeaderContact } from './learner.ts'
@@ -114,13 +115,17 @@ function nextHeartbeatAt({ settings }: PeerState, leadership: Leadership): numbe
 
 /**
  * When an unannounced decision needs a heartbeat of its own, µs. If round trips vary, processes wait
- * for a CPU, and so does the next accept, which would carry the decision for free.
+ * for a CPU, and so does the next accept, which would carry the decision for free. That accept may
+ * also wait for its interval.
  */
-function noticeAt({ log, settings }: PeerState, leadership: Leadership): number {
+function noticeAt(state: PeerState, leadership: Leadership): number {
+  const { log, settings } = state
   const { announcedDecided, unannouncedSince, roundTrip } = leadership
   if (announcedDecided >= log.decided) return Number.POSITIVE_INFINITY
   const jitter = Math.min(Math.ceil(4 * roundTrip.deviation), settings.decideNoticeMax)
-  return unannouncedSince + Math.max(settings.decideNotice, jitter)
+  return (
+    unannouncedSince + Math.max(settings.decideNotice, jitter) + batchInterval(state, leadership)
+  )
 }
 
 /** When `tickLeader` has something to do next, µs. */

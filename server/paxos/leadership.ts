@@ -99,6 +99,8 @@ export type Leadership = {
   confirm: number
   /** The smoothed time from sending an accept to receiving its reply. */
   readonly roundTrip: RoundTrip
+  /** The part of `roundTrip` outside the follower: on the wire, and waiting for either thread. */
+  readonly transit: RoundTrip
   /** No accept is resent before this time, µs. */
   resendAt: number
   readonly thrifty: Thrifty

@@ -68,6 +68,7 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
     unannouncedSince: state.now,
     confirm: 0,
     roundTrip: unknownRoundTrip(),
+    transit: unknownRoundTrip(),
     resendAt: 0,
     thrifty: newThrifty(state),
   }
@@ -216,7 +217,9 @@ export function onAccepted(state: PeerState, from: Sender, message: Accepted): v
   const follower = leadership.followers.get(from.replica)
   if (follower === undefined || !isMember(state, from)) return
   noteReply(state, follower, message)
-  noteRoundTrip(leadership.roundTrip, state.now - message.sentAt)
+  const micros = state.now - message.sentAt
+  noteRoundTrip(leadership.roundTrip, micros)
+  noteRoundTrip(leadership.transit, Math.max(0, micros - message.answeredMicros))
   noteFollowerDurable(leadership, message.slot, state.now)
   vote(state, leadership, message.slot, replyTiming(state, from, message))
 }

@@ -73,6 +73,8 @@ export type Settings = {
   readonly batchWaitRoundTrip: number
   /** A batch of this many bytes does not wait for more commands. */
   readonly batchWaitBytes: number
+  /** The longest interval between small batches while the group's processes are busy. */
+  readonly batchIntervalMax: number
   /** This many reads do not wait for more before their confirmation round. */
   readonly batchWaitReads: number
   readonly pipelineSlots: number
@@ -155,6 +157,7 @@ export const DEFAULT_SETTINGS: Settings = {
   batchBytes: limits.BATCH_BYTES_MAX,
   batchWaitRoundTrip: limits.GATHER_MS * MS,
   batchWaitBytes: limits.GATHER_BYTES,
+  batchIntervalMax: limits.GATHER_INTERVAL_MS_MAX * MS,
   batchWaitReads: limits.GATHER_READS,
   pipelineSlots: limits.PIPELINE_SLOTS_MAX,
   pipelineBytes: limits.PIPELINE_BYTES_MAX,

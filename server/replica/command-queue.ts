@@ -3,9 +3,11 @@
 // A slot costs as much as dozens of the commands in it. If each batch left as soon as possible,
 // clients would split into sets that take turns forever, each with its own small slots. So a batch
 // waits for the clients of the slot in flight, and then for as long as each event-loop turn adds
-// commands (paxos/batching.ts, and `awaitsMore` in replica.ts).
+// commands. On busy machines it also waits for its interval (paxos/batching.ts, and `awaitsMore` in
+// replica.ts).
 
 import { assert } from '../base/assert.ts'
+import { GATHER_COMMANDS } from '../base/limits.ts'
 import { BatchSizeEstimate } from '../paxos/batching.ts'
 import type { Settings } from '../paxos/settings.ts'
 
@@ -22,6 +24,7 @@ export class CommandQueue {
   length = 0
   private commands: Queued[] = []
   private bytes = 0
+  private lastBatchLength = 0
   /** The expected size of a batch, estimated from the commands that are queued or in flight. */
   private readonly batchSize = new BatchSizeEstimate()
 
@@ -48,6 +51,16 @@ export class CommandQueue {
     return isNearlyAll || this.bytes >= batchWaitBytes
   }
 
+  /**
+   * Whether the next batch gains by waiting for an interval. A lone client has nobody to wait for,
+   * and the group's own commands belong to transactions and moves, which hold up other requests.
+   */
+  get mayFill(): boolean {
+    const isLone = this.length === 1 && this.lastBatchLength <= 1
+    if (isLone || this.length >= GATHER_COMMANDS) return false
+    return this.commands.every(({ waiter }) => waiter !== null)
+  }
+
   /** Removes the next batch: as many commands as fit the limits, and at least one. */
   takeBatch({ batchOps, batchBytes }: Settings): readonly Queued[] {
     let bytes = 0
@@ -59,6 +72,7 @@ export class CommandQueue {
     }
     this.bytes -= bytes
     this.length -= count
+    this.lastBatchLength = count
     assert(count < this.commands.length || this.bytes === 0, 'an empty queue has no bytes')
     this.batchSize.noteBatchSent()
     return this.commands.splice(0, count)

@@ -3,6 +3,7 @@
 // slots in one store transaction, answers reads, and proposes the commands that applying produced.
 
 import { assert, isStrict } from '../base/assert.ts'
+import { nextMultiple } from '../base/cadence.ts'
 import type {
   Address,
   Backlog,
@@ -23,6 +24,7 @@ import type { StoreTransaction } from '../base/store.ts'
 import { noteApplyLag } from '../paxos/apply-lag.ts'
 import { encodeBatch, openBatch } from '../paxos/batch.ts'
 import { admitBatch, loadAppliedBallot } from '../paxos/batch-order.ts'
+import { batchInterval } from '../paxos/batching.ts'
 import { handOver } from '../paxos/hand-over.ts'
 import { assertPeer } from '../paxos/invariants.ts'
 import { canPropose, type Leadership } from '../paxos/leadership.ts'
@@ -92,6 +94,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private isGrowing = false
   /** Whether the next batch is delayed for one more event-loop turn. */
   private isGathering = false
+  /** When the next batch has waited for its interval, µs; Infinity if none waits for that. */
+  private batchAt = Number.POSITIVE_INFINITY
   private reads: Reads<Reply> = newReads()
   private replies: { id: number; reply: Reply | GroupReply }[] = []
   private sends: Send[] = []
@@ -257,6 +261,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private dispatchRequests(): void {
     const { peer, queue, reads } = this
     this.isGathering = false
+    this.batchAt = Number.POSITIVE_INFINITY
     if (peer.lostWaiters.length + queue.length + reads.size === 0) return
     this.failLostRequests()
     this.proposeQueued()
@@ -289,6 +294,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const { peer } = this
     const { leadership, settings } = peer
     this.isGathering = false
+    this.batchAt = Number.POSITIVE_INFINITY
     if (leadership === null || this.queue.length === 0) return
     if (peer.applyLag !== null || this.awaitsMore(leadership)) return
     while (this.queue.length > 0 && canPropose(peer, leadership)) {
@@ -308,7 +314,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   /** Whether to delay the next batch because more commands are expected: see command-queue.ts. */
-  private awaitsMore({ inFlight, nextSlot, roundTrip }: Leadership): boolean {
+  private awaitsMore(leadership: Leadership): boolean {
+    const { inFlight, nextSlot, roundTrip } = leadership
     const { settings, applied, log } = this.peer
     if (settings.batchWaitRoundTrip === 0) return false
     let commandsInFlight = 0
@@ -319,9 +326,21 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     if (this.queue.isComplete(commandsInFlight, settings)) return false
     if (commandsInFlight > 0 && roundTrip.isKnown && roundTrip.floor <= settings.batchWaitRoundTrip)
       return true
+    if (this.awaitsInterval(leadership)) return true
     const isAnswering = applied < log.decided || this.replies.length > 0
     this.isGathering = isAnswering || this.isGrowing
     return this.isGathering
+  }
+
+  private awaitsInterval(leadership: Leadership): boolean {
+    const { settings, now } = this.peer
+    const interval = batchInterval(this.peer, leadership)
+    if (interval === 0) return false
+    const at = nextMultiple(leadership.proposedAt, interval)
+    assert(at <= now + settings.batchIntervalMax, 'a batch waits for one interval at most')
+    if (at <= now || !this.queue.mayFill) return false
+    this.batchAt = at
+    return true
   }
 
   /** Applies as many decided slots as one step may (paxos/apply-lag.ts). */
@@ -436,7 +455,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private wakeAt(): number {
     const { peer, comparison, rules, disks, machine } = this
     const at = Math.min(peerWakeAt(peer), disks.wakeAt(), machine.wakeAt())
-    return peer.leadership === null ? at : Math.min(at, comparison.wakeAt(), rules.wakeAt())
+    if (peer.leadership === null) return at
+    return Math.min(at, this.batchAt, comparison.wakeAt(), rules.wakeAt())
   }
 
   private takeOutput(hasMore: boolean): Output<Reply | GroupReply> {

@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const BATCH_ORDER = 'test/server/paxos/batch-order.test.ts'
+const BATCH_INTERVAL = 'test/server/paxos/batch-interval.test.ts'
 const ELECTION = 'test/server/paxos/election.test.ts'
 const AGREEMENT = 'test/server/paxos/agreement.test.ts'
 const ACCEPTOR = 'test/server/paxos/acceptor.test.ts'
@@ -109,6 +110,20 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     find: 'if (order <= 0) return order === 0',
     replace: 'if (order <= 0) return true',
     by: { simulation: '--leases --from 41 --seeds 60' },
+  },
+  {
+    name: 'batch-sleeps-past-its-interval',
+    file: 'server/replica/replica.ts',
+    find: 'this.batchAt = at\n',
+    replace: '\n',
+    by: { file: BATCH_INTERVAL, test: 'until the next multiple' },
+  },
+  {
+    name: 'slow-disk-taken-for-a-busy-thread',
+    file: 'server/paxos/proposer.ts',
+    find: 'Math.max(0, micros - message.answeredMicros)',
+    replace: 'micros',
+    by: { file: BATCH_INTERVAL, test: 'whose disks vary' },
   },
   {
     name: 'batch-ballot-not-stored',

@@ -44,6 +44,7 @@ export function drawSettings(seed: number): Settings {
     batchOps: draw('batchOps', [1, 2, times.batchOps]),
     batchBytes: draw('batchBytes', [100, times.batchBytes, times.batchBytes]),
     batchWaitRoundTrip: draw('gather', [times.batchWaitRoundTrip, 0, 1_000_000]),
+    batchIntervalMax: draw('gatherInterval', [times.batchIntervalMax, 0, 4_096]),
     batchWaitReads: draw('gatherReads', [times.batchWaitReads, 0, 1_000]),
     pipelineSlots: draw('pipelineSlots', [1, 3, times.pipelineSlots]),
     queueOps: draw('queueOps', [3, times.queueOps, times.queueOps]),

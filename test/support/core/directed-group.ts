@@ -167,6 +167,7 @@ export class DirectedGroup {
       steady: never,
       sendToAll: never,
       batchWaitRoundTrip: 0,
+      batchIntervalMax: 0,
       batchWaitReads: 0,
       compare: never,
       compareQuiet: 50_000,

@@ -98,7 +98,12 @@ export class DirectedShards {
     rulesOf: (gid: number) => number = () => 0,
   ) {
     // A step is the test's to make: no command waits for another one.
-    const directed = { ownDisk: Number.POSITIVE_INFINITY, batchWaitRoundTrip: 0, batchWaitReads: 0 }
+    const directed = {
+      ownDisk: Number.POSITIVE_INFINITY,
+      batchWaitRoundTrip: 0,
+      batchIntervalMax: 0,
+      batchWaitReads: 0,
+    }
     this.settings = { ...DEFAULT_SETTINGS, ...directed, ...settings }
     for (let gid = 1; gid <= groups; gid++) {
       const members = [{ replica: 0, incarnation: INCARNATION }]
