@@ -212,6 +212,12 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.context.network.outbox.flushAfterTick()
   }
 
+  /** Like `send`, for a message that can wait for those of the turn's other timers and sockets. */
+  sendAfterTurn(to: readonly Address[], message: Message): void {
+    this.queue(to, message)
+    this.context.network.outbox.flushAfterTurn()
+  }
+
   /** Like `send`, for a caller that calls `flush` itself. */
   readonly queue = (to: readonly Address[], message: Message): void => {
     if (this.isClosed) return

@@ -237,7 +237,7 @@ export class HostedReplica<Request, Reply> {
       onChange: level => this.driver.setDiskLevel(level),
       send: (ids, message) => {
         const peers = ids.map(id => ({ gid, replica: id }))
-        this.transport.send(
+        this.transport.sendAfterTurn(
           peers.filter(peer => this.resolve(peer) !== null),
           message,
         )

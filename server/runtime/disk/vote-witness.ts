@@ -18,8 +18,12 @@ import {
   type VoteHistory,
 } from '../../network/vote-history.ts'
 import type { VoteFile } from '../../node/vote-file.ts'
+import { alignedDelay } from '../../process/aligned-timer.ts'
 
-/** The first vote after a pause is reported at once, further ones at this interval. */
+/**
+ * The first vote after a pause is reported at once, further ones at the multiples of this interval,
+ * where the reports of a host's replicas share a write.
+ */
 const REPORT_MS = 100
 
 export type VoteWitnessOptions = {
@@ -127,7 +131,7 @@ export class VoteWitness {
     this.timer ??= setTimeout(() => {
       this.timer = null
       if (this.own !== own) this.report()
-    }, REPORT_MS).unref()
+    }, alignedDelay(REPORT_MS)).unref()
   }
 
   private remember(reported: VoteHistory): void {

@@ -176,6 +176,24 @@ function afterRollback() {
   return { ...made, witness, absent, restored }
 }
 
+test('replicas that vote at different times report next at the same time', () => {
+  const { all, vote } = group()
+  const { hrtime } = process
+  const { setTimeout } = globalThis
+  const dueMs = []
+  try {
+    for (const [replica, ms] of [10, 45, 80].entries()) {
+      process.hrtime = () => [0, ms * 1e6]
+      globalThis.setTimeout = (_, delayMs) => ({ unref: () => dueMs.push(ms + delayMs) })
+      vote(all[replica])
+    }
+  } finally {
+    process.hrtime = hrtime
+    globalThis.setTimeout = setTimeout
+  }
+  assert.equal(dueMs, [100, 100, 100])
+})
+
 test('a snapshot of a running replica is rejected by a peer that saw it vote later', () => {
   const { admits, witness, absent, restored } = afterRollback()
   assert.ok(admits(absent, restored))
