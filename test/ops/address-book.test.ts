@@ -19,8 +19,8 @@ test.after.each(() => {
   for (const stop of stops.splice(0)) stop()
 })
 
-/** A book of 48 nodes and the shardmaster `old`. `asked` are the names of those it has queried. */
-async function startBook(knownAt: (name: string) => object) {
+/** A book of 48 nodes and these shardmasters. `asked` are the names of those it has queried. */
+async function startBook(knownAt: (name: string) => object, masters = ['old']) {
   const asked: string[] = []
   const server = createServer((request, response) => {
     const name = request.url.split('/')[1]
@@ -31,7 +31,7 @@ async function startBook(knownAt: (name: string) => object) {
   const url = (name: string): string => `http://127.0.0.1:${server.address().port}/${name}`
   const nodes = Array.from({ length: 48 }, (_, index) => url(`kv${index}`))
   const folder = mkdtempSync(join(tmpdir(), 'address-book-'))
-  const shardmasters = [url('old')]
+  const shardmasters = masters.map(url)
   const book = new AddressBook({ folder, shardmasters, nodes, credential: () => 't', log() {} })
   stops.push(() => {
     book.stop()
@@ -52,6 +52,12 @@ test('at rest it asks one node beside the shardmaster, and gets past both if the
   stale = [...new Set(asked.slice(7))].sort()
   assert.deepEqual(stale, ['kv0', 'old'])
   await until('the move is known', () => book.shardmasters()[0] === url('new'), 120_000)
+})
+
+test('at rest the shardmasters take turns', async () => {
+  const { asked } = await startBook(() => ({ config: 1, moved: {} }), ['a', 'b', 'c'])
+  await until('four refreshes', () => asked.length >= 9 + 3 * 2, 120_000)
+  assert.deepEqual(asked.slice(9, 15).sort(), ['a', 'b', 'c', 'kv0', 'kv0', 'kv0'])
 })
 
 test('nodes that lag behind a run of configurations are rarely asked', async () => {
