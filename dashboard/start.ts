@@ -1,7 +1,6 @@
 // The entry point of the dashboard process. Configured by flags or environment variables: see
 // --help.
 
-import { answerAgent } from '../ops/agent/inquiry.ts'
 import { type Following, followCluster } from '../ops/membership/follow-cluster.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../server/credentials/reloaded-file.ts'
@@ -10,6 +9,7 @@ import { followServices, urlsOf } from '../server/credentials/services-file.ts'
 import { dashboardToken } from '../server/http/gate/auth.ts'
 import { listen } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
+import { answerAgent } from '../server/process/inquiry.ts'
 import {
   describe,
   type Lifecycle,

@@ -8,6 +8,7 @@ import { listen } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { trackCrashes } from '../server/process/crash-streak.ts'
 import { hasCode } from '../server/process/foreign-errors.ts'
+import { answerAgent } from '../server/process/inquiry.ts'
 import {
   describe,
   type Lifecycle,
@@ -21,7 +22,6 @@ import { nameOf } from '../server/runtime/options.ts'
 import { urlsOf } from '../server/shardmaster/fleet/report.ts'
 import { metricsRoute } from '../server/telemetry/metrics/metrics-route.ts'
 import { startTls } from '../server/tls/process-tls.ts'
-import { answerAgent } from './agent/inquiry.ts'
 import { Archive } from './archive/archive.ts'
 import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'

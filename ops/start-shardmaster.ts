@@ -1,12 +1,12 @@
 // One shardmaster. Everything is configured by flags or environment variables: see --help.
 
 import { trackCrashes } from '../server/process/crash-streak.ts'
+import { answerAgent } from '../server/process/inquiry.ts'
 import { type Running, runProcess } from '../server/process/lifecycle.ts'
 import { NodeRun } from '../server/runtime/node-run.ts'
 import { nameOf, shardmasterOptions } from '../server/runtime/options.ts'
 import { setUpProcess } from '../server/runtime/process-setup.ts'
 import { startShardmaster } from '../server/runtime/shardmaster-node.ts'
-import { answerAgent } from './agent/inquiry.ts'
 import { expandLocal } from './local/setup.ts'
 
 const argv = process.argv.slice(2)

@@ -5,13 +5,13 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { every } from '../../server/process/aligned-timer.ts'
 import { HEARTBEAT_VARIABLE, lifeSignIn } from '../../server/process/heartbeat.ts'
+import { Inquiry } from '../../server/process/inquiry.ts'
 import { describe, EXIT } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { sampleProcess } from '../local/process-sample.ts'
 import { isWatchdogOn, logHang, WATCHDOG_TICK_MS, Watchdog } from '../local/watchdog.ts'
 import { type Exit, Exits, obstacleIn } from './exits.ts'
 import type { HostMessage, HostOrder } from './host-protocol.ts'
-import { Inquiry } from './inquiry.ts'
 
 export type ChildOptions = {
   readonly name: string

@@ -26,7 +26,7 @@ test('a process that fails is restarted and counted, and its output gets its nam
 
 test('a child answers over IPC once it offers to, and with null when it is frozen or stops', async () => {
   const program = `
-    import { answerAgent } from './ops/agent/inquiry.ts'
+    import { answerAgent } from './server/process/inquiry.ts'
     let asked = 0
     const answers = answerAgent(() => ({ asked: ++asked }))
     process.on('SIGHUP', () => console.log(answers.stop()))

@@ -3,22 +3,22 @@
 // agent calls otherwise: while the process starts, or if it is of an earlier release.
 
 import type { ChildProcess } from 'node:child_process'
-import type { BackgroundTask } from '../../server/runtime/node-run.ts'
 
-const OFFER = 'shardglass-answers'
-const QUESTION = 'shardglass-state'
+type InquiryMessage =
+  | { readonly type: 'offer' | 'question' }
+  | { readonly type: 'answer'; readonly state: object | null }
 
 /** The child's side. Does nothing in a process without an agent. */
-export function answerAgent(state: () => object | null): BackgroundTask {
+export function answerAgent(state: () => object | null): { stop(): void } {
   let isStopped = false
   // The agent may have gone.
-  const send = (message: unknown): void => void process.send?.(message, () => undefined)
+  const send = (message: InquiryMessage): void => void process.send?.(message, () => undefined)
   if (process.connected) {
-    process.on('message', message => {
-      if (message === QUESTION) send({ state: isStopped ? null : state() })
+    process.on('message', (message: InquiryMessage) => {
+      if (message.type === 'question') send({ type: 'answer', state: isStopped ? null : state() })
     })
     process.channel?.unref()
-    send(OFFER)
+    send({ type: 'offer' })
   }
   return {
     stop: () => {
@@ -37,9 +37,9 @@ export class Inquiry {
 
   constructor(child: ChildProcess) {
     this.child = child
-    child.on('message', message => {
-      if (message === OFFER) this.isOffered = true
-      if (typeof message !== 'object' || !('state' in message)) return
+    child.on('message', (message: InquiryMessage) => {
+      if (message.type === 'offer') this.isOffered = true
+      if (message.type !== 'answer') return
       this.isAsking = false
       this.settle(message.state)
     })
@@ -48,7 +48,7 @@ export class Inquiry {
 
   /** Resolves to null if the child stops, or does not answer in time. One caller at a time. */
   ask(timeoutMs: number): Promise<unknown> {
-    if (!this.isAsking) this.child.send(QUESTION, () => undefined)
+    if (!this.isAsking) this.child.send({ type: 'question' }, () => undefined)
     this.isAsking = true
     return new Promise(resolve => {
       const timer = setTimeout(resolve, timeoutMs, null)
