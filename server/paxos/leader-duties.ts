@@ -123,9 +123,8 @@ function noticeAt(state: PeerState, leadership: Leadership): number {
   const { announcedDecided, unannouncedSince, roundTrip } = leadership
   if (announcedDecided >= log.decided) return Number.POSITIVE_INFINITY
   const jitter = Math.min(Math.ceil(4 * roundTrip.deviation), settings.decideNoticeMax)
-  return (
-    unannouncedSince + Math.max(settings.decideNotice, jitter) + batchInterval(state, leadership)
-  )
+  const interval = leadership.wasBatchShared ? batchInterval(state, leadership) : 0
+  return unannouncedSince + Math.max(settings.decideNotice, jitter) + interval
 }
 
 /** When `tickLeader` has something to do next, µs. */

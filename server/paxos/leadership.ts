@@ -91,6 +91,8 @@ export type Leadership = {
   lastBroadcastAt: number
   /** When the last value was proposed, µs. */
   proposedAt: number
+  /** Whether that value had several commands. */
+  wasBatchShared: boolean
   /** The highest slot that was announced to followers as decided. */
   announcedDecided: Slot
   /** When the oldest decision that is still unannounced was made, µs. */

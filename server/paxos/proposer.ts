@@ -64,6 +64,7 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
     ownBytes: 0,
     lastBroadcastAt: state.now,
     proposedAt: state.now,
+    wasBatchShared: false,
     announcedDecided: 0,
     unannouncedSince: state.now,
     confirm: 0,
@@ -122,6 +123,7 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
   sendAccept(state, leadership, slot, proposal.value)
   leadership.lastBroadcastAt = state.now
   leadership.proposedAt = state.now
+  leadership.wasBatchShared = proposal.waiters.length > 1
   leadership.announcedDecided = log.decided
 }
 

@@ -24,7 +24,6 @@ export class CommandQueue {
   length = 0
   private commands: Queued[] = []
   private bytes = 0
-  private lastBatchLength = 0
   /** The expected size of a batch, estimated from the commands that are queued or in flight. */
   private readonly batchSize = new BatchSizeEstimate()
 
@@ -55,8 +54,8 @@ export class CommandQueue {
    * Whether the next batch gains by waiting for an interval. A lone client has nobody to wait for,
    * and the group's own commands belong to transactions and moves, which hold up other requests.
    */
-  get mayFill(): boolean {
-    const isLone = this.length === 1 && this.lastBatchLength <= 1
+  mayFill(wasBatchShared: boolean): boolean {
+    const isLone = this.length === 1 && !wasBatchShared
     if (isLone || this.length >= GATHER_COMMANDS) return false
     return this.commands.every(({ waiter }) => waiter !== null)
   }
@@ -72,7 +71,6 @@ export class CommandQueue {
     }
     this.bytes -= bytes
     this.length -= count
-    this.lastBatchLength = count
     assert(count < this.commands.length || this.bytes === 0, 'an empty queue has no bytes')
     this.batchSize.noteBatchSent()
     return this.commands.splice(0, count)

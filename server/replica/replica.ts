@@ -337,8 +337,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     const interval = batchInterval(this.peer, leadership)
     if (interval === 0) return false
     const at = nextMultiple(leadership.proposedAt, interval)
-    assert(at <= now + settings.batchIntervalMax, 'a batch waits for one interval at most')
-    if (at <= now || !this.queue.mayFill) return false
+    if (isStrict)
+      assert(at <= now + settings.batchIntervalMax, 'a batch waits for one interval at most')
+    if (at <= now || !this.queue.mayFill(leadership.wasBatchShared)) return false
     this.batchAt = at
     return true
   }

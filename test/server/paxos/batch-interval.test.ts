@@ -107,6 +107,13 @@ test('a batch beside bulk work waits for no interval', () => {
   assert.equal(sent(group), [2])
 })
 
+test("the followers hear of a lone client's decision without an interval", () => {
+  const group = groupAfter({ ...BUSY, last: 1 })
+  pass(group, DEFAULT_SETTINGS.decideNoticeMax)
+  ask(group, 0)
+  assert.ok(group.wire.some(ofType('heartbeat')))
+})
+
 test('a put that follows a pause waits for no interval', () => {
   const group = groupAfter(BUSY)
   pass(group, INTERVAL)
@@ -117,12 +124,10 @@ test('a put that follows a pause waits for no interval', () => {
 test("a batch with one of the group's own commands waits for no interval", () => {
   const queue = new CommandQueue()
   const push = waiter => queue.push({ command: new Uint8Array(1), waiter, at: 0 })
-  for (const waiter of [1, 2]) push(waiter)
-  queue.takeBatch(DEFAULT_SETTINGS)
   push(3)
-  assert.is(queue.mayFill, true)
+  assert.is(queue.mayFill(true), true)
   push(null)
-  assert.is(queue.mayFill, false)
+  assert.is(queue.mayFill(true), false)
 })
 
 test.run()
