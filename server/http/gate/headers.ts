@@ -25,6 +25,8 @@ export type RoutingOptions = {
   /** The client does its own routing: serve the request here or redirect the client. */
   readonly isDirect: boolean
   readonly deadlineMs: number
+  /** How long to retry rejections, for a client that retries by itself. Default: to the deadline. */
+  readonly retryMs?: number | undefined
   /** The name of the client's token, by which admission shares a leader's capacity. */
   readonly tokenName?: string
   /** Set if the client has sampled the request: see `Requester`. */
@@ -36,9 +38,11 @@ export function routingOf(exchange: Exchange): RoutingOptions | Problem {
   if (typeof isDirect !== 'boolean') return isDirect
   const deadlineMs = deadlineOf(exchange)
   if (typeof deadlineMs !== 'number') return deadlineMs
+  const retryMs = retryMsOf(exchange)
+  if (typeof retryMs === 'object') return retryMs
   const { grant, childTrace } = exchange
-  if (!grant) return { isDirect, deadlineMs }
-  const routing = { isDirect, deadlineMs, tokenName: grant.name }
+  if (!grant) return { isDirect, deadlineMs, retryMs }
+  const routing = { isDirect, deadlineMs, retryMs, tokenName: grant.name }
   if (!childTrace) return routing
   return { ...routing, callers: formatCaller(childTrace, BATCH_REQUEST_OPS_MAX) }
 }
@@ -57,6 +61,15 @@ function deadlineOf(exchange: Exchange): number | Problem {
   const deadlineMs = exactNumber(/^[1-9]\d{0,5}$/.exec(header)?.[0])
   if (deadlineMs !== null && deadlineMs <= REQUEST_TIMEOUT_MS_MAX) return deadlineMs
   return problem('bad-request', `Shardglass-Timeout-Ms must be 1 to ${REQUEST_TIMEOUT_MS_MAX}`)
+}
+
+/** Parses `Shardglass-Retry-Ms`. */
+function retryMsOf(exchange: Exchange): number | undefined | Problem {
+  const header = exchange.header('shardglass-retry-ms')
+  if (header === undefined) return undefined
+  const retryMs = exactNumber(/^(?:0|[1-9]\d{0,5})$/.exec(header)?.[0])
+  if (retryMs !== null && retryMs <= REQUEST_TIMEOUT_MS_MAX) return retryMs
+  return problem('bad-request', `Shardglass-Retry-Ms must be 0 to ${REQUEST_TIMEOUT_MS_MAX}`)
 }
 
 /**

@@ -58,6 +58,8 @@ export type Context<Request, Reply> = Required<Omit<GatewayOptions<Request, Repl
 export type ExecuteOptions = {
   /** The request's timeout, counted from now. */
   readonly deadlineMs: number
+  /** No round of retries starts later than this, counted from now. Default: the deadline. */
+  readonly retryMs?: number | undefined
   /** Return the local replica's rejection instead of forwarding the request. */
   readonly isDirect: boolean
   /** The caller made an earlier attempt that may have taken effect. */
@@ -70,8 +72,8 @@ export type ExecuteOptions = {
 
 /**
  * Called exactly once for each request.
- * - `reply`: the terminal reply or, at the deadline, the last rejection. Null after a fault, or if
- *   an attempt was in flight at the deadline.
+ * - `reply`: the terminal reply or, once retries have ended, the last rejection. Null after a fault,
+ *   or if an attempt was in flight at the deadline.
  * - `isDefinite`: false if a write may have taken effect, or still may.
  * - `attempts`: the first attempts and the last, except a terminal reply of the local replica.
  * - `tries`: the number of all attempts.

@@ -98,7 +98,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     const { nowMs, random } = this.context
     const waitMs = Math.ceil(afterMs * (1 + random() / 2))
     const hasTime =
-      nowMs() + waitMs + Math.min(2 * afterMs, ATTEMPT_TIMEOUT_MS) <= pending.deadlineAt
+      nowMs() + waitMs + Math.min(2 * afterMs, ATTEMPT_TIMEOUT_MS) <=
+      Math.min(pending.deadlineAt, pending.retriesEndAt)
     if (hasTime) setTimeout(() => this.retry(pending), waitMs)
     else if (pending.isWithoutEffect) pending.finish(rejection)
   }
@@ -255,7 +256,10 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
   }
 
   private backOff(pending: PendingRequest<Request, Reply>): void {
-    setTimeout(() => this.retry(pending), backoffMs(pending.retries, this.context.random))
+    const { nowMs, random } = this.context
+    const leftMs = pending.retriesEndAt - nowMs()
+    if (leftMs <= 0) return pending.giveUp()
+    setTimeout(() => this.retry(pending), Math.min(leftMs, backoffMs(pending.retries, random)))
   }
 
   private retry(pending: PendingRequest<Request, Reply>): void {

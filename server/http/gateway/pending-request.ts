@@ -24,6 +24,8 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   after: Timed | null = null
   isTimed = false
   readonly deadlineAt: number
+  /** A round that fails after this time is the last. */
+  readonly retriesEndAt: number
 
   readonly request: Request
   readonly isDirect: boolean
@@ -73,6 +75,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     this.startedAt = context.nowMs()
     this.attemptStartedAt = this.startedAt
     this.deadlineAt = this.startedAt + options.deadlineMs
+    this.retriesEndAt = this.startedAt + (options.retryMs ?? Number.POSITIVE_INFINITY)
     this.onOutcome = onOutcome
   }
 
@@ -142,7 +145,12 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
    * deadline does, and a retry would only turn a definite rejection into `unknown`.
    */
   finishIfOverdue(nowMs: number): void {
-    if (nowMs >= this.deadlineAt) this.finish(this.lastRejection)
+    if (nowMs >= this.deadlineAt) this.giveUp()
+  }
+
+  /** Ends a request that has no attempt in flight. */
+  giveUp(): void {
+    this.finish(this.lastRejection)
   }
 
   /** Ends the request after an unexpected exception. */

@@ -27,7 +27,7 @@ export class GatewayKeys {
     exchange: GatewayKeys['exchange'],
   ) {
     this.exchange = exchange
-    this.options = options
+    this.options = { ...options, retryMs: routing.retryMs }
     this.routing = { ...routing, isDirect: false }
   }
 

@@ -23,13 +23,21 @@ import {
 import type { BatchCaller } from '../spans/sampled-calls.ts'
 import { BatchTrace } from './batch-trace.ts'
 import type { BatchOp } from './kv-batch.ts'
-import { countRun, type KvRoutesOptions, replyProblem, shedProblem } from './kv-replies.ts'
+import {
+  countRun,
+  decideShardkvRetry,
+  type KvRoutesOptions,
+  replyProblem,
+  shedProblem,
+} from './kv-replies.ts'
 
 export type BatchSettings = {
   readonly isDirect: boolean
   readonly tokenName: string | undefined
   /** The deadline of the whole batch, in ms of `performance.now()`. */
   readonly deadlineAt: number
+  /** When the node stops retrying rejections, on the same clock. Default: at the deadline. */
+  readonly retriesEndAt?: number
   /** The first operation's id; the others follow consecutively. Null if no id could be assigned. */
   readonly session: RequestId | null
   /** The client sent an Idempotency-Key, so this may be a retry. */
@@ -125,7 +133,7 @@ export class BatchRun {
    * attempt at these operations has an unknown outcome.
    */
   private async runSubBatch({ isRead, chains }: SubBatch, mayHaveRun = false): Promise<void> {
-    const { isDirect, deadlineAt, session } = this.settings
+    const { isDirect, session } = this.settings
     const isAlone = chains.length === 1 || (isRead ? this.isFull : session === null)
     const { reply, isDefinite } = isAlone
       ? { reply: null, isDefinite: !mayHaveRun }
@@ -134,7 +142,7 @@ export class BatchRun {
         )
     const shedMs = reply?.type === 'overloaded' ? reply.retryAfterMs : undefined
     if (shedMs !== undefined && isDefinite) return this.refuse(chains, shedProblem(shedMs))
-    const isLast = !isAlone && (isDirect || shedMs !== undefined || performance.now() >= deadlineAt)
+    const isLast = !isAlone && (isDirect || shedMs !== undefined || this.isOver(reply))
     const running: Promise<void>[] = []
     const incoming: Chain[] = []
     const unread: Chain[] = []
@@ -172,6 +180,13 @@ export class BatchRun {
       for (const { first, others } of incoming)
         running.push(this.runChain([first, ...others], !isDefinite))
     await Promise.all(running)
+  }
+
+  /** Whether the time for retries is over. Operations with different replies have had no round yet. */
+  private isOver(reply: KeysReply | null): boolean {
+    const { deadlineAt, retriesEndAt = deadlineAt } = this.settings
+    const isMixed = reply !== null && decideShardkvRetry(reply).type === 'partly'
+    return performance.now() >= (isMixed ? deadlineAt : Math.min(deadlineAt, retriesEndAt))
   }
 
   /** Fails the operations of a sub-batch that admission refused. Single retries would cost more. */
@@ -245,11 +260,12 @@ export class BatchRun {
     mayHaveRun: boolean,
     indexes: () => readonly number[],
   ): Promise<CallResult<KeysReply>> {
-    const { isDirect, deadlineAt, tokenName } = this.settings
+    const { isDirect, deadlineAt, retriesEndAt, tokenName } = this.settings
     const sentAt = performance.now()
     const deadlineMs = Math.max(1, deadlineAt - sentAt)
     const callers = this.trace.callersOf(indexes) ?? this.settings.callers
-    const routing = { isDirect, deadlineMs, mayHaveRun, tokenName, callers }
+    const retryMs = retriesEndAt === undefined ? undefined : retriesEndAt - sentAt
+    const routing = { isDirect, deadlineMs, retryMs, mayHaveRun, tokenName, callers }
     const outcome = await this.options.gateway.call(request, routing)
     this.trace.onOutcome(request, outcome, sentAt, indexes)
     const { reply, isDefinite } = outcome

@@ -78,11 +78,12 @@ async function handleBatch(
   const hasWrites = ops.some(op => op.write !== null)
   const assigned = hasWrites ? assignId(options.numbering, given, ops.length) : null
   const session = assigned === null ? null : boundTo(assigned.session, ops)
-  const deadlineAt = performance.now() + routing.deadlineMs
+  const now = performance.now()
   const batch = new BatchRun(paced(options, pacedKindOf(exchange), routing.deadlineMs), {
     isDirect: routing.isDirect,
     tokenName: routing.tokenName,
-    deadlineAt,
+    deadlineAt: now + routing.deadlineMs,
+    retriesEndAt: now + (routing.retryMs ?? Number.POSITIVE_INFINITY),
     session,
     hasKey: given !== null,
     isRefusedWhole: isCompact,

@@ -86,9 +86,9 @@ class Deletion {
   /** Some delete may still take effect. */
   private isUncertain = false
 
-  constructor(options: KvRoutesOptions, { deadlineMs, tokenName }: RoutingOptions) {
+  constructor(options: KvRoutesOptions, { deadlineMs, retryMs, tokenName }: RoutingOptions) {
     this.tokenName = tokenName
-    this.options = paced(options, 'delete', deadlineMs / 2)
+    this.options = paced({ ...options, retryMs }, 'delete', deadlineMs / 2)
     this.deadlineAt = performance.now() + deadlineMs
     this.stopsAt = this.deadlineAt - deadlineMs / 2
   }
@@ -139,7 +139,15 @@ class Deletion {
     const assigned = assignId(options.numbering, null, entries.length)
     if (assigned === null) return TOO_MANY_WRITES
     const { session } = assigned
-    const settings = { isDirect: false, deadlineAt, session, hasKey: false, tokenName }
+    const retriesEndAt = performance.now() + (options.retryMs ?? Number.POSITIVE_INFINITY)
+    const settings = {
+      isDirect: false,
+      deadlineAt,
+      retriesEndAt,
+      session,
+      hasKey: false,
+      tokenName,
+    }
     const batch = new BatchRun(options, settings)
     await batch
       .run(entries.map(({ key }) => ({ ...DELETE, key })))

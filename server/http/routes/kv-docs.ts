@@ -33,6 +33,12 @@ const ROUTING = [
     type: 'integer',
     default: 10_000,
   }),
+  header(
+    'Shardglass-Retry-Ms',
+    'for clients that retry by themselves: after this many ms, a rejection such as no-leader ' +
+      'ends the request. A slow attempt is still awaited. Default: retry until the deadline',
+    { type: 'integer', minimum: 0 },
+  ),
   header('traceparent', 'W3C trace context, returned in the response'),
 ]
 

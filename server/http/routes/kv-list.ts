@@ -70,7 +70,7 @@ function forToken(options: KvRoutesOptions, tokenName: string | undefined): KvRo
 }
 
 async function handleList(
-  options: KvRoutesOptions,
+  shared: KvRoutesOptions,
   { streams, snapshots }: { readonly streams: Streams; readonly snapshots: SnapshotReads },
   exchange: Exchange,
 ): Promise<HttpResponse | Problem> {
@@ -85,7 +85,8 @@ async function handleList(
   }
   const request = pageRequestOf(exchange, isLines ? LIST_KEYS_MAX : DEFAULT_LIMIT)
   if (isProblem(request)) return request
-  const { deadlineMs } = routing
+  const { deadlineMs, retryMs } = routing
+  const options = { ...shared, retryMs }
   const isSnapshot = exchange.query.get('consistency') === 'snapshot'
   const pacedAs = pacedKindOf(exchange)
   const fillsNames = !isLines && pacedAs === undefined

@@ -40,6 +40,8 @@ export type KvRoutesOptions = {
   readonly traffic: Traffic
   readonly cluster: () => ClusterLayout
   readonly status: () => NodeStatus
+  /** The `Shardglass-Retry-Ms` of the request whose lists are read with these options. */
+  readonly retryMs?: number | undefined
 }
 
 /** The cluster's shards and groups, as far as this replica knows. */
@@ -381,7 +383,7 @@ export function createGateway(
   })
 }
 
-function decideShardkvRetry(reply: ShardkvReply): RetryDecision {
+export function decideShardkvRetry(reply: ShardkvReply): RetryDecision {
   switch (reply.type) {
     case 'ok':
     case 'noSuchKey':

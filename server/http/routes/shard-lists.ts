@@ -11,7 +11,7 @@ import type { ListedReply } from '../../shardkv/wire/reply.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { KEY_LOCKED, type KvRoutesOptions, RESTORING, shedProblem } from './kv-replies.ts'
 
-type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster'>
+type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster' | 'retryMs'>
 type Query = Omit<ListRequest, 'gid' | 'asOf'>
 
 const NEEDS_UPGRADE = 'reverse and delimiter need cluster version 4: see shardctl upgrade'
@@ -25,6 +25,7 @@ export class ShardLists {
   private readonly sources: Sources
   private readonly query: Query
   private readonly deadlineAt: number
+  private readonly retriesEndAt: number
   private readonly replies: ListedReply[] = []
   private readonly covered = new Set<number>()
   /** The groups with a request in flight. */
@@ -49,6 +50,7 @@ export class ShardLists {
     this.sources = sources
     this.query = query
     this.deadlineAt = deadlineAt
+    this.retriesEndAt = performance.now() + (sources.retryMs ?? Number.POSITIVE_INFINITY)
   }
 
   /**
@@ -60,19 +62,19 @@ export class ShardLists {
     const { gids, owners } = this.sources.cluster()
     const expected = new Set(owners?.slice(first, end) ?? gids)
     await this.round([...gids.filter(gid => expected.has(gid)), ...likely])
-    while (!this.isCovered) {
+    for (let hasAskedAll = false; !this.isCovered; hasAskedAll = true) {
       // A retry could mix responses from before and after the restore.
       if (this.isRestoring) return problem('restoring', RESTORING)
       if (this.needsUpgrade)
         return problem('conflict', this.query.sizes ? SIZES_NEED_UPGRADE : NEEDS_UPGRADE)
       if (this.retryAfterMs !== undefined) return shedProblem(this.retryAfterMs)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
+      // After the last retry, only the calls in flight are awaited.
+      const mayRetry = !hasAskedAll || performance.now() < this.retriesEndAt
+      if (!mayRetry && this.pending.size === 0) return this.failure()
       await pause(RETRY_MS)
-      await this.round([
-        ...this.sources.cluster().gids,
-        ...this.handoffSources,
-        ...this.previousOwners(),
-      ])
+      const { gids: all } = this.sources.cluster()
+      await this.round(mayRetry ? [...all, ...this.handoffSources, ...this.previousOwners()] : [])
     }
     return this.replies
   }
@@ -108,7 +110,8 @@ export class ShardLists {
     const asOf = this.locked.get(gid)
     const request = { ...this.query, gid, ...(asOf === undefined ? {} : { asOf }) }
     this.pending.add(gid)
-    const { reply } = await this.sources.gateway.call(request, { deadlineMs, isDirect: false })
+    const routing = { deadlineMs, retryMs: this.retriesEndAt - performance.now(), isDirect: false }
+    const { reply } = await this.sources.gateway.call(request, routing)
     this.pending.delete(gid)
     this.isRestoring ||= reply?.type === 'restoring'
     this.needsUpgrade ||= reply?.type === 'olderRules' && reply.isPending !== true

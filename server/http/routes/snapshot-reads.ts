@@ -83,7 +83,8 @@ export class SnapshotReads {
     const reader = randomUUID()
     this.resize(reader, 0)
     try {
-      const query = { reader, selection, shards, timeoutMs: routing.deadlineMs }
+      const { deadlineMs: timeoutMs, retryMs } = routing
+      const query = { reader, selection, shards, timeoutMs, retryMs }
       const outcome = await new Promise<SnapshotOutcome>((resolve, reject) => {
         new SnapshotReader(query, this.portOf(reader, routing, reject), resolve).start()
       })
@@ -113,10 +114,12 @@ export class SnapshotReads {
     routing: RoutingOptions,
     onFault: (error: unknown) => void,
   ): SnapshotPort {
+    const retriesEndAt = performance.now() + (routing.retryMs ?? Number.POSITIVE_INFINITY)
     return {
       call: (request, deadlineMs, done) => {
+        const retryMs = retriesEndAt - performance.now()
         this.options.gateway
-          .call(request, { ...routing, deadlineMs, isDirect: false })
+          .call(request, { ...routing, deadlineMs, retryMs, isDirect: false })
           .then(({ reply }) => done(reply))
           .catch(onFault)
       },

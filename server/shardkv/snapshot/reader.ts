@@ -46,6 +46,8 @@ export type SnapshotQuery = {
   /** The shards that the selection covers. */
   readonly shards: readonly number[]
   readonly timeoutMs: number
+  /** How long to search for a shard that no group serves. Default: until the timeout. */
+  readonly retryMs?: number | undefined
 }
 
 export type Snapshot = {
@@ -210,6 +212,9 @@ export class SnapshotReader {
     const isCutShort = this.deadlineAt - port.nowMs() < 1
     const [shard] = isCutShort ? this.uncovered([...this.copies.values()]) : shards
     if (shard !== undefined) this.failure = { type: 'timeout', shard }
+    const { timeoutMs, retryMs = timeoutMs } = this.query
+    const isRetryOver = this.deadlineAt - port.nowMs() < timeoutMs - retryMs
+    if (isRetryOver && isSearching && this.pending.size === 0) return this.finish(this.failure)
     const known = gids.size
     for (const gid of port.groupsOf(shards, false)) gids.add(gid)
     if (gids.size === known) {

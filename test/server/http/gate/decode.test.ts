@@ -21,10 +21,21 @@ function exchange(headers: Record<string, string>, body?: string | Uint8Array) {
 const codeOf = (found: unknown) => (found as { code?: string } | null)?.code ?? null
 
 test('other headers are exact too', () => {
-  const none = { isDirect: false, deadlineMs: 10_000 }
+  const none = { isDirect: false, deadlineMs: 10_000, retryMs: undefined }
   assert.equal(routingOf(exchange({})), none)
-  const headers = { 'shardglass-direct': '1', 'shardglass-timeout-ms': '250' }
-  assert.equal(routingOf(exchange(headers)), { ...none, isDirect: true, deadlineMs: 250 })
+  const headers = {
+    'shardglass-direct': '1',
+    'shardglass-timeout-ms': '250',
+    'shardglass-retry-ms': '0',
+  }
+  assert.equal(routingOf(exchange(headers)), {
+    ...none,
+    isDirect: true,
+    deadlineMs: 250,
+    retryMs: 0,
+  })
+  for (const value of ['', '-1', '01', '1.5', '60001'])
+    assert.is(routingOf(exchange({ 'shardglass-retry-ms': value })).code, 'bad-request')
   assert.is(codeOf(routingOf(exchange({ 'shardglass-direct': 'yes' }))), 'bad-request')
   for (const value of ['0', '60001', '1e3', '-5', 'x']) {
     const found = routingOf(exchange({ 'shardglass-timeout-ms': value }))

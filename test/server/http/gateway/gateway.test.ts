@@ -87,6 +87,25 @@ test("the local replica's response is sent in the same turn", () => {
   assert.is(local.runs, 1)
 })
 
+test('after its time for retries a request ends with its rejection, but awaits a late reply', async () => {
+  const fixture = new Fixture()
+  const routing = { deadlineMs: 60_000, retryMs: 0, isDirect: false }
+  fixture.local.script = () => NO_LEADER
+  fixture.node('1/1', NO_LEADER)
+  const other = fixture.node('1/2', NO_LEADER)
+  assert.equal(await fixture.gateway.call(PUT, routing).then(brief), [NO_LEADER, true])
+  assert.equal(fixture.peers.calls, ['1/1', '1/2'])
+  other.script = () => UNKNOWN
+  assert.equal(await fixture.gateway.call(PUT, routing).then(brief), [UNKNOWN, false])
+  const late: ShardkvReply = { type: 'requestMismatch' }
+  fixture.peers.call = () => new Promise(resolve => setTimeout(resolve, 20, late))
+  assert.equal(await fixture.gateway.call(PUT, routing).then(brief), [late, true])
+})
+
+function brief({ reply, isDefinite }: { reply: ShardkvReply | null; isDefinite: boolean }) {
+  return [reply, isDefinite]
+}
+
 test('a named leader is called, once', async () => {
   const fixture = new Fixture()
   fixture.local.script = () => ({ type: 'notLeader', leader: 2 })

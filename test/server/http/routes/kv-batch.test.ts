@@ -247,6 +247,15 @@ test('an operation that may have run in a batch stays uncertain when it is retri
   )
 })
 
+test('with no time for retries, a rejected batch is submitted once', async () => {
+  const node = new KvNode()
+  node.backend.script = () => ({ type: 'shardMoving', config: 3 })
+  const found = await results(node, TWO_PUTS, { headers: { 'shardglass-retry-ms': '0' } })
+  for (const { code, outcome } of found)
+    assert.equal([code, outcome], ['shard-moving', 'not_applied'])
+  assert.equal(node.backend.asked, ['writes'])
+})
+
 test('keys that are on their way here are asked for together where they are served', async () => {
   const node = new KvNode()
   const servers = ['http://giver']
