@@ -251,8 +251,10 @@ test('with no time for retries, a rejected batch is submitted once', async () =>
   const node = new KvNode()
   node.backend.script = () => ({ type: 'shardMoving', config: 3 })
   const found = await results(node, TWO_PUTS, { headers: { 'shardglass-retry-ms': '0' } })
-  for (const { code, outcome } of found)
-    assert.equal([code, outcome], ['shard-moving', 'not_applied'])
+  for (const { type, outcome } of found) {
+    assert.match(type, 'shard-moving')
+    assert.is(outcome, 'not_applied')
+  }
   assert.equal(node.backend.asked, ['writes'])
 })
 
