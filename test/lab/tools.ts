@@ -66,6 +66,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   scaling: ['compare/run-scaling.ts', 'measure how the cost of an operation grows'],
   'scale-out': ['compare/run-scale-out.ts', 'what further groups cost, under load or at rest'],
   'cold-start': ['compare/run-cold-start.ts', 'load eight new groups; no request may fail'],
+  slow: ['slow/run-slow.ts', 'calls under a CPU quota beside etcd, in a crowd, or in a rollout'],
   work: ['work/run-work.ts', 'count calls, allocation and system calls per put and get'],
   handoff: ['load/run-handoff.ts', 'latency while shards move'],
   watchers: [

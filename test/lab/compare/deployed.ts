@@ -2,7 +2,8 @@
 
 import { join, resolve } from 'node:path'
 import { ROOT } from '../../support/cluster/child.ts'
-import { ManagedCluster } from '../../support/cluster/managed.ts'
+import { until } from '../../support/cluster/cluster.ts'
+import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { ServedCluster } from '../../support/cluster/served.ts'
 import type { System } from './system.ts'
 
@@ -79,6 +80,30 @@ export class Deployed implements System {
       return leaders.length === this.gids.length
     })
     return leaders[0].url
+  }
+
+  /** Waits until a rollout may go on past each of these machines. */
+  async untilReady(numbers: readonly number[] = MACHINES): Promise<void> {
+    const { cluster } = this
+    for (const number of numbers) {
+      const probe = () => cluster.request(cluster.url(number, 'agent'), '/readyz/rollout')
+      const isReady = async (): Promise<boolean> => (await probe()).status === 200
+      await until(`machine ${number} is ready`, isReady, PATIENCE_MS)
+    }
+  }
+
+  async restartInTurn(): Promise<void> {
+    for (const number of MACHINES) {
+      await this.cluster.shutDown(number)
+      this.cluster.start(number)
+      await this.untilReady([number])
+    }
+  }
+
+  /** How many elections have been won since the start, in all groups. */
+  get elections(): number {
+    const logs = MACHINES.map(number => this.cluster.agent(number).output).join('')
+    return logs.match(/ elected leader/g)?.length ?? 0
   }
 
   stop(): Promise<void> {

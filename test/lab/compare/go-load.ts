@@ -1,12 +1,15 @@
 // Builds load.go against the sources of etcd's client, which Debian has in golang-etcd-server-dev.
 
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
-import { delimiter, join, resolve } from 'node:path'
+import { existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import { delimiter, dirname, join, resolve } from 'node:path'
+import { ROOT } from '../../support/cluster/child.ts'
 import { hasProgram } from '../chaos/command.ts'
 
 const GOPATH = [process.env.GOPATH, '/usr/share/gocode'].filter(Boolean)
-const PROGRAM = resolve(import.meta.dirname, '../../../.tmp/go-load')
+const PROGRAM = join(ROOT, '.tmp/go-load')
+/** Has a link to our own package, under the name by which it is imported. */
+const OWN_GOPATH = join(ROOT, '.tmp/gopath')
 /** The file that imports each release's client, and that client's package. */
 const CLIENTS = { 'etcd-3.5.go': 'client/v3', 'etcd-3.4.go': 'clientv3' }
 let isBuilt = false
@@ -23,16 +26,20 @@ function clientFile(): string | undefined {
   )
 }
 
-/** The path of the program. */
-export function goLoad(): string {
+/** The path of the program. `root`: the checkout whose Go package the first call builds into it. */
+export function goLoad(root = ROOT): string {
   if (isBuilt) return PROGRAM
+  const link = join(OWN_GOPATH, 'src/shardglass')
+  mkdirSync(dirname(link), { recursive: true })
+  rmSync(link, { force: true })
+  symlinkSync(resolve(root, 'ops/clients/go'), link)
   const env = {
     ...process.env,
     GO111MODULE: 'off',
     CGO_ENABLED: '0',
-    GOPATH: GOPATH.join(delimiter),
+    GOPATH: [OWN_GOPATH, ...GOPATH].join(delimiter),
   }
-  const files = ['load.go', clientFile()].map(file => join(import.meta.dirname, file))
+  const files = ['load.go', 'piped.go', clientFile()].map(file => join(import.meta.dirname, file))
   execFileSync('go', ['build', '-o', PROGRAM, ...files], { env })
   isBuilt = true
   return PROGRAM

@@ -1,6 +1,7 @@
 // The load generator of the deployed comparison. It calls Shardglass through net/http and etcd
 // through its own client, so both sides pay for the same runtime and TLS library. SSL_CERT_FILE
-// names the CA, and SHARDGLASS_TOKEN the token. Prints one line of JSON.
+// names the CA, and SHARDGLASS_TOKEN the token. Prints one line of JSON, unless
+// its requests come from standard input (piped.go).
 package main
 
 import (
@@ -19,11 +20,14 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
+
+	"shardglass"
 )
 
 var (
-	target  = flag.String("target", "shardglass", "shardglass or etcd")
+	target  = flag.String("target", "shardglass", "shardglass, etcd, or package: puts by ops/clients/go")
 	urls    = flag.String("urls", "", "base URLs, separated by commas; requests take them in turn")
 	op      = flag.String("op", "put", "put or get; for Shardglass also mix")
 	clients = flag.Int("clients", 64, "callers, each with one request in flight")
@@ -32,6 +36,10 @@ var (
 	keys    = flag.Int64("keys", 20000, "number of keys, chosen at random")
 	count   = flag.Int64("count", 0, "take this many keys in order, then stop")
 	value   = flag.String("value", "", "the value to put, and to expect from a get")
+
+	isPiped        = flag.Bool("piped", false, "send the requests that standard input asks for")
+	connectionsMax = flag.Int("connections", 0, "of net/http, to each URL; 0: no limit")
+	skipsRefused   = flag.Bool("skip-refused", false, "try the next URL if one refuses the connection")
 )
 
 const requestTimeout = 10 * time.Second
@@ -42,10 +50,24 @@ type request func(ctx context.Context, key string) error
 
 // Requests go round robin, as those of etcd's client do.
 func shardglassRequest(endpoints []string) request {
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: *clients}}
-	authorization := "Bearer " + os.Getenv("SHARDGLASS_TOKEN")
+	transport := &http.Transport{MaxIdleConnsPerHost: *clients, MaxConnsPerHost: *connectionsMax}
+	send := httpRequest(&http.Client{Transport: transport})
 	var turn atomic.Int64
 	return func(ctx context.Context, key string) error {
+		first := int(turn.Add(1))
+		for next := first; ; next++ {
+			err := send(ctx, endpoints[next%len(endpoints)]+"/v1/kv/"+key)
+			isLast := next-first == len(endpoints)-1
+			if !*skipsRefused || isLast || !errors.Is(err, syscall.ECONNREFUSED) {
+				return err
+			}
+		}
+	}
+}
+
+func httpRequest(client *http.Client) func(ctx context.Context, url string) error {
+	authorization := "Bearer " + os.Getenv("SHARDGLASS_TOKEN")
+	return func(ctx context.Context, url string) error {
 		method := http.MethodGet
 		if *op == "put" || (*op == "mix" && rand.Intn(2) == 0) {
 			method = http.MethodPut
@@ -54,7 +76,6 @@ func shardglassRequest(endpoints []string) request {
 		if method == http.MethodPut {
 			body = strings.NewReader(*value)
 		}
-		url := endpoints[int(turn.Add(1))%len(endpoints)] + "/v1/kv/" + key
 		outgoing, err := http.NewRequestWithContext(ctx, method, url, body)
 		if err != nil {
 			return err
@@ -95,6 +116,14 @@ func etcdRequest(endpoints []string) request {
 			return errWrongValue
 		}
 		return err
+	}
+}
+
+func packageRequest(endpoints []string) request {
+	os.Setenv("SHARDGLASS_URL", strings.Join(endpoints, ","))
+	log.SetOutput(io.Discard) // the package logs failed attempts
+	return func(ctx context.Context, key string) error {
+		return shardglass.Put(ctx, key, []byte(*value))
 	}
 }
 
@@ -168,8 +197,14 @@ func main() {
 	connect := shardglassRequest
 	if *target == "etcd" {
 		connect = etcdRequest
+	} else if *target == "package" {
+		connect = packageRequest
 	}
 	send := connect(strings.Split(*urls, ","))
+	if *isPiped {
+		runPiped(send)
+		return
+	}
 	// The first second opens the connections, and only its failures count.
 	early, _ := run(send, 1)
 	all, elapsed := run(send, *seconds)

@@ -1,7 +1,7 @@
 // The systems that Shardglass is compared with, each as its makers ship it: etcd, Redis, and what the
 // platform reaches by itself: a web server that does nothing, and a log that does only what it must.
 
-import { mkdirSync, mkdtempSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
@@ -126,6 +126,18 @@ async function etcdLeader(urls: readonly string[], ca?: string): Promise<string 
   } finally {
     await connections.close()
   }
+}
+
+/** How many elections have been won since the start of an etcd with TLS. */
+export async function etcdElections({ nodeUrls, caFile }: System): Promise<number> {
+  const connections = new Connections({ perNode: 1, tls: { ca: readFileSync(caFile, 'utf8') } })
+  const request = { method: 'GET', path: '/metrics', headers: {} } as const
+  const answers = await Promise.all(
+    nodeUrls.map(url => connections.exchange(url, request, { timeoutMs: READY_MS })),
+  )
+  await connections.close()
+  const changes = /^etcd_server_leader_changes_seen_total (\d+)/m
+  return Math.max(...answers.map(({ body }) => Number(changes.exec(String(body))?.[1])))
 }
 
 /** One and two replicas of it, each syncing its file before it answers. */

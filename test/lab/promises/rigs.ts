@@ -3,7 +3,6 @@
 
 import { ProcessLinks } from '../../cluster/links/process-links.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { costOf } from '../../support/cluster/process-cost.ts'
 import { Writers } from '../../support/cluster/writers.ts'
 import { pause } from '../chaos/command.ts'
@@ -17,7 +16,6 @@ export type Rig = { measure(): Promise<number>; stop(): Promise<void> }
 
 /** With several groups, the leader's process is a host of several replicas, as in a deployment. */
 const GROUPS = 4
-const MACHINES = [1, 2, 3]
 /** A new deployment compiles code and polls more often for about this long. */
 const REST_MS = 65_000
 const IDLE_WINDOW_MS = 8_000
@@ -50,28 +48,19 @@ async function linkRig(): Promise<Rig> {
 }
 
 async function rolloutRig(): Promise<Rig> {
-  const { cluster } = await Deployed.start()
-  const untilReady = (number: number): Promise<void> => {
-    const probe = () => cluster.request(cluster.url(number, 'agent'), '/readyz/rollout')
-    const isReady = async (): Promise<boolean> => (await probe()).status === 200
-    return until(`machine ${number} is ready`, isReady, PATIENCE_MS)
-  }
-  const clerk = cluster.clerk()
+  const system = await Deployed.start()
+  const clerk = system.cluster.clerk()
   const measure = async (): Promise<number> => {
-    for (const number of MACHINES) await untilReady(number)
+    await system.untilReady()
     const writers = new Writers(clerk, 1)
     await until('the writer has found its leaders', () => writers.acknowledged > 20)
     writers.longestGapMs = 0
-    for (const number of MACHINES) {
-      await cluster.shutDown(number)
-      cluster.start(number)
-      await untilReady(number)
-    }
+    await system.restartInTurn()
     await writers.stop()
     if (writers.unknown + writers.refused > 0) throw new Error('a write failed in the rollout')
     return writers.longestGapMs
   }
-  return { measure, stop: () => cluster.stop() }
+  return { measure, stop: () => system.stop() }
 }
 
 async function idleRig(): Promise<Rig> {

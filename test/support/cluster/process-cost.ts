@@ -32,12 +32,17 @@ export function processTree(root: number): readonly number[] {
 
 /** Null when there is no such process any more. */
 export function costOf(pid: number): ProcessCost | null {
-  const fields = fieldsOf(pid)
-  if (fields.length === 0) return null
+  const ticks = ticksOf(pid)
+  if (ticks === null) return null
   const command = read(pid, 'cmdline').split('\0').join(' ').trim()
-  const ticks = Number(fields[USER_TICKS]) + Number(fields[SYSTEM_TICKS])
   const kilobytes = /^VmRSS:\s+(\d+) kB$/m.exec(read(pid, 'status'))?.[1] ?? '0'
   return { pid, command, ticks, rssBytes: Number(kilobytes) * 1024 }
+}
+
+/** The `ticks` of its cost alone, or null. */
+export function ticksOf(pid: number): number | null {
+  const fields = fieldsOf(pid)
+  return fields.length === 0 ? null : Number(fields[USER_TICKS]) + Number(fields[SYSTEM_TICKS])
 }
 
 /** Places among the fields of `stat` behind the name (proc(5)). */
