@@ -331,7 +331,7 @@ function opOf(request: ClerkRequest): string {
   return request.type === 'write' ? request.write.op : request.type
 }
 
-function outcomeOf(reply: Ended): Outcome {
+export function outcomeOf(reply: Ended): Outcome {
   if (reply.type === 'noSuchKey') return { type: 'noSuchKey' }
   if (reply.type === 'conditionFailed') return { type: 'conditionFailed', version: reply.version }
   if (reply.type !== 'ok') throw new Error(`no key is asked for alone and answered ${reply.type}`)

@@ -83,10 +83,10 @@ export type NodeOptions<Request, Reply> = {
 }
 
 /** Stands for the parts of the host that run around each step. */
-export type StepHooks<Reply> = {
+export type StepHooks<Request, Reply> = {
   before(): void
   /** Returns the CPU time of the step, µs, after which its output leaves. */
-  after(output: Output<Reply>, backlog: Backlog): number
+  after(inputs: readonly Input<Request>[], output: Output<Reply>, backlog: Backlog): number
 }
 
 /** A node whatever its requests are. */
@@ -112,7 +112,7 @@ export class SimulatedNode<Request, Reply> {
   knows: number
   /** How often it was started. */
   starts = 0
-  stepHooks: StepHooks<Reply> | null = null
+  stepHooks: StepHooks<Request, Reply> | null = null
   /** Called once, before the next request is delivered. */
   onNextRequest: (() => void) | null = null
   private readonly options: NodeOptions<Request, Reply>
@@ -372,7 +372,7 @@ export class SimulatedNode<Request, Reply> {
     for (const event of output.events) watcher.onEvent(this, event)
     watcher.onStep(this)
     if (this.inbox.length > 0) this.scheduleStep()
-    this.stall += this.stepHooks?.after(output, this.core.backlog()) ?? 0
+    this.stall += this.stepHooks?.after(inputs, output, this.core.backlog()) ?? 0
     if (this.stall > 0) {
       this.pausedUntil = world.now + this.stall
       this.stall = 0

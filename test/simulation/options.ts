@@ -33,6 +33,8 @@ export type RunOptions = {
   readonly hasContenders: boolean
   /** Clients ask for locks, in place of all others that use TTLs or transactions: leases.ts. */
   readonly hasLessees?: boolean
+  /** Overrides whether clients run transactions and snapshot reads. */
+  readonly hasTransactions?: boolean
   readonly hasBackups: boolean
   readonly audit?: SimulatedAudit
   readonly keys: readonly string[]
@@ -79,6 +81,8 @@ export type RunShape = {
   readonly hasMachines?: boolean
   /** See leases.ts. */
   readonly hasLeases?: boolean
+  /** See slow/run-seed.ts. */
+  readonly isSlow?: boolean
   readonly hasBackups?: boolean
   readonly hasAudit?: boolean
 }

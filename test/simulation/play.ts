@@ -7,6 +7,7 @@ import { runMachinesSeed } from './machines/run-seed.ts'
 import { runOperatorSeed } from './operator/run-seed.ts'
 import { drawOptions, type RunOptions, type RunShape } from './options.ts'
 import { type RunResult, runSeed } from './run-seed.ts'
+import { runSlowSeed } from './slow/run-seed.ts'
 
 export async function playSeed(
   seed: number,
@@ -28,6 +29,7 @@ export async function playSeed(
 }
 
 function play(options: RunOptions, shape: RunShape, trace?: (line: string) => void) {
+  if (shape.isSlow) return runSlowSeed(options, trace)
   if (shape.hasBackups && !shape.hasOperator) return runBackupSeed(options, trace)
   return shape.hasOperator ? runOperatorSeed(options, trace) : runSeed(options, trace)
 }

@@ -124,7 +124,7 @@ export class Run {
     this.clerks = Array.from({ length: options.clients }, (_, index) => this.newClerk(`c${index}`))
     this.admin = options.isSingle ? null : new Admin(this.cluster, new Random(seed, 'admin'))
     if (options.isLight) this.cluster.world.pollEvery = 20_000
-    const hasTransactions = !options.isSingle && !options.hasLessees
+    const hasTransactions = options.hasTransactions ?? (!options.isSingle && !options.hasLessees)
     const numbers = !hasTransactions ? [] : [1, 2].slice(0, options.isLight ? 1 : 2)
     this.banks = numbers.map(number => this.newBank(`bank${number}`))
     this.editors = numbers.map(number => this.newEditor(`editor${number}`))

@@ -23,6 +23,7 @@ const USAGE = `npm run sim -- [flags]
   --operator                    light seeds with mistakes and disasters, repaired by the runbook
   --machines                    machines that fail, their agents, the controller and an operator
   --leases                      quiet seeds with locks, in which leaders stall and return
+  --slow                        throttled processes under a burst of calls, without other faults
   --backups                     light seeds with backups, each checked as one read of all keys;
                                 with --operator, a continuous backup through its disasters
   --audit                       with any but --machines: the audit gets the spans, and must find nothing
@@ -39,6 +40,7 @@ const { values } = flagsOf(USAGE, {
     operator: { type: 'boolean', default: false },
     machines: { type: 'boolean', default: false },
     leases: { type: 'boolean', default: false },
+    slow: { type: 'boolean', default: false },
     backups: { type: 'boolean', default: false },
     audit: { type: 'boolean', default: false },
     light: { type: 'boolean', default: false },
@@ -60,7 +62,10 @@ if (values.machines && (values.single || values.operator || values.backups || va
 if (values.leases && (values.single || values.operator || values.backups || values.machines)) {
   throw new Error('--leases excludes --single, --operator, --backups and --machines')
 }
-const MODES = ['light', 'operator', 'machines', 'backups', 'leases'] as const
+const MODES = ['light', 'operator', 'machines', 'backups', 'leases', 'slow'] as const
+if (values.slow && (values.single || MODES.some(mode => mode !== 'slow' && values[mode]))) {
+  throw new Error('--slow excludes the other kinds of seeds')
+}
 const isLight = MODES.some(mode => values[mode])
 const usualSeconds = values.leases ? LEASE_SECONDS : isLight ? LIGHT_SECONDS : 20
 const seconds = Number(values.seconds ?? usualSeconds)
@@ -71,6 +76,7 @@ const shape = {
   ...(values.operator && { hasOperator: true }),
   ...(values.machines && { hasMachines: true }),
   ...(values.leases && { hasLeases: true }),
+  ...(values.slow && { isSlow: true }),
   ...(values.backups && { hasBackups: true }),
   ...(values.audit && { hasAudit: true }),
 }
@@ -99,6 +105,7 @@ function shrinkSeed(seed: number): boolean {
   if (values.operator) throw new Error('--shrink does not work with --operator: use --replay')
   if (values.machines) throw new Error('--shrink does not work with --machines: use --replay')
   if (values.backups) throw new Error('--shrink does not work with --backups: use --replay')
+  if (values.slow) throw new Error('--shrink does not work with --slow: use --replay')
   if (values.audit) throw new Error('--shrink does not work with --audit: use --replay')
   const smallest = shrink(drawOptions(seed, shape))
   console.log(smallest === null ? 'everything held' : describeShrunk(smallest))

@@ -1,12 +1,12 @@
 // A simulated group whose leader has a slow CPU and runs the production admission, with clients
 // that send at a fixed rate and never retry.
 
-import { Admission } from '../../../server/node/admission/admission.ts'
 import { SHARDKV_ADMISSION } from '../../../server/node/admission/shardkv-policy.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../../server/shardkv/wire/reply.ts'
 import { Scenario } from '../backup/scenario.ts'
 import type { SimulatedNode } from '../node.ts'
+import { BusyProcess } from './process.ts'
 
 /** The leader's CPU time per key. A slow leader keeps the number of requests in a test small. */
 const KEY_MICROS = 500
@@ -59,12 +59,9 @@ export class OverloadRig {
   readonly scenario: Scenario
   readonly leader: SimulatedNode<ShardkvRequest, ShardkvReply>
   hasAdmission = true
-  private readonly admission: Admission<ShardkvRequest, ShardkvReply>
+  private readonly process: BusyProcess<ShardkvRequest, ShardkvReply>
   private readonly ballot: string
   private serial = 0
-  /** The CPU time of this step's refusals so far. */
-  private owedMicros = 0
-  private startedKeys = 0
 
   static play<T>(script: (rig: OverloadRig) => Promise<T>): Promise<T> {
     return Scenario.play({ groups: 1 }, scenario => script(new OverloadRig(scenario)))
@@ -76,23 +73,9 @@ export class OverloadRig {
     this.scenario = scenario
     this.leader = leader
     this.ballot = leader.status()!.ballot
-    const nowMicros = () => leader.clock.micros() + this.owedMicros
-    const start = this.start.bind(this)
-    const admission = new Admission({ policy: SHARDKV_ADMISSION, start, nowMicros })
-    this.admission = admission
-    let steps = 0
-    leader.stepHooks = {
-      before: () => admission.beforeStep(leader.clock.micros()),
-      after: (_, backlog) => {
-        const [micros, step] = [this.owedMicros + KEY_MICROS * this.startedKeys, ++steps]
-        this.startedKeys = 0
-        this.owedMicros = 0
-        admission.afterStep(nowMicros() + micros, backlog)
-        const wake = () => step === steps && leader.deliver({ type: 'tick' })
-        if (admission.queued > 0) cluster.world.after(admission.wakeAt - nowMicros() + 1, wake)
-        return micros
-      },
-    }
+    const request = (one: ShardkvRequest) => KEY_MICROS * keysOf(one)
+    const costs = { step: 0, message: 0, slot: 0, byte: 0, request, refusal: REFUSAL_MICROS }
+    this.process = new BusyProcess(cluster.world, leader, costs, SHARDKV_ADMISSION)
   }
 
   get hasSameLeader(): boolean {
@@ -112,7 +95,7 @@ export class OverloadRig {
   async capacity(clients: number): Promise<number> {
     let [good, isOver] = [0, false]
     const next = (): void =>
-      this.start(put(++this.serial), ({ type }) => {
+      this.leader.submit(put(++this.serial), ({ type }) => {
         if (type === 'ok') good += 1
         if (!isOver) next()
       })
@@ -136,7 +119,6 @@ export class OverloadRig {
         const done = (reply: ShardkvReply): void => {
           const tookMs = (world.now - sentAt) / 1000
           if (tookMs <= timeoutMs && reply.type === 'overloaded') {
-            this.owedMicros += REFUSAL_MICROS
             tally.refused.push(serial)
             if (tookMs <= timeoutMs / 5) tally.refusedAtOnce += 1
           } else if (tookMs <= timeoutMs && isGood(reply)) {
@@ -146,24 +128,17 @@ export class OverloadRig {
           if (tally.good + tally.bad + tally.refused.length === count) resolve(tally)
         }
         tally.sent += 1
-        if (!this.hasAdmission) return this.start(request(serial), done)
-        this.admission.submit(request(serial), done, { tokenName, timeoutMs })
-        this.leader.deliver({ type: 'tick' })
+        if (!this.hasAdmission) return this.leader.submit(request(serial), done)
+        this.process.submit(request(serial), done, { tokenName, timeoutMs })
       }
       for (let index = 0; index < count; index++) world.after((index * ms * 1000) / count, sendOne)
     })
   }
+}
 
-  private start(request: ShardkvRequest, done: (reply: ShardkvReply) => void): void {
-    const keys =
-      request.type === 'writes'
-        ? request.writes.length
-        : request.type === 'atomic'
-          ? 2 * request.items.length
-          : 1
-    this.startedKeys += keys
-    this.leader.submit(request, done)
-  }
+function keysOf(request: ShardkvRequest): number {
+  if (request.type === 'writes') return request.writes.length
+  return request.type === 'atomic' ? 2 * request.items.length : 1
 }
 
 function isGood(reply: ShardkvReply): boolean {
