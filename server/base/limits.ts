@@ -15,20 +15,15 @@ export const ATOMIC_TOTAL_MS = 30_000
 /** Transactions in flight on one leader. */
 export const ATOMICS_MAX = 2_000
 /**
- * How long a request waits for a key that a transaction has locked. This is well below the 500 ms
- * after which a Clerk tries another node.
+ * How long a coordinator waits for a participant on a calm cluster. The other waits of transactions
+ * are multiples of this timeout, and grow with it (shardkv/response-timeout.ts).
  */
-export const LOCK_WAIT_MS = 200
+export const TASK_TIMEOUT_MS = 100
 /**
  * Requests that may wait for locked keys on one leader. Further ones are rejected, and their
  * clients retry.
  */
 export const LOCK_WAITS_MAX = 4_000
-/**
- * A lock that blocks requests for this long has probably lost its coordinator, so batches no longer
- * wait for it.
- */
-export const LOCK_STUCK_MS = 1_000
 /** The longest TTL. A key that must last longer should have none. */
 export const TTL_MS_MAX = 10 * 365 * 24 * 3_600_000
 /** Operations in one batch request. */
@@ -384,7 +379,10 @@ export const SHARDS_MAX = 1_000_000
  * change if the polled shardmaster dies.
  */
 export const CONFIG_POLL_MS = 1_000
-/** An unanswered poll is repeated at another shardmaster after this time. */
+/**
+ * An unanswered poll is repeated at another shardmaster after this time, however slow the cluster
+ * is: polls also show that the group runs, and several must fit into GROUP_SILENT_MS.
+ */
 export const CONFIG_POLL_TIMEOUT_MS = CONFIG_POLL_MS + 500
 /**
  * The base interval at which an open poll is repeated in case it was lost. The interval grows with
@@ -433,22 +431,13 @@ export const GIVE_CHANGES_MAX = 64
 export const GIVE_PARTS_MAX = 8
 /** Requests that a leader may hold back while their shard changes owner. */
 export const HELD_REQUESTS_MAX = 4_000
-/** How long such a request is held back at most. */
-export const HELD_REQUESTS_MS = 1_000
 /** The retry delay if the destination is not ready or has no leader. */
 export const HANDOFF_RETRY_MS = 30
 /**
- * The first timeout of a chunk, after which it is resent to another replica of the destination. It
- * is short, since usually a message was lost.
+ * How long a source waits for its destination on a calm cluster. The other waits of handoffs are
+ * multiples of this timeout, and grow with it (shardkv/response-timeout.ts).
  */
-export const HANDOFF_TIMEOUT_MIN_MS = 200
-/** A chunk's timeout doubles up to this, because resending does not help a slow network or disk. */
-export const HANDOFF_TIMEOUT_MS = 1_000
-/**
- * A move that a later configuration has superseded is cancelled after this long without progress,
- * which is longer than an election.
- */
-export const HANDOFF_STALL_MS = 3_000
+export const HANDOFF_TIMEOUT_MS = 200
 /** Cancelled moves that one configuration records; the rest follow in the next. */
 export const CANCEL_SHARDS_MAX = 4_096
 /**

@@ -161,7 +161,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.applier = new TaskApplier({ state, sessions, changes, loads, recent, dueKeys, held })
-    this.lockWaits = new LockWaits(held)
+    this.lockWaits = new LockWaits(held, state.taskTimeout)
     this.runner = new TaskRunner(state, this.applier, held, this.lockWaits)
     this.tasks = new TaskDispatcher(state, this.runner)
     const transactions = new Transactions({ state, held, pauses, tasks: this.tasks })

@@ -75,6 +75,9 @@ type Dependencies = {
   readonly pauses: WritePauses
 }
 
+/** A request waits for a frozen shard for this many timeouts of the handoff. */
+const HELD_TIMEOUTS = 5
+
 export class Requests {
   private readonly dependencies: Dependencies
   private readonly held = new HeldRequests()
@@ -306,14 +309,12 @@ export class Requests {
   }
 
   /** Holds a request for a shard in transit until the shard has arrived. False: it is not held. */
-  private holdDuringHandoff(
-    id: number,
-    shard: number | null,
-    { isLeader, now, rules }: Context,
-  ): boolean {
+  private holdDuringHandoff(id: number, shard: number | null, context: Context): boolean {
+    const { isLeader, now, rules } = context
     if (shard === null || !isLeader || !rules.current.servesWhileCopied) return false
     if (!this.isInTransit(shard)) return false
-    return this.held.add(id, shard, now.micros)
+    const waitMicros = this.dependencies.state.handoffTimeout.micros(context, HELD_TIMEOUTS)
+    return this.held.add(id, shard, now.micros + waitMicros)
   }
 
   /** The shard is frozen here, and the destination is not yet known to serve it. */

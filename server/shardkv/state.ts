@@ -3,6 +3,7 @@
 
 import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../base/bytes.ts'
+import { HANDOFF_TIMEOUT_MS, TASK_TIMEOUT_MS } from '../base/limits.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { readApplied } from '../replica/store-meta.ts'
@@ -28,6 +29,7 @@ import { OutcomeChecksum } from './kv/outcomes.ts'
 import { StepReads } from './kv/step-reads.ts'
 import { WriteFeed } from './kv/write-feed.ts'
 import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
+import { ResponseTimeout } from './response-timeout.ts'
 import { RestorePosition } from './restore/position.ts'
 import { SessionCounts } from './sessions/session-counts.ts'
 import { DEFAULT_SHARDKV_SETTINGS, type ShardkvSettings } from './settings.ts'
@@ -73,6 +75,8 @@ export class GroupState {
   readonly writeFeed: WriteFeed = new WriteFeed(this)
   readonly rebase: Rebase
   readonly stepReads = new StepReads()
+  readonly handoffTimeout = new ResponseTimeout(HANDOFF_TIMEOUT_MS)
+  readonly taskTimeout = new ResponseTimeout(TASK_TIMEOUT_MS)
   /** The last applied slot. */
   slot = 0
   /** Rises whenever the set of served shards, or of lost ones, changes. Not replicated. */

@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const OWNERSHIP = 'test/server/shardkv/handoff/ownership.test.ts'
 const COPY_WINDOW = 'test/server/shardkv/handoff/copy-window.test.ts'
+const RESPONSE_TIMEOUT = 'test/server/shardkv/response-timeout.test.ts'
 const PACING = 'test/server/shardkv/handoff/pacing.test.ts'
 const COPYING = 'test/server/shardkv/handoff/copying.test.ts'
 const HANDOFF_CHANCE = 'test/server/shardkv/handoff/handoff-chance.test.ts'
@@ -175,6 +176,20 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     find: 'if (this.credit !== null && isPast(this.position, position)) return true',
     replace: '',
     by: { file: COPY_WINDOW, test: 'late duplicates' },
+  },
+  {
+    name: 'timeout-learns-from-losses',
+    file: 'server/shardkv/response-timeout.ts',
+    find: 'Math.max(firstAt, micros - AMBIGUITY_FACTOR * (micros - lastAt))',
+    replace: 'firstAt',
+    by: { file: RESPONSE_TIMEOUT, test: 'a lost message is resent' },
+  },
+  {
+    name: 'timeout-never-learns',
+    file: 'server/shardkv/response-timeout.ts',
+    find: 'this.learned.onWaited(since / MS, micros / MS)',
+    replace: '',
+    by: { file: RESPONSE_TIMEOUT, test: 'transactions commit without a resend' },
   },
   {
     name: 'check-ended-by-a-late-response',

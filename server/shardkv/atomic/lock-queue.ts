@@ -30,7 +30,7 @@ import {
   type Txn,
 } from './task.ts'
 
-type Context = Pick<MachineContext<never>, 'now' | 'store' | 'rules'>
+type Context = Pick<MachineContext<never>, 'now' | 'answerMicros' | 'store' | 'rules'>
 type Keys = { readonly shard: number; readonly keys: readonly ByteString[] }
 
 /**
@@ -63,20 +63,20 @@ type Claim = {
 }
 
 /**
- * How long a reservation lasts. The time must cover the coordinator's wait for its other
+ * How many timeouts a reservation lasts. The time must cover the coordinator's wait for its other
  * reservations, and the transfer of the values.
  */
-const RESERVATION_MICROS = 1_000_000
+const RESERVATION_TIMEOUTS = 10
 /**
- * How long a waiting claim lasts unless it is renewed. A live coordinator renews it far more often;
- * the claim of a dead one must lapse instead of being granted.
+ * How many timeouts a waiting claim lasts unless it is renewed. A live coordinator renews it far
+ * more often; the claim of a dead one must lapse instead of being granted.
  */
-export const WAITER_MICROS = 500_000
+export const WAITER_TIMEOUTS = 5
 /**
- * How long a `precheck` may stand in the queues. It claims the lowest shards first, against the lock
- * order, so this limit is what rules out a deadlock if a participant does not respond.
+ * For how many timeouts a `precheck` may stand in the queues. It claims the lowest shards first,
+ * against the lock order, so this limit rules out a deadlock if a participant does not respond.
  */
-const PRECHECK_MICROS = 200_000
+const PRECHECK_TIMEOUTS = 2
 const PROPOSED = Number.POSITIVE_INFINITY
 const SWEEP_MICROS = 50_000
 
@@ -125,7 +125,7 @@ export class LockQueue {
     }
     const claim = known ?? this.add(task, [task], context)
     if (this.advance(claim, context)) {
-      claim.expiresAt = context.now.micros + RESERVATION_MICROS
+      claim.expiresAt = context.now.micros + this.timeouts(RESERVATION_TIMEOUTS, context)
       return { type: 'reserved' }
     }
     if (known === undefined) this.remove(claim)
@@ -141,14 +141,15 @@ export class LockQueue {
     if (this.isIdle && task.type === 'decide') return 'granted'
     const claim = this.claimOf(task, context)
     claim.waiter = waiter
-    claim.expiresAt = context.now.micros + WAITER_MICROS
+    claim.expiresAt = context.now.micros + this.timeouts(WAITER_TIMEOUTS, context)
     const checks = context.rules.current.wakesWaiters ? task.items.filter(hasCondition) : []
     const failing = checks.filter(({ key, condition }) => this.failsOn(key, context)(condition))
     if (failing.some(({ key }) => this.isSettled(key, context))) {
       this.remove(claim)
       return 'doomed'
     }
-    if (task.type === 'precheck' && context.now.micros - claim.since >= PRECHECK_MICROS) {
+    const age = context.now.micros - claim.since
+    if (task.type === 'precheck' && age >= this.timeouts(PRECHECK_TIMEOUTS, context)) {
       // A transaction that is about to fail stays where it is, rather than lock other keys.
       if (claim.isGranted || failing.length === 0) this.leaveQueues(claim)
     }
@@ -216,6 +217,10 @@ export class LockQueue {
     if (micros < this.sweepAt) return
     this.sweepAt = micros + SWEEP_MICROS
     for (const claim of this.claims.values()) if (claim.expiresAt <= micros) this.remove(claim)
+  }
+
+  private timeouts(count: number, context: Context): number {
+    return this.state.taskTimeout.micros(context, count)
   }
 
   private grant(claim: Claim, context: Context): boolean {

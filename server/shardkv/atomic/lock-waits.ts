@@ -1,8 +1,9 @@
 // Requests that wait on the leader until transactions release their keys. A request waits only for
 // the locks that it met at first, so a steady stream of transactions cannot starve it.
 
-import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../base/limits.ts'
+import { LOCK_WAITS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import type { ResponseTimeout } from '../response-timeout.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { Lock, LockTable } from './lock-table.ts'
 
@@ -22,15 +23,25 @@ type Wait = {
 
 type Waiting = Wait & { readonly since: number; readonly until: number }
 
+/** A request waits for a locked key for this many timeouts of a transaction's task. */
+export const LOCK_WAIT_TIMEOUTS = 2
+/**
+ * A lock that blocks requests for this many timeouts has probably lost its coordinator, so batches
+ * no longer wait for it.
+ */
+export const LOCK_STUCK_TIMEOUTS = 10
+
 export class LockWaits {
   private readonly held: LockTable
-  /** In order of arrival, which is also the order of their deadlines. */
+  private readonly timeout: ResponseTimeout
+  /** In order of arrival, and so nearly in the order of their deadlines. */
   private readonly waiting = new Set<Waiting>()
   /** When a request first met the lock, µs. */
   private readonly metAt = new WeakMap<Lock, number>()
   private readonly delayingWrites = new WeakSet<Lock>()
 
-  constructor(held: LockTable) {
+  constructor(held: LockTable, timeout: ResponseTimeout) {
+    this.timeout = timeout
     this.held = held
   }
 
@@ -43,13 +54,16 @@ export class LockWaits {
   /**
    * Parks the request. Returns false if it need not or cannot wait; `resume` is then not called.
    */
-  add(wait: Wait, { now: { micros } }: Context): boolean {
+  add(wait: Wait, context: Context): boolean {
+    const { micros } = context.now
+    const stuckMicros = this.timeout.micros(context, LOCK_STUCK_TIMEOUTS)
     for (const lock of wait.locks) if (!this.metAt.has(lock)) this.metAt.set(lock, micros)
-    const isRecent = (lock: Lock) => micros - (this.metAt.get(lock) ?? 0) < LOCK_STUCK_MS * 1000
+    const isRecent = (lock: Lock) => micros - (this.metAt.get(lock) ?? 0) < stuckMicros
     const locks = wait.isBatch ? wait.locks.filter(isRecent) : wait.locks
     if (locks.length === 0 || this.waiting.size >= LOCK_WAITS_MAX) return false
     if (wait.waiter === 'write') for (const lock of locks) this.delayingWrites.add(lock)
-    this.waiting.add({ ...wait, locks, since: micros, until: micros + LOCK_WAIT_MS * 1000 })
+    const until = micros + this.timeout.micros(context, LOCK_WAIT_TIMEOUTS)
+    this.waiting.add({ ...wait, locks, since: micros, until })
     return true
   }
 

@@ -27,10 +27,10 @@ type Round = {
 }
 
 /**
- * The timeout of a reservation. A shard that has not responded by then counts as contended: it may
- * be moving, or have no leader.
+ * A shard that has not responded to a reservation within this many timeouts counts as contended: it
+ * may be moving, or have no leader.
  */
-const RESERVE_MICROS = 400_000
+const RESERVE_TIMEOUTS = 4
 /**
  * After a conflict, a round tries twice as many shards as the last one locked, and at least this
  * many. Trying all of them each time would take a quadratic number of messages.
@@ -97,7 +97,7 @@ export class Prepare {
         this.pending.delete(task)
         if (this.pending.size === 0) this.onReserved(round, outcomes, later)
       }
-      this.tasks.submit(task, done, context, shortDeadlines(context))
+      this.tasks.submit(task, done, context, this.shortDeadlines(context))
     }
   }
 
@@ -147,7 +147,12 @@ export class Prepare {
   private withdraw(shard: number, context: Context): void {
     if (!context.rules.current.queuesLocks) return
     const task = { type: 'withdraw', txn: this.txn, shard } as const
-    this.tasks.submit(task, () => undefined, context, shortDeadlines(context))
+    this.tasks.submit(task, () => undefined, context, this.shortDeadlines(context))
+  }
+
+  private shortDeadlines(context: Context): Deadlines {
+    const expiresAt = context.now.micros + this.tasks.timeout.micros(context, RESERVE_TIMEOUTS)
+    return { waitsUntil: NO_WAIT, expiresAt }
   }
 }
 
@@ -157,8 +162,4 @@ function assertLockOrder(parts: readonly Part[]): void {
     assert(shard < above, 'shards are locked from the highest down', shard)
     above = shard
   }
-}
-
-function shortDeadlines({ now }: Context): Deadlines {
-  return { waitsUntil: NO_WAIT, expiresAt: now.micros + RESERVE_MICROS }
 }

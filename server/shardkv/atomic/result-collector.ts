@@ -76,8 +76,9 @@ export class ResultCollector {
    * tasks wake the replica.
    */
   tick(context: Context): void {
+    const lateMicros = this.tasks.timeout.excessMicros(context)
     for (const collection of this.collections.values()) {
-      if (context.now.micros < collection.until) return // all later collections are newer
+      if (context.now.micros < collection.until + lateMicros) return // all later collections are newer
       this.end(collection, { type: 'unknown' }, context)
     }
   }

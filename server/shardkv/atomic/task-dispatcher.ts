@@ -9,9 +9,10 @@
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
+import { type ResponseTimeout, type Sent, sentAgain } from '../response-timeout.ts'
 import type { GroupState } from '../state.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import { WAITER_MICROS } from './lock-queue.ts'
+import { WAITER_TIMEOUTS } from './lock-queue.ts'
 import type { AtomicMessage } from './messages.ts'
 import { type AnyTask, nameOf, type TaskResult, type Txn } from './task.ts'
 import type { Renewal, TaskRunner } from './task-runner.ts'
@@ -38,8 +39,9 @@ type PendingTask = Required<Deadlines> & {
   source: number | null
   /** The round-robin position among the group's replicas, used when no leader is known. */
   rotation: number
-  /** How long to wait for the next response, µs. It doubles with each unanswered attempt. */
-  timeout: number
+  /** The sends since a leader last responded, and their number. */
+  sent: Sent | null
+  sends: number
   /** How many `elsewhere` responses the task has had. */
   redirects: number
   /** The delay before the next retry after `busy`, µs. */
@@ -64,17 +66,18 @@ const BUSY_MICROS_MAX = 32 * MS
 /** How often waits are renewed. Several renewals can be lost before a wait lapses. */
 const RENEW_MICROS = 100 * MS
 const ELSEWHERE_MICROS = 20 * MS
-const TIMEOUT_MICROS = 100 * MS
-const TIMEOUT_MICROS_MAX = 800 * MS
+/** After this many unanswered sends, the group may have other replicas, or may have left. */
+const SENDS_MAX = 3
 /** After this many redirects, try another group: lagging groups may only name each other. */
 const REDIRECTS_MAX = 8
 /**
- * A participant's query (`settle`) may abort a transaction that has made no progress for this long,
- * which is about the time of three slow disk syncs.
+ * A participant's query (`settle`) may abort a transaction that has made no progress for this many
+ * timeouts. On a calm cluster that is about the time of three slow disk syncs.
  */
-const STALLED_MICROS = 750 * MS
+const STALLED_TIMEOUTS = 7.5
 
 export class TaskDispatcher {
+  readonly timeout: ResponseTimeout
   private readonly state: GroupState
   private readonly runner: TaskRunner
   private readonly pendingTasks = new Map<string, PendingTask>()
@@ -90,6 +93,7 @@ export class TaskDispatcher {
   constructor(state: GroupState, runner: TaskRunner) {
     this.state = state
     this.runner = runner
+    this.timeout = state.taskTimeout
   }
 
   clear(): void {
@@ -124,7 +128,8 @@ export class TaskDispatcher {
       replica: -1,
       rotation: 0,
       redirects: 0,
-      timeout: TIMEOUT_MICROS,
+      sent: null,
+      sends: 0,
       pause: BUSY_MICROS,
       responder: this.state.gid,
       isQueued: false,
@@ -163,16 +168,16 @@ export class TaskDispatcher {
     const replica = pending.replica === leader ? nextReplica(pending, count) : leader
     this.leaders.set(gid, replica)
     pending.replica = replica
-    // After a long silence, the group may have other replicas, or may have left the cluster.
-    const isUnreachable = pending.timeout === TIMEOUT_MICROS_MAX
+    const isUnreachable = pending.sends >= SENDS_MAX
     if (isUnreachable) pending.gid = null
     context.send([{ gid, replica }, ...(isUnreachable ? possibleReplicas(gid).slice(count) : [])], {
       type: 'task',
       task,
       ...this.tokenFor(task, context),
     })
-    this.retryAfter(pending, pending.timeout, context)
-    pending.timeout = Math.min(TIMEOUT_MICROS_MAX, pending.timeout * 2)
+    this.retryAfter(pending, this.timeout.afterMisses(pending.sends, context), context)
+    pending.sent = sentAgain(pending.sent, context.now.micros)
+    pending.sends += 1
   }
 
   /**
@@ -206,7 +211,7 @@ export class TaskDispatcher {
   }
 
   private run(task: AnyTask, requester: Address | null, context: Context): TaskResult | null {
-    const isEarly = task.type === 'settle' && this.isAdvancing(task.txn, context.now.micros)
+    const isEarly = task.type === 'settle' && this.isAdvancing(task.txn, context)
     return isEarly ? BUSY : this.runner.run(task, requester, context)
   }
 
@@ -214,9 +219,10 @@ export class TaskDispatcher {
    * Whether this leader is still making progress on the transaction's locks. That can outlast a
    * participant's timeout, and `settle` must not abort it meanwhile.
    */
-  private isAdvancing(txn: Txn, micros: number): boolean {
+  private isAdvancing(txn: Txn, context: Context): boolean {
     const at = this.progressAt.get(txnName(txn))
-    return at !== undefined && micros - at < STALLED_MICROS
+    if (at === undefined) return false
+    return context.now.micros - at < this.timeout.micros(context, STALLED_TIMEOUTS)
   }
 
   private noteProgress({ type, txn }: AnyTask, { now }: Context): void {
@@ -295,7 +301,7 @@ export class TaskDispatcher {
   private awaitTurn(pending: PendingTask, context: Context): void {
     pending.isQueued = true
     this.renewAt = Math.min(this.renewAt, context.now.micros + RENEW_MICROS)
-    this.retryAfter(pending, WAITER_MICROS, context)
+    this.retryAfter(pending, this.timeout.micros(context, WAITER_TIMEOUTS), context)
   }
 
   onDone(
@@ -325,7 +331,9 @@ export class TaskDispatcher {
     this.leaders.set(from.gid, from.replica)
     pending.replica = -1
     pending.responder = from.gid
-    pending.timeout = TIMEOUT_MICROS
+    if (pending.sent !== null) this.timeout.onResponse(pending.sent, context.now.micros)
+    pending.sent = null
+    pending.sends = 0
     this.onResult(name, result, context)
   }
 

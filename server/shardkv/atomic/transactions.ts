@@ -80,9 +80,10 @@ const MS = 1000
  */
 const GRANT_MICROS = 1000 * MS
 /**
- * After holding a lock this long, a participant queries the coordinator, whose leader may be gone.
+ * After holding a lock for this many timeouts, a participant queries the coordinator, whose leader
+ * may be gone.
  */
-const SETTLE_AFTER_MICROS = 500 * MS
+const SETTLE_TIMEOUTS = 5
 const SCAN_MICROS = 250 * MS
 const FORGET_MICROS = 100 * MS
 
@@ -314,9 +315,12 @@ export class Transactions {
   }
 
   private abortOverdue(context: Context): void {
+    // A round awaits two responses, to its reservations and to its locks, which may both be late.
+    const lateMicros = 2 * this.tasks.timeout.excessMicros(context)
     for (const transaction of this.active.values()) {
-      const isLate = context.now.micros >= transaction.until && transaction.failure === null
-      if (isLate) this.abort(transaction, GIVEN_UP, context)
+      const { until, endsAt, failure } = transaction
+      const isLate = context.now.micros >= Math.min(until + lateMicros, endsAt)
+      if (isLate && failure === null) this.abort(transaction, GIVEN_UP, context)
     }
   }
 
@@ -335,7 +339,7 @@ export class Transactions {
         const name = `${txn.client}/${txn.number} ${shard}`
         const since = this.firstSeenAt.get(name) ?? micros
         firstSeenAt.set(name, since)
-        if (micros - since < SETTLE_AFTER_MICROS) continue
+        if (micros - since < this.tasks.timeout.micros(context, SETTLE_TIMEOUTS)) continue
         const query = nameOf({ type: 'settle', txn, shard: txn.home })
         const shards = overdue.get(query)?.shards ?? new Set<number>()
         overdue.set(query, { txn, shards: shards.add(shard) })

@@ -204,7 +204,7 @@ export class ConfigTracker {
     this.contactAt ??= micros
     const after = this.known
     if (this.openPoll !== null) {
-      const repeatAt = this.openPoll.at + this.pollTimeoutMicros
+      const repeatAt = this.openPoll.at + this.pollTimeoutMicros(context)
       if (micros < repeatAt) {
         this.wake = repeatAt
         return
@@ -213,7 +213,7 @@ export class ConfigTracker {
       this.quietPolls += 1
     }
     this.openPoll = { after, at: micros }
-    this.wake = micros + this.pollTimeoutMicros
+    this.wake = micros + this.pollTimeoutMicros(context)
     // Shardmasters of the first release reject a poll with unknown fields.
     const isNew = context.rules.current.movesMany
     const sizes = this.sizes(isNew ? this.sources.loads.at(micros) : null)
@@ -245,13 +245,14 @@ export class ConfigTracker {
    * How long to wait before repeating a poll. The timeout is short at startup and after a change,
    * when another change is likely. It is long in a quiet cluster, since each poll wakes two
    * processes. It grows by 1 ms per group, so that thousands of groups do not overload the
-   * shardmasters.
+   * shardmasters, and it is long on a slow cluster.
    */
-  private get pollTimeoutMicros(): number {
+  private pollTimeoutMicros(context: MachineContext<ShardkvReply>): number {
     const groups = Object.keys(this.state.config?.groups ?? {}).length
     const backoffMs =
       (CONFIG_POLL_REPEAT_MS + groups) * 2 ** Math.floor(this.quietPolls / QUIET_POLLS)
-    return Math.min(CONFIG_POLL_TIMEOUT_MS, backoffMs) * MS
+    const micros = Math.max(backoffMs * MS, this.state.handoffTimeout.micros(context))
+    return Math.min(CONFIG_POLL_TIMEOUT_MS * MS, micros)
   }
 
   private sizes(loads: ReadonlyMap<number, number> | null): ShardSize[] {
@@ -285,8 +286,12 @@ export class ConfigTracker {
     const configs = deltas === undefined ? message.configs : applyDeltas(this.newest, deltas)
     const { length: sent } = deltas ?? configs
     if (sent > 0) this.needsWhole = configs.length < sent
-    // Each accepted response starts a new poll, so ignore an empty one from an earlier recipient.
-    if (sent === 0 && from.replica !== this.shardmasters.current.replica) return
+    // Each accepted response starts a new poll, so an empty one from an earlier recipient only shows
+    // that the shardmasters are within reach.
+    if (sent === 0 && from.replica !== this.shardmasters.current.replica) {
+      if (message.data === undefined) this.contactAt = context.now.micros
+      return
+    }
     this.isSuperseded = message.isSuperseded === true
     if (this.isSuperseded && context.rules.current.recovers) return
     if (message.data === 'other') return this.onDataMismatch(context)

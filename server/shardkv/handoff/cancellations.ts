@@ -3,7 +3,7 @@
 // until a configuration records it (shardmaster/changes/cancel.ts). The source acts on all known
 // configurations, adopted or not, because the move itself may block their adoption.
 
-import { CANCEL_SHARDS_MAX, CONFIG_POLL_REPEAT_MS, HANDOFF_STALL_MS } from '../../base/limits.ts'
+import { CANCEL_SHARDS_MAX } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { type CancelledHandoff, selectionOf } from '../../shardmaster/changes/cancel.ts'
 import { isPresent } from '../../shardmaster/changes/change.ts'
@@ -21,7 +21,11 @@ type Cancel = Extract<Command, { type: 'cancel' }>
 type Response = Extract<ShardkvMessage, { type: 'receiveShardReply' }>
 type Request = { readonly force: boolean; readonly selects: ReturnType<typeof selectionOf> }
 
-const MS = 1000
+/**
+ * A move that a later configuration has superseded is cancelled after this many timeouts without
+ * progress, which is longer than an election.
+ */
+const STALL_TIMEOUTS = 15
 const NEVER = Number.POSITIVE_INFINITY
 
 export class Cancellations {
@@ -73,7 +77,7 @@ export class Cancellations {
     if (this.state.recovery.isFenced) return false
     if (this.queued > 0) return true
     const later = [...coming.values()].filter(({ num }) => num > config.num)
-    const due = this.due(config, later, context.now.micros)
+    const due = this.due(config, later, context)
     for (const command of due.slice(0, CANCEL_SHARDS_MAX)) {
       if (context.propose(encodeCommand(command), null) === 'taken') this.queued += 1
     }
@@ -81,9 +85,12 @@ export class Cancellations {
     return due.length > 0
   }
 
-  private due(adopted: Config, later: readonly Config[], micros: number): readonly Cancel[] {
+  private due(adopted: Config, later: readonly Config[], context: Context): readonly Cancel[] {
     const sending = [...this.state.moving].filter(shard => isSending(this.state.shard(shard)))
-    const stalled = this.stalled(new Set(sending.map(shard => this.state.shard(shard).gid)), micros)
+    const stalled = this.stalled(
+      new Set(sending.map(shard => this.state.shard(shard).gid)),
+      context,
+    )
     // Skip requests from before a forced recovery: the log entries that were lost acted on them.
     const requests = requestsIn(later.filter(({ num }) => num > this.state.recovery.config))
     const recorded = voidedIn(adopted.num, later)
@@ -105,26 +112,28 @@ export class Cancellations {
     })
   }
 
-  /** The destinations that have made no progress for `HANDOFF_STALL_MS`. */
-  private stalled(destinations: ReadonlySet<number>, micros: number): ReadonlySet<number> {
+  /** The destinations that have made no progress for `STALL_TIMEOUTS`. */
+  private stalled(destinations: ReadonlySet<number>, context: Context): ReadonlySet<number> {
+    const { micros } = context.now
     for (const gid of this.progressAt.keys())
       if (!destinations.has(gid)) this.progressAt.delete(gid)
     const stalled = new Set<number>()
     for (const gid of destinations) {
       const since = this.progressAt.get(gid) ?? micros
       this.progressAt.set(gid, since)
-      const stallsAt = since + HANDOFF_STALL_MS * MS
+      const stallsAt = since + this.state.handoffTimeout.micros(context, STALL_TIMEOUTS)
       if (micros >= stallsAt) stalled.add(gid)
       else this.wakeAt = Math.min(this.wakeAt, stallsAt)
     }
     return stalled
   }
 
-  private report(adopted: Config, later: readonly Config[], { now, send }: Context): void {
+  private report(adopted: Config, later: readonly Config[], context: Context): void {
+    const { now, send } = context
     const handoffs = this.unrecorded(adopted, later)
     if (handoffs.length === 0) return
     const { num: base } = later.at(-1) ?? adopted
-    const pause = CONFIG_POLL_REPEAT_MS * MS
+    const pause = this.state.handoffTimeout.micros(context)
     if (base !== this.reported.base || now.micros >= this.reported.at + pause) {
       this.reported = { base, at: now.micros }
       send(possibleReplicas(0), { type: 'movesCancelled', base, handoffs })

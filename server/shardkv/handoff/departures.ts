@@ -6,6 +6,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
+import type { ResponseTimeout } from '../response-timeout.ts'
 import { encodeCommand } from '../wire/command.ts'
 import { COPY_END, type ReceiveResult } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
@@ -28,7 +29,6 @@ type Departure = {
 
 /** Reading an entry for the checksum takes about this share of the work of moving it. */
 const SUM_COST_SHARE = 1 / 4
-const RETRY_MICROS = 200_000
 /** The check is skipped if the destination does not respond for this long. */
 const TIMEOUT_MICROS = 10_000_000
 
@@ -39,6 +39,11 @@ export class DepartureChecks {
   private readonly departures = new Map<number, Departure>()
   /** When the next step of any checksum may run, µs. */
   private sumAt = 0
+  private readonly timeout: ResponseTimeout
+
+  constructor(timeout: ResponseTimeout) {
+    this.timeout = timeout
+  }
 
   clear(): void {
     this.departures.clear()
@@ -66,7 +71,7 @@ export class DepartureChecks {
         return null
       }
       context.send([departure.to], { type: 'receiveShard', config, shard, ...PROBE })
-      departure.nextAt = micros + RETRY_MICROS
+      departure.nextAt = micros + this.timeout.micros(context)
     }
     return departure.nextAt
   }
@@ -109,8 +114,8 @@ export class DepartureChecks {
     this.departures.delete(shard)
   }
 
-  private retain(shard: number, departure: Departure, { propose, now }: Context): void {
-    propose(encodeCommand({ type: 'retain', config: departure.config, shard }), null)
-    departure.nextAt = now.micros + RETRY_MICROS
+  private retain(shard: number, departure: Departure, context: Context): void {
+    context.propose(encodeCommand({ type: 'retain', config: departure.config, shard }), null)
+    departure.nextAt = context.now.micros + this.timeout.micros(context)
   }
 }

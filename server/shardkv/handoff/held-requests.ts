@@ -1,22 +1,22 @@
 // Parks requests, on the source's leader, for a shard that is frozen and about to be installed at
 // its destination. They are redirected as soon as it is, which is faster than having clients retry.
 
-import { HELD_REQUESTS_MAX, HELD_REQUESTS_MS } from '../../base/limits.ts'
+import { HELD_REQUESTS_MAX } from '../../base/limits.ts'
 
 type Held = { readonly id: number; readonly shard: number; readonly until: number }
 
 export class HeldRequests {
-  /** In order of arrival, which is also the order of their deadlines. */
+  /** In order of arrival, and so nearly in the order of their deadlines. */
   private held: Held[] = []
 
   get wakeAt(): number {
     return this.held[0]?.until ?? Number.POSITIVE_INFINITY
   }
 
-  /** Returns false if too many requests are parked. `micros` is the current time. */
-  add(id: number, shard: number, micros: number): boolean {
+  /** Returns false if too many requests are parked. `until` is in µs. */
+  add(id: number, shard: number, until: number): boolean {
     if (this.held.length >= HELD_REQUESTS_MAX) return false
-    this.held.push({ id, shard, until: micros + HELD_REQUESTS_MS * 1000 })
+    this.held.push({ id, shard, until })
     return true
   }
 

@@ -55,7 +55,7 @@ export class HandoffSource {
   private readonly transfers = new Map<number, Transfer>()
   readonly pace = new MovePace()
   readonly rates = new RateEstimator()
-  private readonly departures = new DepartureChecks()
+  private readonly departures: DepartureChecks
   private readonly sweeps = new Sweeps(this.pace)
   /** gid → the destination's presumed leader: the replica that last responded as one. */
   private readonly leaders = new Map<number, number>()
@@ -66,6 +66,7 @@ export class HandoffSource {
   constructor(state: GroupState, changes: ChangeTracker) {
     this.state = state
     this.changes = changes
+    this.departures = new DepartureChecks(state.handoffTimeout)
   }
 
   /** Drops all state, on a change of leadership. */
@@ -150,8 +151,9 @@ export class HandoffSource {
     }
     running.set(queue, count + 1)
     if (known !== undefined) return known
-    const move = { config, to: gid, replica: this.leaders.get(gid) ?? 0 }
-    const transfer = new Transfer({ ...move, window: this.windows.get(gid) }, context.now.micros)
+    const replica = this.leaders.get(gid) ?? 0
+    const move = { config, to: gid, replica, window: this.windows.get(gid) }
+    const transfer = new Transfer(move, this.state.handoffTimeout, context.now.micros)
     this.transfers.set(shard, transfer)
     return transfer
   }
@@ -204,8 +206,7 @@ export class HandoffSource {
 
   private sendDue(shard: number, transfer: Transfer, context: Context): void {
     const { micros } = context.now
-    if (transfer.timeoutAt !== null && micros >= transfer.timeoutAt)
-      transfer.onTimeout(this.replicasOf(transfer.to))
+    if (micros >= transfer.timeoutAt(context)) transfer.onTimeout(this.replicasOf(transfer.to))
     // Clients wait for a frozen shard, so it is sent without pauses.
     const isLive = this.state.shard(shard).phase === 'copying'
     while (transfer.hasRoom(COPY_WINDOW_BYTES / this.transfers.size)) {
@@ -217,7 +218,7 @@ export class HandoffSource {
       this.sendChunk(shard, transfer, context)
       transfer.readAt = micros
     }
-    if (transfer.timeoutAt !== null) this.wakeBy(transfer.timeoutAt)
+    this.wakeBy(transfer.timeoutAt(context))
   }
 
   private sendChunk(shard: number, transfer: Transfer, context: Context): void {
@@ -369,7 +370,7 @@ export class HandoffSource {
         if (this.state.shard(shard).phase !== 'leaving') {
           dropStaleCopy(shard, this.state.shard(shard), context)
         }
-        transfer.hasArrived = true
+        transfer.onInstalled(micros)
         this.rates.note(
           context.pacer.hasBusyClients(micros) ? 'busy' : 'idle',
           transfer.rateAt(micros),

@@ -1,14 +1,10 @@
 // The source leader's state for one outgoing shard: which destination replica it sends to, how far
 // the copy has come, and when the next chunk is due.
 
-import {
-  GIVE_PARTS_MAX,
-  HANDOFF_RETRY_MS,
-  HANDOFF_TIMEOUT_MIN_MS,
-  HANDOFF_TIMEOUT_MS,
-  WHOLE_SHARD_BYTES,
-} from '../../base/limits.ts'
+import { GIVE_PARTS_MAX, HANDOFF_RETRY_MS, WHOLE_SHARD_BYTES } from '../../base/limits.ts'
+import type { MachineContext } from '../../base/machine.ts'
 import { paidAt, RATE_MAX, RATE_MIN, STEP_COST_MIN, stepCostAt } from '../../base/pacer.ts'
+import { type ResponseTimeout, type Sent, sentAgain } from '../response-timeout.ts'
 import {
   COPY_END,
   type CopyCredit,
@@ -19,8 +15,8 @@ import {
 import { CopyWindow, isPast, isSamePosition } from './copy-window.ts'
 
 const MS = 1000
-/** The timeout is this multiple of the previous chunk's round trip. */
-const TIMEOUT_FACTOR = 4
+/** The longest pause that a destination can ask for. */
+const CREDIT_WAIT_MICROS_MAX = 1_000 * MS
 const MISSES_MAX = 3
 export const START: CopyPosition = { cursor: '', upTo: 0 }
 
@@ -61,8 +57,11 @@ export class Transfer {
   private leastBacklog = Number.POSITIVE_INFINITY
   private chunksWithoutGain = 0
   private readonly beganAt: number
-  /** The timeout for the chunk in flight, ms. */
-  private timeoutMs = HANDOFF_TIMEOUT_MIN_MS
+  private readonly timeout: ResponseTimeout
+  /** How many timeouts there have been since the last progress. */
+  private timeouts = 0
+  /** The tries that have ended in them; null if the latest try got a response. */
+  private unanswered: Sent | null = null
   /** The round-robin position among the destination's replicas, used when no leader is known. */
   private rotation: number
   /** How many replicas were tried without success since the last progress. */
@@ -72,8 +71,10 @@ export class Transfer {
 
   constructor(
     move: { config: number; to: number; replica: number; window: number | undefined },
+    timeout: ResponseTimeout,
     micros: number,
   ) {
+    this.timeout = timeout
     this.window = new CopyWindow(move.window)
     this.config = move.config
     this.to = move.to
@@ -101,9 +102,10 @@ export class Transfer {
     this.rewind()
   }
 
-  /** When the chunk in flight times out, µs; null if there is none. */
-  get timeoutAt(): number | null {
-    return this.sentAt === null ? null : this.sentAt + this.timeoutMs * MS
+  /** When the chunk in flight times out, µs; Infinity if there is none. */
+  timeoutAt(context: MachineContext<unknown>): number {
+    if (this.sentAt === null) return Number.POSITIVE_INFINITY
+    return this.sentAt + this.timeout.afterMisses(this.timeouts, context)
   }
 
   /** Whether so many tries have failed that the destination may have replicas unknown here. */
@@ -111,9 +113,10 @@ export class Transfer {
     return this.misses >= MISSES_MAX
   }
 
-  /** Doubles the timeout, and moves on to the next of the destination's `replicas`. */
+  /** Backs off, and moves on to the next of the destination's `replicas`. */
   onTimeout(replicas: number): void {
-    this.timeoutMs = Math.min(2 * this.timeoutMs, HANDOFF_TIMEOUT_MS)
+    this.timeouts += 1
+    this.unanswered = sentAgain(this.unanswered, this.sentAt ?? 0)
     this.rewind()
     this.tryNextReplica(replicas)
   }
@@ -184,21 +187,27 @@ export class Transfer {
     micros: number,
   ): void {
     this.credit = credit ?? { rate: hasClients ? RATE_MIN : RATE_MAX, window: 0, waitMicros: 0 }
-    const waitMicros = Math.min(this.credit.waitMicros, HANDOFF_TIMEOUT_MS * MS)
+    const waitMicros = Math.min(this.credit.waitMicros, CREDIT_WAIT_MICROS_MAX)
     this.pacedUntil = Math.max(this.pacedUntil, micros + waitMicros)
   }
 
   /** Notes that the destination has logged the shard up to `position`. */
   advanceTo(position: CopyPosition, micros: number): void {
     const tookMicros = this.window.acknowledge(position, micros) ?? micros - (this.sentAt ?? micros)
-    // Scale the timeout with the round trip: resending a chunk does not help a slow disk.
-    const timeoutMs = (TIMEOUT_FACTOR * tookMicros) / MS
+    this.timeout.onResponse(sentAgain(this.unanswered, micros - tookMicros), micros)
     this.position = position
     this.isAwaited = true
     this.misses = 0
-    this.timeoutMs = Math.min(HANDOFF_TIMEOUT_MS, Math.max(HANDOFF_TIMEOUT_MIN_MS, timeoutMs))
+    this.timeouts = 0
+    this.unanswered = null
     this.sentAt = this.window.newest === null ? null : micros
     this.nextAt = micros
+  }
+
+  onInstalled(micros: number): void {
+    if (this.sentAt !== null && !this.hasArrived)
+      this.timeout.onResponse(sentAgain(this.unanswered, this.sentAt), micros)
+    this.hasArrived = true
   }
 
   /** Notes that the freeze is proposed. Ends any pause, since clients now wait for the rest. */
@@ -216,6 +225,7 @@ export class Transfer {
 
   /** Retries later: the destination is not ready for this move yet. */
   onNotReady(micros: number): void {
+    this.unanswered = null
     this.rewind()
     this.nextAt = micros + HANDOFF_RETRY_MS * MS
   }

@@ -69,6 +69,7 @@ export type SnapshotOutcome =
 
 /** How long a round waits for a silent group, whose shards may have moved to the others. */
 const ROUND_MS = 500
+/** Silence doubles that up to this. Only late reports make a round longer still. */
 const ROUND_MS_MAX = 2_000
 /** The longest delay between rounds while a shard moves or a commit finishes. */
 const RETRY_MS_MAX = 50
@@ -123,7 +124,7 @@ export class SnapshotReader {
     this.round = { startedAt, copies: [] }
     this.refusal = null
     this.cancelTimer = this.port.after(Math.min(this.roundMs, leftMs), () => {
-      this.roundMs = Math.min(ROUND_MS_MAX, 2 * this.roundMs)
+      this.roundMs = Math.max(this.roundMs, Math.min(ROUND_MS_MAX, 2 * this.roundMs))
       this.endRound()
     })
     for (const gid of this.gids) if (!this.pending.has(gid)) this.poll(gid, leftMs)
@@ -133,7 +134,8 @@ export class SnapshotReader {
     const { round, port } = this
     const { reader, selection } = this.query
     const after = this.copies.get(gid)?.last.cursor ?? null
-    const pauseMs = this.schedule.remainingMs(port.nowMs())
+    const sentAt = port.nowMs()
+    const pauseMs = this.schedule.remainingMs(sentAt)
     const step = { op: 'poll', selection, after, pauseMs } as const
     this.pending.add(gid)
     port.call({ type: 'snapshot', gid, reader, step }, timeoutMs, reply => {
@@ -142,6 +144,7 @@ export class SnapshotReader {
       const copy = this.onReply(gid, reply)
       // A late report counts only for its own round: it may predate the start of a later one.
       if (copy !== null) round?.copies.push(copy)
+      if (copy !== null) this.roundMs = Math.max(this.roundMs, 2 * (port.nowMs() - sentAt))
       if (this.round === null) return
       if (this.pending.size === 0 || this.uncovered(this.round.copies).length === 0) this.endRound()
     })

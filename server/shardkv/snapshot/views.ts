@@ -44,8 +44,8 @@ type View = {
   idleAt: number
 }
 
-/** Longer than a reader's longest round. */
-const IDLE_MICROS = 3_000_000
+/** A view lasts for this many timeouts of a task, which is longer than a reader's round. */
+const IDLE_TIMEOUTS = 30
 /** A view that outgrows this between two polls is dropped. Its report must fit into a message. */
 const VIEW_BYTES_MAX = 1024 * 1024
 const RECORD_BYTES = 64
@@ -136,7 +136,7 @@ export class SnapshotViews {
   }
 
   /** The reader's view, or a new one if a shard has come or gone. Null if there are too many. */
-  private open(reader: string, { selection }: Poll, { now }: Context): View | null {
+  private open(reader: string, { selection }: Poll, context: Context): View | null {
     const { servedChanges, slot } = this.state
     let view = this.views.get(reader)
     this.views.delete(reader)
@@ -146,7 +146,7 @@ export class SnapshotViews {
       const records = { changed: new Map(), committed: new Map(), bytes: 0 }
       view = { keys, servedChanges, slot, ...records, hasExpired: false, idleAt: 0 }
     }
-    view.idleAt = now.micros + IDLE_MICROS
+    view.idleAt = context.now.micros + this.state.taskTimeout.micros(context, IDLE_TIMEOUTS)
     this.views.set(reader, view)
     return view
   }

@@ -2,9 +2,10 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LOCK_WAIT_MS } from '../../../server/base/limits.ts'
+import { TASK_TIMEOUT_MS } from '../../../server/base/limits.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { Traffic } from '../../../server/http/traffic.ts'
+import { LOCK_WAIT_TIMEOUTS } from '../../../server/shardkv/atomic/lock-waits.ts'
 import { SAMPLES_PER_SECOND, Sampler } from '../../../server/shardkv/load/sampler.ts'
 import { KEYS_PER_SECOND_MAX, KeyActivity } from '../../../server/telemetry/keys/key-activity.ts'
 import { topRoute } from '../../../server/telemetry/keys/top-route.ts'
@@ -14,6 +15,8 @@ import { atomicIds } from '../../../server/telemetry/otlp/span-model.ts'
 import { DirectedShards } from '../../support/core/directed-shards.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
 import { SpanCollector } from '../../support/traces/span-collector.ts'
+
+const LOCK_WAIT_MS = LOCK_WAIT_TIMEOUTS * TASK_TIMEOUT_MS
 
 const test = suite('hot and contended keys')
 const SECOND = 1e6

@@ -2,11 +2,18 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LOCK_STUCK_MS, LOCK_WAIT_MS, LOCK_WAITS_MAX } from '../../../../server/base/limits.ts'
+import { LOCK_WAITS_MAX, TASK_TIMEOUT_MS } from '../../../../server/base/limits.ts'
 import { RULES } from '../../../../server/base/rules.ts'
+import {
+  LOCK_STUCK_TIMEOUTS,
+  LOCK_WAIT_TIMEOUTS,
+} from '../../../../server/shardkv/atomic/lock-waits.ts'
 import type { Item, ListRequest } from '../../../../server/shardkv/kv/operation.ts'
 import type { Command } from '../../../../server/shardkv/wire/command.ts'
 import { DirectedShards, ofKind } from '../../../support/core/directed-shards.ts'
+
+const LOCK_WAIT_MS = LOCK_WAIT_TIMEOUTS * TASK_TIMEOUT_MS
+const LOCK_STUCK_MS = LOCK_STUCK_TIMEOUTS * TASK_TIMEOUT_MS
 
 const test = suite('locked keys')
 
@@ -174,7 +181,8 @@ test('the number of waiting requests is bounded', () => {
 test('a slow transaction keeps its locks while it advances, and loses them when it stalls', () => {
   for (const [stepMs, expected] of [
     [400, 'ok()'],
-    [1_000, 'givenUp'],
+    [1_000, 'ok()'],
+    [2_000, 'givenUp'],
   ] as const) {
     const world = cluster(2) // locks one shard in each step
     world.configure(1, 2, 2, 2)

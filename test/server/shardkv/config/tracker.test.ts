@@ -126,6 +126,23 @@ test('polls stay few, however many are answered late with nothing new', () => {
   assert.ok(leader.polls.length <= most, `${leader.polls.length} in 10 s`)
 })
 
+test('shardmasters that respond late are not searched for', () => {
+  const leader = new Leader(EMPTY)
+  for (let step = 0; step < 20; step++) {
+    leader.pass(1_000)
+    leader.answer((leader.polls.at(-1).replica + 2) % 3, 0, [])
+  }
+  assert.ok(leader.polls.every(({ replica }) => replica < 3))
+})
+
+test('a slow group repeats its poll later, yet often enough to count as running', () => {
+  const leader = new Leader(EMPTY, { answerMicros: 3e6 })
+  leader.pass(CONFIG_POLL_TIMEOUT_MS - 1)
+  assert.is(leader.polls.length, 1)
+  leader.pass(1)
+  assert.is(leader.polls.length, 2)
+})
+
 test('each of thousands of groups polls only as often as it is answered', () => {
   const groups = Object.fromEntries(
     Array.from({ length: 5_000 }, (_, index) => [String(index + 1), ['http://a:1']]),

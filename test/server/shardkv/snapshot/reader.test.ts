@@ -252,6 +252,13 @@ test('ceaseless expiry does not starve a slow read', () =>
     assert.instance(await read(), Array)
   }))
 
+test('a read ends though every report takes longer than the longest wait for a silent group', () =>
+  play(async ({ client, read }) => {
+    client.intercept = (_, send) => client.after(2_500, send)
+    client.timeoutMs = 8_000
+    assert.equal(await read(), ['0', '0'])
+  }))
+
 test('overlapping readers that die in their pause delay a write by one pause', () =>
   play(async ({ scenario, tasks, home, a, client }) => {
     const load = keepPutting(scenario, a, 1)
