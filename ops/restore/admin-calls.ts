@@ -4,7 +4,6 @@
 import { type Attempt, CallTime, untilDone } from '../../server/client/calls/retry.ts'
 import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
-import { PROBE_AFTER_MS } from '../../server/client/connection/liveness.ts'
 import { BATCHES_MAX } from './batch-window.ts'
 
 export type Post = Pick<NodeCall, 'path' | 'headers' | 'body' | 'json' | 'isWrite'>
@@ -52,7 +51,7 @@ export class AdminCalls {
       const url = urls[turn++ % urls.length] ?? ''
       // No replica has served the request itself, so the leader may be out of reach.
       if (rounds > 0 && urls.some(other => this.silent.has(other))) this.forwarders.add(url)
-      return this.attempt(url, request(), PROBE_AFTER_MS * 2 ** rounds)
+      return this.attempt(url, request(), urls)
     })
   }
 
@@ -61,11 +60,16 @@ export class AdminCalls {
     await this.connections.close()
   }
 
-  private async attempt(url: string, post: Post, probeMs: number): Promise<Attempt<unknown>> {
+  private async attempt(
+    url: string,
+    post: Post,
+    urls: readonly string[],
+  ): Promise<Attempt<unknown>> {
     const routing = this.forwarders.has(url) && { 'shardglass-direct': '0' }
     const headers = { ...post.headers, ...routing }
     const { token, timeoutMs } = this.credentials
-    const call = { ...post, headers, token, timeoutMs, probeMs, connections: this.connections }
+    const evidence = { others: () => urls.filter(other => other !== url) }
+    const call = { ...post, headers, token, timeoutMs, evidence, connections: this.connections }
     const { value, error } = await callJson(url, { ...call, method: 'POST' })
     this.silent[error?.status === null ? 'add' : 'delete'](url)
     this.preferred[error === null ? 'add' : 'delete'](url)

@@ -102,7 +102,7 @@ export type ClerkOptions = AccessOptions & {
   readonly endpoints?: readonly string[]
   /** Default timeout of a call across all its attempts, in ms. */
   readonly timeoutMs?: number
-  /** How long one node may stay silent before the attempt is given up, in ms. Default 2,000. */
+  /** Gives up an attempt after this many ms of silence. By default, only if its node proves dead. */
   readonly attemptTimeoutMs?: number
   /** How often the configuration is refreshed in the background, in ms. Default 60,000. */
   readonly refreshMs?: number
@@ -183,12 +183,12 @@ export class Clerk {
     this.options = { ...common, token }
     this.traceOf = traceFinder(options.traceParent)
     this.connections = new Connections({ perNode: NODE_CONNECTIONS, ...settings })
-    this.unbatched = new Connections({ perNode: 64, ...settings })
-    this.lockReads = new Connections({ perNode: 64, ...settings })
+    this.unbatched = this.connections.share(64)
+    this.lockReads = this.connections.share(64)
     this.shardmasters =
       shardmasters === undefined
         ? null
-        : new ShardmasterClient({ ...common, shardmasters, endpoints }, settings.relays)
+        : new ShardmasterClient({ ...common, shardmasters, endpoints }, this.connections)
     if (this.shardmasters === null && endpoints.length === 0) {
       throw new ArgumentError('no node was given')
     }

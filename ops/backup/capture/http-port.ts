@@ -2,7 +2,6 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Answer, Connections } from '../../../server/client/connection/connections.ts'
-import { PROBE_AFTER_MS } from '../../../server/client/connection/liveness.ts'
 import { errorOf, readProblem } from '../../../server/client/problem.ts'
 import type { ShardmasterClient } from '../../../server/client/shardmaster/client.ts'
 import { BACKUP_PATH, decodeResult } from '../../../server/shardkv/backup/protocol.ts'
@@ -17,7 +16,7 @@ const CONFIG_MS = 2_000
 
 type Options = {
   readonly connections: Connections
-  readonly shardmasters: Pick<ShardmasterClient, 'query'>
+  readonly shardmasters: Pick<ShardmasterClient, 'query' | 'addresses'>
   readonly token: string
   readonly clock: ClusterClock
   /** Aborts the backup. Fence and release requests ignore it, so that no group stays paused. */
@@ -37,12 +36,12 @@ export function httpPort({ connections, shardmasters, token, clock, signal }: Op
       if (!isOfCut) signal.throwIfAborted()
       const trace = isOfCut ? { traceparent: `00-${step.cut}-${step.cut.slice(16)}-01` } : {}
       const body = JSON.stringify({ gid, step, replica: relayTo })
-      const probeMs = Math.max(PROBE_AFTER_MS, silenceMs / 4)
+      const evidence = { others: () => shardmasters.addresses }
       const sentAt = performance.now()
       const answer = await connections.exchange(
         url,
         { method: 'POST', path: BACKUP_PATH, headers: { ...always, ...trace }, body },
-        { timeoutMs: RESPONSE_MS_MAX, silenceMs, probeMs, signal: isOfCut ? undefined : signal },
+        { timeoutMs: RESPONSE_MS_MAX, silenceMs, evidence, signal: isOfCut ? undefined : signal },
       )
       if (step.op === 'track') clock.observe(url, answer, sentAt)
       // A new replica learns the cluster's tokens a moment after it starts.

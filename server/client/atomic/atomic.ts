@@ -4,18 +4,14 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
+import { RETRY_AFTER_MS_MAX } from '../../base/limits.ts'
 import { ArgumentError, CALL_OPTIONS, checkOptions, isBoolean } from '../arguments.ts'
 import { type Numbering, type Numbers, sessionHeaders } from '../calls/numbering.ts'
 import { keyBytes } from '../calls/operation.ts'
-import {
-  type Attempt,
-  type CallOptions,
-  CallTime,
-  THROTTLED_PAUSE_MS,
-  untilDone,
-} from '../calls/retry.ts'
+import { type Attempt, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
+import { timeHeaders } from '../calls/time-headers.ts'
 import type { Clerk } from '../clerk.ts'
-import { type Connections, failure } from '../connection/connections.ts'
+import { type Connections, type Exchange, failure } from '../connection/connections.ts'
 import {
   errorOf,
   isAboutAddress,
@@ -61,8 +57,6 @@ export type AtomicSources = {
   readonly timeoutMs: number
 }
 
-/** After this long without a response, another node is tried. */
-const ATTEMPT_MS_MAX = 3_000
 /** With less time left, another attempt would only turn a definite failure into `unknown`. */
 const RETRY_MS_MIN = 10
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
@@ -115,7 +109,6 @@ class Change {
   /** False for gets and checks without writes, whose failure never leaves an outcome open. */
   private readonly mayWrite: boolean
   private numbers: Numbers
-  private timeouts = 0
 
   constructor(sources: AtomicSources, payload: AtomicRequest, signal: AbortSignal | undefined) {
     this.sources = sources
@@ -136,28 +129,34 @@ class Change {
     const { sources, body, numbers, signal } = this
     const { connections, router } = sources
     await router.ready(remaining(time))
-    const target = router.coordinator(this.keys)
+    const key = router.coordinatorKey(this.keys)
+    const target = router.target(key)
     if (target === null) {
       await time.during(router.refresh())
       return { type: 'again', error: noGroup('no group serves these keys') }
     }
     if (!time.hasTime()) return { type: 'failed', error: notSent(time) }
-    const timeoutMs = Math.min(ATTEMPT_MS_MAX, Math.max(1, time.leftMs()))
+    const timeoutMs = Math.max(1, time.leftMs())
     const headers = {
       ...sources.headers,
       ...sessionHeaders(numbers, numbers.first),
       'content-type': 'application/json',
       ...router.headersFor(target.base),
       ...time.retries?.headers(),
-      'shardglass-timeout-ms': String(Math.ceil(timeoutMs)),
+      ...timeHeaders(timeoutMs),
     }
     const request = { method: 'POST', path: '/v1/atomic', headers, body } as const
-    const probeMs = router.silenceMsFirst * 2 ** this.timeouts
-    const answer = await connections.exchange(target.base, request, { timeoutMs, probeMs, signal })
+    const copy = (): Exchange | null => {
+      if (!router.retryBudget.take()) return null
+      time.mayHaveRun ||= this.mayWrite
+      return request
+    }
+    const others = router.hasOthers ? () => router.othersFor(target.base, key) : null
+    const limits = { timeoutMs, evidence: { others, copy }, signal }
+    const answer = await connections.exchange(target.base, request, limits)
     if (answer.type === 'answer') return this.interpret(target, answer.status, answer.body, time)
     const error = failure(answer, this.mayWrite, target.base)
     if (answer.reason === 'aborted') return { type: 'failed', error }
-    if (answer.reason === 'timeout') this.timeouts += 1
     router.suspect(target)
     void router.refresh()
     return { type: 'again', error }
@@ -192,7 +191,7 @@ class Change {
     )
     if (isAboutAddress(status, problem)) router.onRefused(target)
     if (!RETRIED.has(status)) return { type: 'failed', error }
-    if (status === 429) return { type: 'again', error, waitMs: THROTTLED_PAUSE_MS }
+    if (status === 429) return { type: 'again', error, waitMs: RETRY_AFTER_MS_MAX }
     if (problem.retryAfterMs !== undefined)
       return router.retryBudget.afterRefusal(error, problem.retryAfterMs, time)
     if (code === 'given-up') {

@@ -3,19 +3,12 @@
 
 import { isRecord, jsonOf } from '../../base/json.ts'
 import { anyText } from '../../base/lenient-schema.ts'
-import { SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
+import { RETRY_AFTER_MS_MAX, SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
 import { described, nullable, object, uint, type ValueOf } from '../../base/schema.ts'
 import { CALL_OPTIONS, checkOptions, isCount, isText } from '../arguments.ts'
-import {
-  type Attempt,
-  abortedRead,
-  type CallOptions,
-  CallTime,
-  THROTTLED_PAUSE_MS,
-  untilDone,
-} from '../calls/retry.ts'
+import { type Attempt, abortedRead, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
+import { timeHeaders } from '../calls/time-headers.ts'
 import { type Answer, type Connections, failure } from '../connection/connections.ts'
-import { PROBE_AFTER_MS } from '../connection/liveness.ts'
 import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from '../problem.ts'
 import type { NodesOptions } from '../routing/router.ts'
 import { decodeOrNull } from '../shardmaster/config-decode.ts'
@@ -72,8 +65,8 @@ export type ListSources = {
   readonly connections: Connections
   readonly headers: Readonly<Record<string, string>>
   readonly timeoutMs: number
-  /** If set, a node that stays silent for this long is given up. Doubles with each attempt. */
-  readonly silenceMs?: number
+  /** The nodes besides one of `nodes`, if that returns only the next node to try. */
+  others?(base: string): readonly string[]
   /**
    * Set if `nodes` returns only the next node to try, so that other nodes may remain after a
    * failure.
@@ -86,14 +79,6 @@ export type ListSources = {
 }
 
 const PAGE_KEYS = 1_000
-/**
- * The deadline given to a node starts at this value and grows by it with each attempt. It starts
- * short so that a frozen node leaves time to try others.
- */
-const NODE_TIMEOUT_STEP_MS = 2_000
-const NODE_TIMEOUT_MS_MAX = 30_000
-/** The longest timeout that a node accepts. */
-const LONG_TIMEOUT_MS_MAX = 60_000
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 const NO_GROUP = noGroup('no group has joined')
 const isFlag = (value: unknown) => (typeof value === 'boolean' ? null : 'true or false')
@@ -216,7 +201,7 @@ let firstTurn = 0
 type PageCall = {
   readonly path: string
   readonly shard: number | undefined
-  /** The node gets all the time that is left, and is probed while it works. */
+  /** The request takes seconds, and is too costly to be copied or to be given up at a rejection. */
   readonly isLong?: boolean
   /** The error text with which the call ends once no node has known the route. */
   readonly ifUnknown?: string
@@ -230,10 +215,7 @@ export function fetchPage<T>(
   decode: (json: unknown) => T | null,
 ): Promise<T> {
   const { connections, headers } = sources
-  let { silenceMs: silenceMsMax = Number.POSITIVE_INFINITY } = sources
-  let nodeTimeoutMs = 0
   let turn = firstTurn
-  let probeMs = PROBE_AFTER_MS
   let unknowing = 0
   return untilDone(time, async (): Promise<Attempt<T>> => {
     const nodes = await sources.nodes({ ...time.remaining(), shard })
@@ -243,14 +225,12 @@ export function fetchPage<T>(
       sources.refresh()
       return { type: 'again', error: NO_GROUP }
     }
-    nodeTimeoutMs = Math.min(timeoutMs, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS, NODE_TIMEOUT_MS_MAX)
-    if (isLong) nodeTimeoutMs = Math.min(timeoutMs, LONG_TIMEOUT_MS_MAX)
-    const silenceMs = Math.min(silenceMsMax, nodeTimeoutMs + NODE_TIMEOUT_STEP_MS / 4)
-    silenceMsMax *= 2
-    const limits = { timeoutMs, silenceMs, signal: time.signal, ...(isLong && { probeMs }) }
-    probeMs += PROBE_AFTER_MS
-    const own = { ...headers, 'shardglass-timeout-ms': String(Math.ceil(nodeTimeoutMs)) }
-    const answer = await connections.exchange(base, { method: 'GET', path, headers: own }, limits)
+    const own = { ...headers, ...timeHeaders(timeoutMs, isLong ? timeoutMs : undefined) }
+    const request = { method: 'GET', path, headers: own } as const
+    const others = () => sources.others?.(base) ?? nodes.filter(other => other !== base)
+    const evidence = { others, ...(!isLong && { copy: () => request }) }
+    const limits = { timeoutMs, evidence, signal: time.signal }
+    const answer = await connections.exchange(base, request, limits)
     const step = interpret(answer, base, decode)
     if (step.type !== 'again') return step
     if (step.error.code === 'not-found') unknowing += 1
@@ -283,7 +263,7 @@ function interpret<T>(
     const error = errorOf(problem, status, false)
     // A node of the first release has no such route, but another node may.
     if (!RETRIED.has(status) && status !== 404) return { type: 'failed', error }
-    const waitMs = status === 429 ? THROTTLED_PAUSE_MS : (problem.retryAfterMs ?? 0)
+    const waitMs = status === 429 ? RETRY_AFTER_MS_MAX : (problem.retryAfterMs ?? 0)
     return { type: 'again', error, waitMs }
   }
   const value = decode(jsonOf(body))

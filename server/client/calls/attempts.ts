@@ -1,7 +1,7 @@
 // Runs single-key calls from their first attempt to their end: picks the node, interprets its
 // response, and decides whether to retry.
 
-import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import { REQUEST_TIMEOUT_MS, RETRY_AFTER_MS_MAX } from '../../base/limits.ts'
 import type { PacedKind } from '../../shardkv/kv/operation.ts'
 import { pacedHeader } from '../bulk/bulk-keys.ts'
 import { type Connections, failure } from '../connection/connections.ts'
@@ -13,7 +13,7 @@ import { type Lane, LEASE_PUTS_QUEUED_MAX } from './lanes.ts'
 import { NodeQueue } from './node-queue.ts'
 import type { Numbering } from './numbering.ts'
 import { isResult, type Operation, type Result } from './operation.ts'
-import { type Attempt, type CallOptions, THROTTLED_PAUSE_MS, untilDone } from './retry.ts'
+import { type Attempt, type CallOptions, untilDone } from './retry.ts'
 import { outOfTime } from './retry-budget.ts'
 
 export type AttemptOptions = {
@@ -40,13 +40,8 @@ export type Listener = {
 type Step = Attempt<Result> | Promise<Attempt<Result>>
 
 /**
- * The default for `attemptTimeoutMs`: far longer than a healthy response takes, yet short enough to
- * get past a dead leader.
- */
-const ATTEMPT_TIMEOUT_MS = 2_000
-/**
- * Error codes that mark a key as unavailable ("stalled"). A node may use its whole deadline before
- * it reports one of them.
+ * Error codes that mark a key as unavailable ("stalled"). A node retries or holds the request for a
+ * while before it reports one of them.
  */
 const STALLING = new Set(['timeout', 'no-leader', 'shard-moving'])
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
@@ -159,7 +154,6 @@ export class Attempts {
     if (answer.type === 'failed') {
       const error = this.sharedError(answer, isWrite, () => failure(answer, isWrite, target.base))
       if (answer.reason === 'aborted') return { type: 'failed', error }
-      call.timeouts += 1
       router.suspect(target)
       // A group that has left and was stopped sends no redirect, so refresh the configuration. The
       // next attempt does not wait for that: usually just one replica is down.
@@ -175,12 +169,9 @@ export class Attempts {
       isWrite,
       create,
     )
-    if (status === 429) return { type: 'again', error, waitMs: THROTTLED_PAUSE_MS }
-    if (problem.retryAfterMs !== undefined) {
-      // The node judged by the timeout of one attempt, so give the next one more of the call's time.
-      call.timeouts += 1
+    if (status === 429) return { type: 'again', error, waitMs: RETRY_AFTER_MS_MAX }
+    if (problem.retryAfterMs !== undefined)
       return router.retryBudget.afterRefusal(error, problem.retryAfterMs, call)
-    }
     if (STALLING.has(problem.code)) this.onStalled(call, target, status)
     const hint = router.learn(target, problem)
     if (hint === 'config') return this.afterRefresh(call, target, error)
@@ -205,9 +196,7 @@ export class Attempts {
   private onStalled(call: Call, { shard }: Target, status: number): void {
     call.isStalled = true
     this.stalledShards.add(shard)
-    if (status !== 504) return
-    call.timeouts += 1
-    void this.parts.router.refresh()
+    if (status === 504) void this.parts.router.refresh()
   }
 
   /** Refreshes the configuration. Retries without a pause if the key now maps to another node. */
@@ -239,14 +228,13 @@ export class Attempts {
     const known = queues[call.lane].get(base)
     if (known !== undefined) return known
     const { connections, numbering, router } = this.parts
-    const { attemptTimeoutMs = ATTEMPT_TIMEOUT_MS, token, traceParent, pacedAs } = this.options
+    const { attemptTimeoutMs, token, traceParent, pacedAs } = this.options
     const headers = () => ({
       authorization: `Bearer ${token}`,
       ...router.headersFor(base),
       ...(pacedAs !== undefined && pacedHeader(pacedAs)),
       ...(traceParent !== undefined && { traceparent: traceParent }),
     })
-    const silence = { silenceMsFirst: router.silenceMsFirst, silenceMsMax: attemptTimeoutMs }
     const queue = new NodeQueue({
       base,
       connections,
@@ -255,7 +243,9 @@ export class Attempts {
       isForStalled,
       isPaced: pacedAs !== undefined,
       isUrgent: call.lane !== 'bulk',
-      ...silence,
+      others: router.hasOthers ? ({ key }) => router.othersFor(base, key) : null,
+      mayCopy: () => router.retryBudget.take(),
+      attemptTimeoutMs,
     })
     queues[call.lane].set(base, queue)
     return queue

@@ -82,7 +82,7 @@ export class Backlog {
   }
 
   /** Removes the calls of the next request (see `nextBatch`). Null if no call was left to send. */
-  takeBatch(free: number, opsMax: number): Batch | null {
+  takeBatch(free: number, opsMax = BATCH_REQUEST_OPS_MAX): Batch | null {
     const hot = this.candidates(this.hot, BATCH_REQUEST_OPS_MAX)
     const others = this.candidates(this.calls, CANDIDATES_MAX)
     const all = hot.length === 0 ? others : hot.concat(others)

@@ -6,16 +6,7 @@ import type { Call, Carrier } from './call.ts'
 import { isBatchable, type Operation } from './operation.ts'
 
 /** Queued calls are split over several requests only if each request gets at least this many. */
-export const OPS_SPREAD = 64
-/**
- * The batch size halves after a batch slower than this, down to OPS_SPREAD: the requests in flight
- * at a busy node must finish before they time out.
- */
-const BATCH_SLOW_MS = 200
-/** The batch size doubles after a full batch quicker than this. */
-const BATCH_QUICK_MS = 100
-/** The batch size until the node's speed is known. */
-export const OPS_INITIAL = 512
+const OPS_SPREAD = 64
 /**
  * The size limit of a batch. It is far below the server's limit, because sizes here count
  * characters, which take up to three bytes each, and to leave the node room for other requests.
@@ -33,6 +24,8 @@ export class Batch implements Carrier {
   readonly reads: Call[] = []
   /** Approximate encoded size of the operations. */
   bytes = 0
+  /** The writes are a run of retries, which are sent under the numbers that they have. */
+  keepsNumbers = false
   /** The node may have received the whole request, and may execute it. */
   isSent = false
   /** The request was cancelled before it was sent: see `withdraw`. */
@@ -92,13 +85,6 @@ export class Batch implements Carrier {
   }
 }
 
-/** The size limit for the next batch, after a batch of `ops` operations took `tookMs`. */
-export function nextOpsMax(opsMax: number, ops: number, tookMs: number): number {
-  if (tookMs > BATCH_SLOW_MS) return Math.max(OPS_SPREAD, Math.ceil(opsMax / 2))
-  const isFull = ops >= opsMax
-  return isFull && tookMs < BATCH_QUICK_MS ? Math.min(BATCH_REQUEST_OPS_MAX, opsMax * 2) : opsMax
-}
-
 /**
  * Builds a batch from the oldest call and the calls that can share its request. `live` holds the
  * queued calls that have not ended, and `free` is how many requests may be sent now.
@@ -108,20 +94,28 @@ export function nextBatch(live: readonly Call[], free: number, opsMax: number): 
   const batch = new Batch(Math.min(opsMax, Math.ceil(live.length / requests)))
   const [first] = live
   if (first === undefined) return batch
+  batch.keepsNumbers = first.numbers !== null
   if (!mayShare(first)) {
     batch.add(first)
     return batch
   }
-  const isRetry = first.numbers !== null
+  const run = batch.keepsNumbers ? runOf(first, live) : []
+  // What is left of several batches would take a request for each run of consecutive numbers.
+  if (batch.keepsNumbers && first.mayRenumber && run.length < live.filter(isShareableWrite).length)
+    batch.keepsNumbers = false
   // A batch's request numbers must be consecutive, so stop at the first write that does not fit.
-  if (isRetry) for (const call of runOf(first, live)) if (!batch.add(call)) break
+  if (batch.keepsNumbers) for (const call of run) if (!batch.add(call)) break
   let skipped = 0
   for (const call of live) {
     if (batch.isFull || skipped > SKIPPED_MAX) break
-    const mayJoin = call.isRead || (!isRetry && call.numbers === null)
+    const mayJoin = call.isRead || (!batch.keepsNumbers && call.mayRenumber)
     if (!mayJoin || !mayShare(call) || !batch.add(call)) skipped += 1
   }
   return batch
+}
+
+function isShareableWrite(call: Call): boolean {
+  return !call.isRead && mayShare(call)
 }
 
 /**

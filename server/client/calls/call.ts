@@ -53,15 +53,13 @@ export class Call extends CallTime {
   readonly key: ByteString
   /** The range that contains a write's request number; null until the write is first sent. */
   numbers: Numbers | null = null
-  /** The write's request number, which every retry reuses. */
+  /** The write's request number, which every retry reuses unless `mayRenumber`. */
   number = 0
   lane: Lane = 'bulk'
   /** Null unless the caller has sampled the call. */
   trace: CallTrace | null = null
   /** The call must be sent by itself from now on. */
   isUnbatched = false
-  /** Attempts that got no response, or that timed out at the node. */
-  timeouts = 0
   /** A node has reported the key as unavailable. */
   isStalled = false
   /** A batch response confirmed the write but omitted its value. A retry fetches the value. */
@@ -94,6 +92,14 @@ export class Call extends CallTime {
 
   get isRead(): boolean {
     return this.operation.op === 'get'
+  }
+
+  /**
+   * Whether a queued write may get a new number: only if no request can still apply it under the old
+   * one, and none has.
+   */
+  get mayRenumber(): boolean {
+    return !this.mayHaveRun && !this.isApplied
   }
 
   override endsAt(): number {

@@ -3,14 +3,16 @@
 // waits, and many callers cost few HTTP requests. Each call keeps its own request number, deadline,
 // signal and outcome. If a whole batch fails, its writes are retried as a batch.
 
-import { type Answer, BYTES_PER_MS_MIN, type Connections } from '../connection/connections.ts'
+import { assert } from '../../base/assert.ts'
+import type { Answer, Connections, Exchange, ExchangeLimits } from '../connection/connections.ts'
 import { callersHeaders } from '../trace/callers.ts'
 import { Backlog } from './backlog.ts'
-import { type Batch, mayShare, nextOpsMax, OPS_INITIAL, OPS_SPREAD } from './batch.ts'
+import { type Batch, mayShare } from './batch.ts'
 import type { Call, NodeAnswer } from './call.ts'
 import { LANES } from './lanes.ts'
 import { type Numbering, sessionHeaders } from './numbering.ts'
 import { batchAnswers, batchRequest, singleAnswer, singleRequest } from './operation.ts'
+import { NODE_RETRY_MS, timeHeaders } from './time-headers.ts'
 
 /** The most requests in flight: enough to hide a round trip. More would only shrink the batches. */
 const REQUESTS_MAX = 4
@@ -27,21 +29,10 @@ export const NODE_CONNECTIONS = LANES.length * (REQUESTS_MAX + STALLED_REQUESTS_
  */
 const URGENT_TRANSIT_SHARE = 1 / 3
 /**
- * The deadline given to the node in a first attempt. It is shorter than the silence after which the
- * client tries another node.
- */
-const NODE_TIMEOUT_MS = 400
-/** The shortest deadline given to a node. A shorter one would cut off healthy operations. */
-const NODE_TIMEOUT_MS_MIN = 50
-/** The longest deadline that a node accepts. */
-const NODE_TIMEOUT_MS_MAX = 60_000
-/**
  * Statuses after which a batch's calls are resent one by one, because a single operation may have
  * caused the rejection. A 415 comes from an earlier release that lacks the binary batch format.
  */
 const SPLIT_STATUSES = new Set([400, 403, 413, 415])
-/** After this many timeouts, stop waiting for `100 Continue`: a proxy may not support it. */
-const CONTINUE_TIMEOUTS_MAX = 3
 
 const NOT_RESPONDING = 'the node is not responding to other requests'
 
@@ -50,10 +41,12 @@ export type NodeQueueOptions = {
   readonly connections: Connections
   readonly numbering: Numbering
   readonly headers: () => Readonly<Record<string, string>>
-  /** How long the node may be silent in a call's first attempt. Doubles with each timeout. */
-  readonly silenceMsFirst: number
-  /** The limit up to which `silenceMsFirst` doubles. */
-  readonly silenceMsMax: number
+  /** The other nodes that may serve a call's key. Null if the client knows only one address. */
+  readonly others: ((call: Call) => readonly string[]) | null
+  /** Whether the retry budget has room for a copy of an overdue write or read. */
+  readonly mayCopy: () => boolean
+  /** The caller's own limit on the node's silence. */
+  readonly attemptTimeoutMs?: number | undefined
   /** This queue takes the keys that were last found unavailable. */
   readonly isForStalled?: boolean
   /** This queue takes the calls of a lane that passes bulk work. */
@@ -73,13 +66,11 @@ export class NodeQueue {
   private readonly options: NodeQueueOptions
   private inFlight = 0
   private readonly requestsMax: number
-  private opsMax: number
   private isScheduled = false
 
   constructor(options: NodeQueueOptions) {
     this.options = options
     this.requestsMax = options.isForStalled ? STALLED_REQUESTS_MAX : REQUESTS_MAX
-    this.opsMax = options.isForStalled ? OPS_SPREAD : OPS_INITIAL
   }
 
   /** Queues one attempt of a call, which must not have timed out or been aborted. */
@@ -109,7 +100,7 @@ export class NodeQueue {
   }
 
   private dispatch(): void {
-    const batch = this.waiting.takeBatch(this.requestsMax - this.inFlight, this.opsMax)
+    const batch = this.waiting.takeBatch(this.requestsMax - this.inFlight)
     if (batch !== null) void this.send(batch)
   }
 
@@ -162,18 +153,11 @@ export class NodeQueue {
   }
 
   private async exchange(batch: Batch, calls: readonly Call[]): Promise<Answer> {
-    const { base, connections, headers } = this.options
+    const { base, connections, attemptTimeoutMs } = this.options
     const [only] = calls
     const isSingle = only !== undefined && !this.isBatch(calls)
+    if (!batch.keepsNumbers && batch.writes.length > 0) this.number(batch.writes)
     const request = isSingle ? singleRequest(only.operation) : batchRequest(calls, batch.bytes)
-    const [first] = batch.writes
-    if (first?.numbers === null) this.number(batch.writes)
-    const session = first?.numbers ? sessionHeaders(first.numbers, first.number) : {}
-    const nodeMs = this.nodeTimeoutMs(calls, request.body?.length ?? 0)
-    const timeout = { 'shardglass-timeout-ms': String(nodeMs) }
-    const retried = calls.find(({ retries }) => retries !== null)?.retries?.headers()
-    const traced = callersHeaders(calls)
-    const all = { ...headers(), ...traced, ...timeout, ...retried, ...request.headers, ...session }
     const limits = {
       ...this.limitsOf(calls),
       ...(isSingle && { signal: only.signal }),
@@ -185,14 +169,35 @@ export class NodeQueue {
       },
     }
     const startedAt = performance.now()
-    const answer = await connections.exchange(base, { ...request, headers: all }, limits)
+    const answer = await connections.exchange(base, this.withHeaders(request, calls), limits)
     const now = performance.now()
-    const silentMs = now - Math.max(startedAt, this.servedAt)
     if (answer.type === 'answer' && answer.status < 500) this.waiting.onServed(now - startedAt)
-    if (!isSingle) this.opsMax = nextOpsMax(this.opsMax, calls.length, now - startedAt)
-    if (answer.type === 'failed' && isDead(answer, silentMs, limits.silenceMs))
-      this.failQueued(answer.reason === 'unreachable' ? answer.cause : new Error(NOT_RESPONDING))
+    if (answer.type !== 'failed') return answer
+    // A timeout that is due only to a caller's short deadline says nothing about the node.
+    const isGivenUp = answer.reason === 'timeout' && now < startedAt + limits.timeoutMs
+    const isSilent = now - this.servedAt >= (attemptTimeoutMs ?? 0)
+    if (answer.reason === 'unreachable' && answer.isDefinite) this.failQueued(answer.cause)
+    else if (isGivenUp && isSilent) this.failQueued(new Error(NOT_RESPONDING))
     return answer
+  }
+
+  /** `calls` are in the order of the request: the writes first. */
+  private withHeaders(request: Exchange, calls: readonly Call[]): Exchange {
+    const { headers, attemptTimeoutMs = Number.POSITIVE_INFINITY } = this.options
+    const [first] = calls
+    const { firstMs, lastMs } = timeLeft(calls)
+    // A node responds to a batch when its last operation has ended, so it must give up on an
+    // unavailable key while all other calls still wait.
+    const retryMs = Math.min(NODE_RETRY_MS, firstMs / 2)
+    const all = {
+      ...headers(),
+      ...callersHeaders(calls),
+      ...timeHeaders(Math.min(lastMs, attemptTimeoutMs), retryMs),
+      ...calls.find(({ retries }) => retries !== null)?.retries?.headers(),
+      ...request.headers,
+      ...(first?.numbers && sessionHeaders(first.numbers, first.number)),
+    }
+    return { ...request, headers: all }
   }
 
   private isBatch(calls: readonly Call[]): boolean {
@@ -200,7 +205,12 @@ export class NodeQueue {
   }
 
   private number(writes: readonly Call[]): void {
-    const numbers = this.options.numbering.take(writes.length)
+    const { numbering } = this.options
+    for (const call of writes) {
+      assert(call.mayRenumber, 'a write that may have run keeps its number')
+      if (call.numbers !== null) numbering.release(call.numbers)
+    }
+    const numbers = numbering.take(writes.length)
     for (const [index, call] of writes.entries()) {
       call.numbers = numbers
       call.number = numbers.first + index
@@ -211,50 +221,24 @@ export class NodeQueue {
    * The time limits of a request. The request lasts until the latest deadline of its calls; calls
    * with earlier deadlines time out by themselves.
    */
-  private limitsOf(calls: readonly Call[]) {
-    const { silenceMsFirst, silenceMsMax, isUrgent } = this.options
-    let endsAt = 0
-    let timeouts = 0
-    for (const call of calls) {
-      endsAt = Math.max(endsAt, call.endsAt())
-      timeouts = Math.max(timeouts, call.timeouts)
+  private limitsOf(calls: readonly Call[]): ExchangeLimits {
+    const { others, isUrgent, attemptTimeoutMs } = this.options
+    const [first] = calls
+    const timeoutMs = Math.max(1, timeLeft(calls).lastMs)
+    const evidence = {
+      others: others && (() => (first ? others(first) : [])),
+      copy: () => this.copyOf(calls),
+      ...(isUrgent && others && { transitMsMax: timeoutMs * URGENT_TRANSIT_SHARE }),
     }
-    const leftMs = Math.max(1, endsAt - performance.now())
-    // Double the wait with each timeout: if all nodes are slow, quick retries would make them
-    // slower.
-    const silenceMs = Math.min(silenceMsMax, silenceMsFirst * 2 ** timeouts)
-    const mayMoveOn = isUrgent === true && Number.isFinite(silenceMsFirst)
-    return {
-      timeoutMs: mayMoveOn ? Math.min(leftMs, silenceMs + leftMs * URGENT_TRANSIT_SHARE) : leftMs,
-      silenceMs,
-      usesContinue: timeouts < CONTINUE_TIMEOUTS_MAX,
-    }
+    return { timeoutMs, silenceMs: attemptTimeoutMs, evidence, usesContinue: true }
   }
 
-  /**
-   * The deadline to give the node, in ms. A node responds to a batch only when its last operation
-   * has ended. So the node must give up on unavailable keys while the client is still listening, or
-   * the results of all other keys are lost too.
-   */
-  private nodeTimeoutMs(calls: readonly Call[], bytes: number): number {
-    let timeouts = 0
-    let endsAt = Number.POSITIVE_INFINITY
-    for (const call of calls) {
-      timeouts = Math.max(timeouts, call.timeouts)
-      if (calls.length > 1) endsAt = Math.min(endsAt, call.endsAt())
-    }
-    // A stalled call is not held to the shortest deadline of its batch. Otherwise, at a slow node,
-    // a stream of calls with short deadlines would cut off every attempt of a longer call.
-    for (const call of calls) if (call.isStalled) endsAt = Math.max(endsAt, call.endsAt())
-    const { silenceMsFirst, silenceMsMax } = this.options
-    // A call may wait long if it delays no other call and there is no other node to try.
-    const mayWait = calls.length === 1 && this.inFlight === 1 && !Number.isFinite(silenceMsFirst)
-    const firstMs = mayWait ? silenceMsMax : NODE_TIMEOUT_MS
-    const attemptMs = Math.min(2 ** timeouts * firstMs, 0.9 * silenceMsMax)
-    // The node gets most of the time left. The rest is for the response, and to follow a redirect.
-    const shareMs = Math.max(NODE_TIMEOUT_MS_MIN, 0.7 * (endsAt - performance.now()))
-    const bodyMs = bytes / BYTES_PER_MS_MIN
-    return Math.ceil(Math.min(attemptMs + bodyMs, shareMs, NODE_TIMEOUT_MS_MAX))
+  /** One call stands for its batch, so that a node which is only slow gets little more work. */
+  private copyOf(calls: readonly Call[]): Exchange | null {
+    const call = calls.find(one => one.hasTime())
+    if (call === undefined || this.options.isPaced || !this.options.mayCopy()) return null
+    if (!call.isRead) call.mayHaveRun = true
+    return this.withHeaders(singleRequest(call.operation), [call])
   }
 
   /** Fails all queued calls, so that they need not discover the dead node batch by batch. */
@@ -289,14 +273,15 @@ function answersTo(
   })
 }
 
-/**
- * Whether a failure shows that the node is unreachable, or was silent to all requests for
- * `silenceMs`. A timeout that is due only to a caller's short deadline does not count.
- */
-function isDead(
-  { reason, isDefinite }: Extract<Answer, { type: 'failed' }>,
-  silentMs: number,
-  silenceMs: number,
-): boolean {
-  return reason === 'unreachable' ? isDefinite : reason === 'timeout' && silentMs >= silenceMs
+/** The time until the first and the last deadline of the calls, ms. */
+function timeLeft(calls: readonly Call[]): { readonly firstMs: number; readonly lastMs: number } {
+  let first = Number.POSITIVE_INFINITY
+  let last = 0
+  for (const call of calls) {
+    const endsAt = call.endsAt()
+    first = Math.min(first, endsAt)
+    last = Math.max(last, endsAt)
+  }
+  const now = performance.now()
+  return { firstMs: first - now, lastMs: last - now }
 }

@@ -2,6 +2,7 @@
 // retries. A call that finds none left waits longer instead of failing, so it still succeeds
 // if the overload ends well before its deadline.
 
+import { RETRY_AFTER_MS_MAX } from '../../base/limits.ts'
 import { ShardglassError } from '../problem.ts'
 import type { Lane } from './lanes.ts'
 import type { Attempt, CallTime } from './retry.ts'
@@ -9,9 +10,6 @@ import type { Attempt, CallTime } from './retry.ts'
 /** The retries that a client can save up: one full batch. */
 const RETRIES_MAX = 1_000
 const SUCCESSES_PER_RETRY = 10
-/** Without budget, a call pauses for a quarter of its time left, within this range. */
-const LONG_PAUSE_MS_MIN = 1_000
-const LONG_PAUSE_MS_MAX = 2_000
 
 /** Refusal → its final error. The calls of a batch share both, as stack traces are expensive. */
 const finalErrors = new WeakMap<ShardglassError, ShardglassError>()
@@ -40,6 +38,13 @@ export class RetryBudget {
     if (this.balance < RETRIES_MAX * SUCCESSES_PER_RETRY) this.balance += 1
   }
 
+  /** Pays for one retry, if there is a budget left. */
+  take(): boolean {
+    if (this.balance < SUCCESSES_PER_RETRY) return false
+    this.balance -= SUCCESSES_PER_RETRY
+    return true
+  }
+
   /**
    * Retries a refused call after a pause, or fails it now if the pause would use up its time. A
    * lock does not pay for the retries of bulk work.
@@ -50,15 +55,12 @@ export class RetryBudget {
     time: Pick<CallTime, 'leftMs'> & { readonly lane?: Lane },
   ): Attempt<never> {
     const isPrompt = this.balance >= SUCCESSES_PER_RETRY
-    // In whole seconds, so that the calls of a batch return together.
-    const quarterMs = 1_000 * Math.floor(time.leftMs() / 4_000)
-    const longMs = Math.max(LONG_PAUSE_MS_MIN, Math.min(LONG_PAUSE_MS_MAX, quarterMs))
-    const unpaidMs = time.lane === 'lock' ? 0 : longMs
+    const unpaidMs = time.lane === 'lock' ? 0 : RETRY_AFTER_MS_MAX
     const waitMs = Math.ceil(this.jitter * Math.max(retryAfterMs, isPrompt ? 0 : unpaidMs))
     // An attempt with almost no time left would only turn `not_applied` into `unknown`.
     if (waitMs + retryAfterMs / 2 >= time.leftMs())
       return { type: 'failed', error: outOfTime(error) }
-    if (isPrompt) this.balance -= SUCCESSES_PER_RETRY
+    this.take()
     return { type: 'again', error, waitMs }
   }
 }

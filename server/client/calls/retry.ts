@@ -19,9 +19,6 @@ const ATTEMPT_MS_MIN = 3
 /** The most retries in a row without a pause: two nodes may redirect to each other. */
 const IMMEDIATE_RETRIES_MAX = 3
 
-/** The pause after a 429. */
-export const THROTTLED_PAUSE_MS = 1_000
-
 export type CallOptions = TraceOptions & {
   /** The time limit for all attempts together, in ms. Default: the client's `timeoutMs`. */
   readonly timeoutMs?: number
@@ -31,6 +28,7 @@ export type CallOptions = TraceOptions & {
 
 /** The deadlines of all calls of this process. */
 const deadlines = new DeadlineList()
+const jitters = new WeakMap<ShardglassError, number>()
 
 /** The lifetime of a call, which ends at its deadline or when its signal is aborted. */
 export class CallTime implements Timed {
@@ -43,6 +41,8 @@ export class CallTime implements Timed {
   deadlineAt: number
   /** The time lost to failed attempts, by cause; null until an attempt has failed. */
   retries: RetryReport | null = null
+  /** An attempt may have had an effect, or still may. */
+  mayHaveRun = false
   readonly startedAt = performance.now()
   private readonly dueAt: number
   readonly signal: AbortSignal | undefined
@@ -131,7 +131,6 @@ export async function untilDone<T>(
   attempt: () => Promise<Attempt<T>>,
   first: Attempt<T> | Promise<Attempt<T>> | null = null,
 ): Promise<T> {
-  let mayHaveRun = false
   let immediateRetries = 0
   let tries = 0
   let last: ShardglassError | null = null
@@ -139,10 +138,10 @@ export async function untilDone<T>(
     for (let started = first; started !== null || time.hasTime(); started = null) {
       const step = await (started ?? attempt())
       if (step.type === 'done') return step.value
-      if (step.error.outcome === 'unknown') mayHaveRun = true
+      if (step.error.outcome === 'unknown') time.mayHaveRun = true
       // An aborted attempt says nothing about the cluster, so report why the earlier ones failed.
       if (step.error.code === 'aborted' && time.end === 'aborted' && last !== null) break
-      if (step.type === 'failed') throw mayHaveRun ? step.error.asUnknown() : step.error
+      if (step.type === 'failed') throw time.mayHaveRun ? step.error.asUnknown() : step.error
       last = moreInformative(last, step.error, time)
       time.retries ??= new RetryReport(time.startedAt)
       time.retries.add(step.error)
@@ -151,12 +150,15 @@ export async function untilDone<T>(
         continue
       }
       immediateRetries = 0
-      const waitMs = Math.max(step.waitMs ?? 0, backoffMs(tries))
+      const waitMs = Math.max(
+        step.waitMs ?? 0,
+        backoffMs(tries, BACKOFF_MS_MAX, jitterOf(step.error)),
+      )
       tries += 1
       // The pause need not keep the process alive: the call's deadline timer does that.
       await time.during(sleep(waitMs, undefined, { ref: false }))
     }
-    throw ended(time.end === 'aborted', mayHaveRun, last)
+    throw ended(time.end === 'aborted', time.mayHaveRun, last)
   } finally {
     time.close()
   }
@@ -176,10 +178,17 @@ export function moreInformative(
   return earlier.code === 'tls' || (earlier.code === 'unreachable' && isCutShort) ? earlier : later
 }
 
-/** Exponential backoff, with jitter so that calls that failed together do not retry together. */
-export function backoffMs(tries: number, msMax = BACKOFF_MS_MAX): number {
+/** Exponential backoff, with jitter so that clients that failed together do not retry together. */
+export function backoffMs(tries: number, msMax = BACKOFF_MS_MAX, jitter = Math.random()): number {
   const ceiling = Math.min(msMax, BACKOFF_MS_MIN * 2 ** Math.min(tries, 10))
-  return ceiling / 2 + (Math.random() * ceiling) / 2
+  return ceiling / 2 + (jitter * ceiling) / 2
+}
+
+/** The calls of a batch share their error, and so their pause: they are cheapest retried together. */
+function jitterOf(error: ShardglassError): number {
+  const jitter = jitters.get(error) ?? Math.random()
+  jitters.set(error, jitter)
+  return jitter
 }
 
 /** The error of a read that is aborted between its requests. */

@@ -2,34 +2,23 @@
 // can have had an effect: a request that fails before it reaches a connected socket (a refused or
 // slow connect, a full pool) certainly had none.
 
-import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
+import type { IncomingMessage } from 'node:http'
+import { Fifo } from '../../base/fifo.ts'
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import { ShardglassError } from '../problem.ts'
 import type { Carrier, Relays } from '../relay/relays.ts'
-import { uninstrumented } from '../trace/context.ts'
-import {
-  type ClientTls,
-  createAgent,
-  IS_NODE,
-  type PlainRule,
-  requestFor,
-  usesTls,
-} from './connect.ts'
-import { type ConnectionDefaults, connectionDefaults } from './defaults.ts'
-import { RunningExchange } from './exchange.ts'
-import { watchLiveness } from './liveness.ts'
+import type { ClientTls, PlainRule } from './connect.ts'
+import { connectionDefaults } from './defaults.ts'
+import { noResponse, RunningExchange } from './exchange.ts'
+import { type Evidence, Liveness } from './liveness.ts'
+import { BYTES_PER_MS_MIN, ConnectionPool, PROBE, pathPrefixOf, type Route } from './pool.ts'
 import { explainTls, TlsError } from './tls-error.ts'
-import { TlsPool } from './tls-pool.ts'
 import { TlsSessions } from './tls-sessions.ts'
 
-const KEEP_ALIVE_MS = 30_000
-const PROBE: Exchange = { method: 'GET', path: '/healthz', headers: {} }
-/** The timeout of a probe, unless the caller has its own. */
-const PROBE_TIMEOUT_MS = 1_000
-/**
- * The slowest link that timeouts allow for, in bytes per ms. Buffers in the kernel or a tunnel
- * accept a whole body at once, so the progress of an upload cannot be observed.
- */
-export const BYTES_PER_MS_MIN = 64
+export { ConnectionPool }
+
+/** After this many of its timeouts, a probe is no longer shared: its connection may be dead. */
+const PROBE_TIMEOUTS = 4
 /**
  * How much of an error response to a stream request is read. The server's own errors are much
  * shorter, and a proxy's error page need not be read to its end.
@@ -69,12 +58,9 @@ export type ExchangeLimits = {
   /** The time limit for the whole exchange. */
   readonly timeoutMs: number
   /** Fail after this long without progress. If omitted, only `timeoutMs` applies. */
-  readonly silenceMs?: number
-  /**
-   * For a request that may rightly take long: probe the node after this much silence, and fail if
-   * the probe gets no response in the same time (liveness.ts).
-   */
-  readonly probeMs?: number
+  readonly silenceMs?: number | undefined
+  /** Fail before the deadline if the node or the connection proves dead (liveness.ts). */
+  readonly evidence?: Evidence
   /** Send a large body only after the node's `100 Continue`. */
   readonly usesContinue?: boolean
   /** A longer response body fails the exchange. */
@@ -87,7 +73,7 @@ export type ExchangeLimits = {
 }
 
 export type ConnectionsOptions = {
-  /** The most concurrent exchanges per node; streams do not count. */
+  /** The most concurrent exchanges per node; streams, probes and late responses do not count. */
   readonly perNode: number
   /** How long an idle connection is kept; default 30 s. */
   readonly keepAliveMs?: number
@@ -106,24 +92,46 @@ export function setProcessToken(current: (() => string) | null): void {
   connectionDefaults().token = current
 }
 
-/** One connection pool per base URL. */
+/** The exchanges with one node that count against `perNode`, and those that wait for their turn. */
+type Turns = { running: number; readonly waiting: Fifo<() => void> }
+
+/** What the shares of one client have in common. */
+type Shared = {
+  /** By origin. */
+  readonly pools: Map<string, ConnectionPool>
+  /** By base URL. */
+  readonly routes: Map<string, Route>
+  readonly probes: Map<string, { readonly sentAt: number; readonly responds: Promise<boolean> }>
+  readonly sessions: TlsSessions
+}
+
+/** One connection pool per origin. */
 export class Connections {
   private readonly defaults = connectionDefaults()
   isClosed = this.defaults.hasEnded
-  private readonly pools = new Map<string, ConnectionPool>()
-  private readonly streamPools = new Map<string, ConnectionPool>()
+  private readonly shared: Shared
+  private readonly turns = new Map<string, Turns>()
   /**
    * The exchanges in flight. Not a Set, because a long-lived Set keeps removed entries in memory,
    * and with them all their calls.
    */
   private readonly running: RunningExchange[] = []
-  private readonly probes = new Map<string, Promise<boolean>>()
-  private readonly sessions = new TlsSessions()
   private readonly options: ConnectionsOptions
 
-  constructor(options: ConnectionsOptions) {
+  constructor(options: ConnectionsOptions, shared?: Shared) {
     this.options = options
+    this.shared = shared ?? {
+      pools: new Map(),
+      routes: new Map(),
+      probes: new Map(),
+      sessions: new TlsSessions(),
+    }
     this.defaults.opened?.add(this)
+  }
+
+  /** The same pools, for exchanges that must not wait for these. Close all shares together. */
+  share(perNode: number): Connections {
+    return new Connections({ ...this.options, perNode }, this.shared)
   }
 
   /** Sends one request. Never rejects, and resolves after `timeoutMs` at the latest. */
@@ -135,7 +143,12 @@ export class Connections {
       const timeoutMs = endsAt === undefined ? limits.timeoutMs : endsAt - performance.now()
       if (endsAt !== undefined && timeoutMs <= 0) return null
       endsAt ??= performance.now() + timeoutMs
-      return this.send(way, request, { ...limits, timeoutMs })
+      const { evidence } = limits
+      if (way === base || !evidence) return this.send(way, request, { ...limits, timeoutMs })
+      // The relay may be what is silent, and then the other nodes are too.
+      const others = () => [...relays.entries, ...(evidence.others?.() ?? [])]
+      const relayed = { ...evidence, others }
+      return this.send(way, request, { ...limits, timeoutMs, evidence: relayed })
     }
     return relays.deliver(base, this.carrier(request, send))
   }
@@ -148,59 +161,119 @@ export class Connections {
     return {
       isRead: method === 'GET',
       send,
-      probe: async base => {
-        const answer = await this.send(base, PROBE, { timeoutMs: 2 * PROBE_TIMEOUT_MS })
-        return answer.type === 'answer'
-      },
-      closeIdle: base => {
-        this.closeIdle(base)
-        this.streamPools.get(base)?.closeIdle()
-      },
+      probe: base => this.probeWay(base),
+      closeIdle: base => this.closeIdle(base),
     }
   }
 
-  private send(base: string, request: Exchange, limits: ExchangeLimits): Promise<Answer> {
+  /** A probe or a copy (`isExtra`) does not wait for its turn. */
+  private send(
+    base: string,
+    request: Exchange,
+    limits: ExchangeLimits,
+    isExtra = request === PROBE,
+  ): Promise<Answer> {
     return new Promise(resolve => {
-      let stopProbing: (() => void) | undefined
+      let hasTurn = false
       const running = new RunningExchange(limits, answer => {
-        stopProbing?.()
         const index = this.running.indexOf(running)
         if (index >= 0) this.running.splice(index, 1)
         if (answer.type === 'answer') this.relays?.onResponse(base, answer.headers)
+        if (hasTurn) this.endTurn(base)
         resolve(answer)
       })
       if (this.isClosed) return running.fail('aborted', closed())
       this.running.push(running)
-      try {
-        // A probe must not wait for a free connection.
-        const pool = request === PROBE ? this.streamPool(base) : this.pool(base)
-        const { probeMs, timeoutMs } = limits
-        if (probeMs !== undefined && 2 * probeMs < timeoutMs) {
-          stopProbing = watchLiveness(pool, probeMs, {
-            // A first handshake is as good as a probe, which would only begin a second one.
-            probe: () => void (pool.tls?.isConnecting || this.probe(base, probeMs)),
-            onSilent: () => running.fail('timeout', new Error('no response in time')),
-          })
+      const send = (): void => {
+        hasTurn = !isExtra
+        if (running.isDone) return void (hasTurn && this.endTurn(base))
+        try {
+          running.send(this.route(base), request)
+        } catch (cause) {
+          running.failUnsendable(cause)
         }
-        running.start(pool, request)
-      } catch (cause) {
-        running.failUnsendable(cause)
       }
+      try {
+        const { evidence } = limits
+        running.begin(this.route(base), evidence ? () => this.watch(base, running, evidence) : null)
+      } catch (cause) {
+        return running.failUnsendable(cause)
+      }
+      if (isExtra) send()
+      else this.inTurn(base, send)
     })
   }
 
-  /** Resolves to whether the node responds at all. Concurrent callers share one request. */
-  probe(base: string, timeoutMs = PROBE_TIMEOUT_MS): Promise<boolean> {
-    const key = `${timeoutMs} ${base}`
-    const probe =
-      this.probes.get(key) ??
-      this.exchange(base, PROBE, { timeoutMs }).then(({ type }) => {
-        this.probes.delete(key)
-        if (type === 'answer') this.pool(base).respondedAt = performance.now()
-        return type === 'answer'
-      })
-    this.probes.set(key, probe)
-    return probe
+  private inTurn(base: string, send: () => void): void {
+    const turns = this.turns.get(base) ?? { running: 0, waiting: new Fifo() }
+    this.turns.set(base, turns)
+    if (turns.running >= this.options.perNode) return turns.waiting.push(send)
+    turns.running += 1
+    send()
+  }
+
+  private endTurn(base: string): void {
+    const turns = this.turns.get(base)
+    const next = turns?.waiting.shift()
+    // The agent frees the connection at the end of this tick.
+    if (next !== undefined) void Promise.resolve().then(next)
+    else if (turns !== undefined) turns.running -= 1
+  }
+
+  private watch(base: string, request: RunningExchange, evidence: Evidence): Liveness {
+    const route = this.route(base)
+    const { monitor, pool } = route
+    const never = Number.NEGATIVE_INFINITY
+    return new Liveness(evidence, {
+      monitor,
+      request,
+      handshakeAt: () => (request.isSent ? never : (pool.tls?.handshakeAt ?? never)),
+      transitMs: () => route.sendingBytes / BYTES_PER_MS_MIN,
+      // A first handshake is as good as a probe, which would only begin a second one.
+      probe: async () => pool.tls?.isConnecting !== true && this.probeWay(base),
+      probeOther: (other, since) => this.probe(other, since),
+      send: async copy => {
+        const answer = await this.send(base, copy, { timeoutMs: REQUEST_TIMEOUT_MS }, true)
+        // A refusal for overload overtakes the queue.
+        return answer.type === 'answer' && answer.status < 500 && answer.status !== 429
+      },
+      redial: () => pool.tls?.serve(),
+      onAlive: () => request.sendHeldBody(),
+      onSilent: () => request.fail('timeout', noResponse()),
+      onOvertaken: () => {
+        if (request.isDone) return
+        monitor.onOvertaken()
+        // Idle connections may lead to the same frozen machine.
+        pool.closeIdle()
+        request.fail('timeout', noResponse())
+      },
+    })
+  }
+
+  /** Resolves to whether the node responds at all, directly or through a relay. */
+  probe(base: string, since?: number): Promise<boolean> {
+    if (!this.relays?.covers(base)) return this.probeWay(base, since)
+    const limits = { timeoutMs: REQUEST_TIMEOUT_MS }
+    return this.exchange(base, PROBE, limits).then(({ type }) => type === 'answer')
+  }
+
+  /** Probes this very address, and tells its monitor. Shares a probe that was sent after `since`. */
+  private probeWay(base: string, since?: number): Promise<boolean> {
+    const { probes, routes } = this.shared
+    const monitor = routes.get(base)?.monitor ?? this.defaults.monitors.of(base)
+    const sentAt = performance.now()
+    const open = probes.get(base)
+    const recent = since ?? sentAt - PROBE_TIMEOUTS * monitor.probeTimeout.ms(sentAt)
+    if (open && open.sentAt > recent) return open.responds
+    const responds = this.send(base, PROBE, { timeoutMs: REQUEST_TIMEOUT_MS }).then(({ type }) => {
+      if (probes.get(base)?.responds === responds) probes.delete(base)
+      if (type !== 'answer') return false
+      monitor.heardAt = performance.now()
+      monitor.probeTimeout.onWaited(sentAt, monitor.heardAt)
+      return true
+    })
+    probes.set(base, { sentAt, responds })
+    return responds
   }
 
   /**
@@ -239,7 +312,8 @@ export class Connections {
 
   private open(base: string, request: Exchange, signal: AbortSignal): Promise<IncomingMessage> {
     if (this.isClosed) throw closed()
-    const sent = this.streamPool(base).request(request)
+    const { pool, pathPrefix } = this.route(base)
+    const sent = pool.request(request, pathPrefix)
     return new Promise<IncomingMessage>((resolve, reject) => {
       const abort = (): void => {
         sent.destroy()
@@ -256,7 +330,7 @@ export class Connections {
 
   /** Makes the next exchange with the node open a new connection, unless one is in use. */
   closeIdle(base: string): void {
-    this.pools.get(base)?.closeIdle()
+    this.shared.routes.get(base)?.pool.closeIdle()
   }
 
   /** Ends all connections; exchanges under way fail. */
@@ -264,31 +338,32 @@ export class Connections {
     this.isClosed = true
     this.defaults.opened?.delete(this)
     for (const running of this.running.splice(0)) running.fail('aborted', closed())
-    for (const pools of [this.pools, this.streamPools]) {
-      for (const pool of pools.values()) pool.close()
-      pools.clear()
-    }
+    const { pools, routes } = this.shared
+    for (const pool of pools.values()) pool.close()
+    pools.clear()
+    routes.clear()
   }
 
-  private pool(base: string): ConnectionPool {
-    return this.poolIn(this.pools, base, this.options.perNode)
-  }
-
-  /** The node's pool for streams. It has no size limit, since a stream may never end. */
-  private streamPool(base: string): ConnectionPool {
-    return this.poolIn(this.streamPools, base, Number.POSITIVE_INFINITY)
-  }
-
-  private poolIn(
-    pools: Map<string, ConnectionPool>,
-    base: string,
-    connectionsMax: number,
-  ): ConnectionPool {
+  /** Throws on an invalid URL. */
+  private route(base: string): Route {
+    const { routes, pools, sessions } = this.shared
+    const known = routes.get(base)
+    if (known !== undefined) return known
+    const url = new URL(base)
     const pool =
-      pools.get(base) ??
-      new ConnectionPool(base, connectionsMax, this.options, this.sessions, this.defaults)
-    pools.set(base, pool)
-    return pool
+      pools.get(url.origin) ??
+      new ConnectionPool(base, Number.POSITIVE_INFINITY, this.options, sessions, this.defaults)
+    pools.set(url.origin, pool)
+    const route = {
+      pool,
+      pathPrefix: pathPrefixOf(url),
+      monitor: this.defaults.monitors.of(base),
+      progressAt: Number.NEGATIVE_INFINITY,
+      sendingBytes: 0,
+      late: 0,
+    }
+    routes.set(base, route)
+    return route
   }
 }
 
@@ -316,84 +391,4 @@ async function refusalIn(texts: AsyncIterable<string>): Promise<string> {
 
 function closed(): Error {
   return new Error('the client was closed')
-}
-
-/**
- * The keep-alive connections to one node, and the traffic on them. A slow link must not look like a
- * dead node, so silence counts only while no request or response body is in transit.
- */
-export class ConnectionPool {
-  readonly url: URL
-  /** Null for plain HTTP, whose connections are cheap. */
-  readonly tls: TlsPool | null
-  /** When a response last made progress without ending, ms of `performance.now()`. */
-  progressAt = Number.NEGATIVE_INFINITY
-  /** When a response last began, ms of `performance.now()`. */
-  respondedAt = Number.NEGATIVE_INFINITY
-  /** Bytes of request bodies that were sent and whose responses have not begun. */
-  sendingBytes = 0
-  /** For callers that make their own requests to this node. */
-  readonly agent: Agent
-  private readonly send: (options: RequestOptions) => ClientRequest
-  private readonly target: RequestOptions
-  private readonly pathPrefix: string
-  private readonly token: ConnectionsOptions['token']
-  private readonly defaults: ConnectionDefaults
-
-  /** `base` is an http(s) URL, with a path if a proxy is in front. Throws on an invalid URL. */
-  constructor(
-    base: string,
-    connectionsMax: number,
-    options: Omit<ConnectionsOptions, 'perNode'>,
-    sessions = new TlsSessions(),
-    defaults = connectionDefaults(),
-  ) {
-    const url = new URL(base)
-    const { protocol, hostname, port, pathname } = url
-    const { keepAliveMs: timeout = KEEP_ALIVE_MS, tls = null, mayBePlain } = options
-    const hasTlsPool = IS_NODE && usesTls(url, tls, mayBePlain, defaults)
-    const maxSockets = hasTlsPool ? Number.POSITIVE_INFINITY : connectionsMax
-    const agent = createAgent(
-      url,
-      { keepAlive: true, maxSockets, timeout, sessions },
-      tls,
-      mayBePlain,
-      defaults,
-    )
-    const probe = () => this.request(PROBE)
-    this.url = url
-    this.agent = agent
-    this.tls = hasTlsPool ? new TlsPool({ url, agent, connectionsMax, probe, tls, defaults }) : null
-    this.token = options.token
-    this.defaults = defaults
-    this.send = requestFor(url)
-    this.pathPrefix = pathname.replace(/\/+$/, '')
-    const host = hostname.replace(/^\[|\]$/g, '')
-    this.target = { agent: this.agent, protocol, host, ...(port !== '' && { port }) }
-  }
-
-  /** Starts a request; the caller writes the body. Throws on an invalid header. */
-  request({ method, path, headers }: Omit<Exchange, 'body'>): ClientRequest {
-    const { send, target, pathPrefix } = this
-    const token =
-      headers.authorization === undefined ? undefined : (this.token ?? this.defaults.token)?.()
-    const current = token ? { ...headers, authorization: `Bearer ${token.trim()}` } : headers
-    return uninstrumented(() =>
-      send({ ...target, method, path: pathPrefix + path, headers: current }),
-    )
-  }
-
-  /** When an exchange that is silent since `sinceMs` times out, ms of `performance.now()`. */
-  silenceDeadline(sinceMs: number, silenceMs: number): number {
-    return Math.max(sinceMs, this.progressAt) + silenceMs + this.sendingBytes / BYTES_PER_MS_MIN
-  }
-
-  closeIdle(): void {
-    for (const socket of Object.values(this.agent.freeSockets).flat()) socket?.destroy()
-  }
-
-  close(): void {
-    this.tls?.close()
-    this.agent.destroy()
-  }
 }

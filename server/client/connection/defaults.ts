@@ -3,6 +3,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Relays } from '../relay/relays.ts'
+import { FailureMonitors } from './failure-monitor.ts'
 import type { TlsConnector } from './tls-sessions.ts'
 
 /** Whether an http:// address may be reached without TLS. If not, TLS is used on the same port. */
@@ -17,6 +18,7 @@ export class ConnectionDefaults {
   token: (() => string) | null = null
   /** Overrides each connection's own relays, in a program that talks to one cluster. */
   relays: Relays | null = null
+  readonly monitors = new FailureMonitors()
   /** Set once `withOwnDefaults` has returned: no connection may be opened any more. */
   hasEnded = false
   /** What to close at the end. Null for the process's defaults, which have no end. */

@@ -1,11 +1,16 @@
 // One HTTP exchange in flight. It ends exactly once, with a response or a failure.
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import { addAbortListener, removeAbortListener } from '../calls/abort-listeners.ts'
 import { TIMER_MS_MAX } from '../calls/deadline-list.ts'
 import { readProblem } from '../problem.ts'
 import { whenConnected } from './connect.ts'
-import type { Answer, ConnectionPool, Exchange, ExchangeLimits } from './connections.ts'
+import type { Answer, Exchange, ExchangeLimits } from './connections.ts'
+import { PROBE_MS_MIN } from './failure-monitor.ts'
+import { dropResponse, LATE_BYTES_MAX } from './late-response.ts'
+import type { Liveness } from './liveness.ts'
+import { BYTES_PER_MS_MIN, type Route } from './pool.ts'
 import { explainTls, TLS_REQUIRED, TlsError } from './tls-error.ts'
 
 /**
@@ -13,24 +18,31 @@ import { explainTls, TLS_REQUIRED, TlsError } from './tls-error.ts'
  * the time that the upload could take on a slow link.
  */
 const CONTINUE_BYTES_MIN = 64 * 1024
+/** The requests to one node that may wait for a late response. Further ones lose their connection. */
+const LATE_MAX = 64
 
 type Failure = Extract<Answer, { type: 'failed' }>
 
 export class RunningExchange {
+  route: Route | null = null
+  /** The node may have received the whole request, and may execute it. */
+  isSent = false
+  isDone = false
+  progressAt = performance.now()
   private readonly limits: ExchangeLimits
   private readonly resolve: (answer: Answer) => void
   private readonly deadlineAt: number
   private readonly onAbort: (() => void) | null
-  private pool: ConnectionPool | null = null
   private request: ClientRequest | null = null
   private timer: NodeJS.Timeout | null = null
-  /** The node may have received the whole request, and may execute it. */
-  private isSent = false
   private hasResponse = false
-  private isDone = false
-  private progressAt = performance.now()
-  /** This exchange's share of the pool's `sendingBytes`. */
+  /** This exchange's share of the route's `sendingBytes`. */
   private sendingBytes = 0
+  /** Set while the body waits for `100 Continue`. */
+  private heldBody: (() => void) | null = null
+  /** Created by the first check, which most exchanges do not live to see. */
+  private liveness: Liveness | (() => Liveness) | null = null
+  private checkAt = Number.POSITIVE_INFINITY
 
   constructor(limits: ExchangeLimits, resolve: (answer: Answer) => void) {
     this.limits = limits
@@ -42,46 +54,72 @@ export class RunningExchange {
     if (signal && this.onAbort) addAbortListener(signal, this.onAbort)
   }
 
-  /** Throws if the request is invalid. */
-  start(pool: ConnectionPool, exchange: Exchange): void {
+  /** Starts the clock. The exchange may have to wait for its turn before `send`. */
+  begin(route: Route, liveness: (() => Liveness) | null): void {
     if (this.limits.signal?.aborted === true) return this.onAbort?.()
     this.limits.onStart?.(() => this.fail('aborted', new Error('the request was withdrawn')))
+    this.route = route
+    this.liveness = liveness
+    if (liveness !== null) this.checkAt = this.progressAt + PROBE_MS_MIN
+    this.arm()
+  }
+
+  /** Throws if the request is invalid. */
+  send(route: Route, exchange: Exchange): void {
+    const { pool } = route
     const { body = '', headers } = exchange
     const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length
     const awaitsContinue = this.limits.usesContinue === true && length >= CONTINUE_BYTES_MIN
     const continueHeaders = { ...headers, 'content-length': String(length), expect: '100-continue' }
     const request = pool.request(
       awaitsContinue ? { ...exchange, headers: continueHeaders } : exchange,
+      route.pathPrefix,
     )
-    this.pool = pool
     this.request = request
-    request.on('response', response => this.onResponse(response, pool))
+    request.on('response', response => this.onResponse(response, route))
     request.on('error', error => this.fail('unreachable', explainTls(error)))
     request.on('socket', socket => {
       const onConnected = (late: Error | null): void => {
         if (late !== null) this.fail('unreachable', late)
-        else if (awaitsContinue) this.markProgress()
-        else this.markSent(pool, length)
+        else if (awaitsContinue) this.holdBody(route, request, body)
+        else this.markSent(route, length)
       }
       if (socket.connecting) whenConnected(socket, pool.url, onConnected)
       else onConnected(null)
     })
-    this.arm()
-    if (!awaitsContinue) return void request.end(body)
-    request.on('continue', () => {
-      this.markSent(pool, length)
-      request.end(body)
-    })
+    if (awaitsContinue) request.on('continue', () => this.sendHeldBody())
+    else request.end(body)
+  }
+
+  /** Also called if the node proves alive otherwise, since a proxy may not support the header. */
+  sendHeldBody(): void {
+    const { heldBody } = this
+    this.heldBody = null
+    if (!this.isDone) heldBody?.()
   }
 
   fail(reason: Failure['reason'], cause: Error): void {
     if (this.isDone) return
-    const { request, pool } = this
+    const { request, route } = this
     // The node may only be slow. A large body would keep the link from carrying the next attempt.
-    const mayLinger = reason === 'timeout' && this.isSent && this.sendingBytes < CONTINUE_BYTES_MIN
+    const isLate = reason === 'timeout' && this.isSent && this.sendingBytes < LATE_BYTES_MAX
     this.finish({ type: 'failed', isDefinite: !this.isSent, reason, cause })
-    if (request === null) return
-    if (!mayLinger || this.hasResponse || !pool?.tls?.linger(request)) request.destroy()
+    if (request === null || route === null) return
+    if (!isLate || this.hasResponse || route.late >= LATE_MAX) return void request.destroy()
+    route.late += 1
+    // The node responds by its own deadline, which is this one or its default.
+    const waitMs = Math.max(0, this.deadlineAt - performance.now()) + REQUEST_TIMEOUT_MS
+    dropResponse(request, Math.min(TIMER_MS_MAX, waitMs), () => {
+      route.late -= 1
+    })
+  }
+
+  private holdBody(route: Route, request: ClientRequest, body: Uint8Array | string): void {
+    this.markProgress()
+    this.heldBody = () => {
+      this.markSent(route, Buffer.byteLength(body))
+      request.end(body)
+    }
   }
 
   /** Fails the exchange for good, with the error that was thrown while building the request. */
@@ -99,9 +137,16 @@ export class RunningExchange {
     this.resolve(answer)
   }
 
-  private onResponse(response: IncomingMessage, pool: ConnectionPool): void {
+  private onResponse(response: IncomingMessage, route: Route): void {
+    const { monitor } = route
+    const isMonitored = this.liveness !== null
+    // A late response counts most, so this precedes the check for the end.
+    if (isMonitored) {
+      monitor.heardAt = performance.now()
+      monitor.responseTimeout.onWaited(this.progressAt, monitor.heardAt)
+    }
     this.markDelivered()
-    pool.respondedAt = this.progressAt
+    this.markProgress()
     if (this.isDone) return
     this.hasResponse = true
     const chunks: Buffer[] = []
@@ -113,7 +158,10 @@ export class RunningExchange {
       length += chunk.length
       left -= chunk.length
       if (length > answerBytesMax) this.fail('unreachable', new Error('the response is too large'))
-      if (left > 0) pool.progressAt = performance.now()
+      if (left <= 0) return
+      this.markProgress()
+      route.progressAt = this.progressAt
+      if (isMonitored) monitor.heardAt = this.progressAt
     })
     response.on('end', () => {
       if (this.isDone) return
@@ -136,47 +184,52 @@ export class RunningExchange {
     this.progressAt = performance.now()
   }
 
-  private markSent(pool: ConnectionPool, bytes: number): void {
+  private markSent(route: Route, bytes: number): void {
     if (this.isDone) return
     this.isSent = true
     this.limits.onSent?.()
     this.sendingBytes = bytes
-    pool.sendingBytes += bytes
+    route.sendingBytes += bytes
     this.markProgress()
   }
 
   /** The response has begun or the exchange is over, so the body is no longer in transit. */
   private markDelivered(): void {
-    if (this.pool !== null) this.pool.sendingBytes -= this.sendingBytes
+    if (this.route !== null) this.route.sendingBytes -= this.sendingBytes
     this.sendingBytes = 0
-    this.markProgress()
   }
 
   private arm(): void {
     // Wait at least 1 ms: newer versions of Node print a warning about a negative delay.
-    const leftMs = Math.max(1, this.endsAt() - performance.now())
-    this.timer = setTimeout(() => this.onTimer(), Math.min(TIMER_MS_MAX, leftMs))
+    const leftMs = Math.max(1, Math.min(this.endsAt(), this.checkAt) - performance.now())
+    // Read the sockets first: this process may have been paused while the response arrived.
+    this.timer = setTimeout(() => setImmediate(() => this.check()), Math.min(TIMER_MS_MAX, leftMs))
   }
 
-  private onTimer(): void {
-    if (this.endsAt() > performance.now()) return this.arm()
-    // Let the event loop read the sockets before timing out: this process may have been paused
-    // while the response arrived.
-    setImmediate(() => {
-      if (this.isDone) return
-      if (this.endsAt() > performance.now()) this.arm()
-      else this.fail('timeout', new Error('no response in time'))
-    })
+  private check(): void {
+    if (this.isDone) return
+    const now = performance.now()
+    if (now >= this.endsAt()) return this.fail('timeout', noResponse())
+    if (this.liveness !== null && now >= this.checkAt) {
+      if (typeof this.liveness === 'function') this.liveness = this.liveness()
+      this.checkAt = this.liveness.check(now)
+    }
+    if (!this.isDone) this.arm()
   }
 
   private endsAt(): number {
+    const { route } = this
     const { silenceMs } = this.limits
-    if (silenceMs === undefined || this.pool === null) return this.deadlineAt
+    if (silenceMs === undefined || route === null) return this.deadlineAt
     // A node that finishes other handshakes is alive, and the next one would be just as busy.
-    const handshakeAt = this.isSent ? undefined : this.pool.tls?.handshakeAt
-    const sinceMs = Math.max(this.progressAt, handshakeAt ?? this.progressAt)
-    return Math.min(this.deadlineAt, this.pool.silenceDeadline(sinceMs, silenceMs))
+    const handshakeAt = this.isSent ? undefined : route.pool.tls?.handshakeAt
+    const since = Math.max(this.progressAt, route.progressAt, handshakeAt ?? this.progressAt)
+    return Math.min(this.deadlineAt, since + silenceMs + route.sendingBytes / BYTES_PER_MS_MIN)
   }
+}
+
+export function noResponse(): Error {
+  return new Error('no response in time')
 }
 
 function joined(chunks: readonly Buffer[]): Buffer {

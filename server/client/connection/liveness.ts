@@ -1,45 +1,142 @@
-// Tells a node that is slow to serve a request from one that cannot be reached. A request may
-// rightly wait for seconds, so its silence proves nothing. But every node answers `/healthz` at once.
+// Decides whether a silent request is given up before its deadline. Silence alone proves nothing,
+// and a resend would add to the load of a slow node. Only two things count as evidence:
+//
+// 1. The node misses a probe while another node answers one. If all are slow, or the client's own
+//    network is, nobody is blamed.
+// 2. A copy of the request, sent on another connection, is answered first. The first connection is
+//    then dead: a load balancer has given it to a frozen machine, or a NAT has forgotten it.
 
-import { clearTimeout, setImmediate, setTimeout } from 'node:timers'
-import type { ConnectionPool } from './connections.ts'
+import type { Exchange } from './connections.ts'
+import { type FailureMonitor, PROBE_MS_MIN } from './failure-monitor.ts'
 
-/** The usual `probeMs` of a first attempt. An unreachable node is left after twice this time. */
-export const PROBE_AFTER_MS = 500
+/** How many other nodes are probed at a time. */
+const WITNESSES_MAX = 2
 
-/**
- * Probes the node whenever it has been silent for `everyMs`, and calls `onSilent` if it then stays
- * silent for as long again. Returns the function that stops this.
- */
-export function watchLiveness(
-  pool: ConnectionPool,
-  everyMs: number,
-  { probe, onSilent }: { readonly probe: () => void; readonly onSilent: () => void },
-): () => void {
-  let probedAt = Number.NEGATIVE_INFINITY
-  let isStopped = false
-  // Read the sockets first: this process may have been paused while a response arrived.
-  const checkAfter = (ms: number) => setTimeout(() => setImmediate(check), Math.max(1, ms))
-  const check = (): void => {
-    if (isStopped) return
-    const now = performance.now()
-    const heardAt = Math.max(pool.respondedAt, pool.tls?.handshakeAt ?? pool.respondedAt)
-    if (heardAt < probedAt) {
-      // On a slow link, a probe waits behind the bodies in transit.
-      const leftMs = pool.silenceDeadline(probedAt, everyMs) - now
-      if (leftMs <= 0) return onSilent()
-      timer = checkAfter(Math.min(everyMs, leftMs))
-    } else if (now < heardAt + everyMs) {
-      timer = checkAfter(heardAt + everyMs - now)
-    } else {
-      probedAt = now
-      probe()
-      timer = checkAfter(everyMs)
+/** What a caller that would retry the request elsewhere has to supply. */
+export type Evidence = {
+  /** The other addresses that could serve the request. Null if there never is another. */
+  readonly others: (() => readonly string[]) | null
+  /**
+   * A request that does the work of this one, or a part of it, and is safe to run twice. Null if none
+   * is to be sent. Its response is dropped, so a write that it carries counts as `unknown`.
+   */
+  readonly copy?: () => Exchange | null
+  /** The most extra time that the node gets for the request bodies that are in transit to it. */
+  readonly transitMsMax?: number
+}
+
+/** The request and its connections, as they are judged here. Times are in ms of `performance.now()`. */
+export type Subject = {
+  readonly monitor: FailureMonitor
+  /** When the request last made progress, and whether the node may have all of it. */
+  readonly request: { readonly progressAt: number; readonly isSent: boolean }
+  /** When a TLS handshake with the node last ended. */
+  handshakeAt(): number
+  /** The time that the bodies in transit would take on the slowest link. */
+  transitMs(): number
+  /** Resolves to whether the node has responded to a probe. */
+  probe(): Promise<boolean>
+  /** The same for another node, whose probe must have no head start on one sent at `since`. */
+  probeOther(other: string, since: number): Promise<boolean>
+  /** Resolves to whether the node has served the copy. */
+  send(copy: Exchange): Promise<boolean>
+  /** Dials again if the request's handshake is stuck. */
+  redial(): void
+  /** The node has responded to something else while this request waits. */
+  onAlive(): void
+  onSilent(): void
+  onOvertaken(): void
+}
+
+export class Liveness {
+  private readonly evidence: Evidence
+  private readonly subject: Subject
+  /** When the node's current silence began, and when it was probed in that silence. */
+  private silentSince = 0
+  private probedAt: number | null = null
+  /** The probes and rounds of witnesses so far. Each makes the next wait twice as long. */
+  private probes = 0
+  private rounds = 0
+  private witnessesTurn = 0
+
+  constructor(evidence: Evidence, subject: Subject) {
+    this.evidence = evidence
+    this.subject = subject
+  }
+
+  /** Does what is due, and returns when to check again. Call it after the sockets were read. */
+  check(now: number): number {
+    return Math.min(this.checkNode(now), this.checkConnection(now))
+  }
+
+  private checkNode(now: number): number {
+    const { subject, evidence } = this
+    if (evidence.others === null) {
+      subject.onAlive()
+      return Number.POSITIVE_INFINITY
+    }
+    if (this.lastSignOfLife() > this.silentSince) {
+      this.silentSince = this.lastSignOfLife()
+      this.probedAt = null
+      this.rounds = 0
+    }
+    const timeoutMs = subject.monitor.probeTimeout.ms(now)
+    if (this.probedAt === null) {
+      const probeAt = this.silentSince + Math.max(PROBE_MS_MIN * 2 ** this.probes, timeoutMs / 2)
+      if (now < probeAt) return probeAt
+      this.probe(now)
+    }
+    const dueAt = (this.probedAt ?? now) + timeoutMs * 2 ** this.rounds + this.transitMs()
+    // The bodies in transit may arrive sooner than the slowest link would deliver them.
+    if (now < dueAt) return Math.min(dueAt, now + timeoutMs)
+    this.askWitnesses(evidence.others(), now - timeoutMs / 2)
+    return now + timeoutMs
+  }
+
+  private lastSignOfLife(): number {
+    const { monitor, request, handshakeAt } = this.subject
+    return Math.max(monitor.heardAt, request.progressAt, handshakeAt())
+  }
+
+  private transitMs(): number {
+    const { transitMsMax = Number.POSITIVE_INFINITY } = this.evidence
+    return Math.min(transitMsMax, this.subject.transitMs())
+  }
+
+  private probe(now: number): void {
+    this.probedAt = now
+    this.probes += 1
+    void this.subject.probe().then(responds => responds && this.subject.onAlive())
+  }
+
+  private askWitnesses(others: readonly string[], since: number): void {
+    const { subject, silentSince } = this
+    this.rounds += 1
+    for (let count = 0; count < Math.min(WITNESSES_MAX, others.length); count++) {
+      const other = others[this.witnessesTurn++ % others.length] ?? ''
+      void subject.probeOther(other, since).then(responds => {
+        if (responds && this.lastSignOfLife() === silentSince) subject.onSilent()
+      })
     }
   }
-  let timer = checkAfter(everyMs)
-  return () => {
-    isStopped = true
-    clearTimeout(timer)
+
+  /** An address gets one copy per timeout, which then doubles, however many requests are overdue. */
+  private checkConnection(now: number): number {
+    const { subject, evidence } = this
+    const { monitor, request } = subject
+    if (evidence.copy === undefined) return Number.POSITIVE_INFINITY
+    const timeoutMs = monitor.responseTimeout.ms(now)
+    const since = Math.max(request.progressAt + this.transitMs(), monitor.copiedAt)
+    if (now < since + timeoutMs) return Math.min(since, now) + timeoutMs
+    if (!request.isSent) subject.redial()
+    const copy = request.isSent ? evidence.copy() : null
+    if (copy === null) return now + timeoutMs
+    const { progressAt } = request
+    monitor.copiedAt = now
+    monitor.responseTimeout.onWaited(since, now)
+    void subject.send(copy).then(isServed => {
+      if (isServed && request.progressAt === progressAt) subject.onOvertaken()
+    })
+    return now + timeoutMs
   }
 }

@@ -5,9 +5,8 @@
 // A pool that waits for its turn to dial may be given another pool's idle connection instead. So
 // hundreds of clients that start together in one process need far fewer handshakes.
 
-import type { Agent, ClientRequest, IncomingMessage } from 'node:http'
+import type { Agent, ClientRequest } from 'node:http'
 import { isIP, type Socket } from 'node:net'
-import { clearTimeout, setTimeout } from 'node:timers'
 import type { ConnectionOptions, SecureContextOptions } from 'node:tls'
 import {
   type ClientTls,
@@ -18,13 +17,9 @@ import {
 } from './connect.ts'
 import type { ConnectionDefaults } from './defaults.ts'
 import { dialInTurn, lastHandshakeAt, onHandedOver } from './dial-budget.ts'
+import { dropResponse } from './late-response.ts'
 import { wasOpenedWith } from './tls-sessions.ts'
 
-/** How long, and on how many connections, a response is awaited only to keep the connection. */
-const LINGER_MS = 8_000
-const LINGERING_MAX = 8
-/** A longer response costs more than a new connection. */
-const LINGER_BYTES_MAX = 64 * 1024
 /** A handshake that has taken this long no longer keeps a new request from dialling. */
 const STUCK_MS = HANDSHAKE_TIMEOUT_MS / 2
 /** As in Node's agent. */
@@ -62,7 +57,6 @@ export class TlsPool {
   /** Each connection, with its listener for `close`. */
   private readonly open = new Map<Socket, () => void>()
   private readonly dials = new Set<Dial>()
-  private readonly lingering = new Set<ClientRequest>()
   private waiting: Waiting[] = []
   /** What the agent gets when it next asks for a connection. */
   private next: Socket | Error | null = null
@@ -106,24 +100,13 @@ export class TlsPool {
     return this.open.size === 0 && (this.dials.size > 0 || this.isAwaitingTurn)
   }
 
-  /**
-   * Takes over a request that was sent and that nobody waits for, so that its connection is kept if
-   * the response still comes. Returns false if too many are waiting for that.
-   */
-  linger(request: ClientRequest): boolean {
-    if (this.lingering.size >= LINGERING_MAX) return false
-    this.lingering.add(request)
-    this.discard(request, () => this.lingering.delete(request))
-    this.serve()
-    return true
-  }
-
   close(): void {
     this.fail(this.waiting.splice(0), new Error('the client was closed'))
     for (const { socket } of this.dials) socket.destroy()
   }
 
-  private serve(): void {
+  /** Gives the waiting requests the idle connections, and dials if they need more. */
+  serve(): void {
     this.waiting = this.waiting.filter(({ request }) => !request.destroyed)
     while (this.waiting.length > 0 && this.hasIdleConnection) {
       for (const first of this.waiting.splice(0, 1)) this.assign(first)
@@ -212,7 +195,7 @@ export class TlsPool {
     if (this.waiting.length === 0) return false
     const since = performance.now() - STUCK_MS
     const dials = [...this.dials].filter(({ startedAt }) => startedAt > since).length
-    const usable = Math.max(0, this.open.size - this.lingering.size)
+    const usable = this.open.size
     const wanted = Math.min(this.waiting.length, this.options.connectionsMax - usable, usable + 1)
     return dials < wanted
   }
@@ -236,7 +219,7 @@ export class TlsPool {
     const onFailed = (): void => {
       this.dials.delete(dial)
       // While there are other connections, the other requests may still get one of those.
-      const hasOthers = this.dials.size > 0 || this.open.size > this.lingering.size
+      const hasOthers = this.dials.size > 0 || this.open.size > 0
       const unserved = hasOthers ? Math.min(1, this.waiting.length - this.dials.size) : Infinity
       this.fail(this.waiting.splice(0, unserved), cause)
       end(false)
@@ -278,8 +261,7 @@ export class TlsPool {
   }
 
   private discard(request: ClientRequest, onEnd: () => void): void {
-    discardResponse(request)
-    request.once('close', () => {
+    dropResponse(request, HANDSHAKE_TIMEOUT_MS, () => {
       onEnd()
       // Only then is the connection idle, or closed.
       process.nextTick(() => this.serve())
@@ -291,19 +273,4 @@ export class TlsPool {
     for (const waiting of unserved) this.assign(waiting)
     this.next = null
   }
-}
-
-function discardResponse(request: ClientRequest): void {
-  const timer = setTimeout(() => request.destroy(), LINGER_MS).unref()
-  let bytes = 0
-  request.socket?.unref()
-  request.on('error', () => undefined)
-  request.on('response', (response: IncomingMessage) => {
-    response.on('error', () => undefined)
-    response.on('data', (chunk: Buffer) => {
-      bytes += chunk.length
-      if (bytes > LINGER_BYTES_MAX) request.destroy()
-    })
-  })
-  request.once('close', () => clearTimeout(timer))
 }

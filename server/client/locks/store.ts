@@ -6,6 +6,7 @@ import { shardOf } from '../../shardmaster/config/config.ts'
 import { type ListedKey, type ListSources, listKeys, queryOf } from '../bulk/list.ts'
 import { keyBytes } from '../calls/operation.ts'
 import type { CallOptions } from '../calls/retry.ts'
+import { timeHeaders } from '../calls/time-headers.ts'
 import type { Entry } from '../calls/unwrap-result.ts'
 import { failure } from '../connection/connections.ts'
 import { errorOf, readProblem, ShardglassError } from '../problem.ts'
@@ -37,12 +38,6 @@ export type RoutedLockStore = LockStore & {
   listValues(prefix: string, options: CallOptions): AsyncIterable<ListedKey>
 }
 
-/**
- * The timeout of `lookUpShard`, after which the next endpoint is tried. A healthy node answers that
- * stale read at once.
- */
-const SHARD_LOOKUP_MS = 2_000
-
 export function lockStore(
   name: string,
   clerk: LockStore['clerk'],
@@ -51,13 +46,10 @@ export function lockStore(
 ): RoutedLockStore {
   let target: Target | null = null
   let shard: number | null = null
-  let lookups = 0
   const tlsFailures = new Set<string>()
   const routed: ListSources = {
     ...sources,
-    // Give up on a silent node as early as a write does: a lock call with `timeoutMs: 0` has only
-    // one second to get past a frozen replica.
-    silenceMs: router.silenceMsFirst,
+    others: base => router.othersFor(base, keyBytes(name)),
     isPartial: true,
     async nodes(options) {
       await router.ready(options)
@@ -72,8 +64,7 @@ export function lockStore(
   async function findShard(signal: AbortSignal): Promise<number> {
     const config = await router.ready({ signal })
     if (config !== null) return shardOf(keyBytes(name), config.partitioner, config.shards.length)
-    const silenceMs = router.silenceMsFirst * 2 ** lookups++
-    return lookUpShard(name, { ...routed, silenceMs }, signal).catch(error => {
+    return lookUpShard(name, routed, signal).catch(error => {
       throw unlessOthersRemain(error)
     })
   }
@@ -112,11 +103,16 @@ async function lookUpShard(
   sources: ListSources,
   signal: AbortSignal,
 ): Promise<number> {
-  const { connections, headers, silenceMs = SHARD_LOOKUP_MS } = sources
+  const { connections, headers, timeoutMs } = sources
   const [base = ''] = await sources.nodes({ signal })
   const path = `/v1/kv?${queryOf({ key, consistency: 'stale' })}`
-  const limits = { timeoutMs: SHARD_LOOKUP_MS, silenceMs, signal }
-  const response = await connections.exchange(base, { method: 'GET', path, headers }, limits)
+  const request = {
+    method: 'GET',
+    path,
+    headers: { ...headers, ...timeHeaders(timeoutMs) },
+  } as const
+  const evidence = { others: () => sources.others?.(base) ?? [], copy: () => request }
+  const response = await connections.exchange(base, request, { timeoutMs, evidence, signal })
   if (response.type === 'answer' && [200, 404].includes(response.status)) {
     const shard = Number(response.headers['shardglass-shard'])
     if (Number.isInteger(shard)) return shard

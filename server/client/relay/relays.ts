@@ -48,7 +48,7 @@ export class RelayError extends Error {
 }
 
 export class Relays {
-  private readonly entries: readonly string[]
+  readonly entries: readonly string[]
   /** The entry in use; null until one has offered to relay. */
   private entry: string | null = null
   /** By the node's base URL. */

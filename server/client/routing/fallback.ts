@@ -2,11 +2,10 @@
 // take all keys if the client has no configuration. Otherwise they take those of a group whose known
 // replicas have all failed, since the client cannot learn where that group's shards have gone.
 
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { Connections } from '../connection/connections.ts'
 import type { Probe } from './detours.ts'
 import type { Owner } from './former-owners.ts'
-
-const PROBE_TIMEOUT_MS = 2_000
 
 /**
  * Probes with a read that names no key. A shardkv node refuses that as a bad request. A shardmaster,
@@ -16,7 +15,7 @@ export function servesKeys(connections: Connections, token: string): Probe {
   const headers = { authorization: `Bearer ${token}` }
   const request = { method: 'GET', path: '/v1/kv', headers } as const
   return async base => {
-    const answer = await connections.exchange(base, request, { timeoutMs: PROBE_TIMEOUT_MS })
+    const answer = await connections.exchange(base, request, { timeoutMs: REQUEST_TIMEOUT_MS })
     return answer.type === 'answer' && answer.status === 400
   }
 }

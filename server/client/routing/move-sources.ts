@@ -2,6 +2,7 @@
 // joined with wrong addresses. A new client has not seen these sources in any configuration, so it
 // queries the shardmasters.
 
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { PendingHandoff } from '../../shardmaster/config/schema.ts'
 import { ShardglassError } from '../problem.ts'
 import type { ShardmasterClient } from '../shardmaster/client.ts'
@@ -10,7 +11,6 @@ import type { FormerOwners, Owner } from './former-owners.ts'
 
 /** The pause between two lookups. When a group is simply down, all its clients look in vain. */
 const PAUSE_MS = 500
-const TIMEOUT_MS = 2_000
 
 export class MoveSources {
   private readonly shardmasters: ShardmasterClient | null
@@ -56,7 +56,10 @@ export class MoveSources {
     if (this.shardmasters === null || performance.now() < this.nextAt) return
     this.nextAt = Number.POSITIVE_INFINITY
     try {
-      this.handoffs = await this.shardmasters.handoffs({ timeoutMs: TIMEOUT_MS, ...UNTRACED })
+      this.handoffs = await this.shardmasters.handoffs({
+        timeoutMs: REQUEST_TIMEOUT_MS,
+        ...UNTRACED,
+      })
       for (const { from: gid, to, shards, servers } of this.handoffs) {
         if (!this.failures.has(to) || servers.length === 0) continue
         this.formerOwners.onFound({ gid, servers }, shards, performance.now())

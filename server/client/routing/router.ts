@@ -2,7 +2,7 @@
 // Redirects and failures update both. The shardmasters are queried at most once per REFRESH_MS,
 // however many calls were misrouted. While none of them responds, nodes forward (fallback.ts).
 
-import { clearInterval, clearTimeout, setInterval, setTimeout } from 'node:timers'
+import { clearInterval, setInterval } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
@@ -11,7 +11,7 @@ import { TIMER_MS_MAX } from '../calls/deadline-list.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
 import { RetryBudget } from '../calls/retry-budget.ts'
 import { noGroup, type Problem, ShardglassError } from '../problem.ts'
-import type { ShardmasterClient } from '../shardmaster/client.ts'
+import { ON_MISS, type ShardmasterClient } from '../shardmaster/client.ts'
 import type { ConfigView } from '../shardmaster/config-decode.ts'
 import { UNTRACED } from '../trace/context.ts'
 import { Detours, type Probe } from './detours.ts'
@@ -40,15 +40,6 @@ export type RetryHint =
 const REFRESH_MS = 100
 /** The same interval while requests succeed, and so need no newer configuration yet. */
 const CATCH_UP_MS = 1_000
-/** And after a fetch has failed. */
-const OUTAGE_CATCH_UP_MS = 5_000
-/** The timeout of a fetch. Calls that wait for it then continue with the known configuration. */
-const REFRESH_TIMEOUT_MS = 2_000
-/**
- * If a fetch takes this long, other nodes are asked for the shardmasters' addresses, because all
- * known shardmasters may have been replaced. A client without a configuration falls back then.
- */
-const FIND_AFTER_MS = 200
 
 /** Rejections for which trying another replica of the group does not help. */
 const GROUP_WIDE_CODES = new Set([
@@ -59,12 +50,6 @@ const GROUP_WIDE_CODES = new Set([
   'no-group',
   'too-many-requests',
 ])
-
-/**
- * How long a node may be silent in a first attempt before another replica is tried. A partitioned
- * leader does not notice the partition for a while, nor does a node that forwards to that leader.
- */
-const NODE_SILENCE_MS = 500
 
 /**
  * How long a node with an outdated configuration is allowed to forward requests. A group that waits
@@ -81,8 +66,8 @@ function anyOf(endpoints: readonly string[]): ConfigView {
 
 export class Router {
   readonly retryBudget = new RetryBudget()
-  /** How long a node may be silent in a first attempt. Infinite if there is no other node. */
-  readonly silenceMsFirst: number
+  /** False if the client has one endpoint and nothing else. */
+  readonly hasOthers: boolean
   /** Null if the client has only endpoints. */
   private readonly shardmasters: ShardmasterClient | null
   private config: ConfigView | null
@@ -99,12 +84,12 @@ export class Router {
   private readonly sources: MoveSources
   private readonly detours: Detours
   private readonly fallback: Fallback
-  /** The last fetch got no configuration before its timeout. */
+  /** Every shardmaster has failed since the last configuration came. */
   private isOutage = false
   private refreshing: Promise<ShardglassError | null> | null = null
-  /** The running fetch, which a client without a configuration awaits only until it falls back. */
+  /** The running fetch, which calls await only until they can go on without it. */
   private awaited: Promise<ShardglassError | null> = Promise.resolve(null)
-  private onFallback = (): void => undefined
+  private stopAwaiting = (): void => undefined
   private refreshedAt = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -118,8 +103,7 @@ export class Router {
     this.shardmasters = shardmasters
     this.sources = new MoveSources(shardmasters, this.formerOwners)
     this.config = shardmasters === null ? anyOf(endpoints) : null
-    const isOnly = shardmasters === null && endpoints.length === 1
-    this.silenceMsFirst = isOnly ? Number.POSITIVE_INFINITY : NODE_SILENCE_MS
+    this.hasOthers = shardmasters !== null || endpoints.length > 1
   }
 
   /**
@@ -219,17 +203,27 @@ export class Router {
   }
 
   private catchUp(nowMs: number): void {
-    const everyMs = this.isOutage ? OUTAGE_CATCH_UP_MS : CATCH_UP_MS
-    if (nowMs >= this.refreshedAt + everyMs) void this.refresh()
+    if (nowMs >= this.refreshedAt + CATCH_UP_MS) void this.refresh()
   }
 
-  /** The target for a transaction: the owner of the lowest shard among the keys. */
-  coordinator(keys: readonly ByteString[]): Target | null {
+  /**
+   * The nodes that could serve the key in place of `base`, which has missed a probe. Its whole group
+   * may be gone, so this also looks for a newer owner.
+   */
+  othersFor(base: string, key: ByteString): readonly string[] {
+    const target = this.target(key)
+    if (target === null) return []
+    if (this.shardmasters !== null) this.catchUp(performance.now())
+    this.sources.onFailed(target)
+    return [...target.servers, ...this.fallback.servers].filter(url => url !== '' && url !== base)
+  }
+
+  /** The key that routes a transaction: the one in the lowest shard. */
+  coordinatorKey(keys: readonly ByteString[]): ByteString {
     const { config } = this
-    if (config === null) return this.target('')
+    if (config === null) return ''
     const shardIn = (key: ByteString) => shardOf(key, config.partitioner, config.shards.length)
-    const [first] = [...keys].sort((one, other) => shardIn(one) - shardIn(other))
-    return first === undefined ? null : this.target(first)
+    return [...keys].sort((one, other) => shardIn(one) - shardIn(other))[0] ?? ''
   }
 
   /** Index of the replica to try. Skips removed replicas, whose address is ''. */
@@ -244,14 +238,13 @@ export class Router {
    */
   refresh(): Promise<ShardglassError | null> {
     if (this.refreshing !== null) return this.awaited
-    const fellBack = new Promise<null>(resolve => {
-      this.onFallback = () => resolve(null)
+    const isNeedless = new Promise<null>(resolve => {
+      this.stopAwaiting = () => resolve(null)
     })
     this.refreshing = this.fetch().finally(() => {
       this.refreshing = null
     })
-    const mayFallBack = this.config === null && this.fallback.isPossible
-    this.awaited = mayFallBack ? Promise.race([this.refreshing, fellBack]) : this.refreshing
+    this.awaited = Promise.race([this.refreshing, isNeedless])
     return this.awaited
   }
 
@@ -350,30 +343,23 @@ export class Router {
     const waitMs = this.refreshedAt + REFRESH_MS - performance.now()
     if (waitMs > 0) await sleep(waitMs, undefined, { ref: false })
     this.refreshedAt = performance.now()
-    const { shardmasters } = this
-    const find = () => shardmasters.findBy(this.config === null ? [] : nodesOf(this.config))
-    const timers = [setTimeout(find, FIND_AFTER_MS).unref()]
-    if (this.config === null) timers.push(setTimeout(() => this.fallBack(), FIND_AFTER_MS).unref())
-    const failure = await this.queryConfig(shardmasters).finally(() => timers.forEach(clearTimeout))
-    const isAnswered = failure === null || failure.status !== null
-    if (isAnswered || !(await find())) return failure
-    return await this.queryConfig(shardmasters)
-  }
-
-  private async queryConfig(shardmasters: ShardmasterClient): Promise<ShardglassError | null> {
+    let misses = 0
+    const onMiss = (shardmasters: number): void => {
+      misses += 1
+      this.isOutage ||= misses >= shardmasters
+      // Endpoints can serve a client without a configuration sooner than the next shardmaster.
+      if (this.isOutage || this.config === null) this.fallback.open(() => this.stopAwaiting())
+      if (this.isOutage && this.config !== null) this.stopAwaiting()
+    }
+    const options = { timeoutMs: REQUEST_TIMEOUT_MS, ...UNTRACED, [ON_MISS]: onMiss }
     try {
-      this.adopt(await shardmasters.query(-1, { timeoutMs: REFRESH_TIMEOUT_MS, ...UNTRACED }))
+      this.adopt(await this.shardmasters.query(-1, options))
       return null
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       this.isOutage = error.code === 'timeout'
-      if (this.isOutage) this.fallBack()
       return error
     }
-  }
-
-  private fallBack(): void {
-    this.fallback.open(() => this.onFallback())
   }
 
   private adopt(config: ConfigView): void {

@@ -33,9 +33,10 @@ import {
   moreInformative,
   untilDone,
 } from '../calls/retry.ts'
+import { timeHeaders } from '../calls/time-headers.ts'
 import { type AccessOptions, accessOf } from '../connection/client-access.ts'
 import { type Answer, Connections, type Exchange, failure } from '../connection/connections.ts'
-import { PROBE_AFTER_MS } from '../connection/liveness.ts'
+import type { Evidence } from '../connection/liveness.ts'
 import { errorOf, notUnderstood, readProblem, type ShardglassError } from '../problem.ts'
 import { Relays } from '../relay/relays.ts'
 import { traceHeaders } from '../trace/callers.ts'
@@ -61,7 +62,7 @@ export type ShardmasterClientOptions = AccessOptions & {
   readonly shardmasters: readonly string[]
   /** Default timeout of a call across all its attempts, in ms. */
   readonly timeoutMs?: number
-  /** Timeout of one attempt at one shardmaster, in ms. Default 2,500. */
+  /** Gives up an attempt after this many ms. By default, only if its shardmaster proves dead. */
   readonly attemptTimeoutMs?: number
   /** Other nodes, which are asked for the shardmasters' addresses if no shardmaster responds. */
   readonly endpoints?: readonly string[]
@@ -76,7 +77,10 @@ export type ChangeOptions = CallOptions & {
   readonly ifConfig?: number
 }
 
-const ATTEMPT_TIMEOUT_MS = 2_500
+/** An option within Shardglass: called after each failed attempt, with the number of shardmasters. */
+export const ON_MISS = Symbol('onMiss')
+type InternalOptions = CallOptions & { readonly [ON_MISS]?: (shardmasters: number) => void }
+
 const UPGRADE_PATH = '/v1/upgrade'
 const BALANCE_OPTIONS = new Map([...CALL_OPTIONS, ['pin', isBoolean]])
 const WATCH_OPTIONS = new Map([['onStalled', isFunction]])
@@ -87,8 +91,8 @@ const ACTION_OPTIONS = new Map([...CALL_OPTIONS, ['isPreview', isBoolean]])
 const MEMBERS_PATH = '/v1/members'
 /** Routes that shardmasters of the first release lack. */
 const NEW_PATHS = [UPGRADE_PATH, BALANCE_PATH, MEMBERS_PATH]
-const FIND_TIMEOUT_MS = 500
 const FIND_NODES_MAX = 9
+const CONNECTIONS = 4
 /** Statuses worth a retry elsewhere or later: they mean no leader, overload, or a timeout. */
 const RETRIED = new Set([408, 429, 500, 502, 503, 504])
 
@@ -119,8 +123,8 @@ export class ShardmasterClient {
   private readonly numbering = new Numbering()
   private readonly places: ShardmasterDiscovery
 
-  /** `shared` is for the Clerk, whose other connections use the same relays. */
-  constructor(options: ShardmasterClientOptions, shared?: Relays) {
+  /** `shared` is for a program whose other requests use the same relays or connections. */
+  constructor(options: ShardmasterClientOptions, shared?: Relays | Connections) {
     checkOptions(options, new Map([...CLIENT_OPTIONS, ['endpoints', isUrls]]))
     const { shardmasters = [], endpoints = [], traceParent } = options
     if (shardmasters.length + endpoints.length === 0)
@@ -128,7 +132,10 @@ export class ShardmasterClient {
     const { token, settings } = accessOf(options, [...shardmasters, ...endpoints])
     this.options = { ...options, shardmasters: [...shardmasters] }
     const relays = shared ?? new Relays([...shardmasters, ...endpoints])
-    this.connections = new Connections({ perNode: 4, relays, ...settings })
+    this.connections =
+      relays instanceof Connections
+        ? relays.share(CONNECTIONS)
+        : new Connections({ perNode: CONNECTIONS, relays, ...settings })
     this.places = new ShardmasterDiscovery(this.options.shardmasters)
     this.places.nodes = endpoints
     this.traceOf = traceFinder(traceParent)
@@ -329,7 +336,7 @@ export class ShardmasterClient {
   /** Asks these nodes for the shardmasters' addresses. Resolves to whether any address is new. */
   async findBy(nodes: readonly string[]): Promise<boolean> {
     const request = { method: 'GET', path: MEMBERS_PATH, headers: this.headers } as const
-    const limits = { timeoutMs: FIND_TIMEOUT_MS }
+    const limits = { timeoutMs: REQUEST_TIMEOUT_MS, evidence: { others: () => nodes } }
     const before = this.places.shardmasters
     await Promise.all(
       nodes.slice(0, FIND_NODES_MAX).map(async node => {
@@ -364,12 +371,10 @@ export class ShardmasterClient {
   }
 
   /** Asks the next of the `endpoints` for the shardmasters, while none is known. */
-  private async findFirst(
-    limits: Parameters<Connections['exchange']>[2],
-  ): Promise<Attempt<unknown>> {
+  private async findFirst(time: CallTime): Promise<Attempt<unknown>> {
     const base = this.places.nextNode()
     const request = { method: 'GET', path: MEMBERS_PATH, headers: this.headers } as const
-    const answer = await this.connections.exchange(base, request, limits)
+    const answer = await this.exchange(base, request, time, () => request)
     const decode = (value: unknown): readonly string[] | null => {
       const urls = decodeMembers(value)?.['0']?.filter(Boolean) ?? []
       return urls.length > 0 ? urls : null
@@ -379,45 +384,63 @@ export class ShardmasterClient {
     return step
   }
 
+  private exchange(
+    base: string,
+    request: Exchange,
+    time: CallTime,
+    copy: NonNullable<Evidence['copy']>,
+  ): Promise<Answer> {
+    const { attemptTimeoutMs = Number.POSITIVE_INFINITY } = this.options
+    const timeoutMs = Math.min(time.leftMs(), attemptTimeoutMs)
+    const timed = (one: Exchange | null) =>
+      one && { ...one, headers: { ...one.headers, ...timeHeaders(timeoutMs) } }
+    const others = () => this.places.othersThan(base)
+    const evidence = { others, copy: () => timed(copy()) }
+    const limits = { timeoutMs, evidence, signal: time.signal }
+    return this.connections.exchange(base, timed(request) ?? request, limits)
+  }
+
   private async call<T>(
     request: Exchange,
-    options: CallOptions & { readonly attemptMs?: number },
+    options: InternalOptions,
     decode: (value: unknown) => T | null,
   ): Promise<T> {
     const isWrite = request.method !== 'GET' && !/(dryRun|preview)=true/.test(request.path)
     const headers = { ...request.headers, ...this.headers, ...traceHeaders(this.traceOf(options)) }
     const timeoutMs = options.timeoutMs ?? this.options.timeoutMs ?? REQUEST_TIMEOUT_MS
-    const attemptMs = options.attemptMs ?? this.options.attemptTimeoutMs ?? ATTEMPT_TIMEOUT_MS
     const time = new CallTime(timeoutMs, options.signal)
     const tlsFailures = new Set<string>()
-    let probeMs = PROBE_AFTER_MS
+    const sent = { ...request, headers }
+    const copy = (): Exchange | null => {
+      if (isWrite && headers['idempotency-key'] === undefined) return null
+      time.mayHaveRun ||= isWrite
+      return sent
+    }
     return untilDone(time, async () => {
       const { places } = this
       if (places.shardmasters.length === 0) {
-        const limits = { timeoutMs: Math.min(time.leftMs(), attemptMs), signal: options.signal }
-        const step = await this.findFirst(limits)
+        const step = await this.findFirst(time)
         if (step.type !== 'done') return step
       }
       const base = places.current
-      const limits = {
-        timeoutMs: Math.min(time.leftMs(), attemptMs),
-        signal: options.signal,
-        ...(places.shardmasters.length > 1 && { probeMs }),
-      }
-      const answer = await this.connections.exchange(base, { ...request, headers }, limits)
-      if (answer.type === 'failed' && answer.reason === 'timeout') probeMs *= 2
+      const answer = await this.exchange(base, sent, time, copy)
       const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
       const step = interpret(answer, { isWrite, isNew, base, decode })
       if (step.type === 'again') this.outage = moreInformative(this.outage, step.error, time)
       else if (answer.type === 'answer') this.outage = null
-      if (step.type !== 'again') places.onAnswered()
-      else if (places.onMissed(base, performance.now())) void this.findBy(places.nodes)
-      if (step.type !== 'again' || step.error.code !== 'tls') return step
+      if (step.type !== 'again') {
+        places.onAnswered()
+        return step
+      }
+      const wasSilent = answer.type === 'failed' && answer.reason === 'timeout'
+      if (places.onMissed(base, wasSilent)) void this.findBy(places.nodes)
+      if (step.error.code === 'tls') tlsFailures.add(base)
       // Fail at once if TLS fails at every shardmaster and no other node can name newer addresses.
-      tlsFailures.add(base)
       const isHopeless =
         places.nodes.length === 0 && places.shardmasters.every(url => tlsFailures.has(url))
-      return isHopeless ? { type: 'failed', error: step.error } : step
+      if (isHopeless) return { type: 'failed', error: step.error }
+      options[ON_MISS]?.(places.shardmasters.length)
+      return step
     })
   }
 }

@@ -4,11 +4,10 @@
 import { nodesOf } from '../../shardmaster/config/config.ts'
 import type { ConfigView } from './config-decode.ts'
 
-/**
- * After this long without a usable shardmaster, other nodes are asked for addresses, at most once
- * per interval. The interval is longer than an election.
- */
-const ASK_NODES_AFTER_MS = 1_000
+/** One address may stand for several shardmasters. */
+const ROUND_MISSES_MIN = 3
+/** In a long outage, the other nodes are asked after this many attempts, or about once a second. */
+const MISSES_PER_ASK_MAX = 8
 
 export class ShardmasterDiscovery {
   /** The shardmasters' base URLs: the last learned ones, followed by the configured ones. */
@@ -20,8 +19,9 @@ export class ShardmasterDiscovery {
   private configNum = -1
   /** Index of the shardmaster that gets the next attempt. */
   private preferred = 0
-  /** When to ask the `nodes`, ms of `performance.now()`. Null after a successful attempt. */
-  private askNodesAt: number | null = null
+  /** The failed attempts since the last response, and after how many the `nodes` are asked next. */
+  private misses = 0
+  private askAfter = 0
   private nodeTurns = 0
 
   constructor(configured: readonly string[]) {
@@ -39,19 +39,27 @@ export class ShardmasterDiscovery {
     return this.nodes[this.nodeTurns++ % this.nodes.length] ?? ''
   }
 
+  /** The other addresses that could serve a call, or name a shardmaster that does. */
+  othersThan(base: string): readonly string[] {
+    return [...new Set([...this.shardmasters, ...this.nodes])].filter(url => url !== base)
+  }
+
   onAnswered(): void {
-    this.askNodesAt = null
+    this.misses = 0
+    this.askAfter = 0
   }
 
   /**
    * Moves on from `base` to the next shardmaster, unless a concurrent call has. Returns
-   * whether it is time to ask the `nodes` for addresses.
+   * whether it is time to ask the `nodes` for addresses: after a failure at each shardmaster or a
+   * silent one, which has cost as much time, and then ever more rarely.
    */
-  onMissed(base: string, nowMs: number): boolean {
+  onMissed(base: string, wasSilent: boolean): boolean {
     if (base === this.current) this.preferred = (this.preferred + 1) % this.shardmasters.length
-    this.askNodesAt ??= nowMs + ASK_NODES_AFTER_MS
-    if (nowMs < this.askNodesAt) return false
-    this.askNodesAt = nowMs + ASK_NODES_AFTER_MS
+    const round = Math.max(ROUND_MISSES_MIN, this.shardmasters.length)
+    this.misses += wasSilent ? round : 1
+    if (this.misses < Math.max(round, this.askAfter)) return false
+    this.askAfter = this.misses + Math.min(this.misses, MISSES_PER_ASK_MAX)
     return true
   }
 

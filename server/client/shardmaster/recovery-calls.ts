@@ -7,8 +7,8 @@ import type { CallOptions } from '../calls/retry.ts'
 import { type ConfigView, decodeConfig, decodeOrNull } from './config-decode.ts'
 import type { Call } from './token-calls.ts'
 
-/** Longer timeouts than usual, because the shardmasters wait several seconds for the groups. */
-const LONG_TIMEOUTS = { attemptMs: 10_000, timeoutMs: 30_000 }
+/** A longer timeout than usual, because the shardmasters wait several seconds for the groups. */
+const LONG_TIMEOUT_MS = 30_000
 
 export class RecoveryCalls {
   private readonly call: Call
@@ -56,7 +56,7 @@ export class RecoveryCalls {
     checkOptions(options, CALL_OPTIONS)
     const headers = { 'content-type': 'application/json', 'idempotency-key': crypto.randomUUID() }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
-    const { timeoutMs = LONG_TIMEOUTS.timeoutMs } = options
-    return this.call(request, { ...options, ...LONG_TIMEOUTS, timeoutMs }, decodeConfig)
+    const { timeoutMs = LONG_TIMEOUT_MS } = options
+    return this.call(request, { ...options, timeoutMs }, decodeConfig)
   }
 }

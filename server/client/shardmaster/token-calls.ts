@@ -22,12 +22,10 @@ export type { Delivery, ListedToken }
 /** Sends a request to the shardmasters, with retries, and decodes the JSON of the response. */
 export type Call = <T>(
   request: Exchange,
-  options: CallOptions & { readonly attemptMs?: number },
+  options: CallOptions,
   decode: (value: unknown) => T | null,
 ) => Promise<T>
 
-/** The timeout of one attempt. It allows for a shardmaster waiting up to 2 s for confirmations. */
-const ATTEMPT_MS = 4_000
 /** Ignoring one of these would grant more than the caller meant, or act instead of trying. */
 const LIMITING = ['role', 'prefix', 'ttlMs', 'dryRun']
 
@@ -76,9 +74,7 @@ export class TokenCalls {
     const known = callOptionsOf(options, refused)
     const headers = { 'content-type': 'application/json' }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
-    return this.call(request, { ...known, attemptMs: ATTEMPT_MS }, value =>
-      decodeOrNull(object(deliveryFields), value),
-    )
+    return this.call(request, known, value => decodeOrNull(object(deliveryFields), value))
   }
 }
 

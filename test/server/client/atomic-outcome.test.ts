@@ -20,7 +20,8 @@ async function outcomeAfter(failure, operations): Promise<string> {
     router: {
       ready: async () => undefined,
       onRefused: () => undefined,
-      coordinator: () => ({ base: 'node' }),
+      coordinatorKey: () => 'a',
+      target: () => ({ base: 'node' }),
       headersFor: () => ({}),
       learn: () => control.abort(),
     },

@@ -66,13 +66,13 @@ test('a call without a deadline of its own is not late while others are served b
   const answer = kv.answer
   const connections = new Connections({ perNode: 8 })
   const numbering = new Numbering()
-  const silence = { silenceMsFirst: 5_000, silenceMsMax: 5_000 }
   const queue = new NodeQueue({
     base: kv.url,
     connections,
     numbering,
     headers: () => ({}),
-    ...silence,
+    others: null,
+    mayCopy: () => false,
   })
   // Calls on one key go one by one, four at a time; each blocks the process for a while.
   kv.answer = (request, count) => {

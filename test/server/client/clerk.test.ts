@@ -125,20 +125,6 @@ test('a silent node costs one attempt, then another replica is asked', async () 
   assert.is(silent.got.length, 1, 'the one that answered is remembered')
 })
 
-test('a silent leader is given half a second, then the others, then itself twice that', async () => {
-  let puts = 0
-  // The leader answers probes, so it is slow and not out of reach.
-  const leader = await node(({ method }) => (method === 'PUT' && ++puts < 3 ? 'silence' : OK))
-  const follower = await node(() =>
-    refusal(421, 'wrong-group', { config: 1, gid: 1, leader: 0, outcome: 'not_applied' }),
-  )
-  const { clerk } = await clerkOf([leader, follower], { timeoutMs: 5_000 })
-  await clerk.put('a', 'x')
-  assert.is(puts, 3)
-  const halfSeconds = leader.waitedMs.map(ms => Math.round(ms / 500))
-  assert.equal(halfSeconds, [1, 2], `${leader.waitedMs} ms`)
-})
-
 test('a refusal that names the leader is followed at once, and remembered', async () => {
   const follower = await node(() =>
     refusal(421, 'wrong-group', { config: 1, gid: 1, leader: 2, outcome: 'not_applied' }),
@@ -335,10 +321,11 @@ test('among several nodes a silent one costs half a second, whatever the attempt
   const startedAt = performance.now()
   await clerk.put('a', 'x')
   const tookMs = performance.now() - startedAt
-  assert.ok(tookMs >= 490 && tookMs < 1_900, `${tookMs} ms; an attempt may last 2000`)
-  assert.is(numberOf(silent.got[0]!), numberOf(kv.got[0]!))
+  assert.ok(tookMs >= 490 && tookMs < 1_900, `${tookMs} ms`)
+  assert.is(numberOf(silent.got[0]!), numberOf(kv.got.at(-1)!))
   await clerk.put('a', 'y')
-  assert.is(silent.got.length, 1, 'the one that answered is asked on')
+  const methods = silent.got.map(({ method }) => method)
+  assert.equal(methods, ['PUT', 'GET'], 'after the probe, the one that answered is asked on')
 })
 
 test('a node that is the only one is waited for', async () => {

@@ -132,7 +132,7 @@ test('a batch that failed as a whole is repeated, each write under its own numbe
       numbers.set(key, (numbers.get(key) ?? new Set()).add(number))
     }
   }
-  assert.is(numbers.size, 50)
+  assert.equal([numbers.size, kv.got.length], [50, 4])
   for (const [key, used] of numbers) assert.is(used.size, 1, `${key} had ${[...used].join(', ')}`)
   assert.is(new Set([...numbers.values()].map(used => [...used][0])).size, 50)
 })
@@ -176,8 +176,26 @@ test('one shard of a batch moved: its operations alone are repeated, at the new 
   const later = owner.got.flatMap(asked)
   assert.equal(first.map(({ key }) => key).sort(), [...keys].sort())
   assert.equal(later.map(({ key }) => key).sort(), keysOf(10, 'b'))
-  for (const { key, number } of later) {
-    assert.is(number, first.find(one => one.key === key)?.number)
+  assert.is(owner.got.length, 1, 'under new numbers, since their old ones have gaps')
+})
+
+test('writes that may have run keep their numbers, whatever is refused after that', async () => {
+  const problem = (status, code, outcome) => ({ status, type: `urn:shardglass:${code}`, outcome })
+  const isOdd = ({ key }) => Number(key.slice(1)) % 2 === 1
+  for (const first of [problem(504, 'timeout', 'unknown'), { status: 200, isValueOmitted: true }]) {
+    const seen = new Map<string, string[]>()
+    const kv = await node(request =>
+      answered(request, one => {
+        const numbers = [...(seen.get(one.key) ?? []), one.number]
+        seen.set(one.key, numbers)
+        if (!isOdd(one) || numbers.length > 2) return done(one)
+        return numbers.length === 1 ? first : problem(503, 'overloaded', 'not_applied')
+      }),
+    )
+    const clerk = await clerkOf(kv.url)
+    await Promise.all(keysOf(20).map(key => clerk.put(key, 'v')))
+    for (const [key, numbers] of seen) assert.is(new Set(numbers).size, 1, `${key} had ${numbers}`)
+    assert.is(seen.get('k1')?.length, 3)
   }
 })
 

@@ -4,7 +4,6 @@ import * as assert from 'uvu/assert'
 import { Group } from '../../../ops/backup/capture/group.ts'
 import { AdminCalls, jsonPost } from '../../../ops/restore/admin-calls.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
-import { Connections } from '../../../server/client/connection/connections.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { until } from '../../support/until.ts'
 import { configOf, refusal, scriptedNode } from './scripted-node.ts'
@@ -57,25 +56,12 @@ test('a Clerk whose requests all succeed learns new addresses before the old one
   assert.is(master.got.length, 2)
 })
 
-test('a long request outlasts its probes at a slow node, and ends early at a silent one', async () => {
-  const connections = keep(new Connections({ perNode: 1 }))
-  const took = async ({ url }) => {
-    const startedAt = performance.now()
-    const request = { method: 'POST', path: '/long', headers: {} }
-    const answer = await connections.exchange(url, request, { timeoutMs: 800, probeMs: 100 })
-    assert.equal([answer.reason, answer.isDefinite], ['timeout', false])
-    return performance.now() - startedAt
-  }
-  assert.ok((await took(await node(({ method }) => (method === 'GET' ? OK : 'silence')))) >= 800)
-  assert.ok((await took(await node(() => 'silence'))) < 400)
-})
-
 test('concurrent calls that miss one shardmaster all move on to the next', async () => {
   const [silent, other] = [await node(() => 'silence'), await node(() => configOf(1, [0], {}))]
   const shardmasters = [silent.url, other.url]
   const client = keep(new ShardmasterClient({ shardmasters, token: 't', timeoutMs: 1_500 }))
   await Promise.all([client.query(), client.query()])
-  assert.is(other.got.length, 2)
+  assert.is(other.got.filter(({ target }) => target === '/v1/config').length, 2)
 })
 
 test('a restore lets a follower forward once the leader has not responded', async () => {

@@ -87,6 +87,7 @@ const NO_CALLS = {
   masters: [
     'close',
     'call',
+    'exchange',
     'followed',
     'addresses',
     'alsoTry',

@@ -1,29 +1,34 @@
 // A Clerk whose shardmasters were all replaced since it last asked: calls wait for the new ones.
 
+import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Router } from '../../../server/client/routing/router.ts'
-import type { ShardmasterClient } from '../../../server/client/shardmaster/client.ts'
+import { ShardmasterClient } from '../../../server/client/shardmaster/client.ts'
+import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { until } from '../../support/until.ts'
+import { configOf, scriptedNode } from './scripted-node.ts'
 
 const test = suite('a Clerk whose shardmasters are gone')
-const CONFIG = { shards: [1], groups: { 1: ['http://a'] }, partitioner: 'hash', cause: {}, at: 0 }
+runInVirtualTime(test)
 
-test('nodes are asked for the new shardmasters before the query to the old ones times out', async () => {
-  const asked: (readonly string[])[] = []
-  let num = 0
-  const shardmasters = {
-    query: async (_num: number, { timeoutMs }: { timeoutMs?: number }) => {
-      num += 1
-      if (num > 1) await until('nodes are asked', () => asked.length > 0, timeoutMs)
-      return { ...CONFIG, num }
-    },
-    findBy: async (nodes: readonly string[]) => asked.push(nodes) > 0,
-  }
-  const router = new Router(shardmasters as unknown as ShardmasterClient)
-  await router.latest({})
-  assert.is(await router.refresh(), null)
-  assert.equal([asked, (await router.latest({}))?.num], [[['http://a']], 2])
-})
+for (const fault of ['reset', 'silence']) {
+  test(`after a ${fault}, nodes name the new shardmasters before the query times out`, async () => {
+    const successor = await scriptedNode(() => configOf(2, [1], { 1: [member.url] }))
+    const body = JSON.stringify({ groups: { 0: [successor.url] } })
+    const member = await scriptedNode(() => ({ status: 200, body }))
+    const old = await scriptedNode(() => configOf(1, [1], { 1: [member.url] }))
+    const shardmasters = new ShardmasterClient({ shardmasters: [old.url], token: 't' })
+    const router = new Router(shardmasters)
+    try {
+      await router.latest({})
+      old.answer = () => fault
+      assert.is(await router.refresh(), null)
+      await until('the new one', async () => (await router.latest({})).num === 2, 2_000)
+    } finally {
+      await Promise.all([shardmasters, old, member, successor].map(one => one.close()))
+    }
+  })
+}
 
 test.run()

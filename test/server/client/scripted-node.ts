@@ -27,8 +27,6 @@ export type Said =
 export type ScriptedNode = {
   readonly url: string
   readonly got: Got[]
-  /** How long the client waited for each request that got silence. */
-  readonly waitedMs: number[]
   answer: (request: Got, count: number) => Said
   close(): Promise<void>
 }
@@ -49,10 +47,7 @@ export async function scriptedNode(answer: ScriptedNode['answer']): Promise<Scri
       got.push(seen)
       const said = node.answer(seen, got.length)
       if (said === 'reset') request.socket.destroy()
-      else if (said === 'silence') {
-        const since = performance.now()
-        response.on('close', () => node.waitedMs.push(performance.now() - since))
-      } else {
+      else if (said !== 'silence') {
         const isBatch = isCompact && said.status === 200
         const answer = isBatch ? compactResults(said.body ?? '') : said.body
         response.writeHead(said.status, said.headers).end(answer)
@@ -60,7 +55,7 @@ export async function scriptedNode(answer: ScriptedNode['answer']): Promise<Scri
     })
   })
   const url = await listening(server)
-  const node: ScriptedNode = { url, got, waitedMs: [], answer, close: () => closed(server) }
+  const node: ScriptedNode = { url, got, answer, close: () => closed(server) }
   return node
 }
 

@@ -134,13 +134,15 @@ for (const call of ['query', 'members'] as const) {
   })
 }
 
-test('nodes are asked for shardmasters after a second without one, and once a second', () => {
+test('nodes are asked for shardmasters after a round of misses or a silence, then ever more rarely', () => {
   const places = new ShardmasterDiscovery(['http://m'])
-  const asksAt = (times: readonly number[]) =>
-    times.filter(ms => places.onMissed(places.current, ms))
-  assert.equal(asksAt([0, 900, 1_000, 1_900, 2_100]), [1_000, 2_100])
+  const misses = Array.from({ length: 30 }, (_, index) => index + 1)
+  assert.equal(
+    misses.filter(() => places.onMissed(places.current, false)),
+    [3, 6, 12, 20, 28],
+  )
   places.onAnswered()
-  assert.equal(asksAt([9_000, 9_900]), [])
+  assert.ok(places.onMissed(places.current, true))
 })
 
 test('a miss long after an earlier, resolved miss asks no nodes', async () => {

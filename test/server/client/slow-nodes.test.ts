@@ -1,11 +1,10 @@
-// What the Clerk's short first deadlines mean for nodes that are slow, and for replicas that are frozen.
+// What the Clerk tells a node about its deadlines, and where it turns when a replica is frozen.
 
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Call } from '../../../server/client/calls/call.ts'
 import { NodeQueue } from '../../../server/client/calls/node-queue.ts'
-import { lockStore } from '../../../server/client/locks/store.ts'
 import { problemOf } from '../../../server/client/problem.ts'
 import { Router } from '../../../server/client/routing/router.ts'
 
@@ -35,51 +34,29 @@ test('a silent leader is never tried twice in a row, whichever replica failed be
   }
 })
 
-test('the reads of a lock leave a frozen replica within the second that a single try has', async () => {
-  for (const router of [await routerOf(SERVERS), new Router(null, SERVERS)]) {
-    const waits = []
-    const exchange = async (base, _, { timeoutMs, silenceMs = timeoutMs }) => {
-      const body = Buffer.from('{"keys":[],"next":null}')
-      if (base !== SERVERS[0])
-        return { type: 'answer', status: 200, headers: { 'shardglass-shard': '0' }, body }
-      waits.push(silenceMs)
-      return SILENCE
-    }
-    const sources = { connections: { exchange }, headers: {}, timeoutMs: 60_000, refresh() {} }
-    const store = lockStore('job', null, router, sources)
-    const list = () => store.list('job/', new AbortController().signal).next()
-    assert.ok((await list().catch(list)).done)
-    assert.equal(waits, [500])
-  }
-})
-
-function read(key, timeoutMs, state = {}) {
-  return Object.assign(new Call({ op: 'get', key }, { timeoutMs, hasDefaultTimeout: false }), state)
-}
-
-/** The deadline that the node is given for these calls. */
-async function nodeDeadline(calls, silenceMsFirst) {
-  let deadlineMs = null
+/** The seconds that the node is given for reads with these timeouts, and the ms for its retries. */
+async function timesGiven(timeoutsMs, attemptTimeoutMs?) {
+  let given = null
   const exchange = async (_, { headers }) => {
-    deadlineMs = Number(headers['shardglass-timeout-ms'])
+    const timeoutMs = headers['shardglass-timeout-ms']
+    const retryMs = headers['shardglass-retry-ms']
+    given = [Math.round(timeoutMs / 100) / 10, Math.round(retryMs / 10) * 10]
     return SILENCE
   }
-  const silence = { silenceMsFirst, silenceMsMax: 2_000 }
-  const queue = new NodeQueue({ connections: { exchange }, headers: () => ({}), ...silence })
+  const queue = new NodeQueue({ connections: { exchange }, headers: () => ({}), attemptTimeoutMs })
+  const calls = timeoutsMs.map(
+    (timeoutMs, index) => new Call({ op: 'get', key: `k${index}` }, { timeoutMs }),
+  )
   for (const call of calls) call.close()
   await Promise.all(calls.map(call => new Promise(resolve => queue.submit(call, resolve))))
-  return deadlineMs
+  return given
 }
 
-test('a call is cut short by the deadline of another in its batch only once', async () => {
-  assert.is(await nodeDeadline([read('a', 60), read('b', 60_000)], 500), 50)
-  const retried = read('b', 60_000, { isStalled: true, timeouts: 1 })
-  assert.is(await nodeDeadline([read('a', 60), retried], 500), 801, '800, and 1 for the body')
-})
-
-test('a lone call at the only endpoint is not cut short', async () => {
-  assert.is(await nodeDeadline([read('a', 60_000)], 500), 400)
-  assert.is(await nodeDeadline([read('a', 60_000)], Number.POSITIVE_INFINITY), 1_800)
+test('a node gets the whole deadline, and gives up on a key while all calls still wait', async () => {
+  assert.equal(await timesGiven([10_000]), [9.5, 400])
+  assert.equal(await timesGiven([200, 10_000]), [9.5, 100])
+  assert.equal(await timesGiven([Number.POSITIVE_INFINITY]), [60, 400])
+  assert.equal(await timesGiven([10_000], 2_000), [1.9, 400])
 })
 
 test.run()

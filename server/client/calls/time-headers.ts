@@ -1,0 +1,24 @@
+// The headers by which an attempt tells its node how long the call can wait.
+
+/** The longest deadline that a node accepts. */
+const NODE_TIMEOUT_MS_MAX = 60_000
+/** The node's share of the time left. The rest is for its response. */
+const NODE_SHARE = 0.95
+/**
+ * How long a node may retry rejections by itself. That rides out most elections. After it the
+ * client tries another node, and a batch's other results no longer wait for an unavailable key.
+ */
+export const NODE_RETRY_MS = 400
+
+/** The node gets the whole deadline, since admission judges by it. */
+export function timeHeaders(
+  leftMs: number,
+  retryMs = NODE_RETRY_MS,
+): Readonly<Record<string, string>> {
+  const timeoutMs = Math.max(1, Math.ceil(Math.min(NODE_SHARE * leftMs, NODE_TIMEOUT_MS_MAX)))
+  return {
+    'shardglass-timeout-ms': String(timeoutMs),
+    // Half of a short deadline is left for another node.
+    'shardglass-retry-ms': String(Math.max(0, Math.floor(Math.min(retryMs, timeoutMs / 2)))),
+  }
+}
