@@ -96,6 +96,13 @@ export const CLIENT_OUTSTANDING_MAX = 64
  * during a handoff.
  */
 export const REQUEST_TIMEOUT_MS = 10_000
+/** The longest deadline that a client may request (`Shardglass-Timeout-Ms`). */
+export const REQUEST_TIMEOUT_MS_MAX = 60_000
+/**
+ * How long a client acts on a guess about its routes before it checks again: that a node must
+ * forward, that a group still has a shard, that its configuration will do. An election is shorter.
+ */
+export const ROUTE_RECHECK_MS = 1_000
 /** Configurations in one response; each includes all shards and groups. */
 export const HISTORY_MAX = 1000
 

@@ -1,7 +1,7 @@
 // The headers by which an attempt tells its node how long the call can wait.
 
-/** The longest deadline that a node accepts. */
-const NODE_TIMEOUT_MS_MAX = 60_000
+import { REQUEST_TIMEOUT_MS_MAX } from '../../base/limits.ts'
+
 /** The node's share of the time left. The rest is for its response. */
 const NODE_SHARE = 0.95
 /**
@@ -15,7 +15,7 @@ export function timeHeaders(
   leftMs: number,
   retryMs = NODE_RETRY_MS,
 ): Readonly<Record<string, string>> {
-  const timeoutMs = Math.max(1, Math.ceil(Math.min(NODE_SHARE * leftMs, NODE_TIMEOUT_MS_MAX)))
+  const timeoutMs = Math.max(1, Math.ceil(Math.min(NODE_SHARE * leftMs, REQUEST_TIMEOUT_MS_MAX)))
   return {
     'shardglass-timeout-ms': String(timeoutMs),
     // Half of a short deadline is left for another node.

@@ -46,12 +46,11 @@ const keptPools = new WeakMap<ConnectionDefaults, Connections>()
 
 /**
  * The shared pool for GET requests over TLS. Callers repeat their requests, and a TLS handshake
- * costs a node far more than a request does. Idle connections do not keep the process alive. They
- * outlast the 30 s between a node's address polls, and end before a node closes them at 65 s.
+ * costs a node far more than a request does. Idle connections do not keep the process alive.
  */
 function keptTls(): Connections {
   const defaults = connectionDefaults()
-  const pool = keptPools.get(defaults) ?? new Connections({ perNode: 64, keepAliveMs: 55_000 })
+  const pool = keptPools.get(defaults) ?? new Connections({ perNode: 64 })
   keptPools.set(defaults, pool)
   return pool
 }

@@ -75,7 +75,7 @@ export type ExchangeLimits = {
 export type ConnectionsOptions = {
   /** The most concurrent exchanges per node; streams, probes and late responses do not count. */
   readonly perNode: number
-  /** How long an idle connection is kept; default 30 s. */
+  /** How long an idle connection is kept; default 55 s. */
   readonly keepAliveMs?: number
   /** The CAs to trust and this side's certificate, for `https:` URLs. */
   readonly tls?: ClientTls | null
@@ -237,7 +237,7 @@ export class Connections {
         // A refusal for overload overtakes the queue.
         return answer.type === 'answer' && answer.status < 500 && answer.status !== 429
       },
-      redial: () => pool.tls?.serve(),
+      redial: () => pool.tls?.redial(),
       onAlive: () => request.sendHeldBody(),
       onSilent: () => request.fail('timeout', noResponse()),
       onOvertaken: () => {

@@ -22,7 +22,7 @@ export class FailureMonitor {
   heardAt = Number.NEGATIVE_INFINITY
   readonly probeTimeout = new LearnedTimeout(PROBE_RANGE)
   responseTimeout = new LearnedTimeout(RESPONSE_RANGE)
-  /** When a copy of an overdue request was last sent. */
+  /** When an overdue request last caused a copy, or a second dial. */
   copiedAt = Number.NEGATIVE_INFINITY
 
   /** A copy has overtaken its original, so a connection was dead and the node is not slow. */

@@ -40,7 +40,7 @@ export type Subject = {
   probeOther(other: string, since: number): Promise<boolean>
   /** Resolves to whether the node has served the copy. */
   send(copy: Exchange): Promise<boolean>
-  /** Dials again if the request's handshake is stuck. */
+  /** Dials again beside the handshake that the request waits for. */
   redial(): void
   /** The node has responded to something else while this request waits. */
   onAlive(): void
@@ -128,8 +128,8 @@ export class Liveness {
     const timeoutMs = monitor.responseTimeout.ms(now)
     const since = Math.max(request.progressAt + this.transitMs(), monitor.copiedAt)
     if (now < since + timeoutMs) return Math.min(since, now) + timeoutMs
-    if (!request.isSent) subject.redial()
-    const copy = request.isSent ? evidence.copy() : null
+    if (!request.isSent) return this.checkHandshake(now, timeoutMs)
+    const copy = evidence.copy()
     if (copy === null) return now + timeoutMs
     const { progressAt } = request
     monitor.copiedAt = now
@@ -137,6 +137,16 @@ export class Liveness {
     void subject.send(copy).then(isServed => {
       if (isServed && request.progressAt === progressAt) subject.onOvertaken()
     })
+    return now + timeoutMs
+  }
+
+  /** A handshake costs the node more than a request, so it gets twice the time. */
+  private checkHandshake(now: number, timeoutMs: number): number {
+    const { monitor, request, handshakeAt, redial } = this.subject
+    const dueAt = Math.max(request.progressAt, handshakeAt(), monitor.copiedAt) + 2 * timeoutMs
+    if (now < dueAt) return Math.min(dueAt, now + timeoutMs)
+    monitor.copiedAt = now
+    redial()
     return now + timeoutMs
   }
 }

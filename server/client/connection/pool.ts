@@ -10,7 +10,8 @@ import type { FailureMonitor } from './failure-monitor.ts'
 import { TlsPool } from './tls-pool.ts'
 import { TlsSessions } from './tls-sessions.ts'
 
-const KEEP_ALIVE_MS = 30_000
+/** It outlasts the 30 s between polls, and ends before load balancers (60 s) and nodes close. */
+const KEEP_ALIVE_MS = 55_000
 export const PROBE: Exchange = { method: 'GET', path: '/healthz', headers: {} }
 /**
  * The slowest link that timeouts allow for, in bytes per ms. Buffers in the kernel or a tunnel

@@ -20,11 +20,6 @@ import { dialInTurn, lastHandshakeAt, onHandedOver } from './dial-budget.ts'
 import { dropResponse } from './late-response.ts'
 import { wasOpenedWith } from './tls-sessions.ts'
 
-/** A handshake that has taken this long no longer keeps a new request from dialling. */
-const STUCK_MS = HANDSHAKE_TIMEOUT_MS / 2
-/** As in Node's agent. */
-const TCP_PROBE_MS = 1_000
-
 /** The methods by which Node passes a request to an agent, and by which that opens a connection. */
 type AgentHooks = {
   addRequest(request: ClientRequest, options: object): void
@@ -32,7 +27,7 @@ type AgentHooks = {
 }
 
 type Waiting = { readonly request: ClientRequest; readonly options: object }
-type Dial = { readonly socket: Socket; readonly startedAt: number }
+type Dial = { readonly socket: Socket; isStuck: boolean }
 
 export type TlsPoolOptions = {
   readonly url: URL
@@ -105,8 +100,13 @@ export class TlsPool {
     for (const { socket } of this.dials) socket.destroy()
   }
 
-  /** Gives the waiting requests the idle connections, and dials if they need more. */
-  serve(): void {
+  /** Lets the waiting requests dial again, beside the handshakes that are in progress. */
+  redial(): void {
+    for (const dial of this.dials) dial.isStuck = true
+    this.serve()
+  }
+
+  private serve(): void {
     this.waiting = this.waiting.filter(({ request }) => !request.destroyed)
     while (this.waiting.length > 0 && this.hasIdleConnection) {
       for (const first of this.waiting.splice(0, 1)) this.assign(first)
@@ -193,8 +193,7 @@ export class TlsPool {
   /** The pool at most doubles at a time, so a node that finishes no handshake is given only one. */
   private get needsDial(): boolean {
     if (this.waiting.length === 0) return false
-    const since = performance.now() - STUCK_MS
-    const dials = [...this.dials].filter(({ startedAt }) => startedAt > since).length
+    const dials = [...this.dials].filter(({ isStuck }) => !isStuck).length
     const usable = this.open.size
     const wanted = Math.min(this.waiting.length, this.options.connectionsMax - usable, usable + 1)
     return dials < wanted
@@ -212,7 +211,7 @@ export class TlsPool {
       this.fail(this.waiting.splice(0), cause)
       return end(false)
     }
-    const dial = { socket, startedAt: performance.now() }
+    const dial = { socket, isStuck: false }
     const onError = (error: Error): void => {
       cause = error
     }
@@ -227,7 +226,7 @@ export class TlsPool {
     }
     this.dials.add(dial)
     // The requests' own timers keep the process alive while they wait.
-    socket.setKeepAlive(true, TCP_PROBE_MS).unref().on('error', onError).once('close', onFailed)
+    socket.unref().on('error', onError).once('close', onFailed)
     whenConnected(socket, this.options.url, late => {
       if (late !== null) return void dial.socket.destroy(late)
       dial.socket.off('close', onFailed)

@@ -4,6 +4,7 @@
 //
 // A request takes a second way only if it had no effect, or only reads. So none runs twice.
 
+import { ROUTE_RECHECK_MS } from '../../base/limits.ts'
 import type { Answer } from '../connection/connections.ts'
 import { explainTls, TlsError } from '../connection/tls-error.ts'
 import { readProblem } from '../problem.ts'
@@ -24,8 +25,6 @@ export type Carrier = {
 /** `isDirect` is null until it was tried. `probedAt` is in ms of `performance.now()`. */
 type Way = { isDirect: boolean | null; probedAt: number }
 
-/** The time before a node's first probe, which short commands thus skip, and between probes on failures. */
-const PROBE_SOON_MS = 1_000
 /** The time between probes of a node whose relay works. */
 const PROBE_AGAIN_MS = 30_000
 /** Each attempt opens a new connection, which a load balancer may give to another machine. */
@@ -86,10 +85,11 @@ export class Relays {
     const way = this.wayTo(node)
     const first = way.isDirect ? await this.sendDirectly(node, carrier) : null
     if (first !== null && !mayRepeat(first, carrier)) return first
-    this.probeAfter(way.isDirect === null ? PROBE_SOON_MS : PROBE_AGAIN_MS, node, carrier)
+    // Short commands end before a node's first probe.
+    this.probeAfter(way.isDirect === null ? ROUTE_RECHECK_MS : PROBE_AGAIN_MS, node, carrier)
     const relayed = await this.relay(node, carrier)
     if (relayed.type === 'answer') return relayed
-    this.probeAfter(PROBE_SOON_MS, node, carrier)
+    this.probeAfter(ROUTE_RECHECK_MS, node, carrier)
     if (!mayRepeat(relayed, carrier)) return relayed
     const fault = relayed.cause instanceof RelayError ? relayed.cause.fault : 'node'
     const isHopeless = way.isDirect === false && !this.hasReachedDirectly && fault !== 'address'
@@ -104,7 +104,7 @@ export class Relays {
     if (answer?.type === 'answer') this.onTried(node, true)
     else if (answer?.reason === 'unreachable' && answer.isDefinite) this.onTried(node, false)
     // A node that is only slow keeps its direct way, since a relay would add to the load.
-    else this.probeAfter(PROBE_SOON_MS, node, carrier)
+    else this.probeAfter(ROUTE_RECHECK_MS, node, carrier)
     return answer
   }
 

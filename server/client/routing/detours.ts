@@ -3,11 +3,11 @@
 // expires, so a new redirect shows who leads by then. Each such redirect also probes the leader in
 // the background, and the first response ends the detour.
 
+import { ROUTE_RECHECK_MS } from '../../base/limits.ts'
+
 /** Resolves to whether the node responds. Never rejects. */
 export type Probe = (base: string) => Promise<boolean>
 
-/** How long a replica forwards before it is asked for the leader again. */
-const FORWARD_MS = 1_000
 /** The most unresponsive nodes to remember: those that were replaced never respond again. */
 const SILENT_MAX = 256
 
@@ -35,7 +35,7 @@ export class Detours {
   onRedirect({ from, leader }: { readonly from: string; readonly leader: string }): boolean {
     if (!this.silent.has(leader)) return false
     if (this.isForwarding(from)) return true
-    this.forwarders.set(from, { leader, until: performance.now() + FORWARD_MS })
+    this.forwarders.set(from, { leader, until: performance.now() + ROUTE_RECHECK_MS })
     void this.probe(leader).then(responds => responds && this.onResponse(leader))
     return true
   }

@@ -3,14 +3,9 @@
 // forward each request at extra cost. So a busy client stays with the source until it is
 // redirected. A wrong guess costs only one attempt.
 
+import { ROUTE_RECHECK_MS } from '../../base/limits.ts'
 import { placesOf } from '../../shardmaster/config/config.ts'
 import type { ConfigView } from '../shardmaster/config-decode.ts'
-
-/**
- * A former owner is dropped after serving nothing for this long: it may have handed off all its
- * shards and stopped.
- */
-const FRESH_MS = 2_000
 
 /** A group that serves a shard, with the base URLs of its replicas by replica id. */
 export type Owner = { readonly gid: number; readonly servers: readonly string[] }
@@ -67,7 +62,8 @@ export class FormerOwners {
     const former = this.byShard.get(shard)
     if (former === undefined) return null
     const servedAt = this.servedAt.get(former.gid) ?? Number.NEGATIVE_INFINITY
-    if (performance.now() - servedAt < FRESH_MS) return former
+    // One that has served nothing for a while may have handed off all its shards and stopped.
+    if (performance.now() - servedAt < ROUTE_RECHECK_MS) return former
     this.byShard.delete(shard)
     return null
   }

@@ -2,15 +2,12 @@
 // joined with wrong addresses. A new client has not seen these sources in any configuration, so it
 // queries the shardmasters.
 
-import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import { REQUEST_TIMEOUT_MS, ROUTE_RECHECK_MS } from '../../base/limits.ts'
 import type { PendingHandoff } from '../../shardmaster/config/schema.ts'
 import { ShardglassError } from '../problem.ts'
 import type { ShardmasterClient } from '../shardmaster/client.ts'
 import { UNTRACED } from '../trace/context.ts'
 import type { FormerOwners, Owner } from './former-owners.ts'
-
-/** The pause between two lookups. When a group is simply down, all its clients look in vain. */
-const PAUSE_MS = 500
 
 export class MoveSources {
   private readonly shardmasters: ShardmasterClient | null
@@ -68,7 +65,8 @@ export class MoveSources {
       // Ignore a failed lookup. Shardmasters of earlier releases always reject the request.
       if (!(error instanceof ShardglassError)) throw error
     } finally {
-      this.nextAt = performance.now() + PAUSE_MS
+      // When a group is simply down, all its clients look in vain.
+      this.nextAt = performance.now() + ROUTE_RECHECK_MS
     }
   }
 }

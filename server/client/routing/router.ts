@@ -5,7 +5,7 @@
 import { clearInterval, setInterval } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ByteString } from '../../base/bytes.ts'
-import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import { REQUEST_TIMEOUT_MS, ROUTE_RECHECK_MS } from '../../base/limits.ts'
 import { nodesOf, shardOf } from '../../shardmaster/config/config.ts'
 import { TIMER_MS_MAX } from '../calls/deadline-list.ts'
 import { type Attempt, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
@@ -38,8 +38,6 @@ export type RetryHint =
  * clients at once, which must not flood the shardmasters.
  */
 const REFRESH_MS = 100
-/** The same interval while requests succeed, and so need no newer configuration yet. */
-const CATCH_UP_MS = 1_000
 
 /** Rejections for which trying another replica of the group does not help. */
 const GROUP_WIDE_CODES = new Set([
@@ -51,12 +49,6 @@ const GROUP_WIDE_CODES = new Set([
   'too-many-requests',
 ])
 
-/**
- * How long a node with an outdated configuration is allowed to forward requests. A group that waits
- * for a handoff adopts no further configuration, perhaps for minutes, and meanwhile its new shards
- * are served by their former owners.
- */
-const LAG_MS = 2_000
 const DIRECT = { 'shardglass-direct': '1' }
 
 /** Presents the endpoints, which forward requests, as one group that owns the only shard. */
@@ -78,7 +70,11 @@ export class Router {
    * enough: two partitioned replicas may redirect to each other for ever.
    */
   private readonly turns = new Map<number, number>()
-  /** Base URL → until when that node may forward requests, ms of `performance.now()`. */
+  /**
+   * Base URL → until when that node may forward requests, ms of `performance.now()`. A group that
+   * waits for a handoff adopts no further configuration, perhaps for minutes, and meanwhile its new
+   * shards are served by their former owners.
+   */
   private readonly lagging = new Map<string, number>()
   private readonly formerOwners = new FormerOwners()
   private readonly sources: MoveSources
@@ -202,8 +198,9 @@ export class Router {
     if (this.config === null || num > this.config.num) this.catchUp(atMs)
   }
 
+  /** Refreshes for calls that need no newer configuration yet. */
   private catchUp(nowMs: number): void {
-    if (nowMs >= this.refreshedAt + CATCH_UP_MS) void this.refresh()
+    if (nowMs >= this.refreshedAt + ROUTE_RECHECK_MS) void this.refresh()
   }
 
   /**
@@ -292,7 +289,7 @@ export class Router {
     if (isOtherGroup && this.nextOwner(target) === problem.gid) return 'elsewhere'
     // In an outage the node forwards too: the client cannot learn the other group's addresses.
     if (isOtherGroup && (this.isOutage || (problem.config ?? known) < known)) {
-      this.lagging.set(target.base, performance.now() + LAG_MS)
+      this.lagging.set(target.base, performance.now() + ROUTE_RECHECK_MS)
       return 'wait'
     }
     if (isOtherGroup) return 'config'

@@ -4,6 +4,7 @@
 
 import { setImmediate } from 'node:timers'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { LearnedTimeout } from '../../base/learned-timeout.ts'
 import { backoffMs } from '../calls/retry.ts'
 import type { Connections, Exchange } from '../connection/connections.ts'
 import { eventsIn, type ServerEvent } from '../connection/events.ts'
@@ -17,8 +18,9 @@ import { errorOf, readProblem, ShardglassError } from '../problem.ts'
 const OPEN_MS_MIN = 500
 const OPEN_MS_MAX = 10_000
 const MISSES_PER_DOUBLING = 4
-/** How long a stream with pings may stay silent: two missed pings. */
-const PING_SILENCE_MS = 2_500
+const PING_MS = 1_000
+/** How long a calm stream with pings may stay silent: two missed pings. */
+const PING_SILENCE_MS = 2 * PING_MS + OPEN_MS_MIN
 /**
  * How long a stream without pings may stay silent. Nodes of earlier releases send something only
  * every 15 s.
@@ -33,6 +35,8 @@ const BACKOFF_MS_MAX = 400
 
 /** Per client: base URL → when a watch last failed there. Lets new watches avoid a frozen node. */
 const failures = new WeakMap<Connections, Map<string, number>>()
+/** Per client: the time to allow for lateness, from streams that have opened or pinged late. */
+const latenesses = new WeakMap<Connections, LearnedTimeout>()
 
 /** Statuses that end a watch, because any other node would return them too. */
 const FINAL = new Set([400, 401, 403, 413, 414, 431])
@@ -54,6 +58,7 @@ export class Failover {
   private readonly connections: Connections
   private readonly signal: AbortSignal
   private readonly failedAt: Map<string, number>
+  private readonly lateness: LearnedTimeout
   /** Responses in a row that did not begin in time. */
   private misses = 0
   private openMs = OPEN_MS_MIN
@@ -72,10 +77,17 @@ export class Failover {
     this.signal = signal
     this.failedAt = failures.get(connections) ?? new Map()
     failures.set(connections, this.failedAt)
+    this.lateness =
+      latenesses.get(connections) ?? new LearnedTimeout({ minMs: OPEN_MS_MIN, maxMs: OPEN_MS_MAX })
+    latenesses.set(connections, this.lateness)
   }
 
   get isOver(): boolean {
     return this.signal.aborted || this.connections.isClosed
+  }
+
+  private get extraMs(): number {
+    return this.lateness.ms(performance.now()) - OPEN_MS_MIN
   }
 
   get isStalled(): boolean {
@@ -108,7 +120,7 @@ export class Failover {
       if (performance.now() - at > FAILURE_KEPT_MS) failedAt.delete(base)
     const doublings = Math.floor(this.misses / Math.min(bases.length, MISSES_PER_DOUBLING))
     const firstMs = bases.length > 1 ? OPEN_MS_MIN : PING_SILENCE_MS
-    this.openMs = Math.min(OPEN_MS_MAX, firstMs * 2 ** doublings)
+    this.openMs = Math.min(OPEN_MS_MAX, firstMs * 2 ** doublings + this.extraMs)
     const byFailure = (one: string, other: string): number =>
       (failedAt.get(one) ?? 0) - (failedAt.get(other) ?? 0)
     const chosen = [...bases].sort(byFailure)[0] ?? null
@@ -156,13 +168,15 @@ export class Failover {
       let silenceMs = Math.max(this.openMs, PING_SILENCE_MS)
       let hasPings = false
       for (;;) {
+        const pingAt = performance.now() + PING_MS
         const next = await within(silenceMs, chunks.next())
         if (next === null) throw new Error(`silent for ${silenceMs} ms`)
         if (next.done === true) return
         this.misses = 0
+        if (hasPings) this.lateness.onWaited(pingAt, performance.now())
         hasPings ||= next.value.includes(': ping\n')
         this.isAlive = hasPings
-        silenceMs = hasPings ? PING_SILENCE_MS : SILENCE_MS
+        silenceMs = hasPings ? PING_SILENCE_MS + this.extraMs : SILENCE_MS
         yield next.value
       }
     } finally {
@@ -178,11 +192,13 @@ export class Failover {
   ): Promise<AsyncIterator<string>> {
     const headers = { ...request.headers, accept: 'text/event-stream', 'shardglass-ping': '1' }
     const opening = this.connections.stream(base, { ...request, headers }, signal)
+    const since = performance.now()
     const response = await within(this.openMs, opening)
     if (response === null) {
       this.misses += 1
       throw new Error(`no response within ${this.openMs} ms`)
     }
+    this.lateness.onWaited(since, performance.now())
     if ('status' in response) {
       throw errorOf(readProblem(response.status, response.body), response.status, false)
     }

@@ -14,8 +14,6 @@ export const BACKOFF_MS_MAX = 100
 export const LOCAL_CHECK_MS = 100
 /** Calls to other replicas in one round of forwarding, before the gateway backs off. */
 export const ROUND_CALLS_MAX = 8
-/** The longest deadline that a client may request (`Shardglass-Timeout-Ms`). */
-export const REQUEST_TIMEOUT_MS_MAX = 60_000
 /**
  * How many request numbers may be outstanding in one lane. A lane is a client name under which the
  * node numbers writes that arrive without an id (client/calls/numbering.ts). Each lane costs a session in

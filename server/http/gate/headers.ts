@@ -6,13 +6,14 @@ import {
   BATCH_REQUEST_OPS_MAX,
   CLIENT_OUTSTANDING_MAX,
   REQUEST_TIMEOUT_MS,
+  REQUEST_TIMEOUT_MS_MAX,
 } from '../../base/limits.ts'
 import type { Numbering } from '../../client/calls/numbering.ts'
 import { formatCaller, TRACE_STATE } from '../../client/trace/callers.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { Condition } from '../../shardkv/kv/operation.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
-import { NUMBER_MAX, NUMBERED_MAX, REQUEST_TIMEOUT_MS_MAX } from './bounds.ts'
+import { NUMBER_MAX, NUMBERED_MAX } from './bounds.ts'
 import { scoped } from './labels.ts'
 import { type Problem, problem } from './problem.ts'
 

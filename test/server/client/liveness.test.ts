@@ -6,6 +6,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
+import { Connections } from '../../../server/client/connection/connections.ts'
+import { Failover } from '../../../server/client/watch/failover.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 
 const test = suite('liveness')
@@ -141,6 +143,23 @@ test('a copy that is refused for overload does not end its original', async () =
   )
   await clientsOf([busy]).clerk.put('k', 'v')
   assert.is(busy.requests.length, 2)
+})
+
+test('a watch whose pings come later and later keeps its stream', async () => {
+  const stream = async response => {
+    response.writeHead(200).write(': ping\n\n')
+    for (const gapMs of [2_000, 2_700, 3_500]) {
+      await sleep(gapMs)
+      response.write(': ping\n\n')
+    }
+    response.write('data: 1\n\n')
+  }
+  const slow = await node(() => 0, stream)
+  const connections = new Connections({ perNode: 1 })
+  open.push(connections)
+  const failover = new Failover(connections, new AbortController().signal)
+  const events = failover.events(slow.url, { method: 'GET', path: '/', headers: {} })
+  assert.is((await events.next()).value.data, '1')
 })
 
 test('the reads of a lock leave a frozen node within the second that a single try has', async () => {

@@ -210,6 +210,13 @@ for (const [name, [connectionsMax, work]] of Object.entries(CALLERS)) {
   })
 }
 
+test('a Clerk whose only address has a stuck handshake dials a second time', async () => {
+  const { urls, proxies, connections } = await group()
+  proxies[0].acceptMs = () => (connections() <= 1 ? 60_000 : 0)
+  await keep(new Clerk({ endpoints: [urls[0]], ...ACCESS, timeoutMs: 5_000 })).get('k')
+  assert.is(connections(), 2)
+})
+
 test('a request that times out while it waits for a handshake is never sent', async () => {
   const { urls, proxies, paths } = await group()
   const connections = keep(new Connections({ perNode: 1 }))
