@@ -40,6 +40,8 @@ export interface Backend<Request, Reply> {
   isRefused?(request: Request): boolean
   /** Resolves when a planned change of leader has finished. Null if none is in progress. */
   readonly nextLeader?: Promise<void> | null
+  /** Has `listener` called with each new leader that this replica learns of. */
+  onLeader?(listener: (leader: number) => void): void
   status(): NodeStatus
 }
 
@@ -47,7 +49,7 @@ export interface Backend<Request, Reply> {
  * Forwards one request to another replica, which runs or rejects it, but never forwards it again.
  */
 export interface PeerCaller<Request, Reply> {
-  /** Resolves to `{ type: 'unreachable', isDefinite }` where no reply came in time. */
+  /** Resolves to `unreachable` at the timeout, or as soon as the peer is known to be down. */
   call(
     target: Address | { readonly url: string },
     request: Request,

@@ -536,23 +536,16 @@ export const PEER_QUEUE_BYTES_MAX = 2 * MESSAGE_BYTES_MAX
 export const PEER_QUEUE_FRAMES_MAX = 10_000
 /** Bytes buffered in a socket. The rest waits in a queue, from which it can be dropped. */
 export const PEER_WINDOW_BYTES = 1024 * 1024
-/** The timeout of a dial, and of a message sent by POST. */
-export const PEER_CONNECT_MS = 1_000
-/**
- * Until a dial succeeds, another attempt starts this often. TCP retries only after a second, and
- * would miss a shorter period of connectivity.
- */
-export const PEER_CONNECT_AGAIN_MS = 150
 /** The range of the exponential backoff after failed dials. */
 export const PEER_RETRY_MIN_MS = 20
 export const PEER_RETRY_MAX_MS = 1_000
-/** A peer that stays silent this long after a write is pinged. */
-export const PEER_SILENT_MS = 300
 /**
- * A pinged peer is dialled again if no pong arrives within this time or two round trips. Added to
- * PEER_SILENT_MS, this outlasts TCP's first two retransmissions.
+ * The range of the time that a peer gets to answer a ping (network/failure-monitor.ts). With the
+ * silence before the ping, the least outlasts TCP's first two retransmissions. With the most, a dead
+ * peer is still noticed within a request's default deadline.
  */
-export const PEER_SUSPECT_MS = 150
+export const PEER_RESPONSE_MS_MIN = 150
+export const PEER_RESPONSE_MS_MAX = 3_000
 /**
  * A silent peer is not suspected while more than this many bytes are unanswered, since they take
  * time on a slow network.
@@ -563,9 +556,8 @@ export const PEER_SUSPECT_BYTES = 64 * 1024
  * booting.
  */
 export const PEER_START_MS = 30_000
-/** A channel in use is pinged this often, and closed after PEER_PINGS_MAX unanswered pings. */
+/** A channel in use is pinged this often. */
 export const PEER_PING_MS = 750
-export const PEER_PINGS_MAX = 2
 /**
  * One more unanswered ping is allowed per this many bytes in flight, since a slow network is not a
  * dead peer.

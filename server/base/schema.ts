@@ -352,6 +352,8 @@ export type CallSchema<Request, Reply> = {
    * silently ignore; otherwise null.
    */
   readonly refusalAt?: (version: number, request: Request) => Reply | null
+  /** Sent in place of a reply that did not fit into its queue, so that the caller asks again. */
+  readonly lostReply?: Reply
 }
 
 export type CallForm<Request, Reply> = {

@@ -78,6 +78,7 @@ export class BulkChannels {
     const to = { ...main.to, lane: 'bulk' } as const
     const channel = new PeerChannel(to, this.context, this.handlers, DIRECT, {
       onDialFailed: ignored,
+      probe: async () => true,
     })
     this.dialled.set(main, channel)
     return channel

@@ -1,6 +1,6 @@
 // Tracks calls: forwarded requests that wait for their reply. Each call ends exactly once: with the
-// reply, at its deadline, or when its connection closes. A call that fails before it is written to
-// a socket had no effect; after that its outcome is unknown.
+// reply, at its deadline, when its connection closes, or when its peer is found down. A call that
+// fails before it is written to a socket had no effect; after that its outcome is unknown.
 
 import { assert } from '../base/assert.ts'
 import type { Requester, Unreachable } from '../base/backend.ts'
@@ -91,6 +91,7 @@ export class PeerCalls<Reply> {
     // A second write could execute the request twice.
     assert(call.carrier === null, 'a call is written once', id)
     call.carrier = carrier
+    if (carrier !== 'self') carrier.openCalls += 1
   }
 
   /** Delivers a reply, unless it is late, duplicated or from another connection. */
@@ -103,7 +104,8 @@ export class PeerCalls<Reply> {
     call?.resolve({ type: 'unreachable', isDefinite: call.carrier === null })
   }
 
-  onLinkClosed(link: PeerLink): void {
+  failAll(link: PeerLink): void {
+    if (link.openCalls === 0) return
     for (const [id, call] of this.pending) if (call.carrier === link) this.fail(id)
   }
 
@@ -117,6 +119,7 @@ export class PeerCalls<Reply> {
     if (call === undefined) return undefined
     this.pending.delete(id)
     this.deadlines.remove(call)
+    if (call.carrier !== null && call.carrier !== 'self') call.carrier.openCalls -= 1
     return call
   }
 }

@@ -3,21 +3,24 @@
 // matters. A connection that seems to deliver nothing is *suspect*: it is pinged and, without a
 // pong, replaced. Waiting would be slower, since TCP's own backoff keeps growing during a
 // partition. Silence is also reported to paths.ts, which may move the channel to a relay.
+//
+// If neither the ping nor the dial is answered, the peer is *down*. Its calls then end, and new ones
+// fail unsent until it responds. All these waits come from its monitor (failure-monitor.ts).
 
 import { assert, isStrict } from '../base/assert.ts'
 import {
-  PEER_CONNECT_MS,
   PEER_IDLE_MS,
   PEER_PING_MS,
+  PEER_RESPONSE_MS_MIN,
   PEER_RETRY_MAX_MS,
   PEER_RETRY_MIN_MS,
-  PEER_SILENT_MS,
   PEER_SUSPECT_BYTES,
-  PEER_SUSPECT_MS,
 } from '../base/limits.ts'
 import type { ObjectOf } from '../base/schema.ts'
 import type { peerFields } from '../base/status.ts'
+import type { PeerFailure } from './counters.ts'
 import { type Dialled, type DialTarget, dial } from './dial.ts'
+import { afterAwake, type FailureMonitor } from './failure-monitor.ts'
 import type { Versions } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
 import type { Paths } from './paths.ts'
@@ -31,10 +34,6 @@ export type PeerState = ObjectOf<typeof peerFields> & { readonly versions: Versi
 
 export type ChannelPaths = Pick<Paths, 'relayOf' | 'onSilent' | 'forget'>
 
-/** A connection that breaks within this time of opening counts as one more failed dial. */
-const SETTLED_MS = 1_000
-/** How long a relayed connection stays open for replies after the direct one has replaced it. */
-const DRAIN_MS = 2_000
 /** A measurement's failed dials start a search for a relay up to this count of failures. */
 const SEARCHING_FAILURES = 2
 const IDLE_SWEEPS = Math.ceil(PEER_IDLE_MS / PEER_PING_MS)
@@ -54,9 +53,14 @@ export class PeerChannel {
   private readonly context: LinkContext
   private readonly handlers: LinkHandlers
   private readonly paths: ChannelPaths
-  private readonly probes: Pick<Relay, 'onDialFailed'>
-  /** The relayed connection that the open one has replaced. */
+  private readonly probes: Pick<Relay, 'onDialFailed' | 'probe'>
+  /** The relayed connection that the open one has replaced, while calls wait for replies on it. */
   private drained: PeerLink | null = null
+  private isDown = false
+  /** Cancels the timer that will declare the peer down. */
+  private cancelVerdict: (() => void) | null = null
+  /** The timer that checks for silence while calls are open, since no later write may come. */
+  private callWatch: NodeJS.Timeout | null = null
   /** When silence was last reported to `paths`. */
   private reportedAt = Number.NEGATIVE_INFINITY
   private isClosed = false
@@ -72,8 +76,8 @@ export class PeerChannel {
   private unansweredSince: number | null = null
   /** The bytes sent since the last contact from the peer. */
   private unansweredBytes = 0
-  /** A timer that runs while the connection is suspect, and dials a replacement when it fires. */
-  private suspicion: NodeJS.Timeout | null = null
+  /** Cancels the timer that runs while the connection is suspect, and dials a replacement. */
+  private suspicion: (() => void) | null = null
   private suspectedAt = 0
   /** The calls of `sweep` since the channel was last used. */
   private idleSweeps = 0
@@ -87,7 +91,7 @@ export class PeerChannel {
     context: LinkContext,
     handlers: LinkHandlers,
     paths: ChannelPaths,
-    probes: Pick<Relay, 'onDialFailed'>,
+    probes: Pick<Relay, 'onDialFailed' | 'probe'>,
   ) {
     this.paths = paths
     this.probes = probes
@@ -115,6 +119,12 @@ export class PeerChannel {
   /** Whether the channel is backing off after a failed dial. */
   get isBackingOff(): boolean {
     return this.backoff !== null
+  }
+
+  /** Whether a call may be queued. If not because the peer is down, checks whether it is back. */
+  takesCalls(): boolean {
+    if (this.isDown) this.open()
+    return !this.isDown && !this.isBackingOff
   }
 
   push(item: Outgoing): void {
@@ -148,8 +158,9 @@ export class PeerChannel {
     this.unansweredBytes += this.queue.bytes
     const now = performance.now()
     this.unansweredSince ??= now
-    if (now - this.unansweredSince >= PEER_SILENT_MS) this.beginSuspicion(now)
+    if (this.isLong(now - this.unansweredSince)) this.beginSuspicion(now)
     this.link.flush()
+    this.watchCalls(now)
   }
 
   /** When the connection became suspect, in ms of `performance.now`; null if it is not. */
@@ -159,8 +170,9 @@ export class PeerChannel {
 
   /** Records a frame from the peer on any link. `now` is in ms of `performance.now`. */
   onHeard(link: PeerLink, now: number): void {
+    if (link === this.link && !this.isSuspect) this.onResponsive()
     if (this.unansweredSince === null) return
-    if (link !== this.link && now - this.unansweredSince >= PEER_SILENT_MS) this.beginSuspicion(now)
+    if (link !== this.link && this.isLong(now - this.unansweredSince)) this.beginSuspicion(now)
     this.resetUnanswered()
   }
 
@@ -170,13 +182,14 @@ export class PeerChannel {
     const { socket } = this.link.carrier
     socket.echoedAt = performance.now()
     socket.echoMicros = micros
+    this.monitor.onWaited(micros / 1000)
   }
 
   /** Checks the connection at once, because the peer has found the link between them broken. */
   suspect(): void {
     if (this.relay !== null) return
     this.beginSuspicion(performance.now())
-    this.search()
+    this.paths.onSilent(this.to.url)
   }
 
   /** Redials after `paths` has chosen another path. */
@@ -196,6 +209,10 @@ export class PeerChannel {
   sweep(): boolean {
     this.idleSweeps += 1
     this.link?.probe(!this.isSuspect)
+    if (this.drained?.openCalls === 0) this.endDrain()
+    this.drained?.probe(true)
+    // Nothing has checked the verdict for a while.
+    if (this.isIdle && this.idleSweeps > 1) this.onResponsive()
     // A pong on the old connection cancels a dial, even one that was to change the path.
     const isAstray = this.link !== null && this.relay !== this.paths.relayOf(this.to.url)
     if (isAstray && !this.isSuspect) this.onPathChanged()
@@ -208,9 +225,68 @@ export class PeerChannel {
     this.isClosed = true
     if (this.backoff !== null) clearTimeout(this.backoff)
     this.endSuspicion()
+    this.onResponsive()
+    if (this.callWatch !== null) clearTimeout(this.callWatch)
     this.link?.end(graceMs)
     this.drained?.end(graceMs)
     this.handlers.onDropped(this.queue.clear(), 'unreachable')
+  }
+
+  private get monitor(): FailureMonitor {
+    return this.context.monitors.of(this.to.url)
+  }
+
+  /** Whether a silence calls for a ping. The first comparison spares most writes the lookup. */
+  private isLong(silentMs: number): boolean {
+    return silentMs >= PEER_RESPONSE_MS_MIN && silentMs >= this.monitor.silenceMs
+  }
+
+  /** Suspects a connection on which calls are open, and nothing arrives after `since`. */
+  private watchCalls(since: number): void {
+    if (this.callWatch !== null || !this.link?.openCalls) return
+    const { silenceMs } = this.monitor
+    const check = (): void => {
+      this.callWatch = null
+      if (!this.link?.openCalls || this.isClosed) return
+      const now = performance.now()
+      const { heardAt } = this.link.carrier.socket
+      if (heardAt <= since) this.beginSuspicion(now)
+      this.watchCalls(heardAt <= since ? now : heardAt)
+    }
+    const waitMs = since + silenceMs - performance.now()
+    this.callWatch = setTimeout(() => setImmediate(check), Math.max(1, waitMs)).unref()
+  }
+
+  /** Declares the peer down unless it responds within `ms`. An earlier deadline stands. */
+  private expectResponse(ms: number): void {
+    if (this.isDown || this.cancelVerdict !== null) return
+    const since = performance.now()
+    this.cancelVerdict = afterAwake(ms, () => {
+      this.cancelVerdict = null
+      // The response may wait behind a large frame that is still arriving.
+      if ((this.link?.carrier.socket.heardAt ?? 0) > since) this.expectResponse(ms)
+      else this.onDown()
+    })
+  }
+
+  private onDown(): void {
+    const { handlers, link, drained, queue } = this
+    this.isDown = true
+    if (link !== null) handlers.failCalls(link)
+    if (drained !== null) handlers.failCalls(drained)
+    const unsent = [...queue].filter(({ call }) => call !== null)
+    handlers.onDropped(unsent, 'unreachable')
+  }
+
+  private onResponsive(): void {
+    this.isDown = false
+    this.cancelVerdict?.()
+    this.cancelVerdict = null
+  }
+
+  private endDrain(): void {
+    this.drained?.end(this.monitor.dialMs)
+    this.drained = null
   }
 
   private resetUnanswered(): void {
@@ -234,54 +310,59 @@ export class PeerChannel {
    */
   private beginSuspicion(now: number): void {
     const { link } = this
-    const { patience, network } = this.context
     // Bulk data is answered on the main channel, and may take long. Routine pings watch over it.
     if (link === null || this.isSuspect || this.to.lane === 'bulk') return
-    if (network.overload.isActive) return
     // A ping would wait behind so much data, but a probe has a connection of its own.
     if (this.unansweredBytes > PEER_SUSPECT_BYTES || link.carrier.socket.isLoaded)
-      return this.reportSilence()
+      return this.probeBeside(link)
     this.suspectedAt = now
     link.ping(() => {
       if (link !== this.link) return
-      patience.onPong(now, performance.now())
+      this.monitor.onWaited(performance.now() - now)
       this.endSuspicion()
+      this.onResponsive()
       this.flush()
     })
     // The last round trip may itself have spanned a partition, so wait for twice the shortest.
     const { roundTripMicrosMin: shortest } = link
-    const usualMs = Math.max(PEER_SUSPECT_MS, (2 * (shortest ?? 0)) / 1_000)
-    this.replaceAfter(Math.max(usualMs, patience.waitMs(now)))
+    const waitMs = Math.max(this.monitor.responseMs, (2 * (shortest ?? 0)) / 1_000)
+    this.replaceAfter(waitMs)
+    this.expectResponse(2 * waitMs)
+  }
+
+  /** Checks a peer whose connection is loaded with data. */
+  private probeBeside(link: PeerLink): void {
+    this.reportSilence()
+    if (link.openCalls === 0 || this.isDown || this.cancelVerdict !== null) return
+    const { monitor } = this
+    const sentAt = performance.now()
+    this.expectResponse(4 * monitor.responseMs)
+    void this.probes.probe(this.to.url, this.relay).then(isReached => {
+      if (!isReached || link !== this.link || this.isSuspect) return
+      monitor.onWaited(performance.now() - sentAt)
+      this.onResponsive()
+    })
   }
 
   private reportSilence(): void {
     const now = performance.now()
-    if (now - this.reportedAt < PEER_SILENT_MS) return
+    if (!this.isLong(now - this.reportedAt)) return
     this.reportedAt = now
-    const { paths, to, link } = this
-    const { scouts } = this.context.network
+    const { paths, to, link, context, monitor } = this
     const isKnown = link !== null || paths.relayOf(to.url) !== null
-    if (isKnown || scouts.maySearch(to.url, this.context)) this.search()
-  }
-
-  private search(): void {
-    if (this.context.network.overload.admitSearch(performance.now()))
-      this.paths.onSilent(this.to.url)
+    if (isKnown || context.network.scouts.maySearch(to.url, context, monitor.probeMs))
+      paths.onSilent(to.url)
   }
 
   private replaceAfter(ms: number): void {
-    const replace = (): void => {
-      if (this.suspicion !== timer) return
+    this.suspicion = afterAwake(ms, () => {
       this.suspicion = null
       this.dial()
-    }
-    // Read the sockets first: the pong may have arrived during a stall of this process.
-    const timer: NodeJS.Timeout = setTimeout(() => setImmediate(replace), ms)
-    this.suspicion = timer
+    })
   }
 
   private endSuspicion(): void {
-    if (this.suspicion !== null) clearTimeout(this.suspicion)
+    this.suspicion?.()
     this.suspicion = null
     this.cancelDial?.()
     this.cancelDial = null
@@ -295,20 +376,21 @@ export class PeerChannel {
     this.context.counters.dials += 1
     const relay = this.paths.relayOf(this.to.url)
     this.measuringDial = null
-    const slow = setTimeout(() => {
-      if (this.context.network.overload.isActive) return
+    const { responseMs, dialMs } = this.monitor
+    this.expectResponse(dialMs)
+    const cancelSlow = afterAwake(responseMs, () => {
       if (this.measuringDial === null) this.reportSilence()
       else this.measuringDial.isSlow = true
-    }, PEER_SUSPECT_MS)
+    })
     const { unansweredDials } = this
     const cancel = this.connect({ ...this.to, relay, unansweredDials }, dialled => {
-      clearTimeout(slow)
+      cancelSlow()
       const isUnanswered = dialled.type === 'failed' && dialled.isUnanswered
       this.unansweredDials = isUnanswered ? unansweredDials + 1 : 0
       this.onDialled(dialled, relay)
     })
     this.cancelDial = () => {
-      clearTimeout(slow)
+      cancelSlow()
       cancel()
     }
   }
@@ -347,7 +429,9 @@ export class PeerChannel {
       if (isSilent && maySearch) this.reportSilence()
     }
     this.hasFailed = true
-    if (this.link !== null) return this.replaceAfter(PEER_SUSPECT_MS)
+    if (this.link !== null) return this.replaceAfter(this.monitor.responseMs)
+    // After any other failure, calls fail at once anyway.
+    if (dialled.type !== 'failed' || dialled.failure !== 'timeout') this.onResponsive()
     if (dialled.type === 'failed') this.reportFailure(dialled)
     this.handlers.onDropped(this.queue.clear(), 'unreachable')
     this.backOff(this.dialledAt)
@@ -389,20 +473,26 @@ export class PeerChannel {
     context.reachability.onMet(peer.from, peer.versions)
     this.openedAt = performance.now()
     this.resetUnanswered()
+    // The peer was silent for so long that no connection was left to carry its pong.
+    if (this.isDown && old === null && relay === null && this.suspectedAt > 0)
+      this.monitor.onWaited(this.openedAt - this.suspectedAt)
+    this.onResponsive()
     const link = new PeerLink(presence, carrier, this.queue, {
       ...handlers,
       onClosed: (closed, failure) => {
-        if (closed === this.link) this.onClosed()
+        if (closed === this.link) this.onClosed(failure)
         handlers.onClosed(closed, failure)
       },
     })
     if (isStrict) assert(this.backoff === null, 'a channel that backs off gets no connection')
     link.channel = this
     this.link = link
-    if (this.relay !== null && relay === null) {
+    if (old !== null && this.relay !== null && relay === null) {
+      // The calls in flight can get their replies only on the old connection.
+      this.endDrain()
       this.drained = old
-      old?.drain(DRAIN_MS)
-    } else old?.retire(PEER_CONNECT_MS)
+      old.queue = new PeerQueue()
+    } else old?.retire(this.monitor.dialMs)
     this.relay = relay
     this.paths.forget(this.to.url)
     link.listen()
@@ -410,12 +500,15 @@ export class PeerChannel {
     return true
   }
 
-  private onClosed(): void {
+  private onClosed(failure: PeerFailure | null): void {
     this.link = null
-    if (this.suspicion !== null) clearTimeout(this.suspicion)
+    this.suspicion?.()
     this.suspicion = null
     if (this.isClosed) return
-    if (performance.now() - this.openedAt >= SETTLED_MS) this.failures = 0
+    if (failure === 'silent') this.onDown()
+    else if (this.cancelDial === null) this.onResponsive()
+    // A connection that breaks soon after opening counts as one more failed dial.
+    if (performance.now() - this.openedAt >= this.monitor.dialMs) this.failures = 0
     if (this.cancelDial === null) this.backOff(this.openedAt)
   }
 

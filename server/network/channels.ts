@@ -14,6 +14,7 @@ import { type PeerCalls, WITHOUT_EFFECT } from './calls.ts'
 import type { Carrier } from './carrier.ts'
 import { PeerChannel, type PeerState } from './channel.ts'
 import { countReceived, countSent, skippingOf } from './counters.ts'
+import type { FailureMonitor } from './failure-monitor.ts'
 import { decodeFrame, encodeFrame } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
@@ -33,6 +34,8 @@ export type Destination = { readonly address: Address | null; readonly url: stri
 type Route = PeerChannel | PeerLink
 
 export const END_GRACE_MS = 250
+/** Smaller replies fill a queue only if the peer has stopped reading, which closes the link. */
+const LARGE_REPLY_BYTES = 1024
 
 export class PeerChannels<Request, Reply> {
   readonly relay: Relay
@@ -90,9 +93,16 @@ export class PeerChannels<Request, Reply> {
       },
       onDropped(items, failure) {
         counters.failures[failure] += items.length
-        for (const item of items) if (item.call !== null) calls.fail(item.call)
+        for (const item of items) {
+          if (item.call !== null) calls.fail(item.call)
+          if (item.onDropped) queueMicrotask(item.onDropped)
+        }
       },
-      onRoundTrip: (peer, micros) => {
+      monitorOf: link => this.monitorOf(link),
+      failCalls: link => calls.failAll(link),
+      onRoundTrip: (link, micros) => {
+        const { peer } = link
+        this.monitorOf(link).onWaited(micros / 1000)
         context.onRoundTrip(peer, micros)
         this.monitor.probeOf(peer)?.onRoundTrip(micros)
       },
@@ -100,9 +110,14 @@ export class PeerChannels<Request, Reply> {
       onClosed(link, failure) {
         if (failure !== null) counters.failures[failure] += 1
         starts.leave(link.presence, link)
-        calls.onLinkClosed(link)
+        calls.failAll(link)
       },
     }
+  }
+
+  private monitorOf({ channel, peer, key }: PeerLink): FailureMonitor {
+    const { monitors, resolve } = this.context
+    return monitors.of(channel?.to.url ?? resolve(peer) ?? String(key))
   }
 
   /** Encodes a frame. Returns null, and counts a failure, if it is too large to send. */
@@ -136,12 +151,12 @@ export class PeerChannels<Request, Reply> {
   }
 
   /**
-   * Queues a forwarded request. Returns false if there is no route, the channel is backing off, or
-   * the request is too large.
+   * Queues a forwarded request. Returns false if there is no route, the peer is down or refuses
+   * dials, or the request is too large.
    */
   call(destination: Destination, id: number, request: Request, requester?: Requester): boolean {
     const route = this.routeTo(destination)
-    if (route === null || (route instanceof PeerChannel && route.isBackingOff)) {
+    if (route === null || (route instanceof PeerChannel && !route.takesCalls())) {
       this.context.counters.failures[route === null ? 'noRoute' : 'unreachable'] += 1
       return false
     }
@@ -225,11 +240,12 @@ export class PeerChannels<Request, Reply> {
   }
 
   private createPaths(): Paths {
-    const { self, resolve, counters, onNote } = this.context
+    const { self, resolve, counters, monitors, onNote } = this.context
     return new Paths({
       relaysFor: peer => relaysBetween({ self: resolve(self), peer }, this.groups()),
       probe: (peer, relay, done) =>
         void this.relay.probe(peer, relay).then(isReached => this.isClosed || done(isReached)),
+      responseMs: peer => monitors.of(peer).responseMs,
       isUsed: peer => this.channelsAt(peer).length > 0,
       onChange: (url, relay) => {
         if (relay !== null) this.context.network.scouts.onRelayFound(url)
@@ -391,7 +407,14 @@ export class PeerChannels<Request, Reply> {
   private reply(link: PeerLink, id: number, reply: Reply | null): void {
     if (!link.isOpen) return
     const item = this.encodeCall({ type: 'callReply', id, reply }, link)
-    if (item !== null) this.push(link, item)
+    const { lostReply } = this.context.calls
+    // The caller would wait for a dropped reply until its deadline.
+    if (item !== null && (item.size < LARGE_REPLY_BYTES || lostReply === undefined))
+      return this.push(link, item)
+    if (lostReply === undefined) return
+    const onDropped = (): void => this.reply(link, id, lostReply)
+    if (item === null) onDropped()
+    else this.push(link, { ...item, onDropped })
   }
 
   private push(route: Route, item: Outgoing): void {

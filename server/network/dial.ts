@@ -13,13 +13,13 @@ import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import type { Address } from '../base/contract.ts'
-import { PEER_CONNECT_AGAIN_MS, PEER_CONNECT_MS } from '../base/limits.ts'
 import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connection/connect.ts'
 import { needsLookup } from '../client/connection/host-lookup.ts'
 import { explainTls } from '../client/connection/tls-error.ts'
 import type { TlsSessions } from '../client/connection/tls-sessions.ts'
 import { type Carrier, type Lane, socketCarrier } from './carrier.ts'
 import type { PeerFailure } from './counters.ts'
+import { afterAwake, type FailureMonitor, type FailureMonitors } from './failure-monitor.ts'
 import {
   checkResponder,
   DUPLICATE_STATUS,
@@ -88,6 +88,7 @@ export type Dialler = {
   readonly identity: PeerIdentity
   readonly tls: PeerTls | null
   readonly sessions: TlsSessions
+  readonly monitors: FailureMonitors
 }
 
 /**
@@ -116,10 +117,10 @@ class Dialling {
   private readonly dialler: Dialler
   private readonly done: (dialled: Dialled | Shared) => void
   private readonly attempts = new Set<ClientRequest>()
-  private deadline: NodeJS.Timeout | undefined
-  private retryTimer: NodeJS.Timeout | undefined
+  private readonly monitor: FailureMonitor
+  private cancelDeadline: (() => void) | null = null
+  private cancelRetry: (() => void) | null = null
   private isConnected = false
-  private isAwaitingHandshake = false
   private isOver = false
 
   constructor(
@@ -132,6 +133,7 @@ class Dialling {
     this.endpoint = endpoint
     this.dialler = dialler
     this.done = done
+    this.monitor = dialler.monitors.of(target.url)
     if (!needsLookup(endpoint)) this.startTimers()
     this.attempt()
   }
@@ -139,25 +141,24 @@ class Dialling {
   /** Cancels all attempts without calling `done`. */
   end(): void {
     this.isOver = true
-    clearTimeout(this.deadline)
-    clearInterval(this.retryTimer)
+    this.cancelDeadline?.()
+    this.cancelRetry?.()
     for (const request of this.attempts) request.destroy()
     this.attempts.clear()
   }
 
   private startTimers(): void {
-    if (this.isOver) return
-    // Read the sockets first: the connection may have opened during a stall of this process.
-    const unlessOpen = (act: () => void) => (): void =>
-      void setImmediate(() => this.isOver || this.isAwaitingHandshake || act())
-    this.deadline ??= setTimeout(
-      unlessOpen(() => this.fail('timeout')),
-      PEER_CONNECT_MS,
-    )
-    this.retryTimer ??= setInterval(
-      unlessOpen(() => this.attempt()),
-      PEER_CONNECT_AGAIN_MS,
-    )
+    if (this.isOver || this.cancelDeadline !== null) return
+    this.cancelDeadline = afterAwake(this.monitor.dialMs, () => this.fail('timeout'))
+    this.attemptLater()
+  }
+
+  /** TCP retries only after a second, and would miss a shorter period of connectivity. */
+  private attemptLater(): void {
+    this.cancelRetry = afterAwake(this.monitor.responseMs, () => {
+      this.attemptLater()
+      this.attempt()
+    })
   }
 
   private onConnect(socket: Duplex): void {
@@ -165,7 +166,9 @@ class Dialling {
     this.isConnected = true
     if ('encrypted' in socket) this.awaitHandshake(HANDSHAKE_TIMEOUT_MS)
     else if (unansweredDials > 0)
-      this.awaitHandshake(Math.min(HANDSHAKE_TIMEOUT_MS, PEER_CONNECT_MS * 2 ** unansweredDials))
+      this.awaitHandshake(
+        Math.min(HANDSHAKE_TIMEOUT_MS, this.monitor.dialMs * 2 ** unansweredDials),
+      )
   }
 
   /**
@@ -174,10 +177,9 @@ class Dialling {
    */
   private awaitHandshake(timeoutMs: number): void {
     if (this.isOver) return
-    this.isAwaitingHandshake = true
-    clearInterval(this.retryTimer)
-    clearTimeout(this.deadline)
-    this.deadline = setTimeout(() => this.fail('timeout'), timeoutMs)
+    this.cancelRetry?.()
+    this.cancelDeadline?.()
+    this.cancelDeadline = afterAwake(timeoutMs, () => this.fail('timeout'))
   }
 
   private attempt(): void {

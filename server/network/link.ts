@@ -7,14 +7,14 @@ import { DecodeError } from '../base/bytes.ts'
 import type { Sender } from '../base/contract.ts'
 import {
   PEER_BYTES_PER_EXTRA_PING,
-  PEER_PINGS_MAX,
+  PEER_PING_MS,
   PEER_QUEUE_BYTES_MAX,
   PEER_QUEUE_FRAMES_MAX,
-  PEER_SILENT_MS,
 } from '../base/limits.ts'
 import { monotonicMicros } from '../process/clock.ts'
 import type { Carrier } from './carrier.ts'
 import type { PeerFailure } from './counters.ts'
+import type { FailureMonitor } from './failure-monitor.ts'
 import type { OnSkipped } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { PING, type Ping } from './messages.ts'
@@ -44,6 +44,8 @@ export type Outgoing = {
   readonly call: number | null
   /** Set only on a ping, and called when the pong for that ping arrives. */
   readonly onPong?: OnPong
+  /** Set only on a large reply, and called if a full queue drops it. */
+  readonly onDropped?: () => void
 }
 
 export type LinkHandlers = {
@@ -57,8 +59,11 @@ export type LinkHandlers = {
   pongFor(ping: Ping, bytes: number): Outgoing
   onSharedPong(bytes: number, link: PeerLink): boolean
   onDropped(items: readonly Outgoing[], failure: PeerFailure): void
+  monitorOf(link: PeerLink): FailureMonitor
+  /** Ends the calls that wait for a reply on this link. */
+  failCalls(link: PeerLink): void
   /** A ping was answered. */
-  onRoundTrip(peer: Sender, micros: number): void
+  onRoundTrip(link: PeerLink, micros: number): void
   /** The round trip of the heartbeat that stands in for a ping. */
   onEcho(peer: Sender, micros: number): void
   /** Called once when the link closes. `failure` is null if either side closed on purpose. */
@@ -80,7 +85,12 @@ export class PeerLink {
   queue: PeerQueue<Outgoing>
   readonly carrier: Carrier
   /** The channel that has dialled this link; null if the peer has. */
-  channel: { onHeard(link: PeerLink, now: number): void } | null = null
+  channel: {
+    readonly to: { readonly url: string }
+    onHeard(link: PeerLink, now: number): void
+  } | null = null
+  /** The calls that were written here and wait for their reply. Kept by calls.ts. */
+  openCalls = 0
   isOpen = true
   isFlushDue = false
   /** The round trip of the last ping in µs, or null before the first pong. */
@@ -194,7 +204,7 @@ export class PeerLink {
     if (!answered.isFirst) return
     this.roundTripMicros = micros
     this.roundTripMicrosMin = Math.min(this.roundTripMicrosMin ?? micros, micros)
-    this.handlers.onRoundTrip(this.peer, micros)
+    this.handlers.onRoundTrip(this, micros)
   }
 
   /**
@@ -218,9 +228,11 @@ export class PeerLink {
     const { heardAt, unansweredBytes } = this.carrier.socket
     if (heardAt !== this.probedHeardAt) this.unanswered = 0
     this.probedHeardAt = heardAt
-    const probesMax = PEER_PINGS_MAX + unansweredBytes / PEER_BYTES_PER_EXTRA_PING
+    if (this.unanswered === 0 && !this.isUsed && this.openCalls === 0) return
+    const probesMax =
+      Math.round(this.handlers.monitorOf(this).probeMs / PEER_PING_MS) +
+      unansweredBytes / PEER_BYTES_PER_EXTRA_PING
     if (this.unanswered >= probesMax) return this.destroy('silent')
-    if (!this.isUsed && this.unanswered === 0) return
     this.isUsed = false
     this.unanswered += 1
     // The first ping waits for the next frame: alone it would cost the peer an extra wake-up.
@@ -236,7 +248,8 @@ export class PeerLink {
   private get isEchoed(): boolean {
     if (this.roundTripMicros === null || this.isPingWaiting || this.pendingPings.length > 0)
       return false
-    return performance.now() - this.carrier.socket.echoedAt < PEER_SILENT_MS
+    const { silenceMs } = this.handlers.monitorOf(this)
+    return performance.now() - this.carrier.socket.echoedAt < silenceMs
   }
 
   /** Writes the queued frames and closes, by force after `graceMs`. With 0 it writes nothing. */
@@ -251,15 +264,6 @@ export class PeerLink {
   retire(graceMs: number): void {
     this.finish('silent')
     this.carrier.end(graceMs)
-  }
-
-  /**
-   * Leaves the queue to a replacement, but stays open for `graceMs`: the calls in flight can get
-   * their replies only on this connection.
-   */
-  drain(graceMs: number): void {
-    this.queue = new PeerQueue()
-    setTimeout(() => this.end(graceMs), graceMs).unref()
   }
 
   destroy(failure: PeerFailure | null): void {
@@ -330,6 +334,10 @@ export class PeerQueue<T extends { readonly size: number }> {
     this.bytes -= item?.size ?? 0
     assert(this.length > 0 || this.bytes === 0, 'an empty queue holds no bytes', this.bytes)
     return item
+  }
+
+  [Symbol.iterator](): Iterator<T> {
+    return this.items[Symbol.iterator]()
   }
 
   /** Removes and returns all items. */

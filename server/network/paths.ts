@@ -15,8 +15,10 @@
 export type PathsOptions = {
   /** The nodes that may relay to `peer`, the best first. Nodes are named by their base URLs. */
   relaysFor(peer: string): readonly string[]
-  /** Calls `done` once, within PROBE_MS. `relay` is null for a direct probe. */
+  /** Calls `done` once, within a timeout. `relay` is null for a direct probe. */
   probe(peer: string, relay: string | null, done: (isReached: boolean) => void): void
+  /** How long the peer may take to answer a ping. A search measures its waits in this unit. */
+  responseMs(peer: string): number
   /** Whether this node still has traffic for the peer. */
   isUsed(peer: string): boolean
   /** The path to the peer has changed. `relay` is null for the direct link. */
@@ -25,17 +27,16 @@ export type PathsOptions = {
   nowMs(): number
 }
 
-/** The timeout of a probe, which may open a connection: several round trips with TLS. */
-export const PROBE_MS = 1_500
-/** The head start of the direct probe, and of each relay over the next. */
-const STAGGER_MS = 100
-/** The least time that the direct link gets after a relay has reached the peer. */
-const CONFIRM_MS_MIN = 150
+/** The head start of the direct probe, and of each relay over the next, in `responseMs`. */
+const STAGGER = 2 / 3
 /** Relays tried in one search. The next search continues with the following ones. */
 const RELAYS_MAX = 3
-/** The pause after a search that reached nothing. It doubles, so that a dead peer costs little. */
-const PAUSE_MS_MIN = 250
-const PAUSE_MS_MAX = 4_000
+/**
+ * The pause after a search that reached nothing, in `responseMs`. It doubles a few times, so that a
+ * dead peer costs little.
+ */
+const PAUSE = 5 / 3
+const PAUSE_DOUBLINGS_MAX = 4
 /** The interval of direct probes while a peer is relayed. */
 const RETURN_MS = 500
 /** Direct probes in a row that must succeed, so that a flapping link does not get the traffic. */
@@ -89,6 +90,7 @@ export class Paths {
   private search(peer: string, relays: readonly string[], silence: Silence): void {
     const { probe, after, nowMs } = this.options
     const { failures } = silence
+    const responseMs = this.options.responseMs(peer)
     const isCurrent = () => this.silences.get(peer) === silence && silence.failures === failures
     const choose = (relay: string | null): void => {
       if (isCurrent()) this.adopt(peer, relay)
@@ -98,7 +100,7 @@ export class Paths {
     let pending = 1 + relays.length
     const onMiss = (): void => {
       pending -= 1
-      if (pending === 0) this.pause(silence)
+      if (pending === 0) this.pause(silence, responseMs)
     }
     const tryRelay = (relay: string): void => {
       if (isFound || !isCurrent()) return
@@ -109,16 +111,17 @@ export class Paths {
         isFound = true
         // The peer may have started or resumed only now. A slow relay suggests a slow network.
         probeDirectly()
-        after(Math.max(CONFIRM_MS_MIN, nowMs() - sentAt), () => choose(relay))
+        after(Math.max(responseMs, nowMs() - sentAt), () => choose(relay))
       })
     }
     probe(peer, null, isReached => (isReached ? choose(null) : onMiss()))
     for (const [index, relay] of relays.entries())
-      after((index + 1) * STAGGER_MS, () => tryRelay(relay))
+      after(Math.round((index + 1) * STAGGER * responseMs), () => tryRelay(relay))
   }
 
-  private pause(silence: Silence): void {
-    const pauseMs = Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** silence.failures)
+  private pause(silence: Silence, responseMs: number): void {
+    const pauseMs =
+      Math.round(PAUSE * responseMs) * 2 ** Math.min(silence.failures, PAUSE_DOUBLINGS_MAX)
     silence.failures += 1
     this.options.after(pauseMs, () => {
       silence.isBusy = false

@@ -16,7 +16,6 @@ import { TlsError } from '../client/connection/tls-error.ts'
 import { CHANNEL_PATH, RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from './dial.ts'
 import { TCP_PROBE_MS } from './frame-socket.ts'
 import { checkPeer, type PeerHeaders, peerHeaders } from './identity.ts'
-import { PROBE_MS } from './paths.ts'
 import { type PostAnswer, refusal } from './post/receiver.ts'
 import type { SingleRequest } from './shared/requests.ts'
 import type { LinkContext } from './transport.ts'
@@ -37,7 +36,7 @@ const PROBE_KEEP_ALIVE_MS = 10_000
 
 type Context = Pick<
   LinkContext,
-  'identity' | 'tls' | 'sessions' | 'counters' | 'network' | 'requests'
+  'identity' | 'tls' | 'sessions' | 'counters' | 'network' | 'requests' | 'monitors'
 >
 
 export class Relay {
@@ -65,7 +64,7 @@ export class Relay {
     }
     const own = peerHeaders(this.context.identity, null)
     const headers = { ...own, ...UPGRADE_HEADERS, [RELAY_TO]: encodeURI(peer), [PROBE]: '1' }
-    return isOk(await this.exchange(relay, { method: 'POST', path: RELAY_PATH, headers }))
+    return isOk(await this.exchange(relay, { method: 'POST', path: RELAY_PATH, headers }, peer))
   }
 
   /**
@@ -173,9 +172,12 @@ export class Relay {
     return this.exchange(url, { method: 'GET', path: HEALTH_PATH, headers: this.via })
   }
 
-  private async exchange(url: string, request: SingleRequest): Promise<Answer> {
-    const shared = await this.context.requests.exchange(url, request, PROBE_MS)
-    return shared ?? this.probes.exchange(url, request, { timeoutMs: PROBE_MS })
+  /** `peer` is the node that is probed, if `url` is only its relay. */
+  private async exchange(url: string, request: SingleRequest, peer = url): Promise<Answer> {
+    const { requests, monitors } = this.context
+    const timeoutMs = Math.max(monitors.of(url).probeMs, monitors.of(peer).probeMs)
+    const shared = await requests.exchange(url, request, timeoutMs)
+    return shared ?? this.probes.exchange(url, request, { timeoutMs })
   }
 }
 

@@ -21,6 +21,7 @@ import {
   type PeerTls,
   RELAY_PATH,
 } from './dial.ts'
+import type { FailureMonitors } from './failure-monitor.ts'
 import {
   checkPeer,
   DUPLICATE_STATUS,
@@ -37,7 +38,6 @@ import {
 import type { Outgoing } from './link.ts'
 import type { LinkMonitor, Measuring } from './links/monitor.ts'
 import { wireOf } from './messages.ts'
-import type { Patience } from './patience.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
 import { type PeerNote, Reachability, type Refused, refusedNote } from './reachability.ts'
@@ -112,7 +112,7 @@ export type TransportContext<Request, Reply> = Required<TransportOptions<Request
   readonly reachability: Reachability
   readonly starts: PeerStarts
   readonly sessions: TlsSessions
-  readonly patience: Patience
+  readonly monitors: FailureMonitors
   readonly requests: SharedRequests
 }
 
@@ -125,7 +125,7 @@ export type LinkContext = Pick<
   | 'reachability'
   | 'starts'
   | 'sessions'
-  | 'patience'
+  | 'monitors'
   | 'network'
   | 'requests'
   | 'startCounts'
@@ -181,20 +181,20 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       onDuplicate(peer)
     })
     const { network = new PeerNetwork(), sharesPosts = false } = options
-    const { sessions, patience, locator } = network
+    const { sessions, monitors, locator } = network
     const { count } = startCounts
     const identity = { self, start, cluster, peerTokens, leastRules, count, votes, isListed }
     this.context = {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
       ...{ startCounts, onRolledBack, isListed, groups, measuring },
-      ...{ identity, network, sharesPosts, sessions, patience },
+      ...{ identity, network, sharesPosts, sessions, monitors },
       reachability: new Reachability(onNote, onRules),
-      requests: new SharedRequests(locator, { identity, tls, sessions }),
+      requests: new SharedRequests(locator, { identity, tls, sessions, monitors }),
     }
     this.flush = network.outbox.flush
     this.channels = new PeerChannels(this.context, this.calls)
-    this.posts = new PeerPosts(this.context)
+    this.posts = new PeerPosts(this.context, url => this.channels.relay.probe(url, null))
     this.receiver = new PostReceiver(this.context, this.calls)
     this.endpoint = network.join({
       peerTokens,

@@ -154,6 +154,10 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
     return this.succession.awaited
   }
 
+  onLeader(listener: (leader: number) => void): void {
+    this.succession.listeners.push(listener)
+  }
+
   submit(request: Request, respond: (reply: Reply) => void, requester?: Requester): void {
     const observer = this.options.observe?.(request, requester)
     const done = observer ? inTurn(observer, respond) : respond

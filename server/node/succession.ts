@@ -10,16 +10,24 @@ export class Succession {
    * Resolves when the next leader is known, or after SUCCESSION_MS. Null if no change is expected.
    */
   awaited: Promise<void> | null = null
+  /** Called with each new leader, after the step that has learned of it. */
+  readonly listeners: ((leader: number) => void)[] = []
   private end: (() => void) | null = null
 
   onEvents(events: readonly Event[]): void {
     for (const event of events) {
-      if (event.type === 'leaderChanged') this.end?.()
+      if (event.type === 'leaderChanged') this.onLeader(event.leader)
       if (event.type !== 'steppedDown') continue
       // After any other reason this replica may be partitioned or unhealthy, so clients should try
       // another.
       if (event.reason === 'handedOver' || event.reason === 'members') this.begin()
     }
+  }
+
+  private onLeader(leader: number | null): void {
+    this.end?.()
+    if (leader === null) return
+    for (const listener of this.listeners) queueMicrotask(() => listener(leader))
   }
 
   private begin(): void {

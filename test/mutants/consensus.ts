@@ -528,7 +528,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
   {
     name: 'old-heartbeat-replaces-pings',
     file: 'server/network/link.ts',
-    find: 'performance.now() - this.carrier.socket.echoedAt < PEER_SILENT_MS',
+    find: 'performance.now() - this.carrier.socket.echoedAt < silenceMs',
     replace: 'this.carrier.socket.echoedAt > 0',
     by: { file: 'test/server/network/shared-connections.test.ts', test: 'earlier heartbeats' },
   },

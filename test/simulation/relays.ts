@@ -2,12 +2,14 @@
 // messages cross the simulated network hop by hop. Only the channel is a model: it reports silence
 // some time after a message has met a broken path.
 
-import { PEER_SILENT_MS, PEER_SUSPECT_MS } from '../../server/base/limits.ts'
-import { Paths, PROBE_MS, relaysBetween } from '../../server/network/paths.ts'
+import { PEER_RESPONSE_MS_MIN } from '../../server/base/limits.ts'
+import { Paths, relaysBetween } from '../../server/network/paths.ts'
 import type { Cluster } from './cluster.ts'
 import type { AnyNode } from './node.ts'
 
-const NOTICE_MICROS = (PEER_SILENT_MS + PEER_SUSPECT_MS) * 1000
+/** The times of a calm peer's failure monitor. */
+const NOTICE_MICROS = 3 * PEER_RESPONSE_MS_MIN * 1000
+const PROBE_MS = 10 * PEER_RESPONSE_MS_MIN
 
 type Process = { readonly start: number; readonly paths: Paths; readonly suspects: Set<AnyNode> }
 
@@ -77,6 +79,7 @@ export class Relays {
         after(PROBE_MS, () => end(false))
         this.travel([...there, ...there.slice(0, -1).reverse()], () => end(true))
       },
+      responseMs: () => PEER_RESPONSE_MS_MIN,
       isUsed: () => true,
       onChange: (peer, relay) => {
         world.count(relay === null ? 'network: direct again' : 'network: relay chosen')

@@ -1,17 +1,5 @@
 // Limits that concern only the HTTP layer. Shared limits are in base/limits.ts.
 
-/**
- * Timeout of one call to another replica, so that an unresponsive one cannot use up the deadline.
- */
-export const ATTEMPT_TIMEOUT_MS = 1_000
-/** Range of the exponential backoff before a rejected request is retried. */
-export const BACKOFF_MS_MIN = 10
-export const BACKOFF_MS_MAX = 100
-/**
- * While the gateway waits for another replica of its group, it polls the local replica at this
- * interval: that replica may know the outcome, or a newer leader.
- */
-export const LOCAL_CHECK_MS = 100
 /** Calls to other replicas in one round of forwarding, before the gateway backs off. */
 export const ROUND_CALLS_MAX = 8
 /**

@@ -1,7 +1,7 @@
 // The gateway's options and callbacks, and the context that all its requests share.
 
 import type { Backend, PeerCaller } from '../../base/backend.ts'
-import { DeadlineList } from '../../client/calls/deadline-list.ts'
+import type { DeadlineList } from '../../client/calls/deadline-list.ts'
 import type { AdmissionPolicy } from '../../node/admission/admission.ts'
 import type { Attempt } from '../request-trace.ts'
 import { GroupHints } from './group-hints.ts'
@@ -46,8 +46,6 @@ export type GatewayOptions<Request, Reply> = Topology & {
 /** What the gateway keeps for a process. Each request brings the replica at which it starts. */
 export class GatewayState<Request, Reply> {
   readonly hints = new GroupHints()
-  /** The deadline list that all `LocalCheck`s (waiting.ts) share, so that they need one timer. */
-  readonly localChecks = new DeadlineList()
   /** gid → replica → the calls that wait to be sent there. */
   readonly queues = new Map<number, PeerQueue<Request, Reply>[]>()
 }

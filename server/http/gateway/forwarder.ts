@@ -2,26 +2,38 @@
 // round.ts chooses, and retries until a terminal reply. gateway.ts has the overview.
 
 import type { Unreachable } from '../../base/backend.ts'
-import { ATTEMPT_TIMEOUT_MS, LOCAL_CHECK_MS } from '../gate/bounds.ts'
+import { HEARTBEAT_MS } from '../../base/limits.ts'
+import { backoffMs } from '../../client/calls/retry.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
-import { type PeerCall, PeerQueue } from './peer-queue.ts'
+import { type Ending, type PeerCall, PeerQueue } from './peer-queue.ts'
 import { isUnreachable, PendingRequest } from './pending-request.ts'
 import { isTerminal, type RetryDecision } from './retry-decision.ts'
 import { Round, type Visit } from './round.ts'
-import { backoffMs, LocalCheck } from './waiting.ts'
 
 /** Stands in for the reply to a call that was abandoned, and that may still take effect. */
 const ABANDONED: Unreachable = { type: 'unreachable', isDefinite: false }
-/** The share of an attempt's time that the called replica gets. The rest is for the way and back. */
-const PEER_SHARE = 0.7
+/** The share of the time left that admission may plan with. The rest is for the way there and back. */
+const ADMISSION_SHARE = 0.9
+
+/** A call in flight to another replica of the local group. */
+type GroupCall = { readonly replica: number; abandon(leader: number): void }
+
+/** `leader` is the new leader for which the call was abandoned, if any. */
+type CallEnd<Reply> = {
+  readonly replica: number
+  readonly reply: Reply | Unreachable
+  readonly leader: number | null
+}
 
 export class Forwarder<Request, Reply extends { readonly type: string }> {
   private readonly context: Context<Request, Reply>
-  /** Replica of the local group → when it last served or shed a call. */
-  private readonly ledAt: number[] = []
+  private readonly groupCalls = new Set<GroupCall>()
 
   constructor(context: Context<Request, Reply>) {
     this.context = context
+    context.backend.onLeader?.(leader => {
+      for (const call of [...this.groupCalls]) if (call.replica !== leader) call.abandon(leader)
+    })
   }
 
   start(request: Request, options: ExecuteOptions, onOutcome: OnOutcome<Reply>): void {
@@ -70,8 +82,6 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     // still being copied here: the client rightly chose the new owner, so forward the request.
     const mayForward = !pending.isDirect || (decision.type === 'group' && decision.isComing)
     if (!mayForward) return pending.finish(rejection)
-    // The local replica knew the whole deadline, so its refusal stands.
-    if (decision.type === 'shed' && pending.isWithoutEffect) return pending.finish(rejection)
     pending.round = new Round(this.context, pending.round)
     this.follow(pending, pending.round, rejection, decision)
   }
@@ -90,18 +100,10 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     else this.callNext(pending, round, next)
   }
 
-  /**
-   * Another replica judges by the timeout of one attempt, so a request that has time for a further
-   * attempt waits here. Any other is refused: now if that is definite, otherwise at its deadline.
-   */
+  /** The leader knew the whole deadline, so its refusal stands unless an earlier attempt was lost. */
   private onShed(pending: PendingRequest<Request, Reply>, rejection: Reply, afterMs: number): void {
-    const { nowMs, random } = this.context
-    const waitMs = Math.ceil(afterMs * (1 + random() / 2))
-    const hasTime =
-      nowMs() + waitMs + Math.min(2 * afterMs, ATTEMPT_TIMEOUT_MS) <=
-      Math.min(pending.deadlineAt, pending.retriesEndAt)
-    if (hasTime) setTimeout(() => this.retry(pending), waitMs)
-    else if (pending.isWithoutEffect) pending.finish(rejection)
+    if (pending.isWithoutEffect) pending.finish(rejection)
+    else this.backOff(pending, afterMs)
   }
 
   private callNext(pending: PendingRequest<Request, Reply>, round: Round, visit: Visit): void {
@@ -109,8 +111,8 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     if (replica === undefined) return this.backOff(pending)
     const { request, deadlineAt } = pending
     const leftMs = deadlineAt - this.context.nowMs()
-    const travelMs = (1 - PEER_SHARE) * Math.min(leftMs, ATTEMPT_TIMEOUT_MS)
-    const requester = pending.requester(leftMs - travelMs)
+    if (leftMs <= 0) return pending.giveUp()
+    const requester = pending.requester(ADMISSION_SHARE * leftMs)
     const queue = requester && this.queueFor(request, visit.gid, replica)
     if (!requester || !queue) return this.call(pending, round, visit, replica)
     const call: PeerCall<Request, Reply> = {
@@ -123,7 +125,7 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
         } catch (error) {
           pending.fail(error)
         }
-        onEnd(false)
+        onEnd('expired')
       },
       drop: refusal => this.onDropped(pending, refusal),
     }
@@ -161,67 +163,62 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     round: Round,
     visit: Visit,
     replica: number,
-    onEnd?: (hasReplied: boolean) => void,
+    onEnd?: (ending: Ending) => void,
   ): void {
-    const { backend, peers, nowMs, localChecks } = this.context
+    const { backend, peers, nowMs } = this.context
     const { gid, servers } = visit
     const url = servers?.[replica]
     const target = url === undefined ? { gid, replica } : { url }
     const now = nowMs()
     pending.beginAttempt(now)
-    const timeoutMs = Math.max(1, Math.min(pending.deadlineAt - now, ATTEMPT_TIMEOUT_MS))
+    const leftMs = Math.max(1, pending.deadlineAt - now)
     const vouched = servers === null ? backend.vouchFor?.(pending.request) : undefined
-    const call = peers.call(
-      target,
-      vouched ?? pending.request,
-      timeoutMs,
-      pending.requester(PEER_SHARE * timeoutMs),
-    )
-    // The peer's reply and `checkLocally` race to end the call.
+    const requester = pending.requester(ADMISSION_SHARE * leftMs)
+    // The call outlasts the request, so that its timeout is not taken for a sign of failure.
+    const call = peers.call(target, vouched ?? pending.request, leftMs + 2, requester)
+    // The peer's reply and a new leader race to end the call.
     let isEnded = false
-    const end = (reply: Reply | Unreachable, hasReplied = false): void => {
+    const end = (reply: Reply | Unreachable, leader: number | null = null): void => {
       if (isEnded) return
       isEnded = true
-      check?.stop()
-      onEnd?.(hasReplied)
+      if (groupCall !== null) this.groupCalls.delete(groupCall)
+      const isLate = isUnreachable(reply) && !reply.isDefinite && nowMs() >= pending.deadlineAt
+      if (isUnreachable(reply)) onEnd?.(isLate ? 'expired' : 'gone')
+      else onEnd?.('replied')
       try {
-        this.onPeerReply(pending, round, visit, replica, reply)
+        if (isLate) pending.onDeadline()
+        else this.onPeerReply(pending, round, visit, { replica, reply, leader })
       } catch (error) {
         pending.fail(error)
       }
     }
-    const check =
-      servers === null
-        ? new LocalCheck(localChecks, () => this.checkLocally(pending, replica, end))
-        : null
-    call.then(
-      reply => end(reply, !isUnreachable(reply)),
-      error => {
-        if (!isEnded) pending.fail(error)
-        end(ABANDONED)
-      },
-    )
+    const abandon = (leader: number): void => end(ABANDONED, leader)
+    const groupCall = servers === null ? { replica, abandon } : null
+    if (groupCall !== null) this.groupCalls.add(groupCall)
+    call.then(end, error => {
+      if (!isEnded) pending.fail(error)
+      end(ABANDONED)
+    })
   }
 
   private onPeerReply(
     pending: PendingRequest<Request, Reply>,
     round: Round,
     visit: Visit,
-    replica: number,
-    reply: Reply | Unreachable,
+    { replica, reply, leader }: CallEnd<Reply>,
   ): void {
     const { hints, rules } = this.context
     pending.endAttempt(visit.gid, replica, reply)
     if (isUnreachable(reply)) {
       hints.onUnreachable(visit.gid, replica)
       if (!reply.isDefinite) pending.onAttemptLost()
-      if (!pending.isFinished) this.callNext(pending, round, visit)
+      if (pending.isFinished) return
+      if (round.preferLeader(visit, leader)) this.callNext(pending, round, visit)
+      else this.retry(pending)
       return
     }
     const decision = rules.decide(reply)
     hints.onReply(visit.gid, decision)
-    if (visit.servers === null && (decision.type === 'final' || decision.type === 'shed'))
-      this.ledAt[replica] = this.context.nowMs()
     if (pending.isFinished) return
     if (decision.type !== 'leader') hints.setLeader(visit.gid, replica)
     if (isTerminal(decision)) return pending.finish(reply)
@@ -231,35 +228,13 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     else this.backOff(pending)
   }
 
-  /**
-   * Submits a copy of the request locally while the call to replica `called` is in flight. Ends
-   * that call if the local replica has the result, or knows a different leader.
-   */
-  private checkLocally(
-    pending: PendingRequest<Request, Reply>,
-    called: number,
-    end: (reply: Reply | Unreachable) => void,
-  ): void {
-    if (pending.isFinished) return end(ABANDONED)
-    // A leader that replies to other calls is only busy. Polling for each of its queued calls would
-    // take the time that this replica needs to vote.
-    const ledAt = this.ledAt[called]
-    if (ledAt !== undefined && this.context.nowMs() - ledAt < LOCAL_CHECK_MS) return
-    pending.beginLocalCopy()
-    this.context.backend.submit(pending.request, reply => {
-      const decision = this.context.rules.decide(reply)
-      pending.endLocalCopy(decision)
-      if (decision.type === 'final') end(reply)
-      const namesLeader = decision.type === 'leader' && decision.leader !== null
-      if (namesLeader && decision.leader !== called) end(ABANDONED)
-    })
-  }
-
-  private backOff(pending: PendingRequest<Request, Reply>): void {
-    const { nowMs, random } = this.context
-    const leftMs = pending.retriesEndAt - nowMs()
-    if (leftMs <= 0) return pending.giveUp()
-    setTimeout(() => this.retry(pending), Math.min(leftMs, backoffMs(pending.retries, random)))
+  /** Retries within a heartbeat's time, in which a new leader becomes known, unless told to wait. */
+  private backOff(pending: PendingRequest<Request, Reply>, afterMs = 0): void {
+    const now = this.context.nowMs()
+    const leftMs = pending.retriesEndAt - now
+    if (leftMs <= afterMs) return pending.giveUp()
+    const waitMs = Math.min(leftMs, afterMs + backoffMs(pending.retries, HEARTBEAT_MS))
+    setTimeout(() => this.retry(pending), waitMs)
   }
 
   private retry(pending: PendingRequest<Request, Reply>): void {

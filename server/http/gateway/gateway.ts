@@ -12,7 +12,9 @@
 //         ▲                                                  │ no target left
 //         └─────────────────────── backoff ◀─────────────────┘
 //
-// A terminal reply or the deadline ends the request in any of these states.
+// A terminal reply or the deadline ends the request in any of these states. A call to another
+// replica gets the whole deadline, and is given up only on evidence: its connection has closed, the
+// network has found that replica down, or the group has a new leader. A late reply is awaited.
 //
 //   case                                 action                              file
 //   a replica has replied                classify the reply                  retry-decision.ts
@@ -22,10 +24,10 @@
 //   that group does not respond          alternate with the shard's source   round.ts
 //   the shard is still being copied here redirect to the shard's source      shardkv/state.ts
 //   groups name each other in a cycle    try a group outside the cycle       group-search.ts
-//   the shard is frozen, the key locked  back off                            waiting.ts
+//   the shard is frozen, the key locked  back off                            forwarder.ts
 //   a replica has many calls in flight   wait, or refuse the request unsent  peer-queue.ts
 //   leadership is being transferred      wait for the new leader             forwarder.ts
-//   this group's leader does not respond poll the local replica meanwhile    forwarder.ts
+//   this group has elected a new leader  give up the calls to the old one    forwarder.ts
 //   the client routes by itself (direct) return the rejection                forwarder.ts
 //
 // forwarder.ts drives the attempts. pending-request.ts holds one request's deadline and whether it

@@ -5,14 +5,14 @@
 import type { Requester } from '../../base/backend.ts'
 import { Admission, type AdmissionPolicy } from '../../node/admission/admission.ts'
 
-/** A replica that has not replied for this long is stalled or down rather than overloaded. */
-const SILENCE_MS = 750
+/** `gone`: the replica is down or deposed. `expired`: the request's deadline came first. */
+export type Ending = 'replied' | 'gone' | 'expired'
 
 export type PeerCall<Request, Reply> = {
   readonly request: Request
   /** Sends the call. `onEnd` must be called exactly once. */
-  send(onEnd: (hasReplied: boolean) => void): void
-  /** Ends the call unsent: with a refusal, or with null if the replica is silent. */
+  send(onEnd: (ending: Ending) => void): void
+  /** Ends the call unsent: with a refusal, or with null if the replica is silent or gone. */
   drop(refusal: Reply | null): void
 }
 
@@ -22,7 +22,8 @@ export class PeerQueue<Request, Reply> {
   private ended = { reads: 0, writes: 0 }
   private inFlight = 0
   private readonly nowMs: () => number
-  private repliedAt = Number.NEGATIVE_INFINITY
+  /** Since the queue was last idle. Until then the replica may be down rather than overloaded. */
+  private hasReplied = false
   /** In µs. */
   private stepEndedAt = 0
   private isScheduled = false
@@ -33,7 +34,7 @@ export class PeerQueue<Request, Reply> {
     this.admission = new Admission<PeerCall<Request, Reply>, Reply | null>({
       policy: {
         full: policy.full,
-        refusal: afterMs => (this.isSilent ? null : policy.refusal(afterMs)),
+        refusal: afterMs => (this.hasReplied ? policy.refusal(afterMs) : null),
         kindOf: ({ request }) => policy.kindOf(request),
         costOf: ({ request }) => policy.costOf(request),
         keysOf: ({ request }) => policy.keysOf(request),
@@ -46,23 +47,22 @@ export class PeerQueue<Request, Reply> {
   /** Sends or drops the call of a read or a write, now or later. */
   submit(call: PeerCall<Request, Reply>, requester: Requester): void {
     // A lone call cannot overload its replica, so it skips the window and its two steps.
-    if (this.inFlight === 0 && this.admission.queued === 0) return this.send(call, null)
+    if (this.inFlight === 0 && this.admission.queued === 0) {
+      this.hasReplied = false
+      return this.send(call, null)
+    }
     this.admission.submit(call, call.drop, requester)
     this.schedule()
-  }
-
-  private get isSilent(): boolean {
-    return this.nowMs() - this.repliedAt > SILENCE_MS
   }
 
   /** `kind` names the window that has admitted the call, if any. */
   private send(call: PeerCall<Request, Reply>, kind: 'reads' | 'writes' | null): void {
     this.inFlight += 1
-    call.send(hasReplied => {
+    call.send(ending => {
       this.inFlight -= 1
-      if (hasReplied) this.repliedAt = this.nowMs()
+      if (ending !== 'expired') this.hasReplied = ending === 'replied'
       // The calls that wait need not discover a dead replica window by window.
-      else if (this.isSilent) this.admission.rejectAll(null)
+      if (ending === 'gone') this.admission.rejectAll(null)
       if (kind === null) return
       this.ended[kind] += 1
       this.schedule()

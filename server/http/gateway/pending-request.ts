@@ -7,7 +7,7 @@ import type { Timed } from '../../client/calls/deadline-list.ts'
 import { CALLERS_BYTES_MAX } from '../../client/trace/callers.ts'
 import type { Attempt } from '../request-trace.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
-import { mayHaveEffect, type RetryDecision } from './retry-decision.ts'
+import type { RetryDecision } from './retry-decision.ts'
 import type { Round } from './round.ts'
 
 /** Shared by all requests that the local replica serves, which then allocate no list. */
@@ -47,11 +47,6 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
   private isInFlight = true
   /** An attempt has ended without showing whether it had an effect. */
   private mayHaveRun: boolean
-  /**
-   * The number of copies of the request that were submitted to the local replica during a call to
-   * another replica, and have no reply yet. Any of them may still run.
-   */
-  private localCopies = 0
   private lastRejection: Reply | null = null
 
   // The following fields are used for the trace.
@@ -88,7 +83,7 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
 
   /** Whether no attempt so far can have had an effect. */
   get isWithoutEffect(): boolean {
-    return !this.mayHaveRun && this.localCopies === 0
+    return !this.mayHaveRun
   }
 
   /** The requester of the attempt in flight, which by default lasts until the deadline. */
@@ -124,15 +119,6 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     if (this.context.rules.mayChange(this.request)) this.mayHaveRun = true
   }
 
-  beginLocalCopy(): void {
-    this.localCopies += 1
-  }
-
-  endLocalCopy(decision: RetryDecision): void {
-    this.localCopies -= 1
-    this.mayHaveRun ||= mayHaveEffect(decision)
-  }
-
   onDeadline(): void {
     this.awaitsRefusal = this.isQueued || this.context.backend.isRefused?.(this.request) === true
     if (this.awaitsRefusal) return
@@ -165,7 +151,6 @@ export class PendingRequest<Request, Reply extends { readonly type: string }> im
     if (this.isFinished) return
     this.isFinished = true
     this.context.deadlines.remove(this)
-    if (this.localCopies > 0) this.onAttemptLost()
     const isFinal = reply !== null && this.context.rules.decide(reply).type === 'final'
     this.onOutcome(reply, isFinal || !this.mayHaveRun, this.attempts ?? NO_ATTEMPTS, this.tries)
   }

@@ -39,9 +39,3 @@ export const MAY_HAVE_RUN: RetryDecision = { type: 'again', isDefinite: false }
 export function isTerminal({ type }: RetryDecision): boolean {
   return type === 'final' || type === 'partly' || type === 'rejected'
 }
-
-/** Whether the attempt that got this reply may have changed something. */
-export function mayHaveEffect(decision: RetryDecision): boolean {
-  if (decision.type === 'again') return !decision.isDefinite
-  return decision.type === 'final' || decision.type === 'partly'
-}

@@ -4,11 +4,11 @@
 
 import { setTimeout as pause } from 'node:timers/promises'
 import type { Backend } from '../../base/backend.ts'
-import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import { HEARTBEAT_MS, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
 import type { ShardmasterReply, ShardmasterRequest } from '../../shardmaster/operation.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
-import { BACKOFF_MS_MAX, HEARTBEAT_COMMENT_MS, STREAMS_MAX } from '../gate/bounds.ts'
+import { HEARTBEAT_COMMENT_MS, STREAMS_MAX } from '../gate/bounds.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { contentHeaders } from '../route.ts'
 import { pingFor, TICK_MS, withTicks } from '../watch/ticks.ts'
@@ -104,7 +104,7 @@ async function next(options: ConfigWatchOptions, last: number | null): Promise<C
     return reply.config
   }
   // A rejection returns at once, so pause to avoid a busy loop.
-  if (performance.now() - sentAt < BACKOFF_MS_MAX) await pause(BACKOFF_MS_MAX)
+  if (performance.now() - sentAt < HEARTBEAT_MS) await pause(HEARTBEAT_MS)
   return null
 }
 

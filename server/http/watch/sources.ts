@@ -3,7 +3,7 @@
 // may take hours.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { LIST_SHARDS } from '../../base/limits.ts'
+import { LIST_SHARDS, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { ChangesRequest } from '../../shardkv/kv/operation.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
 import type { ClusterLayout, ShardkvGateway } from '../routes/kv-replies.ts'
@@ -21,9 +21,10 @@ export type FeedOptions = {
 
 export type ChangesReply = Extract<ShardkvReply, { type: 'changes' }>
 
-const ROUTING = { deadlineMs: 2_000, isDirect: false }
+/** A slow group is awaited. One that rejects is left sooner, since its shards may be elsewhere. */
+const ROUTING = { deadlineMs: REQUEST_TIMEOUT_MS, retryMs: 2_000, isDirect: false }
 const DEPARTED_MS = 30_000
-/** The default of `stallMs`. It exceeds an election plus one attempt at a frozen leader. */
+/** The default of `stallMs`. It exceeds an election plus the time to notice a frozen leader. */
 const STALL_MS = 3_000
 /** The pause before a group is asked again which groups it awaits shards from (see `search`). */
 const SEARCH_MS = 500

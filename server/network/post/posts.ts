@@ -5,15 +5,11 @@
 import type { Requester, Unreachable } from '../../base/backend.ts'
 import { DecodeError } from '../../base/bytes.ts'
 import type { Address, Message, Sender } from '../../base/contract.ts'
-import {
-  CONFIG_POLL_TIMEOUT_MS,
-  MESSAGE_BYTES_MAX,
-  PEER_CONNECT_MS,
-  PEER_POSTS_MAX,
-} from '../../base/limits.ts'
+import { CONFIG_POLL_TIMEOUT_MS, MESSAGE_BYTES_MAX, PEER_POSTS_MAX } from '../../base/limits.ts'
 import { object, type Schema } from '../../base/schema.ts'
 import { type Answer, Connections } from '../../client/connection/connections.ts'
 import { monotonicMicros } from '../../process/clock.ts'
+import { WITHOUT_EFFECT } from '../calls.ts'
 import { countReceived, countSent, type PeerFailure, skippingOf } from '../counters.ts'
 import { decodeJson, encodeJson } from '../frame.ts'
 import { addressKey, peerHeaders, senderSchema, versionsOf } from '../identity.ts'
@@ -24,6 +20,7 @@ import { requesterHeader } from '../requester.ts'
 import { ROLLED_BACK_STATUS } from '../rollback-detection.ts'
 import type { SingleRequest } from '../shared/requests.ts'
 import type { TransportContext } from '../transport.ts'
+import { CallWatch } from './call-watch.ts'
 
 /** The largest message in base64, plus a margin for its other fields. */
 export const POST_BODY_BYTES_MAX = Math.ceil((MESSAGE_BYTES_MAX * 4) / 3) + 64 * 1024
@@ -51,10 +48,14 @@ export class PeerPosts<Request, Reply> {
   private readonly connections: Connections
   /** Address key → the POSTs to that peer. */
   private readonly byPeer = new Map<number, PeerBacklog>()
+  /** By base URL, for the peers that have open calls or are down. */
+  private readonly watches = new Map<string, CallWatch>()
+  private readonly probe: (url: string) => Promise<boolean>
   private isClosed = false
 
-  constructor(context: TransportContext<Request, Reply>) {
+  constructor(context: TransportContext<Request, Reply>, probe: (url: string) => Promise<boolean>) {
     this.context = context
+    this.probe = probe
     // Forwarded requests do not count against PEER_POSTS_MAX, so they need extra connections.
     this.connections = new Connections({ perNode: 2 * PEER_POSTS_MAX, tls: context.tls })
   }
@@ -85,10 +86,20 @@ export class PeerPosts<Request, Reply> {
     timeoutMs: number,
     requester?: Requester,
   ): Promise<Reply | Unreachable> {
-    const { counters, calls: schema } = this.context
+    const { counters, monitors, calls: schema } = this.context
+    // A call that ends soon anyway is not worth a probe.
+    const watch = timeoutMs > monitors.of(to.url).probeMs ? this.watchOf(to.url) : null
+    if (watch?.isDown) {
+      void watch.probe()
+      counters.failures.unreachable += 1
+      return WITHOUT_EFFECT
+    }
     const body = encodeJson(schema.request, request)
     countSent(counters, 'call', body.length)
-    const answer = await this.post(to, 'request', body, timeoutMs, requester)
+    const posted = this.post(to, 'request', body, timeoutMs, requester)
+    const answer = await (watch?.during(posted) ?? posted)
+    if (watch?.isIdle) this.watches.delete(to.url)
+    if (answer === null) return { type: 'unreachable', isDefinite: false }
     if (answer.type === 'failed') return { type: 'unreachable', isDefinite: answer.isDefinite }
     const reply = answer.status === 200 ? this.decode(schema.reply, answer, 'callReply') : null
     if (reply === null) return { type: 'unreachable', isDefinite: isRefusal(answer.status) }
@@ -100,6 +111,14 @@ export class PeerPosts<Request, Reply> {
     this.isClosed = true
     for (const { queue } of this.byPeer.values()) queue.clear()
     void this.connections.close()
+  }
+
+  private watchOf(url: string): CallWatch {
+    const watch =
+      this.watches.get(url) ??
+      new CallWatch({ monitor: () => this.context.monitors.of(url), probe: () => this.probe(url) })
+    this.watches.set(url, watch)
+    return watch
   }
 
   private runNext(pending: PeerBacklog, to: Address): void {
@@ -118,11 +137,15 @@ export class PeerPosts<Request, Reply> {
   private async run(to: Address, url: string, { type, body, size }: WaitingPost): Promise<void> {
     const startedAt = monotonicMicros()
     countSent(this.context.counters, type, size)
-    const timeoutMs = type === 'configPoll' ? CONFIG_POLL_TIMEOUT_MS : PEER_CONNECT_MS
+    const monitor = this.context.monitors.of(url)
+    const timeoutMs = type === 'configPoll' ? CONFIG_POLL_TIMEOUT_MS : monitor.dialMs
     const answer = await this.post({ address: to, url }, type, body, timeoutMs)
     if (this.isClosed) return
     if (answer.type === 'failed') this.context.reachability.onFailed(to, failureOf(answer))
-    else if (answer.status === 200) this.onAnswer(to, answer, monotonicMicros() - startedAt)
+    if (answer.type === 'failed' || answer.status !== 200) return
+    const micros = monotonicMicros() - startedAt
+    if (type !== 'configPoll') monitor.onWaited(micros / 1000)
+    this.onAnswer(to, answer, micros)
   }
 
   /** Makes the HTTP request, and counts and reports its failure. Never rejects. */
@@ -143,6 +166,7 @@ export class PeerPosts<Request, Reply> {
     const exchange = { method: 'POST', path: `/peer/${type}`, headers, body } as const
     const answer = await this.exchange(url, exchange, timeoutMs)
     if (this.isClosed) return answer
+    if (answer.type === 'answer') this.watches.get(url)?.onHeard()
     if (answer.type === 'failed') {
       counters.failures[failureOf(answer)] += 1
       const refused = tlsRefusal(answer.cause)

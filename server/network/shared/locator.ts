@@ -6,7 +6,6 @@
 // is open already, the new one is closed. The result is kept while streams use it and the run lasts.
 
 import { assert } from '../../base/assert.ts'
-import { PEER_CONNECT_MS } from '../../base/limits.ts'
 import type { Lane } from '../carrier.ts'
 import { type Dialled, type Dialler, type DialTarget, dial, type Shared } from '../dial.ts'
 import type { SharedConnection } from './connection.ts'
@@ -130,7 +129,7 @@ export class Locator {
     const cancel = dial(target, dialler, result => {
       search.cancelDial = null
       if (result.type !== 'shared') this.forget(target.url)
-      const located = result.type === 'shared' ? this.adopt(target, result, startedAt) : result
+      const located = result.type === 'shared' ? this.adopt(search, result, startedAt) : result
       if (!search.isOver) search.done(located)
       onEnd(result)
     })
@@ -141,12 +140,14 @@ export class Locator {
     }
   }
 
-  private adopt({ url, lane }: SharedTarget, dialled: Shared, startedAt: number): Located {
+  private adopt({ target, dialler }: Search, dialled: Shared, startedAt: number): Located {
+    const { url, lane } = target
     const dialMs = performance.now() - startedAt
     const { endpoint } = dialled
     // A connection serves only the scheme and the name for which its certificate was checked.
     const { protocol, hostname } = new URL(url)
     const process = `${protocol}${hostname} ${dialled.process}`
+    dialler.monitors.onLocated(url, process)
     const streams = this.places.get(url)?.streams ?? new Set()
     this.places.set(url, { process, endpoint, streams, dialMs, unusedSweeps: 0 })
     const key = this.keyOf(url, lane)
@@ -154,7 +155,7 @@ export class Locator {
     const connection = old?.isSound ? old : this.connect(dialled, lane)
     this.connections.set(key, connection)
     if (connection === old) dialled.socket.destroy()
-    else old?.close('silent', PEER_CONNECT_MS)
+    else old?.close('silent', dialler.monitors.of(url).dialMs)
     return { type: 'located', connection, endpoint, streams, dialMs }
   }
 }

@@ -13,10 +13,9 @@ import { peerAddress } from '../../process/address-families.ts'
 import { every } from '../../process/aligned-timer.ts'
 import type { Lane } from '../carrier.ts'
 import { ENDPOINT, PROCESS, type Shared, switchingProtocols } from '../dial.ts'
+import { FailureMonitors } from '../failure-monitor.ts'
 import type { PeerTokens } from '../identity.ts'
 import { ReadDelay } from '../links/read-delay.ts'
-import { Overload } from '../overload.ts'
-import { Patience } from '../patience.ts'
 import { type ConnectionOptions, SharedConnection } from './connection.ts'
 import { NO_ENDPOINT_STATUS, type StreamRequest } from './control.ts'
 import { Locator } from './locator.ts'
@@ -29,7 +28,7 @@ export type Endpoint = {
   readonly peerTokens: PeerTokens
   /** `from` is the IP address of the peer. */
   onRequest(request: StreamRequest, stream: Stream, from: string | null): void
-  /** Called every PEER_PING_MS unless overloaded, with a count that all endpoints share. */
+  /** Called every PEER_PING_MS, with a count that all endpoints share. */
   sweep(count: number): void
 }
 
@@ -46,8 +45,7 @@ export class PeerNetwork {
   readonly locator = new Locator((dialled, lane) => this.connect(dialled, lane))
   readonly scouts = new Scouts()
   readonly sessions = new TlsSessions()
-  readonly patience = new Patience()
-  readonly overload = new Overload()
+  readonly monitors = new FailureMonitors()
   readonly readDelay = new ReadDelay()
   private readonly id = randomId()
   private readonly endpoints = new Map<string, Endpoint>()
@@ -113,8 +111,7 @@ export class PeerNetwork {
       // A port closes its connections when their token is removed, but this one's may be gone.
       if (authorization !== undefined && !this.accepts(authorization)) connection.close(null, 0)
     }
-    this.overload.onTick(performance.now(), this.endpoints.size)
-    if (this.overload.isSweepDue) this.sweep()
+    this.sweep()
   }
 
   private sweep(): void {
@@ -126,6 +123,7 @@ export class PeerNetwork {
     }
     this.locator.sweep()
     this.scouts.sweep()
+    this.monitors.sweep()
   }
 
   private accepts(authorization: string): boolean {

@@ -2,12 +2,11 @@
 // connection may have died unnoticed, so a replacement is dialled meanwhile.
 
 import { assert } from '../../base/assert.ts'
-import { PEER_SILENT_MS } from '../../base/limits.ts'
 import { HANDSHAKE_TIMEOUT_MS } from '../../client/connection/connect.ts'
 import type { PeerFailure } from '../counters.ts'
 import { CHANNEL_PATH, checkOpened, type Dialled, refusedDial } from '../dial.ts'
+import { afterAwake } from '../failure-monitor.ts'
 import { peerHeaders } from '../identity.ts'
-import { PATIENCE_MS_MAX } from '../patience.ts'
 import type { LinkContext } from '../transport.ts'
 import type { SharedConnection } from './connection.ts'
 import { NO_ENDPOINT_STATUS, OPENED_STATUS, type StreamResponse } from './control.ts'
@@ -23,7 +22,7 @@ export class Opening {
   private readonly done: (dialled: Dialled) => void
   private stream: Stream | null = null
   private cancelSearch: (() => void) | null = null
-  private timer: NodeJS.Timeout | undefined
+  private cancelTimer: (() => void) | null = null
   private requests = 0
   private isFinished = false
 
@@ -36,7 +35,7 @@ export class Opening {
   }
 
   readonly cancel = (): void => {
-    clearTimeout(this.timer)
+    this.cancelTimer?.()
     this.cancelSearch?.()
     this.stream?.end()
     this.stream = null
@@ -52,19 +51,16 @@ export class Opening {
 
   private request({ connection, endpoint, streams, dialMs }: Located): void {
     this.cancel()
-    const { identity, patience } = this.context
+    const { identity, monitors } = this.context
     const headers = peerHeaders(identity, this.target.address)
     const request = { endpoint, path: CHANNEL_PATH, headers, body: '' }
     const stream = connection.request(request, response => this.onResponse(stream, response))
     streams.add(stream)
     this.stream = stream
     this.requests += 1
-    const slackMs = Math.min(PATIENCE_MS_MAX, dialMs + patience.waitMs(performance.now()))
-    const onLate = (): void => {
-      if (this.stream === stream) this.onLate(connection)
-    }
-    // Read the sockets first: the response may have arrived during a stall of this process.
-    this.timer = setTimeout(() => setImmediate(onLate), PEER_SILENT_MS + slackMs)
+    const { silenceMs, probeMs } = monitors.of(this.target.url)
+    const waitMs = silenceMs + Math.min(probeMs, dialMs)
+    this.cancelTimer = afterAwake(waitMs, () => this.onLate(connection))
   }
 
   private onLate(connection: SharedConnection): void {
@@ -72,10 +68,9 @@ export class Opening {
       connection.doubt()
       this.fail('timeout')
     }
-    this.timer = setTimeout(giveUp, HANDSHAKE_TIMEOUT_MS)
+    this.cancelTimer = afterAwake(HANDSHAKE_TIMEOUT_MS, giveUp)
     // The request may wait behind data, which a replacement would lose.
     if (connection.socket.isLoaded || connection.lane === 'bulk') return
-    if (this.context.network.overload.isActive) return
     connection.doubt()
     this.locate()
   }

@@ -3,7 +3,6 @@
 // So one replica at a time searches for each machine. If it finds a relay, all others may search.
 
 import { hostnameOf } from '../links/report.ts'
-import { PROBE_MS } from '../paths.ts'
 
 /** Covers the longest dial, after which every channel asks again. */
 const OPEN_MS = 10_000
@@ -15,9 +14,10 @@ export class Scouts {
   /** By host name. */
   private readonly turns = new Map<string, Turn>()
 
-  maySearch(url: string, replica: object): boolean {
+  /** A scout's turn lasts `turnMs`. */
+  maySearch(url: string, replica: object, turnMs: number): boolean {
     const machine = hostnameOf(url)
-    const turn = this.turns.get(machine) ?? { scout: replica, until: performance.now() + PROBE_MS }
+    const turn = this.turns.get(machine) ?? { scout: replica, until: performance.now() + turnMs }
     this.turns.set(machine, turn)
     return turn.scout === null || turn.scout === replica
   }

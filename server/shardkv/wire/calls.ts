@@ -189,6 +189,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
   ] satisfies ShardkvRequest['type'][],
   forWire3,
   refusalAt,
+  lostReply: { type: 'unknown' },
   form: shardkvCallForm,
   request: union<ShardkvRequest, 'type'>('type', {
     get: variant({ key, consistency: oneOf('linearizable', 'stale'), voucher }),

@@ -8,7 +8,8 @@ import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message } from '../../../server/base/contract.ts'
-import { PEER_CONNECT_MS, PEER_PING_MS, PEER_SUSPECT_BYTES } from '../../../server/base/limits.ts'
+import { PEER_PING_MS, PEER_SUSPECT_BYTES } from '../../../server/base/limits.ts'
+import { FailureMonitor } from '../../../server/network/failure-monitor.ts'
 import { hasProc } from '../../support/cluster/process-cost.ts'
 import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
@@ -17,6 +18,7 @@ import { runInVirtualTime } from '../../support/steady-clock.ts'
 const test = suite('transport over a network with cuts')
 runInVirtualTime(test)
 
+const CALM_DIAL_MS = new FailureMonitor().dialMs
 const BALLOT = { round: 3, replica: 0, incarnation: 'aa' }
 const open: { close(): unknown }[] = []
 
@@ -240,14 +242,14 @@ test('a dial that was connected and is not answered is not waited for', async ()
   const startedAt = performance.now()
   await until(() => newest(b) === 1, 'the message')
   const tookMs = performance.now() - startedAt
-  assert.ok(tookMs < PEER_CONNECT_MS / 2, `${tookMs} ms`)
+  assert.ok(tookMs < CALM_DIAL_MS / 2, `${tookMs} ms`)
 })
 
 test('dials do not keep the accept queue of a busy peer full', async () => {
   const [a, b] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
   const proxy = await FaultyProxy.before(b.port)
   // Others have connected before, and each connection takes one slow turn of the event loop.
-  const turnMs = PEER_CONNECT_MS / 4
+  const turnMs = CALM_DIAL_MS / 4
   let lastAt = performance.now() + 6 * turnMs
   proxy.acceptMs = () => {
     lastAt = Math.max(lastAt, performance.now()) + turnMs

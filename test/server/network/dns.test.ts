@@ -4,9 +4,9 @@ import '../../support/steady-clock.ts'
 import dns from 'node:dns'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { PEER_CONNECT_MS } from '../../../server/base/limits.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { lookupHost } from '../../../server/client/connection/host-lookup.ts'
+import { FailureMonitor } from '../../../server/network/failure-monitor.ts'
 import { startPeer } from '../../support/network/peer-node.ts'
 import { runInVirtualTime } from '../../support/steady-clock.ts'
 import { until } from '../../support/until.ts'
@@ -14,7 +14,7 @@ import { until } from '../../support/until.ts'
 const test = suite('DNS')
 runInVirtualTime(test)
 const systemLookup = dns.lookup
-const SLOW_MS = 1.2 * PEER_CONNECT_MS
+const SLOW_MS = 1.2 * new FailureMonitor().dialMs
 let respond: (callback) => void
 
 const found = (address: string) => callback => callback(null, [{ address, family: 4 }])

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Paths, PROBE_MS, relaysBetween } from '../../../server/network/paths.ts'
+import { Paths, relaysBetween } from '../../../server/network/paths.ts'
 
 const test = suite('the choice of a path')
 
@@ -14,8 +14,9 @@ function rig(delayOf: (relay: string | null, now: number) => number | null, rela
     probe(_, relay, done) {
       const ms = delayOf(relay, state.now)
       state.probes += 1
-      after(ms ?? PROBE_MS, () => done(ms !== null))
+      after(ms ?? 1_500, () => done(ms !== null))
     },
+    responseMs: () => 150,
     isUsed: () => state.isUsed,
     onChange: (_, relay) => state.changes.push(relay),
     after,

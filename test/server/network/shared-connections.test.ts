@@ -22,6 +22,13 @@ const BEAT = { type: 'heartbeat', ballot: BALLOT, decided: 0, confirm: 0, sentAt
 const GET = { type: 'get', key: 'k', consistency: 'linearizable' }
 const REPLY = { type: 'notLeader', leader: 2 }
 const LARGE = Buffer.alloc(512 * 1024)
+const LARGE_PUT = {
+  type: 'write',
+  key: 'k',
+  write: { op: 'put', value: LARGE },
+  condition: { type: 'none' },
+  session: { client: 'c', number: 1, acked: 0 },
+}
 const ENTRIES = {
   type: 'entries',
   from: 1,
@@ -200,35 +207,66 @@ test('one replica searches for a relay to a host that was never reached, and the
   await reached
 })
 
-/** Makes every tick of the network seem late. */
-function fallBehind({ overload }: PeerNetwork): void {
-  const onTick = overload.onTick.bind(overload)
-  let now = performance.now()
-  overload.onTick = (_, replicas) => {
-    now += 2_000
-    onTick(now, replicas)
-  }
+/** Holds all bytes for `stallMs` in every `periodMs`, as if the hosts were stopped. */
+function throttle(proxy: FaultyProxy, stallMs: number, periodMs: number): void {
+  const startedAt = performance.now()
+  proxy.delayMs = () => stallMs - ((performance.now() - startedAt) % periodMs)
 }
 
-test('overloaded hosts dial nothing during a silence of 4 s, and still get around a cut', async () => {
-  const { proxy, networks, near, far, reachAll } = await startHosts({ groups: 4, hosts: 3 })
+test('hosts that keep stalling are soon awaited without a dial or a lost call, and a cut is still relayed', async () => {
+  const { proxy, near, far, reachAll } = await startHosts({ groups: 2, hosts: 3 })
   await reachAll()
-  networks.forEach(fallBehind)
-  await until(() => networks.every(({ overload }) => overload.isActive), 'the overload')
-  const beat = () => near.map((node, index) => node.transport.send([far[index].self], BEAT))
-  const timer = setInterval(beat, 100)
+  const replies = []
+  const timer = setInterval(() => {
+    for (const [index, node] of near.entries())
+      void node.transport.call(far[index].self, GET, 10_000).then(({ type }) => replies.push(type))
+  }, 200)
   open.push({ close: () => clearInterval(timer) })
+  throttle(proxy, 1_500, 2_000)
+  await sleep(9_900)
   const { connections } = proxy
-  proxy.stall()
-  near[0].transport.send([far[1].self], BEAT)
-  await sleep(4_000)
-  proxy.heal()
+  replies.length = 0
+  await sleep(12_000)
+  assert.equal([proxy.connections, [...new Set(replies)]], [connections, [REPLY.type]])
+  proxy.delayMs = () => 0
+  for (const one of [1, 2])
+    for (const other of [1, 2]) proxy.cut({ from: `kv${one}-0`, to: `kv${other}-1` })
+  await sleep(8_000)
   await reachAll()
-  assert.is(proxy.connections, connections)
-  for (const one of [1, 2, 3, 4])
-    for (const other of [1, 2, 3, 4]) proxy.cut({ from: `kv${one}-0`, to: `kv${other}-1` })
-  await sleep(60_000)
-  await reachAll()
+})
+
+for (const [name, mode, request] of [
+  ['a call', 'channel', GET],
+  ['a large call', 'channel', LARGE_PUT],
+  ['a call by POST', 'post', GET],
+]) {
+  test(`${name} is awaited while its peer lives, and ends within a second once that freezes`, async () => {
+    const { proxy, near, far } = await startHosts({ groups: 1, mode })
+    const call = () => near[0].transport.call(far[0].self, request, 60_000)
+    far[0].onCall = (_, done) => setTimeout(done, 2_500, REPLY)
+    assert.equal(await call(), REPLY)
+    far[0].onCall = (_, done) => done(REPLY)
+    const thawsAt = performance.now() + 1_500
+    proxy.delayMs = () => thawsAt - performance.now()
+    assert.equal(await call(), { type: 'unreachable', isDefinite: false })
+    assert.ok(thawsAt - performance.now() > 500)
+    assert.equal(await call(), { type: 'unreachable', isDefinite: true })
+    assert.ok(thawsAt - performance.now() > 450)
+    await sleep(1_200)
+    assert.equal(await call(), REPLY)
+  })
+}
+
+test('a call whose large reply does not fit into the queue still gets a reply', async () => {
+  const { near, far } = await startHosts({ groups: 1 })
+  const value = Buffer.alloc(PEER_QUEUE_BYTES_MAX / 32)
+  const waiting = []
+  far[0].onCall = (_, done) => waiting.push(done)
+  const calls = Array.from({ length: 36 }, () => near[0].transport.call(far[0].self, GET, 5_000))
+  await until(() => waiting.length === calls.length, 'the calls')
+  for (const done of waiting) done({ type: 'ok', version: 1, slot: 1, value })
+  const types = new Set((await Promise.all(calls)).map(({ type }) => type))
+  assert.equal([...types].sort(), ['ok', 'unknown'])
 })
 
 test('a vote does not wait behind the copies, which share a second connection', async () => {

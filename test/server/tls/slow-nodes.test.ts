@@ -15,7 +15,6 @@ import { Connections } from '../../../server/client/connection/connections.ts'
 import { HANDSHAKES_MAX } from '../../../server/client/connection/dial-budget.ts'
 import { Failover } from '../../../server/client/watch/failover.ts'
 import { startHttpServer } from '../../../server/http/server.ts'
-import { PATIENCE_MS_MAX, Patience } from '../../../server/network/patience.ts'
 import { Transport } from '../../../server/network/transport.ts'
 import { probeAgent } from '../../../server/runtime/discovery/agent-probe.ts'
 import { fetchMembers } from '../../../server/runtime/discovery/fetch-members.ts'
@@ -334,17 +333,6 @@ test('a kept connection does not vouch for a peer that cannot be dialled', async
   assert.not(await relay.probe(own.url, null))
   assert.equal([await relay.probe(urls[1], urls[2]), proxies[2].connections], [true, 1])
   assert.not(await relay.probe(own.url, urls[2]), 'it is no member')
-})
-
-test('patience needs two separate false alarms, is bounded, and ends', () => {
-  const patience = new Patience()
-  for (const pingedAt of [0, 10, 20]) patience.onPong(pingedAt, 500)
-  patience.onPong(1_000, 1_010)
-  assert.is(patience.waitMs(2_000), 0)
-  patience.onPong(2_000, 2_400)
-  assert.is(patience.waitMs(3_000), 800)
-  for (const pingedAt of [3_000, 6_000]) patience.onPong(pingedAt, pingedAt + 2_000)
-  assert.equal([patience.waitMs(9_000), patience.waitMs(30_000)], [PATIENCE_MS_MAX, 0])
 })
 
 test.run()

@@ -44,6 +44,15 @@ export class KvBackend implements Backend<ShardkvRequest, ShardkvReply> {
   isReady = true
   private version = 0
   private slot = 0
+  private readonly leaderListeners: ((leader: number) => void)[] = []
+
+  onLeader(listener: (leader: number) => void): void {
+    this.leaderListeners.push(listener)
+  }
+
+  announceLeader(leader: number): void {
+    for (const listener of this.leaderListeners) listener(leader)
+  }
 
   submit(request: ShardkvRequest, done: (reply: ShardkvReply) => void): void {
     this.asked.push(request.type)

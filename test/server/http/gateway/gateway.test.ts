@@ -2,7 +2,6 @@ import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DeadlineList } from '../../../../server/client/calls/deadline-list.ts'
-import { ATTEMPT_TIMEOUT_MS } from '../../../../server/http/gate/bounds.ts'
 import type { Attempt } from '../../../../server/http/request-trace.ts'
 import { createGateway } from '../../../../server/http/routes/kv-replies.ts'
 import type { ShardkvRequest } from '../../../../server/shardkv/kv/operation.ts'
@@ -141,27 +140,37 @@ test('a redirect that leads nowhere ends at the local replica, as a direct reque
   }
 })
 
-test("while a leader is silent, the local replica's outcome is accepted", async () => {
-  const fixture = new Fixture()
-  fixture.peers.timeoutMsMax = 10_000
-  inTurn(fixture.local, { type: 'notLeader', leader: 2 }, { type: 'notLeader', leader: 2 }, 'run')
-  fixture.node('1/2', 'silence')
-  const startedAt = performance.now()
-  assert.is((await fixture.execute(PUT)).reply?.type, 'ok')
-  assert.ok(performance.now() - startedAt < ATTEMPT_TIMEOUT_MS, 'sooner than it gives up')
-  assert.equal(fixture.peers.calls, ['1/2'])
-})
+for (const [leader, calls] of [
+  [0, ['1/2']],
+  [1, ['1/2', '1/1']],
+] as const) {
+  test(`a call to a silent leader ends when the local replica learns of leader ${leader}`, async () => {
+    const fixture = new Fixture()
+    fixture.peers.timeoutMsMax = 10_000
+    inTurn(fixture.local, { type: 'notLeader', leader: 2 }, 'run')
+    fixture.node('1/2', 'silence')
+    fixture.node('1/1')
+    const outcome = fixture.execute(PUT)
+    fixture.local.announceLeader(2)
+    assert.equal([fixture.peers.calls, fixture.local.runs], [['1/2'], 0])
+    fixture.local.announceLeader(leader)
+    assert.is((await outcome).reply?.type, 'ok')
+    assert.equal(fixture.peers.calls, calls)
+  })
+}
 
-test('while a leader is silent, another one that the local replica knows is called', async () => {
+test('a call gets the whole deadline, and the refusal of its leader stands', async () => {
   const fixture = new Fixture()
-  fixture.peers.timeoutMsMax = 10_000
-  inTurn(fixture.local, { type: 'notLeader', leader: 2 }, { type: 'notLeader', leader: 1 })
-  fixture.node('1/2', 'silence')
-  fixture.node('1/1')
-  const startedAt = performance.now()
-  assert.is((await fixture.execute(PUT)).reply?.type, 'ok')
-  assert.ok(performance.now() - startedAt < ATTEMPT_TIMEOUT_MS, 'sooner than it gives up')
-  assert.equal(fixture.peers.calls, ['1/2', '1/1'])
+  const shed = { type: 'overloaded', retryAfterMs: 20 } as const
+  const times: number[] = []
+  fixture.local.script = () => WRONG
+  fixture.peers.call = async (_target, _request, timeoutMs, requester) => {
+    times.push(Math.round(timeoutMs / 1000), Math.round(requester.timeoutMs / 1000))
+    return shed
+  }
+  const routing = { deadlineMs: 10_000, isDirect: false, tokenName: 'app' }
+  assert.equal(await fixture.gateway.call(PUT, routing).then(brief), [shed, true])
+  assert.equal(times, [10, 9])
 })
 
 test("without a leader hint the group's other replicas are asked, and their hints followed", async () => {
@@ -430,23 +439,6 @@ test('"no group has joined" is not accepted from a replica with an older configu
   fixture.node('http://b0', { type: 'noGroup', config: 0 })
   assert.is((await fixture.execute(PUT)).reply?.type, 'ok')
 })
-
-for (const own of ['silence', { type: 'unknown' }] as const) {
-  test(`a write that the local replica took while another was asked may run: ${JSON.stringify(own)}`, async () => {
-    const fixture = new Fixture()
-    const elsewhere = { type: 'notLeader', leader: 1 } as const
-    const nowhere = { type: 'noGroup', config: 1 } as const
-    const replies = [elsewhere, own]
-    const taken = new Promise<void>(resolve => {
-      fixture.local.script = () => {
-        if (replies.length === 1) resolve()
-        return replies.shift() ?? nowhere
-      }
-    })
-    fixture.peers.call = () => taken.then(() => nowhere)
-    assert.equal(await fixture.execute(PUT, 30_000), { reply: nowhere, isDefinite: false })
-  })
-}
 
 test('the source of a shard is asked in place of a silent owner, until that responds again', async () => {
   const fixture = new Fixture()

@@ -10,6 +10,9 @@ import { useVirtualTime } from '../../../support/steady-clock.ts'
 const test = suite('forwarding under overload')
 const OK = { type: 'ok', version: 1 }
 const LOST = { type: 'unreachable', isDefinite: false }
+const UNSENT = { type: 'unreachable', isDefinite: true }
+/** How long the network takes to find a silent replica down. */
+const NOTICE_MS = 600
 const NEVER = Number.POSITIVE_INFINITY
 
 /** A leader that serves calls in order, from `stallMs` on. Returns how long each takes. */
@@ -24,12 +27,17 @@ function leader(msPerCall: number, stallMs = 0): () => number {
 /** A key begins with its group, whose replicas have the URLs `<gid>a` and `<gid>b`. */
 function forwarding(latencyOf: (url: string, key: string) => number) {
   const sent = new Set<string>()
+  const downAt = new Map<string, number>()
   const redirect = ({ key: [gid] }) => {
     return { type: 'wrongGroup', config: 1, gid: Number(gid), servers: [`${gid}a`, `${gid}b`] }
   }
   const call = ({ url }, { key }, timeoutMs: number) => {
-    sent.add(key)
     const ms = latencyOf(url, key)
+    if (ms === NEVER && !downAt.has(url)) downAt.set(url, performance.now() + NOTICE_MS)
+    const untilDownMs = (downAt.get(url) ?? NEVER) - performance.now()
+    if (untilDownMs <= 0) return Promise.resolve(UNSENT)
+    sent.add(key)
+    if (ms === NEVER) return sleep(Math.min(timeoutMs, untilDownMs), LOST)
     return ms < timeoutMs ? sleep(ms, OK) : sleep(timeoutMs, LOST)
   }
   const gateway = createGateway({
@@ -83,7 +91,7 @@ test('a flood is served at capacity, its excess is refused unsent, and other tok
 for (const [name, create] of [
   ['by a busy leader', () => leader(1)],
   ['after a stall', () => leader(0.1, 900)],
-  ['after a stall that outlasts an attempt', () => leader(0.1, 2_500)],
+  ['after a long stall', () => leader(0.1, 2_500)],
   ['by a distant leader', () => () => 400],
   ['by the successor of a silent leader', () => url => (url === '2a' ? NEVER : 5)],
 ]) {

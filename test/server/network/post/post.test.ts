@@ -4,11 +4,8 @@ import type { Socket } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Message } from '../../../../server/base/contract.ts'
-import {
-  PEER_CONNECT_MS,
-  PEER_POST_ANSWER_MS,
-  PEER_POSTS_MAX,
-} from '../../../../server/base/limits.ts'
+import { PEER_POST_ANSWER_MS, PEER_POSTS_MAX } from '../../../../server/base/limits.ts'
+import { FailureMonitor } from '../../../../server/network/failure-monitor.ts'
 import { POST_BODY_BYTES_MAX } from '../../../../server/network/post/posts.ts'
 import {
   introduce,
@@ -119,7 +116,7 @@ test('a core that says nothing leaves the POST without content, in time', async 
   const startedAt = performance.now()
   assert.equal((await curl(b, 'prepare', PREPARE)).status, 204)
   const took = performance.now() - startedAt
-  assert.ok(took >= PEER_POST_ANSWER_MS - 5 && took < PEER_CONNECT_MS, `${took} ms`)
+  assert.ok(took >= PEER_POST_ANSWER_MS - 5 && took < new FailureMonitor().dialMs, `${took} ms`)
 })
 
 test('a person can send a message and read the answer', async () => {
