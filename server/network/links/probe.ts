@@ -33,6 +33,8 @@ const PROOF_SWEEPS = 4
 const INBOUND_SWEEPS = 20
 const PINGS_PER_SWEEP = 3
 const EXAMINATION_SWEEPS = SAMPLES_MAX / PINGS_PER_SWEEP
+/** After an examination has found only a stalled process, late round trips start none for so long. */
+const REST_SWEEPS = 2 * EXAMINATION_SWEEPS
 /** With more bytes than this around it, a ping may have queued behind data. */
 const BULK_BYTES = 256 * 1024
 const CLOCK_STEP_MS = 100
@@ -50,6 +52,9 @@ export class LinkProbe {
   private sweeps = 0
   private dueAt: number
   private examinedUntil = 0
+  private restsUntil = 0
+  /** The examination has found a delay that no stall explains. */
+  private hasFinding = false
   /** The first attempt since the last direct pong. */
   private failingSince: number | null = null
   private relayedSince: number | null = null
@@ -137,6 +142,8 @@ export class LinkProbe {
   }
 
   private examine(): void {
+    if (this.sweeps < this.restsUntil) return
+    if (!this.isExamining) this.hasFinding = false
     // A peer that has sent no clock runs an older release, and cannot time its stalls.
     if (this.clock !== null) this.examinedUntil = this.sweeps + EXAMINATION_SWEEPS
   }
@@ -201,7 +208,14 @@ export class LinkProbe {
     this.unsettled = null
     if (sample === null || stalledMicros < sample.stalledMicros) return
     const waited = sample.waitedMicros + stalledMicros - sample.stalledMicros
-    if (this.quality.add(sample.micros, waited)) this.examine()
+    if (this.quality.add(sample.micros, waited)) {
+      this.examine()
+      this.hasFinding = true
+    } else if (!this.hasFinding) {
+      // A process is slow, and frequent pings would slow it further.
+      this.examinedUntil = 0
+      this.restsUntil = this.sweeps + REST_SWEEPS
+    }
   }
 
   private onClock(wallMs: number, micros: number): void {

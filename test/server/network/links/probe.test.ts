@@ -14,7 +14,7 @@ const PLACES = {
   'in this process, before it reads': 'ok',
 }
 
-function stateAfterDelays(place: number): string {
+function afterDelays(place: number): { state: string; pings: number } {
   const readDelay = { micros: 0, stalledMicros: 0, extend: () => undefined }
   let [pings, stalledMicros] = [0, 0]
   const ping = onPong => {
@@ -33,11 +33,16 @@ function stateAfterDelays(place: number): string {
     ...{ channel: () => channel, wallMs: () => 0, onClock: () => undefined },
   })
   for (let sweep = 0; sweep < 15; sweep++) probe.sweep()
-  return probe.state
+  return { state: probe.state, pings }
 }
 
 for (const [index, [place, state]] of Object.entries(PLACES).entries())
   test(`with delays ${place}, the link is ${state}`, () =>
-    assert.is(stateAfterDelays(index), state))
+    assert.is(afterDelays(index).state, state))
+
+test('an examination ends once it has found a stall, and is not repeated at once', () => {
+  const [network, peer] = [0, 2].map(place => afterDelays(place).pings)
+  assert.ok(network > 35 && peer < 20, `${network} and ${peer} pings`)
+})
 
 test.run()
