@@ -10,7 +10,8 @@ import type { Exchange } from '../../server/http/exchange.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
 import { percentDecoded, prefixHint, splitTarget } from '../../server/http/gate/target.ts'
 import { refuse } from '../../server/http/node-exchange.ts'
-import type { Route } from '../../server/http/route.ts'
+import { jsonResponse, type Route } from '../../server/http/route.ts'
+import { type Entry, RouteTable } from '../../server/http/route-table.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
@@ -78,7 +79,7 @@ export class ApiPort {
       if (kind !== 'keys' && kind !== null) outgoing.setHeader(RELAY_HEADER, 'offered')
       app.listener(incoming, outgoing)
     }
-    this.app = { ...app, listener, router: this.fastRouter() }
+    this.app = { ...app, listener, router: this.fastRouter(app) }
     this.opening = this.open()
   }
 
@@ -130,16 +131,21 @@ export class ApiPort {
     }
   }
 
-  /** The fast path takes requests for keys while a replica is ready. */
-  private fastRouter(): Router {
+  /** The fast path takes requests for keys while a replica is ready, and the clients' probes. */
+  private fastRouter(own: HttpApp): Router {
+    const handle = () => jsonResponse({ status: 'ok' }, [RELAY_HEADER, 'offered'])
+    const probes = own.routes.filter(({ path }) => path === '/healthz')
+    const health = new RouteTable<Entry>(probes.map(route => ({ ...route, handle })))
     const { entries, table } = this.options.host
     const served = new Set(table.routes.filter(({ path }) => kindOf(path) === 'keys'))
     return {
       find: exchange => {
+        if (exchange.path === '/healthz') return health.find(exchange)
         const route = table.find(exchange)
         return route && served.has(route) && entries.readyFor(null) ? route : null
       },
       serve: (exchange: Exchange, route: Route<ShardkvEntry> | null) => {
+        if (exchange.path === '/healthz') return health.serve(exchange, health.find(exchange), own)
         // Under load, a request starts some turns after its route was found.
         const entry = this.readyFor(exchange.path) ?? entries.first
         if (entry === undefined) exchange.respond(STOPPED)

@@ -120,7 +120,9 @@ export class Listener {
     this.bounds = bounds
     this.server = server
     this.toNode = toNode
-    this.plain = isPlain ? new PlainConnections({ toNode, ...bounds }) : null
+    const onSilent = (socket: Socket): void =>
+      this.reject(socket, parserProblem('ERR_HTTP_REQUEST_TIMEOUT'))
+    this.plain = isPlain ? new PlainConnections({ toNode, onSilent, ...bounds }) : null
     // Node silently drops headers beyond this count, so allow one more to detect the excess.
     server.maxHeadersCount = HEADERS_MAX + 1
     server.removeAllListeners('connection').on('connection', socket => this.onConnection(socket))

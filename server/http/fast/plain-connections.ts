@@ -18,6 +18,9 @@ type PlainApp = Pick<HttpApp, 'shared'> & { readonly router: Router }
 type PlainOptions = {
   /** Node's built-in connection handler. */
   readonly toNode: (socket: Socket) => void
+  /** Rejects a connection that has sent nothing for `headersTimeoutMs`. */
+  readonly onSilent: (socket: Socket) => void
+  readonly headersTimeoutMs: number
   /** The interval of the check for idle connections. */
   readonly checkMs: number
   readonly keepAliveMs: number
@@ -90,13 +93,13 @@ class PlainConnection implements PlainChannel {
   check(): void {
     if (this.isBusy) return
     this.idleChecks += 1
+    const { checkMs, keepAliveMs, headersTimeoutMs, onSilent } = this.options
     // The connection may have been active just before the first check.
-    if (this.idleChecks === 1) return
-    // Let Node time out a connection that has never sent a request.
-    if (this.head === null) return this.handToNode(null)
-    const { checkMs, keepAliveMs } = this.options
+    const idleMs = (this.idleChecks - 1) * checkMs
     // This also closes a connection whose client does not read its response.
-    if ((this.idleChecks - 1) * checkMs > keepAliveMs) this.socket.destroy()
+    if (idleMs > keepAliveMs) this.socket.destroy()
+    else if (this.head === null && idleMs > headersTimeoutMs)
+      onSilent(this.socket.off('data', this.onData))
   }
 
   private readonly onData = (bytes: Buffer): void => {
@@ -120,7 +123,8 @@ class PlainConnection implements PlainChannel {
     this.isBusy = true
     this.head = exchange.head
     latestHead = exchange.head
-    if (intake.tryStart()) router.serve(exchange, route)
+    // Clients probe a node whose responses are late. Behind those, a busy node would seem dead.
+    if (route.path === '/healthz' || intake.tryStart()) router.serve(exchange, route)
     else intake.defer(() => this.socket.destroyed || router.serve(exchange, route))
   }
 

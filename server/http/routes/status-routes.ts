@@ -123,6 +123,7 @@ export function healthRoutes<Served>({
     {
       ...GET,
       path: '/healthz',
+      isHot: true,
       role: 'public',
       doc: described('healthz', 'The process is up', 'the check passed', HEALTH),
       handle: () => jsonResponse({ status: 'ok' }),

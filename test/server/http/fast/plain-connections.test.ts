@@ -140,4 +140,20 @@ test('connections that are idle, silent or not read from end in time', async () 
   await withServer(node.app, work, { bounds })
 })
 
+test('a connection stays on the fast path through an early silence and a probe', async () => {
+  const node = new KvNode()
+  const app = { ...node.app, listener: (_, outgoing) => outgoing.writeHead(500).end() }
+  const work = async ({ port }: { readonly port: number }) => {
+    const client = await open(port)
+    await new Promise(resolve => setTimeout(resolve, 80))
+    client.socket.write('GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n')
+    await new Promise(resolve => client.socket.once('data', resolve))
+    client.socket.write(GET)
+    await new Promise(resolve => client.socket.once('data', resolve))
+    client.socket.end()
+    assert.equal(statuses(await client.closed), ['200', '404'])
+  }
+  await withServer(app, work, { bounds: { checkMs: 20 } })
+})
+
 test.run()
