@@ -45,7 +45,7 @@ export type NodeQueueOptions = {
   readonly others: ((call: Call) => readonly string[]) | null
   /** Whether the retry budget has room for a copy of an overdue write or read. */
   readonly mayCopy: () => boolean
-  /** The caller's own limit on the node's silence. */
+  /** The caller's own limit on the node's silence, which replaces the copy of an overdue request. */
   readonly attemptTimeoutMs?: number | undefined
   /** This queue takes the keys that were last found unavailable. */
   readonly isForStalled?: boolean
@@ -227,7 +227,7 @@ export class NodeQueue {
     const timeoutMs = Math.max(1, timeLeft(calls).lastMs)
     const evidence = {
       others: others && (() => (first ? others(first) : [])),
-      copy: () => this.copyOf(calls),
+      ...(attemptTimeoutMs === undefined && { copy: () => this.copyOf(calls) }),
       ...(isUrgent && others && { transitMsMax: timeoutMs * URGENT_TRANSIT_SHARE }),
     }
     return { timeoutMs, silenceMs: attemptTimeoutMs, evidence, usesContinue: true }
