@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"math"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
@@ -27,10 +28,8 @@ import (
 )
 
 const (
-	// An upload shows no progress, so it is granted the time of a slow link.
-	uploadTimePerByte = time.Second / 64_000
-	// How long a waiting request trusts a silent node.
-	probeAfter = 2 * time.Second
+	nodeTimeMax = time.Minute // the longest deadline that a node accepts
+	nodeShare   = 0.9         // of the time left: the node gives up first, so that its response can state the outcome
 )
 
 type response struct {
@@ -38,151 +37,160 @@ type response struct {
 	header http.Header
 }
 
-func (r *request) attempt(ctx context.Context, node *node) (response, *failure) {
-	exchange, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var dials, connections atomic.Int32
-	exchange = httptrace.WithClientTrace(exchange, &httptrace.ClientTrace{
-		GetConn: func(string) { dials.Add(1) },
-		GotConn: func(httptrace.GotConnInfo) { connections.Add(1) },
-	})
-	wait := longer(0, time.Until(r.waitEnds))
-	outgoing, err := r.build(exchange, node, wait)
-	if err != nil {
-		return response{}, &failure{code: "bad-request", err: err, isMisdirected: true}
-	}
-	if err := ctx.Err(); err != nil {
-		return response{}, &failure{code: "aborted", err: err}
-	}
-	silent := time.AfterFunc(wait+r.silence+time.Duration(len(r.Body))*uploadTimePerByte, cancel)
-	defer silent.Stop()
-	if r.probes {
-		go probeUntilSilent(exchange, node, r.silence, cancel)
-	}
+type attempt struct {
+	node      *node
+	pool      *pool
+	outgoing  *http.Request
+	deadline  time.Time     // zero for none
+	wait      time.Duration // how long the node is asked to hold the request
+	allowance time.Duration // how much longer than others it may rightly be silent
+	isUrgent  bool          // outside the pool's bounds
+	isResend  bool          // it does not wait behind new calls
+	isFresh   bool          // it takes a new connection
 
-	var result response
-	client := newClient()
-	incoming, err := client.Do(outgoing)
+	awaited            context.Context
+	release, close     context.CancelFunc // the first gives up its turn, the second its connection too
+	madeAt             time.Time
+	begunAt, heardAt   time.Time // guarded by monitors; zero while it is in the queue
+	dials, connections atomic.Int32
+	done               chan struct{}
+	response           response
+	err                error
+}
+
+func newAttempt(ctx context.Context, node *node, outgoing *http.Request) *attempt {
+	a := &attempt{node: node, pool: node.pool, madeAt: time.Now(), done: make(chan struct{})}
+	a.deadline, _ = ctx.Deadline()
+	ctx, a.close = context.WithCancel(valuesOf{context.Background(), ctx})
+	a.awaited, a.release = context.WithCancel(ctx)
+	a.outgoing = outgoing.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { a.dials.Add(1) },
+		GotConn: func(httptrace.GotConnInfo) { a.connections.Add(1) },
+		// A probe may wait behind handshakes, which show as well that the node is alive.
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
+			if err == nil {
+				node.markHeard()
+			}
+		},
+	}))
+	return a
+}
+
+func (a *attempt) run(timeout *learnedTimeout) {
+	defer close(a.done)
+	defer a.close()
+	pool, hasTurn := a.pool, !a.isUrgent && !a.isResend
+	if hasTurn && !a.enter(pool.awaited) {
+		return
+	}
+	go func() {
+		if <-a.awaited.Done(); hasTurn {
+			<-pool.awaited
+		}
+		// A node must learn at once that nobody waits, or it would grant a lock.
+		if time.Since(a.madeAt) >= a.wait {
+			sleep(a.outgoing.Context(), a.timeLeft()+timeoutMax)
+		}
+		a.close()
+	}()
+	if !a.isUrgent {
+		if !a.enter(pool.running) {
+			return
+		}
+		defer func() { <-pool.running }()
+	}
+	if a.begin() {
+		if a.err = a.exchange(); a.err == nil {
+			a.node.learn(a, timeout)
+		}
+	}
+}
+
+func (a *attempt) enter(bound chan struct{}) bool {
+	select {
+	case bound <- struct{}{}:
+		return true
+	case <-a.awaited.Done():
+		a.err = errNotBegun
+		return false
+	}
+}
+
+// begin refuses a request that a backlog has left little time: it would take the turn of one that can succeed.
+func (a *attempt) begin() bool {
+	monitors.Lock()
+	defer monitors.Unlock()
+	now := time.Now()
+	if !a.isUrgent && a.timeLeft() < shorter(now.Sub(a.madeAt), a.node.responseTimeout.at(now)) {
+		a.err = errNotBegun
+		return false
+	}
+	a.begunAt = now
+	return true
+}
+
+func (a *attempt) exchange() error {
+	if a.wait == 0 {
+		a.outgoing.Header.Set("Shardglass-Timeout-Ms", nodeMilliseconds(a.timeLeft()))
+	}
+	connection := a.pool.take(a.isFresh)
+	incoming, err := connection.Do(a.outgoing)
 	if err == nil {
-		result = response{Reply{Status: incoming.StatusCode, ETag: incoming.Header.Get("ETag")}, incoming.Header}
-		result.Body, err = io.ReadAll(progress{incoming.Body, func() { silent.Reset(r.silence) }})
+		a.response = response{Reply{Status: incoming.StatusCode, ETag: incoming.Header.Get("ETag")}, incoming.Header}
+		a.response.Body, err = io.ReadAll(progress{incoming.Body, a})
 		incoming.Body.Close()
 	}
-	if err != nil {
-		// A replaced http.DefaultTransport may report no dials.
-		isSent := connections.Load() > 0 || dials.Load() == 0
-		if exchange.Err() != nil {
-			if isSent && ctx.Err() == nil { // what silenced this connection has probably silenced the others
-				client.CloseIdleConnections()
-			}
-			err = fmt.Errorf("%s %s at %s: no response in time", r.Method, r.Path, node.url)
-			return response{}, &failure{code: "timeout", err: err, mayHaveRun: isSent}
-		}
-		return response{}, failureOfError(err, isSent)
+	if err == nil {
+		a.pool.keep(connection)
+	} else if connection.model != nil {
+		connection.CloseIdleConnections() // also one that is still being opened
 	}
-	node.markHeard()
-	failure := r.failureOfResponse(&result)
-	if failure != nil {
-		failure.err = fmt.Errorf("%s %s: %w (at %s)", r.Method, r.Path, failure.err, node.url)
-		// net/http sends a request again by itself if a kept connection breaks.
-		failure.mayHaveRun = failure.mayHaveRun || connections.Load() > 1
-	}
-	return result, failure
+	return err
 }
 
-func (r *request) build(ctx context.Context, node *node, wait time.Duration) (*http.Request, error) {
-	query := given(r.Query)
-	if r.Key != "" {
-		query.Set("key", r.Key)
-	}
-	if r.TTL != 0 {
-		query.Set("ttl", fmt.Sprintf("%dms", r.TTL.Milliseconds()))
-	}
-	if r.Wait != 0 {
-		query.Set("wait", fmt.Sprintf("%dms", wait.Round(time.Millisecond).Milliseconds()))
-	}
-	target := url.URL{Path: "/v1/" + r.Path, RawQuery: query.Encode()}
-	outgoing, err := http.NewRequestWithContext(ctx, r.Method, node.url+target.String(), bytes.NewReader(r.Body))
-	if err != nil || outgoing.URL.Host == "" || !strings.HasPrefix(outgoing.URL.Scheme, "http") {
-		return nil, fmt.Errorf("SHARDGLASS_URL: %q is not a URL", node.url)
-	}
-	outgoing.Header = http.Header(given(map[string]string{
-		"Authorization":   "Bearer " + r.token,
-		"Idempotency-Key": fmt.Sprintf("%x", r.id),
-		"If-Match":        r.IfMatch,
-		"If-None-Match":   r.IfNoneMatch,
-	}))
-	traceOf(ctx).addTo(outgoing.Header)
-	if len(r.Body) > 0 { // routes that take a raw value ignore the type
-		outgoing.Header.Set("Content-Type", "application/json")
-	}
-	// The node gives up first, so that its response can state the outcome. Other routes would return
-	// less in less time.
-	if route := r.route(); !query.Has("wait") && (keyRoutes[route] || route == "locks" || route == "atomic") {
-		timeout := r.silence
-		if deadline, ok := ctx.Deadline(); ok {
-			timeout = shorter(timeout, time.Until(deadline))
-		}
-		outgoing.Header.Set("Shardglass-Timeout-Ms", fmt.Sprint(longer(timeout*9/10, time.Millisecond).Milliseconds()))
-	}
-	return outgoing, nil
+// isSent is final once the attempt is done. A replaced http.DefaultTransport may report no dials.
+func (a *attempt) isSent() bool {
+	return a.connections.Load() > 0 || (a.dials.Load() == 0 && !a.begunAt.IsZero())
 }
 
-func (r *request) route() string {
-	route, _, _ := strings.Cut(r.Path, "/")
-	return route
+func (a *attempt) timeLeft() time.Duration {
+	if a.deadline.IsZero() {
+		return nodeTimeMax
+	}
+	return shorter(nodeTimeMax, time.Until(a.deadline))
 }
 
-// probeUntilSilent tells a quiet key from a frozen node: a live node answers /healthz at once.
-func probeUntilSilent(ctx context.Context, node *node, silence time.Duration, onSilent func()) {
-	for sleep(ctx, probeAfter) {
-		if node.silentFor() >= probeAfter && isSilent(node, silence) {
-			onSilent()
-		}
-	}
+func nodeMilliseconds(left time.Duration) string {
+	return fmt.Sprint(longer(time.Duration(nodeShare*float64(left)), time.Millisecond).Milliseconds())
 }
 
-// isSilent is false for a node that refuses new connections, since it may still finish its requests.
-func isSilent(node *node, silence time.Duration) bool {
-	prober := newClient()
-	prober.Timeout = silence
-	response, err := prober.Get(node.url + "/healthz")
-	if err != nil {
-		return err.(*url.Error).Timeout()
-	}
-	defer response.Body.Close()
-	if _, err := io.Copy(io.Discard, response.Body); err == nil {
-		node.markHeard()
-	}
-	return false
+// valuesOf has the values of a context, but not its end.
+type valuesOf struct {
+	context.Context
+	values context.Context
 }
 
-// progress reports each read.
+func (c valuesOf) Value(key any) any { return c.values.Value(key) }
+
+// progress notes each read.
 type progress struct {
 	io.Reader
-	onRead func()
+	attempt *attempt
 }
 
 func (p progress) Read(buffer []byte) (int, error) {
-	p.onRead()
+	monitors.Lock()
+	p.attempt.heardAt = time.Now()
+	monitors.Unlock()
 	return p.Reader.Read(buffer)
-}
-
-// given leaves out the empty values.
-func given(all map[string]string) url.Values {
-	values := url.Values{}
-	for name, value := range all {
-		if value != "" {
-			values.Set(name, value)
-		}
-	}
-	return values
 }
 
 const problemPrefix = "urn:shardglass:"
 
 var (
-	keyRoutes = map[string]bool{"kv": true, "touch": true, "add": true, "puthash": true}
+	keyRoutes   = map[string]bool{"kv": true, "touch": true, "add": true, "puthash": true}
+	errNotURL   = errors.New("not a URL")
+	errNotBegun = errors.New("the attempt never left the queue")
 	// A member that is never missing from a route's JSON.
 	jsonMembers = map[string]string{"atomic": "slot", "batch": "results", "changes": "cursor", "keys": "next"}
 	// A version as a compressing proxy leaves it.
@@ -200,6 +208,23 @@ type failure struct {
 	pause         time.Duration // the shortest before the next attempt
 }
 
+// failureOf returns nil for a response that the caller gets.
+func (r *request) failureOf(a *attempt) *failure {
+	if errors.Is(a.err, errNotURL) {
+		return &failure{code: "bad-request", err: a.err, isMisdirected: true}
+	} else if a.err != nil {
+		a.response = response{}
+		return failureOfError(a.err, a.isSent())
+	}
+	failure := r.failureOfResponse(&a.response)
+	if failure != nil {
+		failure.err = fmt.Errorf("%s %s: %w (at %s)", r.Method, r.Path, failure.err, a.node.url)
+		// net/http sends a request again by itself if a kept connection breaks.
+		failure.mayHaveRun = failure.mayHaveRun || a.connections.Load() > 1
+	}
+	return failure
+}
+
 func failureOfError(err error, isSent bool) *failure {
 	isTLS := tlsMistake.MatchString(err.Error())
 	if isTLS && !isSent {
@@ -211,7 +236,6 @@ func failureOfError(err error, isSent bool) *failure {
 	return &failure{code: "unreachable", err: err, mayHaveRun: isSent}
 }
 
-// failureOfResponse returns nil for a response that the caller gets.
 func (r *request) failureOfResponse(response *response) *failure {
 	status := response.Status
 	if status < 300 || status == 304 {
@@ -552,10 +576,7 @@ func (l *lease) renew(ctx context.Context, within time.Duration) error {
 	return err
 }
 
-// renewal leaves a silent node soon enough to try others before the TTL ends.
-func renewal(call Call) request {
-	return request{Call: call, silence: shorter(silenceFirst, call.TTL/8), isEstablished: true}
-}
+func renewal(call Call) request { return request{Call: call, isRenewal: true, isEstablished: true} }
 
 func (l *lease) release(ctx context.Context) {
 	tidyUp(ctx, Call{Method: "DELETE", Path: "locks", Key: l.name, IfMatch: etagOf(l.version)}, l.left(1))
@@ -651,56 +672,181 @@ func Register(ctx context.Context, key, address string, ttl time.Duration) error
 	return nil
 }
 
+const (
+	probeTimeoutMin    = 500 * time.Millisecond // a frozen node is left after three times this
+	responseTimeoutMin = 2 * time.Second        // a request may have to wait for an election
+)
+
 type node struct {
-	url      string
-	failedAt atomic.Int64 // since start; 0 for never
-	heardAt  atomic.Int64
+	url    string
+	pool   *pool
+	probes *pool // a busy node is slow to accept a new connection
+	// The rest is guarded by monitors.
+	probeTimeout, responseTimeout learnedTimeout
+	failedAt, downUntil, heardAt  time.Time
+	aliveAt                       time.Time // the start of the newest attempt that it has answered
+	suspectedAt, witnessedAt      time.Time // in this silence: its first probe, and another node's answer
+	mayProbeAt                    time.Time
+	isProbing                     bool
 }
 
 var (
-	start      = time.Now()
-	knownNodes sync.Map // URL → *node
+	monitors   sync.Mutex
+	knownNodes = map[string]*node{}
 )
 
 // configuredNodes returns at least one node. Without any, its empty URL makes the attempt fail.
-func configuredNodes() []*node {
+func configuredNodes() (nodes []*node) {
 	urls := strings.FieldsFunc(os.Getenv("SHARDGLASS_URL"), func(c rune) bool { return c == ',' || c <= ' ' })
 	if len(urls) == 0 {
-		return []*node{{}}
+		urls = []string{""}
 	}
-	nodes := make([]*node, len(urls))
-	for i, url := range urls {
-		known, _ := knownNodes.LoadOrStore(url, &node{url: strings.TrimRight(url, "/")})
-		nodes[i] = known.(*node)
+	monitors.Lock()
+	defer monitors.Unlock()
+	for _, url := range urls {
+		if knownNodes[url] == nil {
+			known := &node{url: strings.TrimRight(url, "/"), pool: newPool(), probes: newPool()}
+			known.probeTimeout.least, known.responseTimeout.least = probeTimeoutMin, responseTimeoutMin
+			knownNodes[url] = known
+		}
+		nodes = append(nodes, knownNodes[url])
 	}
 	return nodes
 }
 
-// nextNode returns the first node that has never failed, or else the one that failed longest ago.
-func nextNode(nodes []*node) *node {
-	next := nodes[0]
-	for _, node := range nodes {
-		if node.failedAt.Load() < next.failedAt.Load() {
-			next = node
-		}
-	}
-	return next
+func (n *node) markFailed() {
+	monitors.Lock()
+	defer monitors.Unlock()
+	n.failedAt = time.Now()
 }
 
-func (n *node) markFailed() { n.failedAt.Store(int64(time.Since(start)) + 1) }
+func (n *node) markHeard() {
+	monitors.Lock()
+	defer monitors.Unlock()
+	n.heardAt, n.suspectedAt, n.witnessedAt, n.downUntil = time.Now(), time.Time{}, time.Time{}, time.Time{}
+}
 
-func (n *node) markHeard() { n.heardAt.Store(int64(time.Since(start))) }
+func (n *node) learn(answered *attempt, timeout *learnedTimeout) {
+	n.markHeard()
+	monitors.Lock()
+	defer monitors.Unlock()
+	if n.aliveAt = later(n.aliveAt, answered.begunAt); answered.wait == 0 {
+		timeout.onWaited(answered.begunAt.Add(answered.allowance), n.heardAt)
+	}
+}
 
-func (n *node) silentFor() time.Duration { return time.Since(start) - time.Duration(n.heardAt.Load()) }
+// onSilence finds a node down if it misses its probe, and stays silent after another has answered a
+// later one. So nobody is blamed if all are slow, or if this process was paused. The caller holds monitors.
+func (n *node) onSilence(all []*node, now time.Time) {
+	n.probe(now)
+	switch timeout := n.probeTimeout.at(now); {
+	case n.suspectedAt.IsZero():
+		n.suspectedAt = now
+	case !n.witnessedAt.IsZero():
+		if now.Sub(n.witnessedAt) >= timeout {
+			n.suspectedAt, n.witnessedAt, n.downUntil = time.Time{}, time.Time{}, now.Add(timeoutMax)
+		}
+	case now.Sub(n.suspectedAt) >= timeout:
+		for _, other := range all {
+			if other.aliveAt.After(n.suspectedAt) {
+				n.witnessedAt = now
+			} else {
+				other.probe(now)
+			}
+		}
+	}
+}
+
+func (n *node) probe(now time.Time) {
+	outgoing, err := http.NewRequest(http.MethodGet, n.url+"/healthz", nil)
+	if err != nil || n.isProbing || now.Before(n.mayProbeAt) {
+		return
+	}
+	n.isProbing = true
+	probe := newAttempt(context.Background(), n, outgoing)
+	probe.pool, probe.isUrgent = n.probes, true
+	go func() {
+		probe.release()
+		probe.run(&n.probeTimeout)
+		monitors.Lock()
+		defer monitors.Unlock()
+		n.isProbing, n.mayProbeAt = false, time.Now().Add(n.probeTimeout.at(time.Now()))
+	}()
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+// Per address. Half are for calls, and further calls wait. The rest are for resends, and for requests
+// that were given up.
+const connectionsMax = 256
+
+type pool struct {
+	awaited, running chan struct{} // one element for each attempt
+	sync.Mutex
+	idle        []*connection // the newest last
+	doubtsUntil time.Time     // a connection that has been idle since before then may be dead
+}
+
+type connection struct {
+	http.Client
+	model     *http.Transport // nil if the program has a transport of another type, which all share
+	idleSince time.Time
+}
+
+func newPool() *pool {
+	size := connectionsMax
+	if base, isStandard := http.DefaultTransport.(*http.Transport); isStandard && base.MaxConnsPerHost > 0 {
+		size = base.MaxConnsPerHost
+	}
+	return &pool{awaited: make(chan struct{}, (size+1)/2), running: make(chan struct{}, size)}
+}
+
+func (p *pool) take(isFresh bool) *connection {
+	model := shared.current()
+	p.Lock()
+	defer p.Unlock()
+	if last := len(p.idle) - 1; last >= 0 && !isFresh && p.idle[last].model == model && p.idle[last].idleSince.After(p.doubtsUntil) {
+		taken := p.idle[last]
+		p.idle = p.idle[:last]
+		return taken
+	}
+	for len(p.idle) > 0 && (len(p.idle)+len(p.running) > cap(p.running) || p.idle[0].model != model) {
+		if p.idle[0].model != nil {
+			p.idle[0].CloseIdleConnections()
+		}
+		p.idle = p.idle[1:]
+	}
+	// Go would repeat a redirected PUT as a GET, and report that one's success.
+	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	fresh := &connection{Client: http.Client{CheckRedirect: stay}, model: model}
+	if model != nil {
+		fresh.Transport = model.Clone()
+	}
+	return fresh
+}
+
+func (p *pool) keep(used *connection) {
+	p.Lock()
+	defer p.Unlock()
+	used.idleSince = time.Now()
+	p.idle = append(p.idle, used)
+}
+
+func (p *pool) doubt(until time.Time) {
+	p.Lock()
+	defer p.Unlock()
+	p.doubtsUntil = later(p.doubtsUntil, until)
+}
 
 const (
 	defaultWithin = 30 * time.Second
-	// A node may be silent for this long. It doubles after each timeout: if all nodes are slow, quick
-	// retries make them slower.
-	silenceFirst = 2 * time.Second
-	silenceMax   = 12 * time.Second
-	backoffMin   = 20 * time.Millisecond
-	backoffMax   = 250 * time.Millisecond // an election takes under a second
+	backoffMin    = 20 * time.Millisecond
+	backoffMax    = 250 * time.Millisecond // an election takes under a second
 )
 
 // Call is a request to any route of the HTTP API. Path is the part after /v1/.
@@ -745,13 +891,18 @@ func Request(ctx context.Context, call Call) (Reply, error) {
 // request is a Call through all its attempts.
 type request struct {
 	Call
-	silence       time.Duration
 	isEstablished bool // these addresses have served the caller, so a wrong response is an outage
+	isRenewal     bool
 	token         string
 	id            [16]byte // all attempts share this Idempotency-Key, so a write is applied at most once
 	waitEnds      time.Time
-	probes        bool
 	isInDoubt     bool
+	nodes         []*node
+	failures      map[*node]*failure  // the last at each node
+	leftAt        map[*node]time.Time // when this call gave up waiting for each node
+	open          []*attempt          // the oldest first
+	ended         chan *attempt
+	hasReturned   chan struct{}
 }
 
 func (r request) run(ctx context.Context) (response, error) {
@@ -760,52 +911,138 @@ func (r request) run(ctx context.Context) (response, error) {
 		ctx, cancel = context.WithTimeout(ctx, r.Within)
 		defer cancel()
 	}
-	nodes := configuredNodes()
-	if err := r.prepare(len(nodes)); err != nil {
+	if err := r.prepare(); err != nil {
 		return response{}, r.errorOf("bad-request", 0, err)
 	}
-	failures := map[*node]*failure{}
-	for attempt, backoff := 0, backoffMin; ; attempt, backoff = attempt+1, shorter(2*backoff, backoffMax) {
-		node := nextNode(nodes)
-		response, failure := r.attempt(ctx, node)
-		if failure == nil {
-			return response, nil
-		}
-		r.record(failure)
-		// Such as a lost shard: a watch or a renewal waits for the operator.
-		isRepairable := response.Status == 409 || response.Status == 410 || response.Status == 507
-		if failure.isFinal && !(r.isEstablished && isRepairable) {
-			return response, r.errorOf(failure.code, response.Status, failure.err)
-		}
-		if ctx.Err() != context.Canceled { // a caller that loses interest says nothing about the node
-			node.markFailed()
-		}
-		if failures[node] == nil && ctx.Err() == nil {
-			log.Printf("shardglass: %v", failure.err)
-		}
-		if failures[node] = failure; !r.isEstablished && isMisdirectedAt(nodes, failures) {
-			return response, r.errorOf(failure.code, response.Status, failure.err)
-		}
-		if failure.code == "given-up" { // aborted for good: its key would only replay that
-			if _, err := rand.Read(r.id[:]); err != nil {
-				return response, r.errorOf(failure.code, response.Status, err)
-			}
-		}
-		pause := longer(failure.pause, backoff)
-		if jitter := pause * time.Duration(r.id[attempt%len(r.id)]) / 512; !sleep(ctx, pause+jitter) {
-			return r.ended(ctx, response.Status, failure)
-		}
-	}
+	defer close(r.hasReturned)
+	budget.add(1.0 / callsPerRetry)
+	return r.retry(ctx)
 }
 
-func (r *request) prepare(nodes int) error {
+func (r *request) retry(ctx context.Context) (response, error) {
+	var latest *attempt // nil during a pause
+	status, cause, dueAt := 0, ctx.Err(), time.Now()
+	for retries, backoff := 0, backoffMin; ctx.Err() == nil; {
+		if time.Until(dueAt) <= 0 {
+			latest, dueAt = r.sendIfDue(ctx, latest)
+		}
+		a, position := r.nextEnded(ctx, dueAt)
+		if a == nil {
+			continue
+		}
+		failure, err := r.judge(a, position)
+		if failure == nil || err != nil {
+			return a.response, err
+		}
+		if status, cause = a.response.Status, failure.err; a == latest || len(r.open) == 0 {
+			pause := longer(r.pause(failure), backoff)
+			jitter := pause * time.Duration(r.id[retries%len(r.id)]) / 512
+			latest, dueAt = nil, time.Now().Add(pause+jitter)
+			retries, backoff = retries+1, shorter(2*backoff, backoffMax)
+		}
+	}
+	for _, a := range r.open {
+		// Or calls with short deadlines would never leave a frozen node. A caller that loses interest says nothing.
+		if status, cause = 0, r.silenceOf(a); ctx.Err() != context.Canceled {
+			a.node.markFailed()
+		}
+	}
+	return response{}, r.endedBy(ctx, status, cause)
+}
+
+// nextEnded returns an attempt that has ended, with its position among the open ones, or else nil.
+func (r *request) nextEnded(ctx context.Context, until time.Time) (*attempt, int) {
+	timer := time.NewTimer(time.Until(until))
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-timer.C:
+	case ended := <-r.ended:
+		for position, a := range r.open {
+			if a == ended && a.err != errNotBegun {
+				return a, position
+			}
+		}
+	}
+	return nil, 0
+}
+
+// sendIfDue returns the latest attempt, and when to look at it again.
+func (r *request) sendIfDue(ctx context.Context, latest *attempt) (*attempt, time.Time) {
+	if latest != nil {
+		left, isDown := r.check(latest)
+		if left > 0 {
+			return latest, time.Now().Add(left)
+		} else if isDown {
+			r.blame(latest.node, &failure{err: r.silenceOf(latest)})
+		}
+	}
+	return r.send(ctx, latest), time.Now().Add(r.patience(probeTimeoutMin))
+}
+
+// judge returns nil after a success, and an error too if no other attempt can help.
+func (r *request) judge(a *attempt, position int) (*failure, error) {
+	failure := r.failureOf(a)
+	if failure == nil {
+		overtake(a, r.open[:position])
+	}
+	r.open = append(r.open[:position], r.open[position+1:]...)
+	if failure == nil {
+		for _, other := range r.open {
+			other.release()
+		}
+		return nil, nil
+	}
+	if failure.code == "condition-failed" || failure.code == "given-up" {
+		r.abandon()
+		r.isInDoubt = false // stored results speak for all attempts under one key
+	} else {
+		r.record(failure.mayHaveRun)
+	}
+	// Such as a lost shard: a watch or a renewal waits for the operator.
+	status := a.response.Status
+	isRepairable := status == 409 || status == 410 || status == 507
+	if failure.isFinal && !(r.isEstablished && isRepairable) {
+		return failure, r.errorOf(failure.code, status, failure.err)
+	}
+	if r.blame(a.node, failure); !r.isEstablished && isMisdirectedAt(r.nodes, r.failures) {
+		return failure, r.errorOf(failure.code, status, failure.err)
+	}
+	if failure.code == "given-up" { // aborted for good: its key would only replay that
+		if _, err := rand.Read(r.id[:]); err != nil {
+			return failure, r.errorOf(failure.code, status, err)
+		}
+	}
+	return failure, nil
+}
+
+func (r *request) blame(node *node, failure *failure) {
+	if node.markFailed(); r.failures[node] == nil {
+		log.Printf("shardglass: %v", failure.err)
+	}
+	r.failures[node] = failure
+}
+
+// pause is longer for a call that was refused for overload, and finds no budget.
+func (r *request) pause(failure *failure) time.Duration {
+	if failure.pause == 0 || r.isRenewal || budget.add(-1) {
+		return failure.pause
+	}
+	return failure.pause + responseTimeoutMin
+}
+
+func (r *request) silenceOf(a *attempt) error {
+	return fmt.Errorf("%s %s at %s: no response in time", r.Method, r.Path, a.node.url)
+}
+
+func (r *request) prepare() error {
 	if r.Method == "" {
 		r.Method = http.MethodGet
 	}
-	if r.silence == 0 {
-		r.silence = silenceFirst
-	}
-	r.waitEnds, r.probes = time.Now().Add(r.Wait), r.Wait > 0 && nodes > 1
+	r.Body = append([]byte(nil), r.Body...) // an attempt may still read it after the call has returned
+	r.nodes, r.waitEnds = configuredNodes(), time.Now().Add(r.Wait)
+	r.failures, r.leftAt = map[*node]*failure{}, map[*node]time.Time{}
+	r.ended, r.hasReturned = make(chan *attempt), make(chan struct{})
 	r.token = strings.TrimSpace(os.Getenv("SHARDGLASS_TOKEN"))
 	if strings.IndexFunc(r.token+r.IfMatch+r.IfNoneMatch, unicode.IsControl) >= 0 {
 		return fmt.Errorf("SHARDGLASS_TOKEN and an ETag must each be one line of text")
@@ -814,31 +1051,23 @@ func (r *request) prepare(nodes int) error {
 	return err
 }
 
-func (r *request) record(failure *failure) {
-	switch failure.code {
-	case "condition-failed", "given-up": // stored results, which speak for all attempts under one key
-		r.isInDoubt = false
-		return
-	case "timeout":
-		r.silence = shorter(2*r.silence, silenceMax)
-	}
-	if failure.mayHaveRun && r.Method != http.MethodGet && r.Method != http.MethodHead {
-		r.isInDoubt = true
-	}
+func (r *request) record(mayHaveRun bool) {
+	r.isInDoubt = r.isInDoubt || (mayHaveRun && r.Method != http.MethodGet && r.Method != http.MethodHead)
 }
 
-func (r *request) ended(ctx context.Context, status int, last *failure) (response, error) {
+func (r *request) endedBy(ctx context.Context, status int, last error) error {
 	code := "timeout"
 	if ctx.Err() == context.Canceled {
 		code = "aborted"
 	}
 	if held, ok := ctx.Value(leaseKey{}).(*lease); ok && held.isLost.Load() {
-		return response{}, r.errorOf(code, status, fmt.Errorf("the lock %s is lost: %w", held.name, ctx.Err()))
+		return r.errorOf(code, status, fmt.Errorf("the lock %s is lost: %w", held.name, ctx.Err()))
 	}
-	return response{}, r.errorOf(code, status, fmt.Errorf("%w (last attempt: %v)", ctx.Err(), last.err))
+	return r.errorOf(code, status, fmt.Errorf("%w (last attempt: %v)", ctx.Err(), last))
 }
 
 func (r *request) errorOf(code string, status int, cause error) error {
+	r.abandon()
 	outcome := "not_applied"
 	if r.isInDoubt {
 		outcome = "unknown"
@@ -879,6 +1108,220 @@ func longer(a, b time.Duration) time.Duration {
 		return a
 	}
 	return b
+}
+
+const (
+	// How often a silent request looks at its node's monitor and at the budget.
+	checkEvery = 100 * time.Millisecond
+	// An upload shows no progress, so it is granted the time of a slow link.
+	uploadTimePerByte = time.Second / 64_000
+)
+
+// send starts an attempt, in place of the silent one if that is not nil.
+func (r *request) send(ctx context.Context, silent *attempt) *attempt {
+	monitors.Lock()
+	node := r.nextNode()
+	monitors.Unlock()
+	wait := longer(0, time.Until(r.waitEnds))
+	outgoing, err := r.build(ctx, node, wait)
+	a, ended, hasReturned := newAttempt(ctx, node, outgoing), r.ended, r.hasReturned
+	a.wait, a.allowance = wait, time.Duration(len(r.Body))*uploadTimePerByte
+	if r.Method == http.MethodDelete && r.Path == "keys" { // a second one could delete keys after the call has ended
+		a.allowance = a.timeLeft()
+	}
+	a.isUrgent = r.Wait > 0 || r.isRenewal
+	if silent != nil {
+		a.isResend, a.isFresh = true, silent.node == node
+		silent.release()
+	}
+	r.open = append(r.open, a)
+	go func() {
+		if a.err = err; err == nil {
+			a.run(&node.responseTimeout)
+		} else {
+			close(a.done)
+		}
+		select {
+		case ended <- a:
+		case <-hasReturned:
+		}
+	}()
+	return a
+}
+
+// nextNode returns the first node that has never failed, or else the one that failed longest ago. The
+// caller holds monitors.
+func (r *request) nextNode() *node {
+	failedAt := func(n *node) time.Time { return later(later(n.failedAt, n.downUntil), r.leftAt[n]) }
+	next := r.nodes[0]
+	for _, node := range r.nodes {
+		if failedAt(node).Before(failedAt(next)) {
+			next = node
+		}
+	}
+	return next
+}
+
+// check returns how long the call goes on waiting for this attempt, or 0 if it is to be resent now.
+func (r *request) check(a *attempt) (left time.Duration, isDown bool) {
+	monitors.Lock()
+	defer monitors.Unlock()
+	node, now := a.node, time.Now()
+	probeAfter, left := node.probeTimeout.at(now), node.responseTimeout.at(now)
+	if a.wait > 0 {
+		probeAfter = left
+	}
+	probeIn := probeAfter - now.Sub(later(later(a.madeAt, a.heardAt), node.heardAt))
+	if len(r.nodes) > 1 && probeIn <= 0 {
+		node.onSilence(r.nodes, now)
+	}
+	if now.Before(node.downUntil) && r.nextNode() != node {
+		return 0, true
+	}
+	if left = r.patience(left); !a.begunAt.IsZero() { // the time in the queue does not count
+		left -= now.Sub(later(a.begunAt.Add(a.wait+a.allowance), a.heardAt))
+	}
+	// Its connection alone may be dead, or the node may be cut off and too old to know Shardglass-Retry-Ms.
+	if left <= 0 && (r.isRenewal || budget.add(-1)) {
+		r.leftAt[node] = now
+		return 0, false
+	}
+	if len(r.nodes) > 1 {
+		left = shorter(left, probeIn)
+	}
+	return longer(left, checkEvery), false
+}
+
+// patience lets a renewal try other nodes before its TTL ends.
+func (r *request) patience(timeout time.Duration) time.Duration {
+	if r.isRenewal {
+		return shorter(timeout, r.TTL/8)
+	}
+	return timeout
+}
+
+// overtake draws the conclusions from a success while older attempts are still silent.
+func overtake(winner *attempt, older []*attempt) {
+	isPrompt := len(older) > 0 && time.Since(winner.begunAt) < probeTimeoutMin
+	if isPrompt { // the cluster is not slow, so the calls on other dead connections may follow
+		budget.add(1)
+	}
+	for _, silent := range older {
+		if silent.node.markFailed(); isPrompt {
+			silent.pool.doubt(winner.begunAt)
+		}
+	}
+}
+
+// abandon makes sure that each open attempt has been sent already, or never will be.
+func (r *request) abandon() {
+	for _, a := range r.open {
+		if a.release(); a.connections.Load() == 0 {
+			a.close()
+			<-a.done
+		}
+		r.record(a.isSent())
+	}
+	r.open = nil
+}
+
+func (r *request) build(ctx context.Context, node *node, wait time.Duration) (*http.Request, error) {
+	query := given(r.Query)
+	if r.Key != "" {
+		query.Set("key", r.Key)
+	}
+	if r.TTL != 0 {
+		query.Set("ttl", fmt.Sprintf("%dms", r.TTL.Milliseconds()))
+	}
+	if r.Wait != 0 {
+		query.Set("wait", fmt.Sprintf("%dms", wait.Round(time.Millisecond).Milliseconds()))
+	}
+	target := url.URL{Path: "/v1/" + r.Path, RawQuery: query.Encode()}
+	outgoing, err := http.NewRequest(r.Method, node.url+target.String(), bytes.NewReader(r.Body))
+	if err != nil || outgoing.URL.Host == "" || !strings.HasPrefix(outgoing.URL.Scheme, "http") {
+		return &http.Request{}, fmt.Errorf("SHARDGLASS_URL: %q is %w", node.url, errNotURL)
+	}
+	outgoing.Header = http.Header(given(map[string]string{
+		"Authorization":   "Bearer " + r.token,
+		"Idempotency-Key": fmt.Sprintf("%x", r.id),
+		"If-Match":        r.IfMatch,
+		"If-None-Match":   r.IfNoneMatch,
+	}))
+	traceOf(ctx).addTo(outgoing.Header)
+	if len(r.Body) > 0 { // routes that take a raw value ignore the type
+		outgoing.Header.Set("Content-Type", "application/json")
+	}
+	if wait == 0 { // a node that is cut off from the others says so, just before the request would be resent
+		outgoing.Header.Set("Shardglass-Retry-Ms", nodeMilliseconds(r.patience(responseTimeoutMin)))
+	}
+	return outgoing, nil
+}
+
+func (r *request) route() string {
+	route, _, _ := strings.Cut(r.Path, "/")
+	return route
+}
+
+// given leaves out the empty values.
+func given(all map[string]string) url.Values {
+	values := url.Values{}
+	for name, value := range all {
+		if value != "" {
+			values.Set(name, value)
+		}
+	}
+	return values
+}
+
+const (
+	timeoutMax    = 12 * time.Second
+	margin        = 2 // a timeout as a multiple of the longest recent delay
+	halfLife      = 10 * time.Second
+	retryReserve  = 10 // the retries that a client can save up
+	callsPerRetry = 10
+)
+
+// learnedTimeout is short while a node is calm, and follows its longest recent delay, as
+// server/base/learned-timeout.ts does.
+type learnedTimeout struct {
+	least, peak, beforeIncident time.Duration
+	peakAt, incidentAt          time.Time
+}
+
+func (t *learnedTimeout) at(now time.Time) time.Duration {
+	learned := margin * float64(t.peak) * math.Exp2(-now.Sub(t.peakAt).Seconds()/halfLife.Seconds())
+	return shorter(timeoutMax, longer(t.least, time.Duration(learned)))
+}
+
+// onWaited takes waits that overlap for one incident, which at most doubles the timeout.
+func (t *learnedTimeout) onWaited(since, now time.Time) {
+	before := t.at(now)
+	if margin*now.Sub(since) > before && !since.Before(t.incidentAt) {
+		t.incidentAt, t.beforeIncident = now, before
+	}
+	if counted := shorter(now.Sub(since), t.beforeIncident); margin*counted > before {
+		t.peak, t.peakAt = counted, now
+	}
+}
+
+// retryBudget is filled by calls, and also by time, or a lone call could be left without any retry.
+type retryBudget struct {
+	sync.Mutex
+	balance   float64
+	changedAt time.Time
+}
+
+var budget retryBudget
+
+// add returns false, and takes nothing, if the balance would be negative.
+func (b *retryBudget) add(retries float64) bool {
+	b.Lock()
+	defer b.Unlock()
+	balance := math.Min(retryReserve, b.balance+retryReserve*time.Since(b.changedAt).Seconds()/halfLife.Seconds()) + retries
+	if balance >= 0 {
+		b.balance, b.changedAt = balance, time.Now()
+	}
+	return balance >= 0
 }
 
 var (
@@ -927,9 +1370,6 @@ func (t traceContext) addTo(header http.Header) {
 	}
 }
 
-// Per node. Go's default of two would cost most concurrent calls a TLS handshake.
-const idleConnectionsMax = 1024
-
 var shared sharedTransport
 
 type sharedTransport struct {
@@ -941,26 +1381,17 @@ type sharedTransport struct {
 	caModifiedAt time.Time
 }
 
-func newClient() *http.Client {
-	// Go would repeat a redirected PUT as a GET, and report that one's success.
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &http.Client{CheckRedirect: stay, Transport: shared.current()}
-}
-
-// current leaves a program the transport, the CAs and the size of the pool that it has set itself.
-func (s *sharedTransport) current() http.RoundTripper {
+// current leaves a program the CAs that it has set itself. It returns nil for a transport of another type.
+func (s *sharedTransport) current() *http.Transport {
 	base, isStandard := http.DefaultTransport.(*http.Transport)
 	if !isStandard {
-		return http.DefaultTransport
+		return nil
 	}
 	modifiedAt := caModifiedAt()
 	s.Lock()
 	defer s.Unlock()
 	hasNewRoots := !modifiedAt.Equal(s.caModifiedAt) && s.readRoots(modifiedAt)
 	if hasNewRoots || s.base != base || s.baseTLS != base.TLSClientConfig {
-		if s.transport != nil {
-			s.transport.CloseIdleConnections()
-		}
 		s.transport = copyTransport(base, s.roots)
 		s.base, s.baseTLS = base, base.TLSClientConfig // after the copy, which can set that field
 	}
@@ -987,16 +1418,13 @@ func (s *sharedTransport) readRoots(modifiedAt time.Time) bool {
 
 func copyTransport(base *http.Transport, roots *x509.CertPool) *http.Transport {
 	next := base.Clone()
-	if next.MaxIdleConnsPerHost == 0 {
-		next.MaxIdleConns, next.MaxIdleConnsPerHost = 0, idleConnectionsMax
-	}
 	if next.TLSClientConfig == nil {
 		next.TLSClientConfig = &tls.Config{}
 	}
 	if next.TLSClientConfig.RootCAs == nil {
 		next.TLSClientConfig.RootCAs = roots
 	}
-	// Under HTTP/2, which a proxy may offer, every retry would use the connection that fell silent.
+	// Under HTTP/2, which a proxy may offer, closing a request would leave its silent connection open.
 	next.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
 	next.TLSClientConfig.NextProtos = nil
 	return next

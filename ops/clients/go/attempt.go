@@ -1,25 +1,21 @@
-// One HTTP exchange with one node. It follows no redirect, and ends when the node falls silent.
+// One HTTP exchange with one node. It can outlast its call, so that lateness closes no connection.
 
 package shardglass
 
 import (
-	"bytes"
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
-	"strings"
 	"sync/atomic"
 	"time"
 )
 
 const (
-	// An upload shows no progress, so it is granted the time of a slow link.
-	uploadTimePerByte = time.Second / 64_000
-	// How long a waiting request trusts a silent node.
-	probeAfter = 2 * time.Second
+	nodeTimeMax = time.Minute // the longest deadline that a node accepts
+	nodeShare   = 0.9         // of the time left: the node gives up first, so that its response can state the outcome
 )
 
 type response struct {
@@ -27,143 +23,150 @@ type response struct {
 	header http.Header
 }
 
-func (r *request) attempt(ctx context.Context, node *node) (response, *failure) {
-	exchange, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var dials, connections atomic.Int32
-	exchange = httptrace.WithClientTrace(exchange, &httptrace.ClientTrace{
-		GetConn: func(string) { dials.Add(1) },
-		GotConn: func(httptrace.GotConnInfo) { connections.Add(1) },
-	})
-	wait := longer(0, time.Until(r.waitEnds))
-	outgoing, err := r.build(exchange, node, wait)
-	if err != nil {
-		return response{}, &failure{code: "bad-request", err: err, isMisdirected: true}
-	}
-	if err := ctx.Err(); err != nil {
-		return response{}, &failure{code: "aborted", err: err}
-	}
-	silent := time.AfterFunc(wait+r.silence+time.Duration(len(r.Body))*uploadTimePerByte, cancel)
-	defer silent.Stop()
-	if r.probes {
-		go probeUntilSilent(exchange, node, r.silence, cancel)
-	}
+type attempt struct {
+	node      *node
+	pool      *pool
+	outgoing  *http.Request
+	deadline  time.Time     // zero for none
+	wait      time.Duration // how long the node is asked to hold the request
+	allowance time.Duration // how much longer than others it may rightly be silent
+	isUrgent  bool          // outside the pool's bounds
+	isResend  bool          // it does not wait behind new calls
+	isFresh   bool          // it takes a new connection
 
-	var result response
-	client := newClient()
-	incoming, err := client.Do(outgoing)
+	awaited            context.Context
+	release, close     context.CancelFunc // the first gives up its turn, the second its connection too
+	madeAt             time.Time
+	begunAt, heardAt   time.Time // guarded by monitors; zero while it is in the queue
+	dials, connections atomic.Int32
+	done               chan struct{}
+	response           response
+	err                error
+}
+
+func newAttempt(ctx context.Context, node *node, outgoing *http.Request) *attempt {
+	a := &attempt{node: node, pool: node.pool, madeAt: time.Now(), done: make(chan struct{})}
+	a.deadline, _ = ctx.Deadline()
+	ctx, a.close = context.WithCancel(valuesOf{context.Background(), ctx})
+	a.awaited, a.release = context.WithCancel(ctx)
+	a.outgoing = outgoing.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) { a.dials.Add(1) },
+		GotConn: func(httptrace.GotConnInfo) { a.connections.Add(1) },
+		// A probe may wait behind handshakes, which show as well that the node is alive.
+		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
+			if err == nil {
+				node.markHeard()
+			}
+		},
+	}))
+	return a
+}
+
+func (a *attempt) run(timeout *learnedTimeout) {
+	defer close(a.done)
+	defer a.close()
+	pool, hasTurn := a.pool, !a.isUrgent && !a.isResend
+	if hasTurn && !a.enter(pool.awaited) {
+		return
+	}
+	go func() {
+		if <-a.awaited.Done(); hasTurn {
+			<-pool.awaited
+		}
+		// A node must learn at once that nobody waits, or it would grant a lock.
+		if time.Since(a.madeAt) >= a.wait {
+			sleep(a.outgoing.Context(), a.timeLeft()+timeoutMax)
+		}
+		a.close()
+	}()
+	if !a.isUrgent {
+		if !a.enter(pool.running) {
+			return
+		}
+		defer func() { <-pool.running }()
+	}
+	if a.begin() {
+		if a.err = a.exchange(); a.err == nil {
+			a.node.learn(a, timeout)
+		}
+	}
+}
+
+func (a *attempt) enter(bound chan struct{}) bool {
+	select {
+	case bound <- struct{}{}:
+		return true
+	case <-a.awaited.Done():
+		a.err = errNotBegun
+		return false
+	}
+}
+
+// begin refuses a request that a backlog has left little time: it would take the turn of one that can succeed.
+func (a *attempt) begin() bool {
+	monitors.Lock()
+	defer monitors.Unlock()
+	now := time.Now()
+	if !a.isUrgent && a.timeLeft() < shorter(now.Sub(a.madeAt), a.node.responseTimeout.at(now)) {
+		a.err = errNotBegun
+		return false
+	}
+	a.begunAt = now
+	return true
+}
+
+func (a *attempt) exchange() error {
+	if a.wait == 0 {
+		a.outgoing.Header.Set("Shardglass-Timeout-Ms", nodeMilliseconds(a.timeLeft()))
+	}
+	connection := a.pool.take(a.isFresh)
+	incoming, err := connection.Do(a.outgoing)
 	if err == nil {
-		result = response{Reply{Status: incoming.StatusCode, ETag: incoming.Header.Get("ETag")}, incoming.Header}
-		result.Body, err = io.ReadAll(progress{incoming.Body, func() { silent.Reset(r.silence) }})
+		a.response = response{Reply{Status: incoming.StatusCode, ETag: incoming.Header.Get("ETag")}, incoming.Header}
+		a.response.Body, err = io.ReadAll(progress{incoming.Body, a})
 		incoming.Body.Close()
 	}
-	if err != nil {
-		// A replaced http.DefaultTransport may report no dials.
-		isSent := connections.Load() > 0 || dials.Load() == 0
-		if exchange.Err() != nil {
-			if isSent && ctx.Err() == nil { // what silenced this connection has probably silenced the others
-				client.CloseIdleConnections()
-			}
-			err = fmt.Errorf("%s %s at %s: no response in time", r.Method, r.Path, node.url)
-			return response{}, &failure{code: "timeout", err: err, mayHaveRun: isSent}
-		}
-		return response{}, failureOfError(err, isSent)
+	if err == nil {
+		a.pool.keep(connection)
+	} else if connection.model != nil {
+		connection.CloseIdleConnections() // also one that is still being opened
 	}
-	node.markHeard()
-	failure := r.failureOfResponse(&result)
-	if failure != nil {
-		failure.err = fmt.Errorf("%s %s: %w (at %s)", r.Method, r.Path, failure.err, node.url)
-		// net/http sends a request again by itself if a kept connection breaks.
-		failure.mayHaveRun = failure.mayHaveRun || connections.Load() > 1
-	}
-	return result, failure
+	return err
 }
 
-func (r *request) build(ctx context.Context, node *node, wait time.Duration) (*http.Request, error) {
-	query := given(r.Query)
-	if r.Key != "" {
-		query.Set("key", r.Key)
-	}
-	if r.TTL != 0 {
-		query.Set("ttl", fmt.Sprintf("%dms", r.TTL.Milliseconds()))
-	}
-	if r.Wait != 0 {
-		query.Set("wait", fmt.Sprintf("%dms", wait.Round(time.Millisecond).Milliseconds()))
-	}
-	target := url.URL{Path: "/v1/" + r.Path, RawQuery: query.Encode()}
-	outgoing, err := http.NewRequestWithContext(ctx, r.Method, node.url+target.String(), bytes.NewReader(r.Body))
-	if err != nil || outgoing.URL.Host == "" || !strings.HasPrefix(outgoing.URL.Scheme, "http") {
-		return nil, fmt.Errorf("SHARDGLASS_URL: %q is not a URL", node.url)
-	}
-	outgoing.Header = http.Header(given(map[string]string{
-		"Authorization":   "Bearer " + r.token,
-		"Idempotency-Key": fmt.Sprintf("%x", r.id),
-		"If-Match":        r.IfMatch,
-		"If-None-Match":   r.IfNoneMatch,
-	}))
-	traceOf(ctx).addTo(outgoing.Header)
-	if len(r.Body) > 0 { // routes that take a raw value ignore the type
-		outgoing.Header.Set("Content-Type", "application/json")
-	}
-	// The node gives up first, so that its response can state the outcome. Other routes would return
-	// less in less time.
-	if route := r.route(); !query.Has("wait") && (keyRoutes[route] || route == "locks" || route == "atomic") {
-		timeout := r.silence
-		if deadline, ok := ctx.Deadline(); ok {
-			timeout = shorter(timeout, time.Until(deadline))
-		}
-		outgoing.Header.Set("Shardglass-Timeout-Ms", fmt.Sprint(longer(timeout*9/10, time.Millisecond).Milliseconds()))
-	}
-	return outgoing, nil
+// isSent is final once the attempt is done. A replaced http.DefaultTransport may report no dials.
+func (a *attempt) isSent() bool {
+	return a.connections.Load() > 0 || (a.dials.Load() == 0 && !a.begunAt.IsZero())
 }
 
-func (r *request) route() string {
-	route, _, _ := strings.Cut(r.Path, "/")
-	return route
+func (a *attempt) timeLeft() time.Duration {
+	if a.deadline.IsZero() {
+		return nodeTimeMax
+	}
+	return shorter(nodeTimeMax, time.Until(a.deadline))
 }
 
-// probeUntilSilent tells a quiet key from a frozen node: a live node answers /healthz at once.
-func probeUntilSilent(ctx context.Context, node *node, silence time.Duration, onSilent func()) {
-	for sleep(ctx, probeAfter) {
-		if node.silentFor() >= probeAfter && isSilent(node, silence) {
-			onSilent()
-		}
-	}
+func nodeMilliseconds(left time.Duration) string {
+	return fmt.Sprint(longer(time.Duration(nodeShare*float64(left)), time.Millisecond).Milliseconds())
 }
 
-// isSilent is false for a node that refuses new connections, since it may still finish its requests.
-func isSilent(node *node, silence time.Duration) bool {
-	prober := newClient()
-	prober.Timeout = silence
-	response, err := prober.Get(node.url + "/healthz")
-	if err != nil {
-		return err.(*url.Error).Timeout()
-	}
-	defer response.Body.Close()
-	if _, err := io.Copy(io.Discard, response.Body); err == nil {
-		node.markHeard()
-	}
-	return false
+// valuesOf has the values of a context, but not its end.
+type valuesOf struct {
+	context.Context
+	values context.Context
 }
 
-// progress reports each read.
+func (c valuesOf) Value(key any) any { return c.values.Value(key) }
+
+// progress notes each read.
 type progress struct {
 	io.Reader
-	onRead func()
+	attempt *attempt
 }
 
 func (p progress) Read(buffer []byte) (int, error) {
-	p.onRead()
+	monitors.Lock()
+	p.attempt.heardAt = time.Now()
+	monitors.Unlock()
 	return p.Reader.Read(buffer)
-}
-
-// given leaves out the empty values.
-func given(all map[string]string) url.Values {
-	values := url.Values{}
-	for name, value := range all {
-		if value != "" {
-			values.Set(name, value)
-		}
-	}
-	return values
 }

@@ -17,7 +17,9 @@ import (
 const problemPrefix = "urn:shardglass:"
 
 var (
-	keyRoutes = map[string]bool{"kv": true, "touch": true, "add": true, "puthash": true}
+	keyRoutes   = map[string]bool{"kv": true, "touch": true, "add": true, "puthash": true}
+	errNotURL   = errors.New("not a URL")
+	errNotBegun = errors.New("the attempt never left the queue")
 	// A member that is never missing from a route's JSON.
 	jsonMembers = map[string]string{"atomic": "slot", "batch": "results", "changes": "cursor", "keys": "next"}
 	// A version as a compressing proxy leaves it.
@@ -35,6 +37,23 @@ type failure struct {
 	pause         time.Duration // the shortest before the next attempt
 }
 
+// failureOf returns nil for a response that the caller gets.
+func (r *request) failureOf(a *attempt) *failure {
+	if errors.Is(a.err, errNotURL) {
+		return &failure{code: "bad-request", err: a.err, isMisdirected: true}
+	} else if a.err != nil {
+		a.response = response{}
+		return failureOfError(a.err, a.isSent())
+	}
+	failure := r.failureOfResponse(&a.response)
+	if failure != nil {
+		failure.err = fmt.Errorf("%s %s: %w (at %s)", r.Method, r.Path, failure.err, a.node.url)
+		// net/http sends a request again by itself if a kept connection breaks.
+		failure.mayHaveRun = failure.mayHaveRun || a.connections.Load() > 1
+	}
+	return failure
+}
+
 func failureOfError(err error, isSent bool) *failure {
 	isTLS := tlsMistake.MatchString(err.Error())
 	if isTLS && !isSent {
@@ -46,7 +65,6 @@ func failureOfError(err error, isSent bool) *failure {
 	return &failure{code: "unreachable", err: err, mayHaveRun: isSent}
 }
 
-// failureOfResponse returns nil for a response that the caller gets.
 func (r *request) failureOfResponse(response *response) *failure {
 	status := response.Status
 	if status < 300 || status == 304 {

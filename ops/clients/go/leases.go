@@ -107,10 +107,7 @@ func (l *lease) renew(ctx context.Context, within time.Duration) error {
 	return err
 }
 
-// renewal leaves a silent node soon enough to try others before the TTL ends.
-func renewal(call Call) request {
-	return request{Call: call, silence: shorter(silenceFirst, call.TTL/8), isEstablished: true}
-}
+func renewal(call Call) request { return request{Call: call, isRenewal: true, isEstablished: true} }
 
 func (l *lease) release(ctx context.Context) {
 	tidyUp(ctx, Call{Method: "DELETE", Path: "locks", Key: l.name, IfMatch: etagOf(l.version)}, l.left(1))

@@ -1,5 +1,5 @@
-// The HTTP client: a copy of http.DefaultTransport that keeps a connection for each concurrent call,
-// and trusts the CA file as it is now. Go itself reads SSL_CERT_FILE once, and not on macOS or Windows.
+// The model of each connection: a copy of http.DefaultTransport that trusts the CA file as it is now.
+// Go itself reads SSL_CERT_FILE once, and not on macOS or Windows.
 
 package shardglass
 
@@ -12,9 +12,6 @@ import (
 	"time"
 )
 
-// Per node. Go's default of two would cost most concurrent calls a TLS handshake.
-const idleConnectionsMax = 1024
-
 var shared sharedTransport
 
 type sharedTransport struct {
@@ -26,26 +23,17 @@ type sharedTransport struct {
 	caModifiedAt time.Time
 }
 
-func newClient() *http.Client {
-	// Go would repeat a redirected PUT as a GET, and report that one's success.
-	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	return &http.Client{CheckRedirect: stay, Transport: shared.current()}
-}
-
-// current leaves a program the transport, the CAs and the size of the pool that it has set itself.
-func (s *sharedTransport) current() http.RoundTripper {
+// current leaves a program the CAs that it has set itself. It returns nil for a transport of another type.
+func (s *sharedTransport) current() *http.Transport {
 	base, isStandard := http.DefaultTransport.(*http.Transport)
 	if !isStandard {
-		return http.DefaultTransport
+		return nil
 	}
 	modifiedAt := caModifiedAt()
 	s.Lock()
 	defer s.Unlock()
 	hasNewRoots := !modifiedAt.Equal(s.caModifiedAt) && s.readRoots(modifiedAt)
 	if hasNewRoots || s.base != base || s.baseTLS != base.TLSClientConfig {
-		if s.transport != nil {
-			s.transport.CloseIdleConnections()
-		}
 		s.transport = copyTransport(base, s.roots)
 		s.base, s.baseTLS = base, base.TLSClientConfig // after the copy, which can set that field
 	}
@@ -72,16 +60,13 @@ func (s *sharedTransport) readRoots(modifiedAt time.Time) bool {
 
 func copyTransport(base *http.Transport, roots *x509.CertPool) *http.Transport {
 	next := base.Clone()
-	if next.MaxIdleConnsPerHost == 0 {
-		next.MaxIdleConns, next.MaxIdleConnsPerHost = 0, idleConnectionsMax
-	}
 	if next.TLSClientConfig == nil {
 		next.TLSClientConfig = &tls.Config{}
 	}
 	if next.TLSClientConfig.RootCAs == nil {
 		next.TLSClientConfig.RootCAs = roots
 	}
-	// Under HTTP/2, which a proxy may offer, every retry would use the connection that fell silent.
+	// Under HTTP/2, which a proxy may offer, closing a request would leave its silent connection open.
 	next.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
 	next.TLSClientConfig.NextProtos = nil
 	return next

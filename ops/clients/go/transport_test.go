@@ -43,7 +43,9 @@ func startTLSNode(t *testing.T, serve func(*http.Request)) *tlsNode {
 	t.Setenv("SHARDGLASS_URL", node.URL)
 	t.Setenv("SSL_CERT_FILE", node.caPath)
 	shared = sharedTransport{}
+	configuredNodes()[0].responseTimeout.least = time.Minute // so that a slow machine causes no resend
 	t.Cleanup(node.Close)
+	t.Cleanup(node.CloseClientConnections)
 	return node
 }
 
@@ -52,13 +54,11 @@ func (n *tlsNode) writeCA(t *testing.T) {
 	equal(t, os.WriteFile(n.caPath, ca, 0o600), nil)
 }
 
-// callTogether makes requests that a slow machine does not time out.
 func callTogether(t *testing.T, callers int) {
 	results := make(chan error)
 	for i := 0; i < callers; i++ {
 		go func() {
-			_, err := request{Call: Call{Method: "PUT", Path: "kv", Key: "k"}, silence: time.Minute}.run(background)
-			results <- err
+			results <- Put(background, "k", nil)
 		}()
 	}
 	for i := 0; i < callers; i++ {
@@ -94,23 +94,12 @@ func TestConcurrentCallsKeepTheirConnections(t *testing.T) {
 	}
 }
 
-func TestASilentConnectionTakesTheIdleOnesWithIt(t *testing.T) {
-	var deadUpTo, unanswered atomic.Int32
-	together := barrier(8)
-	node := startTLSNode(t, func(r *http.Request) {
-		if deadUpTo.Load() == 0 {
-			together(r)
-		} else if r.Context().Value(connectionNumber{}).(int32) <= deadUpTo.Load() {
-			unanswered.Add(1)
-			<-r.Context().Done()
-		}
-	})
-	node.writeCA(t)
-	callTogether(t, 8)
-	deadUpTo.Store(node.connections.Load())
-	must(request{Call: Call{Path: "kv", Key: "k", Within: time.Minute}, silence: 100 * time.Millisecond}.run(background))
-	if count := unanswered.Load(); count > 1 {
-		t.Fatalf("%d attempts on dead connections", count)
+func TestATimeoutDoublesOncePerIncidentAndDecays(t *testing.T) {
+	timeout, start := learnedTimeout{least: 2 * time.Second}, time.Now()
+	at := func(seconds float64) time.Time { return start.Add(time.Duration(seconds * float64(time.Second))) }
+	for _, step := range [][3]float64{{0, 0.9, 2}, {0, 50, 4}, {1, 50, 4}, {50, 50, 4}, {60, 60, 2}, {60, 61.5, 3}} {
+		timeout.onWaited(at(step[0]), at(step[1]))
+		equal(t, timeout.at(at(step[1])).Seconds(), step[2])
 	}
 }
 

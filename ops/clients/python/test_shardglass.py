@@ -217,19 +217,15 @@ class Client(unittest.TestCase):
         put("parent", "p")
         put("child", "c")
         if (child := os.fork()) == 0:
-            os._exit(any(pool.idle for pool in shardglass._connections._pools.values()) or get("child") != b"c")
+            os._exit(bool(shardglass._nodes._nodes) or get("child") != b"c")
         self.assertEqual((get("parent"), os.waitpid(child, 0)[1]), (b"p", 0))
 
-    def test_many_threads_keep_their_connections(self):
-        pool = shardglass._connections._Pool(os.environ["SHARDGLASS_URL"])
-        self.addCleanup(pool.close_idle)
-        opened = set()
-        for _ in range(3):
-            taken = [pool.take(time.monotonic() + 60) for _ in range(64)]
-            opened.update(taken)
-            for connection in taken:
-                pool.keep(connection)
-        self.assertEqual(len(opened), 64)
+    def test_a_timeout_doubles_once_per_incident_and_decays(self):
+        timeout = shardglass._timeouts.LearnedTimeout(2)
+        for since, now, seconds in [(0, 0.9, 2), (0, 50, 4), (1, 50, 4), (50, 50, 4), (60, 60, 2), (60, 61.5, 3)]:
+            with patch("shardglass._timeouts.time", monotonic=lambda now=now: now):
+                timeout.on_waited(since)
+                self.assertEqual(timeout.seconds(), seconds)
 
     def test_the_proxy_of_the_environment_is_used(self):
         def respond():

@@ -1,6 +1,6 @@
 """A client for the Shardglass key/value store. docs/develop/python.md explains it."""
 
-from ._connections import urlopen as urlopen  # every attempt goes through this name, so tests can patch it
+from ._attempts import urlopen as urlopen  # every attempt goes through this name, so tests can patch it
 from ._errors import Error
 from ._keys import Entry, compare_and_set, delete, get, get_entry, list_keys, list_page, put
 from ._leases import lock, register, renewed_lock

@@ -15,7 +15,7 @@ from typing import Iterator
 
 from ._errors import Error
 from ._keys import compare_and_set, delete, if_match, put
-from ._retry import SILENCE_SECONDS, Body, Call, bytes_of, log
+from ._retry import Body, Call, bytes_of, log
 from ._traces import trace_context
 
 RENEW_AFTER = 1 / 4  # of the TTL
@@ -39,8 +39,8 @@ class _Lease:
 
     def renew(self, within: float) -> None:
         sent_at = time.monotonic(), time.time()
-        query, silence = {"key": self.name, "ttl": self.ttl}, min(SILENCE_SECONDS, self.ttl / 8)
-        Call("PUT", "locks", query, None, if_match(self.version), (), within, silence, is_established=True).run()
+        query, condition = {"key": self.name, "ttl": self.ttl}, if_match(self.version)
+        Call("PUT", "locks", query, None, condition, (), within, is_established=True, renews=self.ttl).run()
         self.sent_at = sent_at
 
     def release(self) -> None:
@@ -136,12 +136,13 @@ def register(key: str, address: Body, stop: threading.Event, ttl: float = 10) ->
     _check_seconds(ttl=ttl)
     value = bytes_of(address)
     version = put(key, value, ttl=ttl)
-    query, silence = {"key": key, "ttl": ttl}, min(SILENCE_SECONDS, ttl / 8)
+    query = {"key": key, "ttl": ttl}
     due = time.monotonic() + ttl / 3
     while not stop.wait(due - time.monotonic()):
         started = time.monotonic()
+        condition = if_match(version)
         try:
-            touch = Call("POST", "touch", query, None, if_match(version), [404, 412], ttl, silence, is_established=True)
+            touch = Call("POST", "touch", query, None, condition, [404, 412], ttl, is_established=True, renews=ttl)
             with trace_context(None):
                 if touch.run().status != 204:
                     version = compare_and_set(key, 0, value, within=ttl, ttl=ttl) or version

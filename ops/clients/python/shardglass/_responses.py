@@ -7,6 +7,7 @@ import os
 import re
 import socket
 import ssl
+from http.client import InvalidURL
 from typing import Any, Container, NamedTuple
 from urllib.error import URLError
 
@@ -37,6 +38,8 @@ def version_in(response: Response) -> int | None:
 def failure_of_error(error: Exception) -> Failure:
     cause = error.reason if isinstance(error, URLError) else error
     is_sent = not isinstance(error, URLError)
+    if isinstance(cause, InvalidURL):
+        return Failure("bad-request", str(cause), is_misdirected=True)
     # A connection that merely breaks during its handshake raises a subclass of SSLError.
     if not is_sent and type(cause) in (ssl.SSLError, ssl.SSLCertVerificationError):
         ca_file = os.environ.get("SSL_CERT_FILE")
