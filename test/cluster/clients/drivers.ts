@@ -69,13 +69,15 @@ function childDriver(program: string, args: readonly string[], variables: object
   }
 }
 
-export function clerkDriver(token: string): Driver {
+export function clerkDriver(
+  token: string,
+  settings: object = { attemptTimeoutMs: 12_000 },
+): Driver {
   const clerks = new Map()
   const locks = new Map()
   const run = async ({ op, urls, key, value, version, ttl, seconds = SECONDS }, onEvent) => {
-    // The packages wait this long for a slow node without being told.
-    if (!clerks.has(urls))
-      clerks.set(urls, new Clerk({ endpoints: urls, token, attemptTimeoutMs: 12_000 }))
+    if (op === 'none') return null
+    if (!clerks.has(urls)) clerks.set(urls, new Clerk({ endpoints: urls, token, ...settings }))
     const clerk = clerks.get(urls)
     const options = { timeoutMs: seconds * 1000 }
     switch (op) {

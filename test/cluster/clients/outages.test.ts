@@ -317,17 +317,13 @@ scenario('a transaction that was given up is sent again under a new key', ONCE, 
   assert.equal([ending, await valueAt(command.key)], [{ result: true }, '2'])
 })
 
-scenario(
-  'a call succeeds when every node takes longer than a first attempt may',
-  ONCE,
-  async one => {
-    const fronts = [await one.healthy(), await one.healthy()]
-    for (const front of fronts)
-      front.fault = async ({ forward, relay }) => relay(await sleep(3_200, await forward()))
-    const urls = fronts.map(({ url }) => url)
-    assert.equal(await one.driver.run({ op: 'add', urls, ...(await newKey()) }), { result: 2 })
-  },
-)
+scenario('a call succeeds when every node is slow', ONCE, async one => {
+  const fronts = [await one.healthy(), await one.healthy()]
+  for (const front of fronts)
+    front.fault = async ({ forward, relay }) => relay(await sleep(3_200, await forward()))
+  const urls = fronts.map(({ url }) => url)
+  assert.equal(await one.driver.run({ op: 'add', urls, ...(await newKey()) }), { result: 2 })
+})
 
 scenario(
   'a grant that arrives after its lease has ended is not taken for the lock',

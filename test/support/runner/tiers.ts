@@ -44,6 +44,7 @@ export const CI: readonly string[] = [
   'test/cluster/api/many-keys.test.ts',
   'test/cluster/api/paths.test.ts',
   'test/cluster/atomic.test.ts',
+  'test/cluster/clients/slowness.test.ts',
   'test/cluster/clients/traces.test.ts',
   'test/cluster/course/restarts.test.ts',
   'test/cluster/examples/examples.test.ts',
