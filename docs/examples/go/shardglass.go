@@ -686,6 +686,7 @@ type node struct {
 	failedAt, downUntil, heardAt  time.Time
 	aliveAt                       time.Time // the start of the newest attempt that it has answered
 	suspectedAt, witnessedAt      time.Time // in this silence: its first probe, and another node's answer
+	resentAt, overtakenAt         time.Time
 	mayProbeAt                    time.Time
 	isProbing                     bool
 }
@@ -754,6 +755,27 @@ func (n *node) onSilence(all []*node, now time.Time) {
 				other.probe(now)
 			}
 		}
+	}
+}
+
+// mayResend lets one resend at a time tell a slow node from a dead connection. If it overtakes, the
+// others follow. The caller holds monitors.
+func (n *node) mayResend(silent *attempt, now time.Time) bool {
+	isDue := now.Sub(n.resentAt) >= n.responseTimeout.at(now) || silent.begunAt.Before(n.overtakenAt)
+	if !isDue || !budget.add(-1) {
+		return false
+	}
+	n.resentAt = now
+	return true
+}
+
+func (n *node) onOvertaken(winner *attempt) {
+	monitors.Lock()
+	defer monitors.Unlock()
+	n.failedAt, n.overtakenAt = time.Now(), time.Now()
+	budget.add(1)
+	if time.Since(winner.begunAt) < probeTimeoutMin { // nobody is too busy for new connections
+		n.pool.doubt(winner.begunAt)
 	}
 }
 
@@ -983,13 +1005,12 @@ func (r *request) sendIfDue(ctx context.Context, latest *attempt) (*attempt, tim
 // judge returns nil after a success, and an error too if no other attempt can help.
 func (r *request) judge(a *attempt, position int) (*failure, error) {
 	failure := r.failureOf(a)
-	if failure == nil {
-		overtake(a, r.open[:position])
-	}
 	r.open = append(r.open[:position], r.open[position+1:]...)
 	if failure == nil {
-		for _, other := range r.open {
-			other.release()
+		for i, other := range r.open {
+			if other.release(); i < position {
+				other.node.onOvertaken(a)
+			}
 		}
 		return nil, nil
 	}
@@ -1182,7 +1203,7 @@ func (r *request) check(a *attempt) (left time.Duration, isDown bool) {
 		left -= now.Sub(later(a.begunAt.Add(a.wait+a.allowance), a.heardAt))
 	}
 	// Its connection alone may be dead, or the node may be cut off and too old to know Shardglass-Retry-Ms.
-	if left <= 0 && (r.isRenewal || budget.add(-1)) {
+	if left <= 0 && (r.isRenewal || node.mayResend(a, now)) {
 		r.leftAt[node] = now
 		return 0, false
 	}
@@ -1198,19 +1219,6 @@ func (r *request) patience(timeout time.Duration) time.Duration {
 		return shorter(timeout, r.TTL/8)
 	}
 	return timeout
-}
-
-// overtake draws the conclusions from a success while older attempts are still silent.
-func overtake(winner *attempt, older []*attempt) {
-	isPrompt := len(older) > 0 && time.Since(winner.begunAt) < probeTimeoutMin
-	if isPrompt { // the cluster is not slow, so the calls on other dead connections may follow
-		budget.add(1)
-	}
-	for _, silent := range older {
-		if silent.node.markFailed(); isPrompt {
-			silent.pool.doubt(winner.begunAt)
-		}
-	}
 }
 
 // abandon makes sure that each open attempt has been sent already, or never will be.

@@ -25,6 +25,7 @@ type node struct {
 	failedAt, downUntil, heardAt  time.Time
 	aliveAt                       time.Time // the start of the newest attempt that it has answered
 	suspectedAt, witnessedAt      time.Time // in this silence: its first probe, and another node's answer
+	resentAt, overtakenAt         time.Time
 	mayProbeAt                    time.Time
 	isProbing                     bool
 }
@@ -93,6 +94,27 @@ func (n *node) onSilence(all []*node, now time.Time) {
 				other.probe(now)
 			}
 		}
+	}
+}
+
+// mayResend lets one resend at a time tell a slow node from a dead connection. If it overtakes, the
+// others follow. The caller holds monitors.
+func (n *node) mayResend(silent *attempt, now time.Time) bool {
+	isDue := now.Sub(n.resentAt) >= n.responseTimeout.at(now) || silent.begunAt.Before(n.overtakenAt)
+	if !isDue || !budget.add(-1) {
+		return false
+	}
+	n.resentAt = now
+	return true
+}
+
+func (n *node) onOvertaken(winner *attempt) {
+	monitors.Lock()
+	defer monitors.Unlock()
+	n.failedAt, n.overtakenAt = time.Now(), time.Now()
+	budget.add(1)
+	if time.Since(winner.begunAt) < probeTimeoutMin { // nobody is too busy for new connections
+		n.pool.doubt(winner.begunAt)
 	}
 }
 

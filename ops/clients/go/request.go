@@ -156,13 +156,12 @@ func (r *request) sendIfDue(ctx context.Context, latest *attempt) (*attempt, tim
 // judge returns nil after a success, and an error too if no other attempt can help.
 func (r *request) judge(a *attempt, position int) (*failure, error) {
 	failure := r.failureOf(a)
-	if failure == nil {
-		overtake(a, r.open[:position])
-	}
 	r.open = append(r.open[:position], r.open[position+1:]...)
 	if failure == nil {
-		for _, other := range r.open {
-			other.release()
+		for i, other := range r.open {
+			if other.release(); i < position {
+				other.node.onOvertaken(a)
+			}
 		}
 		return nil, nil
 	}

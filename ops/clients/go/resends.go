@@ -84,7 +84,7 @@ func (r *request) check(a *attempt) (left time.Duration, isDown bool) {
 		left -= now.Sub(later(a.begunAt.Add(a.wait+a.allowance), a.heardAt))
 	}
 	// Its connection alone may be dead, or the node may be cut off and too old to know Shardglass-Retry-Ms.
-	if left <= 0 && (r.isRenewal || budget.add(-1)) {
+	if left <= 0 && (r.isRenewal || node.mayResend(a, now)) {
 		r.leftAt[node] = now
 		return 0, false
 	}
@@ -100,19 +100,6 @@ func (r *request) patience(timeout time.Duration) time.Duration {
 		return shorter(timeout, r.TTL/8)
 	}
 	return timeout
-}
-
-// overtake draws the conclusions from a success while older attempts are still silent.
-func overtake(winner *attempt, older []*attempt) {
-	isPrompt := len(older) > 0 && time.Since(winner.begunAt) < probeTimeoutMin
-	if isPrompt { // the cluster is not slow, so the calls on other dead connections may follow
-		budget.add(1)
-	}
-	for _, silent := range older {
-		if silent.node.markFailed(); isPrompt {
-			silent.pool.doubt(winner.begunAt)
-		}
-	}
 }
 
 // abandon makes sure that each open attempt has been sent already, or never will be.

@@ -9,7 +9,7 @@ import time
 
 from ._attempts import Attempt, Pool
 from ._connections import Response
-from ._timeouts import TIMEOUT_SECONDS_MAX, LearnedTimeout
+from ._timeouts import TIMEOUT_SECONDS_MAX, LearnedTimeout, budget
 
 PROBE_SECONDS_MIN = 0.5  # a frozen node is left after three times this
 RESPONSE_SECONDS_MIN = 2.0  # a request may have to wait for an election
@@ -22,6 +22,7 @@ class Node:
         self.url, self.pool = url, Pool(url, self.response_timeout)
         self.probes = Pool(url, self.probe_timeout)  # a busy node is slow to accept a new connection
         self.failed_at = self.down_until = self.heard_at = self.may_probe_at = -math.inf
+        self.resent_at = self.overtaken_at = -math.inf
         self.alive_at = -math.inf  # the start of the newest attempt that it has answered
         self.suspected_at = self.witnessed_at = math.inf  # in this silence: its first probe, and another's answer
 
@@ -54,6 +55,21 @@ class Node:
                 return
         for other in others:
             other.probe()
+
+    def may_resend(self, silent: Attempt) -> bool:
+        """One resend at a time tells a slow node from a dead connection. If it overtakes, the others follow."""
+        with self.pool.lock:
+            is_due = time.monotonic() >= self.resent_at + self.response_timeout.seconds()
+            if not ((is_due or silent.begun_at < self.overtaken_at) and budget.spend()):
+                return False
+            self.resent_at = time.monotonic()
+            return True
+
+    def on_overtaken(self, winner: Attempt) -> None:
+        self.failed_at = self.overtaken_at = time.monotonic()
+        budget.earn(1)
+        if self.overtaken_at < winner.begun_at + PROBE_SECONDS_MIN:  # nobody is too busy for new connections
+            self.pool.doubts_until = max(self.pool.doubts_until, winner.begun_at)
 
     def probe(self) -> None:
         def on_end(probe: Attempt) -> None:

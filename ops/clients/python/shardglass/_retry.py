@@ -177,14 +177,14 @@ class Call:
             self.record(node, Failure("timeout", "no response to a probe"))
             return True
         # Its connection alone may be dead, or the node may be cut off and too old to know Shardglass-Retry-Ms.
-        if now >= resend_at and attempt.result is None and (self.renews < math.inf or budget.spend()):
+        if now >= resend_at and attempt.result is None and (self.renews < math.inf or node.may_resend(attempt)):
             self.left_at[node] = now
             return True
         return False
 
     def judge(self, attempt: Attempt) -> Response | Failure:
         """Raises Error if no other attempt can help."""
-        overtaken = list(self.open.items())[: list(self.open).index(attempt)]
+        overtaken = list(self.open.values())[: list(self.open).index(attempt)]
         node, result = self.open.pop(attempt), attempt.result
         if isinstance(result, (OSError, HTTPException)):
             failure = failure_of_error(result)
@@ -193,12 +193,8 @@ class Call:
         elif refusal := failure_of_response(self.method, self.path.partition("/")[0], result, self.expect):
             failure = refusal
         else:
-            if overtaken and time.monotonic() < attempt.begun_at + node.probe_timeout.least:
-                budget.earn(1)  # the cluster is not slow, so the calls on other dead connections may follow
-                for silent, _ in overtaken:
-                    silent.pool.doubts_until = max(silent.pool.doubts_until, attempt.begun_at)
-            for _, slower in overtaken:
-                slower.failed_at = time.monotonic()
+            for slower in overtaken:
+                slower.on_overtaken(attempt)
             return result
         if failure.code in STORED_RESULTS:
             self.abandon()
