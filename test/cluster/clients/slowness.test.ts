@@ -13,28 +13,39 @@ import { isInstalled, OFFLINE } from '../../support/languages.ts'
 import { loopbackCertificate } from '../../support/network/tls-files.ts'
 import { prepare } from '../../support/prepare.ts'
 import { type Behaviour, CountingNode } from './counting-node.ts'
-import { buildGoDriver, preparePythonDriver } from './drivers.ts'
+import { buildGoDriver, clerkDriver, preparePythonDriver } from './drivers.ts'
 import { problem } from './outages.ts'
 
 const test = suite('three clients and slow nodes')
 const folder = mkdtempSync(join(tmpdir(), 'slowness-'))
 const ca = createCa()
-const clients = {}
+const clients = { Clerk: token => clerkDriver(token, { ca: ca.cert }) }
 /** Per address, with the connection of the probes. */
 const CONNECTIONS_MAX = { Clerk: 65, Python: 257, Go: 257 }
 /** Just over the shortest time after which a client resends. */
 const LATE_MS = 2_200
-const CALLERS = 40
+const CALLERS = 50
 const rows = []
 
 const never = () => new Promise(() => undefined)
-const late: Behaviour = () => sleep(LATE_MS)
-const lateButAlive: Behaviour = ({ isProbe }) => isProbe || sleep(LATE_MS)
+
+/** Responds in the order of arrival, so that a busy mock makes no node look quicker than another. */
+function inOrder(delayMs: () => number): Behaviour {
+  let previous: Promise<unknown> = Promise.resolve()
+  return () => (previous = Promise.all([previous, sleep(delayMs())]))
+}
+
+const late = () => inOrder(() => LATE_MS)
+
+function lateButAlive(): Behaviour {
+  const others = late()
+  return arrival => arrival.isProbe || others(arrival)
+}
 
 /** All nodes respond to nothing for 2.2 s out of every 3. */
 function stalls(): Behaviour {
   const beganAt = performance.now()
-  return () => sleep(Math.max(300, LATE_MS - ((performance.now() - beganAt) % 3_000)))
+  return inOrder(() => Math.max(300, LATE_MS - ((performance.now() - beganAt) % 3_000)))
 }
 
 /** One client with nodes of its own. */
@@ -52,8 +63,15 @@ class Cell {
     while (this.nodes.length < addresses)
       this.nodes.push(await CountingNode.open(isTls ? loopbackCertificate(ca) : null))
     this.urls = this.nodes.map(({ url }) => url)
-    this.begin(() => sleep(100))
-    if (wasQuick) await this.put(CALLERS)
+    if (wasQuick) await until('each caller has a connection', () => this.warmUp())
+  }
+
+  /** A busy mock accepts one connection per turn, and would be slower than the idle ones beside it. */
+  async warmUp() {
+    const haveCalled = () => until('all have called', () => this.total('attempts') >= CALLERS)
+    this.begin(({ isProbe }) => isProbe || haveCalled())
+    await this.put(CALLERS)
+    return this.total('opened') === 0
   }
 
   begin(behaviour) {
@@ -125,20 +143,20 @@ prepare(test, async () => {
 test.after(() => rmSync(folder, { recursive: true, force: true }))
 
 for (const [slowness, behaviour, setting] of [
-  ['is late from the start', () => late, {}],
-  ['is late from the start, at three addresses', () => late, { addresses: 3 }],
-  ['turns late, with TLS', () => late, { wasQuick: true, isTls: true }],
-  ['is late except for probes', () => lateButAlive, {}],
+  ['is late from the start', late, {}],
+  ['turns late at three addresses', late, { wasQuick: true, addresses: 3 }],
+  ['turns late, with TLS', late, { wasQuick: true, isTls: true }],
+  ['is late except for probes', lateButAlive, {}],
   [
     'turns late except for probes, at three addresses with TLS',
-    () => lateButAlive,
+    lateButAlive,
     { wasQuick: true, addresses: 3, isTls: true },
   ],
   ['stalls', stalls, { wasQuick: true, each: 5 }],
   ['stalls at three addresses', stalls, { wasQuick: true, addresses: 3, each: 5 }],
-  ['is late for more calls than a pool holds', () => late, { callers: 300, each: 1 }],
+  ['is late for more calls than a pool holds', late, { callers: 300, each: 1 }],
 ]) {
-  const { callers = 2 * CALLERS, each = 3 } = setting
+  const { callers = CALLERS, each = 3 } = setting
   row(
     `a server that ${slowness} gets 1.1 attempts a call, and loses no connection`,
     setting,
@@ -153,11 +171,13 @@ for (const [slowness, behaviour, setting] of [
   )
 }
 
-for (const [name, behaviour] of [
+for (const [name, behaviour, skips] of [
   ['a frozen node', never],
-  ['a node that is cut off and ignores Shardglass-Retry-Ms', ({ isProbe }) => isProbe || never()],
+  // As of an earlier release. A Clerk waits for it until the deadline: see docs/develop/errors.md.
+  ['a cut-off node that ignores Shardglass-Retry-Ms', ({ isProbe }) => isProbe || never(), 'Clerk'],
 ]) {
-  row(`${name} is left, and new calls avoid it`, { wasQuick: true, addresses: 3 }, async cell => {
+  const setting = { wasQuick: true, addresses: 3, skips }
+  row(`${name} is left, and new calls avoid it`, setting, async cell => {
     const failing = cell.busiest
     failing.begin(behaviour)
     await cell.put(CALLERS)
