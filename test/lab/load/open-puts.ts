@@ -2,6 +2,7 @@
 
 import type { Clerk } from '../../../server/client/clerk.ts'
 import { pause } from '../chaos/command.ts'
+import { DEADLINE_MS } from '../slow/tally.ts'
 import { flagsOf } from '../usage.ts'
 import { newHistogram } from './recorder.ts'
 
@@ -16,13 +17,17 @@ const FLAGS = `  --megabytes N    of values that are there (200)
   --rate N|half    puts a second (1000); half: of the most that the group takes
   --delay MS       between the nodes, each way (0)
   --one            the first change alone
-  --speed          only compare moves of all shards without a client and beside --rate`
+  --speed          only compare moves of all shards without a client and beside --rate
+
+Exits with 1 if a put fails. Each has 10 s.`
 
 /** So many keys with this value are there, and so many puts a second come. */
 export type PutsOptions = {
   readonly keys: number
   readonly value: string
   readonly rate: number | 'half'
+  /** Of each put in the open loop. Default: the Clerk's. */
+  readonly timeoutMs?: number
 }
 
 type Switches = { readonly isOne: boolean; readonly isSpeed: boolean; readonly delayMs: number }
@@ -46,6 +51,7 @@ export function putsOptions(program: string): PutsOptions & Switches {
     keys,
     value,
     rate,
+    timeoutMs: DEADLINE_MS,
     isOne: values.one,
     isSpeed: values.speed,
     delayMs: Number(values.delay),
@@ -85,11 +91,14 @@ export class OpenPuts {
   private readonly clerk: Clerk
   private readonly keys: number
   private readonly value: string
+  private readonly callOptions: { readonly timeoutMs?: number }
+  private readonly pending = new Set<Promise<unknown>>()
   private readonly timer: NodeJS.Timeout
   private dueAt = performance.now()
   private rowAt = performance.now()
 
-  private constructor(clerk: Clerk, { keys, value }: PutsOptions, rate: number) {
+  private constructor(clerk: Clerk, { keys, value, timeoutMs }: PutsOptions, rate: number) {
+    this.callOptions = timeoutMs === undefined ? {} : { timeoutMs }
     this.value = value
     this.clerk = clerk
     this.keys = keys
@@ -121,11 +130,14 @@ export class OpenPuts {
       const onGood = (): void => {
         this.latencies.recordValue(Math.max(1, Math.round((performance.now() - dueAt) * 1_000)))
       }
-      this.clerk.put(this.draw(), this.value).then(onGood, error => {
+      const onFailed = (error: unknown): void => {
         this.failed += 1
         const reason = String(error)
         this.reasons.set(reason, (this.reasons.get(reason) ?? 0) + 1)
-      })
+      }
+      const put = this.clerk.put(this.draw(), this.value, this.callOptions).then(onGood, onFailed)
+      this.pending.add(put)
+      void put.then(() => this.pending.delete(put))
     }
   }
 
@@ -147,7 +159,9 @@ export class OpenPuts {
     return this.row(name)
   }
 
-  stop(): void {
+  /** Resolves when the last put has ended, so that `reasons` is complete. */
+  async stop(): Promise<void> {
     clearInterval(this.timer)
+    await Promise.all(this.pending)
   }
 }

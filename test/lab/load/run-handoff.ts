@@ -172,9 +172,10 @@ async function measure(cluster: ChaosCluster, folder: string): Promise<void> {
   console.log(`${(options.keys * options.value.length) / 1e6} MB, ${load.rate} puts a second`)
   const bench = { cluster, masters: cluster.shardmasters(GIVE_UP_MS), load }
   const rows = await (options.isSpeed ? speedRows(bench) : latencyRows(bench))
-  load.stop()
+  await load.stop()
   console.log(columns([HEAD, ...rows]))
   for (const [reason, count] of load.reasons) console.log(`${count} failed: ${reason}`)
+  if (load.reasons.size > 0) process.exitCode = 1
   if (options.isSpeed) return
   console.log(`the disk writes ${(await diskPace(folder, DISK_MB)).toFixed(0)} MB/s`)
 }
