@@ -39,6 +39,11 @@ export type ApiPortOptions = Pick<GateOptions, 'corsOrigins'> &
 const RETRY_MS = 1_000
 /** How long a shutdown waits for requests in flight. */
 const REQUESTS_MS = 500
+/**
+ * Only a new connection gets back on the fast path. Its handshake costs about as much as this many
+ * requests lose without that path, so a replica whose readiness flaps closes few connections.
+ */
+export const DETOURED_REQUESTS_MAX = 100
 const NO_PEERS = JSON.stringify({ detail: "this is a machine's API port, not a replica" })
 
 /** Starts to listen on construction, and keeps trying while the port is taken. */
@@ -49,8 +54,8 @@ export class ApiPort {
   private readonly proxy: ClientProxy
   private readonly nodes: OwnNodes
   private readonly app: HttpApp
-  /** The connections that have left the fast path because no replica was ready. */
-  private readonly detoured = new WeakSet<object>()
+  /** A connection that has left the fast path because no replica was ready → its requests since. */
+  private readonly detoured = new WeakMap<object, number>()
   private opening: Promise<HttpServer | null>
   private retry: NodeJS.Timeout | undefined
   private lastError = ''
@@ -200,9 +205,10 @@ export class ApiPort {
   private async serveHere(path: string, { incoming, outgoing }: Call): Promise<boolean> {
     const { entries, table } = this.options.host
     const ready = this.readyFor(path)
-    if (ready === null) this.detoured.add(incoming.socket)
-    // Only a new connection gets back on the fast path.
-    else if (this.detoured.has(incoming.socket)) outgoing.shouldKeepAlive = false
+    const requests = this.detoured.get(incoming.socket)
+    if (ready === null) this.detoured.set(incoming.socket, 0)
+    else if (requests === DETOURED_REQUESTS_MAX) outgoing.shouldKeepAlive = false
+    else if (requests !== undefined) this.detoured.set(incoming.socket, requests + 1)
     if (ready === null && entries.first && (await this.reachesReadyNode())) return false
     const entry = ready ?? entries.first
     if (entry !== undefined && !outgoing.destroyed) table.listenerFor(entry)(incoming, outgoing)

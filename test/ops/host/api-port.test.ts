@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { VIA } from '../../../ops/agent/proxy-targets.ts'
-import { ApiPort } from '../../../ops/host/api-port.ts'
+import { ApiPort, DETOURED_REQUESTS_MAX } from '../../../ops/host/api-port.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { createCa } from '../../../ops/provision/x509.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
@@ -249,7 +249,18 @@ test('an unready replica serves as the last resort, and its clients return to th
   assert.equal(await seen(), [1, 503])
   assert.is((await ask('/healthz')).status, 200)
   replica.isReady = true
-  await until('the fast path serves', async () => (await ask('/v1/kv/1a')).isFast)
+  for (let count = 0; count <= DETOURED_REQUESTS_MAX; count++) await ask('/v1/kv/1a')
+  assert.ok((await ask('/v1/kv/1a')).isFast)
+})
+
+test('a replica whose readiness flaps closes no connection', async () => {
+  const { ask, add } = await machine({ keys: [await remote('other')] })
+  const replica = add(1)
+  for (const isReady of [false, true, true, false, true]) {
+    replica.isReady = isReady
+    const { by, headers } = await ask('/v1/kv/1a')
+    assert.equal([by, headers.connection], [isReady ? 1 : 'other', 'keep-alive'])
+  }
 })
 
 test('a write is not sent to a target that has died, frozen or become unready', async () => {
