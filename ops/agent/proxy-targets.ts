@@ -1,6 +1,7 @@
 // Tells the proxy which of its targets can serve. A write cannot be taken back once it is sent, so
 // a target must have answered `/readyz` just before. Without requests, nothing is probed.
 
+import { LearnedTimeout } from '../../server/base/learned-timeout.ts'
 import { callJson, callNode, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { Connections, type Exchange } from '../../server/client/connection/connections.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
@@ -17,9 +18,11 @@ const TIMES = {
   hedgeMs: 250,
   /** The pause between probes of a target that has open requests. */
   watchMs: 1_000,
-  /** A target that answers no probe for this long is frozen or cut off. */
+  /** A target that answers no probe for this long is frozen or cut off, unless it has lately been slow. */
   silenceMs: 3_000,
 }
+/** The factor by which slow responses can lengthen `silenceMs`. */
+const SILENCE_GROWTH_MAX = 4
 export type ProbeTimes = Readonly<typeof TIMES>
 
 /** The most targets that one choice probes. The next choice begins with the others. */
@@ -34,6 +37,8 @@ type Probe = {
   endedAt: number
   /** The target's last known condition; `slow` while this probe is overdue. */
   known: Condition | 'slow'
+  /** Passes from each probe of a target to the next. */
+  readonly silence: LearnedTimeout
 }
 
 export type Choice = { readonly url: string; readonly isReady: boolean }
@@ -127,14 +132,21 @@ export class ProxyTargets {
   private probe(url: string, ageMsMax: number): Probe {
     const last = this.probes.get(url)
     if (last !== undefined && performance.now() - last.endedAt < ageMsMax) return last
-    const result = callNode(url, this.callOf('/readyz')).then((answer): Condition => {
+    const minMs = this.times.silenceMs
+    const silence =
+      last?.silence ?? new LearnedTimeout({ minMs, maxMs: SILENCE_GROWTH_MAX * minMs })
+    const startedAt = performance.now()
+    const call = { ...this.callOf('/readyz'), timeoutMs: silence.ms(startedAt) }
+    const result = callNode(url, call).then((answer): Condition => {
       probe.endedAt = performance.now()
+      // Only responses count: a frozen target must not make its own detection slower.
+      if (answer.type === 'answer') silence.onWaited(startedAt, probe.endedAt)
       if (answer.type === 'failed') probe.known = 'down'
       else probe.known = answer.status === 200 ? 'ready' : 'unready'
       return probe.known
     })
     const known = last?.known ?? 'ready'
-    const probe: Probe = { result, endedAt: Number.POSITIVE_INFINITY, known }
+    const probe: Probe = { result, endedAt: Number.POSITIVE_INFINITY, known, silence }
     const [oldest = url] = this.probes.set(url, probe).keys()
     if (this.probes.size > REMEMBERED_MAX) this.probes.delete(oldest)
     return probe
