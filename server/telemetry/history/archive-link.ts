@@ -24,7 +24,7 @@ export type ArchiveLinkOptions = {
 
 /** About 460,000 writes. Beyond it the oldest are dropped, which lookups then report as a gap. */
 const QUEUE_BYTES_MAX = 16 * 1024 * 1024
-const CALL_MS = 3_000
+const LOOKUP_MS = 3_000
 const RETRY_MS = 1_000
 /** How long a history with gaps waits for a more complete one from another archive. */
 const OTHERS_MS = 1_200
@@ -83,7 +83,7 @@ export class ArchiveLink {
   }
 
   private async lookUpAt(url: string, query: string): Promise<ArchivedHistory | string> {
-    const call = this.callOf(`${WRITES_PATH}?${query}`)
+    const call = this.callOf(`${WRITES_PATH}?${query}`, LOOKUP_MS)
     const { value, error } = await callJson(url, call, archivedHistory)
     if (error === null) return value
     if (error.status === null) return 'the trace archive does not respond'
@@ -108,9 +108,9 @@ export class ArchiveLink {
   /** Retries until the body is stored or found malformed. Lookups ignore duplicates. */
   private async deliver(body: Buffer): Promise<void> {
     const headers = { 'content-type': 'application/octet-stream' }
-    const post = async (url: string): Promise<boolean> => {
+    const post = async (url: string, timeoutMs: number): Promise<boolean> => {
       const response = await callNode(url, {
-        ...this.callOf(WRITES_PATH),
+        ...this.callOf(WRITES_PATH, timeoutMs),
         method: 'POST',
         headers,
         body,
@@ -136,9 +136,9 @@ export class ArchiveLink {
     return this.queue.splice(0, count)
   }
 
-  private callOf(path: string): NodeCall {
+  private callOf(path: string, timeoutMs: number): NodeCall {
     const [token] = this.options.peerTokens()
-    return { path, token, timeoutMs: CALL_MS, connections: this.connections }
+    return { path, token, timeoutMs, connections: this.connections }
   }
 }
 

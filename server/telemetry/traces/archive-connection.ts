@@ -23,7 +23,6 @@ export type EncodedBatch = {
 
 type Waiting = EncodedBatch & { readonly done: (sent: Sent) => void }
 
-const SEND_MS_MAX = 3_000
 /** Shorter than the time after which the archive closes an idle connection. */
 const KEEP_ALIVE_MS = 55_000
 /** The lowest limit on bodies that an archive can be given. */
@@ -59,7 +58,7 @@ export class ArchiveConnection {
     while (this.waiting.length > 0) {
       const batches = this.take()
       const sent = await this.archives.send(
-        base => this.post(base, batches),
+        (base, timeoutMs) => this.post(base, batches, timeoutMs),
         ({ type }) => type !== 'away',
       )
       settle(batches, sent ?? NO_ARCHIVE)
@@ -77,7 +76,7 @@ export class ArchiveConnection {
     return this.waiting.splice(0, count)
   }
 
-  private post(base: string, batches: readonly EncodedBatch[]): Promise<Sent> {
+  private post(base: string, batches: readonly EncodedBatch[], timeoutMs: number): Promise<Sent> {
     if (this.last?.base !== base) {
       this.last?.pool.close()
       this.last = { base, pool: new ConnectionPool(base, 1, { keepAliveMs: KEEP_ALIVE_MS }) }
@@ -95,7 +94,7 @@ export class ArchiveConnection {
       },
       body: Buffer.concat(batches.map(({ body }) => body)),
       onHeaders,
-      timeoutMs: SEND_MS_MAX,
+      timeoutMs,
     })
   }
 }

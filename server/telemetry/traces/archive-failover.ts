@@ -1,15 +1,23 @@
 // Chooses the archive that a node sends to. All nodes prefer the longest-serving one, since its
 // audit compares their reports. The archives copy from each other what must outlive either.
 
+import { LearnedTimeout } from '../../base/learned-timeout.ts'
+
 /** The archive's base URL, or a function that gives those of the current archives. */
 export type ArchiveUrl = string | (() => readonly string[])
 
 /** For how long an archive that has failed is tried last. */
 const AVOID_MS = 15_000
+/**
+ * How long an attempt may take. An archive runs at a low priority, so it is the first to be slow on
+ * a busy machine, and a batch that is given up is stored twice.
+ */
+const ATTEMPT = { minMs: 3_000, maxMs: 30_000 }
 
 export class ArchiveFailover {
   private readonly source: ArchiveUrl
   private readonly avoidedUntil = new Map<string, number>()
+  private readonly timeouts = new Map<string, LearnedTimeout>()
 
   constructor(source: ArchiveUrl) {
     this.source = source
@@ -22,7 +30,7 @@ export class ArchiveFailover {
 
   /** Tries the archives in turn. Resolves to the last result; null if there is no archive. */
   async send<Result>(
-    attempt: (url: string) => Promise<Result>,
+    attempt: (url: string, timeoutMs: number) => Promise<Result>,
     isSettled: (result: Result) => boolean,
   ): Promise<Result | null> {
     const { avoidedUntil } = this
@@ -30,7 +38,11 @@ export class ArchiveFailover {
     const rank = (url: string): number => avoidedUntil.get(url) ?? 0
     let result: Result | null = null
     for (const url of this.urls.toSorted((one, other) => rank(one) - rank(other))) {
-      result = await attempt(url)
+      const timeout = this.timeouts.get(url) ?? new LearnedTimeout(ATTEMPT)
+      this.timeouts.set(url, timeout)
+      const startedAt = performance.now()
+      result = await attempt(url, Math.ceil(timeout.ms(startedAt)))
+      timeout.onWaited(startedAt, performance.now())
       if (isSettled(result)) break
       avoidedUntil.set(url, performance.now() + AVOID_MS)
     }
