@@ -11,6 +11,7 @@ import { type NodeReport, readLinks } from '../../ops/views/network.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
 import { registeredMachines } from '../../ops/views/reach/registered-machines.ts'
 import { type WaitingMachine, waitingAmong } from '../../ops/views/reach/waiting-machines.ts'
+import { LearnedTimeout } from '../../server/base/learned-timeout.ts'
 import {
   type ConfigView,
   nodesOf,
@@ -84,7 +85,11 @@ export type ClusterView = {
   readonly nodes: readonly NodeView[]
 }
 
-const STATUS_TIMEOUT_MS = 1_000
+/**
+ * How long a poll waits for a status. A node that counts as silent is asked on new connections and
+ * scraped early, which would add to the load of one that is only slow.
+ */
+const STATUS_TIMEOUT = { minMs: 1_000, maxMs: 5_000 }
 /** The poll interval while a page is open. */
 const WATCHED_MS = 1_000
 /** The poll interval while no page is open; the recorder still needs polls. */
@@ -120,6 +125,7 @@ export class ClusterReader {
   private readonly options: ClusterReaderOptions
   /** Two connections per node, so that a status request does not wait behind a metrics scrape. */
   private readonly connections = new Connections({ perNode: 2 })
+  private readonly statusTimeout = new LearnedTimeout(STATUS_TIMEOUT)
   private readonly batches: HostBatches
   private readonly source: ClusterSource
   private masters: { readonly token: string; readonly client: ShardmasterClient } | null = null
@@ -353,20 +359,27 @@ export class ClusterReader {
     url: string,
     token: string,
   ): Promise<{ status: NodeStatus } | StatusFailure> {
-    const timeoutMs = this.options.timeoutMs ?? STATUS_TIMEOUT_MS
+    const startedAt = performance.now()
+    // In whole seconds, since only reads with the same timeout share a batch.
+    const learnedMs = 1_000 * Math.ceil(this.statusTimeout.ms(startedAt) / 1_000)
+    const timeoutMs = this.options.timeoutMs ?? learnedMs
     const { status, error, cause } = await readStatus(url, {
       connections: this.batches,
       token,
       timeoutMs,
     })
-    if (status !== null) return { status }
+    if (status !== null) {
+      // Only responses count: a frozen node must not make every poll longer.
+      this.statusTimeout.onWaited(startedAt, performance.now())
+      return { status }
+    }
     const text = cause ?? ERROR_TEXTS[error] ?? error.replace('http-', 'HTTP status ')
     return { error: text, rejectsToken: ['http-401', 'http-403', 'http-429'].includes(error) }
   }
 }
 
 const ERROR_TEXTS: Readonly<Record<string, string>> = {
-  timeout: 'no response within 1 s',
+  timeout: 'no response in time',
   aborted: 'not polled',
   unreachable: 'not reachable',
   'http-401': 'token rejected',
