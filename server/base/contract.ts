@@ -63,7 +63,8 @@ export type Input<Request> =
   /** The disk's level has changed. A new core assumes that it has space. */
   | ({ readonly type: 'disk' } & DiskLevel)
   /** Time has passed. The driver sends this input when the last output's `wakeAt` is reached. */
-  | { readonly type: 'tick' }
+  /** `stalledMicros`: how long after its time the tick comes, because the process did not run. */
+  | { readonly type: 'tick'; readonly stalledMicros?: number }
   /** Transfer leadership, to the replica `to` if given. */
   | { readonly type: 'handOver'; readonly to?: number | undefined }
   /**
@@ -145,6 +146,11 @@ export type Output<Reply> = {
    * follow in the next event-loop turn, even without inputs.
    */
   readonly isGathering: boolean
+  /**
+   * Set while this replica leads but hears no quorum. The driver gives this reply to all pending
+   * requests, and ignores their later replies.
+   */
+  readonly cutOffReply?: Reply | undefined
 }
 
 /**

@@ -183,8 +183,6 @@ export const APPLY_SLICE_COMMANDS = 2048
 export const APPLY_SLICE_BYTES = 1024 * 1024
 /** How often a replica checks whether its backlogged store takes changes again. */
 export const STORE_POLL_MS = 5
-/** A leader whose store stays backlogged for this long steps down. A flush takes far less. */
-export const STORE_STALL_MS = 3_000
 export const PIPELINE_BYTES_MAX = 8 * 1024 * 1024
 /** Commands that wait for a slot. Beyond this, clients get `overloaded`. */
 export const QUEUE_OPS_MAX = 20_000
@@ -202,25 +200,18 @@ export const HEARTBEAT_MS = 200
  */
 export const HEARTBEAT_BUSY_MS = 100
 export const BUSY_MS = 1_000
-/** A follower starts an election after a random time in this range without its leader. */
-export const ELECTION_TIMEOUT_MIN_MS = 450
+/**
+ * A follower starts an election after twice the longest recent gap between its leader's messages
+ * (paxos/timeouts.ts), but no sooner than this. Under repeated partitions, an election must complete
+ * before the network changes again.
+ */
+export const ELECTION_TIMEOUT_MIN_MS = 250
+/** The most that the election timeout learns, and so the longest stall that costs no election. */
+export const ELECTION_TIMEOUT_LONGEST_MS = 2_000
+/** The range of the random time that is added to the shortest election timeout. */
+export const ELECTION_SPREAD_MS = 100
+/** A calm group has replaced a leader that is silent for this long. */
 export const ELECTION_TIMEOUT_MAX_MS = 900
-/**
- * The shorter election timeout of a follower whose leader was steady (see STEADY_GAP_MS). Under
- * repeated partitions, an election must complete before the network changes again.
- */
-export const ELECTION_SOON_MIN_MS = 250
-export const ELECTION_SOON_MAX_MS = 350
-/**
- * A leader is steady if no gap between its messages exceeded this, apart from gaps that justified
- * an election.
- */
-export const STEADY_GAP_MS = 150
-/**
- * How long a leader must have been steady before the shorter election timeout applies. An
- * overloaded leader is often late but seldom dead, and keeps the longer timeout.
- */
-export const STEADY_MS = 5_000
 /**
  * A follower promises no other candidate within this time of hearing its leader; leases rely on
  * that. It must not exceed the shortest election timeout.
@@ -230,7 +221,7 @@ export const LEASE_MS = 250
 export const CLOCK_DRIFT_MAX = 0.1
 /** An unanswered accept is resent after the usual response time, but no sooner than this. */
 export const RESEND_MIN_MS = 20
-/** The longest delay before a resend. Several resends fit into one attempt of a client. */
+/** The interval at which a calm group repeats a message. It grows with the election timeout. */
 export const RESEND_MS = 100
 /**
  * Bytes of values resent to one follower at once. The limit is low, since the originals may be
@@ -251,35 +242,8 @@ export const SPARE_BYTES = 256 * 1024
  * than this.
  */
 export const VOTERS_PATIENCE_MIN_MS = 2
-/** The followers chosen for the quorum count as late after this time at the latest. */
-export const VOTERS_PATIENCE_MS = 10
-/** After a late quorum, accepts go to all followers for this long. */
-export const ASK_ALL_MIN_MS = 10
-/**
- * The period of sending to all followers doubles up to this while quorums keep being late. A new
- * leader starts with this period.
- */
-export const ASK_ALL_MS = 100
-/**
- * A candidate first repeats its request after this time, so that a brief period of connectivity
- * suffices. It then backs off, since messages may be delayed rather than lost.
- */
-export const ELECTION_ASK_MS = 25
-/** A leader steps down if its own log write takes this long, because its disk is failing. */
-export const OWN_DISK_TIMEOUT_MS = 1_000
-/**
- * OWN_DISK_TIMEOUT_MS is extended by this multiple of the fastest follower's write time, since a
- * write may queue behind another.
- */
-export const OWN_DISK_SLOWER = 3
-/** The extended timeout is at most this multiple of OWN_DISK_TIMEOUT_MS. */
-export const OWN_DISK_TIMEOUTS_MAX = 10
 /** A gap in the log is fetched only after this time, since accepts may arrive out of order. */
 export const FETCH_DELAY_MS = 30
-/** The first timeout of a catch-up request, after which another replica is tried. */
-export const FETCH_TIMEOUT_MIN_MS = 80
-/** The timeout of a catch-up request doubles with each attempt, up to this. */
-export const FETCH_TIMEOUT_MS = 500
 export const FETCH_BYTES_MAX = 1024 * 1024
 /** Chunks of the retained log in flight to one peer, so that disk, network and peer all work. */
 export const FETCH_WINDOW_CHUNKS = 4
@@ -309,11 +273,6 @@ export const CANDIDATE_LAG_SLOTS_MAX = 256
 export const HELLO_MS = 200
 /** A follower contacts its leader this often, to prove that the leader is reachable. */
 export const LEADER_CALL_MS = 500
-/**
- * A leader steps down if no quorum has contacted it for this long, which allows for three lost
- * contacts in a row.
- */
-export const LEADER_UNCALLED_MS = 2_000
 /** Decided slots kept in memory for lagging peers. The retained log on disk has older ones. */
 export const LOG_RETAINED_SLOTS = 10_000
 export const LOG_RETAINED_BYTES = 16 * 1024 * 1024

@@ -2,8 +2,8 @@
 // base/contract.ts specifies. All inputs of one event-loop turn go into one step, so that requests
 // which arrive together are proposed, written and sent together.
 //
-// The core notices by itself if this process has stalled: `now` is read just before each step, and
-// the tick input comes after the messages that waited in the sockets.
+// After a stall of this process, the tick input says how late it is, and comes after the messages
+// that waited in the sockets.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { assert, isStrict } from '../base/assert.ts'
@@ -99,6 +99,8 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
   private held: { isAwaited: boolean } | null = null
   private isStepping = false
   private isDurableAwaited = true
+  /** Whether the replica leads but hears no quorum (`Output.cutOffReply`). */
+  private isCutOff = false
 
   /** The number of durable records. */
   private durable = 0
@@ -161,7 +163,9 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
   submit(request: Request, respond: (reply: Reply) => void, requester?: Requester): void {
     const observer = this.options.observe?.(request, requester)
     const done = observer ? inTurn(observer, respond) : respond
-    if (this.admission === null || requester === undefined || this.isOver)
+    if (this.isCutOff && this.options.admission?.kindOf(request))
+      queueMicrotask(() => done(this.options.notLeader(null)))
+    else if (this.admission === null || requester === undefined || this.isOver)
       this.start(request, done, requester?.tokenName)
     else this.admission.submit(request, done, requester)
     this.schedule()
@@ -372,10 +376,10 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
     this.requestsSinceStep = 0
     this.options.pacer?.watchThread(now.micros)
     this.admission?.beforeStep(now.micros)
-    let output = this.stepCore(now, this.takeInputs(now))
+    let output = this.stepCore(now, this.takeInputs())
     while (!this.isOver && (output.isAwaited ? this.hasNewlyDurable : output.hasMore)) {
       const next = clock.now()
-      output = this.stepCore(next, output.isAwaited ? this.takeInputs(next) : [])
+      output = this.stepCore(next, output.isAwaited ? this.takeInputs() : [])
     }
     if (!this.isOver && this.isUnwritten) this.writeLog(false)
     this.isStepping = false
@@ -415,32 +419,30 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
     return this.durable > this.announced
   }
 
-  private stepCore(now: Now, inputs: readonly Input<Request>[]): Output<Reply> {
+  private stepCore(now: Now, inputs: Input<Request>[]): Output<Reply> {
     const { replica, clock } = this.options
     assert(this.onReplayed === null, 'the core steps only once its log is replayed')
+    const stalledMicros = this.counters.steps === 0 ? 0 : now.micros - this.wakeAt
+    if (stalledMicros >= 0) inputs.push({ type: 'tick', stalledMicros })
     const output = replica.step(now, inputs)
     if (isStrict) assert(!Number.isNaN(output.wakeAt), 'the next tick has a time')
     this.counters.steps += 1
     this.counters.inputs += inputs.length
     this.counters.stepMicros += clock.micros() - now.micros
-    this.wakeAt = output.wakeAt
+    this.wakeAt = Math.max(output.wakeAt, now.micros)
     this.isDurableAwaited = output.isDurableAwaited
     this.perform(output, now)
     return output
   }
 
-  /**
-   * Takes the inputs for a step. The `durable` input comes first, to release withheld replies. The
-   * tick comes last, after any messages that waited during a stall.
-   */
-  private takeInputs(now: Now): readonly Input<Request>[] {
+  /** Takes the inputs for a step. The `durable` input comes first, to release withheld replies. */
+  private takeInputs(): Input<Request>[] {
     const inputs = this.inputs
     this.inputs = []
     if (this.hasNewlyDurable) {
       this.announced = this.durable
       inputs.unshift({ type: 'durable', upTo: this.durable, at: this.durableAt })
     }
-    if (now.micros >= this.wakeAt) inputs.push({ type: 'tick' })
     return inputs
   }
 
@@ -453,6 +455,11 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
     // This precedes the replies, so that rejected requests can wait for the next leader.
     if (output.events.length > 0) this.succession.onEvents(output.events)
     if (output.replies.length > 0) this.answer(output.replies)
+    this.isCutOff = output.cutOffReply !== undefined
+    if (output.cutOffReply !== undefined) {
+      this.admission?.rejectAll(this.options.notLeader(null))
+      this.waiters.answerEarly(output.cutOffReply)
+    }
     if (output.events.length > 0) onEvents(output.events, now)
     if (output.trimBelow <= this.trimmedBelow) return
     this.trimmedBelow = output.trimBelow

@@ -13,6 +13,8 @@ const INDEXES = 2 ** 17
 /** Ids wrap around here, because V8 allocates larger numbers on the heap. */
 const IDS_END = 2 ** 31
 
+const IGNORE = (): void => {}
+
 export class Waiters<Reply> {
   private readonly waiting: (((reply: Reply) => void) | null)[] = []
   /** Index → its current or most recent id. */
@@ -57,6 +59,15 @@ export class Waiters<Reply> {
     this.free.push(index)
     this.count -= 1
     return done
+  }
+
+  /** Gives this reply to all callers now. Their ids stay pending until the core replies too. */
+  answerEarly(reply: Reply): void {
+    for (const [index, done] of [...this.waiting].entries()) {
+      if (done === null || done === IGNORE) continue
+      this.waiting[index] = IGNORE
+      done(reply)
+    }
   }
 
   clear(): void {

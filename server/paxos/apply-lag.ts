@@ -9,6 +9,10 @@
 
 import type { Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'
+import { stepDownTimeout } from './timeouts.ts'
+
+/** A store may stay backlogged for this many step-down timeouts. A flush takes far less. */
+const STORE_TIMEOUTS_MAX = 3
 
 export type ApplyLag = {
   /** Since when the store has been backlogged, µs; Infinity if it is not. */
@@ -43,9 +47,10 @@ function fillsRetainedLog({ log, applied, settings }: PeerState): boolean {
 
 /** Whether the store has held up this leader for so long that another replica should lead. */
 export function isStoreStalled(
-  { now, settings }: PeerState,
+  state: PeerState,
   { since, followers }: Leadership,
   { backloggedSince }: ApplyLag,
 ): boolean {
-  return followers.size > 0 && now - Math.max(since, backloggedSince) > settings.storeStall
+  const stalledFor = state.now - Math.max(since, backloggedSince)
+  return followers.size > 0 && stalledFor > STORE_TIMEOUTS_MAX * stepDownTimeout(state)
 }

@@ -10,6 +10,7 @@ import type { PaxosMessage, Slot } from './message.ts'
 import { endFetching, onLogFetched, requestSnapshot, type SnapshotTarget } from './snapshot.ts'
 import { noteDecided, type PeerState, randomPeerExcept } from './state.ts'
 import { beginStateTransfer, type CopyTarget } from './store-copy.ts'
+import { fetchTimeout, retryTimeout } from './timeouts.ts'
 
 /** A fetch waits this much longer per expected byte, since a needless retry doubles its cost. */
 const MICROS_PER_BYTE = 1
@@ -67,9 +68,9 @@ export function tickCatchUp(state: PeerState): void {
   if (catchUp.snapshot !== null) return requestSnapshot(state, catchUp.snapshot)
   if (catchUp.fetch !== null) {
     if (state.now - catchUp.fetch.at < catchUp.timeout) return
-    if (catchUp.timeout >= settings.fetchTimeout) catchUp.preferredSource = null
+    if (catchUp.timeout >= fetchTimeout(state)) catchUp.preferredSource = null
     // Back off from a short timeout: at first, a lost message is likelier than a slow one.
-    catchUp.timeout = Math.min(2 * catchUp.timeout, settings.fetchTimeout)
+    catchUp.timeout = Math.min(2 * catchUp.timeout, fetchTimeout(state))
     // Pick a random peer, unless another one has reported decisions meanwhile and so is alive.
     if (catchUp.source === catchUp.fetch.source)
       catchUp.source = randomPeerExcept(state, catchUp.source)
@@ -101,7 +102,7 @@ export function catchUpWakeAt(state: PeerState): number {
   const { catchUp, settings } = state
   if (state.log.decided >= catchUp.knownDecided) return nextProbeAt(state)
   if (catchUp.copy !== null) return Number.POSITIVE_INFINITY
-  if (catchUp.snapshot !== null) return catchUp.snapshot.requestedAt + settings.fetchTimeout
+  if (catchUp.snapshot !== null) return catchUp.snapshot.requestedAt + fetchTimeout(state)
   if (catchUp.fetch !== null) return catchUp.fetch.at + catchUp.timeout
   if (awaitsFlush(state)) return state.now + settings.storePoll
   return (catchUp.behindSince ?? state.now) + settings.fetchDelay
@@ -120,7 +121,7 @@ function sendFetch(state: PeerState): void {
   catchUp.source = catchUp.preferredSource ?? catchUp.source
   const from = state.log.decided + 1
   if (catchUp.fetch === null)
-    catchUp.timeout = state.settings.fetchTimeoutMin + MICROS_PER_BYTE * catchUp.expectedBytes
+    catchUp.timeout = retryTimeout(state) + MICROS_PER_BYTE * catchUp.expectedBytes
   catchUp.fetch = { from, at: state.now, source: catchUp.source }
   state.effects.send(catchUp.source, { type: 'fetch', from })
 }

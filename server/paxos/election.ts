@@ -35,7 +35,6 @@ import { beginLeadership, proposeInherited } from './proposer.ts'
 import {
   awaitCandidate,
   delayElection,
-  electionTimeout,
   isMember,
   isWritingPromise,
   loseElection,
@@ -43,6 +42,7 @@ import {
   type PeerState,
   quorumOf,
 } from './state.ts'
+import { electionTimeout, retryTimeout, stepDownTimeout } from './timeouts.ts'
 
 export type Candidate = {
   /**
@@ -135,10 +135,12 @@ export function retryRequests(state: PeerState, candidate: Candidate): void {
   }
 }
 
-/** When the next retry is due, µs. The interval grows with each retry. */
+/**
+ * When the next retry is due, µs. The first come early, so that a brief period of connectivity
+ * suffices. The interval then grows, since messages may be delayed rather than lost.
+ */
 export function nextRetryAt(state: PeerState, { sentAt, retries }: Candidate): number {
-  const { electionRetry, resend } = state.settings
-  return sentAt + Math.min(resend, electionRetry * (1 + retries / 4))
+  return sentAt + Math.ceil(retryTimeout(state) * Math.min(1, (4 + retries) / 16))
 }
 
 function nextBallot(state: PeerState): Ballot {
@@ -152,12 +154,12 @@ function requestPreVotes(state: PeerState, { ballot, preVotes }: Candidate): voi
 
 export function onPreVote(state: PeerState, from: Sender, message: PreVote): void {
   const { log, settings } = state
-  const { min } = electionTimeout(state)
-  const isLeaderless = state.leadership === null && state.now - state.leaderContactAt >= min
+  const timeout = electionTimeout(state)
+  const isLeaderless = state.leadership === null && state.now - state.leaderContactAt >= timeout
   // Give the candidate that just got this replica's promise time to win. Otherwise two candidates
   // could preempt each other forever.
   const awaitsAnother =
-    state.now - state.promisedAt < min && state.promised.replica !== from.replica
+    state.now - state.promisedAt < timeout && state.promised.replica !== from.replica
   const isPromised = awaitsAnother || isWritingPromise(state)
   const isUpToDate =
     message.decided + 1 >= log.first && log.decided - message.decided < settings.candidateLag
@@ -214,7 +216,7 @@ export function onPreVoteReply(state: PeerState, from: Sender, message: PreVoteR
  * by one election at most.
  */
 function isReachable(state: PeerState): boolean {
-  return state.now - state.lastRequestAt <= 2 * state.settings.electionMax
+  return state.now - state.lastRequestAt <= 2 * stepDownTimeout(state)
 }
 
 /** A peer has promised this ballot or a higher one: repeat the pre-vote with a higher ballot. */

@@ -5,6 +5,7 @@ import type { Sender } from '../base/contract.ts'
 import { type Ballot, compareBallots } from './ballot.ts'
 import { stepDown } from './leadership.ts'
 import type { PeerState } from './state.ts'
+import { electionTimeout } from './timeouts.ts'
 
 /**
  * Gives up the leadership and its lease. Replica `to` campaigns first, by default the one with the
@@ -39,7 +40,7 @@ export function onHandOver(
   state.leaseHeldUntil = now
   const { length } = peers
   const distance = (peers.indexOf(self.replica) - peers.indexOf(from.replica) + length) % length
-  const headStart = to === undefined ? 0 : settings.electionMin
+  const headStart = to === undefined ? 0 : 2 * electionTimeout(state)
   const delay = headStart + (distance - 1) * settings.fetchDelay * 2
   state.electionAt = now + (to === self.replica ? 0 : delay)
 }

@@ -4,7 +4,6 @@
 
 import { nextMultiple } from '../base/cadence.ts'
 import type { Sender } from '../base/contract.ts'
-import { OWN_DISK_SLOWER, OWN_DISK_TIMEOUTS_MAX } from '../base/limits.ts'
 import { isStoreStalled } from './apply-lag.ts'
 import { compareBallots } from './ballot.ts'
 import { batchInterval } from './batching.ts'
@@ -16,9 +15,20 @@ import { proposeInherited } from './proposer.ts'
 import { resend, resendWakeAt } from './resend.ts'
 import { isMember, type PeerState, quorumOf, reject } from './state.ts'
 import { activeFollowers, sendHeldAccepts, thriftyWakeAt, tickThrifty } from './thrifty.ts'
+import { cutOffTimeout, noteWait, stepDownTimeout } from './timeouts.ts'
 
 type Heartbeat = Extract<PaxosMessage, { type: 'heartbeat' }>
 type HeartbeatReply = Extract<PaxosMessage, { type: 'heartbeatReply' }>
+
+/**
+ * The time for the leader's own write is extended by this multiple of the fastest follower's, since
+ * a write may queue behind another.
+ */
+const OWN_DISK_SLOWER = 3
+/** The extended time is at most this many step-down timeouts. */
+const OWN_DISK_TIMEOUTS_MAX = 10
+/** The pings in a row that may be lost, beyond the step-down timeout. */
+const PINGS_LOST_MAX = 2
 
 export function onHeartbeat(state: PeerState, from: Sender, message: Heartbeat): void {
   if (compareBallots(message.ballot, state.promised) < 0) {
@@ -73,15 +83,18 @@ export function requestReadConfirmation(state: PeerState, leadership: Leadership
 
 /** Runs the leader's work that is due. */
 export function tickLeader(state: PeerState, leadership: Leadership): void {
-  const { settings } = state
-  if (!isQuorumAt(state, leadership, 'lastContactAt', state.now - settings.electionMax)) {
-    return stepDown(state, 'noQuorum')
+  const { now, settings, applyLag } = state
+  if (isQuorumAt(state, leadership, 'lastContactAt', leadership.quorumHeardAt + 1)) {
+    if (leadership.followers.size > 0) noteWait(state, leadership.quorumHeardAt)
+    leadership.quorumHeardAt = now
   }
-  if (!isQuorumAt(state, leadership, 'lastPingAt', state.now - settings.leaderPingTimeout)) {
+  const timeout = stepDownTimeout(state)
+  if (now - leadership.quorumHeardAt > timeout) return stepDown(state, 'noQuorum')
+  const pingedSince = now - timeout - PINGS_LOST_MAX * settings.leaderPing
+  if (!isQuorumAt(state, leadership, 'lastPingAt', pingedSince))
     return stepDown(state, 'unreachable')
-  }
-  if (isDiskTooSlow(state, leadership)) return stepDown(state, 'slowDisk')
-  if (state.applyLag !== null && isStoreStalled(state, leadership, state.applyLag))
+  if (isDiskTooSlow(leadership, now, timeout)) return stepDown(state, 'slowDisk')
+  if (applyLag !== null && isStoreStalled(state, leadership, applyLag))
     return stepDown(state, 'slowDisk')
   if (leadership.nextSlot <= leadership.barrier) proposeInherited(state, leadership)
   if (tickThrifty(state, leadership)) sendHeartbeat(state, leadership)
@@ -94,11 +107,23 @@ export function tickLeader(state: PeerState, leadership: Leadership): void {
  * Whether the leader's disk is stalled or much slower than a follower's. If all disks are slow,
  * another leader would do no better.
  */
-function isDiskTooSlow({ now, settings }: PeerState, { ownVotes }: Leadership): boolean {
+function isDiskTooSlow({ ownVotes }: Leadership, now: number, timeout: number): boolean {
   const oldest = ownVotes[0]
   if (oldest === undefined) return false
-  const allowed = settings.ownDisk + OWN_DISK_SLOWER * (oldest.followerDurableAt - oldest.at)
-  return now - oldest.at > Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * settings.ownDisk)
+  const allowed = timeout + OWN_DISK_SLOWER * (oldest.followerDurableAt - oldest.at)
+  return now - oldest.at - oldest.stalledMicros > Math.min(allowed, OWN_DISK_TIMEOUTS_MAX * timeout)
+}
+
+/**
+ * Whether this replica leads, but has heard no quorum for so long that another may lead by now. Its
+ * callers should then look elsewhere. It does not step down yet, so a hiccup costs no election.
+ */
+export function isCutOff(state: PeerState): boolean {
+  return state.leadership !== null && state.now >= cutOffAt(state, state.leadership)
+}
+
+function cutOffAt(state: PeerState, { quorumHeardAt, followers }: Leadership): number {
+  return followers.size === 0 ? Number.POSITIVE_INFINITY : quorumHeardAt + cutOffTimeout(state)
 }
 
 /**
@@ -130,7 +155,9 @@ function noticeAt(state: PeerState, leadership: Leadership): number {
 /** When `tickLeader` has something to do next, µs. */
 export function leaderWakeAt(state: PeerState, leadership: Leadership): number {
   const at = Math.min(nextHeartbeatAt(state, leadership), noticeAt(state, leadership))
-  return Math.min(at, resendWakeAt(leadership), thriftyWakeAt(state, leadership))
+  const cutOff = cutOffAt(state, leadership)
+  const due = Math.min(at, resendWakeAt(leadership), thriftyWakeAt(state, leadership))
+  return cutOff > state.now ? Math.min(due, cutOff) : due
 }
 
 /** Whether a quorum, counting the leader, has reached `least` in the given follower field. */

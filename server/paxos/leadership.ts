@@ -51,6 +51,8 @@ export type OwnVote = {
   readonly at: number
   /** When the first follower reported the slot durable, µs; Infinity until then. */
   followerDurableAt: number
+  /** How long this process has not run since `at`. */
+  stalledMicros: number
 }
 
 /** A non-voting replica, which is promoted once it has caught up (promotion.ts). */
@@ -88,6 +90,8 @@ export type Leadership = {
   readonly ownVotes: OwnVote[]
   /** The total size of the values in `ownVotes`. */
   ownBytes: number
+  /** When a quorum had last replied, µs, plus the time that this process has not run since. */
+  quorumHeardAt: number
   lastBroadcastAt: number
   /** When the last value was proposed, µs. */
   proposedAt: number
@@ -103,6 +107,8 @@ export type Leadership = {
   readonly roundTrip: RoundTrip
   /** The part of `roundTrip` outside the follower: on the wire, and waiting for either thread. */
   readonly transit: RoundTrip
+  /** The round trip of the reply that last completed a quorum, µs. */
+  decidingRoundTrip: number
   /** No accept is resent before this time, µs. */
   resendAt: number
   readonly thrifty: Thrifty

@@ -11,6 +11,7 @@ import { decideNext } from './members.ts'
 import type { Slot } from './message.ts'
 import { onLearned } from './proposer.ts'
 import { delayElection, loseElection, noteDecided, type PeerState } from './state.ts'
+import { noteWait } from './timeouts.ts'
 import { recordValue } from './version-marker.ts'
 
 /** Notes that the leader with this ballot is alive. The ballot must not be below the promise. */
@@ -22,24 +23,14 @@ export function noteLeaderContact(state: PeerState, ballot: Ballot): void {
   if (state.leader === null || compareBallots(state.leader, ballot) !== 0) {
     state.leader = ballot
     state.effects.event({ type: 'leaderChanged', leader: ballot.replica, ballot })
-  } else if (isLate(state)) state.lateAt = state.now
+  } else noteWait(state, state.leaderContactAt)
   assert(state.leadership === null, 'a replica that follows does not lead')
-  state.lateAt = Math.min(state.lateAt, state.now)
   state.leaderContactAt = state.now
   state.promisedAt = Number.NEGATIVE_INFINITY
   state.leaseHeldUntil = state.now + state.settings.leaseHold
   state.highestRound = Math.max(state.highestRound, ballot.round)
   loseElection(state, 'leader')
   delayElection(state)
-}
-
-/**
- * Whether the leader's message came late. A gap of a whole election timeout counts as an outage
- * instead.
- */
-function isLate({ now, leaderContactAt, settings }: PeerState): boolean {
-  const gap = now - leaderContactAt
-  return gap > settings.steadyGap && gap < settings.electionMin
 }
 
 /** Handles a leader's announcement that all slots up to `decided` are decided. */

@@ -5,6 +5,7 @@ import type { ReplicaStatus } from '../base/status.ts'
 import { formatBallot } from './ballot.ts'
 import type { Leadership } from './leadership.ts'
 import { type PeerState, quorumOf } from './state.ts'
+import { stepDownTimeout } from './timeouts.ts'
 
 export function peerStatus(
   peer: PeerState,
@@ -35,7 +36,7 @@ export function peerStatus(
       const silentMicros = follower === undefined ? null : now.micros - follower.lastContactAt
       return { replica, incarnation, lagSlots, silentMicros }
     }),
-    isReady: peer.now - peer.readyAt <= peer.settings.electionMax,
+    isReady: peer.now - peer.readyAt <= stepDownTimeout(peer),
     log: { entries: log.size, bytes: log.bytes, inFlight: leadership?.inFlight.size ?? 0 },
     ...(copy?.copy.progress && { snapshot: copy.copy.progress }),
     ...(snapshot !== null && {

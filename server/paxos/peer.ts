@@ -57,6 +57,7 @@ import {
   type PeerState,
   type ReplyContent,
 } from './state.ts'
+import { newElectionTimeout, noteSender } from './timeouts.ts'
 import type { TailFilter } from './undecided-tail.ts'
 
 export type PeerOptions = {
@@ -122,6 +123,7 @@ export function createPeer(options: PeerOptions): PeerState {
     promised,
     marker: { rules: marked, record: 0 },
     lastRequestAt: nowMicros,
+    learnedTimeout: newElectionTimeout(settings, nowMicros),
     // The replica may have granted a lease just before it restarted, and must honour that lease.
     leaseHeldUntil: promised.round === 0 ? 0 : nowMicros + settings.leaseHold,
     highestRound: promised.round,
@@ -155,10 +157,10 @@ function initialFields() {
     pendingRemoval: [],
     promisedAt: Number.NEGATIVE_INFINITY,
     promiseRecord: 0,
-    leaderContactAtPromise: Number.NEGATIVE_INFINITY,
+    replacedLeader: null,
     leader: null,
     leaderContactAt: Number.NEGATIVE_INFINITY,
-    lateAt: Number.POSITIVE_INFINITY,
+    excusedAt: Number.NEGATIVE_INFINITY,
     readyAt: Number.NEGATIVE_INFINITY,
     candidate: null,
     leadership: null,
@@ -192,6 +194,7 @@ const REQUEST_TYPES: ReadonlySet<PaxosMessage['type']> = new Set<PaxosMessage['t
 /** Handles one message. Returns true if a snapshot replaced the store. */
 export function onPaxosMessage(state: PeerState, from: Sender, message: PaxosMessage): boolean {
   if (REQUEST_TYPES.has(message.type) && isMember(state, from)) state.lastRequestAt = state.now
+  noteSender(state, from.replica)
   switch (message.type) {
     case 'hello':
     case 'helloReply':

@@ -47,7 +47,6 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
   }
   state.role = 'leader'
   state.leader = ballot
-  state.lateAt = Math.min(state.lateAt, state.now)
   const leadership: Leadership = {
     ballot,
     inFlight: new SlotMap(),
@@ -62,6 +61,7 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
     followers,
     ownVotes: [],
     ownBytes: 0,
+    quorumHeardAt: state.now,
     lastBroadcastAt: state.now,
     proposedAt: state.now,
     wasBatchShared: false,
@@ -70,6 +70,7 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
     confirm: 0,
     roundTrip: unknownRoundTrip(),
     transit: unknownRoundTrip(),
+    decidingRoundTrip: 0,
     resendAt: 0,
     thrifty: newThrifty(state),
   }
@@ -118,6 +119,7 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
     bytes,
     at: state.now,
     followerDurableAt: Number.POSITIVE_INFINITY,
+    stalledMicros: 0,
   })
   leadership.ownBytes += bytes
   sendAccept(state, leadership, slot, proposal.value)
@@ -263,6 +265,7 @@ function vote(state: PeerState, leadership: Leadership, slot: Slot, timing: Acce
   inFlight.timings.push(timing)
   if (inFlight.decidedAt !== 0 || inFlight.votes.length < quorumOf(state)) return
   inFlight.decidedAt = state.now
+  leadership.decidingRoundTrip = timing.at - timing.askedAt
   decideInOrder(state, leadership)
 }
 

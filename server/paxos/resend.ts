@@ -5,6 +5,7 @@
 import { RESEND_ROUND_BYTES, RESENDS_TRACED_MAX } from '../base/limits.ts'
 import { acceptMessage, type Leadership } from './leadership.ts'
 import type { PeerState } from './state.ts'
+import { retryTimeout } from './timeouts.ts'
 
 /** The round-trip time of accepts, µs, smoothed as in RFC 6298 (TCP's retransmission timer). */
 export type RoundTrip = {
@@ -17,13 +18,8 @@ export type RoundTrip = {
 
 /** The floor follows a longer sample by this share, and a shorter one at once. */
 const FLOOR_RISE = 1 / 256
-/**
- * Replies to a backlog of large slots are late, not lost, and a resend would only add to it. So the
- * timeout's upper bound grows with the bytes in flight, at 4 MB/s, by up to a quarter second.
- */
-const BACKLOG_BYTES_MIN = 64 * 1024
-const BACKLOG_BYTES_MAX = 1_000_000
-const BACKLOG_BYTES_PER_MICRO = 4
+/** An accept is resent at intervals of this share of its age, up to the retry timeout. */
+const AGE_SHARE = 1 / 4
 
 export function unknownRoundTrip(): RoundTrip {
   return { mean: 0, deviation: 0, floor: 0, isKnown: false }
@@ -48,12 +44,18 @@ export function replyTimeout({ mean, deviation }: RoundTrip, min: number, max: n
   return Math.min(max, Math.max(min, Math.ceil(mean + 4 * deviation)))
 }
 
-/** After how many µs without a reply an accept is presumed lost. */
-function resendTimeout({ settings }: PeerState, leadership: Leadership): number {
-  const { roundTrip, inFlightBytes } = leadership
-  const backlog = Math.min(inFlightBytes - BACKLOG_BYTES_MIN, BACKLOG_BYTES_MAX)
-  const queued = Math.ceil(Math.max(0, backlog) / BACKLOG_BYTES_PER_MICRO)
-  return replyTimeout(roundTrip, settings.resendMin, settings.resend + queued)
+/**
+ * After how many µs without a reply an accept is presumed lost. Stragglers inflate the usual round
+ * trip, so it counts beyond the retry timeout only if the last slot had to wait for such a reply.
+ */
+function resendTimeout(state: PeerState, leadership: Leadership): number {
+  const { resendMin, electionLongest } = state.settings
+  const { roundTrip, decidingRoundTrip, inFlight } = leadership
+  const retry = retryTimeout(state)
+  const age = state.now - (inFlight.get(state.log.decided + 1)?.proposedAt ?? state.now)
+  const min = Math.max(resendMin, Math.min(retry, Math.floor(AGE_SHARE * age)))
+  const max = Math.max(retry, Math.min(electionLongest, 2 * decidingRoundTrip))
+  return replyTimeout(roundTrip, min, max)
 }
 
 /** Resends the oldest undecided slots to the followers that have not accepted them. */

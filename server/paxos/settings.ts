@@ -9,51 +9,34 @@ export type Settings = {
   readonly heartbeatBusy: number
   /** How long a proposal counts as recent. */
   readonly busy: number
-  /** The range of the random election timeout. */
+  /** The range of the learned election timeout (timeouts.ts). */
   readonly electionMin: number
+  readonly electionLongest: number
+  /** The range of the random time that is added to `electionMin`. It grows with the timeout. */
+  readonly electionSpread: number
+  /** A calm group has replaced a leader that is silent for this long. */
   readonly electionMax: number
-  /**
-   * A shorter range, used if no gap between the leader's messages exceeded `steadyGap` in the last
-   * `steady` µs.
-   */
-  readonly electionFastMin: number
-  readonly electionFastMax: number
-  readonly steadyGap: number
-  readonly steady: number
   /** After hearing from its leader, a follower promises no other candidate for this long. */
   readonly leaseHold: number
   /** How much of `leaseHold` the leader relies on, allowing for clock drift. */
   readonly leaseUse: number
-  /** The range of the timeout after which an accept is resent. */
+  /** The shortest timeout after which an accept is resent. */
   readonly resendMin: number
+  /** The interval at which a calm group repeats a message. It grows with the election timeout. */
   readonly resend: number
+  /** Whether a busy leader sends accepts at once to only a quorum. */
+  readonly isThrifty: boolean
   /** Accepts for followers that a quorum does not need are held back for this long (thrifty.ts). */
   readonly spareHold: number
   /** Held-back accepts are sent early once they exceed this size. */
   readonly spareBytes: number
-  /**
-   * The range of the timeout after which a leader that sent to only a quorum sends to all
-   * followers.
-   */
+  /** The shortest timeout after which a leader that sent to only a quorum sends to all. */
   readonly thriftyTimeoutMin: number
-  readonly thriftyTimeout: number
-  /**
-   * The range of how long the leader then sends to all. The period doubles while timeouts recur.
-   */
-  readonly sendToAllMin: number
-  readonly sendToAll: number
-  /** The initial interval at which a candidate resends to peers that have not responded. */
-  readonly electionRetry: number
-  /** The leader steps down if its own write takes this much longer than expected. */
-  readonly ownDisk: number
   /** The range of the time after which the leader announces a decision that no message has carried. */
   readonly decideNotice: number
   readonly decideNoticeMax: number
   /** A gap in the log must last this long before it is fetched, since accepts can be reordered. */
   readonly fetchDelay: number
-  /** The range of a fetch's timeout, which doubles with each retry. */
-  readonly fetchTimeoutMin: number
-  readonly fetchTimeout: number
   readonly fetchBytes: number
   /** The most chunks of the retained log in flight to one peer (log-stream.ts). */
   readonly fetchWindow: number
@@ -63,8 +46,6 @@ export type Settings = {
   readonly hello: number
   /** The interval at which a follower pings its leader. */
   readonly leaderPing: number
-  /** A leader that no quorum has pinged for this long steps down as unreachable. */
-  readonly leaderPingTimeout: number
   readonly batchOps: number
   readonly batchBytes: number
   /**
@@ -84,8 +65,6 @@ export type Settings = {
   readonly applyBytes: number
   /** The interval at which a backlogged store is checked. */
   readonly storePoll: number
-  /** The leader steps down if its store stays backlogged for this long. */
-  readonly storeStall: number
   readonly queueOps: number
   readonly queueBytes: number
   /** The most reads that may wait for the next confirmation round, or for slots to be applied. */
@@ -126,33 +105,24 @@ export const DEFAULT_SETTINGS: Settings = {
   busy: limits.BUSY_MS * MS,
   electionMin: limits.ELECTION_TIMEOUT_MIN_MS * MS,
   electionMax: limits.ELECTION_TIMEOUT_MAX_MS * MS,
-  electionFastMin: limits.ELECTION_SOON_MIN_MS * MS,
-  electionFastMax: limits.ELECTION_SOON_MAX_MS * MS,
-  steadyGap: limits.STEADY_GAP_MS * MS,
-  steady: limits.STEADY_MS * MS,
+  electionLongest: limits.ELECTION_TIMEOUT_LONGEST_MS * MS,
+  electionSpread: limits.ELECTION_SPREAD_MS * MS,
   leaseHold: limits.LEASE_MS * MS,
   leaseUse: Math.floor(limits.LEASE_MS * MS * (1 - limits.CLOCK_DRIFT_MAX)),
   resendMin: limits.RESEND_MIN_MS * MS,
   resend: limits.RESEND_MS * MS,
+  isThrifty: true,
   spareHold: limits.SPARE_HOLD_MS * MS,
   spareBytes: limits.SPARE_BYTES,
   thriftyTimeoutMin: limits.VOTERS_PATIENCE_MIN_MS * MS,
-  thriftyTimeout: limits.VOTERS_PATIENCE_MS * MS,
-  sendToAllMin: limits.ASK_ALL_MIN_MS * MS,
-  sendToAll: limits.ASK_ALL_MS * MS,
-  electionRetry: limits.ELECTION_ASK_MS * MS,
-  ownDisk: limits.OWN_DISK_TIMEOUT_MS * MS,
   decideNotice: 5 * MS,
   decideNoticeMax: 25 * MS,
   fetchDelay: limits.FETCH_DELAY_MS * MS,
-  fetchTimeoutMin: limits.FETCH_TIMEOUT_MIN_MS * MS,
-  fetchTimeout: limits.FETCH_TIMEOUT_MS * MS,
   fetchBytes: limits.FETCH_BYTES_MAX,
   fetchWindow: limits.FETCH_WINDOW_CHUNKS,
   candidateLag: limits.CANDIDATE_LAG_SLOTS_MAX,
   hello: limits.HELLO_MS * MS,
   leaderPing: limits.LEADER_CALL_MS * MS,
-  leaderPingTimeout: limits.LEADER_UNCALLED_MS * MS,
   batchOps: limits.BATCH_OPS_MAX,
   batchBytes: limits.BATCH_BYTES_MAX,
   batchWaitRoundTrip: limits.GATHER_MS * MS,
@@ -164,7 +134,6 @@ export const DEFAULT_SETTINGS: Settings = {
   applyCommands: limits.APPLY_SLICE_COMMANDS,
   applyBytes: limits.APPLY_SLICE_BYTES,
   storePoll: limits.STORE_POLL_MS * MS,
-  storeStall: limits.STORE_STALL_MS * MS,
   queueOps: limits.QUEUE_OPS_MAX,
   queueBytes: limits.QUEUE_BYTES_MAX,
   reads: limits.READS_MAX,

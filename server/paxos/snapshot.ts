@@ -18,6 +18,7 @@ import { readChange, updateMembership } from './members.ts'
 import type { PaxosMessage, Slot } from './message.ts'
 import type { PeerState } from './state.ts'
 import { noteDecided, randomPeerExcept } from './state.ts'
+import { fetchTimeout } from './timeouts.ts'
 import { ensureMarkerFor, versionInChunk } from './version-marker.ts'
 
 /** The view that this replica serves. There is at most one, shared by all receivers. */
@@ -235,7 +236,7 @@ export function beginSnapshot(state: PeerState, source: number): void {
 
 /** Requests the next chunk after a timeout, and gives up on the source after `TRIES_MAX` tries. */
 export function requestSnapshot(state: PeerState, target: SnapshotTarget): void {
-  if (state.now - target.requestedAt < state.settings.fetchTimeout) return
+  if (state.now - target.requestedAt < fetchTimeout(state)) return
   target.tries += 1
   if (target.tries > TRIES_MAX) {
     endFetching(state)

@@ -5,6 +5,7 @@
 import { assert, isStrict } from '../base/assert.ts'
 import type { CatchUpIo } from '../base/catch-up-io.ts'
 import type { Address, Event, Message, Send, Sender } from '../base/contract.ts'
+import type { LearnedTimeout } from '../base/learned-timeout.ts'
 import type { Pacer } from '../base/pacer.ts'
 import type { Store } from '../base/store.ts'
 import type { ApplyLag } from './apply-lag.ts'
@@ -21,6 +22,7 @@ import type { LogRecord } from './record.ts'
 import type { Settings } from './settings.ts'
 import type { SlotMap } from './slot-map.ts'
 import type { SnapshotSource } from './snapshot.ts'
+import { electionTimeout, noteWait } from './timeouts.ts'
 import type { VersionMarker } from './version-marker.ts'
 
 /**
@@ -113,16 +115,15 @@ export type PeerState = {
   promisedAt: number
   /** The number of the log record that holds the last promise to a candidate. */
   promiseRecord: number
-  /** The value of `leaderContactAt` at the time of the last promise to a candidate. */
-  leaderContactAtPromise: number
+  /** The leader that the last promise was to replace, until it is heard from again. */
+  replacedLeader: { readonly replica: number; readonly heardAt: number } | null
   /** The ballot of the last leader heard from; null if there was none, or it stepped down. */
   leader: Ballot | null
   leaderContactAt: number
-  /**
-   * When a leader's message last came late, which lengthens the election timeout for a while.
-   * Infinity until the first leader is known, so the first election also uses the long timeout.
-   */
-  lateAt: number
+  /** The election timeout, from which all waits for peers are derived (timeouts.ts). */
+  readonly learnedTimeout: LearnedTimeout
+  /** When a stall of this process last postponed its election. */
+  excusedAt: number
   /** When a member last sent this replica a request; initially the process's start time. */
   lastRequestAt: number
   /** When the replica was last able to serve (peer-status.ts); −Infinity if it never was. */
@@ -261,12 +262,14 @@ export function loseElection(state: PeerState, reason: ElectionLoss): void {
 /**
  * Called after this replica gives its promise to a candidate, possibly itself. Postpones the next
  * election by one timeout, so that the candidate can win. The timeout restarts when the promise is
- * durable.
+ * durable. If no leader has come of the last promise, that election failed, and the timeout grows.
  */
 export function awaitCandidate(state: PeerState): void {
+  noteWait(state, state.promisedAt)
   state.promisedAt = state.now
   state.promiseRecord = state.effects.recordCount
-  state.leaderContactAtPromise = state.leaderContactAt
+  if (state.leader !== null)
+    state.replacedLeader = { replica: state.leader.replica, heardAt: state.leaderContactAt }
   delayElection(state)
 }
 
@@ -288,31 +291,12 @@ export function noteDurable(state: PeerState, upTo: number, at: number): void {
   delayElection(state)
 }
 
-/**
- * Called when a message arrives from a leader that this replica has already voted to replace. If
- * that leader had been silent only briefly, it was late rather than dead, so the long election
- * timeout is used for a while.
- */
-export function noteDeposedLeader(state: PeerState): void {
-  if (state.now - state.leaderContactAtPromise < state.settings.electionMin)
-    state.lateAt = state.now
-}
-
-/**
- * The range of the election timeout, µs. It is shorter if the leader has not been late recently.
- */
-export function electionTimeout(state: PeerState): { readonly min: number; readonly max: number } {
-  const { settings } = state
-  const isSteady = state.now - state.lateAt >= settings.steady
-  return isSteady
-    ? { min: settings.electionFastMin, max: settings.electionFastMax }
-    : { min: settings.electionMin, max: settings.electionMax }
-}
-
-/** Restarts the election timer with a random timeout. */
+/** Restarts the election timer. Its random part grows with the timeout, as elections take longer. */
 export function delayElection(state: PeerState): void {
-  const { min, max } = electionTimeout(state)
-  state.electionAt = state.now + min + Math.floor(state.random() * (max - min))
+  const { electionMin, electionSpread, electionMax } = state.settings
+  const timeout = electionTimeout(state)
+  const spread = Math.min(electionMax, electionSpread + timeout - electionMin)
+  state.electionAt = state.now + timeout + Math.floor(state.random() * spread)
 }
 
 /** Rejects a request, and reports this replica's promise and last decided slot to the sender. */
@@ -328,7 +312,6 @@ export function reject(
   },
 ): void {
   const { promised } = state
-  if (refused.phase !== 'prepare') noteDeposedLeader(state)
   state.effects.event({ type: 'refused', ...refused, to: to.replica, promised })
   // A learner rejects only heartbeats, so that the leader can raise its ballot (promotion.ts).
   if (state.role === 'stranger' && refused.phase !== 'heartbeat') return

@@ -15,6 +15,13 @@ import { acceptMessage, type Leadership } from './leadership.ts'
 import type { Slot } from './message.ts'
 import { replyTimeout } from './resend.ts'
 import { type PeerState, quorumOf } from './state.ts'
+import { retryTimeout } from './timeouts.ts'
+
+/**
+ * The active followers get at most this share of the retry timeout. The first fallback to all
+ * followers lasts as long.
+ */
+const RETRY_SHARE = 1 / 10
 
 export type Thrifty = {
   /** The followers that get accepts at once; empty until they are chosen again. */
@@ -38,14 +45,14 @@ export type Thrifty = {
  */
 export function newThrifty(state: PeerState): Thrifty {
   const followers = (state.membership?.members.length ?? 0) - 1
-  const hasSpare = quorumOf(state) - 1 < followers
+  const hasSpare = state.settings.isThrifty && quorumOf(state) - 1 < followers
   return {
     active: [],
     heldFrom: 0,
     heldBytes: 0,
     sentToAllAt: state.now,
     confirmSince: Number.POSITIVE_INFINITY,
-    sendToAllUntil: hasSpare ? state.now + state.settings.sendToAll : Number.POSITIVE_INFINITY,
+    sendToAllUntil: hasSpare ? state.now + retryTimeout(state) : Number.POSITIVE_INFINITY,
     sendToAllFor: 0,
   }
 }
@@ -123,11 +130,13 @@ export function tickThrifty(state: PeerState, leadership: Leadership): boolean {
  * Falls back to all followers, briefly at first: on a busy machine replies are often late for a
  * moment, and sending to all adds load. The period doubles if the timeout recurs soon.
  */
-function fallBackToAll({ now, settings }: PeerState, thrifty: Thrifty): void {
+function fallBackToAll(state: PeerState, thrifty: Thrifty): void {
+  const { now } = state
+  const longest = retryTimeout(state)
   const isAgain = now < thrifty.sendToAllUntil + 2 * thrifty.sendToAllFor
   thrifty.sendToAllFor = isAgain
-    ? Math.min(2 * thrifty.sendToAllFor, settings.sendToAll)
-    : settings.sendToAllMin
+    ? Math.min(2 * thrifty.sendToAllFor, longest)
+    : Math.ceil(RETRY_SHARE * longest)
   thrifty.sendToAllUntil = now + thrifty.sendToAllFor
 }
 
@@ -139,14 +148,12 @@ export function thriftyWakeAt(state: PeerState, leadership: Leadership): number 
 }
 
 /** When the oldest undecided accept or pending read confirmation times out, µs. */
-function replyDeadline(
-  { settings }: PeerState,
-  { thrifty, inFlight, roundTrip }: Leadership,
-): number {
+function replyDeadline(state: PeerState, { thrifty, inFlight, roundTrip }: Leadership): number {
   if (thrifty.sendToAllUntil === Number.POSITIVE_INFINITY) return thrifty.sendToAllUntil
   const oldest = inFlight.find(({ decidedAt }) => decidedAt === 0)
   const since = Math.min(thrifty.confirmSince, oldest?.proposedAt ?? Number.POSITIVE_INFINITY)
   if (since === Number.POSITIVE_INFINITY) return since
-  const timeout = replyTimeout(roundTrip, settings.thriftyTimeoutMin, settings.thriftyTimeout)
+  const longest = Math.ceil(RETRY_SHARE * retryTimeout(state))
+  const timeout = replyTimeout(roundTrip, state.settings.thriftyTimeoutMin, longest)
   return Math.max(since + timeout, thrifty.sendToAllUntil)
 }

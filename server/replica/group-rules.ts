@@ -27,6 +27,7 @@ import { applyMembers } from '../paxos/members.ts'
 import { isReplacementIncarnation, tickMembers } from '../paxos/promotion.ts'
 import { proposeAt } from '../paxos/proposer.ts'
 import { isMember, type PeerState, sendWhenDurable } from '../paxos/state.ts'
+import { fetchTimeout } from '../paxos/timeouts.ts'
 import { isMarkerDurable, RULES_KEY, writeMarker } from '../paxos/version-marker.ts'
 import type { RulesMessage } from './message.ts'
 
@@ -127,7 +128,7 @@ export class GroupRules implements RulesView {
     if (now >= this.wakeAt() || isSupportedByAll !== this.isMarking) {
       this.isMarking = isSupportedByAll
       this.nextPollAt = this.isUpgrading
-        ? now + settings.fetchTimeout
+        ? now + fetchTimeout(this.peer)
         : nextMultiple(now, settings.versionPoll)
       effects.broadcast(others, { type: 'rules', mark: isSupportedByAll ? rules : 0 })
     }

@@ -27,6 +27,7 @@ import { admitBatch, loadAppliedBallot } from '../paxos/batch-order.ts'
 import { batchInterval } from '../paxos/batching.ts'
 import { handOver } from '../paxos/hand-over.ts'
 import { assertPeer } from '../paxos/invariants.ts'
+import { isCutOff } from '../paxos/leader-duties.ts'
 import { canPropose, type Leadership } from '../paxos/leadership.ts'
 import type { LogEntry } from '../paxos/log.ts'
 import { onLogRead } from '../paxos/log-stream.ts'
@@ -51,6 +52,7 @@ import type { LogRecord } from '../paxos/record.ts'
 import { onStoreCopyServed } from '../paxos/snapshot.ts'
 import type { PeerState } from '../paxos/state.ts'
 import { installCopyIfReady, onStoreCopied } from '../paxos/store-copy.ts'
+import { excuseStall } from '../paxos/timeouts.ts'
 import { issueVoucher } from '../paxos/voucher.ts'
 import { attest } from './attestation.ts'
 import { ClientDelays } from './client-delays.ts'
@@ -77,6 +79,8 @@ const WHOLE_LOG: SliceLimits = {
   applyCommands: Number.POSITIVE_INFINITY,
   applyBytes: Number.POSITIVE_INFINITY,
 }
+
+const UNKNOWN: GroupReply = { type: 'unknown' }
 
 export function createReplica<Request, Reply>(
   options: ReplicaOptions<Request, Reply>,
@@ -230,7 +234,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       case 'storeCopied':
         return onStoreCopied(this.peer, input)
       case 'tick':
-        return
+        return excuseStall(this.peer, input.stalledMicros ?? 0)
     }
   }
 
@@ -476,6 +480,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       isDurableAwaited: isDurableAwaited(this.peer),
       hasMore,
       isGathering: this.isGathering || this.reads.isGathering || isSliceDue,
+      cutOffReply: isCutOff(this.peer) ? UNKNOWN : undefined,
     }
     effects.records = []
     effects.sends = []

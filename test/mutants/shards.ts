@@ -222,8 +222,8 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   {
     name: 'large-slots-resent-early',
     file: 'server/paxos/resend.ts',
-    find: ' + queued)',
-    replace: ')',
+    find: '2 * decidingRoundTrip',
+    replace: '0',
     by: { file: PACING, test: 'slow replicas' },
   },
   {

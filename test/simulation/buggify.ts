@@ -25,22 +25,19 @@ export function drawSettings(seed: number): Settings {
     heartbeatBusy: scaled(times.heartbeatBusy),
     electionMin: scaled(times.electionMin),
     electionMax: scaled(times.electionMax),
-    electionFastMin: scaled(times.electionFastMin),
-    electionFastMax: scaled(times.electionFastMax),
-    steadyGap: scaled(times.steadyGap),
-    steady: draw('steady', [times.steady, 0, Number.POSITIVE_INFINITY]),
+    electionSpread: scaled(times.electionSpread),
+    // Some groups learn nothing, as those of earlier releases.
+    electionLongest: scaled(
+      draw('longest', [times.electionLongest, times.electionLongest, 450_000]),
+    ),
     leaseHold: scaled(times.leaseHold),
     leaseUse: scaled(times.leaseUse),
-    resend: draw('resend', [times.resend, 50_000]),
+    resend: draw('resend', [times.resend, scaled(times.resend), scaled(50_000)]),
     decideNotice: draw('decideNotice', [times.decideNotice, 0, 40_000]),
     spareHold: draw('spareHold', [times.spareHold, times.spareHold, 200_000]),
     spareBytes: draw('spareBytes', [times.spareBytes, 10]),
     thriftyTimeoutMin: draw('votersPatienceMin', [times.thriftyTimeoutMin, 500]),
-    thriftyTimeout: draw('votersPatience', [times.thriftyTimeout, 1_000, 60_000]),
-    sendToAllMin: draw('askAllMin', [times.sendToAllMin, times.sendToAllMin, 1_000, 100_000]),
-    sendToAll: draw('askAll', [times.sendToAll, 5_000, 1_000_000]),
     fetchDelay: draw('fetchDelay', [times.fetchDelay, 1_000]),
-    fetchTimeout: draw('fetchTimeout', [times.fetchTimeout, 100_000]),
     batchOps: draw('batchOps', [1, 2, times.batchOps]),
     batchBytes: draw('batchBytes', [100, times.batchBytes, times.batchBytes]),
     batchWaitRoundTrip: draw('gather', [times.batchWaitRoundTrip, 0, 1_000_000]),
@@ -67,7 +64,6 @@ function drawApplying(draw: Draw): Partial<Settings> {
   const usual = DEFAULT_SETTINGS
   return {
     applyCommands: draw('applyCommands', [1, 4, usual.applyCommands]),
-    storeStall: draw('storeStall', [500_000, usual.storeStall]),
   }
 }
 

@@ -50,6 +50,8 @@ export type ClusterOptions = {
   readonly shardCount: number
   readonly weather: NetworkWeather
   readonly settings: Settings
+  /** The settings of each group's last replica, if they differ. */
+  readonly lastSettings?: Settings | undefined
   readonly shardkv?: ShardkvSettings
   /** By number. */
   readonly rules?: readonly Rules[]
@@ -423,7 +425,7 @@ export class Cluster {
     machine: Machine<Request, Reply>,
   ): Replica<Request, Reply | GroupReply> {
     const { address, incarnation, records, store, nowMicros, random, knows } = boot
-    const { rules = RULES } = this.options
+    const { rules = RULES, settings, lastSettings } = this.options
     this.machines.set(store, machine)
     return createReplica({
       ...boot.special,
@@ -431,7 +433,7 @@ export class Cluster {
       gid: address.gid,
       self: { replica: address.replica, incarnation },
       peers: [...Array(Math.max(size, address.replica + 1)).keys()],
-      settings: this.options.settings,
+      settings: (address.replica === size - 1 && lastSettings) || settings,
       random,
       store,
       records,

@@ -128,6 +128,8 @@ export class SimulatedNode<Request, Reply> {
   /** µs for which the next step's output is held back: the process stops in between. */
   private stall = 0
   private tickAt = Number.POSITIVE_INFINITY
+  /** When the last step wanted the next one, on its own clock. */
+  private dueMicros = Number.POSITIVE_INFINITY
   private rounds = 0
   /** The highest slot that it has ever applied. */
   highestEver = 0
@@ -232,6 +234,7 @@ export class SimulatedNode<Request, Reply> {
     this.waiters.clear()
     this.isStepDue = false
     this.tickAt = Number.POSITIVE_INFINITY
+    this.dueMicros = Number.POSITIVE_INFINITY
     this.pausedUntil = 0
     this.rounds += 1
     const isRoundKept = this.store.isInRound && this.options.random.chance(0.5)
@@ -366,7 +369,11 @@ export class SimulatedNode<Request, Reply> {
     const isSingle = this.stepHooks === null && this.inbox.length > 1 && random.chance(0.2)
     const inputs = isSingle ? this.inbox.splice(0, 1) : this.inbox
     if (!isSingle) this.inbox = []
-    const output = this.core.step(this.clock.now(), inputs)
+    const now = this.clock.now()
+    const stalledMicros = now.micros - this.dueMicros
+    if (stalledMicros > 0) inputs.push({ type: 'tick', stalledMicros })
+    const output = this.core.step(now, inputs)
+    this.dueMicros = Math.max(output.wakeAt, now.micros)
     this.isDurableAwaited = output.isDurableAwaited
     world.note(this.place * 31 + inputs.length)
     for (const event of output.events) watcher.onEvent(this, event)
@@ -408,10 +415,18 @@ export class SimulatedNode<Request, Reply> {
       this.waiters.delete(id)
       done(reply)
     }
+    if (output.cutOffReply !== undefined) this.answerEarly(output.cutOffReply)
     if (output.trimBelow > 0) this.disk.trim(output.trimBelow)
     world.note(output.sends.length * 7 + output.replies.length)
     if (output.hasMore || output.isGathering) this.scheduleStep()
     this.wakeAt(output.wakeAt)
+  }
+
+  private answerEarly(reply: Reply): void {
+    for (const [id, done] of [...this.waiters]) {
+      this.waiters.set(id, () => {})
+      done(reply)
+    }
   }
 
   /** At most one tick is under way; one that is not wanted any more does no harm. */

@@ -59,6 +59,8 @@ export type RunOptions = {
   /** Messages go as the bytes that the transport makes of them. */
   readonly isEncodedMessages: boolean
   readonly settings: Settings
+  /** The settings of each group's last replica, if they differ. */
+  readonly lastSettings?: Settings | undefined
   readonly shardkv: ShardkvSettings
   readonly rules: readonly Rules[]
   /** All replicas begin with the release of this cluster version, and are upgraded one by one; null: no upgrade. */

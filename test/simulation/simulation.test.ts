@@ -94,7 +94,7 @@ test('the same seed gives the same run, also in another process, and another see
 test('a failing run is shrunk, and still fails the same way', () => {
   // Nobody can be elected in so short a time after a leader's crash: a violation to work with.
   const drawn = drawOptions(3, { isSingle: true, seconds: 4 })
-  const settings = { ...drawn.settings, electionMin: 60_000_000, electionMax: 90_000_000 }
+  const settings = { ...drawn.settings, electionMin: 60_000_000, electionLongest: 60_000_000 }
   const crash: Fault = { at: 2_000_000, lasts: 300_000, type: 'crashLeaders' }
   const flushes = [1, 2, 3, 4].map((tenth): Fault => {
     return { at: 1_500_000 + tenth * 100_000, lasts: 0, type: 'flush', node: 0 }

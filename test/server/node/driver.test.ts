@@ -122,7 +122,7 @@ test('a tick comes when it was asked for, by one timer however many steps there 
   const last = rig.steps.at(-1)!
   assert.ok(last.now.micros >= expected, 'not before its time')
   assert.ok(last.now.micros < expected + 500_000, `late by ${last.now.micros - expected} µs`)
-  assert.equal(last.inputs, [{ type: 'tick' }])
+  assert.equal(last.inputs, [{ type: 'tick', stalledMicros: last.now.micros - expected }])
 })
 
 test('a timer that would wake for nothing is moved, but not at each step', async () => {

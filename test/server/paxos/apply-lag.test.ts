@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { STORE_STALL_MS } from '../../../server/base/limits.ts'
+import { ELECTION_TIMEOUT_MAX_MS } from '../../../server/base/limits.ts'
 import { DirectedGroup, ofType, passLosing } from '../../support/core/directed-group.ts'
 
 const test = suite('apply lag')
@@ -59,12 +59,12 @@ test('a backlogged leader keeps leading, and proposes nothing until the backlog 
 })
 
 test('a leader whose store stalls steps down, and redirects its confirmed reads', () => {
-  const group = led()
+  const group = led({ electionMax: ELECTION_TIMEOUT_MAX_MS * 1000 })
   group.request(0, 'a')
   setBacklogged(group, 0, true)
   group.settle()
   const id = group.request(0, 'read')
-  group.pass(STORE_STALL_MS + 20)
+  group.pass(3 * ELECTION_TIMEOUT_MAX_MS + 20)
   assert.equal([group.status(0).role, group.replies.get(id).type], ['follower', 'notLeader'])
 })
 

@@ -43,8 +43,7 @@ function propose(group, count) {
  */
 function groupAfter({ transit = [0], disk = [0], distance = 0, last = 2 }) {
   const { batchWaitRoundTrip, batchIntervalMax } = DEFAULT_SETTINGS
-  const sendToAll = Number.MAX_SAFE_INTEGER
-  const group = new DirectedGroup(3, { batchWaitRoundTrip, batchIntervalMax, sendToAll })
+  const group = new DirectedGroup(3, { batchWaitRoundTrip, batchIntervalMax })
   const inject = group.inject.bind(group)
   group.inject = item => {
     if (item.message.type === 'accepted') pass(group, distance)

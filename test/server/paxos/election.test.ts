@@ -3,7 +3,13 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DirectedGroup, ledGroup, type OnWire, ofType } from '../../support/core/directed-group.ts'
+import {
+  DirectedGroup,
+  LEARNED_TIMEOUTS,
+  ledGroup,
+  type OnWire,
+  ofType,
+} from '../../support/core/directed-group.ts'
 
 const test = suite('election')
 
@@ -156,7 +162,10 @@ test('a leader without a quorum of answers steps down, and says so to its client
 })
 
 test('a leader whose disk stands still steps down', () => {
-  const group = ledGroup()
+  const group = new DirectedGroup(3, LEARNED_TIMEOUTS)
+  group.campaign(0)
+  group.settle()
+  assert.is(group.status(0).role, 'leader')
   group.request(0, 'x')
   for (let passed = 0; passed < 2000; passed += 50) {
     group.life(0).micros += 50_000

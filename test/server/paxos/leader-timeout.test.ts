@@ -1,17 +1,17 @@
-// How long followers wait for a silent leader: less if it was in constant contact before.
+// The learned timeouts: how long followers wait for a silent leader, and a leader for its quorum.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
   BUSY_MS,
-  ELECTION_SOON_MAX_MS,
+  ELECTION_SPREAD_MS,
+  ELECTION_TIMEOUT_LONGEST_MS,
+  ELECTION_TIMEOUT_MAX_MS,
   ELECTION_TIMEOUT_MIN_MS,
   HEARTBEAT_BUSY_MS,
   HEARTBEAT_MS,
-  STEADY_MS,
 } from '../../../server/base/limits.ts'
-import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
-import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
+import { DirectedGroup, LEARNED_TIMEOUTS, ofType } from '../../support/core/directed-group.ts'
 
 const test = suite('leader timeout')
 
@@ -19,14 +19,12 @@ const ALL = [0, 1, 2]
 const FOLLOWERS = [1, 2]
 /** For asking twice, promising, and steps of 10 ms. */
 const ELECTION_MS = 60
-
-function groupOfThree(): DirectedGroup {
-  const { electionMax, steady } = DEFAULT_SETTINGS
-  return new DirectedGroup(3, { electionMax, steady })
-}
+const SOON_MS = ELECTION_TIMEOUT_MIN_MS + ELECTION_SPREAD_MS + ELECTION_MS
+/** A doubled timeout has decayed after this. */
+const CALM_MS = 10_500
 
 function led(): DirectedGroup {
-  const group = groupOfThree()
+  const group = new DirectedGroup(3, LEARNED_TIMEOUTS)
   group.campaign(0)
   group.settle()
   assert.is(group.status(0).role, 'leader')
@@ -51,37 +49,115 @@ function untilReplaced(group: DirectedGroup, followers: readonly number[] = FOLL
   throw new Error('nobody leads')
 }
 
+/** The leader has been busy for so long that nobody expects its idle heartbeats any more. */
+function calm(): DirectedGroup {
+  const group = led()
+  work(group, 7_000)
+  return group
+}
+
+function leaderOf(group: DirectedGroup): number {
+  return ALL.findIndex(replica => group.status(replica).role === 'leader')
+}
+
+const without = (replica: number) => ALL.filter(other => other !== replica)
+
+/** These processes do not run for a while, and their next step is told so. */
+function stall(group: DirectedGroup, replicas: readonly number[], ms: number): void {
+  for (const life of group.lives) life.micros += ms * 1000
+  for (const replica of replicas) group.step(replica, { type: 'tick', stalledMicros: ms * 1000 })
+}
+
 test('a leader that was in constant contact is replaced soon after it falls silent', () => {
-  const group = led()
-  work(group, STEADY_MS + 100)
-  assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
+  assert.ok(untilReplaced(calm()) <= SOON_MS)
 })
 
-test('a leader that was recently late gets the full timeout', () => {
-  const group = led()
-  work(group, STEADY_MS + 100)
-  group.pass(HEARTBEAT_MS, FOLLOWERS)
-  work(group, STEADY_MS - 500)
-  assert.ok(untilReplaced(group) >= ELECTION_TIMEOUT_MIN_MS)
+test('a leader that was late gets longer, until it has been calm for a while', () => {
+  for (const calmMs of [500, CALM_MS]) {
+    const group = calm()
+    group.pass(HEARTBEAT_MS, FOLLOWERS)
+    work(group, calmMs)
+    assert.is(untilReplaced(group) <= SOON_MS, calmMs === CALM_MS)
+  }
 })
 
-test('the successor of a leader that was replaced for mere lateness gets the full timeout', () => {
-  const group = led()
-  work(group, STEADY_MS + 100)
-  assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
-  group.pass(500)
-  const next = group.status(2).role === 'leader' ? 2 : 1
-  const others = ALL.filter(replica => replica !== next)
-  group.request(next, 'x')
-  group.settle()
-  assert.ok(untilReplaced(group, others) >= ELECTION_TIMEOUT_MIN_MS)
+test('needless elections lengthen the timeout, until stalls of that length cost none', () => {
+  const group = calm()
+  const wasReplaced = Array.from({ length: 6 }, () => {
+    const leader = leaderOf(group)
+    group.pass(1_200, without(leader))
+    group.step(leader, { type: 'tick', stalledMicros: 1_200_000 })
+    group.pass(300)
+    return leaderOf(group) !== leader
+  })
+  assert.is(wasReplaced[0], true)
+  assert.equal(wasReplaced.slice(3), [false, false, false])
 })
 
-test('a leader that sends only heartbeats gets the full timeout', () => {
-  const group = led()
-  work(group, STEADY_MS + 100)
+test('an election that fails lengthens the next', () => {
+  const group = calm()
+  const startedAt: number[] = []
+  group.onTold = (_, events) => {
+    if (events.some(({ type }) => type === 'electionStarted')) startedAt.push(group.life(0).micros)
+  }
+  while (startedAt.length < 6) {
+    for (const life of group.lives) life.micros += 10_000
+    for (const replica of FOLLOWERS) group.step(replica, { type: 'tick' })
+    group.settle(FOLLOWERS, ofType('promise'))
+  }
+  assert.ok(startedAt[5]! - startedAt[4]! > 2 * SOON_MS * 1000, `${startedAt}`)
+})
+
+test('a leader that sends only heartbeats gets the time for two of them', () => {
+  const group = calm()
   group.pass(BUSY_MS + 1_000)
-  assert.ok(untilReplaced(group) >= ELECTION_TIMEOUT_MIN_MS)
+  const ms = untilReplaced(group)
+  assert.ok(ms > SOON_MS && ms < ELECTION_TIMEOUT_MAX_MS, `${ms} ms`)
+})
+
+test('a stall of all replicas costs no election, and no request', () => {
+  const group = calm()
+  const id = group.request(0, 'x')
+  stall(group, ALL, 5_000)
+  assert.equal(
+    ALL.map(replica => group.status(replica).role),
+    ['leader', 'follower', 'follower'],
+  )
+  assert.is(group.step(0).cutOffReply, undefined)
+  group.settle()
+  assert.is(group.replies.get(id)?.type, 'ok')
+})
+
+test('followers that keep stalling still replace a dead leader', () => {
+  const group = calm()
+  for (let round = 0; round < 2; round++) stall(group, FOLLOWERS, 1_000)
+  assert.is(group.status(1).role, 'candidate')
+})
+
+test('a leader without a quorum gives up its requests after 500 ms, and steps down later', () => {
+  const group = calm()
+  group.request(0, 'x')
+  group.settle()
+  group.pass(490, [0])
+  assert.is(group.step(0).cutOffReply, undefined)
+  group.pass(10, [0])
+  assert.equal([group.step(0).cutOffReply, leaderOf(group)], [{ type: 'unknown' }, 0])
+  group.pass(ELECTION_TIMEOUT_MAX_MS - 490, [0])
+  assert.is(group.status(0).role, 'follower')
+})
+
+test('a hiccup of both followers costs no election, and the next one no request', () => {
+  const group = calm()
+  const isGivenUp = [1, 2].map(() => {
+    group.request(0, 'x')
+    group.settle()
+    for (const life of group.lives) life.micros += 600_000
+    const { cutOffReply } = group.step(0, { type: 'tick' })
+    group.settle()
+    work(group, 100)
+    return cutOffReply !== undefined
+  })
+  assert.equal(isGivenUp, [true, false])
 })
 
 test('idle heartbeats are due at multiples of their interval, whenever the last write was', () => {
@@ -93,22 +169,11 @@ test('idle heartbeats are due at multiples of their interval, whenever the last 
   }
 })
 
-test('a follower that was cut off itself does not call its leader late', () => {
-  const group = led()
-  work(group, STEADY_MS + 100)
-  work(group, ELECTION_TIMEOUT_MIN_MS + 100, [0, 2])
+test('an outage does not lengthen the timeout', () => {
+  const group = calm()
+  work(group, ELECTION_TIMEOUT_LONGEST_MS + 100, [0, 2])
   work(group, 500)
-  assert.ok(untilReplaced(group) <= ELECTION_SOON_MAX_MS + ELECTION_MS)
-})
-
-test('before any leader was heard, elections use the full timeout', () => {
-  const group = groupOfThree()
-  group.pass(STEADY_MS + 100, [0])
-  group.told.length = 0
-  group.pass(5_000, [0])
-  const events = group.told.flatMap(told => told.events)
-  const tries = events.filter(({ type }) => type === 'electionLost').length
-  assert.ok(tries > 0 && tries <= 5_000 / ELECTION_TIMEOUT_MIN_MS, `${tries} tries`)
+  assert.ok(untilReplaced(group) <= SOON_MS)
 })
 
 test('a leader sends heartbeats more often for a while after a proposal', () => {

@@ -50,11 +50,37 @@ test('a leader schedules a wake-up for the resend', () => {
   assert.ok(wakeAt <= micros + RESEND_MIN_MS * 1000, `in ${wakeAt - micros} µs`)
 })
 
-test('slow responses cause no duplicate accept, and a resend is never later than its bound', () => {
-  const group = led(60)
-  group.request(0, 'slow')
-  assert.is(sentAfter(group, 59), 0)
-  assert.is(sentAfter(group, RESEND_MS - 59), 2)
+test('accepts whose responses are only late are not resent', () => {
+  for (const answerMs of [60, 300]) {
+    const group = led(answerMs)
+    group.request(0, 'slow')
+    assert.is(sentAfter(group, answerMs - 1), 0)
+    assert.is(sentAfter(group, answerMs), 2, 'a lost one is')
+  }
+})
+
+test('late responses that no slot has waited for do not delay a resend beyond its bound', () => {
+  const group = led(1)
+  group.request(0, 'x')
+  group.deliver(ofType('accept'))
+  for (const replica of [0, 1, 2]) group.sync(replica)
+  const late = group.drop(item => item.from.replica === 2)
+  group.settle()
+  wait(group, 3_000)
+  for (const item of late) group.inject(item)
+  group.settle()
+  group.request(0, 'lost')
+  assert.is(sentAfter(group, RESEND_MS), 2)
+})
+
+test('the resends of one accept back off to the retry interval', () => {
+  const group = led(1)
+  group.request(0, 'lost')
+  const resentIn = (ms: number) =>
+    Array.from({ length: ms }, () => sentAfter(group, 1)).filter(count => count > 0).length
+  assert.is(resentIn(RESEND_MS), 4)
+  resentIn(400)
+  assert.is(resentIn(10 * RESEND_MS), 10)
 })
 
 test('large values are sent again piece by piece, the oldest first', () => {
@@ -135,7 +161,7 @@ test('a lost request for decided slots is repeated soon, then ever later', () =>
     group.drop(() => true)
   }
   const pauses = asked.slice(1).map((ms, index) => ms - (asked[index] ?? 0))
-  assert.equal(pauses.slice(0, 4), [80, 160, 320, 500])
+  assert.equal(pauses.slice(0, 4), [100, 200, 400, 500])
 })
 
 test('a replica that has just promised gives that candidate time to win, to avoid a livelock', () => {

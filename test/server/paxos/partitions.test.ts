@@ -33,7 +33,7 @@ test('five simultaneous candidates with 200 ms latency elect a leader within ten
 
 test('a leader without a quorum of answers steps down within an election timeout', () => {
   const never = Number.POSITIVE_INFINITY
-  const group = new DirectedGroup(3, { electionMax: ELECTION_MAX, leaderPingTimeout: never })
+  const group = new DirectedGroup(3, { electionMax: ELECTION_MAX, leaderPing: never })
   group.campaign(0)
   group.settle()
   assert.is(group.status(0).role, 'leader')

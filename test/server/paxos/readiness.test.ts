@@ -8,12 +8,12 @@ import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
 
 const test = suite('readiness')
-const { electionMax, steady } = DEFAULT_SETTINGS
+const { electionMax } = DEFAULT_SETTINGS
 /** A heartbeat may have left just before the silence, and a step comes every 10 ms here. */
 const SILENCE_MS = ELECTION_TIMEOUT_MAX_MS + HEARTBEAT_MS + 20
 
 function led(count: number): DirectedGroup {
-  const group = new DirectedGroup(count, { electionMax, steady })
+  const group = new DirectedGroup(count, { electionMax })
   group.campaign(0)
   group.settle()
   group.pass(1_000)

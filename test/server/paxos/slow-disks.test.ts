@@ -2,8 +2,12 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
-import { DirectedGroup, ledGroup, ofType } from '../../support/core/directed-group.ts'
+import {
+  DirectedGroup,
+  LEARNED_TIMEOUTS,
+  ledGroup,
+  ofType,
+} from '../../support/core/directed-group.ts'
 import { Random } from '../../support/random.ts'
 
 const test = suite('slow disks')
@@ -23,8 +27,7 @@ class SlowGroup {
   private readonly writes = new Map<number, { readonly upTo: number; ms: number }>()
 
   constructor(diskMs: readonly number[], random: Random | null = null) {
-    const { electionMax, steady } = DEFAULT_SETTINGS
-    this.group = new DirectedGroup(diskMs.length, { electionMax, steady })
+    this.group = new DirectedGroup(diskMs.length, LEARNED_TIMEOUTS)
     this.diskMs = diskMs
     this.random = random
   }
@@ -160,7 +163,7 @@ test('a slow leader steps down the sooner, the faster the other disks are', () =
     slow.group.request(0, 'x')
     return Math.round(slow.until(() => slow.leader !== 0, 11_000) / 1_000)
   }
-  assert.equal([0, 1_000, NEVER].map(givesWaySeconds), [1, 4, 10])
+  assert.equal([0, 1_000, NEVER].map(givesWaySeconds), [1, 4, 9])
 })
 
 test('a leader is judged by its quickest follower, slot by slot', () => {

@@ -4,24 +4,26 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
-  ASK_ALL_MIN_MS,
-  ASK_ALL_MS,
+  RESEND_MS,
   SPARE_BYTES,
   SPARE_HOLD_MS,
   VOTERS_PATIENCE_MIN_MS,
-  VOTERS_PATIENCE_MS,
 } from '../../../server/base/limits.ts'
-import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { DirectedGroup, type OnWire, ofType } from '../../support/core/directed-group.ts'
 
 const test = suite('thrifty sending')
+
+/** On a calm group. */
+const ASK_ALL_MS = RESEND_MS
+const ASK_ALL_MIN_MS = RESEND_MS / 10
+const VOTERS_PATIENCE_MS = RESEND_MS / 10
 
 const accepts = (group: DirectedGroup) => group.wire.filter(ofType('accept'))
 const receivers = (items: readonly OnWire[]) => [...new Set(items.map(({ to }) => to))].sort()
 
 /** Replica 0 leads, knows who answers, and has just told everybody of a slot. */
 function led(replicas = 3): DirectedGroup {
-  const group = new DirectedGroup(replicas, { sendToAll: DEFAULT_SETTINGS.sendToAll })
+  const group = new DirectedGroup(replicas, { isThrifty: true })
   group.campaign(0)
   group.settle()
   group.pass(ASK_ALL_MS + 10)

@@ -3,11 +3,18 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { LEADER_UNCALLED_MS } from '../../../server/base/limits.ts'
+import { ELECTION_TIMEOUT_MAX_MS, LEADER_CALL_MS } from '../../../server/base/limits.ts'
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
-import { DirectedGroup, type OnWire, ofType } from '../../support/core/directed-group.ts'
+import {
+  DirectedGroup,
+  LEARNED_TIMEOUTS,
+  type OnWire,
+  ofType,
+} from '../../support/core/directed-group.ts'
 
 const test = suite('unreachable leader')
+
+const LEADER_UNCALLED_MS = ELECTION_TIMEOUT_MAX_MS + 2 * LEADER_CALL_MS
 
 /** Time passes; of the calls to the leader, only those of `callers` arrive, all answers do. */
 function passWithCallsOf(group: DirectedGroup, callers: readonly number[], ms: number): void {
@@ -23,7 +30,7 @@ function passWithCallsOf(group: DirectedGroup, callers: readonly number[], ms: n
 }
 
 function led(count: number): DirectedGroup {
-  const group = new DirectedGroup(count)
+  const group = new DirectedGroup(count, LEARNED_TIMEOUTS)
   group.campaign(0)
   group.settle()
   assert.is(group.status(0).role, 'leader')

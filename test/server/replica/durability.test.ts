@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter, fnv1a, fnv1aBytes } from '../../../server/base/bytes.ts'
-import { FETCH_TIMEOUT_MS } from '../../../server/base/limits.ts'
+import { RESEND_MS } from '../../../server/base/limits.ts'
 import type { MachineContext } from '../../../server/base/machine.ts'
 import { Pacer } from '../../../server/base/pacer.ts'
 import { readApplied } from '../../../server/replica/store-meta.ts'
@@ -306,7 +306,7 @@ test('a lost chunk is asked for again, and the transfer goes on from there', () 
   group.inject(first)
   const lost = nextChunk(group)
   assert.ok(lost.message.type === 'snapshotChunk' && lost.message.after !== '')
-  const again = nextChunk(group, FETCH_TIMEOUT_MS + 100)
+  const again = nextChunk(group, 6 * RESEND_MS)
   assert.ok(again.message.type === 'snapshotChunk')
   assert.is(again.message.after, lost.message.after)
   group.inject(again)

@@ -3,7 +3,8 @@
 //
 //   measure the capacity ─▶ light load ─▶ burst of up to 4 × ─▶ light load ─▶ end of the throttling
 //
-// Some seeds move a shard, and some run transactions. Besides the checks of ../run-seed.ts:
+// Some seeds move a shard, some run transactions, and in some a replica of each group has fixed
+// timers. Besides the checks of ../run-seed.ts:
 //
 //   S1  during the burst, the goodput is at least half of the capacity
 //   S2  the calls that start 10 s after the burst all succeed, and half of them within 2.5 s
@@ -43,6 +44,8 @@ const CALL_WEIGHT = 8
 const CALL_MICROS = 14_000
 /** Stalls last up to this, with the pauses of the quota, and take about a sixth of the time. */
 const STALL_MAX = [300_000, 700_000, 1_200_000]
+/** The election timeout of earlier releases under a leader that has been late. */
+const FIXED_TIMERS = { electionMin: 450_000, electionLongest: 450_000, electionSpread: 450_000 }
 
 export function runSlowSeed(light: RunOptions, trace?: (line: string) => void): RunResult {
   const startedAt = process.cpuUsage()
@@ -77,6 +80,8 @@ function withoutFaults(
   shape: { readonly groups: number; readonly hasTransactions: boolean; readonly lasts: number },
 ): RunOptions {
   const warmUp = 2 * SECOND
+  const settings = { ...DEFAULT_SETTINGS, compareQuiet: 5 * SECOND, compare: 5 * SECOND }
+  const isMixed = new Random(options.seed, 'mixed').chance(0.15)
   return {
     ...options,
     groups: shape.groups,
@@ -97,7 +102,8 @@ function withoutFaults(
     segmentRecords: 100,
     flushEvery: 3 * SECOND,
     reconfigureEvery: 0,
-    settings: { ...DEFAULT_SETTINGS, compareQuiet: 5 * SECOND, compare: 5 * SECOND },
+    settings,
+    lastSettings: isMixed ? { ...settings, ...FIXED_TIMERS } : undefined,
     shardkv: DEFAULT_SHARDKV_SETTINGS,
     rules: RULES,
     faults: [],

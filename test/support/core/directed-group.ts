@@ -133,6 +133,10 @@ type Life = {
   hasNewStore: boolean
 }
 
+const { electionMin, electionLongest, electionSpread, electionMax } = DEFAULT_SETTINGS
+/** The settings for a group whose replicas learn their timeouts, as in production. */
+export const LEARNED_TIMEOUTS = { electionMin, electionLongest, electionSpread, electionMax }
+
 export class DirectedGroup {
   readonly wire: OnWire[] = []
   /** Replicas of the first release, from their next start on. */
@@ -163,9 +167,11 @@ export class DirectedGroup {
     // And every follower is told of a slot at once, whether its vote is needed or not, and each command
     // has its own.
     const directed = {
+      electionMin: 450_000,
+      electionLongest: 450_000,
+      electionSpread: (settings.electionMax ?? 20_000_000) - 450_000,
       electionMax: 20_000_000,
-      steady: never,
-      sendToAll: never,
+      isThrifty: false,
       batchWaitRoundTrip: 0,
       batchIntervalMax: 0,
       batchWaitReads: 0,

@@ -99,7 +99,7 @@ export class DirectedShards {
   ) {
     // A step is the test's to make: no command waits for another one.
     const directed = {
-      ownDisk: Number.POSITIVE_INFINITY,
+      electionMax: 1e15,
       batchWaitRoundTrip: 0,
       batchIntervalMax: 0,
       batchWaitReads: 0,
