@@ -1,4 +1,4 @@
-// All planted bugs. Each breaks an invariant of ARCHITECTURE.md or an access check.
+// All planted bugs. Each breaks an invariant of ARCHITECTURE.md, a timeout or an access check.
 
 import { ACCESS_MUTANTS } from './access.ts'
 import { BALANCER_MUTANTS } from './balancer.ts'
@@ -12,12 +12,14 @@ import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
 import { READS_MUTANTS } from './reads.ts'
 import { SHARDS_MUTANTS } from './shards.ts'
+import { TIMEOUT_MUTANTS } from './timeouts.ts'
 import { WRITES_MUTANTS } from './writes.ts'
 
 export const ALL_MUTANTS: readonly Mutant[] = [
   ...CONSENSUS_MUTANTS,
   ...DURABILITY_MUTANTS,
   ...CATCH_UP_MUTANTS,
+  ...TIMEOUT_MUTANTS,
   ...READS_MUTANTS,
   ...WRITES_MUTANTS,
   ...SHARDS_MUTANTS,

@@ -26,6 +26,8 @@ export type AdmissionPolicy<Request, Reply> = {
   costOf(request: Request): number
   /** The keys by which a request counts as hot. */
   keysOf(request: Request): readonly string[]
+  /** Whether the request may keep a lock alive. Such requests queue apart from others. */
+  isRenewal?(request: Request): boolean
   /** The reply to a request that cannot be served in time. */
   refusal(retryAfterMs: number): Reply
   /** The reply at a limit of size, which may clear at any moment. */
@@ -61,7 +63,7 @@ type Stage<Request, Reply> = {
 const SWEEP_MICROS = 10_000
 /** A step takes this share of a window, so that the followers write while the leader applies. */
 const STEP_SHARE = 1 / 4
-/** A flow that has overflowed is filled to this share of the allowed wait, as its speed varies. */
+/** A flow that has overflowed is filled to this share of its wait, as its speed varies. */
 const FILL_SHARE = 0.8
 
 export class Admission<Request, Reply> {
@@ -124,7 +126,9 @@ export class Admission<Request, Reply> {
     const { tokenName, timeoutMs } = requester
     const keys = policy.keysOf(request)
     const timeout = timeoutMs * 1000
-    const item = { request, done, tokenName, keys, cost, timeout, arrivedAt: nowMicros() }
+    const isRenewal = policy.isRenewal?.(request) ?? false
+    const arrivedAt = nowMicros()
+    const item = { request, done, tokenName, keys, isRenewal, cost, timeout, arrivedAt }
     if (isFree) this.start(stage, item)
     else this.enqueue(stage, item)
   }
@@ -173,9 +177,11 @@ export class Admission<Request, Reply> {
     if (now < this.sweepAt) return
     this.sweepAt = now + SWEEP_MICROS
     for (const { queue, window } of [this.reads, this.writes]) {
-      for (const item of queue.expire(now, one => isOverdue(one, window, now))) {
+      const isLate = (item: Demand, backlog: number): boolean =>
+        backlog > shortWait(item) || isOverdue(item, window, now)
+      for (const item of queue.expire(now, isLate)) {
         this.refused.expired += 1
-        this.refusals.add(item, this.refusal(now - item.arrivedAt))
+        this.refusals.add(item, this.refusal(now - item.arrivedAt), 'dropped')
       }
     }
     this.refusals.promote(item => isOverdue(item, this.writes.window, now))
@@ -189,9 +195,9 @@ export class Admission<Request, Reply> {
     this.refusals.sendAll()
   }
 
-  private enqueue({ queue, window }: Stage<Request, Reply>, item: Waiting<Request, Reply>): void {
+  private enqueue({ queue }: Stage<Request, Reply>, item: Waiting<Request, Reply>): void {
     const wait = queue.predictWait(item)
-    if (wait > FILL_SHARE * allowedWait(item, window)) {
+    if (wait > FILL_SHARE * shortWait(item)) {
       this.refused.predicted += 1
       this.refusals.add(item, this.refusal(wait))
     } else if (queue.isFullFor(item.tokenName)) this.refuseAsFull(item)
@@ -246,9 +252,17 @@ function canStart<Request, Reply>({ queue, window }: Stage<Request, Reply>): boo
  * How long a request may wait, µs. The rest of its timeout is reserved for the core and the
  * response: a request that starts too late takes capacity and still ends as `unknown`.
  */
-function allowedWait({ timeout }: Demand, { expectedMicros }: Window): number {
-  const reserve = timeout / 10 + 1.5 * expectedMicros + SWEEP_MICROS
-  return Math.max(timeout / 4, timeout - reserve)
+function allowedWait(item: Demand, { expectedMicros }: Window): number {
+  const reserve = item.timeout / 10 + 1.5 * expectedMicros + SWEEP_MICROS
+  return Math.max(shortWait(item), item.timeout - reserve)
+}
+
+/**
+ * The backlog that a flow keeps once it has overflowed, µs. A longer one would serve no more
+ * requests. It would only delay each by most of its timeout, and outlast the overload.
+ */
+function shortWait({ timeout }: Demand): number {
+  return timeout / 4
 }
 
 function isOverdue(item: Demand, window: Window, now: number): boolean {

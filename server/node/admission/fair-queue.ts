@@ -1,10 +1,11 @@
 // The requests that wait for room in the core. Tokens take turns, and so do the flows of one token.
-// A flow is a FIFO of requests with similar timeouts, either on hot keys or on others. A backlog
-// thus delays neither another token, nor other keys, nor requests with a shorter timeout.
+// A flow is a FIFO of requests with similar timeouts: renewals, requests on hot keys, or others. A
+// backlog thus delays neither another token, nor other keys, nor a lock's renewal, nor requests with
+// a shorter timeout.
 //
-// A flow predicts waiting times only after one of its requests has run out of time, and until it is
-// empty again. An earlier prediction would rest on the rate of a stall or a cold start, and would
-// refuse bursts that fit.
+// A flow has overflowed once one of its requests has run out of time, and until it is empty again.
+// Only then does it predict waiting times. An earlier prediction would rest on the rate of a stall or
+// a cold start, and would refuse bursts that fit.
 
 import { assert, isStrict } from '../../base/assert.ts'
 import { Fifo } from '../../base/fifo.ts'
@@ -15,6 +16,7 @@ import { nextInTurn } from './round-robin.ts'
 export type Demand = {
   readonly tokenName: string
   readonly keys: readonly string[]
+  readonly isRenewal: boolean
   readonly cost: number
   readonly arrivedAt: number
   readonly timeout: number
@@ -88,13 +90,22 @@ export class FairQueue<Item extends Demand> {
     return item
   }
 
-  /** Removes and returns the items that have run out of time. */
-  expire(now: number, isOverdue: (item: Item) => boolean): readonly Item[] {
+  /**
+   * Removes and returns the items that have run out of time, asking for the oldest first. `backlog`
+   * is the predicted time for the items behind it in its flow, µs; 0 without a prediction.
+   */
+  expire(now: number, isOverdue: (item: Item, backlog: number) => boolean): readonly Item[] {
     const expired: Item[] = []
     for (const share of this.shares.values()) {
       for (const flow of share.flows.values()) {
-        for (const entry of flow.entries.extract(({ item }) => isOverdue(item))) {
-          measure(flow, entry, now)
+        let { cost } = flow
+        const isDropped = ({ item }: Entry<Item>): boolean => {
+          cost -= item.cost
+          return isOverdue(item, cost * flow.microsPerCost)
+        }
+        for (const entry of flow.entries.extract(isDropped)) {
+          // An entry that is dropped for the backlog may be too young to show the speed.
+          if (isOverdue(entry.item, 0)) measure(flow, entry, now)
           this.account(share, flow, entry.item, -1)
           expired.push(entry.item)
         }
@@ -104,9 +115,9 @@ export class FairQueue<Item extends Demand> {
   }
 
   /** Timeouts between the same two powers of two share a flow. */
-  private flowIdOf({ keys, timeout }: Item): number {
+  private flowIdOf({ keys, timeout, isRenewal }: Item): number {
     const isHot = keys.some(key => (this.keyCounts.get(key) ?? 0) >= HOT_KEY_REQUESTS)
-    return 2 * Math.clz32(timeout) + Number(isHot)
+    return 4 * Math.clz32(timeout) + 2 * Number(isRenewal) + Number(isHot)
   }
 
   private account(share: Share<Item>, flow: Flow<Item>, item: Item, sign: 1 | -1): void {

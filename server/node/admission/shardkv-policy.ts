@@ -6,7 +6,9 @@ import {
   asksForSizes,
   bytesOf,
   type ShardkvRequest,
+  ttlOf,
   type Write,
+  type WriteRequest,
 } from '../../shardkv/kv/operation.ts'
 import type { SnapshotStep } from '../../shardkv/snapshot/protocol.ts'
 import type { ShardkvReply } from '../../shardkv/wire/reply.ts'
@@ -76,6 +78,11 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
     }
   },
 
+  isRenewal(request) {
+    if (request.type === 'writes') return request.writes.every(isRenewal)
+    return request.type === 'write' && isRenewal(request)
+  },
+
   refusal: retryAfterMs => ({ type: 'overloaded', retryAfterMs }),
   full: { type: 'overloaded' },
 }
@@ -90,6 +97,11 @@ export const FORWARDING_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply>
     request.type === 'atomic' || request.type === 'snapshot'
       ? null
       : SHARDKV_ADMISSION.kindOf(request),
+}
+
+/** A lock is taken and renewed by conditional writes with a TTL. A cache's puts have no condition. */
+function isRenewal({ write, condition }: Pick<WriteRequest, 'write' | 'condition'>): boolean {
+  return write.op === 'touch' || (ttlOf(write) > 0 && condition.type !== 'none')
 }
 
 /** The size of a range is unknown, so it counts as a full page of a list. */

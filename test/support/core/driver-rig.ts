@@ -43,6 +43,7 @@ type RigOptions = {
   /** These two are for rigs that share a process. */
   readonly turns?: DriverOptions<string, Reply>['turns']
   readonly effects?: string[]
+  readonly admission?: DriverOptions<string, Reply>['admission']
   readonly isMemory?: boolean
   readonly recordBytes?: number
   readonly flushLog?: (rig: Rig, isAwaited: boolean) => void
@@ -60,6 +61,10 @@ export function createRig(options: RigOptions = {}): Rig {
     },
     status: () => ({ ...STATUS, role: rig.role, leader: rig.leader }),
     replay: options.replay,
+    backlog: () => ({
+      writesSince: Number.POSITIVE_INFINITY,
+      readsSince: Number.POSITIVE_INFINITY,
+    }),
     marked: 0,
     durableState: () => [],
     urlOf: () => null,
@@ -74,6 +79,7 @@ export function createRig(options: RigOptions = {}): Rig {
     transport: createTransport(effects),
     clock: systemClock,
     turns: options.turns,
+    admission: options.admission,
     overloaded: OVERLOADED,
     notLeader: leader => ({ type: 'notLeader', leader }),
     node: { kind: 'shardkv', cluster: 'c', version: '1' },

@@ -5,6 +5,7 @@ import { SHARDKV_ADMISSION } from '../../../../server/node/admission/shardkv-pol
 import { Window } from '../../../../server/node/admission/window.ts'
 import { atomic, get, put } from '../../../simulation/overload/rig.ts'
 import { createRig } from '../../../support/core/driver-rig.ts'
+import { until } from '../../../support/until.ts'
 
 const test = suite('admission')
 const IDLE = { writesSince: Number.POSITIVE_INFINITY, readsSince: Number.POSITIVE_INFINITY }
@@ -95,6 +96,25 @@ test('the driver steps within a turn that reads thousands of requests', async ()
   for (let count = 0; count < 2_100; count++) await driver.submit('request', () => {})
   assert.is(steps.length, 4)
   await driver.stop({ graceMs: 0 })
+})
+
+test('a leader that is cut off ends pending requests as unknown, and rejects new ones', async () => {
+  const rig = createRig({ admission: SHARDKV_ADMISSION })
+  const submit = () => new Promise(done => rig.driver.submit(put(1), done))
+  let reply: unknown = null
+  rig.driver.submit(put(1), one => {
+    reply = one
+  })
+  rig.answer = () => ({ cutOffReply: { type: 'unknown' } })
+  await until('a step', () => rig.steps.length > 0)
+  assert.equal(reply, { type: 'unknown' })
+  const { id } = rig.steps.flatMap(step => step.inputs).find(({ type }) => type === 'request')
+  rig.answer = () => ({ replies: [{ id, reply: { type: 'ok' } }] })
+  assert.equal(await submit(), { type: 'notLeader', leader: null })
+  await until('the late reply', () => rig.driver.waiting === 0)
+  rig.answer = inputs => ({ replies: inputs.flatMap(({ id }) => (id ? { id, reply: 'ok' } : [])) })
+  assert.equal([await submit(), rig.fatal], ['ok', []])
+  rig.driver.abort()
 })
 
 test('a request that joins a batch late does not widen the window of a slow CPU', () => {

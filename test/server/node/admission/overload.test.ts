@@ -78,6 +78,23 @@ test('a burst that takes most of its deadline is served, and shorter deadlines p
     for (const tally of await Promise.all(sending)) assertAllGood(tally)
   }))
 
+test('an overload leaves no backlog of a whole deadline behind', () =>
+  OverloadRig.play(async rig => {
+    const flood = await rig.send(16_000, 4_000, { timeoutMs: 2_000 })
+    assert.ok(flood.goodWhileSending > 6_000 && flood.bad === 0, summary(flood))
+    assert.ok(flood.good - flood.goodWhileSending < 1_200, summary(flood))
+  }))
+
+test('a flood of puts delays no renewal of the same token', () =>
+  OverloadRig.play(async rig => {
+    const write = { op: 'touch', ttlMs: 5_000 } as const
+    const request = (serial: number) => ({ ...put(serial), write })
+    const flood = rig.send(6_000, 0, { timeoutMs: 10_000 })
+    const renewals = await rig.send(10, 1_000, { request, timeoutMs: 10_000 })
+    assert.ok(renewals.goodWhileSending >= 8, summary(renewals))
+    assertAllGood(await flood)
+  }))
+
 test('a stall of all disks refuses nothing that can wait for its end', () =>
   OverloadRig.play(async rig => {
     const sending = rig.send(4_000, 4_000, { timeoutMs: 5_000 })
