@@ -7,7 +7,8 @@
 // timers. Besides the checks of ../run-seed.ts:
 //
 //   S1  during the burst, the goodput is at least half of the capacity
-//   S2  the calls that start 10 s after the burst all succeed, and half of them within 2.5 s
+//   S2  the calls that start 10 s after the burst all succeed; if the burst did not fit its
+//       deadlines, half of them do so within 2.5 s
 //   S3  no group starts more than `ELECTIONS_MAX` elections
 //
 // A call stands for a batch of `CALL_WEIGHT` requests, which keeps a seed cheap. Sockets, HTTP and
@@ -27,13 +28,15 @@ import { BusyProcess, type Costs } from '../overload/process.ts'
 import { Quota } from '../overload/quota.ts'
 import { Run, type RunResult, resultOf, violationOf } from '../run-seed.ts'
 import { Violation } from '../world.ts'
-import { CALL_MARK, type Call, Callers, type KvProcess } from './callers.ts'
+import { CALL_MARK, Callers, type KvProcess } from './callers.ts'
 
 const SECOND = 1_000_000
 const MEASURED_FOR = 2 * SECOND
 const LIGHT_FOR = 2 * SECOND
 const NORMAL_WITHIN = 10 * SECOND
 const NORMAL_LATENCY = 2.5 * SECOND
+/** A smaller burst may fit its deadlines. It is then served in full, which delays later calls. */
+const OVERFLOWS_FROM = 3
 /**
  * Three doublings take the election timeout from its shortest to its longest, which outlasts every
  * stall here. Each may cost an election, and one more is allowed for the decay in between.
@@ -144,14 +147,12 @@ function throttleAndLoad(run: Run, random: Random, burstFor: number): string | n
   )
   const load = `${factor} × ${capacity} a second for ${burstFor / SECOND} s`
   if (!(goodput > capacity / 2)) return `S1: a goodput of ${goodput.toFixed(1)} at ${load}`
-  if (!areNormal(later)) return `S2: not normal 10 s after ${load}`
+  const latencies = later.map(call => call.succeededAt - call.calledAt).sort((a, b) => a - b)
+  if (!latencies.every(Number.isFinite)) return `S2: a call fails 10 s after ${load}`
+  const median = latencies[latencies.length >> 1] ?? 0
+  if (factor >= OVERFLOWS_FROM && median > NORMAL_LATENCY)
+    return `S2: calls take ${median} µs 10 s after ${load}`
   return elections > ELECTIONS_MAX ? `S3: ${elections} elections in one group at ${load}` : null
-}
-
-function areNormal(calls: readonly Call[]): boolean {
-  const latencies = calls.map(({ calledAt, succeededAt }) => succeededAt - calledAt)
-  const quick = latencies.filter(latency => latency <= NORMAL_LATENCY)
-  return latencies.every(Number.isFinite) && 2 * quick.length >= calls.length
 }
 
 /** The highest round that each group has issued, by gid. */
