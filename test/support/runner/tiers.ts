@@ -265,6 +265,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/real-job.test.ts',
     'test/lab/compare/',
     'test/lab/load/generator.test.ts',
+    'test/lab/slow/slow.test.ts',
     'test/ops/archive/archive-process.test.ts',
     'test/ops/audit/planted.test.ts',
     'test/ops/observe/real-prometheus.test.ts',
