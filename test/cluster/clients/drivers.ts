@@ -69,10 +69,7 @@ function childDriver(program: string, args: readonly string[], variables: object
   }
 }
 
-export function clerkDriver(
-  token: string,
-  settings: object = { attemptTimeoutMs: 12_000 },
-): Driver {
+export function clerkDriver(token: string, settings: object = {}): Driver {
   const clerks = new Map()
   const locks = new Map()
   const run = async ({ op, urls, key, value, version, ttl, seconds = SECONDS }, onEvent) => {

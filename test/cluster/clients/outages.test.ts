@@ -333,8 +333,9 @@ scenario(
     let expired = 0
     front.fault = async ({ request, forward, relay }) => {
       const answer = await forward()
-      if (request.method !== 'GET' && expired === 0) {
-        expired = Number(JSON.parse(answer.headers.etag))
+      // A copy of the request is held too, or it would bring the grant in time.
+      if (request.method !== 'GET') {
+        expired ||= Number(JSON.parse(answer.headers.etag))
         await soon('the lease ends', async () => (await valueAt(key)) === null)
         front.fault = null
       }
