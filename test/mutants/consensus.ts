@@ -533,6 +533,50 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/server/network/shared-connections.test.ts', test: 'earlier heartbeats' },
   },
   {
+    name: 'slow-peer-never-learned',
+    file: 'server/network/failure-monitor.ts',
+    find: 'this.timeout.onWaited(this.usedAt - ms, this.usedAt)',
+    replace: '',
+    by: { file: 'test/server/network/shared-connections.test.ts', test: 'keep stalling' },
+  },
+  {
+    name: 'lone-call-not-watched',
+    file: 'server/network/channel.ts',
+    find: '    this.watchCalls(now)\n',
+    replace: '',
+    by: {
+      file: 'test/server/network/shared-connections.test.ts',
+      test: 'is awaited while its peer lives',
+    },
+  },
+  {
+    name: 'own-stall-blamed-on-peer',
+    file: 'server/network/failure-monitor.ts',
+    find: 'const SLICES = 3',
+    replace: 'const SLICES = 1',
+    by: { file: 'test/server/network/failure-monitor.test.ts', test: 'a stall of this process' },
+  },
+  {
+    name: 'dropped-reply-awaited',
+    file: 'server/network/channels.ts',
+    find: 'if (item.onDropped) queueMicrotask(item.onDropped)',
+    replace: '',
+    by: {
+      file: 'test/server/network/shared-connections.test.ts',
+      test: 'does not fit into the queue',
+    },
+  },
+  {
+    name: 'call-stays-with-old-leader',
+    file: 'server/http/gateway/forwarder.ts',
+    find: 'if (call.replica !== leader) call.abandon(leader)',
+    replace: 'void call',
+    by: {
+      file: 'test/server/http/gateway/gateway.test.ts',
+      test: 'the local replica learns of leader',
+    },
+  },
+  {
     name: 'changed-message-taken-for-a-repeat',
     file: 'server/network/repeats.ts',
     find: 'last.frame.length === frame.length && last.frame.equals(frame)',

@@ -84,6 +84,14 @@ test('no request is refused while new members elect the same leader', async () =
   }
 })
 
+test('a listener hears of each new leader', async () => {
+  const leader = new Leader()
+  const heard: number[] = []
+  leader.rig.driver.onLeader(replica => heard.push(replica))
+  for (const replica of [2, 0]) await leader.hears(replica)
+  assert.equal(heard, [2, 0])
+})
+
 test('a write that was in flight stays in doubt when the successor is named', async () => {
   const leader = new Leader()
   const asked = leader.call()
