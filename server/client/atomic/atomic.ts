@@ -152,7 +152,8 @@ class Change {
       return request
     }
     const others = router.hasOthers ? () => router.othersFor(target.base, key) : null
-    const limits = { timeoutMs, evidence: { others, copy }, signal }
+    const copyTo = () => router.endpointAfter(target.base)
+    const limits = { timeoutMs, evidence: { others, copy, copyTo }, signal }
     const answer = await connections.exchange(target.base, request, limits)
     if (answer.type === 'answer') return this.interpret(target, answer.status, answer.body, time)
     const error = failure(answer, this.mayWrite, target.base)

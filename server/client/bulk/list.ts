@@ -228,7 +228,7 @@ export function fetchPage<T>(
     const own = { ...headers, ...timeHeaders(timeoutMs, isLong ? timeoutMs : undefined) }
     const request = { method: 'GET', path, headers: own } as const
     const others = () => sources.others?.(base) ?? nodes.filter(other => other !== base)
-    const evidence = { others, ...(!isLong && { copy: () => request }) }
+    const evidence = { others, ...(!isLong && { copy: () => request, copyTo: () => others()[0] }) }
     const limits = { timeoutMs, evidence, signal: time.signal }
     const answer = await connections.exchange(base, request, limits)
     const step = interpret(answer, base, decode)

@@ -245,6 +245,7 @@ export class Attempts {
       isUrgent: call.lane !== 'bulk',
       others: router.hasOthers ? ({ key }) => router.othersFor(base, key) : null,
       mayCopy: () => router.retryBudget.take(),
+      copyTo: () => router.endpointAfter(base),
       attemptTimeoutMs,
     })
     queues[call.lane].set(base, queue)

@@ -5,6 +5,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Answer, Connections, Exchange, ExchangeLimits } from '../connection/connections.ts'
+import type { Evidence } from '../connection/liveness.ts'
 import { callersHeaders } from '../trace/callers.ts'
 import { Backlog } from './backlog.ts'
 import { type Batch, mayShare } from './batch.ts'
@@ -45,6 +46,7 @@ export type NodeQueueOptions = {
   readonly others: ((call: Call) => readonly string[]) | null
   /** Whether the retry budget has room for a copy of an overdue write or read. */
   readonly mayCopy: () => boolean
+  readonly copyTo?: Evidence['copyTo']
   /** The caller's own limit on the node's silence, which replaces the copy of an overdue request. */
   readonly attemptTimeoutMs?: number | undefined
   /** This queue takes the keys that were last found unavailable. */
@@ -222,12 +224,12 @@ export class NodeQueue {
    * with earlier deadlines time out by themselves.
    */
   private limitsOf(calls: readonly Call[]): ExchangeLimits {
-    const { others, isUrgent, attemptTimeoutMs } = this.options
+    const { others, copyTo, isUrgent, attemptTimeoutMs } = this.options
     const [first] = calls
     const timeoutMs = Math.max(1, timeLeft(calls).lastMs)
     const evidence = {
       others: others && (() => (first ? others(first) : [])),
-      ...(attemptTimeoutMs === undefined && { copy: () => this.copyOf(calls) }),
+      ...(attemptTimeoutMs === undefined && { copy: () => this.copyOf(calls), copyTo }),
       ...(isUrgent && others && { transitMsMax: timeoutMs * URGENT_TRANSIT_SHARE }),
     }
     return { timeoutMs, silenceMs: attemptTimeoutMs, evidence, usesContinue: true }

@@ -232,20 +232,27 @@ export class Connections {
       // A first handshake is as good as a probe, which would only begin a second one.
       probe: async () => pool.tls?.isConnecting !== true && this.probeWay(base),
       probeOther: (other, since) => this.probe(other, since),
-      send: async copy => {
-        const answer = await this.send(base, copy, { timeoutMs: REQUEST_TIMEOUT_MS }, true)
+      send: async (copy, other) => {
+        const limits = { timeoutMs: REQUEST_TIMEOUT_MS }
+        const answer = await (other === undefined
+          ? this.send(base, copy, limits, true)
+          : this.exchange(other, copy, limits))
         // A refusal for overload overtakes the queue.
         return answer.type === 'answer' && answer.status < 500 && answer.status !== 429
       },
       redial: () => pool.tls?.redial(),
       onAlive: () => request.sendHeldBody(),
       onSilent: () => request.fail('timeout', noResponse()),
-      onOvertaken: () => {
+      onOvertaken: (since, isSameNode) => {
         if (request.isDone) return
-        monitor.onOvertaken()
+        // Another node may only have had the shorter queue, and then the longer timeout stays.
+        if (isSameNode) monitor.onOvertaken()
         // Idle connections may lead to the same frozen machine.
-        pool.closeIdle()
-        request.fail('timeout', noResponse())
+        if (isSameNode) pool.closeIdle()
+        const overdue = this.running.filter(
+          one => one.route === route && one.isMonitored && one.progressAt <= since,
+        )
+        for (const one of overdue) one.fail('timeout', noResponse())
       },
     })
   }

@@ -54,6 +54,10 @@ export class RunningExchange {
     if (signal && this.onAbort) addAbortListener(signal, this.onAbort)
   }
 
+  get isMonitored(): boolean {
+    return this.liveness !== null
+  }
+
   /** Starts the clock. The exchange may have to wait for its turn before `send`. */
   begin(route: Route, liveness: (() => Liveness) | null): void {
     if (this.limits.signal?.aborted === true) return this.onAbort?.()
@@ -139,7 +143,7 @@ export class RunningExchange {
 
   private onResponse(response: IncomingMessage, route: Route): void {
     const { monitor } = route
-    const isMonitored = this.liveness !== null
+    const { isMonitored } = this
     // A late response counts most, so this precedes the check for the end.
     if (isMonitored) {
       monitor.heardAt = performance.now()

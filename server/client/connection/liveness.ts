@@ -4,7 +4,9 @@
 // 1. The node misses a probe while another node answers one. If all are slow, or the client's own
 //    network is, nobody is blamed.
 // 2. A copy of the request, sent on another connection, is answered first. The first connection is
-//    then dead: a load balancer has given it to a frozen machine, or a NAT has forgotten it.
+//    then dead: a load balancer has given it to a frozen machine, or a NAT has forgotten it. Where
+//    any node serves any request, the copy goes to another. That also finds a node of an earlier
+//    release which is cut off from its peers, and holds requests until their deadline.
 
 import type { Exchange } from './connections.ts'
 import { type FailureMonitor, PROBE_MS_MIN } from './failure-monitor.ts'
@@ -21,6 +23,8 @@ export type Evidence = {
    * is to be sent. Its response is dropped, so a write that it carries counts as `unknown`.
    */
   readonly copy?: () => Exchange | null
+  /** Another address that would serve the copy itself. By default it goes to the same one. */
+  readonly copyTo?: (() => string | undefined) | undefined
   /** The most extra time that the node gets for the request bodies that are in transit to it. */
   readonly transitMsMax?: number
 }
@@ -39,13 +43,14 @@ export type Subject = {
   /** The same for another node, whose probe must have no head start on one sent at `since`. */
   probeOther(other: string, since: number): Promise<boolean>
   /** Resolves to whether the node has served the copy. */
-  send(copy: Exchange): Promise<boolean>
+  send(copy: Exchange, other: string | undefined): Promise<boolean>
   /** Dials again beside the handshake that the request waits for. */
   redial(): void
   /** The node has responded to something else while this request waits. */
   onAlive(): void
   onSilent(): void
-  onOvertaken(): void
+  /** Gives up all requests to the node that have been silent since this time, or longer. */
+  onOvertaken(since: number, isSameNode: boolean): void
 }
 
 export class Liveness {
@@ -134,8 +139,10 @@ export class Liveness {
     const { progressAt } = request
     monitor.copiedAt = now
     monitor.responseTimeout.onWaited(since, now)
-    void subject.send(copy).then(isServed => {
-      if (isServed && request.progressAt === progressAt) subject.onOvertaken()
+    const other = evidence.copyTo?.()
+    void subject.send(copy, other).then(isServed => {
+      if (isServed && request.progressAt === progressAt)
+        subject.onOvertaken(now - PROBE_MS_MIN, other === undefined)
     })
     return now + timeoutMs
   }

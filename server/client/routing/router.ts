@@ -215,6 +215,13 @@ export class Router {
     return [...target.servers, ...this.fallback.servers].filter(url => url !== '' && url !== base)
   }
 
+  /** The endpoint after `base`, for a client that has only endpoints, and more than one. */
+  endpointAfter(base: string): string | undefined {
+    const endpoints = this.shardmasters === null ? (this.config?.groups[0] ?? []) : []
+    const next = endpoints[(endpoints.indexOf(base) + 1) % endpoints.length]
+    return next === base ? undefined : next
+  }
+
   /** The key that routes a transaction: the one in the lowest shard. */
   coordinatorKey(keys: readonly ByteString[]): ByteString {
     const { config } = this

@@ -395,7 +395,8 @@ export class ShardmasterClient {
     const timed = (one: Exchange | null) =>
       one && { ...one, headers: { ...one.headers, ...timeHeaders(timeoutMs) } }
     const others = () => this.places.othersThan(base)
-    const evidence = { others, copy: () => timed(copy()) }
+    const copyTo = () => this.places.shardmasters.find(url => url !== base)
+    const evidence = { others, copy: () => timed(copy()), copyTo }
     const limits = { timeoutMs, evidence, signal: time.signal }
     return this.connections.exchange(base, timed(request) ?? request, limits)
   }

@@ -171,12 +171,12 @@ for (const [slowness, behaviour, setting] of [
   )
 }
 
-for (const [name, behaviour, skips] of [
+for (const [name, behaviour] of [
   ['a frozen node', never],
-  // As of an earlier release. A Clerk waits for it until the deadline: see docs/develop/errors.md.
-  ['a cut-off node that ignores Shardglass-Retry-Ms', ({ isProbe }) => isProbe || never(), 'Clerk'],
+  // As of an earlier release.
+  ['a cut-off node that ignores Shardglass-Retry-Ms', ({ isProbe }) => isProbe || never()],
 ]) {
-  const setting = { wasQuick: true, addresses: 3, skips }
+  const setting = { wasQuick: true, addresses: 3 }
   row(`${name} is left, and new calls avoid it`, setting, async cell => {
     const failing = cell.busiest
     failing.begin(behaviour)

@@ -97,6 +97,20 @@ for (const [name, call] of Object.entries(CALLS)) {
     assert.is(nodes[frozen].closed, 0)
   })
 
+  test(`${name} leaves a released node that is cut off from its peers after 2 s`, async () => {
+    let cutOff = null
+    const nodes = await Promise.all(
+      [0, 1].map(index =>
+        node(isProbe => {
+          cutOff ??= index
+          return index === cutOff && !isProbe ? NEVER : 0
+        }),
+      ),
+    )
+    const ms = await tookMs(call(clientsOf(nodes)))
+    assert.ok(ms >= 2_000 && ms < 2_100, `${ms} ms`)
+  })
+
   test(`${name} leaves a dead connection to the only address after 2 s`, async () => {
     const balancer = await node((isProbe, count) => (!isProbe && count === 0 ? NEVER : 0))
     const ms = await tookMs(call(clientsOf([balancer])))
