@@ -46,9 +46,12 @@ export function retryTimeout(state: PeerState): number {
   return Math.ceil((resend * electionTimeout(state)) / electionMin)
 }
 
-/** The longest wait for the reply to a request that may cost its receiver some work, µs. */
+/**
+ * The longest wait for the reply to a request that may cost its receiver some work, µs. It grows
+ * little: a late reply still counts, and a dead source costs several such waits in a row.
+ */
 export function fetchTimeout(state: PeerState): number {
-  return FETCH_RETRY_TIMEOUTS * retryTimeout(state)
+  return Math.max(FETCH_RETRY_TIMEOUTS * state.settings.resend, retryTimeout(state))
 }
 
 /**

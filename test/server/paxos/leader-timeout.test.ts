@@ -169,6 +169,28 @@ test('idle heartbeats are due at multiples of their interval, whenever the last 
   }
 })
 
+test('a follower of a stalling leader still repeats a lost fetch within a second', () => {
+  const group = calm()
+  for (let count = 0; count < 4; count++) {
+    for (const life of group.lives) life.micros += 1_900_000
+    group.step(0, { type: 'tick', stalledMicros: 1_900_000 })
+    group.settle()
+  }
+  group.request(0, 'x')
+  group.settle([0, 1])
+  group.drop(() => true)
+  let fetches = 0
+  for (let passed = 0; passed < 4_000; passed += 10) {
+    for (const life of group.lives) life.micros += 10_000
+    for (const replica of ALL) group.step(replica, { type: 'tick' })
+    group.settle(ALL, item => {
+      if (ofType('fetch')(item)) fetches += 1
+      return ofType('fetch')(item)
+    })
+  }
+  assert.ok(fetches >= 4, `${fetches} fetches`)
+})
+
 test('an outage does not lengthen the timeout', () => {
   const group = calm()
   work(group, ELECTION_TIMEOUT_LONGEST_MS + 100, [0, 2])
