@@ -38,6 +38,7 @@ export class PeerQueue<Request, Reply> {
         kindOf: ({ request }) => policy.kindOf(request),
         costOf: ({ request }) => policy.costOf(request),
         keysOf: ({ request }) => policy.keysOf(request),
+        isRenewal: ({ request }) => policy.isRenewal?.(request) ?? false,
       },
       start: call => this.send(call, policy.kindOf(call.request) === 'read' ? 'reads' : 'writes'),
       nowMicros: () => 1000 * nowMs(),

@@ -123,8 +123,9 @@ export class Window {
    * little, but its load includes the others, so its latency alone would overstate the capacity.
    */
   private resize({ load, isUnloaded }: Cohort, latency: number, busy: number, batchBusy = 0): void {
+    // One stall must not pass for a slow disk: the window would then hold seconds of work.
     this.unloadedMicros = isUnloaded
-      ? Math.max(0, latency - busy)
+      ? Math.min(Math.max(0, latency - busy), 2 * this.unloadedMicros + QUEUEING_MICROS)
       : Math.min(this.unloadedMicros, latency)
     const target = QUEUEING_MICROS + LOADED_FACTOR * this.unloadedMicros
     const fitting = load * Math.min(GROWTH_MAX, target / Math.max(latency, batchBusy))

@@ -154,7 +154,8 @@ export class Callers {
     const { world, options } = this.cluster
     if (reply.type === 'ok' || reply.type === 'noSuchKey') return open.end(outcomeOf(reply))
     if (reply.type !== 'unknown') open.attempts -= 1
-    let pause = Math.min(SECOND, 5_000 * 2 ** round)
+    // The Clerk's backoff.
+    let pause = Math.min(150_000, 10_000 * 2 ** round)
     if (reply.type === 'overloaded') {
       if (this.retries < 1) return open.end(null)
       this.retries -= 1

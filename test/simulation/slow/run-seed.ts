@@ -53,7 +53,8 @@ const FIXED_TIMERS = { electionMin: 450_000, electionLongest: 450_000, electionS
 export function runSlowSeed(light: RunOptions, trace?: (line: string) => void): RunResult {
   const startedAt = process.cpuUsage()
   const random = new Random(light.seed, 'slow')
-  const burstFor = random.between(6, 12) * SECOND
+  // Longer than a call's deadline, so that the queues overflow, and than a few stalls in a row.
+  const burstFor = random.between(12, 15) * SECOND
   const hasMove = random.chance(0.25)
   const hasTransactions = random.chance(0.15)
   const options = withoutFaults(light, {

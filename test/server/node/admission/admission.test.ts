@@ -128,4 +128,20 @@ test('a request that joins a batch late does not widen the window of a slow CPU'
   assert.equal([window.load, window.size], [0, size])
 })
 
+test('one stall of the followers does not fill the window with seconds of work', () => {
+  const window = new Window()
+  let now = 0
+  let busy = 0
+  const serve = (waitMicros: number, microsPerCost: number): void => {
+    while (window.hasRoom) window.add(2)
+    window.beforeStep(now, busy)
+    busy += microsPerCost * window.load
+    now += waitMicros + microsPerCost * window.load
+    window.afterStep(now, busy, Number.POSITIVE_INFINITY)
+  }
+  serve(1_000_000, 200)
+  for (let round = 0; round < 5; round++) serve(1_000, 200)
+  assert.ok(200 * window.size < 200_000, `${window.size}`)
+})
+
 test.run()
