@@ -96,7 +96,10 @@ export const CLIENT_OUTSTANDING_MAX = 64
  * during a handoff.
  */
 export const REQUEST_TIMEOUT_MS = 10_000
-/** The longest deadline that a client may request (`Shardglass-Timeout-Ms`). */
+/**
+ * The longest deadline that a client may request (`Shardglass-Timeout-Ms`). One that has not read its
+ * response for this long has given up, and loses its connection.
+ */
 export const REQUEST_TIMEOUT_MS_MAX = 60_000
 /**
  * How long a client acts on a guess about its routes before it checks again: that a node must
@@ -112,6 +115,12 @@ export const HEADERS_TIMEOUT_MS = 10_000
 export const BODY_TIMEOUT_MS = 30_000
 /** How often connections are checked against these two timeouts. */
 export const CONNECTIONS_CHECK_MS = 5_000
+/**
+ * After this much silence the kernel probes a client, and drops it if ten probes in 10 s fail. A
+ * waiting request writes nothing, so a client that vanished would otherwise keep its place in a
+ * lock's queue, and then hold the lock for a TTL.
+ */
+export const TCP_IDLE_MS = 5_000
 export const HEADER_BYTES_MAX = 16 * 1024
 export const HEADERS_MAX = 100
 export const CONNECTIONS_MAX = 5_000
@@ -481,11 +490,6 @@ export const STORE_FLUSH_MS = 5_000
 export const STORE_FLUSH_LOG_BYTES = 8 * 1024 * 1024
 /** How long a stopping process waits for its pending requests, once it no longer leads. */
 export const STOP_FINISH_MS = 500
-/**
- * How long requests wait for the successor of a leader that stepped down on purpose: half of a
- * Clerk's timeout per attempt.
- */
-export const SUCCESSION_MS = 250
 
 // Peers.
 /**
@@ -495,9 +499,8 @@ export const PEER_QUEUE_BYTES_MAX = 2 * MESSAGE_BYTES_MAX
 export const PEER_QUEUE_FRAMES_MAX = 10_000
 /** Bytes buffered in a socket. The rest waits in a queue, from which it can be dropped. */
 export const PEER_WINDOW_BYTES = 1024 * 1024
-/** The range of the exponential backoff after failed dials. */
+/** The first backoff after a failed dial. It doubles up to the timeout of a dial. */
 export const PEER_RETRY_MIN_MS = 20
-export const PEER_RETRY_MAX_MS = 1_000
 /**
  * The range of the time that a peer gets to answer a ping (network/failure-monitor.ts). With the
  * silence before the ping, the least outlasts TCP's first two retransmissions. With the most, a dead

@@ -3,11 +3,12 @@
 // is a plain value whose body may be a stream.
 
 import { STATUS_CODES } from 'node:http'
+import { REQUEST_TIMEOUT_MS_MAX } from '../base/limits.ts'
 import { parseRetried, RETRIED_HEADER } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
 import type { Ending } from './clients/endings.ts'
 import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'
-import { BODIES_BYTES_MAX, RESPONSE_TIMEOUT_MS } from './gate/bounds.ts'
+import { BODIES_BYTES_MAX } from './gate/bounds.ts'
 import { Cors } from './gate/cors.ts'
 import { traceParentOf, traceStateOf } from './gate/headers.ts'
 import {
@@ -388,13 +389,17 @@ export type SharedOptions = Pick<ExchangeShared, 'auth' | 'onFault'> & {
   readonly bodies?: ExchangeShared['bodies']
   /** Hosts, as in a Host header, that an absolute request target may name. */
   readonly ownHosts?: readonly string[]
-  /** Overrides RESPONSE_TIMEOUT_MS, for tests. */
+  /** Overrides REQUEST_TIMEOUT_MS_MAX, for tests. */
   readonly responseTimeoutMs?: number
 }
 
 export function newShared(options: SharedOptions): ExchangeShared {
   const { auth, onFault, corsOrigins = [], trace, traffic = new Traffic() } = options
-  const { responseTimeoutMs = RESPONSE_TIMEOUT_MS, bodies = { bytes: 0 }, ownHosts = [] } = options
+  const {
+    responseTimeoutMs = REQUEST_TIMEOUT_MS_MAX,
+    bodies = { bytes: 0 },
+    ownHosts = [],
+  } = options
   const hosts = new Set(ownHosts.map(host => host.toLowerCase()))
   return {
     auth,

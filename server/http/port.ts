@@ -3,6 +3,7 @@
 
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { assert } from '../base/assert.ts'
+import { TCP_IDLE_MS } from '../base/limits.ts'
 import { listenOn } from '../process/address-families.ts'
 import type { HttpApp } from './app.ts'
 import type { PeerEndpoint } from './peer-endpoint.ts'
@@ -16,12 +17,6 @@ export type PortOptions = {
   readonly isBusy: (socket: Socket) => boolean
 }
 
-/**
- * After this much silence the kernel probes a client, and drops it if ten probes in 10 s fail. A
- * waiting request writes nothing, so a client that vanished would otherwise keep its place in a
- * lock's queue, and then hold the lock for a TTL.
- */
-const TCP_IDLE_MS = 5_000
 const IDLE_CHECK_MS = 25
 
 export class Port {

@@ -12,7 +12,6 @@ import {
   PEER_IDLE_MS,
   PEER_PING_MS,
   PEER_RESPONSE_MS_MIN,
-  PEER_RETRY_MAX_MS,
   PEER_RETRY_MIN_MS,
   PEER_SUSPECT_BYTES,
 } from '../base/limits.ts'
@@ -515,7 +514,7 @@ export class PeerChannel {
   /** Backs off, counted from `since`, then dials again if frames are queued. */
   private backOff(since: number): void {
     assert(this.link === null, 'only a channel without a connection backs off')
-    const backoffMs = Math.min(PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS * 2 ** this.failures)
+    const backoffMs = Math.min(this.monitor.dialMs, PEER_RETRY_MIN_MS * 2 ** this.failures)
     const delay = Math.max(0, since + backoffMs - performance.now())
     this.failures += 1
     this.backoff = setTimeout(() => {

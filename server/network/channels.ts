@@ -5,7 +5,11 @@
 import type { Requester } from '../base/backend.ts'
 import type { Address } from '../base/contract.ts'
 import { isRecord } from '../base/json.ts'
-import { MESSAGE_BYTES_MAX, PEER_CHANNELS_PER_PEER_MAX } from '../base/limits.ts'
+import {
+  MESSAGE_BYTES_MAX,
+  PEER_CHANNELS_PER_PEER_MAX,
+  PEER_RESPONSE_MS_MIN,
+} from '../base/limits.ts'
 import type { Schema } from '../base/schema.ts'
 import { monotonicMicros } from '../process/clock.ts'
 import { BULK_TYPES, BulkChannels } from './bulk.ts'
@@ -33,7 +37,6 @@ export type Destination = { readonly address: Address | null; readonly url: stri
 /** A way to reach a peer: the channel that this process dials, or a connection that it accepted. */
 type Route = PeerChannel | PeerLink
 
-export const END_GRACE_MS = 250
 /** Smaller replies fill a queue only if the peer has stopped reading, which closes the link. */
 const LARGE_REPLY_BYTES = 1024
 
@@ -336,7 +339,7 @@ export class PeerChannels<Request, Reply> {
     const key = address === null ? url : addressKey(address)
     const known = this.dialled.get(key)
     if (known !== undefined && known.to.url === url) return known
-    known?.close(END_GRACE_MS)
+    known?.close(PEER_RESPONSE_MS_MIN)
     if (known !== undefined) this.paths.forget(known.to.url)
     const { context, handlers, paths, relay } = this
     const channel = new PeerChannel({ address, url }, context, handlers, paths, relay)

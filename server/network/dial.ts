@@ -13,7 +13,8 @@ import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import type { Address } from '../base/contract.ts'
-import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connection/connect.ts'
+import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
+import { createAgent, requestFor } from '../client/connection/connect.ts'
 import { needsLookup } from '../client/connection/host-lookup.ts'
 import { explainTls } from '../client/connection/tls-error.ts'
 import type { TlsSessions } from '../client/connection/tls-sessions.ts'
@@ -164,11 +165,9 @@ class Dialling {
   private onConnect(socket: Duplex): void {
     const { unansweredDials = 0 } = this.target
     this.isConnected = true
-    if ('encrypted' in socket) this.awaitHandshake(HANDSHAKE_TIMEOUT_MS)
+    if ('encrypted' in socket) this.awaitHandshake(REQUEST_TIMEOUT_MS)
     else if (unansweredDials > 0)
-      this.awaitHandshake(
-        Math.min(HANDSHAKE_TIMEOUT_MS, this.monitor.dialMs * 2 ** unansweredDials),
-      )
+      this.awaitHandshake(Math.min(REQUEST_TIMEOUT_MS, this.monitor.dialMs * 2 ** unansweredDials))
   }
 
   /**

@@ -6,8 +6,12 @@
 //                                                                             a relay is searched
 
 import { LearnedTimeout } from '../base/learned-timeout.ts'
-import { PEER_IDLE_MS, PEER_RESPONSE_MS_MAX, PEER_RESPONSE_MS_MIN } from '../base/limits.ts'
-import { HANDSHAKE_TIMEOUT_MS } from '../client/connection/connect.ts'
+import {
+  PEER_IDLE_MS,
+  PEER_RESPONSE_MS_MAX,
+  PEER_RESPONSE_MS_MIN,
+  REQUEST_TIMEOUT_MS,
+} from '../base/limits.ts'
 
 /** The parts of a wait in `afterAwake`. A stall of this process uses up at most one. */
 const SLICES = 3
@@ -32,7 +36,7 @@ export class FailureMonitor {
 
   /** The timeout of a dial, and of a message sent by POST: several round trips. */
   get dialMs(): number {
-    return Math.min(HANDSHAKE_TIMEOUT_MS, Math.ceil((20 * this.responseMs) / 3))
+    return Math.min(REQUEST_TIMEOUT_MS, Math.ceil((20 * this.responseMs) / 3))
   }
 
   /** The timeout of a probe, which may need a dial first. A connection this silent is closed. */

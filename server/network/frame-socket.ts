@@ -4,7 +4,7 @@
 import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { DecodeError } from '../base/bytes.ts'
-import { PEER_SUSPECT_BYTES } from '../base/limits.ts'
+import { PEER_SUSPECT_BYTES, TCP_IDLE_MS } from '../base/limits.ts'
 import type { PeerFailure } from './counters.ts'
 import { FrameReader } from './frame.ts'
 
@@ -16,7 +16,6 @@ export type FrameListener = {
   readonly onClosed: (failure: PeerFailure | null) => void
 }
 
-export const TCP_PROBE_MS = 10_000
 /** Up to this total size, joining frames in one buffer costs less than writing each separately. */
 const JOINED_BYTES_MAX = 32 * 1024
 
@@ -40,7 +39,7 @@ export class FrameSocket {
 
   constructor(raw: Duplex) {
     this.raw = raw
-    if (raw instanceof Socket) raw.setNoDelay(true).setKeepAlive(true, TCP_PROBE_MS).setTimeout(0)
+    if (raw instanceof Socket) raw.setNoDelay(true).setKeepAlive(true, TCP_IDLE_MS).setTimeout(0)
   }
 
   /** Starts reading. `head` holds the bytes that arrived with the handshake. */

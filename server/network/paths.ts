@@ -12,6 +12,8 @@
 // A healthy peer has no state here and is never probed. All I/O and time come from the options, so
 // the simulation runs this file too.
 
+import { PEER_PING_MS } from '../base/limits.ts'
+
 export type PathsOptions = {
   /** The nodes that may relay to `peer`, the best first. Nodes are named by their base URLs. */
   relaysFor(peer: string): readonly string[]
@@ -37,8 +39,6 @@ const RELAYS_MAX = 3
  */
 const PAUSE = 5 / 3
 const PAUSE_DOUBLINGS_MAX = 4
-/** The interval of direct probes while a peer is relayed. */
-const RETURN_MS = 500
 /** Direct probes in a row that must succeed, so that a flapping link does not get the traffic. */
 const RETURN_PROBES = 3
 
@@ -144,7 +144,7 @@ export class Paths {
     const { probe, after, isUsed } = this.options
     if (this.detours.get(peer) !== detour) return
     if (successes >= RETURN_PROBES || !isUsed(peer)) return this.adopt(peer, null)
-    after(RETURN_MS, () =>
+    after(PEER_PING_MS, () =>
       probe(peer, null, isReached => this.awaitReturn(peer, detour, isReached ? successes + 1 : 0)),
     )
   }

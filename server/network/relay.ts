@@ -10,11 +10,11 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
 import { unescape as percentDecoded } from 'node:querystring'
 import type { Duplex } from 'node:stream'
-import { createAgent, HANDSHAKE_TIMEOUT_MS, requestFor } from '../client/connection/connect.ts'
+import { REQUEST_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
+import { createAgent, requestFor } from '../client/connection/connect.ts'
 import { type Answer, Connections } from '../client/connection/connections.ts'
 import { TlsError } from '../client/connection/tls-error.ts'
 import { CHANNEL_PATH, RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from './dial.ts'
-import { TCP_PROBE_MS } from './frame-socket.ts'
 import { checkPeer, type PeerHeaders, peerHeaders } from './identity.ts'
 import { type PostAnswer, refusal } from './post/receiver.ts'
 import type { SingleRequest } from './shared/requests.ts'
@@ -27,12 +27,8 @@ export const HEALTH_PATH = '/healthz'
 const PROBE = 'shardglass-probe'
 /** The most channels and probes that one node relays at a time. Each takes two sockets. */
 export const RELAYED_MAX = 256
-/** How long one side may take to read the last bytes after the other side has closed. */
-const LINGER_MS = 10_000
 /** Probes in flight to one node. */
 const PROBES_MAX = 16
-/** Outlasts the pause between two searches. Most probes use a shared connection instead. */
-const PROBE_KEEP_ALIVE_MS = 10_000
 
 type Context = Pick<
   LinkContext,
@@ -52,7 +48,7 @@ export class Relay {
     this.context = context
     this.isMember = isMember
     const { tls } = context
-    this.probes = new Connections({ perNode: PROBES_MAX, keepAliveMs: PROBE_KEEP_ALIVE_MS, tls })
+    this.probes = new Connections({ perNode: PROBES_MAX, tls })
   }
 
   /** Whether the peer responds: directly or, with `relay`, to that node. */
@@ -123,7 +119,7 @@ export class Relay {
       agent: createAgent(endpoint, { sessions: this.context.sessions }, this.context.tls),
       headers: { ...headers, ...this.via },
     })
-    const deadline = setTimeout(() => abandon(), HANDSHAKE_TIMEOUT_MS)
+    const deadline = setTimeout(() => abandon(), REQUEST_TIMEOUT_MS)
     const abandon = (): void => {
       clearTimeout(deadline)
       this.onDialFailed(url)
@@ -150,13 +146,14 @@ export class Relay {
 
   /** Copies with backpressure, so that a slow reader holds up the sender and costs no memory here. */
   private copy(from: Duplex, to: Duplex): void {
-    if (from instanceof Socket) from.setNoDelay(true).setKeepAlive(true, TCP_PROBE_MS).setTimeout(0)
+    if (from instanceof Socket) from.setNoDelay(true).setKeepAlive(true, TCP_IDLE_MS).setTimeout(0)
     from.pipe(to)
     from.on('data', (chunk: Buffer) => {
       this.context.counters.relayedBytes += chunk.length
     })
     from.on('error', () => to.destroy())
-    const linger = () => setTimeout(() => to.destroy(), LINGER_MS).unref()
+    // The other side may still read the last bytes, until their callers have given up.
+    const linger = () => setTimeout(() => to.destroy(), REQUEST_TIMEOUT_MS).unref()
     from.on('end', linger).on('close', () => {
       to.end()
       linger()

@@ -6,12 +6,13 @@ import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import type { PeerCaller, Requester, Unreachable } from '../base/backend.ts'
 import type { Address, Message, Sender } from '../base/contract.ts'
+import { PEER_RESPONSE_MS_MIN } from '../base/limits.ts'
 import type { CallSchema } from '../base/schema.ts'
 import type { TlsSessions } from '../client/connection/tls-sessions.ts'
 import { type Applicant, socketApplicant, streamApplicant } from './applicant.ts'
 import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
 import type { PeerState } from './channel.ts'
-import { END_GRACE_MS, PeerChannels } from './channels.ts'
+import { PeerChannels } from './channels.ts'
 import { createPeerCounters, failureOfStatus, type PeerCounters } from './counters.ts'
 import {
   CHANNEL_PATH,
@@ -425,7 +426,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   close({ isAbrupt = false } = {}): void {
     if (this.isClosed) return
     this.isClosed = true
-    const graceMs = isAbrupt ? 0 : END_GRACE_MS
+    const graceMs = isAbrupt ? 0 : PEER_RESPONSE_MS_MIN
     this.channels.close(graceMs)
     this.posts.close()
     this.receiver.close()

@@ -3,11 +3,11 @@
 // would be retried, with growing backoff, at replicas that do not know the leader either.
 
 import type { Event } from '../base/contract.ts'
-import { SUCCESSION_MS } from '../base/limits.ts'
+import { ELECTION_TIMEOUT_MIN_MS } from '../base/limits.ts'
 
 export class Succession {
   /**
-   * Resolves when the next leader is known, or after SUCCESSION_MS. Null if no change is expected.
+   * Resolves when the next leader is known, or an election is due. Null if no change is expected.
    */
   awaited: Promise<void> | null = null
   /** Called with each new leader, after the step that has learned of it. */
@@ -32,7 +32,7 @@ export class Succession {
 
   private begin(): void {
     this.awaited ??= new Promise(resolve => {
-      const timer = setTimeout(() => this.end?.(), SUCCESSION_MS)
+      const timer = setTimeout(() => this.end?.(), ELECTION_TIMEOUT_MIN_MS)
       this.end = () => {
         clearTimeout(timer)
         this.awaited = null

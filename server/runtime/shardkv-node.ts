@@ -2,6 +2,7 @@
 // background tasks. A process may start several nodes.
 
 import { assert } from '../base/assert.ts'
+import { HEARTBEAT_MS } from '../base/limits.ts'
 import { Numbering } from '../client/calls/numbering.ts'
 import { HOST_HEADER } from '../client/monitoring.ts'
 import { appOf } from '../http/app.ts'
@@ -35,9 +36,6 @@ export type ShardkvNode = Running & {
   /** Whether the replica is ready, has adopted configuration `num`, and has no shard in transit. */
   isSettledAt(num: number): boolean
 }
-
-/** A status costs too much to read for each request. */
-const READINESS_MS = 250
 
 /** Resolves once the node listens. Call it through `NodeRun.start`. */
 export async function startShardkv(
@@ -93,7 +91,8 @@ export async function startShardkv(
           locks,
           startId: run.startId,
           statusHeaders: [HOST_HEADER, `${host.run.startId}/${run.startId}`],
-          isReady: cachedFor(READINESS_MS, () => run.guard(() => run.status?.().isReady) === true),
+          // A status costs too much to read for each request.
+          isReady: cachedFor(HEARTBEAT_MS, () => run.guard(() => run.status?.().isReady) === true),
           numbering: new Numbering(LANE_OUTSTANDING_MAX),
           gateway: createGateway({
             ...gatewayOptions,

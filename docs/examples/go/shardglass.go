@@ -89,7 +89,7 @@ func (a *attempt) run(timeout *learnedTimeout) {
 		}
 		// A node must learn at once that nobody waits, or it would grant a lock.
 		if time.Since(a.madeAt) >= a.wait {
-			sleep(a.outgoing.Context(), a.timeLeft()+timeoutMax)
+			sleep(a.outgoing.Context(), a.timeLeft()+halfLife)
 		}
 		a.close()
 	}()
@@ -745,7 +745,7 @@ func (n *node) onSilence(all []*node, now time.Time) {
 		n.suspectedAt = now
 	case !n.witnessedAt.IsZero():
 		if now.Sub(n.witnessedAt) >= timeout {
-			n.suspectedAt, n.witnessedAt, n.downUntil = time.Time{}, time.Time{}, now.Add(timeoutMax)
+			n.suspectedAt, n.witnessedAt, n.downUntil = time.Time{}, time.Time{}, now.Add(halfLife)
 		}
 	case now.Sub(n.suspectedAt) >= timeout:
 		for _, other := range all {
@@ -1133,7 +1133,7 @@ func longer(a, b time.Duration) time.Duration {
 
 const (
 	// How often a silent request looks at its node's monitor and at the budget.
-	checkEvery = 100 * time.Millisecond
+	checksPerProbe = 5
 	// An upload shows no progress, so it is granted the time of a slow link.
 	uploadTimePerByte = time.Second / 64_000
 )
@@ -1210,7 +1210,7 @@ func (r *request) check(a *attempt) (left time.Duration, isDown bool) {
 	if len(r.nodes) > 1 {
 		left = shorter(left, probeIn)
 	}
-	return longer(left, checkEvery), false
+	return longer(left, node.probeTimeout.at(now)/checksPerProbe), false
 }
 
 // patience lets a renewal try other nodes before its TTL ends.
@@ -1282,7 +1282,6 @@ func given(all map[string]string) url.Values {
 }
 
 const (
-	timeoutMax    = 12 * time.Second
 	margin        = 2 // a timeout as a multiple of the longest recent delay
 	halfLife      = 10 * time.Second
 	retryReserve  = 10 // the retries that a client can save up
@@ -1298,7 +1297,7 @@ type learnedTimeout struct {
 
 func (t *learnedTimeout) at(now time.Time) time.Duration {
 	learned := margin * float64(t.peak) * math.Exp2(-now.Sub(t.peakAt).Seconds()/halfLife.Seconds())
-	return shorter(timeoutMax, longer(t.least, time.Duration(learned)))
+	return longer(t.least, time.Duration(learned))
 }
 
 // onWaited takes waits that overlap for one incident, which at most doubles the timeout.

@@ -75,7 +75,7 @@ func (a *attempt) run(timeout *learnedTimeout) {
 		}
 		// A node must learn at once that nobody waits, or it would grant a lock.
 		if time.Since(a.madeAt) >= a.wait {
-			sleep(a.outgoing.Context(), a.timeLeft()+timeoutMax)
+			sleep(a.outgoing.Context(), a.timeLeft()+halfLife)
 		}
 		a.close()
 	}()

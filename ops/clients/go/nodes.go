@@ -84,7 +84,7 @@ func (n *node) onSilence(all []*node, now time.Time) {
 		n.suspectedAt = now
 	case !n.witnessedAt.IsZero():
 		if now.Sub(n.witnessedAt) >= timeout {
-			n.suspectedAt, n.witnessedAt, n.downUntil = time.Time{}, time.Time{}, now.Add(timeoutMax)
+			n.suspectedAt, n.witnessedAt, n.downUntil = time.Time{}, time.Time{}, now.Add(halfLife)
 		}
 	case now.Sub(n.suspectedAt) >= timeout:
 		for _, other := range all {

@@ -14,7 +14,7 @@ import (
 
 const (
 	// How often a silent request looks at its node's monitor and at the budget.
-	checkEvery = 100 * time.Millisecond
+	checksPerProbe = 5
 	// An upload shows no progress, so it is granted the time of a slow link.
 	uploadTimePerByte = time.Second / 64_000
 )
@@ -91,7 +91,7 @@ func (r *request) check(a *attempt) (left time.Duration, isDown bool) {
 	if len(r.nodes) > 1 {
 		left = shorter(left, probeIn)
 	}
-	return longer(left, checkEvery), false
+	return longer(left, node.probeTimeout.at(now)/checksPerProbe), false
 }
 
 // patience lets a renewal try other nodes before its TTL ends.

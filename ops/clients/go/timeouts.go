@@ -9,7 +9,6 @@ import (
 )
 
 const (
-	timeoutMax    = 12 * time.Second
 	margin        = 2 // a timeout as a multiple of the longest recent delay
 	halfLife      = 10 * time.Second
 	retryReserve  = 10 // the retries that a client can save up
@@ -25,7 +24,7 @@ type learnedTimeout struct {
 
 func (t *learnedTimeout) at(now time.Time) time.Duration {
 	learned := margin * float64(t.peak) * math.Exp2(-now.Sub(t.peakAt).Seconds()/halfLife.Seconds())
-	return shorter(timeoutMax, longer(t.least, time.Duration(learned)))
+	return longer(t.least, time.Duration(learned))
 }
 
 // onWaited takes waits that overlap for one incident, which at most doubles the timeout.

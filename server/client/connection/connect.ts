@@ -13,6 +13,7 @@ import {
   type SecureContextOptions,
   type TLSSocket,
 } from 'node:tls'
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import { type ConnectionDefaults, connectionDefaults, type PlainRule } from './defaults.ts'
 import { lookupHost, needsLookup } from './host-lookup.ts'
 import { type TlsConnector, TlsSessions } from './tls-sessions.ts'
@@ -30,15 +31,6 @@ type Pool = Pick<AgentOptions, 'keepAlive' | 'maxSockets' | 'timeout'> & {
 export type ClientTls = SecureContextOptions | (() => SecureContextOptions)
 
 export const ANY_PLAIN: PlainRule = () => true
-
-/**
- * The timeout of a TLS handshake, counted from the TCP connect. It is generous because a handshake
- * costs the server milliseconds of CPU: callers that give up early and retry would keep an
- * overloaded server busy with abandoned handshakes.
- */
-export const HANDSHAKE_TIMEOUT_MS = 8_000
-/** The timeout of a TCP connect. A dead host may send no reset, so only a timeout detects it. */
-const CONNECT_TIMEOUT_MS = 1_000
 
 export const CONNECT_OPTIONS = { lookup: lookupHost, checkServerIdentity: serverNameError }
 
@@ -135,11 +127,15 @@ export function whenConnected(socket: Socket, url: URL, done: (late: Error | nul
     const own: NodeJS.Timeout = setTimeout(() => setImmediate(late), ms).unref()
     timer = own
   }
+  // A dead host may send no reset, so only a timeout detects it.
+  const { connectMs } = connectionDefaults().monitors.of(url.origin)
   // Start the timer only after the DNS lookup, which has its own timeout.
-  if (needsLookup(url)) socket.once('lookup', () => allow(CONNECT_TIMEOUT_MS))
-  else allow(CONNECT_TIMEOUT_MS)
+  if (needsLookup(url)) socket.once('lookup', () => allow(connectMs))
+  else allow(connectMs)
   const isTls = 'encrypted' in socket
-  if (isTls) socket.once('connect', () => allow(HANDSHAKE_TIMEOUT_MS))
+  // A handshake gets a whole deadline: it costs the server milliseconds of CPU, and callers that gave
+  // up early would keep an overloaded one busy with abandoned handshakes.
+  if (isTls) socket.once('connect', () => allow(REQUEST_TIMEOUT_MS))
   socket.once('close', stop).once(isTls ? 'secureConnect' : 'connect', () => {
     stop()
     done(null)

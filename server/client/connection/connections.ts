@@ -17,8 +17,6 @@ import { TlsSessions } from './tls-sessions.ts'
 
 export { ConnectionPool }
 
-/** After this many of its timeouts, a probe is no longer shared: its connection may be dead. */
-const PROBE_TIMEOUTS = 4
 /**
  * How much of an error response to a stream request is read. The server's own errors are much
  * shorter, and a proxy's error page need not be read to its end.
@@ -270,7 +268,7 @@ export class Connections {
     const monitor = routes.get(base)?.monitor ?? this.defaults.monitors.of(base)
     const sentAt = performance.now()
     const open = probes.get(base)
-    const recent = since ?? sentAt - PROBE_TIMEOUTS * monitor.probeTimeout.ms(sentAt)
+    const recent = since ?? sentAt - monitor.connectMs
     if (open && open.sentAt > recent) return open.responds
     const responds = this.send(base, PROBE, { timeoutMs: REQUEST_TIMEOUT_MS }).then(({ type }) => {
       if (probes.get(base)?.responds === responds) probes.delete(base)

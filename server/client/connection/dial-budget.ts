@@ -2,13 +2,9 @@
 // that is given hundreds at once finishes all of them late, after their callers have gone elsewhere.
 
 import { clearTimeout, setTimeout } from 'node:timers'
+import type { FailureMonitor } from './failure-monitor.ts'
 
 export const HANDSHAKES_MAX = 4
-/**
- * A handshake gives up its place once none has finished for this long. The delay is then not the
- * node's work on them, but the network, and more handshakes at a time cost nothing.
- */
-const STANDSTILL_MS = 500
 
 /** Begins a handshake, and calls `end` when that is over. Or calls it at once, if none is needed. */
 type Dial = (end: (isFinished: boolean) => void) => void
@@ -17,8 +13,8 @@ type Dial = (end: (isFinished: boolean) => void) => void
 const budgets = new Map<string, DialBudget>()
 
 /** Calls `dial` as soon as the budget for the address allows, in the order of arrival. */
-export function dialInTurn(address: string, dial: Dial): void {
-  const budget = budgets.get(address) ?? new DialBudget(address)
+export function dialInTurn(address: string, monitor: FailureMonitor, dial: Dial): void {
+  const budget = budgets.get(address) ?? new DialBudget(address, monitor)
   budgets.set(address, budget)
   budget.add(dial)
 }
@@ -39,13 +35,23 @@ class DialBudget {
   finishedAt = Number.NEGATIVE_INFINITY
   handedOverAt = Number.NEGATIVE_INFINITY
   private readonly address: string
+  private readonly monitor: FailureMonitor
   private readonly waiting: Dial[] = []
   private places = HANDSHAKES_MAX
   private running = 0
   private isStarting = false
 
-  constructor(address: string) {
+  constructor(address: string, monitor: FailureMonitor) {
     this.address = address
+    this.monitor = monitor
+  }
+
+  /**
+   * A handshake gives up its place once none has finished for this long. The delay is then not the
+   * node's work on them, but the network, and more handshakes at a time cost nothing.
+   */
+  private get standstillMs(): number {
+    return this.monitor.connectMs / 2
   }
 
   add(dial: Dial): void {
@@ -57,7 +63,8 @@ class DialBudget {
     if (this.isStarting) return
     this.isStarting = true
     // While idle connections serve the queue, more than one handshake would only take their CPU.
-    const unused = performance.now() - this.handedOverAt < STANDSTILL_MS ? HANDSHAKES_MAX - 1 : 0
+    const unused =
+      performance.now() - this.handedOverAt < this.standstillMs ? HANDSHAKES_MAX - 1 : 0
     while (this.places > unused && this.waiting.length > 0) this.waiting.shift()?.(this.takePlace())
     this.isStarting = false
     if (this.running === 0) budgets.delete(this.address)
@@ -71,9 +78,9 @@ class DialBudget {
       this.startNext()
     }
     const timer = setTimeout(() => {
-      if (performance.now() - this.finishedAt < STANDSTILL_MS) timer.refresh()
+      if (performance.now() - this.finishedAt < this.standstillMs) timer.refresh()
       else release()
-    }, STANDSTILL_MS).unref()
+    }, this.standstillMs).unref()
     this.places -= 1
     this.running += 1
     return isFinished => {

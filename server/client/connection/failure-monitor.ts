@@ -25,6 +25,11 @@ export class FailureMonitor {
   /** When an overdue request last caused a copy, or a second dial. */
   copiedAt = Number.NEGATIVE_INFINITY
 
+  /** The timeout of a TCP connect, and how long a probe is shared: its connection may be dead. */
+  get connectMs(): number {
+    return 4 * this.probeTimeout.ms(performance.now())
+  }
+
   /** A copy has overtaken its original, so a connection was dead and the node is not slow. */
   onOvertaken(): void {
     this.responseTimeout = new LearnedTimeout(RESPONSE_RANGE)

@@ -5,12 +5,8 @@
 
 import dns, { type LookupAddress } from 'node:dns'
 import { isIP, type LookupFunction } from 'node:net'
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 
-/**
- * The timeout of a lookup, separate from the connect timeout. It is long because resolvers try the
- * next name server only after 5 s.
- */
-const LOOKUP_TIMEOUT_MS = 15_000
 /** After this long the last known address is used, and the lookup goes on in the background. */
 const LOOKUP_FRESH_MS = 100
 /** Host names whose last addresses a process keeps: more than a cluster has machines. */
@@ -32,7 +28,7 @@ export function needsLookup({ hostname }: URL): boolean {
   return !hostname.startsWith('[') && isIP(hostname) === 0
 }
 
-/** The `lookup` option of a socket or agent. Calls back within LOOKUP_TIMEOUT_MS. */
+/** The `lookup` option of a socket or agent. Calls back within REQUEST_TIMEOUT_MS. */
 export const lookupHost: LookupFunction = (host, { all, hints = 0 }, callback) => {
   const lookup = running.get(host) ?? startLookup(host, hints)
   // Call back asynchronously, as Node's own lookup does: a request must first attach its listeners
@@ -53,9 +49,10 @@ function startLookup(host: string, hints: number): Promise<Result> {
     settle = resolve
   })
   running.set(host, lookup)
+  // A first lookup gets a whole deadline, since resolvers try the next name server only after 5 s.
   const timer = setTimeout(
     () => settle(lastKnown.get(host) ?? new Error(`the DNS lookup of ${host} timed out`)),
-    lastKnown.has(host) ? LOOKUP_FRESH_MS : LOOKUP_TIMEOUT_MS,
+    lastKnown.has(host) ? LOOKUP_FRESH_MS : REQUEST_TIMEOUT_MS,
   )
   dns.lookup(host, { all: true, hints }, (error, addresses) => {
     clearTimeout(timer)

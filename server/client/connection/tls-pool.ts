@@ -8,13 +8,8 @@
 import type { Agent, ClientRequest } from 'node:http'
 import { isIP, type Socket } from 'node:net'
 import type { ConnectionOptions, SecureContextOptions } from 'node:tls'
-import {
-  type ClientTls,
-  CONNECT_OPTIONS,
-  currentSettings,
-  HANDSHAKE_TIMEOUT_MS,
-  whenConnected,
-} from './connect.ts'
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import { type ClientTls, CONNECT_OPTIONS, currentSettings, whenConnected } from './connect.ts'
 import type { ConnectionDefaults } from './defaults.ts'
 import { dialInTurn, lastHandshakeAt, onHandedOver } from './dial-budget.ts'
 import { dropResponse } from './late-response.ts'
@@ -113,7 +108,8 @@ export class TlsPool {
     }
     if (this.isAwaitingTurn || !this.needsDial) return
     this.isAwaitingTurn = true
-    dialInTurn(this.address, end => {
+    const { defaults, url } = this.options
+    dialInTurn(this.address, defaults.monitors.of(url.origin), end => {
       this.waiting = this.waiting.filter(({ request }) => !request.destroyed)
       this.isAwaitingTurn = false
       this.leaveQueue()
@@ -260,7 +256,7 @@ export class TlsPool {
   }
 
   private discard(request: ClientRequest, onEnd: () => void): void {
-    dropResponse(request, HANDSHAKE_TIMEOUT_MS, () => {
+    dropResponse(request, REQUEST_TIMEOUT_MS, () => {
       onEnd()
       // Only then is the connection idle, or closed.
       process.nextTick(() => this.serve())

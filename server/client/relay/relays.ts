@@ -23,10 +23,10 @@ export type Carrier = {
 }
 
 /** `isDirect` is null until it was tried. `probedAt` is in ms of `performance.now()`. */
-type Way = { isDirect: boolean | null; probedAt: number }
+type Way = { isDirect: boolean | null; probedAt: number; failures: number }
 
-/** The time between probes of a node whose relay works. */
-const PROBE_AGAIN_MS = 30_000
+/** How often the time between the probes of a relayed node doubles. */
+const DOUBLINGS_MAX = 5
 /** Each attempt opens a new connection, which a load balancer may give to another machine. */
 export const ENTRY_ATTEMPTS_MAX = 4
 /** More nodes than a cluster has. */
@@ -85,8 +85,8 @@ export class Relays {
     const way = this.wayTo(node)
     const first = way.isDirect ? await this.sendDirectly(node, carrier) : null
     if (first !== null && !mayRepeat(first, carrier)) return first
-    // Short commands end before a node's first probe.
-    this.probeAfter(way.isDirect === null ? ROUTE_RECHECK_MS : PROBE_AGAIN_MS, node, carrier)
+    // Short commands end before a node's first probe. A relay that works is questioned ever less.
+    this.probeAfter(ROUTE_RECHECK_MS * 2 ** Math.min(way.failures, DOUBLINGS_MAX), node, carrier)
     const relayed = await this.relay(node, carrier)
     if (relayed.type === 'answer') return relayed
     this.probeAfter(ROUTE_RECHECK_MS, node, carrier)
@@ -139,7 +139,9 @@ export class Relays {
   }
 
   private onTried(node: string, isDirect: boolean): void {
-    this.wayTo(node).isDirect = isDirect
+    const way = this.wayTo(node)
+    way.isDirect = isDirect
+    way.failures = isDirect ? 0 : way.failures + 1
     this.hasReachedDirectly ||= isDirect
   }
 
@@ -147,7 +149,7 @@ export class Relays {
     const known = this.ways.get(node)
     if (known !== undefined) return known
     if (this.ways.size >= WAYS_MAX) this.ways.clear()
-    const way = { isDirect: null, probedAt: performance.now() }
+    const way = { isDirect: null, probedAt: performance.now(), failures: 0 }
     this.ways.set(node, way)
     return way
   }

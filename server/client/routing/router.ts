@@ -1,5 +1,5 @@
 // Chooses the node for a key, from the newest known configuration and each group's presumed leader.
-// Redirects and failures update both. The shardmasters are queried at most once per REFRESH_MS,
+// Redirects and failures update both. The shardmasters are queried once per backoff at most,
 // however many calls were misrouted. While none of them responds, nodes forward (fallback.ts).
 
 import { clearInterval, setInterval } from 'node:timers'
@@ -8,7 +8,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import { REQUEST_TIMEOUT_MS, ROUTE_RECHECK_MS } from '../../base/limits.ts'
 import { nodesOf, shardOf } from '../../shardmaster/config/config.ts'
 import { TIMER_MS_MAX } from '../calls/deadline-list.ts'
-import { type Attempt, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
+import { type Attempt, backoffMs, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
 import { RetryBudget } from '../calls/retry-budget.ts'
 import { noGroup, type Problem, ShardglassError } from '../problem.ts'
 import { ON_MISS, type ShardmasterClient } from '../shardmaster/client.ts'
@@ -32,12 +32,6 @@ export type RetryHint =
   | 'config'
   /** Back off: the node is behind, or knows no better target. */
   | 'wait'
-
-/**
- * The shortest interval between two fetches of the configuration. A shard move redirects all
- * clients at once, which must not flood the shardmasters.
- */
-const REFRESH_MS = 100
 
 /** Rejections for which trying another replica of the group does not help. */
 const GROUP_WIDE_CODES = new Set([
@@ -344,7 +338,8 @@ export class Router {
 
   private async fetch(): Promise<ShardglassError | null> {
     if (this.shardmasters === null) return null
-    const waitMs = this.refreshedAt + REFRESH_MS - performance.now()
+    // A shard move redirects all clients at once, which must not flood the shardmasters.
+    const waitMs = this.refreshedAt + backoffMs(Number.POSITIVE_INFINITY) - performance.now()
     if (waitMs > 0) await sleep(waitMs, undefined, { ref: false })
     this.refreshedAt = performance.now()
     let misses = 0

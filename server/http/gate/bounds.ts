@@ -44,8 +44,6 @@ export const PLAIN_HEAD_BYTES_MAX = 4 * 1024
 export const PLAIN_TEXT_BYTES_MAX = 8 * 1024
 /** Requests that one connection may send ahead of their responses. */
 export const PIPELINED_MAX = 64
-/** A connection is closed if its client does not read the response for this long. */
-export const RESPONSE_TIMEOUT_MS = 60_000
 /**
  * Interval of comments on an idle event stream, which proxies and clients would otherwise close.
  */

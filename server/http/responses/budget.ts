@@ -11,7 +11,8 @@
 // While the budget is exhausted, the connections of clients that have stopped reading are closed.
 
 import { getHeapStatistics } from 'node:v8'
-import { RESPONSE_TIMEOUT_MS, RESPONSES_BYTES_MAX, RESPONSES_BYTES_MIN } from '../gate/bounds.ts'
+import { REQUEST_TIMEOUT_MS_MAX } from '../../base/limits.ts'
+import { RESPONSES_BYTES_MAX, RESPONSES_BYTES_MIN } from '../gate/bounds.ts'
 import { CHUNK_BYTES, type Piece } from './body.ts'
 import { TurnQuota } from './turn-quota.ts'
 
@@ -148,7 +149,7 @@ export class ResponseBudget {
     // Only what cannot wait gets this far, and it keeps coming.
     const stallMs = this.bytes > 2 * this.bytesMax ? SWEEP_MS : this.stallMs
     for (const one of this.blocked) {
-      if (now - one.blockedAt < stallMs && now - one.startedAt < RESPONSE_TIMEOUT_MS) continue
+      if (now - one.blockedAt < stallMs && now - one.startedAt < REQUEST_TIMEOUT_MS_MAX) continue
       this.blocked.delete(one)
       this.evictions += 1
       one.close()

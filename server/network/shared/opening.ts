@@ -2,7 +2,7 @@
 // connection may have died unnoticed, so a replacement is dialled meanwhile.
 
 import { assert } from '../../base/assert.ts'
-import { HANDSHAKE_TIMEOUT_MS } from '../../client/connection/connect.ts'
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { PeerFailure } from '../counters.ts'
 import { CHANNEL_PATH, checkOpened, type Dialled, refusedDial } from '../dial.ts'
 import { afterAwake } from '../failure-monitor.ts'
@@ -68,7 +68,7 @@ export class Opening {
       connection.doubt()
       this.fail('timeout')
     }
-    this.cancelTimer = afterAwake(HANDSHAKE_TIMEOUT_MS, giveUp)
+    this.cancelTimer = afterAwake(REQUEST_TIMEOUT_MS, giveUp)
     // The request may wait behind data, which a replacement would lose.
     if (connection.socket.isLoaded || connection.lane === 'bulk') return
     connection.doubt()

@@ -2,10 +2,8 @@
 // need handshakes, and a machine that is starting or down would get them from every replica at once.
 // So one replica at a time searches for each machine. If it finds a relay, all others may search.
 
+import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import { hostnameOf } from '../links/report.ts'
-
-/** Covers the longest dial, after which every channel asks again. */
-const OPEN_MS = 10_000
 
 /** `scout` is null while every replica may search. `until` is in ms of `performance.now`. */
 type Turn = { readonly scout: object | null; readonly until: number }
@@ -22,8 +20,9 @@ export class Scouts {
     return turn.scout === null || turn.scout === replica
   }
 
+  /** All may search for as long as a dial can take, after which every channel asks again. */
   onRelayFound(url: string): void {
-    this.turns.set(hostnameOf(url), { scout: null, until: performance.now() + OPEN_MS })
+    this.turns.set(hostnameOf(url), { scout: null, until: performance.now() + REQUEST_TIMEOUT_MS })
   }
 
   sweep(): void {

@@ -1,10 +1,10 @@
 // Requests at a leader that steps down voluntarily: a real driver and gateway around a scripted core.
 
+import { ELECTION_TIMEOUT_MIN_MS } from '../../../server/base/limits.ts'
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../../server/base/contract.ts'
-import { SUCCESSION_MS } from '../../../server/base/limits.ts'
 import { DeadlineList } from '../../../server/client/calls/deadline-list.ts'
 import { createForwarder } from '../../../server/http/gateway/gateway.ts'
 import {
@@ -123,7 +123,7 @@ test('a successor that does not come is waited for once', async () => {
   const asked = leader.call()
   await leader.stepsDown('handedOver')
   assert.equal((await asked).reply, notLeader(null))
-  assert.ok(performance.now() - startedAt >= SUCCESSION_MS / 2)
+  assert.ok(performance.now() - startedAt >= ELECTION_TIMEOUT_MIN_MS / 2)
   assert.is((await leader.call()).tries, 1)
 })
 

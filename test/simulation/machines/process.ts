@@ -4,7 +4,7 @@
 // those of another process with the same id.
 
 import type { Address, Message, Sender } from '../../../server/base/contract.ts'
-import { PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS } from '../../../server/base/limits.ts'
+import { PEER_RETRY_MIN_MS } from '../../../server/base/limits.ts'
 import { addressKey } from '../../../server/network/identity.ts'
 import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
 import {
@@ -94,7 +94,7 @@ export class Process {
     const channel = this.channels.get(target.key) ?? { link: null, dialledAt: 0, failures: 0 }
     const isSame = channel.link?.to === target
     if (isSame && channel.link.isOpen) return channel.link
-    const backoff = Math.min(PEER_RETRY_MAX_MS, PEER_RETRY_MIN_MS * 2 ** channel.failures) * 1000
+    const backoff = Math.min(1_000, PEER_RETRY_MIN_MS * 2 ** channel.failures) * 1000
     if (isSame && now < channel.dialledAt + backoff) return null
     const failures = isSame && now - channel.dialledAt < SECOND ? channel.failures + 1 : 0
     if (channel.link !== null) channel.link.isOpen = false

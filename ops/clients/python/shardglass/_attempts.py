@@ -20,7 +20,7 @@ import shardglass
 
 from ._connections import Connection, Response
 from ._threads import run_in_thread
-from ._timeouts import TIMEOUT_SECONDS_MAX, LearnedTimeout
+from ._timeouts import HALF_LIFE_SECONDS, LearnedTimeout
 
 CALLS_MAX = 128  # per address; further calls wait
 CONNECTIONS_MAX = 256  # with those of requests that were given up
@@ -82,7 +82,7 @@ class Attempt:
             if self.begun_at == math.inf or time.monotonic() < self.made_at + self.wait:
                 self.close()  # a node must learn that nobody waits, or it would grant a lock
             elif self.result is None and self.expiry is None:
-                self.expiry = threading.Timer(self.node_seconds() / NODE_SHARE + TIMEOUT_SECONDS_MAX, self.close)
+                self.expiry = threading.Timer(self.node_seconds() / NODE_SHARE + HALF_LIFE_SECONDS, self.close)
                 self.expiry.daemon = True
                 with suppress(RuntimeError):
                     self.expiry.start()

@@ -9,7 +9,7 @@ import time
 
 from ._attempts import Attempt, Pool
 from ._connections import Response
-from ._timeouts import TIMEOUT_SECONDS_MAX, LearnedTimeout, budget
+from ._timeouts import HALF_LIFE_SECONDS, LearnedTimeout, budget
 
 PROBE_SECONDS_MIN = 0.5  # a frozen node is left after three times this
 RESPONSE_SECONDS_MIN = 2.0  # a request may have to wait for an election
@@ -47,7 +47,7 @@ class Node:
                 self.suspected_at = self.witnessed_at = math.inf
             self.suspected_at = min(self.suspected_at, now)
             if now >= self.witnessed_at + timeout:
-                self.suspected_at, self.witnessed_at, self.down_until = math.inf, math.inf, now + TIMEOUT_SECONDS_MAX
+                self.suspected_at, self.witnessed_at, self.down_until = math.inf, math.inf, now + HALF_LIFE_SECONDS
             if now < self.suspected_at + timeout:
                 return
             if any(other.alive_at > self.suspected_at for other in others):

@@ -25,11 +25,10 @@ from ._traces import trace_headers
 
 Body = Union[bytes, bytearray, memoryview, str, IO[bytes], IO[str], Iterable[bytes], None]
 
-CHECK_SECONDS = 0.1  # how often a silent request looks at its node's monitor and at the budget
+CHECKS_PER_PROBE = 5  # how often a silent request looks at its node's monitor and at the budget
 UPLOAD_BYTES_PER_SECOND_MIN = 64_000  # an upload shows no progress, so it is granted the time of a slow link
 BACKOFF_SECONDS_MIN = 0.02
 BACKOFF_SECONDS_MAX = 0.25  # an election takes under a second
-ATTEMPT_SECONDS_MIN = 0.01  # a shorter attempt would only turn not_applied into unknown
 STORED_RESULTS = ("no-such-key", "condition-failed", "given-up")  # these speak for all attempts under one key
 REPAIRABLE_STATUSES = (409, 410, 507)  # such as a lost shard: a watch or a renewal waits for the operator
 
@@ -106,7 +105,7 @@ class Call:
         while (now := time.monotonic()) < self.deadline:
             if self.is_given_up(latest) if latest else now >= retry_at:
                 latest = self.send(latest)
-            check_at = max(min(self.due(latest)), now + CHECK_SECONDS) if latest else retry_at
+            check_at = self.check_at(latest, now) if latest else retry_at
             try:
                 attempt = self.ended.get(timeout=max(0, min(check_at, self.deadline) - time.monotonic()))
             except Empty:
@@ -120,7 +119,8 @@ class Call:
             if attempt is latest or not self.open:
                 latest, retry_at = None, time.monotonic() + max(self.pause(result), backoff) * random.uniform(1, 1.5)
                 backoff = min(2 * backoff, BACKOFF_SECONDS_MAX)
-                if retry_at + ATTEMPT_SECONDS_MIN > self.deadline:
+                # A shorter attempt would only turn not_applied into unknown.
+                if retry_at + BACKOFF_SECONDS_MIN > self.deadline:
                     if not self.open:
                         break
                     retry_at = math.inf
@@ -158,6 +158,9 @@ class Call:
         if silent:
             silent.release()
         return attempt
+
+    def check_at(self, attempt: Attempt, now: float) -> float:
+        return max(min(self.due(attempt)), now + self.open[attempt].probe_timeout.seconds() / CHECKS_PER_PROBE)
 
     def due(self, attempt: Attempt) -> tuple[float, float]:
         """When the attempt's silence calls for a probe, and when for a resend."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import math
 import time
 
-TIMEOUT_SECONDS_MAX = 12
 MARGIN = 2  # a timeout as a multiple of the longest recent delay
 HALF_LIFE_SECONDS = 10
 RESERVE = 10  # the retries that a client can save up
@@ -22,7 +21,7 @@ class LearnedTimeout:
 
     def seconds(self) -> float:
         learned = MARGIN * self.peak * math.pow(2, (self.peak_at - time.monotonic()) / HALF_LIFE_SECONDS)
-        return min(TIMEOUT_SECONDS_MAX, max(self.least, learned))
+        return max(self.least, learned)
 
     def on_waited(self, since: float) -> None:
         """Waits that overlap are one incident, which at most doubles the timeout."""
