@@ -455,6 +455,7 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
     // This precedes the replies, so that rejected requests can wait for the next leader.
     if (output.events.length > 0) this.succession.onEvents(output.events)
     if (output.replies.length > 0) this.answer(output.replies)
+    this.admission?.onEvents(output.events, this.options.notLeader)
     this.isCutOff = output.cutOffReply !== undefined
     if (output.cutOffReply !== undefined) {
       this.admission?.rejectAll(this.options.notLeader(null))

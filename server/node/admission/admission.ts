@@ -11,7 +11,7 @@
 
 import { assert, isStrict } from '../../base/assert.ts'
 import type { Requester } from '../../base/backend.ts'
-import type { Backlog } from '../../base/contract.ts'
+import type { Backlog, Event } from '../../base/contract.ts'
 import { RETRY_AFTER_MS_MAX, RETRY_AFTER_MS_MIN } from '../../base/limits.ts'
 import { type Demand, FairQueue } from './fair-queue.ts'
 import { Refusals } from './refusals.ts'
@@ -185,6 +185,13 @@ export class Admission<Request, Reply> {
       }
     }
     this.refusals.promote(item => isOverdue(item, this.writes.window, now))
+  }
+
+  /** A deposed leader would take seconds to reject its backlog window by window. */
+  onEvents(events: readonly Event[], notLeader: (leader: number | null) => Reply): void {
+    if (!this.mayHaveQueued || !events.some(({ type }) => type === 'steppedDown')) return
+    const last = events.findLast(({ type }) => type === 'steppedDown' || type === 'leaderChanged')
+    this.rejectAll(notLeader(last?.type === 'leaderChanged' ? last.leader : null))
   }
 
   /** Gives this reply to all requests that wait. */

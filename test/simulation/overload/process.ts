@@ -52,7 +52,8 @@ export class BusyProcess<Request, Reply extends { readonly type: string }> {
   submit(request: Request, done: (reply: Reply) => void, requester: Requester): void {
     if (this.admission === null) return this.node.submit(request, done)
     const onReply = (reply: Reply): void => {
-      if (reply.type === 'overloaded') this.owedMicros += this.costs.refusal
+      if (reply.type === 'overloaded' || reply.type === 'notLeader')
+        this.owedMicros += this.costs.refusal
       done(reply)
     }
     this.admission.submit(request, onReply, requester)
@@ -70,6 +71,9 @@ export class BusyProcess<Request, Reply extends { readonly type: string }> {
     backlog: Backlog,
   ): number {
     const { admission, node, world } = this
+    const notLeader = leader => ({ type: 'notLeader', leader })
+    admission?.onEvents(output.events, notLeader)
+    if (output.cutOffReply !== undefined) admission?.rejectAll(notLeader(null))
     const micros = this.quota.spend(world.now, this.owedMicros + this.workOf(inputs, output))
     const step = ++this.steps
     this.owedMicros = 0

@@ -46,6 +46,16 @@ test('writes that the disk holds up delay no read', () => {
   assert.is(submit(1_000, get, { backlog: STUCK }), 1_000)
 })
 
+test('a leader that steps down redirects its whole queue at once', () => {
+  const { admission, submit, replies } = fixture()
+  const notLeader = leader => ({ type: 'notLeader', leader })
+  submit(200, put, { backlog: STUCK })
+  admission.onEvents([{ type: 'leaderChanged', leader: 0 }], notLeader)
+  assert.equal(replies, [])
+  admission.onEvents([{ type: 'steppedDown' }, { type: 'leaderChanged', leader: 2 }], notLeader)
+  assert.equal(replies, Array(200 - 128).fill(notLeader(2)))
+})
+
 test('the batches of one Clerk never queue, even at a cold node', () => {
   const writes = Array.from({ length: 1_000 }, (_, serial) => put(serial))
   assert.is(
