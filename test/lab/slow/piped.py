@@ -8,8 +8,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import shardglass
 
-# A put blocks its thread. Further puts wait for one, while their time runs.
-THREADS_MAX = 512
+# A put blocks its thread, and the package has this many calls in flight to one address.
+# Further puts wait for one, while their time runs.
+THREADS_MAX = 128
 VALUE = sys.argv[1].encode()
 
 

@@ -35,7 +35,7 @@ For a move at half load, run: npm run lab -- handoff --rate half --one
 
 A put has 10 s. That time and its latency count from when it was due, and a percentile that falls on
 a failed put is shown as "-". "lag" is how late the generator gave puts to the client. Each client but
-the Clerk is a process. Python's has 512 threads, and further puts wait for one, which counts as lag.
+the Clerk is a process. Python's has 128 threads, and further puts wait for one, which counts as lag.
 http is Go's net/http without retries; in a rollout it tries the next machine if one refuses the
 connection. Without root, "new connections" includes those of other programs.`
 
