@@ -184,6 +184,8 @@ export const GATHER_READS = 64
 export const PIPELINE_SLOTS_MAX = 8
 /** Decided slots that a step may leave unapplied, so that messages to peers leave first. */
 export const APPLY_BEHIND_SLOTS = 4
+/** Steps in a row that may do so. On a slow process, every step has a message that is due. */
+export const APPLY_BEHIND_STEPS = 8
 /**
  * A step stops applying after the slot that reaches either limit, so that the other replicas of its
  * process get their turn well within an election timeout.

@@ -16,6 +16,7 @@ import type {
   Sender,
   Voucher,
 } from '../base/contract.ts'
+import { APPLY_BEHIND_STEPS } from '../base/limits.ts'
 import type { GroupReply, Machine, MachineContext, Taken } from '../base/machine.ts'
 import type { Attestation } from '../base/ownership.ts'
 import { RULES, type Rules } from '../base/rules.ts'
@@ -100,6 +101,8 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private isGathering = false
   /** When the next batch has waited for its interval, µs; Infinity if none waits for that. */
   private batchAt = Number.POSITIVE_INFINITY
+  /** The steps in a row that have sent before applying. */
+  private postponedSteps = 0
   private reads: Reads<Reply> = newReads()
   private replies: { id: number; reply: Reply | GroupReply }[] = []
   private sends: Send[] = []
@@ -167,7 +170,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     tickPeer(this.peer)
     this.dispatchRequests()
     this.disks.tick(this.queue.length)
-    if (inputs.length > 0 && shouldSendBeforeApplying(this.peer)) return this.takeOutput(true)
+    const mayPostpone = inputs.length > 0 && this.postponedSteps < APPLY_BEHIND_STEPS
+    const isPostponed = mayPostpone && shouldSendBeforeApplying(this.peer)
+    this.postponedSteps = isPostponed ? this.postponedSteps + 1 : 0
+    if (isPostponed) return this.takeOutput(true)
     this.makeProgress()
     if (now.micros >= this.machine.wakeAt()) {
       this.machine.onTick(this.context)

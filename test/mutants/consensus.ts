@@ -497,6 +497,13 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/server/replica/replica.test.ts', test: 'unless it is too far behind' },
   },
   {
+    name: 'applying-starved-by-messages',
+    file: 'server/replica/replica.ts',
+    find: ' && this.postponedSteps < APPLY_BEHIND_STEPS',
+    replace: '',
+    by: { file: 'test/server/replica/replica.test.ts', test: 'each of its steps has something' },
+  },
+  {
     name: 'awaited-record-written-last',
     file: 'server/node/driver.ts',
     find: 'if (output.isAwaited) this.writeLog(true)',

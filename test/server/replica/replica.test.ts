@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Input } from '../../../server/base/contract.ts'
-import { APPLY_BEHIND_SLOTS } from '../../../server/base/limits.ts'
+import { APPLY_BEHIND_SLOTS, APPLY_BEHIND_STEPS } from '../../../server/base/limits.ts'
 import { DirectedGroup, type OnWire, ofType } from '../../support/core/directed-group.ts'
 
 const test = suite('replica')
@@ -98,6 +98,22 @@ test('a follower answers before it applies, unless it is too far behind', () => 
   // Each accept tells that the slot before it is decided; slot 1 is the leader's own, and empty.
   const patient = Array.from({ length: APPLY_BEHIND_SLOTS }, () => [true, 0])
   assert.equal(behind, [...patient, [false, APPLY_BEHIND_SLOTS]])
+})
+
+test('a replica applies although each of its steps has something to send', () => {
+  const group = ledGroup()
+  group.request(0, 'x')
+  const [accept] = group.drop(item => item.to === 1 && ofType('accept')(item))
+  stepOnce(group, 1, messageOf(accept))
+  stepOnce(group, 1)
+  const { ballot, slot: decided } = accept.message
+  const message = { type: 'heartbeat', ballot, decided, confirm: 0, sentAt: 0 }
+  const { machine } = group.life(1)
+  const applied = Array.from({ length: APPLY_BEHIND_STEPS + 1 }, () => {
+    stepOnce(group, 1, messageOf({ ...accept, message }))
+    return machine.log.length
+  })
+  assert.equal(applied, [...Array(APPLY_BEHIND_STEPS).fill(0), 1])
 })
 
 test.run()

@@ -114,12 +114,18 @@ function withoutFaults(
   }
 }
 
-/** Moves a shard to the other group, shortly before the burst or during it. */
+/**
+ * Moves a shard shortly before the burst or during it. It leaves the group with more shards, so that
+ * the measured capacity still holds.
+ */
 function moveLater(cluster: Cluster, admin: Admin, random: Random, burstFor: number): void {
-  const shard = random.between(0, cluster.options.shardCount - 1)
-  cluster.world.after(MEASURED_FOR + random.between(0, LIGHT_FOR + burstFor), () =>
-    admin.change({ op: 'move', shard, gid: cluster.shards.serving.get(shard) === 1 ? 2 : 1 }),
-  )
+  const draw = random.between(0, cluster.options.shardCount - 1)
+  cluster.world.after(MEASURED_FOR + random.between(0, LIGHT_FOR + burstFor), () => {
+    const shardsOf = (gid: number) => [...cluster.shards.serving].filter(([, at]) => at === gid)
+    const from = shardsOf(1).length >= shardsOf(2).length ? 1 : 2
+    const [shard] = shardsOf(from)[draw % shardsOf(from).length]
+    admin.change({ op: 'move', shard, gid: 3 - from })
+  })
 }
 
 /** Runs the phases under load. Returns the first check that failed, or null. */

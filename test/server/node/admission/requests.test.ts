@@ -86,13 +86,13 @@ test('a delete by prefix does not count refused keys as deleted', async () => {
   assert.equal([status, JSON.parse(text).deleted], [503, 0])
 })
 
-test('a forwarding node retries a refused request that has time left', async () => {
+test('a refusal stands at a forwarding node too, since the leader knew the whole deadline', async () => {
   const statuses = []
   for (const url of cluster.access.groups[1]) {
     intercept((reply, count) => (count === 1 ? { ...SHED, retryAfterMs: 1 } : reply))
     statuses.push((await send(url, REQUESTS[1])).status)
   }
-  assert.equal(statuses.sort(), [200, 200, 503])
+  assert.equal(statuses.sort(), [503, 503, 503])
 })
 
 test('the header of a POST carries the requester', () => {
