@@ -111,9 +111,9 @@ export const WRITES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'new-number-at-each-attempt',
-    file: 'server/client/calls/batch.ts',
-    find: 'batch.keepsNumbers = first.numbers !== null',
-    replace: '',
+    file: 'server/client/calls/node-queue.ts',
+    find: 'if (!batch.keepsNumbers && batch.writes.length > 0) this.number',
+    replace: 'for (const call of calls) call.mayHaveRun = false; this.number',
     by: { file: CLERK, test: 'keeps its number' },
   },
   {
