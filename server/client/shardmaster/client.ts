@@ -54,7 +54,7 @@ import {
 import { type ConfigWatchOptions, watchConfigs } from './config-watch.ts'
 import { ShardmasterDiscovery } from './discovery.ts'
 import { RecoveryCalls } from './recovery-calls.ts'
-import { TokenCalls } from './token-calls.ts'
+import { type LongCall, TokenCalls } from './token-calls.ts'
 import { decodeUpgrade, type UpgradeState } from './upgrade-state.ts'
 
 export type ShardmasterClientOptions = AccessOptions & {
@@ -79,7 +79,8 @@ export type ChangeOptions = CallOptions & {
 
 /** An option within Shardglass: called after each failed attempt, with the number of shardmasters. */
 export const ON_MISS = Symbol('onMiss')
-type InternalOptions = CallOptions & { readonly [ON_MISS]?: (shardmasters: number) => void }
+type InternalOptions = CallOptions &
+  LongCall & { readonly [ON_MISS]?: (shardmasters: number) => void }
 
 const UPGRADE_PATH = '/v1/upgrade'
 const BALANCE_OPTIONS = new Map([...CALL_OPTIONS, ['pin', isBoolean]])
@@ -389,9 +390,10 @@ export class ShardmasterClient {
     request: Exchange,
     time: CallTime,
     copy: NonNullable<Evidence['copy']>,
+    isLong = false,
   ): Promise<Answer> {
     const { attemptTimeoutMs = Number.POSITIVE_INFINITY } = this.options
-    const timeoutMs = Math.min(time.leftMs(), attemptTimeoutMs)
+    const timeoutMs = isLong ? time.leftMs() : Math.min(time.leftMs(), attemptTimeoutMs)
     const timed = (one: Exchange | null) =>
       one && { ...one, headers: { ...one.headers, ...timeHeaders(timeoutMs) } }
     const others = () => this.places.othersThan(base)
@@ -424,7 +426,7 @@ export class ShardmasterClient {
         if (step.type !== 'done') return step
       }
       const base = places.current
-      const answer = await this.exchange(base, sent, time, copy)
+      const answer = await this.exchange(base, sent, time, copy, options.isLong)
       const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
       const step = interpret(answer, { isWrite, isNew, base, decode })
       if (step.type === 'again') this.outage = moreInformative(this.outage, step.error, time)

@@ -57,6 +57,6 @@ export class RecoveryCalls {
     const headers = { 'content-type': 'application/json', 'idempotency-key': crypto.randomUUID() }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
     const { timeoutMs = LONG_TIMEOUT_MS } = options
-    return this.call(request, { ...options, timeoutMs }, decodeConfig)
+    return this.call(request, { ...options, timeoutMs, isLong: true }, decodeConfig)
   }
 }

@@ -19,10 +19,13 @@ export type NewToken = {
 
 export type { Delivery, ListedToken }
 
+/** The shardmaster waits for other nodes before it responds, so `attemptTimeoutMs` does not apply. */
+export type LongCall = { readonly isLong?: true }
+
 /** Sends a request to the shardmasters, with retries, and decodes the JSON of the response. */
 export type Call = <T>(
   request: Exchange,
-  options: CallOptions,
+  options: CallOptions & LongCall,
   decode: (value: unknown) => T | null,
 ) => Promise<T>
 
@@ -74,7 +77,9 @@ export class TokenCalls {
     const known = callOptionsOf(options, refused)
     const headers = { 'content-type': 'application/json' }
     const request = { method: 'POST', path, headers, body: JSON.stringify(body) } as const
-    return this.call(request, known, value => decodeOrNull(object(deliveryFields), value))
+    return this.call(request, { ...known, isLong: true }, value =>
+      decodeOrNull(object(deliveryFields), value),
+    )
   }
 }
 

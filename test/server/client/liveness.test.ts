@@ -159,6 +159,19 @@ test('a copy that is refused for overload does not end its original', async () =
   assert.is(busy.requests.length, 2)
 })
 
+test('attemptTimeoutMs cuts no call short that waits for other nodes', async () => {
+  const master = await node(() => 1_500)
+  const client = new ShardmasterClient({
+    shardmasters: [master.url],
+    token: 't',
+    attemptTimeoutMs: 500,
+  })
+  open.push(client)
+  await client.recovery.rebuild([])
+  await client.tokens.revoke('app').catch(error => assert.is(error.code, 'bad-answer'))
+  assert.is(master.requests.length, 2)
+})
+
 test('a watch whose pings come later and later keeps its stream', async () => {
   const stream = async response => {
     response.writeHead(200).write(': ping\n\n')
