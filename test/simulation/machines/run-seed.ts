@@ -279,7 +279,7 @@ export class MachinesRun {
     const size = Math.max(...gids.map(gid => groups.places(gid).filter(Boolean).length))
     const isBlocked = view.standstill !== null || view.work.some(({ state }) => state === 'blocked')
     if (isBlocked && usable(site).length < size) return operator.add()
-    if (view.standstill?.includes('are silent')) await this.replaceByHand(gids)
+    if (view.standstill?.includes('hold voters are unreachable')) await this.replaceByHand(gids)
     for (const gid of groups.memberships.keys()) {
       const isDead = !groups.hasMajority(gid, ({ volume }) => !volume.isLost)
       if (!isDead || groups.isNeeded(gid) || site.config?.abandoned?.[gid] !== undefined) continue
