@@ -53,6 +53,7 @@ type attempt struct {
 	madeAt             time.Time
 	begunAt, heardAt   time.Time // guarded by monitors; zero while it is in the queue
 	dials, connections atomic.Int32
+	hasDialTurn        atomic.Bool
 	done               chan struct{}
 	response           response
 	err                error
@@ -65,7 +66,10 @@ func newAttempt(ctx context.Context, node *node, outgoing *http.Request) *attemp
 	a.awaited, a.release = context.WithCancel(ctx)
 	a.outgoing = outgoing.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { a.dials.Add(1) },
-		GotConn: func(httptrace.GotConnInfo) { a.connections.Add(1) },
+		GotConn: func(httptrace.GotConnInfo) {
+			a.connections.Add(1)
+			a.endDialTurn()
+		},
 		// A probe may wait behind handshakes, which show as well that the node is alive.
 		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
 			if err == nil {
@@ -86,6 +90,7 @@ func (a *attempt) run(timeout *learnedTimeout) {
 	go func() {
 		if <-a.awaited.Done(); hasTurn {
 			<-pool.awaited
+			a.endDialTurn()
 		}
 		// A node must learn at once that nobody waits, or it would grant a lock.
 		if time.Since(a.madeAt) >= a.wait {
@@ -98,6 +103,10 @@ func (a *attempt) run(timeout *learnedTimeout) {
 			return
 		}
 		defer func() { <-pool.running }()
+	}
+	defer a.endDialTurn()
+	if hasTurn && !a.awaitConnection() {
+		return
 	}
 	if a.begin() {
 		if a.err = a.exchange(); a.err == nil {
@@ -113,6 +122,29 @@ func (a *attempt) enter(bound chan struct{}) bool {
 	case <-a.awaited.Done():
 		a.err = errNotBegun
 		return false
+	}
+}
+
+// awaitConnection waits for an idle connection, or for a turn to open one.
+func (a *attempt) awaitConnection() bool {
+	// Another transport does not report its connections.
+	if a.pool.hasIdle() || shared.current() == nil {
+		return true
+	}
+	select {
+	case a.pool.dialing <- struct{}{}:
+		a.hasDialTurn.Store(true)
+	case <-a.pool.freed:
+	case <-a.awaited.Done():
+		a.err = errNotBegun
+		return false
+	}
+	return true
+}
+
+func (a *attempt) endDialTurn() {
+	if a.hasDialTurn.Swap(false) {
+		<-a.pool.dialing
 	}
 }
 
@@ -807,7 +839,12 @@ func later(a, b time.Time) time.Time {
 // that were given up.
 const connectionsMax = 256
 
+// A slow node that is given hundreds of handshakes finishes none in time.
+const dialsMax = 4
+
 type pool struct {
+	dialing          chan struct{} // one element for each call that may open a connection
+	freed            chan struct{} // wakes a call that waits for its turn to dial
 	awaited, running chan struct{} // one element for each attempt
 	sync.Mutex
 	idle        []*connection // the newest last
@@ -825,7 +862,12 @@ func newPool() *pool {
 	if base, isStandard := http.DefaultTransport.(*http.Transport); isStandard && base.MaxConnsPerHost > 0 {
 		size = base.MaxConnsPerHost
 	}
-	return &pool{awaited: make(chan struct{}, (size+1)/2), running: make(chan struct{}, size)}
+	return &pool{
+		dialing: make(chan struct{}, dialsMax),
+		freed:   make(chan struct{}),
+		awaited: make(chan struct{}, (size+1)/2),
+		running: make(chan struct{}, size),
+	}
 }
 
 func (p *pool) take(isFresh bool) *connection {
@@ -857,6 +899,16 @@ func (p *pool) keep(used *connection) {
 	defer p.Unlock()
 	used.idleSince = time.Now()
 	p.idle = append(p.idle, used)
+	select {
+	case p.freed <- struct{}{}:
+	default:
+	}
+}
+
+func (p *pool) hasIdle() bool {
+	p.Lock()
+	defer p.Unlock()
+	return len(p.idle) > 0
 }
 
 func (p *pool) doubt(until time.Time) {

@@ -39,6 +39,7 @@ type attempt struct {
 	madeAt             time.Time
 	begunAt, heardAt   time.Time // guarded by monitors; zero while it is in the queue
 	dials, connections atomic.Int32
+	hasDialTurn        atomic.Bool
 	done               chan struct{}
 	response           response
 	err                error
@@ -51,7 +52,10 @@ func newAttempt(ctx context.Context, node *node, outgoing *http.Request) *attemp
 	a.awaited, a.release = context.WithCancel(ctx)
 	a.outgoing = outgoing.WithContext(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GetConn: func(string) { a.dials.Add(1) },
-		GotConn: func(httptrace.GotConnInfo) { a.connections.Add(1) },
+		GotConn: func(httptrace.GotConnInfo) {
+			a.connections.Add(1)
+			a.endDialTurn()
+		},
 		// A probe may wait behind handshakes, which show as well that the node is alive.
 		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
 			if err == nil {
@@ -72,6 +76,7 @@ func (a *attempt) run(timeout *learnedTimeout) {
 	go func() {
 		if <-a.awaited.Done(); hasTurn {
 			<-pool.awaited
+			a.endDialTurn()
 		}
 		// A node must learn at once that nobody waits, or it would grant a lock.
 		if time.Since(a.madeAt) >= a.wait {
@@ -84,6 +89,10 @@ func (a *attempt) run(timeout *learnedTimeout) {
 			return
 		}
 		defer func() { <-pool.running }()
+	}
+	defer a.endDialTurn()
+	if hasTurn && !a.awaitConnection() {
+		return
 	}
 	if a.begin() {
 		if a.err = a.exchange(); a.err == nil {
@@ -99,6 +108,29 @@ func (a *attempt) enter(bound chan struct{}) bool {
 	case <-a.awaited.Done():
 		a.err = errNotBegun
 		return false
+	}
+}
+
+// awaitConnection waits for an idle connection, or for a turn to open one.
+func (a *attempt) awaitConnection() bool {
+	// Another transport does not report its connections.
+	if a.pool.hasIdle() || shared.current() == nil {
+		return true
+	}
+	select {
+	case a.pool.dialing <- struct{}{}:
+		a.hasDialTurn.Store(true)
+	case <-a.pool.freed:
+	case <-a.awaited.Done():
+		a.err = errNotBegun
+		return false
+	}
+	return true
+}
+
+func (a *attempt) endDialTurn() {
+	if a.hasDialTurn.Swap(false) {
+		<-a.pool.dialing
 	}
 }
 

@@ -13,7 +13,12 @@ import (
 // that were given up.
 const connectionsMax = 256
 
+// A slow node that is given hundreds of handshakes finishes none in time.
+const dialsMax = 4
+
 type pool struct {
+	dialing          chan struct{} // one element for each call that may open a connection
+	freed            chan struct{} // wakes a call that waits for its turn to dial
 	awaited, running chan struct{} // one element for each attempt
 	sync.Mutex
 	idle        []*connection // the newest last
@@ -31,7 +36,12 @@ func newPool() *pool {
 	if base, isStandard := http.DefaultTransport.(*http.Transport); isStandard && base.MaxConnsPerHost > 0 {
 		size = base.MaxConnsPerHost
 	}
-	return &pool{awaited: make(chan struct{}, (size+1)/2), running: make(chan struct{}, size)}
+	return &pool{
+		dialing: make(chan struct{}, dialsMax),
+		freed:   make(chan struct{}),
+		awaited: make(chan struct{}, (size+1)/2),
+		running: make(chan struct{}, size),
+	}
 }
 
 func (p *pool) take(isFresh bool) *connection {
@@ -63,6 +73,16 @@ func (p *pool) keep(used *connection) {
 	defer p.Unlock()
 	used.idleSince = time.Now()
 	p.idle = append(p.idle, used)
+	select {
+	case p.freed <- struct{}{}:
+	default:
+	}
+}
+
+func (p *pool) hasIdle() bool {
+	p.Lock()
+	defer p.Unlock()
+	return len(p.idle) > 0
 }
 
 func (p *pool) doubt(until time.Time) {

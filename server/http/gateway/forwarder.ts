@@ -2,7 +2,7 @@
 // round.ts chooses, and retries until a terminal reply. gateway.ts has the overview.
 
 import type { Unreachable } from '../../base/backend.ts'
-import { HEARTBEAT_MS } from '../../base/limits.ts'
+import { HEARTBEAT_BUSY_MS } from '../../base/limits.ts'
 import { backoffMs } from '../../client/calls/retry.ts'
 import type { Context, ExecuteOptions, OnOutcome } from './context.ts'
 import { type Ending, type PeerCall, PeerQueue } from './peer-queue.ts'
@@ -228,12 +228,12 @@ export class Forwarder<Request, Reply extends { readonly type: string }> {
     else this.backOff(pending)
   }
 
-  /** Retries within a heartbeat's time, in which a new leader becomes known, unless told to wait. */
+  /** Retries within a busy heartbeat's time, in which a new leader becomes known, unless told to wait. */
   private backOff(pending: PendingRequest<Request, Reply>, afterMs = 0): void {
     const now = this.context.nowMs()
     const leftMs = pending.retriesEndAt - now
     if (leftMs <= afterMs) return pending.giveUp()
-    const waitMs = Math.min(leftMs, afterMs + backoffMs(pending.retries, HEARTBEAT_MS))
+    const waitMs = Math.min(leftMs, afterMs + backoffMs(pending.retries, HEARTBEAT_BUSY_MS))
     setTimeout(() => this.retry(pending), waitMs)
   }
 

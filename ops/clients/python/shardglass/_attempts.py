@@ -24,6 +24,7 @@ from ._timeouts import HALF_LIFE_SECONDS, LearnedTimeout
 
 CALLS_MAX = 128  # per address; further calls wait
 CONNECTIONS_MAX = 256  # with those of requests that were given up
+DIALS_MAX = 4  # a slow node that is given hundreds of handshakes finishes none in time
 NODE_SECONDS_MAX = 60  # the longest deadline that a node accepts
 NODE_SHARE = 0.9  # of the time left: the node gives up first, so that its response can state the outcome
 
@@ -40,6 +41,7 @@ class Attempt:
     wait: float = 0  # how long the node is asked to hold the request
     allowance: float = 0  # how much longer than others it may rightly be silent
     is_urgent: bool = False  # outside the pool's bounds
+    is_retry: bool = False  # it does not wait behind new calls and their dials
     doubts_until: float = -math.inf  # it takes no connection that has been idle since before then
     made_at: float = field(default_factory=time.monotonic)
     begun_at: float = math.inf  # when it left the queue
@@ -79,6 +81,7 @@ class Attempt:
         """Gives its turn to the next call. A late response still ends it, and leaves the connection to the pool."""
         with self.pool.lock:
             self.pool.awaited.discard(self)
+            self.pool.unconnected.discard(self)
             if self.begun_at == math.inf or time.monotonic() < self.made_at + self.wait:
                 self.close()  # a node must learn that nobody waits, or it would grant a lock
             elif self.result is None and self.expiry is None:
@@ -113,6 +116,8 @@ def urlopen(url: str, method: str, target: str, headers: dict[str, str], body: b
             pool.keep(connection)
             raise URLError("the call has ended")
         attempt.connection, attempt.is_sent = connection, True
+        pool.unconnected.discard(attempt)
+    pool.dispatch()
     try:
         return connection.exchange(method, target, headers, body, attempt.socket_timeout, attempt.on_progress)
     except (OSError, HTTPException):
@@ -132,6 +137,7 @@ class Pool:
         self.queue: deque[Attempt] = deque()
         self.awaited: set[Attempt] = set()
         self.running: set[Attempt] = set()
+        self.unconnected: set[Attempt] = set()  # awaited, and without a connection yet
         self.idle: list[Connection] = []  # the newest last
         self.doubts_until = self.handshake_at = -math.inf
 
@@ -139,6 +145,7 @@ class Pool:
         if attempt.is_urgent:
             attempt.begun_at = time.monotonic()
             return attempt.start()
+        attempt.is_retry = is_retry
         with self.lock:
             (self.queue.appendleft if is_retry else self.queue.append)(attempt)
         self.dispatch()
@@ -148,6 +155,8 @@ class Pool:
             with self.lock:
                 if not self.queue or len(self.awaited) >= CALLS_MAX or len(self.running) >= CONNECTIONS_MAX:
                     return
+                if len(self.unconnected) >= len(self.idle) + DIALS_MAX and not self.queue[0].is_retry:
+                    return
                 attempt, now = self.queue.popleft(), time.monotonic()
                 # Under a backlog, a request with little time left would only take the turn of one that can succeed.
                 needs = min(now - attempt.made_at, self.response_timeout.seconds())
@@ -156,6 +165,7 @@ class Pool:
                 attempt.begun_at = now
                 self.awaited.add(attempt)
                 self.running.add(attempt)
+                self.unconnected.add(attempt)
             attempt.start()
 
     def take(self, doubts_until: float) -> Connection | None:
