@@ -1,7 +1,9 @@
 // The Clerk, Python and Go against nodes that are slow or frozen. Python and Go have no virtual time,
 // so all cells run at once, and only counts are asserted.
 
+import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -200,6 +202,20 @@ row('a node gets the whole deadline, and a shorter time for its retries', {}, as
   cell.begin(({ request, isProbe }) => isProbe || seen.push(request.headers))
   await cell.put(1)
   assert.ok(seen[0]['shardglass-timeout-ms'] > 15_000 && seen[0]['shardglass-retry-ms'] <= 2_000)
+})
+
+row('a node that finishes no handshake is given only a few', {}, async cell => {
+  const sockets = []
+  const server = createServer(socket => sockets.push(socket.on('error', () => undefined)))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const put = { op: 'put', urls: [`https://127.0.0.1:${server.address().port}`], seconds: 1.5 }
+  const calls = Array.from({ length: CALLERS }, () => cell.run(put))
+  // Counted at the first failure, since each call that ends frees its turn.
+  const opened = await Promise.race(calls).then(() => sockets.length)
+  await Promise.all(calls)
+  server.close()
+  for (const socket of sockets) socket.destroy()
+  assert.ok(opened <= CALLERS / 2, `${opened} connections`)
 })
 
 // The Clerk's own tests cover the following, with its batches and its protocol for locks.
