@@ -54,6 +54,8 @@ export function forLeases(options: RunOptions): RunOptions {
     thinkMax: 20_000 * MS,
     settings: {
       ...settings,
+      // The timeout must not learn to outlast the stalls, or few leaders would be deposed.
+      electionLongest: Math.max(settings.electionMin, 450 * MS),
       pipelineSlots: DEFAULT_SETTINGS.pipelineSlots,
       batchWaitRoundTrip: random.pick([0, 0, DEFAULT_SETTINGS.batchWaitRoundTrip]),
     },

@@ -3,7 +3,7 @@
 
 import { once } from 'node:events'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -208,11 +208,16 @@ row('a node that finishes no handshake is given only a few', {}, async cell => {
   const sockets = []
   const server = createServer(socket => sockets.push(socket.on('error', () => undefined)))
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  const put = { op: 'put', urls: [`https://127.0.0.1:${server.address().port}`], seconds: 1.5 }
-  const calls = Array.from({ length: CALLERS }, () => cell.run(put))
-  // Counted at the first failure, since each call that ends frees its turn.
-  const opened = await Promise.race(calls).then(() => sockets.length)
-  await Promise.all(calls)
+  const { port } = server.address()
+  const put = { op: 'put', urls: [`https://127.0.0.1:${port}`] }
+  for (let count = 0; count < CALLERS; count++) void cell.run(put)
+  await cell.run({ ...put, seconds: 1.5 })
+  // Connections are accepted in order, so all of the client's come before this one.
+  const last = connect(port, '127.0.0.1').on('error', () => undefined)
+  await once(last, 'connect')
+  await until('it is accepted', () => sockets.some(one => one.remotePort === last.localPort))
+  const opened = sockets.length
+  last.destroy()
   server.close()
   for (const socket of sockets) socket.destroy()
   assert.ok(opened <= CALLERS / 2, `${opened} connections`)
