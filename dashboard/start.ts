@@ -77,7 +77,9 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   following = await followCluster(`dashboard ${peerUrl ?? options.advertise}`, tokens, {
     folder: options.data,
     shardmasters: options.shardmasters,
-    nodes: options.nodes.map(({ url }) => url),
+    get nodes() {
+      return [...options.nodes.map(({ url }) => url), ...(services().shardmasters ?? [])]
+    },
     credential: () => peerTokens?.()[0] ?? dashboard.sessions.readingToken('admin'),
     log: lifecycle.log,
   })

@@ -93,7 +93,9 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const follower = await followCluster(names, tokens, {
     folder: data,
     shardmasters: options.shardmasters,
-    nodes: [],
+    get nodes() {
+      return services().shardmasters ?? []
+    },
     credential: () => peerTokens()[0] ?? null,
     log: lifecycle.log,
   })

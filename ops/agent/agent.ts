@@ -15,6 +15,10 @@ import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { version } from '../../server/process/version.ts'
 import {
+  type ShardmasterPlace,
+  shardmastersAmong,
+} from '../../server/shardmaster/fleet/agent-move.ts'
+import {
   type AgentState,
   buildReport,
   isCurrent,
@@ -77,6 +81,8 @@ export class Agent {
   readonly readiness: Readiness
   /** The base URL of the last shardmaster that has called this agent; '' if none has. */
   introduced = ''
+  /** The shardmasters that the machines in --join have last said that they run. */
+  listedShardmasters: readonly ShardmasterPlace[] = []
   private readonly options: AgentOptions
   private readonly directories: Directories
   private readonly children: Children
@@ -89,6 +95,7 @@ export class Agent {
   private outcome: ReportOutcome | null = null
   private advice: string | null = null
   private isConfirmed = false
+  private hasMissedLeader = false
   /** Known only while the shardmasters do not respond. */
   private reachesNoKeys = false
   /** Ends the pause before the next report. */
@@ -124,6 +131,7 @@ export class Agent {
       leader: () => shardmastersOf(file.state)[this.children.shardmasterLeader ?? -1],
       shardmasters: () => [
         this.introduced,
+        ...this.shardmasters,
         ...shardmastersOf(file.state),
         ...(options.groups()[0] ?? []),
         ...machine.seeds,
@@ -240,6 +248,7 @@ export class Agent {
     const { file, log } = this.options
     const [before, wasConfirmed] = [this.outcome, this.isConfirmed]
     this.outcome = outcome
+    this.hasMissedLeader ||= outcome.type === 'failed'
     this.isConfirmed = outcome.type !== 'failed' && isCurrent(file.state, outcome)
     if (outcome.type !== 'failed') file.state = withOrders(file.state, outcome)
     // Shardmasters without a leader send no orders, but still show that the cluster exists.
@@ -268,7 +277,15 @@ export class Agent {
 
   /** All that `act` depends on, as a text to compare. */
   private inputsOf(state: AgentState): string {
-    return JSON.stringify([state, this.listed, this.isConfirmed, this.children.epochs])
+    const { listed, isConfirmed, hasMissedLeader, shardmasters, children } = this
+    return JSON.stringify([
+      state,
+      listed,
+      isConfirmed,
+      hasMissedLeader,
+      shardmasters,
+      children.epochs,
+    ])
   }
 
   private async act(): Promise<void> {
@@ -281,8 +298,8 @@ export class Agent {
       this.listed = this.directories.list()
     })
     if (!isListed && state.refusal === null) return
-    const { listed: directories, isConfirmed } = this
-    const plan = planMachine(state, { address, directories, isConfirmed })
+    const { listed: directories, isConfirmed, hasMissedLeader } = this
+    const plan = planMachine(state, { address, directories, isConfirmed, hasMissedLeader })
     const inputs = this.inputsOf(state)
     if ((await this.children.stopOthers(plan)) > 0) this.reportSoon()
     const isAdmitted = state.assignment !== null && state.refusal === null
@@ -315,7 +332,12 @@ export class Agent {
       archive: this.urlOf('archive'),
       dashboard: this.urlOf('dashboard'),
     }
-    await this.attempt('save the orders', () => this.options.file.save(services))
+    const located = { ...services, shardmasters: this.shardmasters }
+    await this.attempt('save the orders', () => this.options.file.save(located))
+  }
+
+  private get shardmasters(): readonly string[] {
+    return shardmastersAmong(shardmastersOf(this.options.file.state), this.listedShardmasters)
   }
 
   private urlOf(service: Service): string | null {

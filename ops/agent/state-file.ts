@@ -4,13 +4,14 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import * as z from 'zod'
+import type { ServicesFile } from '../../server/credentials/services-file.ts'
 import { accessProblem } from '../../server/process/file-access.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import { type AgentState, initialState } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
-import { type Assignment, assignment } from '../../server/shardmaster/fleet/report.ts'
+import { assignment } from '../../server/shardmaster/fleet/report.ts'
 import { moveFile, replaceDataFile } from '../../server/storage/atomic-file.ts'
 import { hasLeftPin } from '../../server/storage/pinned-folder.ts'
 import {
@@ -22,6 +23,8 @@ import {
 } from './folder.ts'
 
 const RISK = `Remove it for good once the cluster runs, or it founds a new, empty cluster if every ${FILES.data}/ is ever lost; shardglass serve needs no such file`
+
+const PLACE = z.object({ host: z.string(), basePort: z.int() })
 
 const STATE_FILE = z.object({
   format: z.literal(1),
@@ -45,6 +48,7 @@ const STATE_FILE = z.object({
   refusal: z.string().nullable(),
   isOldVolume: z.boolean().exactOptional(),
   served: z.array(z.union([z.int(), z.enum(SERVICES)])),
+  move: z.object({ from: z.array(PLACE), to: PLACE }).exactOptional(),
 })
 
 export class StateFile {
@@ -103,10 +107,14 @@ export class StateFile {
   }
 
   /** Writes what has changed. After an error, the next call tries again. */
-  save(services: Assignment['services']): void {
+  save(services: ServicesFile): void {
+    this.saveState()
+    this.write(FILES.services, `${JSON.stringify(services)}\n`)
+  }
+
+  saveState(): void {
     this.checkPresent()
     this.write(FILES.state, stateText(this.state))
-    this.write(FILES.services, `${JSON.stringify(services)}\n`)
   }
 
   private write(path: string, text: string): void {

@@ -18,6 +18,10 @@ export const aliases = listKind(
   parseHost,
   items => items.length <= ALIASES_MAX,
 )
+export const joinName = valueKind(
+  'a host name or IP address, with an optional :BASE_PORT',
+  parseJoinName,
+)
 export const joinNames = listKind(
   `a list of up to ${JOIN_NAMES_MAX} host names or IP addresses, each with an optional :BASE_PORT`,
   parseJoinName,

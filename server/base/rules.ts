@@ -92,6 +92,8 @@ export type Rules = {
   readonly backupJobsMax: number
   /** A backup job can report that its housekeeping fails. */
   readonly recordsHousekeeping: boolean
+  /** A machine can change its address. */
+  readonly movesMachines: boolean
   /** An add refuses a stored integer beyond ±(2^53 − 1), which it would round. */
   readonly addsExactly: boolean
   /**
@@ -188,6 +190,7 @@ const VERSION_0 = {
   hasIdentity: false,
   backupJobsMax: 0,
   recordsHousekeeping: false,
+  movesMachines: false,
   addsExactly: false,
   marksReplays: false,
   touchesInTransactions: false,
@@ -280,6 +283,7 @@ const VERSION_6 = {
   number: 6,
   ordersBatches: true,
   recordsHousekeeping: true,
+  movesMachines: true,
 } as const
 
 /**

@@ -15,12 +15,16 @@ const SERVICES = z.object({
   dashboard: url.nullable().default(null),
   archives: z.array(url).exactOptional(),
   dashboards: z.array(url).exactOptional(),
+  shardmasters: z.array(z.union([z.literal(''), url])).exactOptional(),
 })
 
 export { COPIES_PATH, urlsOf } from '../shardmaster/fleet/report.ts'
 export type { ServiceUrls }
 
-const NO_SERVICES: ServiceUrls = { archive: null, dashboard: null }
+/** `shardmasters`: base URLs by replica id, for a process that has lost them all to a move. */
+export type ServicesFile = ServiceUrls & { readonly shardmasters?: readonly string[] }
+
+const NO_SERVICES: ServicesFile = { archive: null, dashboard: null }
 
 /**
  * Returns a function that gives the services' current base URLs. A missing file names no service,
@@ -29,7 +33,7 @@ const NO_SERVICES: ServiceUrls = { archive: null, dashboard: null }
 export function followServices(
   file: string | null | undefined,
   log: Log = () => undefined,
-): () => ServiceUrls {
+): () => ServicesFile {
   if (file === null || file === undefined) return () => NO_SERVICES
   let current = NO_SERVICES
   const onError = (error: unknown): void => {
@@ -41,7 +45,7 @@ export function followServices(
     })
   }
   // Never throws, even at startup: a replica must start although it cannot be traced.
-  const read = (): ServiceUrls => {
+  const read = (): ServicesFile => {
     try {
       const next = SERVICES.parse(JSON.parse(readFileSync(file, 'utf8')))
       if (next.archive !== null && next.archive !== current.archive)
@@ -53,6 +57,12 @@ export function followServices(
     return current
   }
   return reloadedFile(file, read, onError)
+}
+
+/** Returns a function that gives the shardmasters' base URLs by replica id, as the agent has them. */
+export function followShardmasters(file: string | null | undefined): () => readonly string[] {
+  const services = followServices(file)
+  return () => services().shardmasters ?? []
 }
 
 /** Returns a function that gives the archives' base URLs: from the file, or else `archive`. */

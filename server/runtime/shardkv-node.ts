@@ -5,6 +5,7 @@ import { assert } from '../base/assert.ts'
 import { HEARTBEAT_MS } from '../base/limits.ts'
 import { Numbering } from '../client/calls/numbering.ts'
 import { HOST_HEADER } from '../client/monitoring.ts'
+import { followShardmasters } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
 import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
@@ -57,7 +58,14 @@ export async function startShardkv(
     const { shard, group } = locations.of(key)
     return group === gid ? shard : null
   })
-  const addresses = new Addresses({ cluster, gid, peers, shardmasters, config: membersConfig })
+  const addresses = new Addresses({
+    cluster,
+    gid,
+    peers,
+    shardmasters,
+    foundShardmasters: followShardmasters(options.servicesFile),
+    config: membersConfig,
+  })
   let entry: ShardkvEntry | undefined
   const node = await startNode<ShardkvRequest, ShardkvReply>(
     {

@@ -2,6 +2,7 @@
 // background tasks. A process may start several nodes.
 
 import { Numbering } from '../client/calls/numbering.ts'
+import { followShardmasters } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
 import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { createShardmasterGateway } from '../http/routes/shardmaster-routes.ts'
@@ -51,6 +52,7 @@ export async function startShardmaster(
     peers,
     shardmasters: peers,
     shardmaster: options.replica,
+    foundShardmasters: followShardmasters(options.servicesFile),
     config,
   })
   const masters = () => addresses.of(0) ?? []

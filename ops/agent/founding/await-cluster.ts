@@ -9,6 +9,7 @@ import type { HttpServer } from '../../../server/http/server.ts'
 import type { PeerTokens } from '../../../server/network/transport.ts'
 import { describe, type Lifecycle } from '../../../server/process/lifecycle.ts'
 import { poll } from '../../../server/process/poll.ts'
+import { ownShardmaster } from '../../../server/shardmaster/fleet/agent-move.ts'
 import { shardmastersOf } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { type MachineAddress, SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
@@ -42,12 +43,13 @@ export type Membership = Pick<MachineFile, 'cluster' | 'shards' | 'seeds'> & {
   /** The orders for an agent that is not admitted yet. */
   readonly firstStart: FirstStartFile
   /** Call it before the agent starts. */
-  attach(agent: Pick<Agent, 'standing'>, options: Pick<AgentOptions, 'file'>): Attachment
+  attach(agent: AttachedAgent, options: Pick<AgentOptions, 'file'>): Attachment
 }
 
 /** `routes` belong on the agent's port. */
 export type Attachment = { readonly routes: readonly Route[]; stop(): void }
 
+type AttachedAgent = Pick<Agent, 'standing' | 'listedShardmasters'>
 type Parts = AwaitOptions & ParticipantOptions
 
 const ASK_EVERY_MS = 1_000
@@ -147,7 +149,7 @@ function firstStartOf(volume: Volume, self: MachineAddress): FirstStartFile {
 function attach(
   parts: Parts,
   participant: Participant,
-  agent: Pick<Agent, 'standing'>,
+  agent: AttachedAgent,
   file: AgentOptions['file'],
 ): Attachment {
   const { self, listed, log } = parts
@@ -156,14 +158,18 @@ function attach(
     isAdmitted: file.state.assignment !== null,
     isLive: isLive(),
     shardmasters: shardmastersOf(file.state),
+    shardmaster: ownShardmaster(file.state, self),
   })
   const check = new OldVolumeCheck({ volume: parts.file.volume, file, log })
   const seeker = listed.urls.includes(urlAt(self, 'agent')) ? null : self.name
   let isStopped = false
   const watch = async (): Promise<void> => {
     for (; !isStopped; await sleep(ASK_EVERY_MS, null, { ref: false })) {
-      if (agent.standing.isHeard) continue
+      if (agent.standing.isHeard && file.state.move === undefined) continue
       const others = standingsIn(await listed.ask(seeker))
+      agent.listedShardmasters = others
+        .filter(({ volume }) => volume.founding?.id === parts.file.volume.founding?.id)
+        .flatMap(({ shardmaster }) => shardmaster ?? [])
       if (!isStopped && !agent.standing.isHeard) check.onStandings(others, performance.now())
     }
   }

@@ -29,7 +29,7 @@ export type ParticipantOptions = {
   readonly log: Log
 }
 
-type AgentStanding = Pick<Standing, 'isAdmitted' | 'isLive' | 'shardmasters'>
+type AgentStanding = Pick<Standing, 'isAdmitted' | 'isLive' | 'shardmasters' | 'shardmaster'>
 
 const BODY_BYTES_MAX = 64 * 1024
 /** How long a seeker counts after its last call. It calls at least every 5 s. */

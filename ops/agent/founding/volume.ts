@@ -49,6 +49,8 @@ export const STANDING = z.object({
   isLive: z.boolean(),
   /** Its shardmasters' present base URLs by replica id. */
   shardmasters: list,
+  /** The shardmaster that it runs. Absent if it runs none, and before release 0.6.0. */
+  shardmaster: z.object({ replica: z.int(), url: z.string() }).optional(),
   /** The name of an unlisted machine with data that has lately looked for its cluster here. */
   seeker: z.string().nullable(),
 })

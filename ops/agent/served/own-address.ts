@@ -6,11 +6,11 @@ import { hostname, networkInterfaces } from 'node:os'
 import { formatHostPort } from '../../../server/process/flag-values.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { transient } from '../../../server/process/transient.ts'
+import type { Place } from '../../../server/shardmaster/fleet/ports.ts'
 import { BASE_PORT } from '../../provision/flag-kinds.ts'
 import type { MachineFile } from '../folder.ts'
 import type { ServeOptions } from './serve-flags.ts'
 
-export type Place = Pick<MachineFile, 'host' | 'basePort'>
 export type OwnAddress = Pick<MachineFile, 'name' | 'host' | 'basePort'>
 
 /** What the system knows of this machine. `resolve` gives no addresses for an unknown name. */

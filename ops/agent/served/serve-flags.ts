@@ -5,7 +5,7 @@ import { flag, type OptionsOf, repeated } from '../../../server/process/flags.ts
 import { ZONE_CHARS_MAX } from '../../../server/shardmaster/fleet/limits.ts'
 import { advertisedUrl } from '../../observe/dashboard-url.ts'
 import { INIT_FLAGS } from '../../provision/deploy-flags.ts'
-import { aliases, basePort, host, joinNames } from '../../provision/flag-kinds.ts'
+import { aliases, basePort, host, joinName, joinNames } from '../../provision/flag-kinds.ts'
 
 export const SERVE_FLAGS = {
   join: repeated(
@@ -32,6 +32,11 @@ export const SERVE_FLAGS = {
     '<port>',
     'ports follow it, up to + 300 (default: as in --join, or 4100)',
     basePort.optional(),
+  ),
+  movedFrom: flag(
+    '<host>',
+    'former address of this machine and its data, as HOST or HOST:BASE_PORT; ignored after the move',
+    joinName.optional(),
   ),
   bind: INIT_FLAGS.bind,
   zone: flag(

@@ -4,16 +4,16 @@
 import { resolve } from 'node:path'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
 import { memoryLimit } from '../../../server/process/cgroup.ts'
-import { Refusal } from '../../../server/process/lifecycle.ts'
 import { credentialRoutes } from '../credentials.ts'
-import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
+import { FILES, type MachineFile } from '../folder.ts'
 import { awaitCluster } from '../founding/await-cluster.ts'
 import type { AgentRun, RunningAgent } from '../late-mount.ts'
 import { listenAddress } from '../programs.ts'
 import { checkAddress, loadTls, prepareData, runAgentProcess, startAgent } from '../start.ts'
 import { joinTokensOf, readClusterSecret } from './cluster-secret.ts'
 import { blaming, DerivedCredentials } from './derived-credentials.ts'
-import { findOwnAddress, joinPlaces, type OwnAddress, placeText } from './own-address.ts'
+import { beginMove, nameIn } from './move.ts'
+import { findOwnAddress, joinPlaces, type OwnAddress } from './own-address.ts'
 import { secretRoutes } from './secret-routes.ts'
 import type { ServeOptions } from './serve-flags.ts'
 import { takeSettings } from './settings.ts'
@@ -36,6 +36,8 @@ async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent
   const { folder } = volume
   run.defer(credentials.follow(run, () => run.reload()))
   await loadTls(folder, self, run)
+  const joinTokens = (): ReturnType<typeof joinTokensOf> => joinTokensOf(credentials.secret)
+  await run.unlessStopped(beginMove(volume, self, { joinTokens, log: run.log }))
   const tokens = new AcceptedTokens(volume.at(FILES.tokens), () => [], run)
   run.defer(() => tokens.stop())
   const membership = await run.unlessStopped(
@@ -43,7 +45,7 @@ async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent
       ...{ self, lifecycle: run, auth: tokens.auth },
       data: volume.at(FILES.data),
       join: joinPlaces(options),
-      joinTokens: () => joinTokensOf(credentials.secret),
+      joinTokens,
     }),
   )
   tokens.stop()
@@ -78,20 +80,11 @@ async function prepare(options: ServeOptions, run: AgentRun): Promise<Prepared> 
   const volume = await blaming('--data', () => new Volume(resolve(options.data)))
   await blaming('--data', () => prepareData(volume.at(FILES.data), true, run))
   volume.makePrivate()
-  const self = { ...address, name: nameIn(volume, address), zone, bind }
+  const self = { ...address, name: nameIn(volume, address, options), zone, bind }
   await blaming(`${bind === null ? '--host' : '--bind'} or --base-port`, () =>
     checkAddress(listenAddress(self, 'agent'), true),
   )
   const credentials = new DerivedCredentials(volume, { ...options, host: self.host }, secret)
   await credentials.updateAtStart()
   return { self, volume, credentials }
-}
-
-/** A machine keeps its name and address, since its replicas are members under them. */
-function nameIn({ folder }: Volume, address: OwnAddress): string {
-  const saved = isManaged(folder) ? readMachineFile(folder) : address
-  if (placeText(saved) === placeText(address)) return saved.name
-  throw new Refusal(
-    `--host and --base-port give ${placeText(address)}, but ${folder} belongs to the machine at ${placeText(saved)}`,
-  )
 }

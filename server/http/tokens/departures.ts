@@ -8,12 +8,13 @@ import type { MachineRecord, Registry } from '../../shardmaster/fleet/registry.t
 /**
  * `process` is a follower's name: `GID/REPLICA`, `agent MACHINE`, `dashboard URL` or `archive [URL]`.
  * Silence proves nothing, so one that the cluster has never known, such as a spare group, stays.
+ * Null for a name that no machine has, which may be one from before a change of address.
  */
 export function hasDeparted(
   process: string,
   members: Config['groups'],
   { machines, lastGid }: Pick<Registry, 'machines' | 'lastGid'>,
-): boolean {
+): boolean | null {
   const live = machines.filter(({ state }) => state !== 'retired')
   const [, group, id] = /^(\d+)\/(\d+)$/.exec(process) ?? []
   if (group !== undefined) {
@@ -27,5 +28,5 @@ export function hasDeparted(
   if (machines.some(isAgentOf)) return !live.some(isAgentOf)
   const service = process.startsWith('archive') ? 'archive' : 'dashboard'
   const hosts = machines.filter(one => process === `${service} ${urlAt(one, service)}`)
-  return hosts.length > 0 && !hosts.some(({ services }) => services.includes(service))
+  return hosts.length === 0 ? null : !hosts.some(({ services }) => services.includes(service))
 }

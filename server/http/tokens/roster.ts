@@ -8,7 +8,11 @@ import type { SyncPosition, SyncRequest } from '../../credentials/token-sync.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
 import type { TokenTable } from '../../shardmaster/tokens.ts'
 
-type Report = SyncRequest & { readonly receivedAt: number }
+type Report = SyncRequest & {
+  readonly receivedAt: number
+  /** The cluster knew the process by this name when it reported. */
+  readonly wasKnown: boolean
+}
 
 /** A process that is not in the configuration is forgotten after this long without a report. */
 const RETIRED_MS = 3_600_000
@@ -16,7 +20,7 @@ const RETIRED_MS = 3_600_000
 export class Roster {
   readonly table: Pick<TokenTable, 'revision' | 'list'>
   private readonly members: () => Config['groups']
-  private readonly hasDeparted: (process: string) => boolean
+  private readonly hasDeparted: (process: string) => boolean | null
   /** Identifies this run of the shardmaster. Revisions can be compared only within one run. */
   private readonly run = randomBytes(8).toString('hex')
   private readonly reports = new Map<string, Report>()
@@ -28,7 +32,7 @@ export class Roster {
   constructor(
     table: Roster['table'],
     members: () => Config['groups'],
-    hasDeparted: (process: string) => boolean,
+    hasDeparted: (process: string) => boolean | null,
   ) {
     this.table = table
     this.members = members
@@ -47,8 +51,10 @@ export class Roster {
   }
 
   report(request: SyncRequest): void {
-    for (const process of [request.process, ...(request.neighbours ?? [])])
-      this.reports.set(process, { ...request, process, receivedAt: performance.now() })
+    for (const process of [request.process, ...(request.neighbours ?? [])]) {
+      const wasKnown = this.hasDeparted(process) !== null
+      this.reports.set(process, { ...request, process, wasKnown, receivedAt: performance.now() })
+    }
     this.wake()
   }
 
@@ -70,8 +76,8 @@ export class Roster {
   /** Lists the processes that have saved this revision to disk, and those that have not. */
   delivery(revision: number): { confirmed: string[]; unconfirmed: string[] } {
     const labels = new Map<string, string>()
-    for (const { process, usesArchive, position } of this.recentReports()) {
-      if (!this.includes(position, revision) && this.hasDeparted(process)) continue
+    for (const { process, usesArchive, position, wasKnown } of this.recentReports()) {
+      if (!this.includes(position, revision) && (this.hasDeparted(process) ?? wasKnown)) continue
       labels.set(process, process)
       if (usesArchive) labels.set('archive', 'archive')
     }

@@ -9,7 +9,7 @@
 // 3. The flags --peers and --shardmasters. With --join, join.ts discovers them at startup.
 //
 // There is one exception: a shardmaster that does not respond at the address from 1 or 2, but does
-// at the one from 3, is reached there (fallback-addresses.ts).
+// at the one from 3 or from the machine's agent, is reached there (fallback-addresses.ts).
 //
 // Addresses enter the configuration through the shardmasters: auto-join.ts adds a new group, and
 // register-address.ts records that a replica has moved. duplicate-replica.ts and join-hosts.ts
@@ -51,6 +51,8 @@ export type AddressSources = {
   /** Base URLs by replica id, with '' for an unused id, as in all lists of this file. */
   readonly peers: readonly string[]
   readonly shardmasters: readonly string[]
+  /** Where the machine's agent has last found the shardmasters. Read only when probing them. */
+  readonly foundShardmasters?: () => readonly string[]
   /** This node's replica id, if it is a shardmaster. */
   readonly shardmaster?: number
   /** The newest configuration in this replica's log, adopted or not; null before the first. */
@@ -85,7 +87,7 @@ export type MovedShardmaster = {
   readonly id: number
   /** The base URL in the configuration. */
   readonly configured: string
-  /** The base URL in the flags. */
+  /** The base URL from the agent, or else in the flags. */
   readonly given: string
 }
 
@@ -121,9 +123,11 @@ export class Addresses {
   }
 
   movedShardmasters(): readonly MovedShardmaster[] {
+    const { shardmasters, foundShardmasters } = this.sources
+    const found = foundShardmasters?.() ?? []
     return (this.configured(0) ?? []).flatMap((configured, id) => {
-      const given = this.sources.shardmasters[id]
-      return given && configured && given !== configured ? [{ id, configured, given }] : []
+      const given = [found[id], shardmasters[id]].find(url => url && url !== configured)
+      return given && configured ? [{ id, configured, given }] : []
     })
   }
 

@@ -1,11 +1,12 @@
 // The leader's response to an agent's report, and its soft state: which machines respond, and which
 // agents report without being admitted. The cost of a report does not depend on their number.
 //
-//   retired, or at another address than its record?  → refused
+//   retired, or elsewhere without --moved-from?      → refused
 //   this start of the agent not verified yet?        → unverified, then refused, waiting or on
 //   the shardmasters lack data?                      → waiting, or merge (merge.ts)
 //   a volume that was mounted late?                  → waiting, and an action (returned-volume.ts)
 //   a new id under a barred name or host (bars.ts)?  → waiting
+//   at a new address, while the old one responds?    → waiting or refused, then relocate
 //   a new id, while its predecessor may come back?   → waiting
 //   otherwise                                        → admit it if it is new, then its orders
 
@@ -14,14 +15,16 @@ import { periodText } from '../../base/duration.ts'
 import type { Rules } from '../../base/rules.ts'
 import { parseBaseUrl } from '../config/base-url.ts'
 import { predecessorsOf, relabel } from './admit.ts'
-import type { FleetCommand } from './command.ts'
-import { APPLICANT_SILENT_MS, APPLICANTS_MAX, NO_FLEET_YET } from './limits.ts'
-import { needsMerge, wasRetired } from './merge.ts'
-import { urlAt } from './ports.ts'
+import { isSamePlace } from './agent-move.ts'
+import type { FleetCommand, Relocation } from './command.ts'
+import { APPLICANT_SILENT_MS, APPLICANTS_MAX, NO_FLEET_YET, NO_MOVES_YET } from './limits.ts'
+import { isNewer, needsMerge, wasRetired } from './merge.ts'
+import { endpointOf, urlAt } from './ports.ts'
 import type { MachineRecord } from './registry.ts'
-import type { Contact, MachineReport, Verification } from './report.ts'
+import { possibleMoves } from './relocation.ts'
+import { type Contact, type MachineReport, REPORT_EVERY_MS, type Verification } from './report.ts'
 import { actionOnReturn } from './returned-volume.ts'
-import { endpointOf, type FleetState } from './state.ts'
+import type { FleetState } from './state.ts'
 import { type Applicant, MACHINE_SILENT_MS } from './view.ts'
 
 type Rejection = { readonly type: 'waiting' | 'refused'; readonly reason: string }
@@ -49,11 +52,16 @@ type Application = Applicant & {
   readonly at: number
 }
 
+/** A report of the original may be under way for this long after it has stopped, µs. */
+const LAST_REPORT_MICROS = 2 * REPORT_EVERY_MS * 1000
+
 export class Admission {
   /** Machine id → its last report. Only verified agents have one. */
   readonly contacts = new Map<string, Contact>()
   /** Id and boot → an agent that is not admitted. Ordered by their last reports. */
   private readonly applications = new Map<string, Application>()
+  /** Machine id → its move, which waits only for another machine to give up the address. */
+  private readonly moves = new Map<string, Relocation & { readonly at: number }>()
   private readonly fleet: FleetState
   /** When leadership last changed, µs. */
   leadsSince = 0
@@ -65,6 +73,7 @@ export class Admission {
   onLeadership(micros: number): void {
     this.contacts.clear()
     this.applications.clear()
+    this.moves.clear()
     this.leadsSince = micros
   }
 
@@ -82,9 +91,12 @@ export class Admission {
     }
     if (verdict === null) {
       verifiedAt ??= micros
-      verdict = this.consider(report, verifiedAt, at)
-      const isKnown = verdict.type === 'accepted' || this.fleet.live(id) !== undefined
+      verdict = this.consider(report, verifiedAt, at, before)
+      const record = this.fleet.live(id)
+      const isKnown =
+        record === undefined ? verdict.type === 'accepted' : isSamePlace(record, report)
       if (isKnown) this.contacts.set(id, { report, at: micros })
+      if (isKnown) this.moves.delete(id)
     }
     this.applications.delete(key)
     if (verdict.type === 'waiting' || verdict.type === 'refused') {
@@ -140,15 +152,23 @@ export class Admission {
         `no machine can have the host ${host} with the base port ${basePort}: correct machine.json`,
       )
     }
-    const known = this.fleet.get(id) ?? report.record
-    if (known === null || endpointOf(known) === endpointOf(report)) return null
+    // The agent's record is the newer one if the shardmasters have lost its move.
+    const { record, movedFrom = [] } = report
+    const stored = this.fleet.get(id)
+    const known = stored === undefined || (record && isNewer(record, stored)) ? record : stored
+    if (known === null || [report, ...movedFrom].some(one => isSamePlace(one, known))) return null
     return refused(
-      `this is the data of machine ${known.name} at ${urlAt(known, 'agent')}: restore that address in machine.json, or move the data folder away to join as a new machine`,
+      `this is the data of machine ${known.name} at ${urlAt(known, 'agent')}. If that machine has moved there, erase this outdated copy. Otherwise restore that address, or move the data folder away to join as a new machine`,
     )
   }
 
   /** The verdict on an agent that responds at its address. */
-  private consider(report: MachineReport, verifiedAt: number, at: Circumstances): Verdict {
+  private consider(
+    report: MachineReport,
+    verifiedAt: number,
+    at: Circumstances,
+    before: Applicant | undefined,
+  ): Verdict {
     const { fleet } = this
     const { id, name, host, basePort, zone, isFilled, firstStart, record, retired } = report
     const known = fleet.get(id)
@@ -179,6 +199,11 @@ export class Admission {
       )
     }
     if (needsMerge(report, fleet)) return accepted({ op: 'merge', id, record, retired, firstStart })
+    if (known !== undefined && !isSamePlace(known, report)) {
+      // A copy stays refused while its original is down.
+      if (before?.state === 'refused') return refused(before.reason)
+      return this.objectionToMove(known, verifiedAt, at) ?? this.move(report, known, at.now)
+    }
     const machine = { name, host, basePort, zone, id, isFilled, firstStart }
     if (known !== undefined) {
       return accepted(relabel(known, machine, fleet) && { op: 'admit', machine, silent: [] })
@@ -194,6 +219,38 @@ export class Admission {
       if (reason !== null) return waiting(reason)
     }
     return accepted({ op: 'admit', machine, silent: predecessors.map(old => old.id) })
+  }
+
+  private objectionToMove(
+    known: MachineRecord,
+    verifiedAt: number,
+    { rules, now }: Circumstances,
+  ): Rejection | null {
+    const subject = `machine ${known.name} at ${urlAt(known, 'agent')}`
+    if (!rules.movesMachines) return waiting(NO_MOVES_YET)
+    if ((this.contacts.get(known.id)?.at ?? 0) > verifiedAt + LAST_REPORT_MICROS) {
+      return refused(
+        `${subject} still runs, and this is a copy of its data: stop the copy, or stop that machine and copy its data again`,
+      )
+    }
+    if (this.silentMs(known.id, now.micros) >= MACHINE_SILENT_MS) return null
+    return waiting(`the move is recorded once ${subject} has been silent for a few seconds`)
+  }
+
+  /** Moves the machine, together with those that wait for its address. */
+  private move(report: MachineReport, known: MachineRecord, { micros }: Now): Verdict {
+    const { id, name, host, basePort } = report
+    const from = { host: known.host, basePort: known.basePort }
+    this.moves.set(id, { id, from, to: { name, host, basePort }, at: micros })
+    for (const [other, { at }] of this.moves)
+      if (micros - at >= MACHINE_SILENT_MS * 1000) this.moves.delete(other)
+    const wanted = Array.from(this.moves.values(), ({ at: _, ...move }) => move)
+    const moves = possibleMoves(wanted, this.fleet)
+    if (moves.some(move => move.id === id)) return accepted({ op: 'relocate', id, moves })
+    const [holder = known] = this.fleet.at(report)
+    return waiting(
+      `${urlAt(report, 'agent')} is the address of machine ${holder.name}: move that one too, decommission it, or choose another address`,
+    )
   }
 
   /** Why a new id must not follow this machine yet; null if it may. */

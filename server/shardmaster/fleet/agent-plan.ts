@@ -6,6 +6,7 @@
 // Step 1 comes first even after a boot, though only briefly: a machine that the cluster has retired,
 // or knows under another id, then starts nothing.
 
+import { type PendingMove, withRecordedPlace } from './agent-move.ts'
 import { type Listener, portIndexOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord, Service } from './registry.ts'
 import type { Assignment, FirstStart, MachineReport, Orders, ReportedReplica } from './report.ts'
@@ -29,6 +30,8 @@ export type AgentState = {
   readonly isOldVolume?: boolean
   /** The ports on which the machine has ever served. */
   readonly served: readonly Listener[]
+  /** Absent unless the machine has changed its address, and the shardmasters may not know. */
+  readonly move?: PendingMove
 }
 
 /** A replica's data directory. A machine has at most one per group that is not set aside. */
@@ -69,6 +72,8 @@ export type PlanInputs<D extends Directory> = {
   readonly directories: readonly D[]
   /** Whether the latest report got orders for which `isCurrent` holds. */
   readonly isConfirmed: boolean
+  /** Whether any report since the agent's start has found no shardmaster to accept it. */
+  readonly hasMissedLeader?: boolean
 }
 
 export function initialState(id: string, firstStart: FirstOrders | null): AgentState {
@@ -108,14 +113,18 @@ export function withOrders(state: AgentState, orders: Orders): AgentState {
   }
   const assignment = { ...orders.assignment, groups }
   const refusal = record.state === 'retired' ? 'this machine is retired' : null
-  return { ...state, firstStart: null, founding, assignment, unlisted, refusal, isOldVolume: false }
+  const settled = { ...withRecordedPlace(state, record), firstStart: null, isOldVolume: false }
+  return { ...settled, founding, assignment, unlisted, refusal }
 }
 
 export function planMachine<D extends Directory>(
   state: AgentState,
-  { address, directories, isConfirmed }: PlanInputs<D>,
+  { address, directories, isConfirmed, hasMissedLeader }: PlanInputs<D>,
 ): MachinePlan<D> {
-  if (state.refusal !== null) return IDLE
+  // The shardmasters see an original that this machine cannot reach. So its copy waits for their
+  // word, unless they may need its replicas to give any.
+  const isMoving = state.move !== undefined
+  if (state.refusal !== null || (isMoving && !hasMissedLeader)) return IDLE
   const entries = entriesOf(state)
   const orderOf = (directory: D) => entries.find(one => belongsTo(directory, one, state))?.order
   const replicas = entries.flatMap((entry): PlannedReplica[] => {
@@ -138,8 +147,10 @@ export function planMachine<D extends Directory>(
   const doomed = isConfirmed ? aside.filter(directory => orderOf(directory) === 'delete') : []
   const epoch = state.assignment?.record.epoch ?? 0
   const isFirstStartOn = state.founding !== 'withheld' || replicas.length > 0
-  const services =
+  const ordered =
     state.assignment?.record.services ?? (isFirstStartOn ? (state.firstStart?.services ?? []) : [])
+  // A service tells itself from its other copies by their addresses in the orders.
+  const services = isMoving ? [] : ordered
   const used = listenersOf({ replicas, services })
   return {
     setAside: directories.filter(directory => !directory.isSetAside && mustLeave(directory)),
@@ -169,7 +180,7 @@ export type ReplicaProcess = Omit<ReportedReplica, 'state'> & { readonly isRunni
 
 export type ReportInputs = Omit<
   MachineReport,
-  'id' | 'firstStart' | 'record' | 'retired' | 'replicas'
+  'id' | 'firstStart' | 'record' | 'retired' | 'replicas' | 'movedFrom'
 > & {
   readonly directories: readonly Directory[]
   readonly processes: readonly ReplicaProcess[]
@@ -205,6 +216,7 @@ export function buildReport(
     },
     record: assignment?.record ?? null,
     retired: assignment?.retired ?? [],
+    ...(state.move && { movedFrom: state.move.from }),
     replicas: [...withProcess, ...withoutProcess],
   }
 }

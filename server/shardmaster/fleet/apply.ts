@@ -14,6 +14,7 @@ import { type Explained, effectOfAdmit } from './admit.ts'
 import type { FleetCommand, FleetCommandOf } from './command.ts'
 import { NO_FLEET_YET } from './limits.ts'
 import { effectOfMerge, effectOfRebuild, lossShownBy } from './merge.ts'
+import { effectOfRelocate } from './relocation.ts'
 import type { Edit, FleetState, Note } from './state.ts'
 import { CONTROLLER } from './step.ts'
 import { effectOfStep, type Scene, type StepScene } from './step-effects.ts'
@@ -39,6 +40,11 @@ export function applyFleetCommand(command: FleetCommand, context: Context): stri
     case 'admit':
       explain(effectOfAdmit(command, scene, applied.rules), 'admit', command.machine.name, context)
       return null
+    case 'relocate': {
+      const effect = effectOfRelocate(command.moves, fleet, applied.rules)
+      explain(effect, 'relocate', fleet.get(command.id)?.name ?? '', context)
+      return null
+    }
     case 'merge': {
       const merge = effectOfMerge(command, scene, applied.rules)
       if (merge === null) return null

@@ -11,12 +11,21 @@ import {
   text,
   uint,
   union,
+  type ValueOf,
   variant,
 } from '../../base/schema.ts'
 import { type ClusterIdentity, identitySchema } from '../config/identity.ts'
 import { gid, servers, shardMoves, words } from '../config/schema.ts'
 import { LISTED_MAX } from './limits.ts'
-import { type MachineAddress, machineId, machineRecord, replicaId, service } from './registry.ts'
+import {
+  type MachineAddress,
+  machineId,
+  machineName,
+  machineRecord,
+  placeFields,
+  replicaId,
+  service,
+} from './registry.ts'
 import { applicationFields, firstStart, type MachineReport, retiredIds } from './report.ts'
 import {
   type ActionResult,
@@ -48,6 +57,13 @@ const reasonedSteps = list(object<ReasonedStep>({ step, purpose, reason: words }
 /** The part of a report that a record is made from. */
 export type Application = MachineAddress & Pick<MachineReport, 'id' | 'isFilled' | 'firstStart'>
 
+const relocation = object({
+  id: machineId,
+  from: object(placeFields),
+  to: object({ ...placeFields, name: machineName }),
+})
+export type Relocation = ValueOf<typeof relocation>
+
 export type FleetCommand =
   /** Adds a machine, or updates the name, zone and `isFilled` of a known one. */
   | {
@@ -56,6 +72,8 @@ export type FleetCommand =
       /** The machines with its name or address that the leader has found silent. */
       readonly silent: readonly string[]
     }
+  /** Gives machines new addresses, all at once. `id` is the one whose report gets the reply. */
+  | { readonly op: 'relocate'; readonly id: string; readonly moves: readonly Relocation[] }
   /** What an agent knows, for shardmasters that have lost data. */
   | ({ readonly op: 'merge' } & Pick<MachineReport, 'id' | 'record' | 'retired' | 'firstStart'>)
   /** A decision of the controller. Void unless the registry and configuration are as it saw them. */
@@ -86,6 +104,7 @@ const ids = list(machineId, Number.POSITIVE_INFINITY)
 
 export const fleetCommand = union<FleetCommand, 'op'>('op', {
   admit: variant({ machine: object<Application>(applicationFields), silent: ids }),
+  relocate: variant({ id: machineId, moves: list(relocation, LISTED_MAX) }),
   merge: variant({
     id: machineId,
     record: nullable(machineRecord),

@@ -4,7 +4,7 @@
 //
 // Each round goes through these, in order:
 //
-//   1. what operators have ordered for groups      controller-groups.ts
+//   1. what operators have ordered                 relocation.ts, controller-groups.ts
 //   2. repair, then decommissioning                controller-repair.ts, controller-services.ts
 //   3. spreading over zones, then evening out      controller-balance.ts
 //   4. stopping, deleting and retiring             controller-cleanup.ts
@@ -25,6 +25,7 @@ import { isAtRest } from './controller-rest.ts'
 import { type Memory, Round } from './controller-round.ts'
 import { keepServices } from './controller-services.ts'
 import type { ControllerInputs } from './controller-survey.ts'
+import { followMoves } from './relocation.ts'
 import type { Purpose, ReasonedStep } from './step.ts'
 import { type ControllerStatus, MACHINE_SILENT_MS } from './view.ts'
 
@@ -80,6 +81,8 @@ function decide(round: Round): string | null {
   const { inputs, survey } = round
   if (survey.machines.size === 0) return null
   if (inputs.obstacle !== null) return inputs.obstacle
+  // Nothing else can go on while replicas look for each other at former addresses.
+  for (const [gid, entries] of survey.entries) followMoves(round, gid, entries)
   if (isRestoring(inputs.config)) return 'a restore is in progress'
   const groups = [...survey.groups.values()]
   // Timers run on while the controller stands still.
@@ -88,7 +91,8 @@ function decide(round: Round): string | null {
     failuresOf(round, group.gid)
     return group.seats.map(seat => lossOf(round, group, seat))
   })
-  for (const [gid, entries] of survey.entries) join(round, gid, entries)
+  for (const [gid, entries] of survey.entries)
+    if (!round.changed.has(gid)) join(round, gid, entries)
   for (const group of groups) if (!round.changed.has(group.gid)) follow(round, group)
   const { pausedBy } = inputs.registry
   const paused = pausedBy && `paused by ${pausedBy}: shardctl repair resume continues`

@@ -135,6 +135,6 @@ function withFirstStart(record: MachineRecord, { firstStart }: Knowledge, scene:
   return { ...record, replicas: [...record.replicas, ...added] }
 }
 
-function isNewer(one: MachineRecord, other: MachineRecord): boolean {
+export function isNewer(one: MachineRecord, other: MachineRecord): boolean {
   return one.epoch === other.epoch ? one.revision > other.revision : one.epoch > other.epoch
 }

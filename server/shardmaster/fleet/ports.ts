@@ -6,6 +6,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { Address } from '../../base/contract.ts'
+import { parseBaseUrl } from '../config/base-url.ts'
 import type { AssignedReplica, MachineAddress, MachineRecord, Service } from './registry.ts'
 
 /** The number of ports for groups, which lie between the API port and the archive's. */
@@ -15,7 +16,7 @@ export const GROUP_PORTS = 99
 export type Listener = number | Service | 'agent' | 'api'
 
 export type GroupPort = Pick<AssignedReplica, 'gid' | 'portIndex'>
-type Place = Pick<MachineAddress, 'host' | 'basePort'>
+export type Place = Pick<MachineAddress, 'host' | 'basePort'>
 type Records = readonly Pick<MachineRecord, 'replicas'>[]
 
 const OFFSETS = { agent: 0, api: 100, archive: 200, dashboard: 300 } as const
@@ -30,6 +31,11 @@ export function portOf({ basePort }: Pick<MachineAddress, 'basePort'>, listener:
 export function urlAt(machine: Place, listener: Listener): string {
   const { host } = machine
   return `https://${host.includes(':') ? `[${host}]` : host}:${portOf(machine, listener)}`
+}
+
+/** Equal for two spellings of one machine's address; null if no process may have the address. */
+export function endpointOf(machine: Place): string | null {
+  return parseBaseUrl(urlAt(machine, 'agent'))?.identity ?? null
 }
 
 export function portIndexOf({ gid, portIndex }: GroupPort): number {

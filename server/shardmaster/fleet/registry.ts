@@ -55,6 +55,7 @@ export const addressFields = {
   zone: text(ZONE_CHARS_MAX, /^\P{Cc}*$/u),
 }
 export type MachineAddress = ObjectOf<typeof addressFields>
+export const placeFields = { host: addressFields.host, basePort: addressFields.basePort }
 
 /**
  * A replica on a machine. Absence is never an order: an entry goes from `run` through `stop` to

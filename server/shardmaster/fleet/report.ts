@@ -29,6 +29,7 @@ import {
   machineId,
   machineName,
   machineRecord,
+  placeFields,
   replicaId,
   SERVICES,
   type Service,
@@ -184,6 +185,8 @@ export const machineReport = object({
   record: nullable(machineRecord),
   /** The retired ids in its last orders, for the same purpose. */
   retired: retiredIds,
+  /** Its former addresses, until its orders have the new one (agent-move.ts). */
+  movedFrom: optional(list(object(placeFields), LISTED_MAX)),
   wallMs: measured,
 })
 export type MachineReport = ValueOf<typeof machineReport>

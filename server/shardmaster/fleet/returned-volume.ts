@@ -3,9 +3,10 @@
 // is hidden now, so the leader does what an operator would: it takes one id back, and the other out.
 
 import type { FleetCommandOf } from './command.ts'
+import { endpointOf } from './ports.ts'
 import type { MachineRecord } from './registry.ts'
 import type { MachineReport } from './report.ts'
-import { endpointOf, type FleetState } from './state.ts'
+import type { FleetState } from './state.ts'
 
 /** The next action for a report of the returned volume; null if there is none, or no such volume. */
 export function actionOnReturn(

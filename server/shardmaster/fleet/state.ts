@@ -20,11 +20,10 @@ import {
 } from '../../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../base/store.ts'
 import { BALANCER_OFF, type BalancerSettings, type OrderedDefrag } from '../balancer/settings.ts'
-import { parseBaseUrl } from '../config/base-url.ts'
 import type { Config } from '../config/config.ts'
 import { fromJson, words } from '../config/schema.ts'
 import { barOn, withBars } from './bars.ts'
-import { urlAt } from './ports.ts'
+import { endpointOf, type Place } from './ports.ts'
 import {
   type Bar,
   bars,
@@ -177,6 +176,11 @@ export class FleetState {
     return this.find(`name ${machine.name}`, `address ${endpointOf(machine)}`)
   }
 
+  /** The live records at this address. */
+  at(place: Place): readonly MachineRecord[] {
+    return this.find(`address ${endpointOf(place)}`)
+  }
+
   /** The live machines whose replicas this one is to take over. */
   succeededBy(id: string): readonly MachineRecord[] {
     return this.find(`successor ${id}`)
@@ -310,11 +314,6 @@ export class FleetState {
     const ids = new Set(keys.flatMap(key => [...(this.index.get(key) ?? [])]))
     return [...ids].flatMap(id => this.byId.get(id) ?? []).sort(byId)
   }
-}
-
-/** Equal for two spellings of one machine's address; null if no process may have the address. */
-export function endpointOf(machine: Pick<MachineAddress, 'host' | 'basePort'>): string | null {
-  return parseBaseUrl(urlAt(machine, 'agent'))?.identity ?? null
 }
 
 function keysOf(record: MachineRecord): readonly string[] {

@@ -128,7 +128,7 @@ export const historyEntry = object({
   slot: uint,
   at: described(uint, 'ms since 1970'),
   // Any word: a client must be able to show the steps of a later release.
-  op: text(40) as Schema<Step['op'] | FleetAction['op'] | 'merge'>,
+  op: text(40) as Schema<Step['op'] | FleetAction['op'] | 'merge' | 'relocate'>,
   /** Null for an operator's action, and for a machine's admission. */
   purpose: nullable(purpose),
   /** `controller`, a machine's name, or a token's name. */
