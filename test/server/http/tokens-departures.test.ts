@@ -52,4 +52,18 @@ test('a silent process is waited for unless the cluster has taken it out', () =>
   }
 })
 
+test('the names from before a change of address are not waited for', () => {
+  let machines = [machine('old', 'active', { services: ['dashboard'] })]
+  const roster = new Roster(
+    { revision: 1 },
+    () => ({}),
+    one => hasDeparted(one, {}, { lastGid: 0, machines }),
+  )
+  const names = ['agent old', dashboardOn('old')]
+  for (const process of names) roster.report({ process, position: null, isSaved: true })
+  assert.equal(roster.delivery(1).unconfirmed, names)
+  machines = [machine('new', 'active', { services: ['dashboard'] })]
+  assert.equal(roster.delivery(1).unconfirmed, [])
+})
+
 test.run()
