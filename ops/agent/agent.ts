@@ -120,7 +120,7 @@ export class Agent {
       surroundings: () => ({
         machine,
         id,
-        shardmasters: shardmastersOf(file.state),
+        shardmasters: this.shardmasters,
         groups: this.groups,
       }),
       onExit: () => this.reportSoon(),
