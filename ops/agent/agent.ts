@@ -15,6 +15,7 @@ import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { version } from '../../server/process/version.ts'
 import {
+  ownShardmaster,
   type ShardmasterPlace,
   shardmastersAmong,
 } from '../../server/shardmaster/fleet/agent-move.ts'
@@ -75,6 +76,9 @@ const REPORT_TIMEOUT_MS = 5_000
 const STATUS_WAIT_MS = 250
 /** The shortest pause between reports, when changes follow each other. */
 const REPORT_PAUSE_MS_MIN = 100
+
+const MOVE_ADVICE =
+  'this machine has moved, and no shardmaster responds: start the other machines, and check that --join names their new addresses'
 
 export class Agent {
   readonly identity: AgentIdentity
@@ -254,8 +258,11 @@ export class Agent {
     // Shardmasters without a leader send no orders, but still show that the cluster exists.
     else if (Object.keys(this.options.groups()).some(gid => gid !== '0'))
       file.state = withOrders(file.state, { type: 'waiting', reason: outcome.reason })
-    const advice = outcome.type === 'failed' ? adviceOnLoss(file.state, this.listed) : null
-    if (advice !== null && advice !== this.advice) log('warn', 'data is missing', { advice })
+    const loss = adviceOnLoss(file.state, this.listed)
+    const advice =
+      outcome.type === 'failed' ? (loss ?? (file.state.move ? MOVE_ADVICE : null)) : null
+    if (advice !== null && advice !== this.advice)
+      log('warn', loss === null ? 'the move is not recorded yet' : 'data is missing', { advice })
     this.advice = advice
     const isNew = before?.type !== outcome.type
     if (outcome.type === 'unverified') return
@@ -337,7 +344,10 @@ export class Agent {
   }
 
   private get shardmasters(): readonly string[] {
-    return shardmastersAmong(shardmastersOf(this.options.file.state), this.listedShardmasters)
+    const { machine, file } = this.options
+    // The others may have found this machine's shardmaster, although --join names none of them.
+    const own = ownShardmaster(file.state, machine) ?? []
+    return shardmastersAmong(shardmastersOf(file.state), [own, this.listedShardmasters].flat())
   }
 
   private urlOf(service: Service): string | null {

@@ -87,7 +87,8 @@ export async function startShardmaster(
         }),
       targets: { config, leavers },
       flagConflict,
-      onEvents: () => {
+      onEvents: events => {
+        if (events.some(({ type }) => type === 'fleetChanged')) roster.onFleetChanged()
         warnOfFlagConflict()
         roster.onStep()
       },

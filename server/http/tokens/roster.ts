@@ -10,7 +10,7 @@ import type { TokenTable } from '../../shardmaster/tokens.ts'
 
 type Report = SyncRequest & {
   readonly receivedAt: number
-  /** The cluster knew the process by this name when it reported. */
+  /** The cluster knew the process by this name at some time since. */
   readonly wasKnown: boolean
 }
 
@@ -48,6 +48,14 @@ export class Roster {
     if (this.announced === this.table.revision) return
     this.announced = this.table.revision
     this.wake()
+  }
+
+  /** Call it when the registry changes. An agent first reports before its machine is admitted. */
+  onFleetChanged(): void {
+    for (const [process, report] of this.reports) {
+      if (report.wasKnown || this.hasDeparted(process) === null) continue
+      this.reports.set(process, { ...report, wasKnown: true })
+    }
   }
 
   report(request: SyncRequest): void {

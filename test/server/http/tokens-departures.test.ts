@@ -53,7 +53,7 @@ test('a silent process is waited for unless the cluster has taken it out', () =>
 })
 
 test('the names from before a change of address are not waited for', () => {
-  let machines = [machine('old', 'active', { services: ['dashboard'] })]
+  let machines = []
   const roster = new Roster(
     { revision: 1 },
     () => ({}),
@@ -61,6 +61,8 @@ test('the names from before a change of address are not waited for', () => {
   )
   const names = ['agent old', dashboardOn('old')]
   for (const process of names) roster.report({ process, position: null, isSaved: true })
+  machines = [machine('old', 'active', { services: ['dashboard'] })]
+  roster.onFleetChanged()
   assert.equal(roster.delivery(1).unconfirmed, names)
   machines = [machine('new', 'active', { services: ['dashboard'] })]
   assert.equal(roster.delivery(1).unconfirmed, [])
