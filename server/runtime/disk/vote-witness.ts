@@ -41,12 +41,16 @@ export type VoteWitnessOptions = {
    * another step.
    */
   readonly onLostWrites: (replica: number) => void
+  /** Replaces the random id of this start, in the simulation. */
+  readonly start?: number
+  /** Replaces the timer, which runs `work` within one period, in the simulation. */
+  readonly later?: (periodMs: number, work: () => void) => void
 }
 
 export class VoteWitness {
   private readonly options: VoteWitnessOptions
   /** The random id of this start. */
-  private readonly start = randomInt(2 ** 32)
+  private readonly start: number
   private readonly peers = new Map<number, VoteHistory>()
   /**
    * The ids of rolled-back starts that this replica saw while it was up to date in a group with a
@@ -54,12 +58,13 @@ export class VoteWitness {
    */
   private readonly harmless = new Set<number>()
   private own: VoteHistory
-  private timer: NodeJS.Timeout | null = null
+  private isPausing = false
   private isStopped = false
 
   constructor(options: VoteWitnessOptions) {
     const { self, count, records, file } = options
     this.options = options
+    this.start = options.start ?? randomInt(2 ** 32)
     const [stored, ...peers] = parseHistories(file.read())
     // A forced recovery keeps the directory, but starts a new incarnation and a new log.
     const before = stored?.incarnation === self.incarnation ? stored : null
@@ -108,7 +113,7 @@ export class VoteWitness {
   /** Records that this many records of the local log are durable, and tells the peers. */
   onDurable(records: number): void {
     this.own = { ...this.own, records }
-    if (this.timer === null) this.report()
+    if (!this.isPausing) this.report()
   }
 
   /** Records that this replica has accepted a value or won an election since it started. */
@@ -128,10 +133,13 @@ export class VoteWitness {
     const { start, own } = this
     const { records, votedIn } = own
     this.options.send([...this.peers.keys()], { type: 'voted', start, records, votedIn })
-    this.timer ??= setTimeout(() => {
-      this.timer = null
+    if (this.isPausing) return
+    this.isPausing = true
+    const { later = atNextMultiple } = this.options
+    later(REPORT_MS, () => {
+      this.isPausing = false
       if (this.own !== own) this.report()
-    }, alignedDelay(REPORT_MS)).unref()
+    })
   }
 
   private remember(reported: VoteHistory): void {
@@ -149,4 +157,8 @@ export class VoteWitness {
   private save(): void {
     if (!this.isStopped) this.options.file.write(this.histories())
   }
+}
+
+function atNextMultiple(periodMs: number, work: () => void): void {
+  setTimeout(work, alignedDelay(periodMs)).unref()
 }
