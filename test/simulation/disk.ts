@@ -125,6 +125,17 @@ export class Disk {
     this.told = 0
   }
 
+  /** Becomes a snapshot of another disk, without the write that is under way there. */
+  copyFrom(other: Disk): void {
+    this.log.copyFrom(other.log)
+    this.told = other.told
+  }
+
+  /** The durable records, trimmed ones included. */
+  get recordCount(): number {
+    return this.log.recordCount
+  }
+
   /** While nobody uses it. False when there is nothing to damage in this way. */
   damage(kind: DamageKind, random: Random): boolean {
     return this.log.damage(kind, random)

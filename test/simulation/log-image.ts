@@ -62,6 +62,17 @@ export class LogImage {
     return this.last().count
   }
 
+  /** Records written since the log was created, trimmed ones included. */
+  get recordCount(): number {
+    return this.sequence - 1
+  }
+
+  /** Takes over all that is durable in another log. */
+  copyFrom(other: LogImage): void {
+    this.segments = other.segments.map(segment => ({ ...segment, writes: [...segment.writes] }))
+    this.sequence = other.sequence
+  }
+
   /** One disk write, durable. */
   append(records: LogRecord[]): void {
     const last = this.last()

@@ -2,7 +2,7 @@
 // renames its folder.
 
 import assert from 'node:assert/strict'
-import { cpSync, lstatSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import { ROOT } from '../../support/cluster/child.ts'
@@ -78,24 +78,17 @@ async function voters(): Promise<readonly string[]> {
 
 function copy(from: number, to: number): void {
   rmSync(cluster.home(to), { recursive: true, force: true })
+  // Sockets cannot be copied, and the files of a running machine come and go.
   cpSync(cluster.home(from), cluster.home(to), {
     recursive: true,
-    filter: path => !lstatSync(path).isSocket(),
+    filter: path => !/\.(sock|tmp)$/.test(path),
   })
 }
 
 const start = (number: number, from: number) =>
   cluster.start(number, ['--moved-from', cluster.host(from)])
 
-/** Asks the agent itself, since the shardmasters may still show its report from before a restart. */
-async function untilReady(number: number): Promise<void> {
-  const isReady = async () =>
-    (await cluster.request(cluster.url(number, 'agent'), '/readyz/rollout')).status === 200
-  await until(`machine ${number} is ready`, isReady, PATIENCE_MS)
-}
-
 async function untilAt(...numbers: readonly number[]): Promise<void> {
-  for (const number of numbers) await untilReady(number)
   const hosts = numbers.map(number => cluster.host(number)).sort()
   await cluster.untilFleet(`the machines are at ${hosts}`, ({ machines }) => {
     const areNamed = machines.every(({ name, host }) => name === host)
@@ -129,7 +122,7 @@ step('a copy is refused without the flag, with a wrong one, and beside its origi
   await cluster.shutDown(3)
   copy(3, 4)
   cluster.start(3)
-  await untilReady(3)
+  await cluster.fullStrength(GIDS)
   const advice = `pass --moved-from ${cluster.host(3)}:${cluster.basePort}`
   assert.ok((await refusal(4, [])).includes(advice))
   assert.ok((await refusal(4, ['--moved-from', cluster.host(2)])).includes(advice))
@@ -164,7 +157,7 @@ step('a stale copy is set aside as a rolled-back disk, and rebuilt', async () =>
   await cluster.shutDown(4)
   copy(4, 5)
   cluster.start(4)
-  await untilReady(4)
+  await cluster.fullStrength(GIDS)
   await cluster.wipe(4)
   start(5, 4)
   await untilAt(1, 2, 5)

@@ -23,7 +23,18 @@ export class Groups {
   }
 
   onStart(replica: Replica): void {
-    this.byIncarnation.set(replica.node.incarnation, replica)
+    const { incarnation } = replica.node
+    if (!this.byIncarnation.has(incarnation)) this.byIncarnation.set(incarnation, replica)
+  }
+
+  /** A twin takes the place of a lost one, when it is an exact copy or a peer has admitted it. */
+  onAdmitted(replica: Replica): void {
+    const { incarnation } = replica.node
+    const holder = this.replicaOf(incarnation)
+    if (holder?.volume.isLost === false) return
+    this.byIncarnation.set(incarnation, replica)
+    const known = holder && this.known.get(holder)
+    if (known !== undefined && !this.known.has(replica)) this.known.set(replica, known)
   }
 
   /** Returns whether it is newer than all that were known. */

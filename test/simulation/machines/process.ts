@@ -1,12 +1,12 @@
 // What a replica's process does around its core: it resolves addresses, polls for new ones, and keeps connections.
 // Replica ids are reused, so two processes may have one id. As in server/network/, a message goes to the process at the
 // URL that its sender knows, or else back over a connection that the receiver opened; and a new connection displaces
-// those of another process with the same id.
+// those of another process with the same id, if the handshake admits it.
 
 import type { Address, Message, Sender } from '../../../server/base/contract.ts'
 import { PEER_RETRY_MIN_MS } from '../../../server/base/limits.ts'
 import { addressKey } from '../../../server/network/identity.ts'
-import { Addresses } from '../../../server/runtime/discovery/addresses.ts'
+import { Addresses, idsIn } from '../../../server/runtime/discovery/addresses.ts'
 import {
   INTRODUCE_EVERY_MS,
   silentAgents,
@@ -14,6 +14,7 @@ import {
 import type { DiskReporter } from '../../../server/runtime/disk/disk-reporter.ts'
 import { describe } from '../passing.ts'
 import { startDiskReporter, withLargeShards } from './balancing.ts'
+import { Handshake, type Link } from './handshake.ts'
 import { SECOND } from './options.ts'
 import type { Flags, Replica } from './replica.ts'
 import type { Site } from './site.ts'
@@ -22,19 +23,18 @@ const POLL_EVERY = 2 * SECOND
 const REFRESH_EVERY = 30 * SECOND
 const POLLED_AT_ONCE = 8
 
-type Link = { readonly from: Process; readonly to: Process; isOpen: boolean }
-type Channel = { link: Link | null; dialledAt: number; failures: number }
+/** `link` is null if the handshake has failed. */
+type Channel = { target: Process; link: Link | null; dialledAt: number; failures: number }
 
 export class Process {
   readonly replica: Replica
   readonly addresses: Addresses
+  readonly handshake: Handshake
   isAlive = true
   private readonly site: Site
   private readonly key: number
   private readonly channels = new Map<number, Channel>()
   private readonly accepted = new Map<number, Link>()
-  /** For each id, the process whose messages are taken. */
-  private readonly present = new Map<number, Process>()
   private readonly reporter: DiskReporter | null
   private refreshAt: number
 
@@ -47,6 +47,7 @@ export class Process {
       shardmasters: gid === 0 ? peers : shardmasters,
       config: () => replica.membersConfig,
     })
+    this.handshake = new Handshake(this)
     this.refreshAt = this.site.world.now + REFRESH_EVERY
     this.keepPolling()
     this.reporter = this.site.options.balances ? startDiskReporter(this) : null
@@ -56,15 +57,17 @@ export class Process {
   transmit(from: Sender, to: Address, message: Message): void {
     const link = this.linkTo(to)
     if (link === null || this.site.isDropped?.(message)) return
-    const { world, network } = this.site
-    const target = link.from === this ? link.to : link.from
+    const { world, network, twins } = this.site
+    const target = link.peerOf(this)
+    const position = twins.positionOf(this.replica)
     network.send(this.replica.machine.place, target.replica.machine.place, () => {
       if (!target.isAlive || !link.isOpen) return
-      if (target.present.get(this.key) !== this) {
+      if (!target.handshake.starts.onHeard(link.ends.get(target)!.presence)) {
         if (this.isAlive) world.count('outcome: two processes with one id displace each other')
-        link.isOpen = false
-        return
+        return link.close()
       }
+      if (position !== null) twins.onMessage(target.replica, position, message)
+      if (message.type === 'voted') return target.handshake.witness.onMessage(from, message)
       world.trace?.(
         `${world.now} ${this.replica.name} → ${target.replica.name} ${describe(message)}`,
       )
@@ -76,37 +79,35 @@ export class Process {
 
   /** The process that a message or a forwarded request for this address would reach. */
   peerAt(address: Address): Process | null {
-    const link = this.linkTo(address)
-    return link && (link.from === this ? link.to : link.from)
+    return this.linkTo(address)?.peerOf(this) ?? null
   }
 
   private linkTo(address: Address): Link | null {
+    if (!this.isAlive) return null
     const key = addressKey(address)
     const target = this.reachedAt(this.resolve(address))
     const dialled = target?.key === key ? this.dial(target) : null
-    if (dialled !== null) return dialled
+    if (dialled !== null || !this.isAlive) return dialled
     const link = this.accepted.get(key)
     return link?.isOpen && link.from.isAlive && this.reaches(link.from) ? link : null
   }
 
   private dial(target: Process): Link | null {
     const { now } = this.site.world
-    const channel = this.channels.get(target.key) ?? { link: null, dialledAt: 0, failures: 0 }
-    const isSame = channel.link?.to === target
-    if (isSame && channel.link.isOpen) return channel.link
-    const backoff = Math.min(1_000, PEER_RETRY_MIN_MS * 2 ** channel.failures) * 1000
+    const channel = this.channels.get(target.key)
+    const isSame = channel?.target === target
+    if (isSame && channel.link?.isOpen) return channel.link
+    const backoff = Math.min(1_000, PEER_RETRY_MIN_MS * 2 ** (channel?.failures ?? 0)) * 1000
     if (isSame && now < channel.dialledAt + backoff) return null
     const failures = isSame && now - channel.dialledAt < SECOND ? channel.failures + 1 : 0
-    if (channel.link !== null) channel.link.isOpen = false
-    const link = { from: this, to: target, isOpen: true }
-    this.channels.set(target.key, { link, dialledAt: now, failures })
-    this.present.set(target.key, target)
-    target.present.set(this.key, this)
-    target.accepted.set(this.key, link)
+    channel?.link?.close()
+    const link = this.handshake.dial(target, target.replica.url)
+    this.channels.set(target.key, { target, link, dialledAt: now, failures })
+    if (link !== null) target.accepted.set(this.key, link)
     return link
   }
 
-  private resolve(address: Address): string | null {
+  resolve(address: Address): string | null {
     const known = this.addresses.of(address.gid)
     if (known === null) return this.replica.stateMachine.urlOf(address)
     return known[address.replica] || this.addresses.removedShardmasterUrl(address)
@@ -114,11 +115,18 @@ export class Process {
 
   private reachedAt(url: string | null): Process | null {
     const target = this.site.listening.get(url ?? '')
-    return target !== undefined && this.reaches(target) ? target : null
+    return target?.isAlive && this.reaches(target) ? target : null
   }
 
-  private reaches({ replica }: Process): boolean {
+  reaches({ replica }: Process): boolean {
     return this.site.areConnected(this.replica, replica)
+  }
+
+  /** As network/links/monitor.ts does, so that followers meet each other too. */
+  private dialGroup(): void {
+    const { gid, replica: own } = this.replica
+    for (const replica of idsIn(this.addresses.of(gid)))
+      if (replica !== own) this.linkTo({ gid, replica })
   }
 
   /** As discovery/introductions.ts does. */
@@ -128,8 +136,8 @@ export class Process {
       if (!this.isAlive) return
       this.keepIntroducing()
       for (const url of silentAgents(replica.stateMachine.fleetView(replica.node.clock.now()))) {
-        const { agent, cutOff } = site.machineAt(url)!
-        if (agent !== null && cutOff === null) agent.introduced = replica.url
+        const machine = site.machineAt(url)
+        if (machine?.agent && machine.cutOff === null) machine.agent.introduced = replica.url
       }
     })
   }
@@ -145,6 +153,7 @@ export class Process {
       addresses.fallbacks = addresses
         .movedShardmasters()
         .filter(({ id, configured, given }) => !isMaster(configured, id) && isMaster(given, id))
+      this.dialGroup()
       const mayBeLost = !addresses.hasConfig || !replica.node.status()?.isReady
       if (!mayBeLost && world.now < this.refreshAt && !replica.stateMachine.hasMoves?.()) return
       this.refreshAt = world.now + REFRESH_EVERY

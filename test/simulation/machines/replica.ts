@@ -5,6 +5,7 @@ import { RULES } from '../../../server/base/rules.ts'
 import type { RecoveryTicket } from '../../../server/paxos/forced-recovery.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { idsIn } from '../../../server/runtime/discovery/addresses.ts'
+import type { QuarantineCause } from '../../../server/runtime/quarantine.ts'
 import { createShardkvMachine } from '../../../server/shardkv/machine.ts'
 import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type { Directory, PlannedReplica } from '../../../server/shardmaster/fleet/agent-plan.ts'
@@ -16,13 +17,22 @@ import { Disk } from '../disk.ts'
 import { type Boot, SimulatedNode } from '../node.ts'
 import { ObservedStore } from '../observed-store.ts'
 import { Violation } from '../world.ts'
+import type { PeerFiles } from './handshake.ts'
 import type { Machine, Volume } from './machine.ts'
 import { Process } from './process.ts'
 
 const DISK = { syncMin: 100, syncMax: 2_000, segmentRecords: 100 }
 
+const QUARANTINES: Record<QuarantineCause, string> = {
+  groupRecovered: 'old directory quarantined',
+  rolledBack: 'an outdated twin is quarantined',
+  peerRolledBack: 'the peer of a twin is quarantined',
+}
+
 /** `shardmasters`: base URLs by replica id. */
 export type Flags = PlannedReplica & { readonly shardmasters: readonly string[] }
+
+type Placed = Pick<PlannedReplica, 'gid' | 'replica' | 'since' | 'portIndex'>
 
 export class Replica implements Directory {
   readonly gid: number
@@ -31,12 +41,13 @@ export class Replica implements Directory {
   readonly owner: string
   readonly machine: Machine
   readonly volume: Volume
-  readonly url: string
-  readonly name: string
   readonly node: SimulatedNode<unknown, unknown>
   readonly portIndex: number
   epoch: number
   isSetAside = false
+  peerFiles: PeerFiles = { count: 0, peers: new Map() }
+  /** The records that its process has found durable since its start. */
+  reportedRecords = 0
   /** As of the latest start. */
   stateMachine
   /** Null while it is down. */
@@ -44,14 +55,13 @@ export class Replica implements Directory {
   private flags: Flags | null = null
   private readonly random: Random
 
-  constructor(machine: Machine, planned: PlannedReplica, epoch: number) {
+  /** With `original`, it is a snapshot of that directory. */
+  constructor(machine: Machine, planned: Placed, epoch: number, original?: Replica) {
     const { gid, replica, since } = planned
     const { site, volume } = machine
     const { world, options, invariants } = site
     Object.assign(this, { gid, replica, since, epoch, machine, volume, owner: volume.id })
     this.portIndex = portIndexOf(planned)
-    this.url = urlAt(machine.address, this.portIndex)
-    this.name = `${gid}/${replica}@${machine.name}`
     const random = new Random(options.seed, `replica ${site.replicas.length}`)
     this.random = random
     const ignore = () => {}
@@ -59,21 +69,30 @@ export class Replica implements Directory {
       ...{ world, random, coreRandom: random, latencyMax: 100, knows: RULES.length - 1 },
       place: machine.place,
       address: { gid, replica },
-      incarnation: newIncarnation(random),
+      incarnation: original?.node.incarnation ?? newIncarnation(random),
       disk: new Disk(world, random, DISK),
-      store: new ObservedStore(),
+      store: original?.node.store.survivor() ?? new ObservedStore(),
       clock: { offset: random.between(0, 1_000_000_000), rate: 1 },
       makeCore: boot => this.makeCore(boot),
       transmit: (from, _, to, message) => this.process?.transmit(from, to, message),
       watcher: {
         ...{ onStart: ignore, onRecovered: ignore, onWiped: ignore, onCrash: ignore },
-        ...{ onDurable: ignore, onStep: ignore },
+        onStep: ignore,
+        onDurable: (_, records) => records.length > 0 && this.onDurable(),
         onSend: (_, message) => invariants.onSend(this, message),
         onEvent: (_, event) => this.onEvent(event),
       },
     })
-    this.node.name = this.name
     site.replicas.push(this)
+    if (original !== undefined) this.copyFrom(original)
+  }
+
+  get url(): string {
+    return urlAt(this.machine.address, this.portIndex)
+  }
+
+  get name(): string {
+    return `${this.gid}/${this.replica}@${this.machine.name}`
   }
 
   get address(): Address {
@@ -95,6 +114,8 @@ export class Replica implements Directory {
     if (holder.gid !== this.gid)
       throw new Violation(`ports: ${this.name} needs the port of ${holder.name}`)
     this.flags = flags
+    this.reportedRecords = 0
+    node.name = this.name
     node.start()
     this.process = new Process(this, flags)
     machine.site.listening.set(this.url, this.process)
@@ -106,6 +127,7 @@ export class Replica implements Directory {
   stop(): void {
     if (this.process === null) return
     this.process.isAlive = false
+    this.process.handshake.witness.stop()
     this.process = null
     this.machine.site.listening.delete(this.url)
     this.node.crash()
@@ -119,6 +141,29 @@ export class Replica implements Directory {
       return { isForcedRecovery: true, recovery }
     }
     this.stop()
+  }
+
+  /** Silences the process at once, and then starts again empty. */
+  quarantineSoon(cause: QuarantineCause): void {
+    const { process } = this
+    if (!process?.isAlive) return
+    const { world, twins } = this.machine.site
+    twins.onRefused(this)
+    process.isAlive = false
+    world.after(0, () => this.process === process && this.quarantine(cause))
+  }
+
+  private copyFrom(original: Replica): void {
+    this.node.disk.copyFrom(original.node.disk)
+    this.peerFiles = structuredClone(original.peerFiles)
+    this.isSetAside = original.isSetAside
+    this.stateMachine = original.stateMachine
+    this.machine.site.twins.onCopy(original, this)
+  }
+
+  private onDurable(): void {
+    this.reportedRecords = this.node.disk.recordCount
+    this.process?.handshake.witness.onDurable(this.reportedRecords)
   }
 
   private makeCore({ incarnation, special, ...boot }: Boot) {
@@ -142,15 +187,17 @@ export class Replica implements Directory {
     const { world, invariants } = this.machine.site
     world.trace?.(`${world.now} ${this.name} ${JSON.stringify(event)}`)
     invariants.onEvent(this, event)
+    this.process?.handshake.onEvent(event)
     if (event.type === 'electionWon') this.node.beforeStart = null
     if (event.type !== 'outdated') return
     const { process } = this
-    world.after(0, () => this.process === process && this.quarantine())
+    world.after(0, () => this.process === process && this.quarantine('groupRecovered'))
   }
 
-  private quarantine(): void {
-    this.machine.site.note('outcome', 'old directory quarantined', this.name)
+  private quarantine(cause: QuarantineCause): void {
+    this.machine.site.note('outcome', QUARANTINES[cause], this.name)
     this.stop()
+    this.peerFiles = { count: 0, peers: new Map() }
     this.node.wipe(newIncarnation(this.random))
   }
 

@@ -16,6 +16,7 @@ import { addressOf, Machine } from './machine.ts'
 import type { SiteOptions } from './options.ts'
 import type { Process } from './process.ts'
 import type { Replica } from './replica.ts'
+import { Twins } from './twins.ts'
 
 const GROUP_SIZE = 3
 
@@ -30,6 +31,7 @@ export class Site {
   /** By base URL. */
   readonly listening = new Map<string, Process>()
   readonly groups = new Groups(this)
+  readonly twins = new Twins(this)
   readonly invariants = new Invariants(this)
   /** The newest that any shardmaster has applied. */
   config: Config | null = null
@@ -39,6 +41,7 @@ export class Site {
   /** Selects messages between replicas that never arrive. */
   isDropped: ((message: Message) => boolean) | null = null
   private places = 0
+  private starts = 0
 
   constructor(options: SiteOptions) {
     this.options = options
@@ -74,8 +77,13 @@ export class Site {
     return this.places++
   }
 
+  /** An id for a process. */
+  newStart(): number {
+    return this.starts++
+  }
+
   machineAt(url: string): Machine | undefined {
-    return this.machines[Number(/\/m(\d+)\./.exec(url)?.[1])]
+    return this.machines.find(({ address }) => url.startsWith(address.host, 'https://'.length))
   }
 
   /** The base URL that a replica of the group has, or would have, at this address. */
