@@ -134,6 +134,8 @@ export function planMachine<D extends Directory>(
     const isOrdered = isConfirmed || (gid === 0 && entry.founders !== null)
     const mayCreate = state.assignment === null ? state.founding === 'due' : isOrdered
     if (order !== 'run' || (isNew && !mayCreate)) return []
+    // No configuration corrects the --peers of a founder, so it waits for the new addresses.
+    if (isMoving && gid !== 0 && entry.founders !== null) return []
     const isLearner = since > 0 && entry.founders === null
     const peers = peersOf(state, entry, address)
     return [{ gid, replica, since, isNew, isLearner, peers, ...(portIndex && { portIndex }) }]
