@@ -245,12 +245,21 @@ export class Admission {
     for (const [other, { at }] of this.moves)
       if (micros - at >= MACHINE_SILENT_MS * 1000) this.moves.delete(other)
     const wanted = Array.from(this.moves.values(), ({ at: _, ...move }) => move)
-    const moves = possibleMoves(wanted, this.fleet)
+    const withDisks = wanted.flatMap(move => [move, ...this.formerDisksOf(move, micros)])
+    const moves = possibleMoves(withDisks, this.fleet)
     if (moves.some(move => move.id === id)) return accepted({ op: 'relocate', id, moves })
     const [holder = known] = this.fleet.at(report)
     return waiting(
       `${urlAt(report, 'agent')} is the address of machine ${holder.name}: move that one too, decommission it, or choose another address`,
     )
+  }
+
+  /** Only the address links a machine to its former disks, so their records move with it. */
+  private formerDisksOf(move: Relocation, micros: number): readonly Relocation[] {
+    return this.fleet
+      .at(move.from)
+      .filter(({ id }) => !this.moves.has(id) && this.silentMs(id, micros) >= MACHINE_SILENT_MS)
+      .map(({ id }) => ({ ...move, id }))
   }
 
   /** Why a new id must not follow this machine yet; null if it may. */

@@ -27,7 +27,8 @@ export function possibleMoves(
 ): readonly Relocation[] {
   const isPossible = ({ id, from, to }: Relocation, index: number): boolean => {
     const record = fleet.live(id)
-    const isRival = (other: Relocation): boolean => other.id === id || isSamePlace(other.to, to)
+    const isRival = (other: Relocation): boolean =>
+      other.id === id || (isSamePlace(other.to, to) && !isSamePlace(other.from, from))
     if (record === undefined || !isSamePlace(record, from)) return false
     if (moves.findIndex(isRival) !== index) return false
     return fleet.at(to).every(holder => moves.some(other => other.id === holder.id))
@@ -46,19 +47,19 @@ export function effectOfRelocate(
   if (moves.length === 0) return null
   const isStaying = ({ id }: MachineRecord): boolean => !moves.some(move => move.id === id)
   const moved = new Map<string, MachineRecord>()
-  const sentences: string[] = []
+  const sentences = new Set<string>()
   for (const { id, to } of moves) {
     const record = fleet.live(id)
     assert(record !== undefined, 'only a live machine moves')
     assert(!fleet.at(to).some(isStaying), "no move takes a staying machine's address")
     const name = fleet.named(to.name).some(isStaying) ? record.name : to.name
     moved.set(id, { ...record, name, host: to.host, basePort: to.basePort })
-    sentences.push(`machine ${record.name} has moved to ${urlAt(to, 'agent')}`)
+    sentences.add(`machine ${record.name} has moved to ${urlAt(to, 'agent')}`)
   }
   const leaving = [...moved.values()].filter(({ state }) => state !== 'active')
   const bars = withBars(fleet.bars(rules), leaving)
   const edit = { records: withFounders(moved, fleet), settings: { bars } }
-  return { edit, reason: sentences.join(', and ').slice(0, REASON_LENGTH_MAX) }
+  return { edit, reason: [...sentences].join(', and ').slice(0, REASON_LENGTH_MAX) }
 }
 
 /** A group that has not joined is in no configuration, so its entries get the new addresses. */
