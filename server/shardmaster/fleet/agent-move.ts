@@ -9,6 +9,7 @@
 // If a majority of the shardmasters has moved, no log can tell them each other's addresses. Their
 // agents then ask the machines in --join (`shardmastersAmong`).
 
+import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
 import type { AgentState } from './agent-plan.ts'
 import { endpointOf, type Place, urlAt } from './ports.ts'
 
@@ -67,7 +68,12 @@ export function shardmastersAmong(
   known: readonly string[],
   listed: readonly ShardmasterPlace[],
 ): readonly string[] {
-  return known.map((url, id) => url && (listed.find(({ replica }) => replica === id)?.url ?? url))
+  // A machine that was away may know none of the present ids.
+  const ids = listed.map(({ replica }) => replica).filter(id => id < GROUP_SERVERS_MAX)
+  return Array.from(
+    { length: Math.max(known.length, ...ids.map(id => id + 1)) },
+    (_, id) => listed.find(({ replica }) => replica === id)?.url ?? known[id] ?? '',
+  )
 }
 
 export function isSamePlace(one: Place, other: Place): boolean {
