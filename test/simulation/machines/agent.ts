@@ -1,6 +1,11 @@
 // One start of a machine's agent: the loop of ops/agent/agent.ts in virtual time, around the product's decisions.
 
 import {
+  ownShardmaster,
+  type ShardmasterPlace,
+  shardmastersAmong,
+} from '../../../server/shardmaster/fleet/agent-move.ts'
+import {
   buildReport,
   isCurrent,
   planMachine,
@@ -27,18 +32,24 @@ const FIRST_REPORT = 3 * SECOND
 const REPORT_TIMEOUT = 5 * SECOND
 /** The next shardmaster is asked too after this many µs. */
 const HEDGE = 700_000
+const ASK_EVERY = SECOND
 
 export class Agent {
   readonly boot: string
   services: readonly Service[] = []
   /** The base URL of the last shardmaster that has called it. */
   introduced = ''
+  /** The shardmasters' base URLs in services.json, which its processes follow. */
+  found: readonly string[] = []
+  private listed: readonly ShardmasterPlace[] = []
   private forwarded: readonly Listener[] = []
   private readonly machine: Machine
   private readonly volume: Volume
   private readonly clock: SimulatedClock
   private lastResponder = ''
   private isConfirmed = false
+  private isHeard = false
+  private hasMissedLeader = false
 
   constructor(machine: Machine) {
     const { world } = machine.site
@@ -47,10 +58,22 @@ export class Agent {
     this.boot = machine.newId()
     this.clock = new SimulatedClock(world, { offset: 0, rate: 1 })
     world.after(machine.random.between(1_000, 100_000), () => this.keepReporting(FIRST_REPORT))
+    if (machine.site.options.isServed) world.after(1_000, () => this.keepAsking())
   }
 
   private get isAlive(): boolean {
     return this.machine.agent === this
+  }
+
+  /** As `attach` in ops/agent/founding/await-cluster.ts does. */
+  private keepAsking(): void {
+    if (!this.isAlive) return
+    const { machine, volume } = this
+    machine.site.world.after(ASK_EVERY, () => this.keepAsking())
+    if (this.isHeard && volume.state.move === undefined) return
+    this.listed = machine.join
+      .flatMap(place => machine.reach(place) ?? [])
+      .flatMap(other => ownShardmaster(other.volume.state, other.address) ?? [])
   }
 
   private keepReporting(timeout: number): void {
@@ -66,7 +89,11 @@ export class Agent {
         machine.site.trace(`${machine.name} gets ${JSON.stringify(orders)}`)
       }
       this.isConfirmed = isCurrent(volume.state, orders)
+      this.isHeard = orders !== null
+      this.hasMissedLeader ||= orders === null
       if (orders !== null) volume.state = withOrders(volume.state, orders)
+      if (report.movedFrom !== undefined && volume.state.move === undefined)
+        machine.site.onRelocationStep?.('the agent has its new record')
       const hasNews = this.act()
       const pause = Math.max(100_000, hasNews ? 0 : dueAt - world.now)
       world.after(pause, () => this.keepReporting(REPORT_TIMEOUT))
@@ -134,7 +161,9 @@ export class Agent {
     const { state } = this.volume
     const asked = this.isConfirmed ? [] : Object.values(state.assignment?.groups ?? {}).flat()
     const named = asked.flatMap(url => site.listening.get(url)?.addresses.all().groups[0] ?? [])
-    return [this.introduced, ...shardmastersOf(state), ...named, ...folder.seeds].filter(Boolean)
+    const known = shardmastersOf(state)
+    const found = shardmastersAmong(known, this.listed)
+    return [this.introduced, ...found, ...known, ...named, ...folder.seeds].filter(Boolean)
   }
 
   /** What the route of the shardmaster at `url` does, which includes the probe of this agent. */
@@ -151,9 +180,11 @@ export class Agent {
       const { name, volume, agent } = machine
       if (agent === null) return
       const verification = { type: 'reached', name, id: volume.id, boot: agent.boot } as const
-      site.callShardmasters(machine.place, entry, { ...request, verification }, verified =>
-        done(verified?.orders ?? null),
-      )
+      site.callShardmasters(machine.place, entry, { ...request, verification }, verified => {
+        if (report.movedFrom !== undefined && verified?.orders !== undefined)
+          site.onRelocationStep?.('the leader has verified the machine')
+        done(verified?.orders ?? null)
+      })
     })
   }
 
@@ -168,10 +199,11 @@ export class Agent {
 
   /** Returns whether anything has changed. */
   private act(): boolean {
-    const { machine, volume, isConfirmed } = this
+    const { machine, volume, isConfirmed, hasMissedLeader } = this
     const { site, address } = machine
     const { state, directories } = volume
-    const plan = planMachine(state, { address, directories, isConfirmed })
+    const plan = planMachine(state, { address, directories, isConfirmed, hasMissedLeader })
+    this.found = shardmastersAmong(shardmastersOf(state), this.listed)
     const isSame = (one, other) => one.gid === other.gid && one.since === other.since
     const unwanted = directories.filter(
       one => one.isUp && !plan.replicas.some(planned => isSame(planned, one)),

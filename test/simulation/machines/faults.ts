@@ -60,21 +60,28 @@ export class Faults {
     return time.sleep(options.repairAfterMs * (min + this.random.next() * (max - min)))
   }
 
-  private free(): readonly Machine[] {
+  /** The machines that are on, and that no fault has taken. */
+  free(): readonly Machine[] {
     return this.site.machines.filter(machine => machine.isOn && !this.taken.has(machine))
   }
 
-  private async holding(machines: readonly Machine[], work: () => Promise<void>): Promise<void> {
+  /** Keeps other faults from the machines while `work` runs. */
+  async holding(machines: readonly Machine[], work: () => Promise<void>): Promise<void> {
     for (const machine of machines) this.taken.add(machine)
     await work()
     for (const machine of machines) this.taken.delete(machine)
   }
 
-  private mayLose(volume: Volume): boolean {
+  /** Whether every group keeps a majority without it. */
+  maySpare(volume: Volume): boolean {
+    return this.mayLose(volume, false)
+  }
+
+  private mayLose(volume: Volume, isDisastrous = this.isDisastrous): boolean {
     const { groups } = this.site
     const stays = (voter: { volume: Volume }) => !voter.volume.isLost && voter.volume !== volume
     return [...groups.memberships.keys()].every(gid =>
-      this.isDisastrous ? groups.voters(gid).some(stays) : groups.hasMajority(gid, stays),
+      isDisastrous ? groups.voters(gid).some(stays) : groups.hasMajority(gid, stays),
     )
   }
 

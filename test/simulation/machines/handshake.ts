@@ -1,7 +1,7 @@
 // What a process checks when it meets a peer, with the product's code in the order of server/network/transport.ts and
 // channel.ts: duplicate processes, start counts and vote histories. A handshake takes no time, and is never lost.
 
-import type { Event, Sender } from '../../../server/base/contract.ts'
+import type { Event, Message, Sender } from '../../../server/base/contract.ts'
 import type { PeerHello } from '../../../server/network/identity.ts'
 import {
   admits,
@@ -9,6 +9,7 @@ import {
   type StartCounts,
 } from '../../../server/network/rollback-detection.ts'
 import { PeerStarts, type Presence } from '../../../server/network/starts.ts'
+import { StrayLearners } from '../../../server/runtime/discovery/stray-learners.ts'
 import { VoteWitness } from '../../../server/runtime/disk/vote-witness.ts'
 import type { Process } from './process.ts'
 
@@ -47,6 +48,8 @@ export class Handshake {
   private readonly self: Sender
   private readonly start: number
   private readonly counts: StartCounts
+  /** Null unless the machines are served, so that the other runs test the seats without its help. */
+  private readonly strays: StrayLearners | null
 
   constructor(process: Process) {
     const { replica } = process
@@ -80,6 +83,14 @@ export class Handshake {
       remember: (id, start) => files.peers.set(id, start),
       witness: this.witness,
     }
+    this.strays = site.options.isServed ? this.watchStrays() : null
+  }
+
+  /** Whether the message must not reach the core. */
+  intercepts(from: Sender, message: Message): boolean {
+    if (message.type !== 'voted') return this.strays?.intercepts(from, message) ?? false
+    this.witness.onMessage(from, message)
+    return true
   }
 
   onEvent({ type }: Event): void {
@@ -97,6 +108,21 @@ export class Handshake {
     presence.reachedAt = url
     this.attach(link, presence)
     return link
+  }
+
+  private watchStrays(): StrayLearners {
+    const { node, machine } = this.process.replica
+    const { world } = machine.site
+    return new StrayLearners({
+      strayOf: peer => {
+        const url = this.process.resolve(peer)
+        const isThere = url === null || this.starts.presenceOf(peer)?.reachedAt === url
+        return isThere ? null : { from: '', url }
+      },
+      voters: () => node.status()?.members ?? [],
+      log: () => world.count('outcome: a stray learner is ignored'),
+      nowMs: () => world.now / 1000,
+    })
   }
 
   private accept(link: Link): boolean {

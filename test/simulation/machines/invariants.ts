@@ -62,6 +62,9 @@ export class Invariants {
 
   /** A leader proposes only voters on the machines that its configuration names. */
   onSend(leader: Replica, message: Message): void {
+    const { onRelocationStep } = this.site
+    if (onRelocationStep && message.type === 'accept' && isRelocation(message.value))
+      onRelocationStep('the move is proposed')
     const change = message.type === 'accept' ? newMembersIn(message.value) : null
     if (change === null || this.proposedAt.has(keyOf(change.members))) return
     this.proposedAt.set(keyOf(change.members), this.site.world.now)
@@ -177,6 +180,7 @@ export class Invariants {
     const before = cause.op === 'address' ? site.groups.places(cause.gid) : []
     const isNext = site.config?.num === num - 1
     this.noteFullStrength()
+    const seatsBefore = site.config?.seats
     site.config = config
     for (const [gid, urls] of Object.entries(config.groups))
       site.groups.lastListed.set(Number(gid), urls)
@@ -188,8 +192,14 @@ export class Invariants {
     if (cause.servers.filter(Boolean).length !== before.filter(Boolean).length) {
       throw new Violation(`strength: the controller changes the size of group ${cause.gid}`)
     }
-    for (const url of cause.servers.filter(one => one !== '' && !before.includes(one))) {
-      const { fullSince, name } = site.machineAt(url)!
+    for (const [id, url] of cause.servers.entries()) {
+      if (url === '' || url === before[id]) continue
+      const seat = seatsBefore?.[cause.gid]?.[id]
+      // The replica stays on its machine, which has a new address.
+      if (seat && seat === config.seats?.[cause.gid]?.[id]) continue
+      const machine = site.machineAt(url)
+      if (machine === undefined || before.includes(url)) continue
+      const { fullSince, name } = machine
       const isVoter = site.groups.voters(cause.gid).some(voter => voter.url === url)
       const isKnown = fullSince !== null && site.world.now - fullSince > 2 * UNNOTICED_FOR
       if (isKnown && !isVoter)
@@ -201,6 +211,8 @@ export class Invariants {
     if (this.counted.has(revision)) return
     this.counted.add(revision)
     this.site.note('step', op === 'place' ? `place, to ${purpose}` : op, reason)
+    if (op === 'relocate') this.site.onRelocationStep?.('the move is recorded')
+    if (reason.includes('follows its machines')) this.site.onRelocationStep?.('a group follows')
     if (actor !== 'controller') return
     this.steppedAt = this.site.world.now
     if (op !== 'note' && op !== 'forget') this.steps += 1
@@ -215,7 +227,9 @@ export class Invariants {
       this.noteFullStrength()
       for (const gid of groups.memberships.keys()) {
         const isCut = gid === 0 && machines.some(({ cutOff }) => cutOff === 'all')
-        const isAble = ({ isUp, machine }: Replica) => isUp && !machine.isFull
+        // Until the configuration follows a machine that has moved, its peers cannot find it.
+        const isAble = ({ isUp, machine, replica, url }: Replica) =>
+          isUp && !machine.isFull && (!machine.hasMoved || groups.places(gid)[replica] === url)
         const isDue = network.weather === CALM && !isCut && groups.hasMajority(gid, isAble)
         if (!isDue || groups.leader(gid) !== undefined) leaderlessSince.set(gid, world.now)
         const since = Math.max(leaderlessSince.get(gid) ?? world.now, site.failedAt)
@@ -224,6 +238,10 @@ export class Invariants {
       }
     })
   }
+}
+
+function isRelocation(value: Uint8Array): boolean {
+  return Buffer.from(value).includes('relocate')
 }
 
 function keyOf(members: readonly Member[]): string {

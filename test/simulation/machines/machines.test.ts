@@ -4,28 +4,14 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { play, until } from './directed.ts'
 import { SECOND, SLOW_SETTINGS } from './options.ts'
-import { MachinesRun, REBOOTS, runMachinesSeed } from './run-seed.ts'
+import { type MachinesRun, REBOOTS, runMachinesSeed } from './run-seed.ts'
 
 const test = suite('simulated machines')
 
 /** A learner is promoted as late as if it had much to copy. */
 const SLOW_COPY = { settings: { ...SLOW_SETTINGS, promoteAfter: 8 * SECOND } }
-
-/** The shardmasters start on m0 to m2, and group 1 on the next three, counted round. Returns the counters. */
-async function play(options, scenario: (run: MachinesRun) => Promise<unknown>) {
-  const { machines = 4 } = options
-  const run = new MachinesRun({
-    ...{ seed: 1, machines, founders: machines, zones: 0, groups: 1, shardCount: 4 },
-    ...{ repairAfterMs: 6_000, flushEvery: SECOND / 2, settings: SLOW_SETTINGS, ...options },
-  })
-  await run.site.time.run(run.play(() => scenario(run)))
-  return run.site.world.counters
-}
-
-async function until({ site }: MachinesRun, what: string, condition: () => boolean) {
-  assert.ok(await site.time.until(condition, 60_000), what)
-}
 
 test('no write is lost when all replicas of a group move, one after the other', async () => {
   // Learners need a snapshot, and no comparison of replicas finds a wrong one before a client does.

@@ -21,6 +21,8 @@ export type SiteOptions = {
   readonly settings: Settings
   /** The operator turns the balancer on (balancing.ts). */
   readonly balances?: boolean
+  /** The machines have a --join list, and may change their addresses (relocations.ts). */
+  readonly isServed?: boolean
 }
 
 export const SLOW_SETTINGS: Settings = {
@@ -50,6 +52,7 @@ export function drawSiteOptions(seed: number): SiteOptions {
     groups: random.between(1, 2),
     shardCount: 4,
     balances: seed % 7 === 0,
+    isServed: seed % 3 === 1,
     repairAfterMs: random.between(4, 8) * 1000,
     flushEvery: random.pick([SECOND, 3 * SECOND]),
     settings: { ...settings, retainedSlots: random.pick([8, settings.retainedSlots]) },

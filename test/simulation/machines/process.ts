@@ -45,6 +45,7 @@ export class Process {
     this.addresses = new Addresses({
       ...{ cluster: 'simulation', gid, peers },
       shardmasters: gid === 0 ? peers : shardmasters,
+      foundShardmasters: () => replica.machine.agent?.found ?? [],
       config: () => replica.membersConfig,
     })
     this.handshake = new Handshake(this)
@@ -67,7 +68,7 @@ export class Process {
         return link.close()
       }
       if (position !== null) twins.onMessage(target.replica, position, message)
-      if (message.type === 'voted') return target.handshake.witness.onMessage(from, message)
+      if (target.handshake.intercepts(from, message)) return
       world.trace?.(
         `${world.now} ${this.replica.name} → ${target.replica.name} ${describe(message)}`,
       )

@@ -2,8 +2,9 @@
 // end the controller must bring it to full strength and come to rest. The operator helps only where the docs ask for it.
 //
 // A seed has 3 to 7 machines, and up to fourteen faults (faults.ts) and commands (operator.ts). One
-// machine dies while moves are held up (slow-moves.ts). No group loses its last voter. The checks
-// read the replicas, never the controller's view. The violations are:
+// machine dies while moves are held up (slow-moves.ts). In every third seed, machines also change
+// their addresses and are copied (relocations.ts). No group loses its last voter. The checks read
+// the replicas, never the controller's view. The violations are:
 //
 //   lost      an acknowledged write is missing, and no preview of a recovery named it
 //   quorum    an agent stops a voter, a membership change costs the majority without a failure,
@@ -12,6 +13,7 @@
 //             with writes that a recovery lost
 //   seat      a learner is promoted on a machine that its seat does not name, or a replica goes
 //             back to older members
+//   twin      two copies of one directory vote (twins.ts), or a replica is taken for a copy
 //   move      while moves are held up, a group stays short of a voter, even one that has left, or
 //             a replaced replica keeps running
 //   room      a replica is moved to a machine that has long been full
@@ -34,9 +36,11 @@ import { ailmentOf, presentGids, unrepairedIn, usable } from './health.ts'
 import { Operator } from './operator.ts'
 import { drawSiteOptions, SECOND, type SiteOptions } from './options.ts'
 import { Recoveries } from './recoveries.ts'
+import { Relocations } from './relocations.ts'
 import { Site } from './site.ts'
 import { SlowMoves } from './slow-moves.ts'
 import { Terminal } from './terminal.ts'
+import { KnownLimit } from './twins.ts'
 
 /** After a failed copy, the controller avoids its machine for ten times `repair after`. */
 const SETTLED_WITHIN = 200 * SECOND
@@ -54,7 +58,8 @@ export async function runMachinesSeed(
   const run = new MachinesRun(drawSiteOptions(seed))
   const { world, time } = run.site
   world.trace = trace ?? null
-  const violation = await time.run(run.play()).then(() => null, violationOf)
+  const onEnd = (error: unknown) => (error instanceof KnownLimit ? null : violationOf(error))
+  const violation = await time.run(run.play()).then(() => null, onEnd)
   return {
     seed,
     events: world.eventCount,
@@ -72,6 +77,7 @@ export class MachinesRun {
   readonly terminal: Terminal
   readonly operator: Operator
   readonly moves: SlowMoves
+  readonly relocations: Relocations
   private readonly random: Random
   private readonly workload: Workload
   private readonly faults: Faults
@@ -86,6 +92,7 @@ export class MachinesRun {
     this.workload = new Workload(site, ledger, { ...options, ...LOAD })
     this.moves = new SlowMoves(site, this.terminal)
     this.faults = new Faults(site)
+    this.relocations = new Relocations(site, this.faults)
     this.operator = new Operator(site, this.terminal, this.faults)
     this.recoveries = new Recoveries(site, this.terminal, ledger)
   }
@@ -208,10 +215,11 @@ export class MachinesRun {
   }
 
   private async disturb(): Promise<void> {
-    const { random, faults, operator } = this
+    const { site, random, faults, operator, relocations } = this
     const running: Promise<unknown>[] = []
     for (let left = random.between(2, 7); left > 0; left--) {
-      const { kinds } = random.chance(0.55) ? faults : operator
+      const isRelocation = site.options.isServed && random.chance(0.4)
+      const { kinds } = isRelocation ? relocations : random.chance(0.55) ? faults : operator
       const names = Object.keys(kinds)
       running.push(kinds[random.pick([names[0]!, ...names])]!())
       await (random.chance(0.5) ? this.untilStep() : faults.wait(0, random.pick([0.3, 1.5])))
@@ -252,7 +260,7 @@ export class MachinesRun {
 
   /** A machine that was given up boots with its old disk, and must take no seat. */
   private async bootTheDead(): Promise<void> {
-    const dead = this.site.machines.filter(({ isOn }) => !isOn)
+    const dead = this.site.machines.filter(({ isOn, isScrapped }) => !isOn && !isScrapped)
     if (dead.length === 0) return
     const machine = this.random.pick(dead)
     this.site.note('incident', 'a dead machine boots again', machine.name)
@@ -268,6 +276,7 @@ export class MachinesRun {
     if (world.now - invariants.steppedAt < 3 * SECOND) return
     const view = await terminal.view()
     if (view === null) return
+    this.relocations.correctJoinLists(view.machines)
     if (view.pausedBy !== null && (await terminal.act({ op: 'resume' })))
       site.note('remedy', 'resume')
     for (const { name, reason } of view.applicants) {

@@ -2,7 +2,7 @@
 
 import type { Message } from '../../../server/base/contract.ts'
 import type { Config } from '../../../server/shardmaster/config/config.ts'
-import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
+import { type Place, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import type { MachineReport, Orders } from '../../../server/shardmaster/fleet/report.ts'
 import { Random } from '../../support/random.ts'
@@ -15,6 +15,7 @@ import { Invariants } from './invariants.ts'
 import { addressOf, Machine } from './machine.ts'
 import type { SiteOptions } from './options.ts'
 import type { Process } from './process.ts'
+import type { RelocationStep } from './relocations.ts'
 import type { Replica } from './replica.ts'
 import { Twins } from './twins.ts'
 
@@ -38,6 +39,7 @@ export class Site {
   /** When a machine last went down, µs. */
   failedAt = 0
   onReport: ((report: MachineReport, orders: Orders | null) => void) | null = null
+  onRelocationStep: ((step: RelocationStep) => void) | null = null
   /** Selects messages between replicas that never arrive. */
   isDropped: ((message: Message) => boolean) | null = null
   private places = 0
@@ -66,6 +68,13 @@ export class Site {
       const folder = { zone: this.zoneOf(index), isFilled: true, seeds: shardmasters, firstStart }
       new Machine(this, folder).switchOn()
     }
+    for (const machine of this.machines) machine.join = this.joinList()
+  }
+
+  /** What an operator would now give as --join. */
+  joinList(): readonly Place[] {
+    const kept = this.options.isServed ? this.machines.filter(({ volume }) => !volume.isLost) : []
+    return kept.map(({ address }) => address)
   }
 
   zoneOf(index: number): string {

@@ -184,6 +184,7 @@ export const CI: readonly string[] = [
   'test/server/tls/slow-nodes.test.ts',
   'test/simulation/growth-small.test.ts',
   'test/simulation/machines/machines.test.ts',
+  'test/simulation/machines/relocations.test.ts',
   'test/simulation/machines/scale.test.ts',
 ]
 
