@@ -11,6 +11,7 @@ import { HISTORY_MUTANTS } from './history.ts'
 import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
 import { READS_MUTANTS } from './reads.ts'
+import { RELOCATION_MUTANTS } from './relocations.ts'
 import { SHARDS_MUTANTS } from './shards.ts'
 import { TIMEOUT_MUTANTS } from './timeouts.ts'
 import { WRITES_MUTANTS } from './writes.ts'
@@ -24,6 +25,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...WRITES_MUTANTS,
   ...SHARDS_MUTANTS,
   ...MACHINES_MUTANTS,
+  ...RELOCATION_MUTANTS,
   ...FOUNDING_MUTANTS,
   ...BALANCER_MUTANTS,
   ...DETERMINISM_MUTANTS,
