@@ -5,15 +5,15 @@ import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
 import { isTransient } from '../server/process/transient.ts'
 import { serve } from './agent/served/serve.ts'
-import { add, refresh, remove, replace } from './deploy/commands.ts'
-import { convert } from './deploy/convert.ts'
-import { evict } from './deploy/evict.ts'
-import { init } from './deploy/init.ts'
-import { rebuildAdmin } from './deploy/rebuild-admin.ts'
 import { refound } from './deploy/refound.ts'
-import { renew } from './deploy/renew.ts'
-import { run } from './deploy/run.ts'
-import { secret } from './deploy/served/secret.ts'
+import { secret } from './deploy/secret.ts'
+import { add, refoundingSource, refresh, remove, replace } from './legacy-init/commands.ts'
+import { convert } from './legacy-init/convert.ts'
+import { evict } from './legacy-init/evict.ts'
+import { init } from './legacy-init/init.ts'
+import { rebuildAdmin } from './legacy-init/rebuild-admin.ts'
+import { renew } from './legacy-init/renew.ts'
+import { run } from './legacy-init/run.ts'
 import { exportLines } from './provision/machine-env.ts'
 
 const COMMANDS = new Map(
@@ -27,7 +27,7 @@ const COMMANDS = new Map(
     convert,
     renew,
     evict,
-    refound,
+    refound: (argv: readonly string[]) => refound(argv, refoundingSource),
     'rebuild-admin': rebuildAdmin,
   }),
 )

@@ -28,7 +28,7 @@ async function main(): Promise<void> {
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   if (machines !== undefined) {
-    const { runMachines } = await import('./deploy/local-machines.ts')
+    const { runMachines } = await import('./legacy-init/local-machines.ts')
     return runMachines({ data: cluster.folder, count: machines, basePort, isQuiet, logSettings })
   }
   if (basePort !== undefined) throw new Error('--base-port needs --machines')

@@ -1,20 +1,11 @@
 // The client tokens' part of an eviction. Whoever had the peer token could add a token under any
 // name, author and date. So every token is revoked, except new ones and those that are vouched for.
 
-import { randomBytes } from 'node:crypto'
-import { join } from 'node:path'
-import * as z from 'zod'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import type { ListedToken } from '../../server/client/shardmaster/token-calls.ts'
-import { readTokens } from '../../server/credentials/tokens-file.ts'
-import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { poll } from '../../server/process/poll.ts'
-import { FILES } from '../agent/folder.ts'
-import { FILE_TOKENS_PATH, type FileTokens } from '../agent/token-files.ts'
-import type { Machine, Plan } from '../provision/plan.ts'
-import { adminAccess, callAgent, onEvery, RELOAD_WAIT_MS, untilToken } from './agents.ts'
-import { type DeploymentFolder, TOKENS } from './folder.ts'
+import { RELOAD_WAIT_MS } from './agents.ts'
 
 /** Allows for an election, since the evicted machine may have led the shardmasters. */
 export const PATIENT = { timeoutMs: 60_000 }
@@ -45,52 +36,12 @@ export function doomedNames(
 }
 
 /**
- * Replaces the tokens in the admin folder, except the `kept` ones, and returns the new names. They
- * go into the tokens files, like the first ones, so that they work in a cluster that is founded again.
- */
-export async function replaceOwnTokens(
-  folder: DeploymentFolder,
-  plan: Plan,
-  machines: readonly Machine[],
-  kept: readonly string[],
-): Promise<readonly string[]> {
-  const staying = readTokens(join(folder.admin, FILES.tokens)).filter(one =>
-    kept.includes(one.name),
-  )
-  const isKept = (file: string): boolean => {
-    const hash = hashToken(folder.read(file)?.trim() ?? '')
-    return staying.some(one => one.hash === hash)
-  }
-  // A revoked name stays revoked in every tokens file.
-  const suffix = randomBytes(4).toString('hex')
-  const fresh = TOKENS.filter(({ file }) => !isKept(file)).map(one => {
-    return { ...one, name: `${one.name}-${suffix}`, token: newToken() }
-  })
-  const body: FileTokens = {
-    add: fresh.map(({ name, role, token }) => ({ name, role, hash: hashToken(token) })),
-  }
-  const access = adminAccess(folder)
-  await onEvery(machines, 'add the new admin token', async machine => {
-    await callAgent(machine, access, { path: FILE_TOKENS_PATH, body, schema: z.object({}) })
-    for (const { token } of fresh.filter(({ role }) => role === 'admin'))
-      await untilToken(machine, { ...access, token }, 'known')
-  })
-  folder.replaceShared(
-    plan,
-    FILES.tokens,
-    `${JSON.stringify([...staying, ...body.add], null, 2)}\n`,
-  )
-  for (const { file, token } of fresh) folder.write(file, `${token}\n`)
-  return fresh.map(({ name }) => name)
-}
-
-/**
  * Revokes every valid token but those named in `own` and `kept`, and returns the names. Resolves
  * once the agents of `machines` refuse them, since an agent hands the peer token to any admin.
  */
 export async function revokeOthers(
   client: ShardmasterClient,
-  machines: readonly Pick<Machine, 'name'>[],
+  machines: readonly { readonly name: string }[],
   { own, kept }: { readonly own: readonly string[]; readonly kept: readonly string[] },
 ): Promise<readonly string[]> {
   const tokens = await client.tokens.list(PATIENT)

@@ -1,55 +1,64 @@
 // `shardglass refound`: starts empty shardmasters after all of them have lost their data, so that
 // `shardctl recover` can rebuild them from the groups. It is safe to repeat until then.
 
+import { GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
 import { ShardmasterClient } from '../../server/client/clerk.ts'
 import { type OptionsOf, parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { poll } from '../../server/process/poll.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
+import type { MachineAddress } from '../../server/shardmaster/fleet/registry.ts'
 import { withReplica } from '../../server/shardmaster/members/member-changes.ts'
 import { REFOUNDING_PATH, REFOUNDING_STATE, type RefoundingState } from '../agent/refounding.ts'
 import { joinPlaces, machineName } from '../agent/served/own-address.ts'
 import { REFOUND_FLAGS } from '../provision/deploy-flags.ts'
 import {
-  groupUrls,
-  type Machine,
-  type ManagedPlan,
-  machineOf,
-  REPLICAS_MAX,
-} from '../provision/plan.ts'
-import { type Access, adminAccess, callAgent, readAccess } from './agents.ts'
-import { withClient } from './cluster.ts'
-import { DeploymentFolder } from './folder.ts'
-import { changeLines, type Lines, shardctl } from './instructions.ts'
+  type Access,
+  callAgent,
+  type Lines,
+  machineNamed,
+  readAccess,
+  withClient,
+} from './agents.ts'
+
+/** `gids`: the groups of which it is known to have a replica. */
+export type Machine = MachineAddress & { readonly gids: readonly number[] }
 
 /** A machine whose agent responds. */
 export type Reached = RefoundingState & { readonly machine: Machine }
 
-/** The machines, from an admin folder or from --join. */
-type Source = {
-  readonly folder: DeploymentFolder | null
-  readonly previous: ManagedPlan
+/** The machines, from --join or from the folder of --out. */
+export type Source = {
+  readonly machines: readonly Machine[]
   readonly access: Access
+  readonly folder?: {
+    /** The command that reaches the cluster. */
+    readonly shardctl: string
+    /** Records the new shardmasters, and returns what the operator must know of that. */
+    readonly update: (founders: readonly Machine[]) => Lines
+  }
 }
 type Flags = OptionsOf<typeof REFOUND_FLAGS>
 
 const START_MS = 120_000
 const GROUPS_MS = 45_000
 
-export async function refound(argv: Lines): Promise<Lines> {
+/** `openFolder` reads the folder of --out, which only a deployment from `init` has. */
+export async function refound(argv: Lines, openFolder?: (path: string) => Source): Promise<Lines> {
   const flags = parseFlags('shardglass refound', REFOUND_FLAGS, argv)
-  const { machines, yes } = flags
-  const { folder, previous, access } = sourceOf(flags)
+  const { out, join, yes } = flags
+  const source = join === undefined && out && openFolder ? openFolder(out) : joinSource(flags)
+  const { machines, access, folder } = source
   const reached: Reached[] = []
   const silent: string[] = []
-  for (const found of await Promise.allSettled(previous.machines.map(one => call(one, access)))) {
+  for (const found of await Promise.allSettled(machines.map(one => call(one, access)))) {
     if (found.status === 'fulfilled') reached.push(found.value)
     else silent.push(`  ${describe(found.reason)}`)
   }
   if (reached.length === 0) throw new Refusal(['no agent responds:', ...silent, DIRECT].join('\n'))
-  if (folder === null) refuseUnlisted(previous, reached)
-  const named = machines?.map(({ host }) => machineOf(previous, host))
-  const urls = chooseShardmasters(previous, reached, named)
+  if (folder === undefined) refuseUnlisted(machines, reached)
+  const named = flags.machines?.map(({ host }) => machineNamed(machines, host))
+  const urls = chooseShardmasters(source, reached, named)
   const founders = reached.map(one => one.machine).filter(one => urls.includes(urlAt(one, 0)))
   const names = founders.map(({ name }) => name).join(', ')
   if (!yes) {
@@ -59,9 +68,8 @@ export async function refound(argv: Lines): Promise<Lines> {
       'Nothing has changed. To proceed, run the same command with --yes',
     ]
   }
-  const plan = withShardmasters(previous, founders)
   for (const one of founders) await call(one, access, { shardmasters: urls, restart: false })
-  folder?.update(previous, plan)
+  const changes = folder?.update(founders) ?? []
   // A restarted node looks for the new shardmasters at once, and then only every 30 s.
   const states = () => Promise.all(founders.map(one => call(one, access)))
   if (
@@ -75,41 +83,23 @@ export async function refound(argv: Lines): Promise<Lines> {
   const isComplete = await hearAllGroups(urls.filter(Boolean), access)
   return [
     `Empty shardmasters run on ${names}. Make no other change before you rebuild them:`,
-    `  ${folder === null ? 'shardctl' : shardctl(folder)} recover`,
+    `  ${folder?.shardctl ?? 'shardctl'} recover`,
     ...(isComplete ? [] : [`warning: ${INCOMPLETE}`]),
-    ...(folder === null ? [] : changeLines(folder)),
+    ...changes,
   ]
 }
 
-function sourceOf({ out, join, tokenFile, tlsCa }: Flags): Source {
-  if (join === undefined && out !== undefined) {
-    const folder = new DeploymentFolder(out)
-    const previous = folder.readPlan()
-    if (previous.format === 2) return { folder, previous, access: adminAccess(folder) }
-    throw new Refusal('this cluster has no agents: start all shardmasters with empty directories')
-  }
+function joinSource({ join, tokenFile, tlsCa }: Flags): Source {
   if (join === undefined || tokenFile === undefined || tlsCa === undefined)
     throw new Refusal('--out is required, or else --join, --token-file and --tls-ca')
   const machines = joinPlaces({ join, basePort: undefined }).map((place, _, all) => {
-    const name = machineName(place, all)
-    return { ...place, name, zone: '', isFilled: true, gids: [], services: [], since: 0 }
+    return { ...place, name: machineName(place, all), zone: '', gids: [] }
   })
-  // Only the machines of this plan are read, and it is never written.
-  const unused = {
-    cluster: '',
-    basePort: 0,
-    shards: 0,
-    days: 0,
-    bind: null,
-    lastGid: 0,
-    revision: 0,
-  }
-  const previous: ManagedPlan = { format: 2, ...unused, machines }
-  return { folder: null, previous, access: readAccess({ tokenFile, tlsCa }) }
+  return { machines, access: readAccess({ tokenFile, tlsCa }) }
 }
 
 /** A machine that is not asked cannot object, although it may have a shardmaster's data. */
-function refuseUnlisted({ machines }: ManagedPlan, reached: readonly Reached[]): void {
+function refuseUnlisted(machines: readonly Machine[], reached: readonly Reached[]): void {
   const listed = ['', ...machines.map(one => urlAt(one, 0))]
   const unlisted = reached.flatMap(one => one.shardmasters).find(url => !listed.includes(url))
   if (unlisted === undefined) return
@@ -127,7 +117,7 @@ const SWITCH_OFF =
  * groups look for no others, and the former machines where those respond.
  */
 export function chooseShardmasters(
-  plan: ManagedPlan,
+  { machines }: Pick<Source, 'machines'>,
   reached: readonly Reached[],
   named: readonly Machine[] | undefined,
 ): readonly string[] {
@@ -141,12 +131,13 @@ export function chooseShardmasters(
   const [newest] = reached
     .filter(({ shardmasters }) => shardmasters.length > 0)
     .toSorted((a, b) => Number(b.isFounder) - Number(a.isFounder) || b.revision - a.revision)
-  const former = newest?.shardmasters ?? groupUrls(plan, 0)
+  const listed = machines.filter(({ gids }) => gids.includes(0)).map(one => urlAt(one, 0))
+  const former = newest?.shardmasters ?? listed
   const usable = reached.flatMap(({ machine, canFound }) => (canFound ? [machine] : []))
   const unusable = named?.find(one => !usable.includes(one))
   if (unusable) throw new Refusal(`${unusable.name} does not respond, or is not admitted`)
-  if (named && named.length > REPLICAS_MAX)
-    throw new Refusal(`there are at most ${REPLICAS_MAX} shardmasters`)
+  if (named && named.length > GROUP_SERVERS_MAX)
+    throw new Refusal(`there are at most ${GROUP_SERVERS_MAX} shardmasters`)
   const zoned = reached
     .filter(one => one.canFound)
     .map(({ machine, zone }) => ({ ...machine, zone: zone ?? machine.zone }))
@@ -176,14 +167,6 @@ function chooseMachines(usable: readonly Machine[], former: readonly string[]): 
     )
   }
   return chosen
-}
-
-function withShardmasters(plan: ManagedPlan, founders: readonly Machine[]): ManagedPlan {
-  const machines = plan.machines.map(one => {
-    const gids = one.gids.filter(gid => gid !== 0)
-    return { ...one, gids: founders.includes(one) ? [0, ...gids] : gids }
-  })
-  return { ...plan, machines }
 }
 
 function hearAllGroups(shardmasters: readonly string[], access: Access): Promise<boolean> {

@@ -2,7 +2,7 @@
 
 import { isIP } from 'node:net'
 import { DAY } from '../../server/base/duration.ts'
-import { SHARDS_MAX } from '../../server/base/limits.ts'
+import { GROUP_SERVERS_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import { TOKEN_NAME } from '../../server/base/tokens.ts'
 import {
   duration,
@@ -17,8 +17,15 @@ import {
 import { flag, type OptionsOf, repeated, toggle } from '../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../server/shardmaster/fleet/limits.ts'
 import { GROUP_PORTS } from '../../server/shardmaster/fleet/ports.ts'
-import { aliases, BASE_PORT, basePort, host, joinNames } from './flag-kinds.ts'
-import { isFolderName, parseHost, REPLICAS_MAX } from './plan.ts'
+import {
+  aliases,
+  BASE_PORT,
+  basePort,
+  host,
+  isFolderName,
+  joinNames,
+  parseHost,
+} from './flag-kinds.ts'
 import { CA_DAYS } from './x509.ts'
 
 /** `zone` is '' if none was given. */
@@ -56,7 +63,7 @@ const machines = repeated(
 const replicas = flag(
   '<n>',
   'replicas per new group (default: 3)',
-  integer(1, REPLICAS_MAX).default(3),
+  integer(1, GROUP_SERVERS_MAX).default(3),
 )
 
 export const INIT_FLAGS = {

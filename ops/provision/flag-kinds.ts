@@ -1,7 +1,8 @@
 // The kinds of values that the flags of `shardglass serve` share with the deployment commands.
 
-import { integer, listKind, valueKind } from '../../server/process/flag-values.ts'
-import { parseHost } from './plan.ts'
+import { isIPv6 } from 'node:net'
+import { formatHostPort, integer, listKind, valueKind } from '../../server/process/flag-values.ts'
+import { parseBaseUrl } from '../../server/shardmaster/config/base-url.ts'
 
 /** An item of --join. Without a port it has that of --base-port. */
 export type JoinName = { readonly host: string; readonly basePort: number | null }
@@ -27,6 +28,20 @@ export const joinNames = listKind(
   parseJoinName,
   names => names.length <= JOIN_NAMES_MAX,
 )
+
+/** Returns the canonical spelling of a host, without brackets; null if no replica may be there. */
+export function parseHost(text: string): string | null {
+  const bare = text.replace(/^\[(.*)\]$/, '$1')
+  if (!isIPv6(bare) && !/^[\w.-]+$/.test(bare)) return null
+  const url = `https://${formatHostPort({ host: bare, port: 1 })}`
+  if (parseBaseUrl(url) === null || !URL.canParse(url)) return null
+  return new URL(url).hostname.replace(/^\[|\]$/g, '')
+}
+
+/** Whether a machine's name is safe as the name of a folder beside `admin`. */
+export function isFolderName(name: string): boolean {
+  return /^[\w:][\w.:-]*$/.test(name) && name !== 'admin'
+}
 
 function parseJoinName(text: string): JoinName | null {
   const [, name = text, port] = /^(\[.*\]|[^:]*):(\d+)$/.exec(text) ?? []

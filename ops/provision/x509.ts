@@ -16,7 +16,7 @@ import { isIP, isIPv6 } from 'node:net'
 import type * as Schema from '@peculiar/asn1-schema'
 import type * as X509 from '@peculiar/asn1-x509'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { parseHost } from './plan.ts'
+import { parseHost } from './flag-kinds.ts'
 
 /** In PEM format. */
 export type Issued = { readonly cert: string; readonly key: string }

@@ -542,7 +542,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rotation-keeps-the-old-ca',
-    file: 'ops/deploy/served/secret-folder.ts',
+    file: 'ops/deploy/secret-folder.ts',
     find: 'cas: [ca], keys',
     replace: 'keys',
     by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'machines one step apart' },

@@ -3,7 +3,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { FILES } from '../../../ops/agent/folder.ts'
-import { readSigner } from '../../../ops/deploy/authority.ts'
+import { readSigner } from '../../../ops/legacy-init/authority.ts'
 import { DAY_MS, issueCertificate } from '../../../ops/provision/x509.ts'
 import { isAlive } from '../../../server/process/lifecycle.ts'
 import { portOf } from '../../../server/shardmaster/fleet/ports.ts'

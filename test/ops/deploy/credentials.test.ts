@@ -14,7 +14,7 @@ import {
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { servedAt } from '../../../ops/deploy/agents.ts'
+import { servedAt } from '../../../ops/legacy-init/agents.ts'
 import { createCa, issueCertificate } from '../../../ops/provision/x509.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'

@@ -18,9 +18,10 @@ import { Command, Option } from 'commander'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { readFirstStart, readMachineFile } from '../../../ops/agent/folder.ts'
-import { DeploymentFolder } from '../../../ops/deploy/folder.ts'
+import { DeploymentFolder } from '../../../ops/legacy-init/folder.ts'
+import { withFleet } from '../../../ops/legacy-init/plan.ts'
+import { parseHost } from '../../../ops/provision/flag-kinds.ts'
 import { dealReplicas, foundingWarnings } from '../../../ops/provision/founding.ts'
-import { parseHost, withFleet } from '../../../ops/provision/plan.ts'
 import { optionsInContext } from '../../../ops/shardctl/context.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { issuersOf, readCertificates } from '../../../server/tls/certificates.ts'
@@ -60,7 +61,7 @@ async function shardglass(line) {
   const [name, ...argv] = line.split(' ')
   // From the build, which finds the files that the package ships.
   const file = name === 'add' || name === 'replace' ? 'commands' : name
-  const commands = await import(join(ROOT, `dist/ops/deploy/${file}.js`))
+  const commands = await import(join(ROOT, `dist/ops/legacy-init/${file}.js`))
   return (await commands[name](argv)).join('\n')
 }
 

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { chooseShardmasters, refound } from '../../../ops/deploy/refound.ts'
-import { SecretFolder } from '../../../ops/deploy/served/secret-folder.ts'
+import { SecretFolder } from '../../../ops/deploy/secret-folder.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 
 const test = suite('choosing new shardmasters')

@@ -11,7 +11,7 @@ const test = suite('warnings of previews')
 const FOLDERS = ['server/shardmaster', 'ops/views/model', 'ops/recovery']
 const FILES = [
   'ops/provision/founding.ts',
-  'ops/deploy/evict.ts',
+  'ops/legacy-init/evict.ts',
   'ops/shardctl/members/members.ts',
 ]
 

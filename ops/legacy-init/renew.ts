@@ -8,10 +8,10 @@ import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { issuersOf } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
+import { type Access, callAgent } from '../deploy/agents.ts'
 import { RENEW_FLAGS } from '../provision/deploy-flags.ts'
-import { type Machine, machinesOf, type Plan } from '../provision/plan.ts'
 import { plural } from '../views/format.ts'
-import { type Access, adminAccess, callAgent, servedAt } from './agents.ts'
+import { adminAccess, servedAt } from './agents.ts'
 import {
   addNextCa,
   dropOldCas,
@@ -31,6 +31,7 @@ import { refuseDuringEviction } from './eviction-file.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, unstartedLines } from './instructions.ts'
 import { replacePeerToken } from './peer-token.ts'
+import { type Machine, machinesOf, type Plan } from './plan.ts'
 import { sendTlsFiles } from './tls-delivery.ts'
 
 const AFTER_RENEWAL = {

@@ -9,9 +9,10 @@ import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { expiryMs } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE, type TlsUpdate } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
-import { type Machine, portIndexesOn } from '../provision/plan.ts'
-import { type Access, callAgent, reloadPolling, servedAt } from './agents.ts'
+import { type Access, callAgent } from '../deploy/agents.ts'
+import { reloadPolling, servedAt } from './agents.ts'
 import type { DeploymentFolder } from './folder.ts'
+import { type Machine, portIndexesOn } from './plan.ts'
 
 /** Sends the trusted CAs, and with `isIssued` the certificate and its key. Never rejects. */
 export async function sendTlsFiles(

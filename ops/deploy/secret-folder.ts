@@ -6,17 +6,13 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { RETIRED_TOKENS_MAX } from '../../../server/credentials/peer-tokens.ts'
-import { createOnce, readSecret } from '../../../server/credentials/secrets.ts'
-import { hashToken, newToken } from '../../../server/http/gate/auth.ts'
-import { Refusal } from '../../../server/process/lifecycle.ts'
-import { moveFile, replaceFile } from '../../../server/storage/atomic-file.ts'
-import {
-  bundleOf,
-  type ClusterSecret,
-  readClusterSecret,
-} from '../../agent/served/cluster-secret.ts'
-import { createCa } from '../../provision/x509.ts'
+import { RETIRED_TOKENS_MAX } from '../../server/credentials/peer-tokens.ts'
+import { createOnce, readSecret } from '../../server/credentials/secrets.ts'
+import { hashToken, newToken } from '../../server/http/gate/auth.ts'
+import { Refusal } from '../../server/process/lifecycle.ts'
+import { moveFile, replaceFile } from '../../server/storage/atomic-file.ts'
+import { bundleOf, type ClusterSecret, readClusterSecret } from '../agent/served/cluster-secret.ts'
+import { createCa } from '../provision/x509.ts'
 
 type Key = ClusterSecret['keys'][0]
 

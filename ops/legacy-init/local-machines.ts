@@ -17,11 +17,11 @@ import { logFileWriter } from '../local/log-file.ts'
 import { takenPorts } from '../local/ports.ts'
 import { DAYS } from '../provision/deploy-flags.ts'
 import { quoted } from '../provision/machine-env.ts'
-import { type Machine, machinesOf, type Plan } from '../provision/plan.ts'
 import { withCluster } from './cluster.ts'
 import { DeploymentFolder } from './folder.ts'
 import { createDeployment } from './init.ts'
 import { shardctl } from './instructions.ts'
+import { type Machine, machinesOf, type Plan } from './plan.ts'
 
 /** The deployment's folder, within the local cluster's. */
 export const MACHINES_FOLDER = 'machines'

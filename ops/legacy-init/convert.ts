@@ -8,17 +8,11 @@ import { parseFlags } from '../../server/process/flags.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { CONVERT_FLAGS } from '../provision/deploy-flags.ts'
 import { quoted } from '../provision/machine-env.ts'
-import {
-  type Machine,
-  type ManagedPlan,
-  machinesOf,
-  type Plan,
-  replicaOn,
-} from '../provision/plan.ts'
 import { type ClusterState, stateOf, withCluster } from './cluster.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, processNames, shardctl } from './instructions.ts'
 import { firstStartIn } from './machine-files.ts'
+import { type Machine, type ManagedPlan, machinesOf, type Plan, replicaOn } from './plan.ts'
 
 /** The first cluster version with a registry of machines. */
 const CLUSTER_VERSION_MIN = 4

@@ -4,19 +4,24 @@
 // The order matters. Until the old CA is dropped, such a machine is still sent tokens and can add
 // its own. Until every old admin token is revoked, one of them could read the new peer token.
 
-import { X509Certificate } from 'node:crypto'
+import { randomBytes, X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
+import * as z from 'zod'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
+import { readTokens } from '../../server/credentials/tokens-file.ts'
+import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { readCertificates } from '../../server/tls/certificates.ts'
 import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
+import { FILE_TOKENS_PATH, type FileTokens } from '../agent/token-files.ts'
+import { callAgent } from '../deploy/agents.ts'
+import { checkKept, doomedNames, PATIENT, revokeOthers } from '../deploy/client-tokens.ts'
 import { EVICT_FLAGS } from '../provision/deploy-flags.ts'
 import { quoted } from '../provision/machine-env.ts'
-import { type Machine, type ManagedPlan, urlOn } from '../provision/plan.ts'
-import { adminAccess, callAgent, onEvery } from './agents.ts'
+import { adminAccess, onEvery, untilToken } from './agents.ts'
 import {
   addNextCa,
   dropOldCas,
@@ -25,12 +30,12 @@ import {
   readNextCa,
   switchToNextCa,
 } from './authority.ts'
-import { checkKept, doomedNames, PATIENT, replaceOwnTokens, revokeOthers } from './client-tokens.ts'
 import { type ClusterState, startedIn, stateOf, withCluster } from './cluster.ts'
 import { endEviction, readEviction, refuseDuringEviction, writeEviction } from './eviction-file.ts'
-import { DeploymentFolder } from './folder.ts'
+import { DeploymentFolder, TOKENS } from './folder.ts'
 import { changeLines, type Lines, shardctl, unstartedLines } from './instructions.ts'
 import { checkAgents, isPeerTokenPending, replacePeerToken } from './peer-token.ts'
+import { type Machine, type ManagedPlan, type Plan, urlOn } from './plan.ts'
 import { sendTlsFiles } from './tls-delivery.ts'
 
 type Scope = {
@@ -167,6 +172,46 @@ async function replaceTokens(scope: Scope): Promise<readonly string[]> {
     revoked.push(...late)
   }
   throw new Refusal('somebody keeps adding tokens: is another machine in the wrong hands?')
+}
+
+/**
+ * Replaces the tokens in the admin folder, except the `kept` ones, and returns the new names. They
+ * go into the tokens files, like the first ones, so that they work in a cluster that is founded again.
+ */
+async function replaceOwnTokens(
+  folder: DeploymentFolder,
+  plan: Plan,
+  machines: readonly Machine[],
+  kept: readonly string[],
+): Promise<readonly string[]> {
+  const staying = readTokens(join(folder.admin, FILES.tokens)).filter(one =>
+    kept.includes(one.name),
+  )
+  const isKept = (file: string): boolean => {
+    const hash = hashToken(folder.read(file)?.trim() ?? '')
+    return staying.some(one => one.hash === hash)
+  }
+  // A revoked name stays revoked in every tokens file.
+  const suffix = randomBytes(4).toString('hex')
+  const fresh = TOKENS.filter(({ file }) => !isKept(file)).map(one => {
+    return { ...one, name: `${one.name}-${suffix}`, token: newToken() }
+  })
+  const body: FileTokens = {
+    add: fresh.map(({ name, role, token }) => ({ name, role, hash: hashToken(token) })),
+  }
+  const access = adminAccess(folder)
+  await onEvery(machines, 'add the new admin token', async machine => {
+    await callAgent(machine, access, { path: FILE_TOKENS_PATH, body, schema: z.object({}) })
+    for (const { token } of fresh.filter(({ role }) => role === 'admin'))
+      await untilToken(machine, { ...access, token }, 'known')
+  })
+  folder.replaceShared(
+    plan,
+    FILES.tokens,
+    `${JSON.stringify([...staying, ...body.add], null, 2)}\n`,
+  )
+  for (const { file, token } of fresh) folder.write(file, `${token}\n`)
+  return fresh.map(({ name }) => name)
 }
 
 /** Until its revocation, an old admin token could install a CA or a key of its own. */

@@ -12,6 +12,7 @@ import {
   MACHINE_SILENT_MS,
   type MachineView,
 } from '../../server/shardmaster/fleet/view.ts'
+import type { Source } from '../deploy/refound.ts'
 import {
   ADD_FLAGS,
   type AddOptions,
@@ -23,7 +24,7 @@ import {
 } from '../provision/deploy-flags.ts'
 import { dealReplicas, foundingWarnings, nextGids } from '../provision/founding.ts'
 import { quoted } from '../provision/machine-env.ts'
-import { gidsOf, groupUrls, type Machine, type ManagedPlan, machineOf } from '../provision/plan.ts'
+import { adminAccess } from './agents.ts'
 import { checkGrowth, checkMajorities, type GroupSize, refuseKnown } from './checks.ts'
 import {
   askCluster,
@@ -43,6 +44,7 @@ import {
   startLines,
 } from './instructions.ts'
 import { firstStartIn, urlsOf } from './machine-files.ts'
+import { gidsOf, groupUrls, type Machine, type ManagedPlan, machineOf } from './plan.ts'
 import { addUnmanaged, removeUnmanaged, replaceUnmanaged } from './unmanaged/commands.ts'
 
 type KnownState = ClusterState | LastKnownState
@@ -95,6 +97,24 @@ export async function refresh(argv: Lines): Promise<Lines> {
   folder.update(previous, plan)
   const names = plan.machines.map(({ name }) => name)
   return [`${folder.admin} lists these machines: ${names.join(', ')}`, ...changeLines(folder)]
+}
+
+/** The folder of `refound --out`. */
+export function refoundingSource(path: string): Source {
+  const folder = new DeploymentFolder(path)
+  const previous = folder.readPlan()
+  if (previous.format === 1)
+    throw new Refusal('this cluster has no agents: start all shardmasters with empty directories')
+  const update = (founders: Source['machines']): Lines => {
+    const machines = previous.machines.map(one => {
+      const gids = one.gids.filter(gid => gid !== 0)
+      return { ...one, gids: founders.includes(one) ? [0, ...gids] : gids }
+    })
+    folder.update(previous, { ...previous, machines })
+    return changeLines(folder)
+  }
+  const { machines } = previous
+  return { machines, access: adminAccess(folder), folder: { shardctl: shardctl(folder), update } }
 }
 
 /** Adds machines that start empty, and get replicas from the controller or from `members add`. */

@@ -2,9 +2,13 @@
 
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
+import { ShardmasterClient } from '../../server/client/clerk.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
+import { withClient } from '../deploy/agents.ts'
+import { adminAccess } from './agents.ts'
+import type { DeploymentFolder } from './folder.ts'
+import { firstStartIn } from './machine-files.ts'
 import {
   endpointUrls,
   groupUrls,
@@ -12,10 +16,7 @@ import {
   type ManagedPlan,
   type Plan,
   withFleet,
-} from '../provision/plan.ts'
-import { adminAccess } from './agents.ts'
-import type { DeploymentFolder } from './folder.ts'
-import { firstStartIn } from './machine-files.ts'
+} from './plan.ts'
 
 /** Base URLs by gid and replica id. Gid 0 is the shardmasters, and '' an unused id. */
 export type Members = Readonly<Record<string, readonly string[]>>
@@ -50,24 +51,6 @@ export async function withCluster<Result>(
     ...adminAccess(folder),
   })
   return await withClient(client, purpose, work)
-}
-
-/** As `withCluster`, for a given client, which it closes. */
-export async function withClient<Result>(
-  client: ShardmasterClient,
-  purpose: string,
-  work: (client: ShardmasterClient) => Promise<Result>,
-): Promise<Result> {
-  try {
-    return await work(client)
-  } catch (error) {
-    if (error instanceof Refusal) throw error
-    // The client's message already includes its causes.
-    const cause = error instanceof ShardglassError ? error.message : describe(error)
-    throw new Refusal(`cannot ${purpose}: ${cause}`)
-  } finally {
-    await client.close()
-  }
 }
 
 export async function membersOf(client: ShardmasterClient): Promise<Members> {

@@ -11,18 +11,11 @@ import { Refusal } from '../../server/process/lifecycle.ts'
 import { moveFile, replaceFile } from '../../server/storage/atomic-file.ts'
 import { expiryMs } from '../../server/tls/certificates.ts'
 import { FILES, type FirstStartFile, readJsonFile } from '../agent/folder.ts'
-import {
-  groupUrls,
-  type Machine,
-  type ManagedPlan,
-  machinesOf,
-  PLAN,
-  type Plan,
-} from '../provision/plan.ts'
 import { createCa, DAY_MS, issueCertificate } from '../provision/x509.ts'
 import { adminFiles } from './admin-files.ts'
 import { readBundle, readSigner } from './authority.ts'
 import { isSupersededUnit, machineFile, SUPERVISOR_FILES } from './machine-files.ts'
+import { groupUrls, type Machine, type ManagedPlan, machinesOf, PLAN, type Plan } from './plan.ts'
 import { unmanagedFiles } from './unmanaged/processes.ts'
 
 /** What to replace although it exists. */

@@ -16,9 +16,10 @@ import { newToken } from '../../server/http/gate/auth.ts'
 import { SETTINGS, SETTINGS_PATH } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
 import { PEER_TOKEN_PATH, type PeerTokenStep } from '../agent/token-files.ts'
-import type { Machine, Plan } from '../provision/plan.ts'
-import { adminAccess, callAgent, onEvery, untilToken } from './agents.ts'
+import { callAgent } from '../deploy/agents.ts'
+import { adminAccess, onEvery, untilToken } from './agents.ts'
 import type { DeploymentFolder } from './folder.ts'
+import type { Machine, Plan } from './plan.ts'
 
 const NEXT_TOKEN = 'next-peer.token'
 

@@ -1,8 +1,9 @@
 // What `add` and `replace` refuse, in deployments with and without agents.
 
+import { GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { type Machine, machinesOf, type Plan, REPLICAS_MAX } from '../provision/plan.ts'
 import type { DeploymentFolder } from './folder.ts'
+import { type Machine, machinesOf, type Plan } from './plan.ts'
 
 /** Returns a group's number of replicas; 0 if there is no such group. */
 export type GroupSize = (gid: number) => number
@@ -17,8 +18,8 @@ export function refuseKnown(folder: DeploymentFolder, plan: Plan, names: readonl
 export function checkGrowth(gids: readonly number[], count: number, sizeOf: GroupSize): void {
   for (const gid of gids) {
     if (sizeOf(gid) === 0) throw new Refusal(`there is no group ${gid}`)
-    if (sizeOf(gid) + count > REPLICAS_MAX) {
-      throw new Refusal(`group ${gid} would have more than ${REPLICAS_MAX} replicas`)
+    if (sizeOf(gid) + count > GROUP_SERVERS_MAX) {
+      throw new Refusal(`group ${gid} would have more than ${GROUP_SERVERS_MAX} replicas`)
     }
   }
 }

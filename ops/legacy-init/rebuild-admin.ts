@@ -10,14 +10,14 @@ import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { parseKey, readCertificates } from '../../server/tls/certificates.ts'
 import { SETTINGS, SETTINGS_PATH, TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import type { MachineFile } from '../agent/folder.ts'
+import { callAgent, readAccess } from '../deploy/agents.ts'
 import { DAYS, REBUILD_ADMIN_FLAGS } from '../provision/deploy-flags.ts'
 import { quoted } from '../provision/machine-env.ts'
-import type { ManagedPlan } from '../provision/plan.ts'
 import { altNamesOf } from '../provision/x509.ts'
-import { callAgent, readAccess } from './agents.ts'
 import { askCluster } from './cluster.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl } from './instructions.ts'
+import type { ManagedPlan } from './plan.ts'
 
 export async function rebuildAdmin(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass rebuild-admin', REBUILD_ADMIN_FLAGS, argv)

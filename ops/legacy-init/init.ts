@@ -7,10 +7,10 @@ import { portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { type MachineAddress, SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { INIT_FLAGS } from '../provision/deploy-flags.ts'
 import { dealReplicas, foundingWarnings, nextGids } from '../provision/founding.ts'
-import { type Machine, type ManagedPlan, serviceUrl } from '../provision/plan.ts'
 import { DeploymentFolder, type NewMachines, newClientSecrets } from './folder.ts'
 import { changeLines, type Lines, shardctl, startLines } from './instructions.ts'
 import { firstStartIn, urlsOf } from './machine-files.ts'
+import { type Machine, type ManagedPlan, serviceUrl } from './plan.ts'
 
 export type NewCluster = Pick<ManagedPlan, 'cluster' | 'basePort' | 'shards' | 'days' | 'bind'> & {
   /** Several may share a host, with base ports more than 300 apart. The first runs the services. */

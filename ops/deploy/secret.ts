@@ -1,18 +1,16 @@
 // `shardglass secret`: writes the secret for the machines of `shardglass serve`, or takes one step of
 // its rotation once every machine has the step before. It sends no secret to any machine.
 
-import { ShardmasterClient } from '../../../server/client/clerk.ts'
-import { Relays } from '../../../server/client/relay/relays.ts'
-import { type OptionsOf, parseFlags } from '../../../server/process/flags.ts'
-import { describe, Refusal } from '../../../server/process/lifecycle.ts'
-import type { MachineAddress } from '../../../server/shardmaster/fleet/registry.ts'
-import { type ClusterSecret, fingerprintOf } from '../../agent/served/cluster-secret.ts'
-import { SECRET_PATH, SECRET_STATE } from '../../agent/served/secret-routes.ts'
-import { SECRET_FLAGS } from '../../provision/deploy-flags.ts'
-import { type Access, callAgent, readAccess } from '../agents.ts'
-import { doomedNames, PATIENT, revokeOthers } from '../client-tokens.ts'
-import { withClient } from '../cluster.ts'
-import type { Lines } from '../instructions.ts'
+import { ShardmasterClient } from '../../server/client/clerk.ts'
+import { Relays } from '../../server/client/relay/relays.ts'
+import { type OptionsOf, parseFlags } from '../../server/process/flags.ts'
+import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import type { MachineAddress } from '../../server/shardmaster/fleet/registry.ts'
+import { type ClusterSecret, fingerprintOf } from '../agent/served/cluster-secret.ts'
+import { SECRET_PATH, SECRET_STATE } from '../agent/served/secret-routes.ts'
+import { SECRET_FLAGS } from '../provision/deploy-flags.ts'
+import { type Access, callAgent, type Lines, readAccess, withClient } from './agents.ts'
+import { doomedNames, PATIENT, revokeOthers } from './client-tokens.ts'
 import { SecretFolder, STEPS, stepOf } from './secret-folder.ts'
 
 type Flags = OptionsOf<typeof SECRET_FLAGS>

@@ -5,13 +5,6 @@ import { Refusal } from '../../../server/process/lifecycle.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import type { AddOptions, HostInZone, ReplaceOptions } from '../../provision/deploy-flags.ts'
 import { dealReplicas, nextGids } from '../../provision/founding.ts'
-import {
-  gidsOf,
-  groupUrls,
-  machineOf,
-  type UnmanagedMachine,
-  type UnmanagedPlan,
-} from '../../provision/plan.ts'
 import { checkGrowth, checkMajorities, refuseKnown } from '../checks.ts'
 import { type Members, membersOf, withCluster } from '../cluster.ts'
 import type { DeploymentFolder } from '../folder.ts'
@@ -22,6 +15,7 @@ import {
   shardctl,
   startLines,
 } from '../instructions.ts'
+import { gidsOf, groupUrls, machineOf, type UnmanagedMachine, type UnmanagedPlan } from '../plan.ts'
 
 const NEEDS_AGENTS = 'needs machines with agents: run shardglass convert first'
 

@@ -4,16 +4,13 @@
 // The cluster's registry is the list of machines. The plan holds its last known copy, for commands
 // that run while the cluster is down, and the machines that have a folder but have not started yet.
 
-import { isIPv6 } from 'node:net'
 import * as z from 'zod'
-import { formatHostPort } from '../../server/process/flag-values.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
-import { parseBaseUrl } from '../../server/shardmaster/config/base-url.ts'
 import { GROUP_PORTS, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { SERVICES, type Service } from '../../server/shardmaster/fleet/registry.ts'
 import type { FleetView } from '../../server/shardmaster/fleet/view.ts'
-
-export const REPLICAS_MAX = 9
+import { machineNamed } from '../deploy/agents.ts'
+import { isFolderName, parseHost } from '../provision/flag-kinds.ts'
 
 const gid = z.int().min(0).max(GROUP_PORTS)
 const host = z.string().refine(text => parseHost(text) === text)
@@ -82,20 +79,6 @@ export type UnmanagedPlan = z.infer<typeof unmanagedPlan>
 export type Machine = z.infer<typeof machine>
 export type UnmanagedMachine = UnmanagedPlan['machines'][number]
 
-/** Returns the canonical spelling of a host, without brackets; null if no replica may be there. */
-export function parseHost(text: string): string | null {
-  const bare = text.replace(/^\[(.*)\]$/, '$1')
-  if (!isIPv6(bare) && !/^[\w.-]+$/.test(bare)) return null
-  const url = `https://${formatHostPort({ host: bare, port: 1 })}`
-  if (parseBaseUrl(url) === null || !URL.canParse(url)) return null
-  return new URL(url).hostname.replace(/^\[|\]$/g, '')
-}
-
-/** Whether a machine's name is safe as the name of a folder beside `admin`. */
-export function isFolderName(name: string): boolean {
-  return /^[\w:][\w.:-]*$/.test(name) && name !== 'admin'
-}
-
 /** The machines of a plan of either format. */
 export function machinesOf(plan: Plan): readonly Machine[] {
   if (plan.format === 2) return plan.machines
@@ -112,10 +95,7 @@ export function machinesOf(plan: Plan): readonly Machine[] {
 }
 
 export function machineOf(plan: Plan, name: string): Machine {
-  const machines = machinesOf(plan)
-  const found = machines.find(one => one.name === name)
-  if (found !== undefined) return found
-  throw new Refusal(`there is no machine ${name}, only ${machines.map(one => one.name).join(', ')}`)
+  return machineNamed(machinesOf(plan), name)
 }
 
 export function gidsOf(plan: Plan): readonly number[] {

@@ -7,8 +7,8 @@ import { ROOT } from '../local/foreman.ts'
 import { DASHBOARD_URL, liveDashboardUrl } from '../observe/dashboard-url.ts'
 import { INTERVAL_SECONDS, RULE_FILES } from '../observe/local-prometheus.ts'
 import { ALERTMANAGER, prometheusConfig } from '../observe/prometheus-config.ts'
-import { endpointUrls, groupUrls, type Plan, serviceUrl } from '../provision/plan.ts'
 import { BACKUP_UNIT } from './backup-job.ts'
+import { endpointUrls, groupUrls, type Plan, serviceUrl } from './plan.ts'
 
 /** Path in the admin folder → content. */
 export function adminFiles(plan: Plan): Record<string, string> {

@@ -3,19 +3,13 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { isManaged } from '../agent/folder.ts'
+import type { Lines } from '../deploy/agents.ts'
 import { quoted } from '../provision/machine-env.ts'
-import {
-  type Machine,
-  machineOf,
-  machinesOf,
-  type Plan,
-  replicaOn,
-  urlOn,
-} from '../provision/plan.ts'
 import type { Members } from './cluster.ts'
 import { BACKUP_TOKEN_FILE, type DeploymentFolder } from './folder.ts'
+import { type Machine, machineOf, machinesOf, type Plan, replicaOn, urlOn } from './plan.ts'
 
-export type Lines = readonly string[]
+export type { Lines }
 
 export function shardctl({ admin }: DeploymentFolder): string {
   return `shardctl --context ${quoted(admin)}`

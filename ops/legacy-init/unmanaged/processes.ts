@@ -2,17 +2,12 @@
 // relative to the machine's folder, so both find the same data.
 
 import { isIP } from 'node:net'
+import { GROUP_SERVERS_MAX } from '../../../server/base/limits.ts'
 import { formatHostPort } from '../../../server/process/flag-values.ts'
 import { type Listener, portOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import {
-  groupUrls,
-  REPLICAS_MAX,
-  serviceUrl,
-  type UnmanagedMachine,
-  type UnmanagedPlan,
-} from '../../provision/plan.ts'
 import { processName } from '../../views/names.ts'
 import { GENERATED } from '../machine-files.ts'
+import { groupUrls, serviceUrl, type UnmanagedMachine, type UnmanagedPlan } from '../plan.ts'
 
 type Flags = Readonly<Record<string, string | number | true>>
 type Process = { readonly name: string; readonly program: string; readonly flags: Flags }
@@ -86,7 +81,8 @@ function membership(
   // Any host is safe: a node sends its token only to a server with a certificate of the cluster.
   const group: Flags = gid === 0 ? { shards: plan.shards, 'join-hosts': '*' } : { gid }
   const own = { ...group, ...(id !== null && { replica: id }) }
-  if (bootstrap === null) return { ...own, join: groupUrls(plan, 0).slice(0, REPLICAS_MAX).join() }
+  if (bootstrap === null)
+    return { ...own, join: groupUrls(plan, 0).slice(0, GROUP_SERVERS_MAX).join() }
   const peers = withIds(bootstrap.peers)
   if (gid === 0) return { ...own, peers }
   return { ...own, peers, shardmasters: withIds(bootstrap.shardmasters), 'auto-join': true }
