@@ -1,7 +1,7 @@
 // The folder of `shardglass secret`, and the steps that rotate the secret in it.
 //
-// Machines that are one step apart work together. The CA is replaced before the key: a machine sends
-// its peer token to any holder of a trusted certificate, and a thief can issue those of the old CA.
+// The CA is replaced before the key: a machine sends its peer token to any holder of a trusted
+// certificate, and a thief can issue those of the old CA.
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, mkdirSync } from 'node:fs'
@@ -13,6 +13,7 @@ import { Refusal } from '../../server/process/lifecycle.ts'
 import { moveFile, replaceFile } from '../../server/storage/atomic-file.ts'
 import { bundleOf, type ClusterSecret, readClusterSecret } from '../agent/served/cluster-secret.ts'
 import { createCa } from '../provision/x509.ts'
+import { heldAfter, type Phase } from './rotation.ts'
 
 type Key = ClusterSecret['keys'][0]
 
@@ -24,7 +25,14 @@ const NAMES = {
 } as const
 
 /** The steps that change the secret. */
-export const STEPS = 5
+const SCHEDULE: readonly { readonly ca?: Phase; readonly key?: Phase }[] = [
+  { ca: 'add' },
+  { ca: 'switch' },
+  { ca: 'drop', key: 'add' },
+  { key: 'switch' },
+  { key: 'drop' },
+]
+export const STEPS = SCHEDULE.length
 const NEW_KEY_STEP = 3
 
 /** The last step that was taken; 0 if the secret was never rotated. */
@@ -78,21 +86,25 @@ export class SecretFolder {
     this.write({ ...secret, ...(isLost && this.changeAt(NEW_KEY_STEP, secret)) })
   }
 
-  private changeAt(step: number, secret: ClusterSecret): Partial<ClusterSecret> {
-    const [[ca, otherCa = ca], [key, otherKey = key]] = [secret.cas, secret.keys]
-    if (step === 1) return { cas: [ca, createCa()] }
-    if (step === 2) return { cas: [otherCa, ca] }
-    if (step === NEW_KEY_STEP) {
-      const token = newToken()
-      replaceFile(this.at('nextToken'), `${token}\n`)
-      return { cas: [ca], keys: [key, keyOf(token)] }
-    }
-    if (step === 4) {
-      if (this.isNextToken(otherKey)) return { keys: [otherKey, key] }
+  private changeAt(
+    step: number,
+    { cas, keys, retiredSeeds }: ClusterSecret,
+  ): Partial<ClusterSecret> {
+    const { ca, key } = SCHEDULE[step - 1] ?? {}
+    if (key === 'switch' && !this.isNextToken(keys[1]))
       throw new Refusal(`${this.at('nextToken')} is missing or outdated: repeat --rotate 3`)
+    const dropped = key === 'drop' ? keys.slice(1).map(({ seed }) => seed) : []
+    return {
+      ...(ca && { cas: heldAfter(ca, cas, createCa) }),
+      ...(key && { keys: heldAfter(key, keys, () => this.createNextKey()) }),
+      retiredSeeds: [...dropped, ...retiredSeeds].slice(0, RETIRED_TOKENS_MAX),
     }
-    const retiredSeeds = [otherKey.seed, ...secret.retiredSeeds].slice(0, RETIRED_TOKENS_MAX)
-    return { keys: [key], retiredSeeds }
+  }
+
+  private createNextKey(): Key {
+    const token = newToken()
+    replaceFile(this.at('nextToken'), `${token}\n`)
+    return keyOf(token)
   }
 
   private write(secret: ClusterSecret): void {

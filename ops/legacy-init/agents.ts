@@ -7,7 +7,6 @@ import { connect } from 'node:tls'
 import { isRecord } from '../../server/base/json.ts'
 import { callNode } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
-import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { type Polling, poll } from '../../server/process/poll.ts'
 import { type Listener, portOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { WRITES_PATH } from '../../server/telemetry/history/write-batch.ts'
@@ -18,6 +17,7 @@ import {
   readAccess,
   TIMEOUT_MS,
 } from '../deploy/agents.ts'
+import type { Task } from '../deploy/rotation.ts'
 import type { DeploymentFolder } from './folder.ts'
 import { type Machine, portIndexesOn } from './plan.ts'
 
@@ -36,20 +36,16 @@ export function adminAccess({ admin }: DeploymentFolder): Access {
   return readAccess({ tokenFile: join(admin, 'admin.token'), tlsCa: join(admin, 'ca.crt') })
 }
 
-/** Takes a step on all machines at once. Refuses, with each cause, unless all have finished it. */
-export async function onEvery(
-  machines: readonly Machine[],
-  purpose: string,
-  step: (machine: Machine) => Promise<unknown>,
-): Promise<void> {
-  const failures: string[] = []
-  const attempt = (machine: Machine): Promise<unknown> =>
-    step(machine).catch(error => failures.push(`${machine.name}: ${describe(error)}`))
-  await Promise.all(machines.map(attempt))
-  if (failures.length === 0) return
-  const summary = `cannot ${purpose} on ${failures.length} of ${machines.length} machines`
-  const remedy = 'Start, upgrade or decommission them, and run the command again.'
-  throw new Refusal([summary, ...failures.sort(), remedy].join('\n'))
+/** A task that the command cannot go on without. */
+export function required(purpose: string, run: Task<Machine>['run']): Task<Machine> {
+  return {
+    run,
+    refusal: (failures, { length }) => [
+      `cannot ${purpose} on ${failures.length} of ${failures.length + length} machines`,
+      ...failures.map(({ name, reason }) => `${name}: ${reason}`).sort(),
+      'Start, upgrade or decommission them, and run the command again.',
+    ],
+  }
 }
 
 /**

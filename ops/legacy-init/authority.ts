@@ -8,6 +8,7 @@ import { readSecret } from '../../server/credentials/secrets.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { moveFile, replaceFile } from '../../server/storage/atomic-file.ts'
 import { issuersOf, readCertificates, toPem } from '../../server/tls/certificates.ts'
+import type { Phase } from '../deploy/rotation.ts'
 import { createCa, type Issued } from '../provision/x509.ts'
 
 const NEXT_KEY = 'next-ca.key'
@@ -35,8 +36,16 @@ export function hasNextCa(admin: string): boolean {
   return existsSync(join(admin, NEXT_KEY))
 }
 
+/** `issued`: the paths of the machines' certificates, none of which may need a dropped CA. */
+export function changeCa(admin: string, phase: Phase, issued: readonly string[] = []): void {
+  if (phase === 'add') return addNextCa(admin)
+  if (phase === 'drop') return dropOldCas(admin, issued)
+  readNextCa(admin)
+  moveFile(join(admin, NEXT_KEY), join(admin, 'ca.key'))
+}
+
 /** A repeated call keeps the first new CA, which machines may have been given already. */
-export function addNextCa(admin: string): void {
+function addNextCa(admin: string): void {
   if (hasNextCa(admin)) return
   const { cert, key } = createCa()
   replaceFile(join(admin, 'ca.crt'), readBundle(admin) + cert)
@@ -50,11 +59,6 @@ export function readNextCa(admin: string): X509Certificate {
   return new X509Certificate(readPair(admin, NEXT_KEY).cert)
 }
 
-export function switchToNextCa(admin: string): void {
-  readNextCa(admin)
-  moveFile(join(admin, NEXT_KEY), join(admin, 'ca.key'))
-}
-
 /** The CA that remains when the old ones are dropped. */
 export function readLastCa(admin: string): X509Certificate {
   if (hasNextCa(admin)) {
@@ -63,8 +67,7 @@ export function readLastCa(admin: string): X509Certificate {
   return new X509Certificate(readSigner(admin).cert)
 }
 
-/** `issued`: the paths of the machines' certificates. */
-export function dropOldCas(admin: string, issued: readonly string[]): void {
+function dropOldCas(admin: string, issued: readonly string[]): void {
   const ca = readLastCa(admin)
   const isOld = (path: string): boolean =>
     existsSync(path) && issuersOf(readCertificates(path), [ca]) === null

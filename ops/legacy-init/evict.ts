@@ -4,7 +4,7 @@
 // The order matters. Until the old CA is dropped, such a machine is still sent tokens and can add
 // its own. Until every old admin token is revoked, one of them could read the new peer token.
 
-import { randomBytes, X509Certificate } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import * as z from 'zod'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
@@ -14,29 +14,22 @@ import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { readCertificates } from '../../server/tls/certificates.ts'
-import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
 import { FILE_TOKENS_PATH, type FileTokens } from '../agent/token-files.ts'
 import { callAgent } from '../deploy/agents.ts'
 import { checkKept, doomedNames, PATIENT, revokeOthers } from '../deploy/client-tokens.ts'
+import { onEvery, type Phase, rotate, type Step, sweepTokens } from '../deploy/rotation.ts'
 import { EVICT_FLAGS } from '../provision/deploy-flags.ts'
 import { quoted } from '../provision/machine-env.ts'
-import { adminAccess, onEvery, untilToken } from './agents.ts'
-import {
-  addNextCa,
-  dropOldCas,
-  hasNextCa,
-  readLastCa,
-  readNextCa,
-  switchToNextCa,
-} from './authority.ts'
+import { adminAccess, required, untilToken } from './agents.ts'
+import { changeCa, hasNextCa, readLastCa, readNextCa } from './authority.ts'
 import { type ClusterState, startedIn, stateOf, withCluster } from './cluster.ts'
 import { endEviction, readEviction, refuseDuringEviction, writeEviction } from './eviction-file.ts'
-import { DeploymentFolder, TOKENS } from './folder.ts'
+import { DeploymentFolder, jsonText, TOKENS } from './folder.ts'
 import { changeLines, type Lines, shardctl, unstartedLines } from './instructions.ts'
 import { checkAgents, isPeerTokenPending, replacePeerToken } from './peer-token.ts'
-import { type Machine, type ManagedPlan, type Plan, urlOn } from './plan.ts'
-import { sendTlsFiles } from './tls-delivery.ts'
+import { type Machine, type ManagedPlan, urlOn } from './plan.ts'
+import { sendTlsFiles, tlsStateOf } from './tls-delivery.ts'
 
 type Scope = {
   readonly folder: DeploymentFolder
@@ -49,8 +42,7 @@ type Scope = {
   readonly kept: readonly string[]
 }
 
-/** One round is enough unless tokens appear meanwhile, as from the copy of a process that was late. */
-const ROUNDS_MAX = 3
+const PURPOSES = { add: 'add the new CA', switch: 'install the new key', drop: 'drop the old CA' }
 
 export async function evict(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass evict', EVICT_FLAGS, argv)
@@ -131,65 +123,54 @@ function checkMachines(
 /** The three steps of `renew --ca`, on the machines that stay. */
 async function replaceCa({ folder, plan, evicted, staying }: Scope): Promise<void> {
   const { admin } = folder
-  const send = (purpose: string, isIssued: boolean): Promise<void> =>
-    onEvery(staying, purpose, async machine => {
-      const { line, isDone } = await sendTlsFiles(folder, machine, adminAccess(folder), isIssued)
-      if (!isDone) throw new Error(line)
-    })
   // Clients may have been given the CA of an earlier attempt, so it stays if it still serves.
   const earlier = readEviction(folder)
   const isSwitched =
     !hasNextCa(admin) &&
     evicted.every(name => earlier?.machines.includes(name)) &&
     earlier?.ca === readLastCa(admin).fingerprint256
-  if (!isSwitched) {
-    addNextCa(admin)
-    writeEviction(folder, { machines: [...evicted], ca: readNextCa(admin).fingerprint256 })
-    folder.update(plan, plan)
-    await send('add the new CA', false)
-    switchToNextCa(admin)
-  }
-  folder.update(plan, plan, { renewal: 'keys' })
-  await send('install the new key', true)
-  dropOldCas(admin, [])
-  folder.update(plan, plan)
-  await send('drop the old CA', false)
+  const stepOf = (phase: Phase): Step<Machine> => ({
+    write: () => {
+      if (phase !== 'switch' || !isSwitched) changeCa(admin, phase)
+      if (phase === 'add')
+        writeEviction(folder, { machines: [...evicted], ca: readNextCa(admin).fingerprint256 })
+      folder.update(plan, plan, { renewal: phase === 'switch' ? 'keys' : 'nothing' })
+    },
+    deliver: required(PURPOSES[phase], machine =>
+      sendTlsFiles(folder, machine, adminAccess(folder), phase === 'switch'),
+    ),
+  })
+  await rotate(staying, stepOf, isSwitched ? 'switch' : 'add')
 }
 
 /** Replaces the client tokens, and then the peer token. Returns the names of the revoked ones. */
 async function replaceTokens(scope: Scope): Promise<readonly string[]> {
   const { folder, plan, staying, kept } = scope
-  const own = await replaceOwnTokens(folder, plan, staying, kept)
+  const own = await replaceOwnTokens(scope)
   const sweep = () => withOthers(scope, client => revokeOthers(client, staying, { own, kept }))
-  const revoked = [...(await sweep())]
-  for (let round = 0; round < ROUNDS_MAX; round++) {
+  const revoked = await sweep()
+  // One round is enough unless tokens appear meanwhile, as from the copy of a process that was late.
+  const late = await sweepTokens(async () => {
     await checkTlsFiles(scope)
     // The token of an interrupted rotation may be known already.
     if (isPeerTokenPending(folder)) await replacePeerToken(folder, plan, staying)
     await replacePeerToken(folder, plan, staying)
-    const late = await sweep()
-    if (late.length === 0) return revoked
-    revoked.push(...late)
-  }
-  throw new Refusal('somebody keeps adding tokens: is another machine in the wrong hands?')
+    return await sweep()
+  })
+  return [...revoked, ...late]
 }
 
 /**
  * Replaces the tokens in the admin folder, except the `kept` ones, and returns the new names. They
  * go into the tokens files, like the first ones, so that they work in a cluster that is founded again.
  */
-async function replaceOwnTokens(
-  folder: DeploymentFolder,
-  plan: Plan,
-  machines: readonly Machine[],
-  kept: readonly string[],
-): Promise<readonly string[]> {
-  const staying = readTokens(join(folder.admin, FILES.tokens)).filter(one =>
+async function replaceOwnTokens({ folder, plan, staying, kept }: Scope): Promise<Lines> {
+  const keptTokens = readTokens(join(folder.admin, FILES.tokens)).filter(one =>
     kept.includes(one.name),
   )
   const isKept = (file: string): boolean => {
     const hash = hashToken(folder.read(file)?.trim() ?? '')
-    return staying.some(one => one.hash === hash)
+    return keptTokens.some(one => one.hash === hash)
   }
   // A revoked name stays revoked in every tokens file.
   const suffix = randomBytes(4).toString('hex')
@@ -200,30 +181,27 @@ async function replaceOwnTokens(
     add: fresh.map(({ name, role, token }) => ({ name, role, hash: hashToken(token) })),
   }
   const access = adminAccess(folder)
-  await onEvery(machines, 'add the new admin token', async machine => {
+  const add = async (machine: Machine): Promise<void> => {
     await callAgent(machine, access, { path: FILE_TOKENS_PATH, body, schema: z.object({}) })
     for (const { token } of fresh.filter(({ role }) => role === 'admin'))
       await untilToken(machine, { ...access, token }, 'known')
-  })
-  folder.replaceShared(
-    plan,
-    FILES.tokens,
-    `${JSON.stringify([...staying, ...body.add], null, 2)}\n`,
-  )
+  }
+  await onEvery(staying, required('add the new admin token', add))
+  folder.replaceShared(plan, FILES.tokens, jsonText([...keptTokens, ...body.add]))
   for (const { file, token } of fresh) folder.write(file, `${token}\n`)
   return fresh.map(({ name }) => name)
 }
 
 /** Until its revocation, an old admin token could install a CA or a key of its own. */
-function checkTlsFiles({ folder, staying }: Scope): Promise<void> {
+async function checkTlsFiles({ folder, staying }: Scope): Promise<void> {
   const ca = readLastCa(folder.admin).fingerprint256
-  return onEvery(staying, 'confirm the TLS files', async machine => {
-    const call = { path: TLS_PATH, schema: TLS_STATE }
-    const { cert, trusted } = await callAgent(machine, adminAccess(folder), call)
+  const check = async (machine: Machine): Promise<void> => {
+    const { certificate, trusted } = await tlsStateOf(machine, adminAccess(folder))
     const [issued] = readCertificates(join(folder.path, machine.name, FILES.tlsCert))
-    const isOwn = new X509Certificate(cert).fingerprint256 === issued.fingerprint256
+    const isOwn = certificate.fingerprint256 === issued.fingerprint256
     if (!isOwn || trusted.join() !== ca) throw new Error('somebody else has changed them')
-  })
+  }
+  await onEvery(staying, required('confirm the TLS files', check))
 }
 
 /** Orders the replicas to be rebuilt elsewhere. The machines are locked out even if that fails. */

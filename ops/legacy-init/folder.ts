@@ -277,7 +277,7 @@ function derivedFiles(plan: Plan): ReadonlyMap<string, string> {
   return new Map([...machines, ...below('admin', adminFiles(plan))])
 }
 
-function jsonText(value: unknown): string {
+export function jsonText(value: unknown): string {
   return `${JSON.stringify(value, null, 2)}\n`
 }
 

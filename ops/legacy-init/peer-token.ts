@@ -1,5 +1,5 @@
-// Replaces a deployment's peer token while it runs. Every machine finishes a step before any takes
-// the next, so none is cut off. admin/next-peer.token lets an interrupted rotation be continued.
+// Replaces a deployment's peer token while it runs. admin/next-peer.token lets an interrupted
+// rotation be continued.
 
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
@@ -17,19 +17,25 @@ import { SETTINGS, SETTINGS_PATH } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
 import { PEER_TOKEN_PATH, type PeerTokenStep } from '../agent/token-files.ts'
 import { callAgent } from '../deploy/agents.ts'
-import { adminAccess, onEvery, untilToken } from './agents.ts'
+import { onEvery, type Phase, rotate } from '../deploy/rotation.ts'
+import { adminAccess, required, untilToken } from './agents.ts'
 import type { DeploymentFolder } from './folder.ts'
 import type { Machine, Plan } from './plan.ts'
 
 const NEXT_TOKEN = 'next-peer.token'
+const PURPOSES = { add: 'add the new', switch: 'switch to the new', drop: 'drop the old' }
 
 /** Refuses unless every agent responds, and can replace tokens. Changes nothing. */
-export function checkAgents(folder: DeploymentFolder, machines: readonly Machine[]): Promise<void> {
-  const call = { path: SETTINGS_PATH, schema: SETTINGS }
-  return onEvery(machines, 'use the agent', async machine => {
+export async function checkAgents(
+  folder: DeploymentFolder,
+  machines: readonly Machine[],
+): Promise<void> {
+  const check = async (machine: Machine): Promise<void> => {
+    const call = { path: SETTINGS_PATH, schema: SETTINGS }
     const { retiredPeerTokens } = await callAgent(machine, adminAccess(folder), call)
     if (retiredPeerTokens === undefined) throw new Error('it runs a release before 0.5.0')
-  })
+  }
+  await onEvery(machines, required('use the agent', check))
 }
 
 export function isPeerTokenPending({ admin }: DeploymentFolder): boolean {
@@ -47,24 +53,22 @@ export async function replacePeerToken(
   const [ownFile, nextFile] = [join(folder.admin, FILES.peerToken), join(folder.admin, NEXT_TOKEN)]
   const token = createOnce(nextFile, newToken)
   const old = readPeerTokens(ownFile).filter(one => one !== token)
-  const take = (machine: Machine, step: PeerTokenStep['step']): Promise<unknown> =>
-    callAgent(machine, access, {
-      path: PEER_TOKEN_PATH,
-      body: { step, token },
-      schema: z.object({}),
-    })
-  await onEvery(machines, 'add the new peer token', async machine => {
-    await take(machine, 'add')
-    await untilToken(machine, { ...access, token }, 'known')
-  })
-  await onEvery(machines, 'switch to the new peer token', machine => take(machine, 'switch'))
-  folder.replaceShared(plan, FILES.peerToken + RETIRED_SUFFIX, retiredText(ownFile, old))
-  folder.replaceShared(plan, FILES.peerToken, `${token}\n`)
-  // No process shows which token it sends. One that is later still is refused until it has reloaded.
-  await sleep(2 * PEER_TOKEN_POLL_MS)
-  await onEvery(machines, 'drop the old peer token', async machine => {
-    await take(machine, 'drop')
+  const deliver = async (machine: Machine, step: Phase): Promise<void> => {
+    const body: PeerTokenStep = { step, token }
+    await callAgent(machine, access, { path: PEER_TOKEN_PATH, body, schema: z.object({}) })
+    if (step === 'add') await untilToken(machine, { ...access, token }, 'known')
+    if (step !== 'drop') return
     for (const one of old) await untilToken(machine, { ...access, token: one }, 'unknown')
-  })
+  }
+  const retire = async (): Promise<void> => {
+    folder.replaceShared(plan, FILES.peerToken + RETIRED_SUFFIX, retiredText(ownFile, old))
+    folder.replaceShared(plan, FILES.peerToken, `${token}\n`)
+    // No process shows which token it sends. One that is later still is refused until it has reloaded.
+    await sleep(2 * PEER_TOKEN_POLL_MS)
+  }
+  await rotate(machines, phase => ({
+    ...(phase === 'drop' && { write: retire }),
+    deliver: required(`${PURPOSES[phase]} peer token`, machine => deliver(machine, phase)),
+  }))
   rmSync(nextFile)
 }

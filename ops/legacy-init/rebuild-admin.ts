@@ -1,14 +1,14 @@
 // `shardglass rebuild-admin`: makes a lost admin folder again, from an admin token and a running
 // machine. Without the CA's key, the folder can change the cluster only after a new CA.
 
-import { X509Certificate } from 'node:crypto'
+import type { X509Certificate } from 'node:crypto'
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { readSecret } from '../../server/credentials/secrets.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { parseKey, readCertificates } from '../../server/tls/certificates.ts'
-import { SETTINGS, SETTINGS_PATH, TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
+import { SETTINGS, SETTINGS_PATH } from '../agent/credentials.ts'
 import type { MachineFile } from '../agent/folder.ts'
 import { callAgent, readAccess } from '../deploy/agents.ts'
 import { DAYS, REBUILD_ADMIN_FLAGS } from '../provision/deploy-flags.ts'
@@ -18,6 +18,7 @@ import { askCluster } from './cluster.ts'
 import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, shardctl } from './instructions.ts'
 import type { ManagedPlan } from './plan.ts'
+import { tlsStateOf } from './tls-delivery.ts'
 
 export async function rebuildAdmin(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass rebuild-admin', REBUILD_ADMIN_FLAGS, argv)
@@ -41,15 +42,9 @@ export async function rebuildAdmin(argv: Lines): Promise<Lines> {
     ...(caKey !== undefined && { 'admin/ca.key': `${readSecret(caKey)}\n` }),
   })
   try {
-    const { cert } = await callAgent({ host, basePort }, access, {
-      path: TLS_PATH,
-      schema: TLS_STATE,
-    })
-    const { plan } = await askCluster(
-      folder,
-      emptyPlan(settings.machine, cert),
-      settings.shardmasters,
-    )
+    const { certificate } = await tlsStateOf({ host, basePort }, access)
+    const empty = emptyPlan(settings.machine, certificate)
+    const { plan } = await askCluster(folder, empty, settings.shardmasters)
     folder.update(plan, plan)
   } catch (error) {
     // Leave nothing that would refuse the next attempt.
@@ -78,9 +73,9 @@ function checkKey(keyFile: string, caFile: string): void {
 
 function emptyPlan(
   { cluster, basePort, shards, bind, host }: MachineFile,
-  cert: string,
+  certificate: X509Certificate,
 ): ManagedPlan {
-  const aliases = altNamesOf(new X509Certificate(cert)).filter(name => name !== host)
+  const aliases = altNamesOf(certificate).filter(name => name !== host)
   const settings = {
     cluster,
     basePort,

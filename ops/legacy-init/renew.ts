@@ -1,25 +1,17 @@
 // `shardglass renew`: issues new certificates, and takes the steps to a new CA. It sends the files
 // to the agents and checks what each machine then serves. Machines without agents get them by hand.
 
-import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
-import { parseFlags } from '../../server/process/flags.ts'
+import { type OptionsOf, parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { issuersOf } from '../../server/tls/certificates.ts'
-import { TLS_PATH, TLS_STATE } from '../agent/credentials.ts'
 import { FILES } from '../agent/folder.ts'
-import { type Access, callAgent } from '../deploy/agents.ts'
+import type { Access } from '../deploy/agents.ts'
+import { type Task, takeStep } from '../deploy/rotation.ts'
 import { RENEW_FLAGS } from '../provision/deploy-flags.ts'
 import { plural } from '../views/format.ts'
 import { adminAccess, servedAt } from './agents.ts'
-import {
-  addNextCa,
-  dropOldCas,
-  readBundle,
-  readLastCa,
-  readNextCa,
-  switchToNextCa,
-} from './authority.ts'
+import { changeCa, readBundle, readLastCa, readNextCa } from './authority.ts'
 import {
   askCluster,
   askClusterIfUp,
@@ -32,7 +24,7 @@ import { DeploymentFolder } from './folder.ts'
 import { changeLines, type Lines, unstartedLines } from './instructions.ts'
 import { replacePeerToken } from './peer-token.ts'
 import { type Machine, machinesOf, type Plan } from './plan.ts'
-import { sendTlsFiles } from './tls-delivery.ts'
+import { sendTlsFiles, tlsStateOf } from './tls-delivery.ts'
 
 const AFTER_RENEWAL = {
   none: [],
@@ -61,38 +53,45 @@ export async function renew(argv: Lines): Promise<Lines> {
   const started = state === null ? null : await startedMachines(folder, state, isGuarded)
   const trusted = readBundle(folder.admin)
   const access = (): Access => ({ ...adminAccess(folder), ca: trusted })
-  if (isGuarded) await refuseIfAhead(folder, started ?? [], access, ca)
-  if (ca === 'add') addNextCa(folder.admin)
-  if (ca === 'switch') switchToNextCa(folder.admin)
-  const certificates = machinesOf(plan).map(({ name }) => join(out, name, FILES.tlsCert))
-  if (ca === 'drop') dropOldCas(folder.admin, certificates)
   const isIssued = newKeys || aliases !== undefined || ca === undefined || ca === 'switch'
-  const renewal = newKeys ? 'keys' : isIssued ? 'certificates' : 'nothing'
-  const names = aliases?.join() === 'none' ? undefined : aliases ? [...aliases] : plan.aliases
-  folder.update(previous, { ...plan, days: days ?? plan.days, aliases: names }, { renewal })
-  if (isIssued && (days ?? plan.days) < SHORT_DAYS) {
-    folder.warnings.add(
-      `the certificates last only ${plural(days ?? plan.days, 'day')}, as will later ones until you pass another --days`,
-    )
-  }
-  const results = await Promise.all(
-    (started ?? []).map(one => sendTlsFiles(folder, one, access(), isIssued)),
-  )
-  const lines = [
-    ...results.map(({ line }) => line),
+  const closing = (): Lines => [
     ...(started === null ? [copyLine(out)] : unstartedLines(plan, started)),
     ...changeLines(folder),
   ]
-  const failed = results.filter(({ isDone }) => !isDone).length
-  if (failed === 0) return [...lines, ...AFTER_RENEWAL[ca ?? 'none']]
-  const again = ca === 'add' ? 'renew --ca add' : 'renew'
-  const summary = `${failed} of ${results.length} machines did not take the new files`
-  const remedies = [
-    `If a certificate has expired: ${copyLine(out)}`,
-    'If the CA was replaced from another copy of this folder: use that one, or shardglass rebuild-admin.',
-    `If they are down: ${REMEDY} ${again} again.`,
-  ]
-  throw new Refusal([summary, ...lines, ...remedies].join('\n'))
+  const served = await takeStep(started ?? [], {
+    check: isGuarded ? isReadyFor(ca, folder, access) : null,
+    write: () => writeFiles(folder, { previous, plan, isIssued }, flags),
+    deliver: {
+      run: machine => sendTlsFiles(folder, machine, access(), isIssued),
+      refusal: (failures, others) => [
+        `${failures.length} of ${started?.length} machines did not take the new files`,
+        ...others,
+        ...failures.map(({ name, reason }) => `${name} failed: ${reason}`),
+        ...closing(),
+        `If a certificate has expired: ${copyLine(out)}`,
+        'If the CA was replaced from another copy of this folder: use that one, or shardglass rebuild-admin.',
+        `If they are down: ${REMEDY} ${ca === 'add' ? 'renew --ca add' : 'renew'} again.`,
+      ],
+    },
+  })
+  return [...served, ...closing(), ...AFTER_RENEWAL[ca ?? 'none']]
+}
+
+function writeFiles(
+  folder: DeploymentFolder,
+  { previous, plan, isIssued }: { previous: Plan; plan: Plan; isIssued: boolean },
+  { days = plan.days, aliases, newKeys, ca }: OptionsOf<typeof RENEW_FLAGS>,
+): void {
+  const certificates = machinesOf(plan).map(({ name }) => join(folder.path, name, FILES.tlsCert))
+  if (ca !== undefined) changeCa(folder.admin, ca, certificates)
+  const renewal = newKeys ? 'keys' : isIssued ? 'certificates' : 'nothing'
+  const names = aliases?.join() === 'none' ? undefined : aliases ? [...aliases] : plan.aliases
+  folder.update(previous, { ...plan, days, aliases: names }, { renewal })
+  if (isIssued && days < SHORT_DAYS) {
+    folder.warnings.add(
+      `the certificates last only ${plural(days, 'day')}, as will later ones until you pass another --days`,
+    )
+  }
 }
 
 async function renewPeerToken(folder: DeploymentFolder, previous: Plan): Promise<Lines> {
@@ -134,36 +133,25 @@ function copyLine(out: string): string {
   return `Copy ${join(out, 'MACHINE/tls')} into each machine's folder, which is /var/lib/shardglass under systemd. Its processes reload it within 5 s.`
 }
 
-/** A step that ran ahead of a machine would cut that machine off from all others. */
-async function refuseIfAhead(
+function isReadyFor(
+  phase: 'switch' | 'drop',
   { admin }: DeploymentFolder,
-  machines: readonly Machine[],
   access: () => Access,
-  step: 'switch' | 'drop',
-): Promise<void> {
-  const newCa = step === 'switch' ? readNextCa(admin) : readLastCa(admin)
-  const objections = await Promise.all(
-    machines.map(async machine => {
-      try {
-        const call = { path: TLS_PATH, schema: TLS_STATE }
-        const { cert, trusted } = await callAgent(machine, access(), call)
-        if (!trusted.includes(newCa.fingerprint256))
-          return [`${machine.name} does not trust the new CA`]
-        const isOld = step === 'drop' && issuersOf([new X509Certificate(cert)], [newCa]) === null
-        return isOld ? [`${machine.name} still has a certificate of the old CA`] : []
-      } catch (error) {
-        return [`${machine.name} cannot be asked: ${describe(error)}`]
-      }
-    }),
-  )
-  if (objections.flat().length === 0) return
-  const earlier = step === 'switch' ? 'renew --ca add' : 'renew'
-  const lines = [`not every machine is ready for --ca ${step}, so nothing was changed`]
-  throw new Refusal(
-    [
-      ...lines,
-      ...objections.flat(),
-      `${REMEDY} ${earlier} again. If you copy the files by hand, pass --files-only.`,
-    ].join('\n'),
-  )
+): Task<Machine> {
+  const newCa = phase === 'switch' ? readNextCa(admin) : readLastCa(admin)
+  return {
+    run: async machine => {
+      const { certificate, trusted } = await tlsStateOf(machine, access()).catch(error => {
+        throw new Error(`cannot be asked: ${describe(error)}`)
+      })
+      if (!trusted.includes(newCa.fingerprint256)) throw new Error('does not trust the new CA')
+      if (phase === 'drop' && issuersOf([certificate], [newCa]) === null)
+        throw new Error('still has a certificate of the old CA')
+    },
+    refusal: failures => [
+      `not every machine is ready for --ca ${phase}, so nothing was changed`,
+      ...failures.map(({ name, reason }) => `${name} ${reason}`),
+      `${REMEDY} ${phase === 'switch' ? 'renew --ca add' : 'renew'} again. If you copy the files by hand, pass --files-only.`,
+    ],
+  }
 }

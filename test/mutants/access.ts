@@ -543,8 +543,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'rotation-keeps-the-old-ca',
     file: 'ops/deploy/secret-folder.ts',
-    find: 'cas: [ca], keys',
-    replace: 'keys',
+    find: "{ ca: 'drop', key: 'add' }",
+    replace: "{ key: 'add' }",
     by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'machines one step apart' },
   },
   {
