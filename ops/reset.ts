@@ -6,7 +6,8 @@ import { basename, join } from 'node:path'
 import { parseFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
-import { agentsIn, MACHINES_FOLDER } from './legacy-init/local-machines.ts'
+import { agentsOf, MACHINES_FOLDER, servedMachines } from './deploy/local-machines.ts'
+import { initMachines } from './legacy-init/local-machines.ts'
 import { localCluster } from './local/defaults.ts'
 import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
 import { answeringNodes } from './local/ports.ts'
@@ -18,7 +19,8 @@ async function main(): Promise<void> {
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   const { folder, nodes, services, files } = cluster
-  const running = await answeringNodes([...nodes, ...services, ...agentsIn(folder)])
+  const agents = agentsOf(initMachines(folder) ?? servedMachines(folder))
+  const running = await answeringNodes([...nodes, ...services, ...agents])
   if (running.length > 0) {
     const names = running.map(({ name, port }) => `${name} ${port}`).join(', ')
     throw new Error(`the cluster is running (${names}); stop it first`)

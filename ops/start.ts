@@ -28,8 +28,10 @@ async function main(): Promise<void> {
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   if (machines !== undefined) {
-    const { runMachines } = await import('./legacy-init/local-machines.ts')
-    return runMachines({ data: cluster.folder, count: machines, basePort, isQuiet, logSettings })
+    const { runMachines, servedMachines } = await import('./deploy/local-machines.ts')
+    const { initMachines } = await import('./legacy-init/local-machines.ts')
+    const options = { data: cluster.folder, count: machines, basePort, isQuiet, logSettings }
+    return runMachines(options, initMachines(cluster.folder) ?? servedMachines(cluster.folder))
   }
   if (basePort !== undefined) throw new Error('--base-port needs --machines')
   await refuseIfTaken(cluster, COMMAND)

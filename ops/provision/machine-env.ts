@@ -36,5 +36,5 @@ export function exportLines(folder: string): readonly string[] {
 
 /** Quotes a word for sh. */
 export function quoted(word: string): string {
-  return /^[\w.:/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
+  return /^[\w.,:/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
