@@ -1,5 +1,5 @@
-// The entry point of `shardglass serve` and `run`, and of the commands that write a deployment's
-// files: see docs/operate/deploy.md.
+// The entry point of `shardglass serve`, `secret` and `refound` (docs/operate/deploy.md), and of
+// `init` and its commands (docs/operate/folders.md).
 
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'

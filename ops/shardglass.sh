@@ -10,6 +10,10 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass secret --out DIR     write the secret of a new cluster, or rotate it
        shardglass serve --join A,B,C --data DIR --secret-file FILE
                                        run a machine, the same on each; then run shardctl create
+       shardglass refound --join A,B,C start empty shardmasters after all have lost their data
+       shardglass shardmaster|shardkv|archive|dashboard FLAGS…
+                                       run one process of a multi-host cluster; --help lists its flags
+For deployments from init, which get no new features:
        shardglass init --machines A,B,C --out DIR
                                        write certificates, secrets and settings for several machines
        shardglass run DIR/A            run one of those machines
@@ -18,10 +22,7 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass convert --out DIR    give agents to the machines of release 0.3.0
        shardglass renew --out DIR      renew the certificates, or replace the CA or the peer token
        shardglass evict --out DIR      lock out a stolen machine; --help lists the flags
-       shardglass refound --out DIR    start empty shardmasters after all have lost their data
        shardglass rebuild-admin        make a lost DIR/admin again; --help lists the flags
-       shardglass shardmaster|shardkv|archive|dashboard FLAGS…
-                                       run one process of a multi-host cluster; --help lists its flags
 The command-line client is shardctl: see shardctl --help'
 
 # npm links this file into node_modules/.bin.

@@ -37,7 +37,7 @@ type MachinesModel = {
 /** With more machines, those in trouble come first and the full table is collapsed. */
 const MACHINES_AT_A_GLANCE = 12
 const NO_AGENTS =
-  'No machine of this cluster runs an agent: its nodes are started by hand, by a Procfile or in containers, and an operator replaces a lost replica. A cluster from shardglass init knows its machines and repairs itself; docs/operate/deploy.md shows how to set one up, or to convert a deployment.'
+  'No machine of this cluster runs an agent: its nodes are started by hand, by a Procfile or in containers, and an operator replaces a lost replica. A cluster of shardglass serve knows its machines and repairs itself; docs/operate/deploy.md shows how to set one up.'
 
 async function modelOf({ reader, nowMs }: Services): Promise<MachinesModel> {
   const view = await reader.current()

@@ -47,7 +47,7 @@ export const TOKENS = [
 ] as const
 const SECRET = /\.key$|\.token(\.retired)?$|tokens\.json$|\.env$/
 const SERVED =
-  '--out is a folder of shardglass secret, not of init: docs/operate/deploy.md lists what takes the place of this command under shardglass serve'
+  '--out is a folder of shardglass secret, not of init: docs/operate/folders.md lists what takes the place of this command under shardglass serve'
 const ENV =
   '# Settings for all processes of this machine, one per line.\nSHARDGLASS_LOG_LEVEL=info\n'
 

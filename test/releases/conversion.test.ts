@@ -1,5 +1,5 @@
 // Release 0.3.0 makes and runs a deployment, with one machine from `replace` and one from `add`. It
-// is then upgraded, and converted by the commands of docs/operate/older-versions.md, under load.
+// is then upgraded, and converted by the commands of docs/operate/folders.md, under load.
 
 import {
   cpSync,
@@ -28,9 +28,7 @@ const OLD = join(folder, 'release')
 const NET = `127.62.${process.pid % 250}.`
 const CTL = 'shardctl --context prod/admin --timeout 3min'
 const MACHINES = [1, 2, 4, 5]
-const [CONVERT, PREPARE, UNDER_RUN, UNDER_SYSTEMD] = blocks('Convert a deployment of 0.3.0', {
-  page: 'older-versions.md',
-})
+const [CONVERT, PREPARE, UNDER_RUN, UNDER_SYSTEMD] = blocks('Convert a deployment of 0.3.0')
 const running = new Map<number, Child>()
 let hasFailed = false
 let base = 0

@@ -20,13 +20,21 @@ import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../../server/runtime/option
 import { code, page, plain, table } from './markdown.ts'
 
 /** Subcommand of `shardglass` → its flags, or a sentence if it has none. */
-export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
+const COMMANDS: Readonly<Record<string, FlagTable | string>> = {
   start: START_FLAGS,
   dev: DEV_FLAGS,
   reset: LOCAL_CLUSTER_FLAGS,
   observe: 'Takes no flags. `SHARDGLASS_DATA` names the folder of the local cluster.',
   secret: deploy.SECRET_FLAGS,
   serve: SERVE_FLAGS,
+  refound: deploy.REFOUND_FLAGS,
+  shardmaster: SHARDMASTER_FLAGS,
+  shardkv: SHARDKV_FLAGS,
+  archive: ARCHIVE_FLAGS,
+  dashboard: DASHBOARD_FLAGS,
+}
+
+const INIT_COMMANDS: typeof COMMANDS = {
   init: deploy.INIT_FLAGS,
   run: "Its one argument is the machine's folder. `--agent-only` is for supervisors: it refuses a folder without `machine.json`, and waits while the folder or its port is in use.",
   add: deploy.ADD_FLAGS,
@@ -36,17 +44,22 @@ export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
   convert: deploy.CONVERT_FLAGS,
   renew: deploy.RENEW_FLAGS,
   evict: deploy.EVICT_FLAGS,
-  refound: deploy.REFOUND_FLAGS,
   'rebuild-admin': deploy.REBUILD_ADMIN_FLAGS,
-  shardmaster: SHARDMASTER_FLAGS,
-  shardkv: SHARDKV_FLAGS,
-  archive: ARCHIVE_FLAGS,
-  dashboard: DASHBOARD_FLAGS,
 }
 
-const NODE_FLAGS = Object.fromEntries(
-  Object.entries(SHARDKV_FLAGS).filter(([name, flag]) => SHARDMASTER_FLAGS[name] === flag),
-)
+export const PROGRAMS = { ...COMMANDS, ...INIT_COMMANDS }
+
+/** A flag of shardctl is explained once if this many commands have it in the same meaning. */
+const SHARING_COMMANDS_MIN = 5
+
+const NODE_FLAGS = common([SHARDKV_FLAGS, SHARDMASTER_FLAGS])
+const SERVERS: readonly FlagTable[] = [
+  SHARDKV_FLAGS,
+  SHARDMASTER_FLAGS,
+  ARCHIVE_FLAGS,
+  DASHBOARD_FLAGS,
+]
+const SERVER_FLAGS = common(SERVERS)
 
 export function programFlagsPage(): string {
   return page('Flags of shardglass', [
@@ -55,24 +68,55 @@ export function programFlagsPage(): string {
       'repeated flags. `shardctl` has [its own page](shardctl-flags.md).',
     '## Flags of every program that takes flags',
     flagTable(LOG_FLAGS),
-    ...Object.entries(PROGRAMS).flatMap(([name, flags]) => [
+    ...Object.entries(COMMANDS).flatMap(([name, flags]) => [
       `## shardglass ${name}`,
       ...programBlocks(flags),
     ]),
     '## Flags of every node',
     'With `--join`, a node discovers `--peers`, `--shardmasters` and `--replica`.',
-    flagTable(NODE_FLAGS),
+    ...besides('server', SERVER_FLAGS, NODE_FLAGS),
+    '## Flags of every server',
+    flagTable(SERVER_FLAGS),
+    '## Commands of init',
+    'These are for [deployments from `init`](../operate/folders.md). All but `run` take:',
+    flagTable(deploy.REFRESH_FLAGS),
+    ...Object.entries(INIT_COMMANDS).flatMap(([name, flags]) => [
+      `### shardglass ${name}`,
+      typeof flags === 'string'
+        ? flags
+        : flagTable(without(deploy.REFRESH_FLAGS, flags)) || 'No other flags.',
+    ]),
   ])
 }
 
 function programBlocks(flags: FlagTable | string): readonly string[] {
   if (typeof flags === 'string') return [flags]
-  if (flags !== SHARDKV_FLAGS && flags !== SHARDMASTER_FLAGS) return [flagTable(flags)]
-  const own = Object.entries(flags).filter(([name]) => !(name in NODE_FLAGS))
+  if (flags === SHARDKV_FLAGS || flags === SHARDMASTER_FLAGS)
+    return besides('node', NODE_FLAGS, flags)
+  return SERVERS.includes(flags) ? besides('server', SERVER_FLAGS, flags) : [flagTable(flags)]
+}
+
+function besides(kind: string, shared: FlagTable, flags: FlagTable): readonly string[] {
   return [
-    'The [flags of every node](#flags-of-every-node), and:',
-    flagTable(Object.fromEntries(own)),
+    `The [flags of every ${kind}](#flags-of-every-${kind}), and:`,
+    flagTable(without(shared, flags)),
   ]
+}
+
+/** The flags that all tables have in the same meaning. */
+function common([first, ...others]: readonly FlagTable[]): FlagTable {
+  const isShared = ([name, flag]: [string, Flag]) => others.every(one => isSame(name, flag, one))
+  return Object.fromEntries(Object.entries(first).filter(isShared))
+}
+
+function without(shared: FlagTable, flags: FlagTable): FlagTable {
+  return Object.fromEntries(
+    Object.entries(flags).filter(([name, flag]) => !isSame(name, flag, shared)),
+  )
+}
+
+function isSame(name: string, flag: Flag, other: FlagTable): boolean {
+  return name in other && flagTable({ [name]: flag }) === flagTable({ [name]: other[name] })
 }
 
 function flagTable(flags: FlagTable): string {
@@ -92,6 +136,8 @@ export function shardctlFlagsPage(): string {
   const program = declareCommands(() => ignore)
   const named = (name: string) => program.commands.filter(one => one.name() === name)
   const twins = program.commands.filter(one => !listedCommands(program).includes(one))
+  const shared = sharedRows(program)
+  const blocksOf = (command: Command) => commandBlocks(command, shared)
   return page('Commands and flags of shardctl', [
     '[shardctl](shardctl.md) explains connections, repeated flags and times. ' +
       '[Error codes](error-codes.md#shardctl) has its errors and exit codes.',
@@ -100,16 +146,30 @@ export function shardctlFlagsPage(): string {
       ['flag', 'meaning', 'variable'],
       program.options.map(one => [...optionRow(one), one.envVar ? code(one.envVar) : '']),
     ),
+    '## Flags of several commands',
+    table(['flag', 'meaning'], shared),
     ...Object.entries(HEADINGS).flatMap(([heading, names]) => [
       `## ${heading}`,
-      ...names.flatMap(named).flatMap(commandBlocks),
+      ...names.flatMap(named).flatMap(blocksOf),
     ]),
     '## Not listed in the help',
-    ...twins.flatMap(commandBlocks),
+    ...twins.flatMap(blocksOf),
   ])
 }
 
-function commandBlocks(command: Command): readonly string[] {
+function sharedRows(program: Command): readonly string[][] {
+  const rowsOf = ({ options, commands }: Command): string[][] => [
+    ...options.map(optionRow),
+    ...commands.flatMap(rowsOf),
+  ]
+  const rows = program.commands.flatMap(rowsOf)
+  return rows
+    .filter(row => rows.filter(one => `${one}` === `${row}`).length >= SHARING_COMMANDS_MIN)
+    .filter((row, at, frequent) => frequent.findIndex(([flag]) => flag === row[0]) === at)
+    .sort()
+}
+
+function commandBlocks(command: Command, shared: readonly string[][]): readonly string[] {
   const path = pathOf(command)
   const operands = command.registeredArguments.map(one => {
     const name = `${one.name()}${one.variadic ? '...' : ''}`
@@ -117,11 +177,18 @@ function commandBlocks(command: Command): readonly string[] {
   })
   const usage = code(['shardctl', path, ...operands].join(' '))
   const purpose = plain(command.description())
+  const rows = command.options.map(optionRow)
+  const isShared = (row: string[]) => shared.some(one => `${one}` === `${row}`)
+  const names = rows.filter(isShared).map(([flag]) => flag.replace(/ <.*>/, ''))
   return [
     `${path.includes(' ') ? '####' : '###'} ${path}`,
     purpose === '' ? usage : `${usage}: ${purpose}`,
-    table(['flag', 'meaning'], command.options.map(optionRow)),
-    ...command.commands.flatMap(commandBlocks),
+    table(
+      ['flag', 'meaning'],
+      rows.filter(row => !isShared(row)),
+    ),
+    names.length === 0 ? '' : `[Takes](#flags-of-several-commands) ${names.join(', ')}.`,
+    ...command.commands.flatMap(one => commandBlocks(one, shared)),
   ]
 }
 
