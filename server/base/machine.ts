@@ -41,6 +41,13 @@ export const memberVersions = object({
 })
 export type MemberRules = ValueOf<typeof memberVersions>
 
+export type WantedRules = {
+  readonly rules: number
+  readonly without: readonly Address[]
+  /** A group without data needs only a majority, since no member has anything to roll back to. */
+  readonly isNewGroup?: boolean
+}
+
 /** A group's cluster version, and the means to raise it (replica/group-rules.ts). */
 export interface RulesView {
   /** The version that applies to the next slot. */
@@ -58,7 +65,7 @@ export interface RulesView {
    * Starts an upgrade, which happens once all members support the version. A later leader continues
    * it.
    */
-  change(wanted: { readonly rules: number; readonly without: readonly Address[] }): void
+  change(wanted: WantedRules): void
 }
 
 export interface MachineContext<Reply> {

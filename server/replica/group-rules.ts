@@ -5,14 +5,15 @@
 // 3. It proposes the new version as a value in the log.
 //
 // So no replica meets a version that it does not support, and none can be downgraded afterwards.
-// The upgrade does not wait for members that the operator has excluded (`without`). This file also
-// applies the slots that concern the group itself: version changes and membership changes.
+// The upgrade does not wait for members that the operator has excluded (`without`). A new group
+// waits only for a majority: at version 0 it could never replace a member that is lost. This file
+// also applies the slots that concern the group itself: version changes and membership changes.
 
 import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import { nextMultiple } from '../base/cadence.ts'
 import type { Address, Sender, Slot } from '../base/contract.ts'
-import type { MemberRules, RulesView } from '../base/machine.ts'
+import type { MemberRules, RulesView, WantedRules } from '../base/machine.ts'
 import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import {
@@ -26,7 +27,7 @@ import { canPropose, type Leadership } from '../paxos/leadership.ts'
 import { applyMembers } from '../paxos/members.ts'
 import { isReplacementIncarnation, tickMembers } from '../paxos/promotion.ts'
 import { proposeAt } from '../paxos/proposer.ts'
-import { isMember, type PeerState, sendWhenDurable } from '../paxos/state.ts'
+import { isMember, type PeerState, quorumOf, sendWhenDurable } from '../paxos/state.ts'
 import { fetchTimeout } from '../paxos/timeouts.ts'
 import { isMarkerDurable, RULES_KEY, writeMarker } from '../paxos/version-marker.ts'
 import type { RulesMessage } from './message.ts'
@@ -43,6 +44,7 @@ export class GroupRules implements RulesView {
   private active = NONE
   /** The version that this leader is upgrading to. */
   private target = NONE
+  private isNewGroup = false
   private leadership: Leadership | null = null
   /** Each member's latest response to a poll, by replica id. */
   private readonly reports = new Map<number, MemberRules & { readonly at: number }>()
@@ -85,7 +87,8 @@ export class GroupRules implements RulesView {
     return this.active.without
   }
 
-  change(target: VersionChange): void {
+  change({ isNewGroup = false, ...target }: WantedRules): void {
+    this.isNewGroup = isNewGroup
     const isPossible = this.peer.leadership !== null && target.rules <= this.newest
     if (!isPossible || !isNewer(this.target, target)) return
     this.target = merged(this.target, target)
@@ -145,12 +148,14 @@ export class GroupRules implements RulesView {
     this.reports.clear()
     this.isProposed = false
     this.isMarking = false
+    this.isNewGroup = false
     this.nextPollAt = 0
     this.target = leadership === null ? NONE : { rules: this.peer.marker.rules, without: [] }
   }
 
-  /** Whether the condition holds for every member that the operator has not excluded. */
+  /** Whether the condition holds for every member that the upgrade waits for. */
   private holdsForAll(holds: (member: MemberRules) => boolean): boolean {
+    if (this.isNewGroup && this.members().filter(holds).length >= quorumOf(this.peer)) return true
     const { gid } = this.peer
     const next = merged(this.active, this.target)
     return this.members().every(

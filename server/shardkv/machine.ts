@@ -522,7 +522,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         this.configs.onConfigs(from, message, context)
         return this.tickHandoffs(context)
       case 'clusterRules':
-        if (isLeader) context.rules.change({ rules: message.rules, without: message.without })
+        if (isLeader) this.configs.onClusterVersion(message, context)
         return
       case 'dataMissing':
         if (!isLeader) this.configs.missing.set(message.isMissing, context)

@@ -1,7 +1,8 @@
 // Decides when the cluster activates a newer cluster version (base/rules.ts). All replicas of all
 // groups must support it. Then an operator can activate it, or it activates by itself after a delay
 // during which a rollback is still possible. The shardmasters switch first, and notify the groups.
-// A new cluster starts at the newest version (background-tasks.ts).
+// A new cluster starts at the newest version (background-tasks.ts), and a new group at the one in
+// force (shardkv/config/tracker.ts).
 
 import type { Address, Sender } from '../base/contract.ts'
 import { RULES_ASK_MS, UPGRADE_WAIT_MS } from '../base/limits.ts'

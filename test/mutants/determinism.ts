@@ -79,6 +79,30 @@ export const DETERMINISM_MUTANTS: readonly Mutant[] = [
     by: { file: GROUP_RULES, test: 'a command in flight' },
   },
   {
+    name: 'new-group-waits-for-all-members',
+    file: 'server/shardkv/config/tracker.ts',
+    find: 'isNewGroup: this.isNew',
+    replace: 'isNewGroup: false',
+    by: {
+      file: 'test/cluster/course/shardkv.test.ts',
+      test: 'before it learns the cluster version',
+    },
+  },
+  {
+    name: 'new-group-needs-no-majority',
+    file: 'server/replica/group-rules.ts',
+    find: '.length >= quorumOf(this.peer)',
+    replace: '.length >= 1',
+    by: { file: GROUP_RULES, test: 'a new group needs a majority' },
+  },
+  {
+    name: 'new-group-begins-at-version-0',
+    file: 'server/shardkv/config/tracker.ts',
+    find: 'if (this.isNew && rules.number < this.clusterVersion) return',
+    replace: '',
+    by: { file: 'test/server/shardkv/config/tracker.test.ts', test: 'the version in force' },
+  },
+  {
     name: 'rules-before-their-slot',
     file: 'server/replica/group-rules.ts',
     find: 'const value = encodeVersionChange(merged(this.active, this.target))',

@@ -3,10 +3,14 @@
 // are ready (`canAdopt`). Configurations are adopted in order. Only a group's first configuration,
 // and one that the shardmasters have rebuilt after losing their state, may skip numbers. Seats
 // and addresses do not wait for the shards (members-config.ts).
+//
+// Every log starts at cluster version 0. A new group first takes the shardmasters' version, and
+// only then adopts a configuration, so it never serves at an older one.
 
+import { assert } from '../../base/assert.ts'
 import type { Sender } from '../../base/contract.ts'
 import { CONFIG_POLL_REPEAT_MS, CONFIG_POLL_TIMEOUT_MS } from '../../base/limits.ts'
-import type { MachineContext } from '../../base/machine.ts'
+import type { MachineContext, WantedRules } from '../../base/machine.ts'
 import type { Rules } from '../../base/rules.ts'
 import { withHolders } from '../../shardmaster/changes/cancel.ts'
 import { isPresent } from '../../shardmaster/changes/change.ts'
@@ -64,6 +68,8 @@ export class ConfigTracker {
   private contactAt: number | null = null
   /** The time of the last tick, in µs. */
   private checkedAt = 0
+  /** The shardmasters' cluster version, as they last told this leader. */
+  private clusterVersion = 0
 
   /**
    * The shardmasters have another incarnation of this group on record: shardmaster/recovery/incarnations.ts.
@@ -108,6 +114,17 @@ export class ConfigTracker {
     this.quietPolls = 0
     this.wake = Number.POSITIVE_INFINITY
     this.contactAt = null
+    this.clusterVersion = 0
+  }
+
+  /** Whether the group has never had a shard. */
+  private get isNew(): boolean {
+    return this.state.shards.size === 0
+  }
+
+  onClusterVersion({ rules, without }: WantedRules, context: MachineContext<ShardkvReply>): void {
+    this.clusterVersion = rules
+    context.rules.change({ rules, without, isNewGroup: this.isNew })
   }
 
   wakeAt(): number {
@@ -181,9 +198,16 @@ export class ConfigTracker {
     if (this.known < this.state.recovery.config) return
     if (this.awaitsDecision(context)) return
     const rules = context.rules.current
+    if (this.isNew && rules.number < this.clusterVersion) return
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
-    const config = cannotStoreIdentity(context) ? belowVersion4(next) : next
+    // Until the shardmasters have named their version, the identity holds a new group back.
+    const config = !this.isNew && cannotStoreIdentity(context) ? belowVersion4(next) : next
     if (!canAdopt(this.state, config, rules, skipped)) return this.proposeMembers(context)
+    assert(
+      !this.isNew || (rules.number >= this.clusterVersion && config === next),
+      'a new group begins at the cluster version',
+      rules.number,
+    )
     const command = adoptionOf(this.state.config, { config, skipped: [...skipped] }, rules)
     if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
   }
@@ -211,6 +235,8 @@ export class ConfigTracker {
       }
       this.shardmasters.next()
       this.quietPolls += 1
+      // The group waits for the cluster version, and its report or the response may be lost.
+      if (this.isNew && this.received.size > 0) this.versionReporter.reportSoon()
     }
     this.openPoll = { after, at: micros }
     this.wake = micros + this.pollTimeoutMicros(context)
@@ -322,7 +348,8 @@ export class ConfigTracker {
 
 /**
  * Whether a silent or outdated member keeps the group below the cluster version that stores the
- * cluster's identity. A majority must still serve, so the group adopts configurations without it.
+ * cluster's identity, as in a group that release 0.5.0 or earlier founded. A majority must still
+ * serve, so the group adopts configurations without it.
  */
 function cannotStoreIdentity({ rules }: MachineContext<ShardkvReply>): boolean {
   if (rules.current.hasIdentity) return false

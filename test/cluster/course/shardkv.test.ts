@@ -102,13 +102,15 @@ test('with one replica of each group dead, a leave is complete within 2 s', () =
   })
 })
 
-test('a group that loses a replica before it learns the cluster version joins and serves', () => {
+test('a group that loses a replica before it learns the cluster version serves at that version', () => {
   overSeeds(2, seed => {
     const scenario = cluster(seed)
     scenario.cluster.node(1, seed % 3).crash()
     scenario.join(1)
     const client = scenario.client()
     writeAll(client, 'limping')
+    const versionOf = gid => scenario.cluster.leader(gid).status().rules.current
+    assert.is(versionOf(1), versionOf(0))
     scenario.join(2)
     readAll(client, 'limping')
     scenario.finish()

@@ -75,6 +75,17 @@ test('a member that is away is waited for, unless it was given up', () => {
   assert.is(made.life(2).core.marked, NEWEST, 'and what it learned has marked its log')
 })
 
+test('a new group needs a majority for its version, and no more', () => {
+  const made = group()
+  made.older.add(1)
+  made.restart(1)
+  made.request(0, 'rules new')
+  made.pass(2_000, [0, 1])
+  assert.is(made.life(0).core.marked, 0, 'its only follower is not turned away')
+  made.pass(2_000, [0, 2])
+  assert.equal(rulesOf(made), [NEWEST, 0, NEWEST])
+})
+
 test('a member that lost its disk does not block an upgrade once its old incarnation is surely gone', () => {
   const made = group({ replaceAfter: 2_000_000 })
   made.restart(2, true)

@@ -30,7 +30,7 @@ const TEXT = 'text'
 /** Begins a forwarded read. Its voucher follows as JSON. */
 export const VOUCHED = 'read with '
 
-/** Appends each command to a text; a read answers the text, `rules A B` has new ones taken up without A and B. */
+/** Appends each command to a text; a read answers the text, `rules A B` has new ones taken up without A and B, and `rules new` as in a new group. */
 export class AppendMachine implements Machine<string, AppendReply> {
   log = ''
   /** See Part. */
@@ -76,7 +76,8 @@ export class AppendMachine implements Machine<string, AppendReply> {
   ): void {
     rules.change({
       rules: rules.newest,
-      without: lost.map(replica => ({ gid, replica: Number(replica) })),
+      without: lost.filter(word => word !== 'new').map(id => ({ gid, replica: Number(id) })),
+      isNewGroup: lost.includes('new'),
     })
     reply(id, { type: 'ok' })
   }

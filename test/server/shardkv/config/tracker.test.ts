@@ -91,6 +91,10 @@ class Leader {
     this.micros = until
   }
 
+  tell(version: number): void {
+    this.follow.onClusterVersion({ rules: version, without: [] }, this.context)
+  }
+
   answer(replica: number, after: number, configs: readonly Config[]): void {
     const from = { gid: 0, replica, incarnation: 'm' }
     this.follow.onConfigs(from, { type: 'configs', after, configs, latest: 9 }, this.context)
@@ -114,6 +118,43 @@ test('a new configuration from any shardmaster is adopted once', () => {
   leader.answer(1, 0, [next])
   assert.is(leader.proposals, 1)
   assert.equal(leader.polls.at(-1), { replica: 1, after: 1 })
+})
+
+/** A group at version 0 with a silent member, in a release that supports more than the cluster. */
+function unversioned() {
+  const wanted = []
+  const members = () => [{ replica: 2, knows: null, marked: 0 }]
+  const rules = {
+    ...fixedRules(),
+    newest: RULES.length - 1,
+    members,
+    change: one => wanted.push(one),
+  }
+  return { rules, wanted }
+}
+
+test('a new group takes the version in force, not its newest, before a configuration', () => {
+  const { rules, wanted } = unversioned()
+  const leader = new Leader(EMPTY, { rules })
+  leader.tell(5)
+  assert.equal(wanted, [{ rules: 5, without: [], isNewGroup: true }])
+  leader.answer(0, 0, [{ ...EMPTY, num: 1 }])
+  assert.is(leader.proposals, 0)
+  rules.current = RULES[5]
+  leader.pass(2 * CONFIG_POLL_REPEAT_MS)
+  assert.is(leader.proposals, 1)
+})
+
+test('a new group that has not heard the version waits, and asks again', () => {
+  let reports = 0
+  const send = (_to, { type }) => {
+    if (type === 'groupRules') reports += 1
+  }
+  const leader = new Leader(EMPTY, { rules: unversioned().rules, send })
+  leader.answer(0, 0, [{ ...EMPTY, num: 1, identity: { id: 'a', bornAt: 1 } }])
+  reports = 0
+  leader.pass(2 * CONFIG_POLL_REPEAT_MS)
+  assert.equal([leader.proposals, reports > 0], [0, true])
 })
 
 test('polls stay few, however many are answered late with nothing new', () => {
