@@ -53,7 +53,10 @@ export function effectOfRelocate(
     assert(record !== undefined, 'only a live machine moves')
     assert(!fleet.at(to).some(isStaying), "no move takes a staying machine's address")
     const name = fleet.named(to.name).some(isStaying) ? record.name : to.name
-    moved.set(id, { ...record, name, host: to.host, basePort: to.basePort })
+    // An empty machine that has taken the former address was no new disk of this one.
+    const isMistaken = fleet.at(record).some(one => one.id === record.successor && isStaying(one))
+    const own = isMistaken ? ({ ...record, state: 'active', successor: null } as const) : record
+    moved.set(id, { ...own, name, host: to.host, basePort: to.basePort })
     sentences.add(`machine ${record.name} has moved to ${urlAt(to, 'agent')}`)
   }
   const leaving = [...moved.values()].filter(({ state }) => state !== 'active')
