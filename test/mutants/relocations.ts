@@ -139,6 +139,13 @@ export const RELOCATION_MUTANTS: readonly Mutant[] = [
     by: { file, test: 'all machines change' },
   },
   {
+    name: 'relocation-gives-away-a-seat',
+    file: 'server/shardmaster/fleet/controller-survey.ts',
+    find: 'entries.some(hasArrived)',
+    replace: 'false',
+    by: { file, test: 'keeps its seat through a recovery' },
+  },
+  {
     name: 'relocation-keeps-the-founders',
     file: RELOCATION,
     find: 'withFounders(moved, fleet), settings',

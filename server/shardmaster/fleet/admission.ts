@@ -58,6 +58,8 @@ const LAST_REPORT_MICROS = 2 * REPORT_EVERY_MS * 1000
 export class Admission {
   /** Machine id → its last report. Only verified agents have one. */
   readonly contacts = new Map<string, Contact>()
+  /** Machine id → a recent, verified report from an address that its record did not have yet. */
+  readonly arrivals = new Map<string, Contact>()
   /** Id and boot → an agent that is not admitted. Ordered by their last reports. */
   private readonly applications = new Map<string, Application>()
   /** Machine id → its move, which waits only for another machine to give up the address. */
@@ -72,6 +74,7 @@ export class Admission {
 
   onLeadership(micros: number): void {
     this.contacts.clear()
+    this.arrivals.clear()
     this.applications.clear()
     this.moves.clear()
     this.leadsSince = micros
@@ -97,6 +100,7 @@ export class Admission {
         record === undefined ? verdict.type === 'accepted' : isSamePlace(record, report)
       if (isKnown) this.contacts.set(id, { report, at: micros })
       if (isKnown) this.moves.delete(id)
+      else if (record !== undefined) this.arrivals.set(id, { report, at: micros })
     }
     this.applications.delete(key)
     if (verdict.type === 'waiting' || verdict.type === 'refused') {
@@ -125,6 +129,8 @@ export class Admission {
       const isOld = micros - at >= MACHINE_SILENT_MS * 1000
       if (this.fleet.isRetired(id) || (isOld && !this.fleet.live(id))) this.contacts.delete(id)
     }
+    for (const [id, { at }] of this.arrivals)
+      if (micros - at >= MACHINE_SILENT_MS * 1000) this.arrivals.delete(id)
   }
 
   private expire(micros: number): void {

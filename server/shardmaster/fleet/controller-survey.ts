@@ -4,9 +4,10 @@
 import type { Now } from '../../base/contract.ts'
 import { parseBaseUrl } from '../config/base-url.ts'
 import { type Config, placesOf } from '../config/config.ts'
-import { findPortIndex, portOf, urlAt } from './ports.ts'
+import { findPortIndex, portIndexOf, portOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineRecord, Registry, Service } from './registry.ts'
 import type { Contact, MachineReport, ReplicaObservation } from './report.ts'
+import { isAt } from './step-effects.ts'
 import { MACHINE_SILENT_MS } from './view.ts'
 
 export type ControllerInputs = {
@@ -21,6 +22,8 @@ export type ControllerInputs = {
   readonly serviceCopies: number
   /** Machine id → its last verified report to this leader. */
   readonly contacts: ReadonlyMap<string, Contact>
+  /** Machine id → a recent report from the address to which it is moving. */
+  readonly arrivals: ReadonlyMap<string, Contact>
   /** Some group reports holding a shard that belongs to another. */
   readonly isHandingOver: boolean
   readonly isUpgrading: boolean
@@ -162,8 +165,14 @@ function groupOf(gid: number, known: Omit<Survey, 'groups'>, inputs: ControllerI
   const portIndex = findPortIndex(gid, inputs.registry.machines)
   const seats = servers.flatMap((url, replica): Seat[] => {
     if (url === '') return []
+    // During a swap, the record at this address is that of the machine that has left it.
+    const hasArrived = (one: Entry): boolean => {
+      const address = inputs.arrivals.get(one.machine.record.id)?.report
+      return address !== undefined && isRunAs(one, replica) && isAt(url, address, portIndexOf(one))
+    }
     const machineId =
-      inputs.config.seats?.[gid]?.[replica] || machineIdAt(url, { gid, portIndex }, known)
+      inputs.config.seats?.[gid]?.[replica] ||
+      (entries.some(hasArrived) ? '' : machineIdAt(url, { gid, portIndex }, known))
     const machine = known.machines.get(machineId) ?? null
     const entry = entries.find(one => one.machine === machine && isRunAs(one, replica))
     const observed = entry === undefined ? null : observationOf(entry)

@@ -296,6 +296,7 @@ export class Fleet {
       hostsOf: service => this.state.fleet.hostsOf(service),
       serviceCopies: context.rules.current.serviceCopies,
       contacts: this.admission.contacts,
+      arrivals: this.admission.arrivals,
       isHandingOver: holdings.pending(config, {}, now.micros).length > 0,
       isUpgrading: upgrade.isUnderWay(context),
       isRebuilt: this.state.history.first > 0,

@@ -187,6 +187,24 @@ test('a group is founded although its machines move', async () => {
   })
 })
 
+test('a survivor that has swapped addresses keeps its seat through a recovery', async () => {
+  const counters = await play({ machines: 4, founders: 3, isServed: true }, async run => {
+    const { site, relocations } = run
+    // This leaves m3 without a replica.
+    await run.terminal.act({ op: 'pause' })
+    await site.time.sleep(2_000)
+    for (const machine of site.machines.slice(0, 2)) {
+      machine.switchOff()
+      machine.volume.isLost = true
+    }
+    const pair = site.machines.slice(2)
+    relocations.readdress(pair, pair.map(({ address }) => address).reverse())
+    for (const machine of pair) machine.switchOn()
+    await site.time.sleep(5_000)
+  })
+  assert.is(counters.get('remedy: give a removed survivor its address'), 1)
+})
+
 test('a start at another address is refused without the flag', async () => {
   await keepingData({}, async run => {
     const machine = follower(run)

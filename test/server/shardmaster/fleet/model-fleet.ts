@@ -86,6 +86,7 @@ export class ModelFleet {
       hostsOf: service => machines.filter(({ services }) => services.includes(service)),
       serviceCopies: this.serviceCopies,
       isRebuilt: this.isRebuilt,
+      arrivals: new Map(),
       electedAt: this.electedAt * 1e6,
       now: { micros: this.seconds * 1e6, wallMs: this.seconds * 1000 },
     }
