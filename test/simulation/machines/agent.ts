@@ -223,6 +223,7 @@ export class Agent {
       const epoch = state.assignment?.record.epoch ?? 0
       if (planned.isNew) volume.directories.push(new Replica(machine, planned, epoch))
       const replica = volume.directories.find(one => isSame(one, planned))!
+      if (replica.missesPeer(planned.peers)) replica.stop()
       if (replica.isUp) continue
       replica.start({ ...planned, shardmasters: shardmastersOf(state) })
       started += 1

@@ -57,13 +57,14 @@ export class Operator {
     return isDone
   }
 
-  /** The group's URLs on the admitted machines that run, and have no replica of it. */
+  /** The group's URLs on the machines that run at their recorded addresses, and have no replica of it. */
   targetsFor(gid: number): readonly string[] {
     const places = this.site.groups.places(gid)
     return this.site.machines.flatMap(({ isOn, address, volume: { state } }) => {
       const url = this.site.urlOf(address, gid)
       const isActive = state.assignment?.record.state === 'active' && state.refusal === null
-      return isOn && isActive && !places.includes(url) && !this.site.listening.has(url) ? url : []
+      const isListed = isOn && isActive && state.move === undefined
+      return isListed && !places.includes(url) && !this.site.listening.has(url) ? url : []
     })
   }
 

@@ -1,5 +1,6 @@
 // A replica's data directory on a simulated machine, and the process that runs on it.
 
+import { missesPeer } from '../../../ops/agent/programs.ts'
 import type { Address, Event } from '../../../server/base/contract.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import type { RecoveryTicket } from '../../../server/paxos/forced-recovery.ts'
@@ -131,6 +132,14 @@ export class Replica implements Directory {
     this.process = null
     this.machine.site.listening.delete(this.url)
     this.node.crash()
+  }
+
+  /** Whether its process must start again, with these peers as its flag. */
+  missesPeer(peers: readonly string[]): boolean {
+    const status = this.node.status()
+    if (status === null) return false
+    const given = idsIn(this.flags!.peers).map(id => `${id}=`)
+    return missesPeer(status, ['--peers', given.join()], peers)
   }
 
   /** Exits. Until it leads, each start is then a forced recovery under a new incarnation. */
