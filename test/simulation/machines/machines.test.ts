@@ -114,7 +114,7 @@ test('a retired machine that boots with an empty disk waits for the operator', a
   assert.is(counters.get('remedy: admit again'), 1)
 })
 
-test('a new group that loses a machine before it has the cluster version gets no shards', async () => {
+test('a new group that loses a machine before it has the cluster version is repaired', async () => {
   await play({ machines: 9 }, async run => {
     const { site, terminal } = run
     for (const machine of site.machines.slice(6)) machine.cutOff = 'replicas'
@@ -124,7 +124,7 @@ test('a new group that loses a machine before it has the cluster version gets no
     site.machines[6].switchOff()
     for (const machine of site.machines) machine.cutOff = null
     await run.settle()
-    assert.not(site.groups.isPresent(2))
+    assert.ok(site.groups.isPresent(2) && site.groups.isAtFullStrength(2))
   })
 })
 
