@@ -1,7 +1,6 @@
 // The entry point of the trace archive. It is configured by flags or environment variables: see
 // --help.
 
-import { constants, setPriority } from 'node:os'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { followServices } from '../server/credentials/services-file.ts'
 import { listen } from '../server/http/server.ts'
@@ -35,17 +34,6 @@ const DAY_MS = 86_400_000
 /** How long a shutdown waits for the requests in flight. */
 const SHUTDOWN_GRACE_MS = 500
 
-/**
- * Lowers the CPU priority in favor of replicas on this machine: traces can wait, clients cannot.
- */
-function lowerPriority({ log }: Lifecycle): void {
-  try {
-    setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
-  } catch (error) {
-    log('warn', 'failed to lower the process priority', { reason: describe(error) })
-  }
-}
-
 /** Replaces the long error of a missing SQLite binding with the command that fixes it. */
 function explainSqliteError(error: unknown): never {
   if (!hasCode(describe(error), 'SQLITE_UNBUILT')) throw error
@@ -56,7 +44,6 @@ function explainSqliteError(error: unknown): never {
 }
 
 async function start(lifecycle: Lifecycle): Promise<Running> {
-  lowerPriority(lifecycle) // before any thread starts: threads inherit the priority
   const options = archiveOptions(expandLocal(argv), text => lifecycle.log('warn', text))
   await startTls(options, { isPeer: true }, lifecycle)
   const { peerTokenFile, keepBytes, keepDays, sync, data, bodyBytes } = options

@@ -1,6 +1,7 @@
 // The writer thread: decompresses and decodes batches, and stores those that arrived together in
 // one transaction. A batch is acknowledged only after its transaction is written.
 
+import { constants, setPriority } from 'node:os'
 import { parentPort, workerData } from 'node:worker_threads'
 import { gunzipSync } from 'node:zlib'
 import { DecodeError } from '../../server/base/bytes.ts'
@@ -51,6 +52,19 @@ const STORED: DeliveryResult = {
 type Decoded = { readonly id: number; readonly received: Received; readonly bytes: number }
 type Result = { readonly id: number; readonly result: DeliveryResult }
 
+/**
+ * Lowers this thread's priority in favor of the machine's replicas: new spans can wait, clients
+ * cannot. Queries keep theirs, since traces are wanted most while the CPU is full. Only Linux sets
+ * priorities per thread.
+ */
+function yieldToReplicas(): void {
+  try {
+    if (process.platform === 'linux') setPriority(constants.priority.PRIORITY_BELOW_NORMAL)
+  } catch {
+    // A sandbox may forbid changing the priority, and correctness does not depend on it.
+  }
+}
+
 class Writer {
   private readonly store: SegmentStore
   private readonly history: HistoryStore
@@ -68,6 +82,7 @@ class Writer {
     this.history = new HistoryStore(options)
     this.maintainHistory()
     this.maintain()
+    yieldToReplicas()
     post({ type: 'segments', segments: this.store.segments() })
     setInterval(() => {
       this.maintainHistory()

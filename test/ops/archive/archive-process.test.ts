@@ -136,14 +136,14 @@ test('a token that is issued or withdrawn while the archive runs counts without 
   await until('the reader to be let in', async () => (await status()) === 'found')
 })
 
-test('the archive and its worker threads run at a lower priority than replicas', async () => {
+test('only the writer runs at a lower priority than replicas, so queries work on a full CPU', async () => {
   archive = new ArchiveProcess(folder)
   await archive.start()
   const { pid } = archive
-  assert.is(getPriority(pid), 10)
+  assert.is(getPriority(pid), getPriority())
   if (process.platform !== 'linux') return
   const threads = readdirSync(`/proc/${pid}/task`).map(Number)
-  assert.ok(threads.filter(thread => getPriority(thread) === 10).length >= 3)
+  if (getPriority() < 10) assert.is(threads.filter(one => getPriority(one) === 10).length, 1)
 })
 
 test('a second archive in the same folder refuses to start, and the first goes on', async () => {
