@@ -45,6 +45,7 @@ import { Children, isSameReplica } from './children.ts'
 import { Directories, type DirectoryOnDisk, replicaName } from './directories.ts'
 import { FILES, type MachineFile } from './folder.ts'
 import { Forwarder } from './forwarder.ts'
+import { PeerProbes, probedPeers } from './peer-probes.ts'
 import { listenAddress } from './programs.ts'
 import type { Facts } from './readiness/decision.ts'
 import { Readiness } from './readiness/readiness.ts'
@@ -92,6 +93,7 @@ export class Agent {
   private readonly children: Children
   private readonly reporter: Reporter
   private readonly addedGroups = new AddedGroups()
+  private readonly probes = new PeerProbes()
   private readonly forwarders = new Map<Listener, Forwarder>()
   /** The tasks that are failing, so that each is logged once. */
   private readonly failures = new Set<string>()
@@ -189,6 +191,8 @@ export class Agent {
       if (this.isStopping) return
       this.accept(outcome)
       void this.checkReach()
+      const peers = () => probedPeers(this.options.machine.host, this.groups)
+      void this.probes.tick(performance.now(), peers)
       if (this.failures.size > 0 || this.inputsOf(this.options.file.state) !== this.settledOn) {
         this.acting ??= this.act().finally(() => {
           this.acting = null
@@ -241,6 +245,7 @@ export class Agent {
       ...this.readiness.report(),
       ...(this.options.hasStaleCredentials?.() && { hasStaleCredentials: true }),
       ...(this.options.hiddenId !== undefined && { hiddenId: this.options.hiddenId }),
+      ...(this.probes.unreached.length > 0 && { unreached: this.probes.unreached }),
       directories: this.listed,
       boot: this.identity.boot,
       wallMs: Date.now(),

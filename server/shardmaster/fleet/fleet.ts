@@ -323,10 +323,11 @@ export class Fleet {
     const { keptDirectories = 0, isApiPortClosed, unreadyMs, isOverridden } = contact.report
     const more = { keptDirectories, clockOffsetMs, ...(isApiPortClosed && { isApiPortClosed }) }
     const readiness = { ...(unreadyMs && { unreadyMs }), ...(isOverridden && { isOverridden }) }
-    const { hasStaleCredentials, relayed } = contact.report
+    const { hasStaleCredentials, relayed, unreached } = contact.report
     const signals = {
       ...(hasStaleCredentials && { hasStaleCredentials }),
       ...(relayed && { relayed }),
+      ...(unreached && { unreached }),
     }
     return { ...record, silentMs, last: { ...last, ...more, ...readiness, ...signals } }
   }

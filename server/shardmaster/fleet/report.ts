@@ -38,6 +38,8 @@ import {
 } from './registry.ts'
 
 export const REPORT_EVERY_MS = 1_000
+/** How many other machines an agent connects to, in turn. */
+export const PROBED_MACHINES = 3
 
 const member = object<ReplicaStatus['members'][number]>({
   replica: uint,
@@ -158,6 +160,8 @@ export const conditionFields = {
   hasStaleCredentials: optional(flag),
   /** Absent until its API port is asked to relay. */
   relayed: optional(relayCounts),
+  /** Base URLs of other machines' replicas to which it cannot open a connection. Absent if none. */
+  unreached: optional(list(words, PROBED_MACHINES)),
   /** The id under which the agent has run until a volume was mounted over its data folder. */
   hiddenId: optional(machineId),
   /** When its certificate expires, in ms since 1970. */

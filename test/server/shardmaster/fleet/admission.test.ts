@@ -84,10 +84,14 @@ test('an address that no process may have is refused without a probe', () => {
 
 test("the view has a report's stale credentials and relay counts", () => {
   const masters = new Shardmasters()
-  const signals = { hasStaleCredentials: true, relayed: { passed: 2, refused: 1, failed: 0 } }
+  const signals = {
+    hasStaleCredentials: true,
+    unreached: ['https://m2:4101'],
+    relayed: { passed: 2, refused: 1, failed: 0 },
+  }
   masters.run(1, masters.admit(1, signals))
-  const { hasStaleCredentials, relayed } = masters.view().machines[0].last
-  assert.equal({ hasStaleCredentials, relayed }, signals)
+  const { hasStaleCredentials, unreached, relayed } = masters.view().machines[0].last
+  assert.equal({ hasStaleCredentials, unreached, relayed }, signals)
 })
 
 test('first starts seed the registry, and a service goes to one machine only', () => {
