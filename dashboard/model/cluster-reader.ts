@@ -9,8 +9,9 @@ import { leaversIn } from '../../ops/views/model/pending-removals.ts'
 import { hostnameOf, Names } from '../../ops/views/names.ts'
 import { type NodeReport, readLinks } from '../../ops/views/network.ts'
 import type { NodeStatus } from '../../ops/views/node-status.ts'
+import { agentsAmong } from '../../ops/views/reach/agent-states.ts'
 import { registeredMachines } from '../../ops/views/reach/registered-machines.ts'
-import { type WaitingMachine, waitingAmong } from '../../ops/views/reach/waiting-machines.ts'
+import { waitingAmong } from '../../ops/views/reach/waiting-machines.ts'
 import { LearnedTimeout } from '../../server/base/learned-timeout.ts'
 import {
   type ConfigView,
@@ -24,7 +25,7 @@ import { type FleetView, isSilent } from '../../server/client/shardmaster/fleet.
 import { hostOf } from '../views/format.ts'
 import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
-import { ClusterHealth } from './health.ts'
+import { ClusterHealth, type MachineWitnesses } from './health.ts'
 import { HostBatches, type HostDirectory } from './host-batches.ts'
 import { MetricsReader } from './metrics-reader.ts'
 import { NetworkReader } from './network-reader.ts'
@@ -64,6 +65,7 @@ export type ClusterSource = {
   links(url: string, token: string): Promise<NodeReport>
   machines(token: string): Promise<FleetView>
   waiting?: typeof waitingAmong
+  agents?: typeof agentsAmong
   metrics(target: Target, token: string): Promise<ScrapeResult>
   status(url: string, token: string): Promise<{ status: NodeStatus } | StatusFailure>
 }
@@ -143,7 +145,7 @@ export class ClusterReader {
       ...options,
       shardmasters: () => options.currentShardmasters?.() ?? options.shardmasters,
       ownMachine: () => this.ownMachine,
-      findWaiting: (view, token) => this.findWaiting(view, token),
+      askMachines: (view, token) => this.askMachines(view, token),
       machineOf: url => this.names.machine(url),
       archive: options.archive ?? (() => []),
       scrape: (target, token) => this.source.metrics(target, token),
@@ -163,6 +165,7 @@ export class ClusterReader {
       links: (url, token) => readLinks(url, { token, connections: this.batches }),
       status: (url, token) => this.fetchStatus(url, token),
       waiting: waitingAmong,
+      agents: agentsAmong,
     }
   }
 
@@ -277,17 +280,20 @@ export class ClusterReader {
     this.changes.emit('poll')
   }
 
-  private async findWaiting(
-    { nodes }: ClusterView,
-    token: string,
-  ): Promise<readonly WaitingMachine[]> {
+  private async askMachines({ nodes }: ClusterView, token: string): Promise<MachineWitnesses> {
+    const fleet = (this.fleet.error === null && this.fleet.view?.machines) || []
     const responding = nodes.filter(isResponding)
     const known = this.fleet.view?.machines.filter(({ state }) => state !== 'retired')
     const isWhole = responding.length === nodes.length && !known?.some(isSilent)
-    if (isWhole || this.source.waiting === undefined) return []
+    if (isWhole || this.source.waiting === undefined) return { fleet, agents: [], waiting: [] }
     const masters = responding.filter(({ status }) => status?.gid === 0).map(({ url }) => url)
     const urls = responding.map(({ url }) => url)
-    return this.source.waiting(known ?? (await registeredMachines(masters, token)), urls)
+    const machines = known ?? (await registeredMachines(masters, token))
+    const [waiting, agents = []] = await Promise.all([
+      this.source.waiting(machines, urls),
+      this.source.agents?.(machines, urls),
+    ])
+    return { fleet, agents, waiting }
   }
 
   private namesOf(nodes: readonly NodeView[], config: ConfigView | null): Names {

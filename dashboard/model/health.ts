@@ -2,7 +2,12 @@
 // keeps the verdict: the overall status with its findings.
 
 import type { TopClient } from '../../ops/alerts/findings/client-findings.ts'
-import { unknown, type Verdict, verdictOf } from '../../ops/alerts/findings/verdict.ts'
+import {
+  type Finding,
+  unknown,
+  type Verdict,
+  verdictOf,
+} from '../../ops/alerts/findings/verdict.ts'
 import {
   archiveTargets,
   roleOf,
@@ -12,7 +17,7 @@ import {
   type Target,
 } from '../../ops/alerts/scrape.ts'
 import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
-import { withWaiting } from '../../ops/health/waiting.ts'
+import { corrected, MINORITY, type Witnesses } from '../../ops/health/witnesses.ts'
 import type { WaitingMachine } from '../../ops/views/reach/waiting-machines.ts'
 import { hostOf, seconds } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
@@ -21,13 +26,15 @@ import { groupsOf } from './groups.ts'
 /** The severity of a notice or an event, which sets its colour. */
 export type Level = 'ok' | 'note' | 'warn' | 'bad'
 
+export type MachineWitnesses = Pick<Witnesses, 'fleet' | 'agents' | 'waiting'>
+
 export type ClusterHealthOptions = {
   readonly shardmasters: () => readonly string[]
   readonly archive: () => readonly string[]
   readonly machineOf: (url: string) => string
   /** The machine that runs this dashboard, and so is not unreachable; null if it is unknown. */
   readonly ownMachine: () => string | null
-  readonly findWaiting: (view: ClusterView, token: string) => Promise<readonly WaitingMachine[]>
+  readonly askMachines: (view: ClusterView, token: string) => Promise<MachineWitnesses>
   readonly scrape: (target: Target, token: string) => Promise<ScrapeResult>
   readonly onScraped: (view: ClusterView, scraped: readonly Scraped[]) => void
   readonly onFault: (error: unknown) => void
@@ -93,6 +100,11 @@ export class ClusterHealth {
     return this.verdict()
   }
 
+  /** The finding that this dashboard may be the one cut off, if there is one. */
+  doubt(): Finding | undefined {
+    return this.verdict().findings.find(({ condition }) => condition === MINORITY)
+  }
+
   /** The replicas that are checked, with the ids that findings give them. */
   replicas(view: ClusterView): readonly Target[] {
     return replicasOf(view, this.options.shardmasters())
@@ -140,8 +152,8 @@ export class ClusterHealth {
         ...(await scrape(one, token)),
       })),
     )
-    const [scraped, waiting] = await Promise.all([scraping, this.options.findWaiting(view, token)])
-    this.waiting = waiting
+    const [scraped, asked] = await Promise.all([scraping, this.options.askMachines(view, token)])
+    this.waiting = asked.waiting
     const text = await this.ownMetrics?.()
     const machine = this.options.ownMachine()
     const own = { ...serviceTarget('dashboard', '/'), ...(machine !== null && { machine }) }
@@ -150,9 +162,19 @@ export class ClusterHealth {
     const now = nowMs()
     const verdict =
       now < this.awaitsClusterUntil ? awaitingVerdict(now) : this.monitor.observe(now, scraped)
-    this.latest = verdict.status === 'good' ? verdict : withWaiting(verdict, waiting)
+    const { fullCpus } = this.monitor
+    this.latest = withSince(corrected(verdict, { ...asked, scraped, fullCpus }), this.latest)
     onScraped(view, scraped)
   }
+}
+
+/** A correction is made anew at each scrape, and does not know since when it holds. */
+function withSince(verdict: Verdict, before: Verdict | null): Verdict {
+  const findings = verdict.findings.map(one => {
+    const since = before?.findings.find(({ key }) => key === one.key)?.since
+    return since !== undefined && one.since === verdict.at ? { ...one, since } : one
+  })
+  return { ...verdict, findings }
 }
 
 function hasFoundCluster({ config, nodes }: ClusterView, scraped: readonly Scraped[]): boolean {

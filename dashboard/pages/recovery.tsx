@@ -24,6 +24,8 @@ type RecoveryModel = {
   readonly gid: number
   readonly recovery: Procedure | RecoveryRefusal
   readonly lost: readonly number[]
+  /** Why nothing is offered until the operator has checked the other machines; else null. */
+  readonly doubt: string | null
 }
 
 /** Below the limit for a configuration's reason, because the procedure adds text of its own. */
@@ -38,8 +40,11 @@ export const recoveryPage = page<RecoveryModel>({
   async load(context) {
     const gid = gidIn(context.params.gid)
     if (gid === null) return new Missing(404, 'The group number must be 0 or greater.')
+    const doubt = context.services.reader.health.doubt()?.text
+    if (doubt !== undefined && context.query.get('others') !== 'off')
+      return { gid, recovery: { type: 'refused', detail: doubt }, lost: [], doubt }
     const recovery = await chooseRecovery(accessOf(context), gid).catch(asRefusal)
-    return { gid, recovery, lost: await lostShardsOf(context, gid) }
+    return { gid, recovery, lost: await lostShardsOf(context, gid), doubt: null }
   },
   json: ({ gid, recovery, lost }) => ({
     gid,
@@ -47,7 +52,7 @@ export const recoveryPage = page<RecoveryModel>({
     refusal: recovery.type === 'refused' ? recovery.detail : null,
     lost,
   }),
-  view: ({ gid, recovery, lost }, { session }) => (
+  view: ({ gid, recovery, lost, doubt }, { session }) => (
     <div class="recovery">
       <h1>{titleOf(gid)}</h1>
       <p class="dim">
@@ -66,6 +71,12 @@ export const recoveryPage = page<RecoveryModel>({
             session={session}
           />
         </Panel>
+      )}
+      {doubt !== null && (
+        <p>
+          The others may still serve clients. Check each of them without relying on this machine's
+          network. <a href={`/groups/${gid}/recovery?others=off`}>They are switched off</a>
+        </p>
       )}
       {lost.length === 0 ? null : (
         <Panel title="Lost shards" class="danger">

@@ -12,12 +12,14 @@ import {
 } from '../alerts/scrape.ts'
 import { isNode, newestTargets, urlOfTarget } from '../membership/target-file.ts'
 import { Names } from '../views/names.ts'
+import { agentsAmong, agentsAt } from '../views/reach/agent-states.ts'
 import { type Observer, onReachedHosts, outOfReach } from '../views/reach/out-of-reach.ts'
 import { registeredMachines } from '../views/reach/registered-machines.ts'
 import { type WaitingMachine, waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
 import { HealthMonitor } from './monitor.ts'
-import { verdictOnEntry, verdictOnSilentReplicas, withDoubt, withoutUnreached } from './reach.ts'
+import { verdictOnEntry, verdictOnSilentReplicas, withoutUnreached } from './reach.ts'
 import { afterWaiting, verdictOnWaiting, withWaiting } from './waiting.ts'
+import { closedMachines, corrected, withAgentStates } from './witnesses.ts'
 
 export type HealthCheckOptions = Observer & {
   /** The shardmasters' base URLs. */
@@ -45,6 +47,12 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
   const waiting = isUnlisted || replicas.length === 0 ? await waitingAt(entries) : []
   if (waiting.length > 0 && waiting.length === new Set(entries).size)
     return verdictOnWaiting(waiting)
+  if (waiting.length === 0 && (isUnlisted || replicas.length === 0)) {
+    // A replica would have listed the cluster, so whatever responds is an agent or an API port.
+    const agents = await agentsAt(entries)
+    if (agents.length > 0 && agents.every(({ problem }) => problem !== null))
+      return withAgentStates(verdictOnSilentReplicas(Date.now(), entries), agents)
+  }
   const [entry, ...others] = entries
   // An API port always has TLS.
   if (isUnlisted && others.length === 0 && entry?.startsWith('https:')) {
@@ -111,28 +119,41 @@ async function verdictOn(
     const nodes = sightings.filter(({ role }) => role !== 'archive')
     const isAllSilent = nodes.every(({ isSilent }) => isSilent)
     const isCutOff = isAllSilent && (await outOfReach(observer, nodes)).length > 0
-    return { verdict, sightings, nodes, isAllSilent, isCutOff }
+    return { verdict, scraped, sightings, nodes, isAllSilent, isCutOff }
   }
   const polling = { intervalMs: SETTLE_INTERVAL_MS }
   const last = await poll(round, ({ isCutOff }) => isCutOff || monitor.isSettled, polling)
-  const { verdict, sightings, nodes } = last
+  const { verdict, scraped, sightings, nodes } = last
+  const responding = nodes.filter(({ isSilent }) => !isSilent).map(({ url }) => url)
+  const isLed = verdict.findings.every(({ gid, impact }) => gid !== 0 || impact !== 'failing')
+  const asked =
+    isLed && machines.length > 0 ? shardmasters.filter(url => responding.includes(url)) : []
+  const [fleet, agents, waiting] = await Promise.all([
+    registeredMachines(asked, token, { isStale: false }),
+    verdict.status === 'good' ? [] : agentsAmong(machines, responding),
+    verdict.status === 'good' ? [] : waitingAmong(machines, responding),
+  ])
+  const { fullCpus } = monitor
+  const witnesses = { scraped, fullCpus, fleet, agents, waiting: [...waiting, ...given] }
   if (last.isAllSilent) {
     const silent = nodes.map(({ url }) => url)
-    const waiting = given.length > 0 ? given : await waitingAt(observer.entries ?? [])
-    if (
-      waiting.length > 0 ||
-      (last.isCutOff && (await onReachedHosts(observer, silent)).length > 0)
-    )
-      return afterWaiting(verdictOnSilentReplicas(verdict.at, silent), waiting)
-    return last.isCutOff ? withoutUnreached(verdictOf(verdict.at, []), nodes) : withDoubt(verdict)
+    const { entries = [] } = observer
+    const outage = verdictOnSilentReplicas(verdict.at, silent)
+    const empty = given.length > 0 ? given : await waitingAt(entries)
+    if (empty.length > 0) return afterWaiting(outage, empty)
+    if (last.isCutOff && (await onReachedHosts(observer, silent)).length > 0)
+      return withAgentStates(outage, await agentsAt(entries))
+    if (last.isCutOff) return withoutUnreached(verdictOf(verdict.at, []), nodes)
+    return corrected(verdict, witnesses)
   }
-  const urls = await outOfReach(observer, sightings)
+  // The network from here is not at fault where the cluster knows the cause.
+  const explained = [...closedMachines(fleet), ...fullCpus.map(({ machine }) => machine)]
+  const others = sightings.filter(one => !one.isSilent || !explained.includes(one.machine))
+  const urls = await outOfReach(observer, others)
   // A process that has started since the last scrape is among them too.
   const reached = await onReachedHosts(observer, urls)
   const unreached = targets.filter(({ url }) => urls.includes(url) && !reached.includes(url))
-  const responding = nodes.filter(({ isSilent }) => !isSilent).map(({ url }) => url)
-  const waiting = verdict.status === 'good' ? [] : await waitingAmong(machines, responding)
-  return withWaiting(withoutUnreached(verdict, unreached), [...waiting, ...given])
+  return corrected(withoutUnreached(verdict, unreached), witnesses)
 }
 
 /** Lists the replicas and the archive. If no node responds, returns those that were given. */

@@ -19,6 +19,7 @@ import { plural } from '../views/format.ts'
 import { Names } from '../views/names.ts'
 import { Conditions } from './conditions.ts'
 import { diagnose } from './diagnosis.ts'
+import { type FullCpu, fullCpusIn } from './full-cpus.ts'
 
 export type NodeFigures = Partial<Record<keyof typeof NODE_FIGURES, Series>>
 
@@ -28,6 +29,8 @@ const CAUSES_OF_DENIAL = ['ShardglassCertificateExpired', 'ShardglassPortTaken']
 export class HealthMonitor {
   /** False while more scrapes are needed to determine the headline. */
   isSettled = false
+  /** As of the last scrape. */
+  fullCpus: readonly FullCpu[] = []
   private readonly conditions = new Conditions()
   private readonly queries = Object.entries({ ...DETAIL_QUERIES, ...NODE_FIGURES }).map(
     ([name, expr]) => [name, this.conditions.engine.compile(expr)] as const,
@@ -59,6 +62,7 @@ export class HealthMonitor {
       details: detail => this.results.get(detail) ?? [],
     }
     const { findings, suspect } = diagnose(this.conditions.update(snapshot), observation)
+    this.fullCpus = fullCpusIn(observation, this.fullCpus)
     this.isSettled = this.conditions.isComplete && suspect === null
     this.gaps = gapsOf(observation, findings).map(gap => {
       return { ...gap, since: this.gaps.find(({ key }) => key === gap.key)?.since ?? at }

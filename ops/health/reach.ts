@@ -8,9 +8,13 @@ import { REACH_ADVICE, reachText } from '../views/reach/out-of-reach.ts'
 
 const CONDITION = 'OutOfReach'
 
-/** Replaces the findings that rest on the silence of these targets. */
-export function withoutUnreached(verdict: Verdict, unreached: readonly Target[]): Verdict {
-  if (unreached.length === 0) return verdict
+/** Replaces the findings that rest on the silence of these targets by its cause, if that is known. */
+export function withoutUnreached(
+  verdict: Verdict,
+  unreached: readonly Target[],
+  cause?: Finding,
+): Verdict {
+  if (unreached.length === 0 && cause === undefined) return verdict
   const nodes = unreached.map(({ url }) => url)
   const isFounded = (one: Finding): boolean => {
     if (one.condition === 'NoGroups' || one.nodes.some(url => nodes.includes(url))) return false
@@ -24,7 +28,9 @@ export function withoutUnreached(verdict: Verdict, unreached: readonly Target[])
     return isFounded(one) ? [{ ...one, symptoms }] : symptoms.filter(own => own.nodes.length > 0)
   })
   const gap = { condition: CONDITION, text: reachText(nodes), action: REACH_ADVICE, nodes }
-  return verdictOf(verdict.at, [...kept, unknown({ ...gap, since: verdict.at })])
+  const added = cause ?? unknown({ ...gap, since: verdict.at })
+  const place = cause ? kept.findLastIndex(({ level }) => level === 'bad') + 1 : kept.length
+  return verdictOf(verdict.at, kept.toSpliced(place, 0, added))
 }
 
 /**
@@ -63,15 +69,4 @@ export function verdictOnSilentReplicas(since: number, nodes: readonly string[])
     since,
   })
   return verdictOf(since, [finding])
-}
-
-/** For a verdict on addresses of which none responds: the observer itself may be cut off. */
-export function withDoubt({ at, findings, notes }: Verdict): Verdict {
-  const text =
-    'No given address responds: the shardmasters are down, or cannot be reached from here.'
-  const action = 'Check the network from here, and start those that do not run.'
-  const doubted = findings.map(({ recovery, ...one }) =>
-    recovery === undefined ? one : { ...one, text, action },
-  )
-  return verdictOf(at, [...doubted, ...notes])
 }

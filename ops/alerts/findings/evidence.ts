@@ -6,6 +6,7 @@ import { LINK_QUERIES } from '../link-queries.ts'
 import { roleOf, type Scraped } from '../scrape.ts'
 
 const SERVED = 'max by (group) (shardglass_shards{phase="serving"})'
+const CORES = 'rate(shardglass_system_cpu_capacity_seconds_total[1m])'
 
 /** Queries that supply details for the text of findings. No condition depends on them. */
 export const DETAIL_QUERIES = {
@@ -39,6 +40,10 @@ export const DETAIL_QUERIES = {
   ledSinceStart: 'shardglass_paxos_leader_changes_total > 0',
   recovered: 'shardglass_master_epoch > 0',
   ioErrors: 'shardglass_machine_process_is_blocked{obstacle="io"}',
+  coresIfFull: `${CORES} and rate(shardglass_system_cpu_used_seconds_total[1m]) > 0.9 * ${CORES}`,
+  /** A frozen process lags too, but does not wait for a CPU. */
+  starvedReplicas:
+    'histogram_quantile(0.9, rate(shardglass_event_loop_lag_seconds_bucket{role=~"shardmaster|shardkv"}[1m])) > 0.1 unless shardglass_event_loop_frozen_ratio > 0.4',
   machines: 'shardglass_machines > 0',
   runningRepairs: 'shardglass_controller_work{purpose="repair", state="running"} > 0',
   blockedRepairs: 'shardglass_controller_work{purpose="repair", state="blocked"} > 0',

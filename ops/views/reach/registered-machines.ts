@@ -7,18 +7,18 @@ import {
   fleetView,
   GROUP_IDS_HEADER,
 } from '../../../server/shardmaster/fleet/view.ts'
-import type { NamedMachine } from '../names.ts'
 
 const REGISTRY_MS = 3_000
 
-/** Reads the registry from the shardmaster that responds first, which needs no quorum. */
+/** Reads the registry from the shardmaster that responds first, which needs no quorum if `isStale`. */
 export function registeredMachines(
   shardmasters: readonly string[],
   token: string,
-): Promise<readonly NamedMachine[]> {
+  { isStale = true } = {},
+): Promise<FleetView['machines']> {
   return new Promise(resolve => {
     const reads = shardmasters.map(async url => {
-      const machines = await machinesAt(url, token, { isStale: true })
+      const machines = await machinesAt(url, token, { isStale })
       if (machines.length > 0) resolve(machines)
     })
     void Promise.allSettled(reads).then(() => resolve([]))

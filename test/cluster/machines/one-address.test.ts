@@ -192,7 +192,9 @@ test('a majority that is really lost is reported and recovered, through an unrea
   await Promise.all([cluster.kill(2), cluster.kill(3)])
   const forward = await loadBalancer([cluster.url(1, 'api')])
   try {
-    assert.match((await run('health', forward.url)).text, /lost quorum.*shardctl recover/)
+    const { text } = await run('health', forward.url)
+    assert.match(text, /^Critical: .*may be the one cut off/m)
+    assert.not.match(text, 'shardctl recover')
     assert.match((await run('recover --yes', forward.url)).text, 'the cluster is available again')
     await check([['get k', /^2/]], forward.url)
   } finally {

@@ -1,0 +1,174 @@
+// The dashboard and `shardctl health` doubt their own view, and agree.
+
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { ALERTS } from '../../ops/alerts/alert-rules.ts'
+import type { Verdict } from '../../ops/alerts/findings/verdict.ts'
+import { verdictText } from '../../ops/health/verdict-text.ts'
+import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { simulateLinks } from '../support/dashboard/simulated-links.ts'
+import { SimulatedObserver } from '../support/dashboard/simulated-observer.ts'
+
+const test = suite('several observers')
+const MACHINES = ['m1', 'm2', 'm3', 'm4', 'm5']
+/** Every text, link and button that advises a step which can lose data. */
+const RISKY =
+  /\brecover\b|refound|abandon|decommission|reopen|empty (directory|ones)|replace it|\/recovery|keep it switched off/i
+let observers: SimulatedObserver[] = []
+
+test.after.each(async () => {
+  await Promise.all(observers.map(({ rig }) => rig.stop()))
+  for (const { rig } of observers) assert.deepEqual(rig.faults, [])
+  observers = []
+})
+
+async function observer(): Promise<SimulatedObserver> {
+  const it = new SimulatedObserver()
+  observers.push(it)
+  await it.deployment.run(2)
+  return it
+}
+
+/** The first finding, on which the two must agree. */
+async function agreed(it: SimulatedObserver): Promise<readonly [Verdict, Verdict]> {
+  const verdicts = [await it.dashboard(), await it.shardctl()] as const
+  const [shown, printed] = verdicts.map(({ status, findings }) => [
+    status,
+    ...findings.map(({ level, condition }) => `${level} ${condition}`).sort(),
+  ])
+  assert.deepEqual(printed, shown, verdicts.map(verdictText).join('\n---\n'))
+  return verdicts
+}
+
+async function pageOf({ rig }: SimulatedObserver, path: string): Promise<string> {
+  const { cookie } = await rig.login(TOKEN.admin)
+  const response = await rig.get(path, { cookie })
+  assert.equal(response.status, 200, path)
+  return response.text()
+}
+
+test('on no side of any partition of five machines does a minority advise a step that can lose data', async () => {
+  // What an observer sees depends only on its own side, however the others are split.
+  const sides = Array.from({ length: 31 }, (_, bits) =>
+    MACHINES.filter((_, at) => bits & (1 << at)),
+  )
+  const checks = sides.map(async side => {
+    const it = await observer()
+    it.partition(side)
+    const verdicts =
+      side.length > 0 ? await agreed(it) : [await it.dashboard(), await it.shardctl()]
+    for (const verdict of verdicts) {
+      const { headline, findings, status } = verdict
+      const isDoubted = findings.some(({ condition }) => condition === 'MinorityView')
+      assert.equal(isDoubted, side.length < 3, `${side}: ${headline}`)
+      if (!isDoubted) continue
+      assert.equal(status, 'critical')
+      assert.match(headline, /cut off/)
+      assert.doesNotMatch(JSON.stringify(verdict), RISKY, `${side}`)
+      if (side.length === 1) assert.match(headline, /reaches no other; it may be the one cut off/)
+    }
+    if (side.length >= 3) return
+    for (const path of ['/overview/-/health', '/nodes', '/network'])
+      assert.doesNotMatch(await pageOf(it, path), RISKY, `${side}: ${path}`)
+    for (const gid of [0, 1]) {
+      const page = await pageOf(it, `/groups/${gid}/recovery`)
+      assert.match(page, /cut off.*They are switched off/s)
+      assert.doesNotMatch(page, /action="\/recovery/)
+    }
+  })
+  await Promise.all(checks)
+})
+
+test('a minority also withholds the advice of the rules that concern its own machine', async () => {
+  const risky = ALERTS.filter(({ action, managedAction }) => RISKY.test(action + managedAction))
+  assert.ok(risky.some(({ name }) => name === 'ShardglassDataMissing'))
+  const it = await observer()
+  for (const url of it.urlsOn('m1')) {
+    it.cluster.statuses.get(url).machine.isDataMissing = true
+    Object.assign(it.cluster.metrics.get(url), { wal_sync_median_seconds: 0.9 })
+  }
+  assert.match(JSON.stringify(await it.dashboard()), /shardctl recover 0/)
+  it.partition(['m1'])
+  assert.doesNotMatch(JSON.stringify(await it.dashboard()), RISKY)
+})
+
+test('a machine that accepts no new connections is named, once two others have tried', async () => {
+  const it = await observer()
+  const [first, , third] = it.cluster.fleet.machines
+  first.last.unreached = it.urlsOn('m2').slice(-1)
+  assert.equal((await it.dashboard()).status, 'good')
+  third.last.unreached = first.last.unreached
+  const shown = await it.dashboard()
+  it.closed = ['m2']
+  for (const { status, findings, headline } of [shown, await it.shardctl()]) {
+    assert.deepEqual([status, findings.length], ['warning', 1], headline)
+    assert.match(headline, /^Machine m2 accepts no new connections/)
+  }
+  it.cluster.fleet.machines[1].silentMs = 60_000
+  assert.doesNotMatch((await it.dashboard()).headline, /new connections/)
+})
+
+test("a cluster that is down behind running agents is reported with the machines' state", async () => {
+  const it = await observer()
+  const problem = 'this machine has no data, and no shardmaster responds'
+  it.cluster.statuses.clear()
+  it.cluster.isMasterAway = true
+  it.unready = Object.fromEntries(MACHINES.map(name => [name, `${problem}: run refound`]))
+  const at = (port: number) => [1, 2, 3].map(host => `https://127.9.0.${host}:${port}`)
+  const given = [at(4100), at(4200), at(4200).slice(0, 1)]
+  const printed = [...given.map(urls => it.shardctl(urls, [])), it.shardctl([], at(4200))]
+  for (const verdict of [await it.dashboard(), ...(await Promise.all(printed))]) {
+    assert.equal(verdict.status, 'critical')
+    assert.match(
+      verdict.headline,
+      RegExp(`^Machine.* but no replica responds there: ${problem}\\.`),
+    )
+    assert.doesNotMatch(verdictText(verdict), /404|the CA|refound/)
+  }
+})
+
+/** All links of m2 seem to work one way, and its replicas lag. */
+async function busyMachine(usedShare: number, more = {}): Promise<SimulatedObserver> {
+  const it = await observer()
+  const isOn = ({ url }) => it.machineOf(url) === 'm2'
+  simulateLinks(it.cluster, { link: (from, to) => !isOn(from) && isOn(to) && { state: 'oneWay' } })
+  let lags = 0
+  it.onScrape = (url, seconds) => {
+    if (!isOn({ url })) return
+    Object.assign(it.cluster.metrics.get(url), {
+      system_cpu_capacity_seconds_total: 0.5 * seconds,
+      system_cpu_used_seconds_total: 0.5 * usedShare * seconds,
+      'event_loop_lag_seconds_bucket{le="0.4096"}': 0,
+      'event_loop_lag_seconds_bucket{le="+Inf"}': lags++,
+      ...more,
+    })
+  }
+  return it
+}
+
+test('a full CPU is one finding, with cut links and missed scrapes as its symptoms', async () => {
+  const it = await busyMachine(0.99)
+  await it.dashboard(6)
+  const verdicts = await agreed(it)
+  it.late = ['m2']
+  for (const { findings, headline } of [...verdicts, await it.dashboard(1)]) {
+    assert.match(headline, /^The CPU of m2 is full, at its limit of 0\.[45]\d? cores/)
+    assert.equal(findings.length, 1)
+    assert.ok(findings[0].symptoms.some(({ condition }) => condition === 'ShardglassLinkBroken'))
+  }
+  assert.doesNotMatch((await it.dashboard(6)).headline, /CPU/)
+})
+
+test('a CPU with room, or a frozen or stopped process, is no reason to blame the CPU', async () => {
+  for (const it of [
+    await busyMachine(0.5),
+    await busyMachine(0.99, { event_loop_frozen_ratio: 0.8 }),
+  ])
+    assert.doesNotMatch(verdictText(await it.dashboard()), /CPU of m2 is full/)
+  const it = await busyMachine(0.99)
+  simulateLinks(it.cluster)
+  it.cluster.statuses.delete(it.urlsOn('m2')[1])
+  assert.match(verdictText(await it.dashboard()), /^Warning: Group \d: \S+ does not respond/m)
+})
+
+test.run()
