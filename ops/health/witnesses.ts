@@ -35,6 +35,7 @@ export type Witnesses = {
 export const MINORITY = 'MinorityView'
 /** One machine that cannot connect may be at fault itself. */
 const WITNESSES_MIN = 2
+const NO_QUORUM = ['ShardglassQuorumLost', 'ShardglassNoLeader', 'ShardglassDataMissing']
 
 export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
   const { scraped, fullCpus, fleet, agents, waiting } = witnesses
@@ -107,7 +108,8 @@ export function withAgentStates(verdict: Verdict, agents: readonly AgentState[])
 
 /**
  * A minority cannot tell dead machines from a partition, behind which the cluster may serve. So no
- * finding keeps its advice: a recovery, for one, would split the cluster and lose writes.
+ * finding keeps its advice: a recovery, for one, would split the cluster and lose writes. Machines
+ * that have a quorum of every group, as after a recovery, are the cluster, however few they are.
  */
 function withDoubt(
   verdict: Verdict,
@@ -118,12 +120,14 @@ function withDoubt(
   const heard = new Set([...responding.map(machineOf), ...alsoReached])
   const machines = new Set(scraped.filter(one => one.role === roleOf(one.gid)).map(machineOf))
   const reached = [...machines].filter(machine => heard.has(machine)).sort()
-  if (2 * reached.length > machines.size) return verdict
+  const lacksQuorum = ({ condition, symptoms }: Finding): boolean =>
+    NO_QUORUM.includes(condition) || symptoms.some(lacksQuorum)
+  if (2 * reached.length > machines.size || !verdict.findings.some(lacksQuorum)) return verdict
   const doubt = unknown({
     condition: MINORITY,
     text: doubtText(reached, machines.size),
     action:
-      'Check the network from here, and run shardctl health on another machine. If the others are down, start them; the runbook says what to do if that is impossible.',
+      'Check the network from here, and run shardctl health on another machine. If the others are down, start them, except any that a recovery has given up; the runbook says what to do if that is impossible.',
     nodes: scraped.filter(isMute).map(({ url }) => url),
     since: verdict.at,
     runbook: '/runbook#shardglassquorumlost',
@@ -146,7 +150,9 @@ function doubtText(reached: readonly string[], count: number): string {
 }
 
 function withoutAdvice({ recovery: _, ...finding }: Finding): Finding {
-  const action = finding.level === 'unknown' ? finding.action : ''
+  // A gap in the check, unlike a rule's finding, only says how to close the gap.
+  const isGap = finding.level === 'unknown' && finding.runbook === null
+  const action = isGap ? finding.action : ''
   return { ...finding, action, symptoms: finding.symptoms.map(withoutAdvice) }
 }
 

@@ -3,8 +3,10 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { ALERTS } from '../../ops/alerts/alert-rules.ts'
-import type { Verdict } from '../../ops/alerts/findings/verdict.ts'
+import { unknown, type Verdict, verdictOf } from '../../ops/alerts/findings/verdict.ts'
+import { rankOf } from '../../ops/health/ranking.ts'
 import { verdictText } from '../../ops/health/verdict-text.ts'
+import { corrected } from '../../ops/health/witnesses.ts'
 import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { simulateLinks } from '../support/dashboard/simulated-links.ts'
 import { SimulatedObserver } from '../support/dashboard/simulated-observer.ts'
@@ -80,8 +82,6 @@ test('on no side of any partition of five machines does a minority advise a step
 })
 
 test('a minority also withholds the advice of the rules that concern its own machine', async () => {
-  const risky = ALERTS.filter(({ action, managedAction }) => RISKY.test(action + managedAction))
-  assert.ok(risky.some(({ name }) => name === 'ShardglassDataMissing'))
   const it = await observer()
   for (const url of it.urlsOn('m1')) {
     it.cluster.statuses.get(url).machine.isDataMissing = true
@@ -90,6 +90,46 @@ test('a minority also withholds the advice of the rules that concern its own mac
   assert.match(JSON.stringify(await it.dashboard()), /shardctl recover 0/)
   it.partition(['m1'])
   assert.doesNotMatch(JSON.stringify(await it.dashboard()), RISKY)
+})
+
+/** Corrects findings that m1 has made while the other four machines time out. */
+function seenFromOne(findings): Verdict {
+  const scraped = MACHINES.map((machine, replica) => ({
+    ...{ url: machine, machine, role: 'shardmaster', gid: 0, replica },
+    type: machine === 'm1' ? 'up' : 'timeout',
+  }))
+  const witnesses = { scraped, fullCpus: [], fleet: [], agents: [], waiting: [] }
+  return corrected(verdictOf(0, findings), witnesses)
+}
+
+test("no rule's advice reaches a minority, whether as a cause, a symptom or a note", () => {
+  const outage = unknown({ condition: 'ShardglassQuorumLost', level: 'bad', text: '', since: 0 })
+  // Every rule is tried, because `explain` can replace a harmless advice by a risky one.
+  for (const alert of ALERTS)
+    for (const level of [rankOf(alert).level, alert.pendingLevel ?? 'note'])
+      for (const nodes of [[], ['m1'], ['m2']]) {
+        const action = 'Run shardctl recover.'
+        const { name: condition, summary: text } = alert
+        const fields = {
+          condition,
+          text,
+          level,
+          nodes,
+          action,
+          recovery: '/recovery',
+          runbook: '/runbook',
+        }
+        const one = { ...outage, ...fields, impact: rankOf(alert).impact }
+        const verdict = seenFromOne([{ ...outage, symptoms: [one] }, one])
+        assert.doesNotMatch(JSON.stringify(verdict), RISKY, `${condition} ${level} ${nodes}`)
+      }
+})
+
+test('a few machines that have every quorum, as after a recovery, keep their advice', () => {
+  const action = 'If a recovery has given it up, keep it switched off.'
+  const fields = { condition: 'ShardglassMachineSilent', level: 'warn', text: '', action, since: 0 }
+  const findings = [unknown({ ...fields, nodes: ['m2'] })]
+  assert.deepEqual(seenFromOne(findings).findings, findings)
 })
 
 test('a machine that accepts no new connections is named, once two others have tried', async () => {
