@@ -234,6 +234,11 @@ function isDiagnosis({ findings, headline }: Verdict, incident: Incident, fault:
   const { condition, second, symptom, gap, isCritical } = incident
   const causes = causesOf({ findings }).flatMap(one => (one.condition === gap ? [] : one.condition))
   if (condition === null) return causes.length === 0 && fault.subject.test(headline)
+  // An observer that could not list the cluster has reached no machine, and must say so first.
+  if (causes.join() === 'MinorityView' && findings.some(one => one.condition === gap))
+    return [condition, symptom].every(own =>
+      findings[0].symptoms.some(one => one.condition === own),
+    )
   if (causes.join() !== [condition, second ?? []].flat().join()) return false
   const [first] = findings
   if (!isCause(first, incident, fault) || (isCritical && first.level !== 'bad')) return false

@@ -76,6 +76,7 @@ export const CI: readonly string[] = [
   'test/dashboard/routine.test.ts',
   'test/dashboard/slow-requests.test.ts',
   'test/dashboard/standby.test.ts',
+  'test/dashboard/witnesses.test.ts',
   'test/ops/agent/child.test.ts',
   'test/ops/agent/served/command.test.ts',
   'test/ops/agent/served/credentials.test.ts',
