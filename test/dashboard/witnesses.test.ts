@@ -95,7 +95,11 @@ test('a minority also withholds the advice of the rules that concern its own mac
 /** Corrects findings that m1 has made while the other four machines time out. */
 function seenFromOne(findings): Verdict {
   const scraped = MACHINES.map((machine, replica) => ({
-    ...{ url: machine, machine, role: 'shardmaster', gid: 0, replica },
+    url: machine,
+    machine,
+    role: 'shardmaster',
+    gid: 0,
+    replica,
     type: machine === 'm1' ? 'up' : 'timeout',
   }))
   const witnesses = { scraped, fullCpus: [], fleet: [], agents: [], waiting: [] }

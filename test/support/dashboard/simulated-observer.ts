@@ -129,9 +129,18 @@ async function simulatedOutage(source, cluster) {
 
 function onTheWire(fleet) {
   const observed = {
-    ...{ incarnation: 'i', role: 'follower', formation: null, members: [], config: 1 },
-    ...{ clusterVersion: 5, decided: 0, durable: 0, bytes: 0, receivedBytes: 0 },
-    ...{ isEmpty: false, needsRecovery: false },
+    incarnation: 'i',
+    role: 'follower',
+    formation: null,
+    members: [],
+    config: 1,
+    clusterVersion: 5,
+    decided: 0,
+    durable: 0,
+    bytes: 0,
+    receivedBytes: 0,
+    isEmpty: false,
+    needsRecovery: false,
   }
   const json = JSON.stringify({ lastGid: 4, ...fleet })
   return json.replaceAll('"observed":{}', `"observed":${JSON.stringify(observed)}`)
