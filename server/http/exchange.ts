@@ -6,6 +6,7 @@ import { STATUS_CODES } from 'node:http'
 import { REQUEST_TIMEOUT_MS_MAX } from '../base/limits.ts'
 import { parseRetried, RETRIED_HEADER } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
+import type { Outcomes } from './clients/client-report.ts'
 import type { Ending } from './clients/endings.ts'
 import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'
 import { BODIES_BYTES_MAX } from './gate/bounds.ts'
@@ -93,6 +94,8 @@ export abstract class Exchange implements Caller {
   operations = 1
   /** The problems of the operations, if these have results of their own. */
   operationProblems: readonly Problem[] | null = null
+  /** The results of the operations, if the request's `op` and error code do not tell them. */
+  outcomes: Outcomes | null = null
   /** What the client's counters record in place of the response's error code. */
   ending: Ending | null = null
   /** When the request began, in ms of `performance.now()`. */

@@ -8,6 +8,7 @@ import { certificateFault, TLS_PREFIX, TLS_REQUIRED } from '../client/connection
 import { SESSION_MS } from '../client/connection/tls-sessions.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import { requiresTls } from '../tls/tls-flags.ts'
+import { failedHandshakes, handshakeCauseOf } from './clients/failed-handshakes.ts'
 import { problemText } from './exchange.ts'
 import { type Problem, problem } from './gate/problem.ts'
 
@@ -56,6 +57,7 @@ export function serveTls(
       const isTls = bytes[0] === HANDSHAKE
       // The rest of the request is read and dropped: a reset could swallow the response.
       if (!isTls && requiresTls(tls.options)) {
+        failedHandshakes.note(socket.remoteAddress, 'plain')
         return void socket.end(problemText(problem('tls-required', TLS_REQUIRED)))
       }
       clearTimeout(timer)
@@ -97,9 +99,15 @@ function handshaker(
       rejectUnauthorized: false,
       handshakeTimeout: timeoutMs,
     })
-    server.on('tlsClientError', (_, socket) => socket.destroy())
+    server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+      failedHandshakes.note(addressOf(socket), handshakeCauseOf(error.code))
+      socket.destroy()
+    })
     return server.on('secureConnection', socket => {
       socket.disableRenegotiation()
+      const address = addressOf(socket)
+      // Most clients check the certificate's name only after the handshake.
+      socket.once('close', () => socket.bytesRead === 0 && failedHandshakes.note(address, 'unused'))
       const fault = clientFault(socket)
       // The certificate was verified against the CAs of the handshake's beginning.
       if (fault === null && tls.hasLostCaOf(loaded)) return void socket.destroy()
@@ -119,8 +127,15 @@ function handshaker(
       keyedAt = Date.now()
       server = serverFor(loaded)
     }
+    // A socket remembers its address once it was asked, and can no longer find it after a reset.
+    void socket.remoteAddress
     server.emit('connection', socket)
   }
+}
+
+/** A TLS socket that has closed knows its address only through the socket that it wraps. */
+function addressOf(socket: TLSSocket & { readonly _parent?: Socket }): string | undefined {
+  return socket._parent?.remoteAddress ?? socket.remoteAddress
 }
 
 function clientFault(socket: TLSSocket): string | null {

@@ -4,6 +4,7 @@
 import { assert } from '../base/assert.ts'
 import { ExemplarHistogram, LATENCY_SECONDS } from '../base/histogram.ts'
 import { OPERATION_NAMES } from '../base/operations.ts'
+import type { Outcomes } from './clients/client-report.ts'
 import { ClientTable, type RefusedRequest } from './clients/client-table.ts'
 import { classOf, type Ending } from './clients/endings.ts'
 import type { HttpResponse } from './exchange.ts'
@@ -66,6 +67,8 @@ type EndedRequest = RefusedRequest & {
   readonly grant: Grant | null
   readonly operations: number
   readonly operationProblems: readonly { readonly code: ProblemCode }[] | null
+  readonly outcomes: Outcomes | null
+  header(name: string): string | undefined
   readonly ending: Ending | null
   readonly isClientGone: boolean
   readonly mayChange: boolean
@@ -181,6 +184,7 @@ export class Traffic {
     totals.requests += request.operations
     totals.bytesIn += request.heldBytes
     totals.bytesOut += bytesOut
+    countOutcomes(totals, request, problem)
     if (problem === undefined || RESULT_CODES.has(problem)) {
       if (isTimed(request.op)) client.latency.add((nowMs - request.startedAt) / 1000)
     }
@@ -252,6 +256,28 @@ export class Traffic {
 
   batchOps(): Iterable<ResponseCount> {
     return responseCountsOf(this.batchCodes)
+  }
+}
+
+const WRITE_OPS: ReadonlySet<string> = new Set([
+  ...OPERATION_NAMES.filter(op => op !== 'get'),
+  'atomic',
+])
+
+function countOutcomes(totals: Outcomes, request: EndedRequest, problem?: ProblemCode): void {
+  const { op, outcomes } = request
+  if (outcomes !== null) {
+    totals.reads += outcomes.reads
+    totals.misses += outcomes.misses
+    totals.writes += outcomes.writes
+    totals.conflicts += outcomes.conflicts
+  } else if (op === 'get') {
+    totals.reads += 1
+    if (problem === 'no-such-key') totals.misses += 1
+  } else if (WRITE_OPS.has(op)) {
+    totals.writes += 1
+    if (problem === 'condition-failed' && request.header('if-none-match') === undefined)
+      totals.conflicts += 1
   }
 }
 

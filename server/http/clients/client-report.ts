@@ -35,7 +35,13 @@ export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 /** `requests` includes the `refused` ones, and the `errors`, which the cluster failed to serve. */
 export const CLIENT_RATES = ['requests', 'refused', 'errors', 'bytesIn', 'bytesOut'] as const
 /** `otherFailures` are of the classes `rejected`, `unserved` and `dropped` (endings.ts). */
-export type ClientRates = Record<(typeof CLIENT_RATES)[number] | 'otherFailures', number>
+export type ClientRates = Record<(typeof CLIENT_RATES)[number] | 'otherFailures', number> & Outcomes
+
+/**
+ * `misses` are the reads of an absent key, and `conflicts` the writes that expected another version.
+ * A write that finds a key which it was to create is neither: that is how one waits for a turn.
+ */
+export type Outcomes = Record<'reads' | 'misses' | 'writes' | 'conflicts', number>
 
 const time = described(measured, 'ms since 1970')
 const rate = described(measured, 'per second')
@@ -68,6 +74,10 @@ const clientRow = object({
   lastFailure: withDefault(nullable(failure), null),
   /** How far the slowest watch is behind. */
   watchLagSeconds: withDefault(measured, 0),
+  reads: withDefault(rate, 0),
+  misses: withDefault(described(rate, 'per second: reads of an absent key'), 0),
+  writes: withDefault(rate, 0),
+  conflicts: withDefault(described(rate, 'per second: writes that expected another version'), 0),
   bytesIn: rate,
   bytesOut: rate,
   /** The buckets are those of LATENCY_SECONDS. */
@@ -80,12 +90,22 @@ const clientRow = object({
 })
 export type ClientRow = ValueOf<typeof clientRow>
 
+/** `cause` is a HandshakeCause of failed-handshakes.ts. */
+const handshakeFailure = object({ address: anyText, cause: anyText, rate })
+export type HandshakeFailure = ValueOf<typeof handshakeFailure>
+
 export const clientsReport = object({
   since,
   requests: described(rate, 'per second, of all clients, whether listed or not'),
   bytes: optional(described(rate, 'per second, in and out, of all clients')),
   hasMore: flag,
   clients: anyList(clientRow),
+  handshakes: optional(
+    described(
+      object({ process: anyText, failures: anyList(handshakeFailure) }),
+      "the most frequent failures at all ports of the node's process",
+    ),
+  ),
 })
 
 export const usageReport = object({
@@ -157,6 +177,10 @@ export function ratesOf(read: (rate: keyof ClientRates) => number): ClientRates 
     refused: read('refused'),
     errors: read('errors'),
     otherFailures: read('otherFailures'),
+    reads: read('reads'),
+    misses: read('misses'),
+    writes: read('writes'),
+    conflicts: read('conflicts'),
     bytesIn: read('bytesIn'),
     bytesOut: read('bytesOut'),
   }

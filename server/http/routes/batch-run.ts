@@ -72,6 +72,7 @@ export class BatchRun {
   readonly codes = new Set<ProblemCode | undefined>()
   /** The problems of the operations that failed, in order of completion. */
   readonly problems: Problem[] = []
+  readonly outcomes = { reads: 0, misses: 0, writes: 0, conflicts: 0 }
   /** Set in place of the results if admission refused the whole batch. */
   refusal: Problem | null = null
   readonly trace: BatchTrace
@@ -279,11 +280,20 @@ export class BatchRun {
     return { reply, isDefinite }
   }
 
+  private countOutcome({ write, condition }: BatchOp, code: ProblemCode | undefined): void {
+    const { outcomes } = this
+    if (code === 'wrong-group') return
+    outcomes[write === null ? 'reads' : 'writes'] += 1
+    if (write === null && code === 'no-such-key') outcomes.misses += 1
+    if (code === 'condition-failed' && condition.type !== 'ifAbsent') outcomes.conflicts += 1
+  }
+
   /** Records an operation's result. Returns whether the operation may still take effect. */
   private record({ op, index }: IndexedOp, opResult: BatchResult | Problem): boolean {
     const isRejected = 'code' in opResult
     this.options.traffic.batchOp(op.name, isRejected ? opResult.code : undefined)
     this.codes.add(isRejected ? opResult.code : undefined)
+    this.countOutcome(op, isRejected ? opResult.code : undefined)
     if (!isRejected) {
       this.results[index] = opResult
       return false

@@ -116,6 +116,7 @@ async function handleBatch(
 /** Notes the outcomes for the client's counters, and returns the code under which the batch counts. */
 function countOutcomes(exchange: Exchange, batch: BatchRun): Pick<HttpResponse, 'problem'> {
   exchange.operationProblems = batch.problems
+  exchange.outcomes = batch.outcomes
   for (const { code } of batch.problems) {
     // The client sends a redirected operation again, to a node that counts it.
     if (code === 'wrong-group') exchange.operations -= 1

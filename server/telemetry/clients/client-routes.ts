@@ -15,6 +15,7 @@ import {
   usageReport,
 } from '../../http/clients/client-report.ts'
 import type { ClientTable } from '../../http/clients/client-table.ts'
+import { failedHandshakes } from '../../http/clients/failed-handshakes.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
@@ -108,6 +109,7 @@ function listClients(table: ClientTable, { query }: Exchange): HttpResponse | Pr
   }
   const [only, search] = [query.get('name'), query.get('search')?.toLowerCase() ?? '']
   const all = table.rows()
+  const failures = failedHandshakes.rows()
   const rows = all.filter(
     ({ name }) => name === (only ?? name) && name.toLowerCase().includes(search),
   )
@@ -117,6 +119,7 @@ function listClients(table: ClientTable, { query }: Exchange): HttpResponse | Pr
     bytes: bytesOf(all),
     hasMore: rows.length > limit,
     clients: sortClients(rows, order).slice(0, limit),
+    ...(failures.length > 0 && { handshakes: { process: failedHandshakes.id, failures } }),
   })
 }
 

@@ -43,6 +43,33 @@ test('a part of a value is never taken for the whole', async () => {
   })
 })
 
+test('misses and conflicts are counted for the client, alone and in a batch', async () => {
+  await eachWay(async (ask, way, node) => {
+    const totals = () => {
+      const all = [...node.traffic.clients.byName.values()].map(client => client.totals)
+      return ['reads', 'misses', 'writes', 'conflicts'].map(name =>
+        all.reduce((sum, one) => sum + one[name], 0),
+      )
+    }
+    const before = totals()
+    const [target, absent] = ['/v1/kv/counted', '/v1/kv/absent']
+    for (const headers of [{}, { 'if-none-match': '*' }, { 'if-match': 'W/"1"' }])
+      await ask({ ...PUT, target, headers })
+    for (const one of [target, absent]) await ask({ method: 'GET', target: one })
+    const ops = [
+      { op: 'get', key: 'absent' },
+      { op: 'cas', key: 'counted', value: 'v', version: 999_999 },
+      { op: 'put', key: 'other', value: 'v' },
+    ]
+    await ask({ ...BATCH, headers: JSON_TYPE, body: JSON.stringify({ ops }) })
+    assert.equal(
+      totals().map((count, at) => count - before[at]),
+      [3, 2, 5, 2],
+      way,
+    )
+  })
+})
+
 /** What curl --http2 and Java's client send with their first request. */
 const H2C = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABk' }
 

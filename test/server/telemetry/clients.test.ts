@@ -25,7 +25,12 @@ function send(traffic, name, at, { problem, ...more } = {}) {
     startedAt: at - 1,
     heldBytes: 8,
   }
-  traffic.end({ ...request, operations: 1, operationProblems: null, ...more }, { problem }, 16, at)
+  traffic.end(
+    { ...request, operations: 1, operationProblems: null, outcomes: null, ...more },
+    { problem },
+    16,
+    at,
+  )
 }
 
 test('rates cover the window, and leave out redirects and scrapes', () => {

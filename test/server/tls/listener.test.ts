@@ -2,7 +2,7 @@ import { dashboardToken } from '../../../server/http/gate/auth.ts'
 import { startHttpServer } from '../../../server/http/server.ts'
 import '../../support/steady-clock.ts'
 import { rejects } from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -26,12 +26,14 @@ import {
 import { Clerk } from '../../../server/client/clerk.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { serverNameError, setTlsConnector } from '../../../server/client/connection/connect.ts'
+import { failedHandshakes } from '../../../server/http/clients/failed-handshakes.ts'
 import { jsonResponse } from '../../../server/http/route.ts'
 import { Transport } from '../../../server/network/transport.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'
 import { KvNode, rawExchange, TOKENS, withServer } from '../../support/http/kv-node.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
+import { until } from '../../support/until.ts'
 
 const test = suite('TLS listener')
 const folder = mkdtempSync(join(tmpdir(), 'tls-'))
@@ -104,6 +106,31 @@ test('a connection that was abandoned in the accept queue costs no handshake', a
     assert.match((await exchange(port, head('GET /healthz'))).text, /^HTTP\/1.1 200/)
     assert.is(handshakes, 1)
   })
+})
+
+test('connections that end before a request are counted by address and cause', async () => {
+  const { tls, files } = await context()
+  const wrongCa = tlsFiles(folder, foreign, otherCa.cert).options.tlsCa
+  const seen = []
+  failedHandshakes.note = (address, cause) => void seen.push(`${address} ${cause}`)
+  const tryTls = options => exchange(options.port, '', options).catch(() => {})
+  const curl = (...args) => new Promise(done => execFile('curl', ['-s', ...args], done))
+  await serving(tls, async port => {
+    const url = `https://127.0.0.1:${port}/healthz`
+    await curl('--cacert', files.options.tlsCa, url)
+    await new Promise(closed => connectTcp(port, '127.0.0.1').on('close', closed).end())
+    for (const [client, cause] of [
+      [() => curl(url.replace('https', 'http')), 'plain'],
+      [() => curl('--cacert', wrongCa, url), 'unknown-ca'],
+      [() => tryTls({ port, ca: otherCa.cert }), 'aborted'],
+      [() => tryTls({ port, servername: 'db.example' }), 'aborted'],
+      [() => tryTls({ port, maxVersion: 'TLSv1.2', ciphers: 'AES128-SHA' }), 'protocol'],
+    ]) {
+      await client()
+      await until(cause, () => seen.length > 0)
+      assert.equal(seen.splice(0), [`127.0.0.1 ${cause}`])
+    }
+  }).finally(() => delete failedHandshakes.note)
 })
 
 test('small, large and pipelined requests are served over TLS', async () => {

@@ -52,6 +52,8 @@ export class KvNode {
   private readonly deadlines = new DeadlineList()
 
   /** `more` goes into the entry and its gate. Its `moreRoutes` are added to those for keys. */
+  readonly traffic = new Traffic()
+
   constructor(more = {}) {
     const onFault = (error: unknown) => this.faults.push(error)
     const { backend, peers, deadlines } = this
@@ -68,7 +70,7 @@ export class KvNode {
     )
     const options = {
       numbering: new Numbering(LANE_OUTSTANDING_MAX),
-      traffic: new Traffic(),
+      traffic: this.traffic,
       gateway,
       describe: key => places[shardOf(key, 'hash', places.length)] ?? places[0]!,
       cluster: () => ({ shards: 16, gids: [1] }),
