@@ -39,6 +39,10 @@ const PARAMETERS: Readonly<Record<string, object>> = {
   outcome: { schema: { type: 'string' }, description: 'ok, or a reason' },
   name: { schema: { type: 'string' }, description: 'name of the span, such as paxos.instance' },
   only: { schema: { enum: ['slow', 'failed'] }, description: 'default: both' },
+  tokenName: {
+    description: 'only requests with the token of this name',
+    schema: { type: 'string' },
+  },
   keyHash: {
     schema: { type: 'string', pattern: '^[0-9a-f]{16}$' },
     description: 'the attribute shardglass.key_hash; faster together with shard',

@@ -57,7 +57,7 @@ export function slowRequestsOf(query: Query, nowMs: number): ArchiveQuery | Prob
   if (keyHash !== undefined && !/^[0-9a-f]{16}$/.test(keyHash)) {
     return problem('bad-request', 'keyHash must be 16 lower-case hex digits')
   }
-  return { type: 'slowRequests', ...listing, only, keyHash }
+  return { type: 'slowRequests', ...listing, only, keyHash, tokenName: query.get('tokenName') }
 }
 
 export function scanOf(query: Query, nowMs: number): ArchiveQuery | Problem {

@@ -211,7 +211,7 @@ function listRoutes(options: ArchiveRoutesOptions): readonly Route[] {
 }
 
 function wholeSpanRoutes(options: ArchiveRoutesOptions): readonly Route[] {
-  const slow = ['only', 'minMicros', 'keyHash', 'shard', 'order', ...INTERVAL, ...PAGE]
+  const slow = ['only', 'minMicros', 'keyHash', 'tokenName', 'shard', 'order', ...INTERVAL, ...PAGE]
   const scan = ['class', 'name', 'gid', 'reverse', ...INTERVAL, ...PAGE]
   return [
     {

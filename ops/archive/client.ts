@@ -81,6 +81,7 @@ export type SlowRequestsQuery = Interval &
     readonly only?: 'slow' | 'failed' | undefined
     readonly minMicros?: number | undefined
     readonly keyHash?: string | undefined
+    readonly tokenName?: string | undefined
     readonly shard?: number | undefined
   }
 export type ScanQuery = Interval &

@@ -21,6 +21,7 @@ export type SlowRequests = {
   readonly page: Page
   readonly only?: 'slow' | 'failed' | undefined
   readonly keyHash?: string | undefined
+  readonly tokenName?: string | undefined
 }
 
 /** How many candidates each further search fetches if the first has not filled the page. */
@@ -65,7 +66,8 @@ function candidatesOf({ filter, only }: SlowRequests): Filter {
   }
 }
 
-function matches(span: OtlpSpan, { filter, only, keyHash }: SlowRequests): boolean {
+function matches(span: OtlpSpan, { filter, only, keyHash, tokenName }: SlowRequests): boolean {
+  if (tokenName !== undefined && textAt(span.attributes, ATTR.token) !== tokenName) return false
   if (keyHash !== undefined && !mayHaveKey(span, keyHash)) return false
   if (filter.shard !== undefined && !hasShard(span, filter.shard)) return false
   if (only !== 'slow' && isFailed(span)) return true

@@ -71,14 +71,14 @@ test('a match is found behind hundreds of small blocks', () => {
   }
 })
 
-test('slow and failed requests are found by kind, duration, shard and key hash', () => {
+test('slow and failed requests are found by kind, duration, shard, key hash and token', () => {
   const [key, other] = ['a'.repeat(16), 'b'.repeat(16)]
   const request = (kind, attributes, more = {}) =>
     storedSpan(kind, rig.nowMs--, { attributes, ...more })
   const spans = {
     slow: request('slow', [ATTR.shard, 5, ATTR.keyHash, key]),
     failed: request('failed', [ATTR.shard, 5, ATTR.keyHash, other]),
-    both: request('failed', [ATTR.shard, 6], { durationMicros: 9e6 }),
+    both: request('failed', [ATTR.shard, 6, ATTR.token, 'shop'], { durationMicros: 9e6 }),
     sampled: request('slow', [ATTR.shard, 5, ATTR.keyHash, key], { durationMicros: 900 }),
     batch: request('slow', [
       'shardglass.shards',
@@ -96,6 +96,7 @@ test('slow and failed requests are found by kind, duration, shard and key hash',
     [{ only: 'slow' }, 'slow both batch large'],
     [{ filter: { minMicros: 1e6 } }, 'failed both'],
     [{ filter: { shard: 6 } }, 'both'],
+    [{ tokenName: 'shop' }, 'both'],
     [{ keyHash: key, filter: { shard: 5 } }, 'slow batch large'],
     [{ keyHash: key, filter: { minMicros: 0 } }, 'slow sampled batch large'],
   ]) {
