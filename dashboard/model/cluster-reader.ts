@@ -4,6 +4,7 @@
 
 import { EventEmitter } from 'node:events'
 import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/alerts/scrape.ts'
+import { type ClientList, readClients } from '../../ops/views/clients.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
 import { leaversIn } from '../../ops/views/model/pending-removals.ts'
 import { hostnameOf, Names } from '../../ops/views/names.ts'
@@ -22,6 +23,7 @@ import {
 } from '../../server/client/clerk.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import { type FleetView, isSilent } from '../../server/client/shardmaster/fleet.ts'
+import { CLIENTS_READ } from '../recorder/client-sample.ts'
 import { hostOf } from '../views/format.ts'
 import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
@@ -60,6 +62,7 @@ export type ClusterReaderOptions = {
 
 export type ClusterSource = {
   config(token: string): Promise<ConfigView>
+  clients?(urls: readonly string[], token: string): Promise<ClientList>
   /** The newest configurations, newest first. */
   history(token: string, limit: number): Promise<readonly ConfigView[]>
   links(url: string, token: string): Promise<NodeReport>
@@ -159,6 +162,10 @@ export class ClusterReader {
     const headers = selecting([...this.health.samples, ...DRAWN_SAMPLES])
     this.source = options.source ?? {
       config: token => this.master(token).query(-1, { timeoutMs: 1_000 }),
+      clients: (urls, token) => {
+        const call = { token, connections: this.connections, timeoutMs: STATUS_TIMEOUT.maxMs }
+        return readClients(urls, { sort: 'requests', limit: CLIENTS_READ }, call)
+      },
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),
       machines: token => this.master(token).machines(FLEET_HISTORY, { timeoutMs: 1_000 }),
       metrics: (target, token) => scrape(target, { token, headers, connections: this.batches }),
@@ -202,6 +209,17 @@ export class ClusterReader {
     this.watchedAt = this.options.nowMs()
     await this.polling
     await this.poll()
+  }
+
+  /** The busiest clients of all nodes. Null if the source has none. */
+  async clients(token: string): Promise<ClientList | null> {
+    const { nodes } = this.view
+    const list = await this.source.clients?.(
+      nodes.filter(isResponding).map(({ url }) => url),
+      token,
+    )
+    const silent = nodes.flatMap(({ url, error }) => (error === null ? [] : { url, error }))
+    return list === undefined ? null : { ...list, missing: [...list.missing, ...silent] }
   }
 
   /** Starts polling, which continues for as long as there is a token. */

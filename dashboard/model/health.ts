@@ -17,6 +17,7 @@ import {
   type Target,
 } from '../../ops/alerts/scrape.ts'
 import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
+import { withRecorded } from '../../ops/health/recorded.ts'
 import { corrected, MINORITY, type Witnesses } from '../../ops/health/witnesses.ts'
 import type { WaitingMachine } from '../../ops/views/reach/waiting-machines.ts'
 import { hostOf, seconds } from '../views/format.ts'
@@ -59,6 +60,8 @@ const FIRST_CONTACT_MS = 120_000
 export class ClusterHealth {
   /** Returns the text of the dashboard's own `/metrics`, which is checked along with the nodes'. */
   ownMetrics: (() => string | Promise<string>) | null = null
+  /** Returns the findings that need the recorded past. */
+  recorded: () => readonly Finding[] = () => []
   /** The machines that run with an empty volume, as of the last scrape. */
   waiting: readonly WaitingMachine[] = []
   private readonly options: ClusterHealthOptions
@@ -85,7 +88,7 @@ export class ClusterHealth {
   verdict(): Verdict {
     const { latest } = this
     const now = this.options.nowMs()
-    if (latest !== null && now - latest.at <= STALE_MS) return latest
+    if (latest !== null && now - latest.at <= STALE_MS) return withRecorded(latest, this.recorded())
     const text =
       latest === null
         ? 'The cluster has not been checked yet.'

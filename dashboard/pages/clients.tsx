@@ -2,6 +2,7 @@
 // `?token=NAME`, the details of one client.
 
 import type { Finding } from '../../ops/alerts/findings/verdict.ts'
+import { RECORDED } from '../../ops/health/recorded.ts'
 import {
   causeText,
   loadText,
@@ -13,13 +14,18 @@ import type { Client, ClientList, ClientQuery, LockList } from '../../ops/views/
 import { CLIENT_ORDERS, failuresOf } from '../../ops/views/clients.ts'
 import { hasRole } from '../auth/gate.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'
+import { linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
+import type { Recorder } from '../recorder/recorder.ts'
+import { clientIn } from '../recorder/sample.ts'
+import { ClientCharts, type ClientHistory } from '../views/client-charts.tsx'
 import { ClientTable, LastUsed, Watches } from '../views/client-table.tsx'
 import { Findings } from '../views/findings.tsx'
 import { ago, bytes, plural, short } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
 import { Locks } from '../views/lock-panel.tsx'
+import { RangeLinks } from '../views/range-fields.tsx'
 
 type ClientsModel = ClientList & {
   readonly at: number
@@ -27,6 +33,8 @@ type ClientsModel = ClientList & {
   readonly findings: readonly Finding[]
   /** Null if the viewer may not read keys. */
   readonly locks: LockList | null
+  /** Null unless the page is about one client. */
+  readonly history: ClientHistory | null
 }
 
 const CLIENTS_SHOWN = 25
@@ -44,6 +52,26 @@ export const clientsPage = page<ClientsModel>({
       {part('findings')}
       {model.query.name === undefined && <Search {...model.query} />}
       {part('clients')}
+      {model.history && (
+        <div class="filters">
+          <RangeLinks
+            path="/clients"
+            range={model.history.range}
+            kept={{ token: model.query.name ?? null }}
+          />
+          {hasRole(session, 'reader') && (
+            <a
+              href={linkTo('/requests', {
+                token: model.query.name ?? null,
+                ...model.history.range.fields,
+              })}
+            >
+              Its slow and failed requests →
+            </a>
+          )}
+        </div>
+      )}
+      {model.history && part('history')}
       <div id="locks">{part('locks')}</div>
       <p class="dim">
         {memoryText(model, model.at)}{' '}
@@ -64,6 +92,7 @@ export const clientsPage = page<ClientsModel>({
         ))}
       </>
     ),
+    history: ({ history }) => history && <ClientCharts {...history} />,
     locks: model => <Locks list={model.locks} />,
     clients: model => <Traffic {...model} />,
   },
@@ -87,10 +116,30 @@ async function load({
     hasRole(session, 'reader') ? locksOf(access, name) : null,
     services.reader.health.current(),
   ])
-  const findings = verdict.findings.filter(({ href }) =>
-    name === undefined ? href?.startsWith('/clients') : href === `/clients?token=${name}`,
+  const findings = [...verdict.findings, ...verdict.notes].filter(
+    ({ href, condition, subjects }) =>
+      name === undefined
+        ? href?.startsWith('/clients')
+        : href === `/clients?token=${name}` ||
+          (condition === RECORDED.change && subjects?.includes(name)),
   )
-  return { ...list, at: services.nowMs(), query, findings, locks }
+  const at = services.nowMs()
+  const history =
+    name === undefined ? null : await historyOf(name, rangeOf(given, at, '1h'), services.recorder)
+  return { ...list, at, query, findings, locks, history }
+}
+
+async function historyOf(
+  name: string,
+  range: TimeRange,
+  recorder: Recorder,
+): Promise<ClientHistory> {
+  const { samples, stepMs } = await recorder.samples(range.from, range.to)
+  return {
+    range,
+    stepMs,
+    points: samples.map(one => ({ at: one.at, figures: clientIn(one, name) })),
+  }
 }
 
 function titleOf({ query: { name } }: ClientsModel): string {

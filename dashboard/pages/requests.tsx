@@ -22,6 +22,8 @@ type Filter = {
   readonly key: string | null
   /** The key's shard if a key was given, or else the shard from the form. */
   readonly shard: number | null
+  /** The name of a client's token. */
+  readonly token: string | undefined
   readonly only: 'slow' | 'failed' | undefined
   readonly order: 'slowest' | undefined
 }
@@ -89,6 +91,7 @@ function filterOf(query: URLSearchParams, { config }: ClusterView): Filter | Mis
     return new Missing(400, `The shard must be an integer from 0 to ${last}.`)
   return {
     key,
+    token: query.get('token')?.trim() || undefined,
     shard: key !== null && config !== null ? shardOfKey(key, config) : shard,
     only: (['slow', 'failed'] as const).find(one => one === query.get('only')),
     order: query.get('order') === 'slowest' ? 'slowest' : undefined,
@@ -102,11 +105,11 @@ async function search(
   range: TimeRange,
 ): Promise<Matches> {
   const { services, session, query } = context
-  const { key, shard, only, order } = filter
+  const { key, shard, token, only, order } = filter
   const { archive } = services.clients.of(session.token)
   const caller = { connections: services.connections, token: session.token }
   const keyHash = key === null || archive === null ? null : await keyHashOf(key, nodes, caller)
-  const subject = { shard: shard ?? undefined, keyHash: keyHash ?? undefined }
+  const subject = { shard: shard ?? undefined, keyHash: keyHash ?? undefined, tokenName: token }
   const found = await queryArchive(archive, client =>
     client.slowRequests({
       ...{ only, order, limit: LIMIT, from: range.from },
@@ -154,8 +157,14 @@ async function search(
   }
 }
 
-function fieldsOf({ key, shard, only, order }: Filter): LinkFields {
-  return { key, shard: key === null ? shard : null, only: only ?? null, order: order ?? null }
+function fieldsOf({ key, shard, token, only, order }: Filter): LinkFields {
+  return {
+    key,
+    token: token ?? null,
+    shard: key === null ? shard : null,
+    only: only ?? null,
+    order: order ?? null,
+  }
 }
 
 function SearchForm({ filter, range }: RequestsModel) {
@@ -177,6 +186,16 @@ function SearchForm({ filter, range }: RequestsModel) {
       <label>
         Or shard
         <input name="shard" size={5} inputmode="numeric" value={fieldsOf(filter).shard ?? ''} />
+      </label>
+      <label>
+        Client
+        <input
+          name="token"
+          size={12}
+          value={filter.token ?? ''}
+          placeholder="any"
+          spellcheck={false}
+        />
       </label>
       <RangeFields range={range} />
       <label>

@@ -3,7 +3,6 @@
 import { type Auth, type Caller, roleProblem } from '../../server/http/gate/auth.ts'
 import { problem, problemResponse } from '../../server/http/gate/problem.ts'
 import {
-  CONTENT_TYPES,
   createRegistry,
   type MetricRegistry,
 } from '../../server/telemetry/metrics/metric-registry.ts'
@@ -52,21 +51,13 @@ export function ownMetrics(
   return createRegistry('dashboard', sources, { isBare: true })
 }
 
-/** Responds to a scrape. As on a node, the caller needs a bearer token with the monitor role. */
-export async function metricsResponse(
-  registry: MetricRegistry,
-  auth: Auth,
-  caller: Caller,
-): Promise<Response> {
+/** Null if the caller has a bearer token with the monitor role, which a scrape of a node needs too. */
+export function refusalOfMonitor(auth: Auth, caller: Caller): Response | null {
   const grant = auth.authenticate(caller)
   const restricted = () => problem('forbidden', 'the token is restricted to a key prefix')
   const refusal =
     'code' in grant ? grant : grant.keyPrefix === '' ? roleProblem(grant, 'monitor') : restricted()
-  if (refusal === null) {
-    return new Response(await registry.scrape('text'), {
-      headers: { 'content-type': CONTENT_TYPES.text },
-    })
-  }
+  if (refusal === null) return null
   const { status, headers, body } = problemResponse(refusal, false)
   const response = new Response(body, { status })
   for (let index = 0; index < headers.length; index += 2) {

@@ -2,21 +2,21 @@
 // not anybody is logged in. A standby only stores what it copies (standby/failover.ts).
 
 import type { Finding } from '../../ops/alerts/findings/verdict.ts'
-import { heavyClient } from '../../ops/views/client-text.ts'
 import { lastBackupOf } from '../../ops/views/last-backup.ts'
 import type { Log } from '../../server/process/log.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import { groupsOf } from '../model/groups.ts'
 import { hostOf } from '../views/format.ts'
+import { ChangeReport } from './change/report.ts'
 import { Changes } from './changes.ts'
+import { ClientMemory } from './client-sample.ts'
 import { Episodes } from './episodes.ts'
 import { EventLog, type TimelineEvent } from './event-log.ts'
 import { causesIn, FindingLines, stateOf } from './findings.ts'
-import { HeavyClients } from './heavy-clients.ts'
 import { RETENTION_MS } from './journal.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
-import { rounded, rowOf, type Sample } from './sample.ts'
+import { clientRowOf, rounded, rowOf, type Sample } from './sample.ts'
 import { type CopiedSamples, SampleStore, type Samples } from './sample-store.ts'
 import { moves, outages, recorderTrouble, unresponsiveNodes } from './states.ts'
 
@@ -43,6 +43,9 @@ export class Recorder {
   readonly store: SampleStore
   readonly eventLog: EventLog
   readonly changes: Changes
+  readonly clients = new ClientMemory()
+  /** The findings of the detector of change, as of the last sample. */
+  changed: readonly Finding[] = []
   private readonly options: RecorderOptions
   /** Null in a standby. */
   private episodes: Episodes | null = null
@@ -51,7 +54,7 @@ export class Recorder {
   private takenOverAt: number | null = null
   /** The findings of the last health check, without those about the dashboard itself. */
   private causes: readonly Finding[] = []
-  private readonly heavyClients = new HeavyClients()
+  private changeReport = new ChangeReport()
   private isDirty = false
   private polledAt: number | null = null
   private sampledAt: number
@@ -113,6 +116,10 @@ export class Recorder {
     this.sampledAt = now
     this.episodes = new Episodes(this.eventLog, this.polledAt ?? 0)
     this.changes.resume()
+    const { lastHour } = this.store
+    this.clients.resume(Object.keys(lastHour.findLast(one => one.clients)?.clients ?? {}), now)
+    this.changeReport = new ChangeReport(lastHour)
+    this.changeReport.causeOf = name => this.clients.causeOf(name)
     this.takenOverAt = takeover?.at ?? null
     if (takeover === null) return
     const { at, from } = takeover
@@ -126,6 +133,7 @@ export class Recorder {
   standBy(): void {
     if (this.isStandby) return
     this.episodes = null
+    this.changed = []
     this.causes = []
     this.findingLines = new FindingLines(this.options.log)
     this.options.prober.forget()
@@ -187,7 +195,7 @@ export class Recorder {
       // The nodes that are missing at a takeover were lost together with the recorder.
       ...lost.map(state => ({ ...state, at: this.takenOverAt ?? now })),
       ...moves(reader.handoffs.list()),
-      ...this.heavyClients.statesOf(heavyClient(reader.health.clients()), now),
+      ...this.changeReport.states(now),
       ...recorderTrouble(this.problem),
     ]
     this.episodes?.update(states, now)
@@ -255,7 +263,15 @@ export class Recorder {
       sample.shards[shard] = rounded(rate)
     this.probeCounts = new Map([...probes].map(([gid, { counts }]) => [gid, counts]))
     this.sampledAt = at
+    const { list, at: readAt = 0 } = this.clients.latest ?? {}
+    if (list !== undefined && Math.abs(at - readAt) < SAMPLE_MS_MAX) {
+      const rows = [...this.clients.figures(list)].map(([name, one]) => [name, clientRowOf(one)])
+      sample.clients = Object.fromEntries(rows)
+      if (list.handshakes !== undefined) sample.handshakes = list.handshakes
+    }
     this.store.add(sample)
+    this.changeReport.add(sample)
+    this.changed = this.changeReport.findings(now, (from, to) => this.events(from, to))
   }
 
   private probeFigures(gid: number): { readonly probe?: number; readonly probeFailed?: number } {

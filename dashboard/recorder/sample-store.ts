@@ -42,6 +42,11 @@ export class SampleStore {
     return this.recent.at(-1)?.at ?? null
   }
 
+  /** Oldest first. */
+  get lastHour(): readonly Sample[] {
+    return this.recent
+  }
+
   add(sample: Sample): void {
     const before = this.unrolled.at(-1) ?? sample
     if (Math.floor(before.at / ROLLUP_MS) !== Math.floor(sample.at / ROLLUP_MS)) {

@@ -3,6 +3,12 @@
 
 import * as z from 'zod'
 import { peakUsage } from '../model/machine-usage.ts'
+import {
+  CLIENT_FIGURES,
+  CLIENTS_READ,
+  type ClientFigures,
+  clientFiguresOf,
+} from './client-sample.ts'
 
 /**
  * How each measurement is merged. The order is the stored order, so only append. Latencies keep
@@ -42,6 +48,13 @@ export const SAMPLE = z.object({
   groups: z.record(z.string(), z.array(z.number().nullable())),
   /** machine → the shares of its CPU, memory and disk that are in use. */
   machines: z.record(z.string(), z.array(z.number().nullable())).optional(),
+  /** token → the figures of client-sample.ts. Absent if the nodes were not read. */
+  clients: z.record(z.string(), z.array(z.number())).optional(),
+  /** Failed handshakes per second. Merged samples have none. */
+  handshakes: z
+    .array(z.object({ address: z.string(), cause: z.string(), rate: z.number() }))
+    .readonly()
+    .optional(),
   /** shard → operations per second. */
   shards: z.record(z.string(), z.number()),
 })
@@ -53,6 +66,16 @@ export function rowOf(measurements: Partial<Measurements>): (number | null)[] {
     const value = measurements[name] ?? null
     return value === null ? null : rounded(value)
   })
+}
+
+export function clientRowOf(figures: ClientFigures): number[] {
+  const row = CLIENT_FIGURES.map(name => rounded(figures[name]))
+  return row.slice(0, row.findLastIndex(value => value !== 0) + 1)
+}
+
+/** A token may have the name of a property that every object has. */
+export function clientIn({ clients = {} }: Sample, name: string): ClientFigures | null {
+  return Object.hasOwn(clients, name) ? clientFiguresOf(clients[name]) : null
 }
 
 export function rounded(value: number): number {
@@ -110,9 +133,34 @@ function merge(samples: readonly Sample[]): Sample {
     since: samples[0]?.since ?? 0,
     at: samples.at(-1)?.at ?? 0,
     groups: Object.fromEntries(rows),
+    ...(samples.some(({ clients }) => clients) && { clients: mergeClients(samples) }),
     machines: peakUsage(samples.flatMap(({ machines = {} }) => Object.entries(machines))),
     shards: Object.fromEntries(Object.entries(shards).map(([key, rate]) => [key, rounded(rate)])),
   }
+}
+
+/** Means over the time in which a client was recorded, and the peak of its p99. */
+function mergeClients(samples: readonly Sample[]): Record<string, number[]> {
+  const peak = CLIENT_FIGURES.indexOf('p99')
+  const sums = new Map<string, { weight: number; readonly row: number[] }>()
+  for (const sample of samples) {
+    const weight = weightOf(sample)
+    for (const [name, row] of Object.entries(sample.clients ?? {})) {
+      const sum = sums.get(name) ?? { weight: 0, row: CLIENT_FIGURES.map(() => 0) }
+      sums.set(name, sum)
+      sum.weight += weight
+      for (const [index, value] of row.entries()) {
+        const before = sum.row[index] ?? 0
+        sum.row[index] = index === peak ? Math.max(before, value) : before + value * weight
+      }
+    }
+  }
+  const longest = [...sums].sort(([, one], [, other]) => other.weight - one.weight)
+  const merged = longest.slice(0, CLIENTS_READ).map(([name, { weight, row }]) => {
+    const means = row.map((sum, index) => (index === peak ? sum : sum / weight))
+    return [name, clientRowOf(clientFiguresOf(means))]
+  })
+  return Object.fromEntries(merged)
 }
 
 function mergeMeasurement(

@@ -1,21 +1,33 @@
 // The routes that programs poll: the dashboard's metrics, and the cluster's status.
 
-import { Hono } from 'hono'
+import { type Context, Hono } from 'hono'
+import { CHANGES_PATH } from '../../ops/health/recorded.ts'
+import { CONTENT_TYPES } from '../../server/telemetry/metrics/metric-registry.ts'
 import { json } from '../exchange.ts'
-import { metricsResponse } from '../recorder/own-metrics.ts'
+import { refusalOfMonitor } from '../recorder/own-metrics.ts'
 import { STATUS_WORDS } from '../views/status.tsx'
 import { type Env, remoteAddressOf, type Site } from './context.ts'
 import { loggedIn, permitted } from './guards.ts'
 
-/** `/metrics`, for a bearer token. */
-export function metricsRoutes({ metrics, auth }: Site): Hono<Env> {
-  return new Hono<Env>().get('/metrics', request =>
-    metricsResponse(metrics, auth, {
+/** `/metrics`, and the recorded findings for `shardctl health`. Both take a bearer token. */
+export function metricsRoutes({ metrics, auth, services }: Site): Hono<Env> {
+  const refusalOf = (request: Context<Env>): Response | null =>
+    refusalOfMonitor(auth, {
       authorization: request.req.header('authorization'),
       remoteAddress: remoteAddressOf(request),
       connection: null,
-    }),
-  )
+    })
+  const headers = { 'content-type': CONTENT_TYPES.text }
+  return new Hono<Env>()
+    .get(
+      '/metrics',
+      async request =>
+        refusalOf(request) ?? new Response(await metrics.scrape('text'), { headers }),
+    )
+    .get(
+      CHANGES_PATH,
+      request => refusalOf(request) ?? json({ findings: services.recorder.changed }),
+    )
 }
 
 /** `/status.json`, which every open page polls for its header. */

@@ -5,6 +5,7 @@
 import { decodeOrNull } from '../../server/client/shardmaster/config-decode.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { fleetView } from '../../server/shardmaster/fleet/view.ts'
+import { CHANGES_PATH } from '../health/recorded.ts'
 import { urlOfTarget } from '../membership/target-file.ts'
 
 export type OwnNodesOptions = {
@@ -22,10 +23,15 @@ const VALID_MS = 10_000
 export class OwnNodes {
   private readonly planned: OwnNodesOptions['planned']
   private readonly lists: readonly AddressList[]
+  private readonly dashboards: AddressList
   private plan: { readonly urls: readonly string[]; readonly hosts: Hosts } | null = null
 
   constructor({ planned, read }: OwnNodesOptions) {
     this.planned = planned
+    this.dashboards = new AddressList(
+      () => read('any', '/v1/targets'),
+      targets => listedIn(targets, true),
+    )
     this.lists = [
       new AddressList(() => read('any', '/v1/targets'), listedIn),
       new AddressList(
@@ -36,7 +42,9 @@ export class OwnNodes {
   }
 
   /** The base URL of the cluster's process at `HOST:PORT`; null if there is none. */
-  async find(host: string): Promise<string | null> {
+  async find(host: string, path = ''): Promise<string | null> {
+    // A dashboard's pages need its own origin, so only the route of `shardctl health` is relayed.
+    if (path === CHANGES_PATH) return (await this.dashboards.find(host)) ?? null
     const urls = this.planned()
     if (this.plan?.urls !== urls) this.plan = { urls, hosts: hostsOf(urls) }
     let found = this.plan.hosts.get(host)
@@ -83,10 +91,12 @@ function hostsOf(urls: readonly string[]): Hosts {
   return new Map(valid.map(url => [new URL(url).host, url]))
 }
 
-/** The newest replicas, those of groups that are leaving, and the archive. */
-function listedIn(targets: unknown): readonly string[] | null {
+/** The dashboards, or else the newest replicas, those of groups that are leaving, and the archive. */
+function listedIn(targets: unknown, areDashboards = false): readonly string[] | null {
   if (!Array.isArray(targets)) return null
-  return targets.filter(({ labels }) => labels.role !== 'dashboard').map(urlOfTarget)
+  return targets
+    .filter(({ labels }) => (labels.role === 'dashboard') === areDashboards)
+    .map(urlOfTarget)
 }
 
 /** The agents, and the replicas that run outside the configuration, as a recovery may need them. */

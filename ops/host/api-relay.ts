@@ -23,7 +23,7 @@ export async function relay(
   if (headers.via?.includes(VIA) || path.startsWith(RELAY_PATH))
     return refused('a request is passed on only once')
   if (path.startsWith(PEER_PREFIX)) return refused("the peers' routes are not relayed")
-  const url = await nodes.find(percentDecoded(host) ?? '')
+  const url = await nodes.find(percentDecoded(host) ?? '', path)
   if (url === null) return refused('this machine knows no process of the cluster at that address')
   const code = await proxy.relay(call, { url, path })
   if (code === null) return null

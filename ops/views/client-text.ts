@@ -8,7 +8,7 @@ import type { ClientList, Usage } from './clients.ts'
 import { bytesText, durationText, plural } from './format.ts'
 
 /** `04:20 UTC`, with the date unless that is today's. */
-function momentText(ms: number, nowMs: number): string {
+export function momentText(ms: number, nowMs: number): string {
   const [then = '', now = ''] = [ms, nowMs].map(one => new Date(one).toISOString())
   const date = then.slice(0, 10)
   return `${now.startsWith(date) ? '' : `${date} `}${then.slice(11, 16)} UTC`
@@ -48,7 +48,7 @@ export type ClientLoad = {
 }
 
 /** `load` is in requests per second, or their equivalent in bytes. */
-export type HeavyClient = { readonly name: string; readonly load: number; readonly text: string }
+type HeavyClient = { readonly name: string; readonly load: number; readonly text: string }
 
 /** The client with most of the requests or that with most of the bytes, whichever weighs more. */
 export function heavyClient(clients: readonly ClientLoad[]): HeavyClient | null {

@@ -9,11 +9,13 @@ import {
   type ClientOrder,
   type ClientRow,
   clientsReport,
+  type HandshakeFailure,
   latencyOf,
   sortClients,
   sumClients,
   usageReport,
 } from '../../server/http/clients/client-report.ts'
+import { SOURCES_LISTED } from '../../server/http/clients/failed-handshakes.ts'
 import {
   byUrgency,
   LOCKS_LISTED_MAX,
@@ -67,6 +69,8 @@ export type ClientList = Memory & {
   readonly requests: number
   readonly hasMore: boolean
   readonly clients: readonly Client[]
+  /** The most frequent first. Absent if there are none. */
+  readonly handshakes?: readonly HandshakeFailure[]
 }
 
 /** `lastUsedAt` maps a token's name to ms since 1970. */
@@ -97,8 +101,15 @@ export async function readClients(
     byName.map(group => sumClients(group[0].name, group)),
     query.sort,
   )
+  const processes = new Map(reports.map(({ handshakes }) => [handshakes?.process, handshakes]))
+  const failures = [...processes.values()].flatMap(one => one?.failures ?? [])
+  const handshakes = groupBy(failures, ({ address, cause }) => `${address} ${cause}`)
+    .map(group => ({ ...group[0], rate: group.reduce((sum, { rate }) => sum + rate, 0) }))
+    .sort((one, other) => other.rate - one.rate)
+    .slice(0, SOURCES_LISTED)
   return {
     ...coverage,
+    ...(handshakes.length > 0 && { handshakes }),
     since: latestStart(reports),
     seconds: CLIENT_WINDOW_SECONDS,
     requests,

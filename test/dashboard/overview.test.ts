@@ -64,22 +64,14 @@ test('failures of every class are errors', async () => {
   assert.match(await traffic(), /Errors 22\/s 16\/s rejected, 4\/s unserved, 2\/s dropped/)
 })
 
-test('bytes outweigh small requests, and past heavy clients stay on the timeline', async () => {
+test('bytes outweigh small requests', async () => {
   const gauges = site.rig.cluster.metrics.get(site.urls[1][0])
   gauges['client_requests_per_second{token="chatty"}'] = 23
-  for (const mebibytes of [3.7, 4.5, 40, 0]) {
-    gauges['client_throughput_bytes{token="importer"}'] = mebibytes * 2 ** 20
-    await site.run(4)
-  }
-  const { events } = await (await get('/timeline.json?kind=client')).json()
-  assert.deepEqual(
-    events.map(({ text, endedAt }) => [text, endedAt === null]),
-    [
-      ['chatty sends 100 % of the 23 requests/s.', true],
-      ['importer transfers 40.0 MiB/s, 100 % of all bytes.', false],
-      ['importer transfers 3.70 MiB/s, 100 % of all bytes.', false],
-    ],
-  )
+  await site.run(4)
+  assert.match(await textOf('/overview'), /chatty sends 100 % of the 23 requests.s/)
+  gauges['client_throughput_bytes{token="importer"}'] = 40 * 2 ** 20
+  await site.run(4)
+  assert.match(await textOf('/overview'), /importer transfers 40.0 MiB.s, 100 % of all bytes/)
 })
 
 test('a sample of an earlier release, which has no refusals, keeps its errors', () => {

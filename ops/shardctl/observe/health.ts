@@ -1,9 +1,10 @@
 // `shardctl health`: runs the dashboard's health check directly against the nodes.
 
 import { invocation } from '../../../server/process/invocation.ts'
-import type { Verdict } from '../../alerts/findings/verdict.ts'
+import { unknown, type Verdict } from '../../alerts/findings/verdict.ts'
 import { verdictText } from '../../health/verdict-text.ts'
 import { localCluster } from '../../local/defaults.ts'
+import { newestTargets, urlOfTarget } from '../../membership/target-file.ts'
 import { CODE, type Session, show } from '../session.ts'
 
 const EXIT_CODES: Readonly<Record<Verdict['status'], number>> = {
@@ -25,10 +26,25 @@ export async function healthOf(session: Session): Promise<Verdict> {
   const { checkHealth } = await import('../../health/check.ts')
   const { isKnown, givenMasters, knownNodes, archiveUrl, token, entries } = session
   const shardmasters = isKnown.shardmasters ? givenMasters : []
-  const local = localCluster(invocation().env).nodes
+  const cluster = localCluster(invocation().env)
+  const local = cluster.nodes
   const nodes = [...knownNodes, ...shardmasters].map(
     url => local.find(node => node.url === url) ?? { url, name: new URL(url).host },
   )
   const archive = isKnown.archive ? archiveUrl : null
-  return checkHealth({ shardmasters, nodes, archive, token, entries })
+  const { readRecorded, withRecorded } = await import('../../health/recorded.ts')
+  const [verdict, targets] = await Promise.all([
+    checkHealth({ shardmasters, nodes, archive, token, entries }),
+    newestTargets({ shardmasters: session.archiveListers, token: () => token }),
+  ])
+  const listed = targets?.filter(({ labels }) => labels.role === 'dashboard').map(urlOfTarget) ?? []
+  // The local cluster lists neither its archive nor its dashboard.
+  const isLocal = listed.length === 0 && archiveUrl === cluster.archive.url
+  const own = cluster.services.filter(({ name }) => isLocal && name === 'dashboard')
+  const recorded = await readRecorded([...listed, ...own.map(({ url }) => url)], token)
+  if (recorded !== null || listed.length === 0) return withRecorded(verdict, recorded ?? [])
+  const text = 'No dashboard responds, so changes in the traffic of clients were not checked.'
+  return withRecorded(verdict, [
+    unknown({ condition: 'NoDashboard', level: 'note', text, since: verdict.at }),
+  ])
 }

@@ -27,6 +27,7 @@ test.before(async () => {
     const gid = running[url.split('/')[1]]
     if (gid === undefined) return socket.destroy()
     if (headers.authorization !== 'Bearer right') return response.writeHead(401).end()
+    if (url === '/ui/changes') return response.end('{"findings":[]}')
     const config = () => ({ groups: { 1: [`${base}/kv`] }, addresses: {} })
     const services = () => (listed ? { archive: `${base}/${listed}`, dashboard: `${base}/ui` } : {})
     const sources = { shardmasters: () => [`${base}/sm`], config, services }
@@ -60,6 +61,8 @@ test('shardctl health finds the cluster from a shardmaster or any node, and says
 test('an archive that has moved is checked where the cluster lists it', async () => {
   running = { sm: 0, kv: 1, moved: 0 }
   listed = 'moved'
+  assert.deepEqual(await checked(), ['good', 'NoDashboard'])
+  running.ui = 0
   assert.deepEqual(await checked(), ['good'])
   assert.deepEqual(await checked({ archive: '' }), ['good'])
 })

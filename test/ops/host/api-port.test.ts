@@ -384,7 +384,9 @@ test('only addresses that the cluster lists are relayed to', async () => {
   assert.is((await ask(relayed(archive, '/metrics'))).by, 'archive')
   for (const other of [dashboard, stranger, { port: `${archive.port}@127.0.0.1:${stranger.port}` }])
     assert.is((await ask(relayed(other, '/metrics'))).status, 403)
+  assert.is((await ask(relayed(stranger, '/changes'))).status, 403)
   assert.is(dashboard.requests + stranger.requests, 0)
+  assert.is((await ask(relayed(dashboard, '/changes'))).by, 'dashboard')
 })
 
 test("neither a peer's route nor a second hop is relayed", async () => {

@@ -71,6 +71,8 @@ export const CI: readonly string[] = [
   'test/dashboard/clients.test.ts',
   'test/ops/health/applications.test.ts',
   'test/dashboard/head.test.ts',
+  'test/dashboard/healthy-week.test.ts',
+  'test/dashboard/what-changed.test.ts',
   'test/dashboard/network.test.ts',
   'test/dashboard/overview-browser.test.ts',
   'test/dashboard/routine.test.ts',

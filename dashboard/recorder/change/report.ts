@@ -1,0 +1,202 @@
+// Turns the detector's changes into findings and timeline states. What changed together makes one
+// note, with that minute's events. Only calls that arrive and fail make a warning: a client behind a
+// new firewall looks like one that has ended.
+
+import { type Finding, unknown } from '../../../ops/alerts/findings/verdict.ts'
+import { RECORDED } from '../../../ops/health/recorded.ts'
+import { groupBy } from '../../../ops/promql/series.ts'
+import { momentText } from '../../../ops/views/client-text.ts'
+import { around, linkTo } from '../../model/time-range.ts'
+import type { State } from '../episodes.ts'
+import type { TimelineEvent } from '../event-log.ts'
+import type { Sample } from '../sample.ts'
+import { type Change, Detector, PAST_MS_MIN } from './detector.ts'
+import { MEASURES, readingsOf, type Series } from './measures.ts'
+
+type SeriesChange = Change<Series>
+type Some<T> = readonly [T, ...T[]]
+
+const TOGETHER_MS = 60_000
+/** What the first screen has room for. */
+const SHOWN = { notes: 3, warnings: 5, subjects: 4, clauses: 2, events: 2, symptoms: 20 } as const
+/** The events that may be the cause of a change. The others are findings or changes themselves. */
+const EFFECTS: readonly TimelineEvent['kind'][] = ['finding', 'client', 'recorder', 'backup']
+const ORDER: readonly string[] = Object.keys(MEASURES)
+/** A change of the key makes those of its values redundant. */
+const IMPLIED: Partial<Record<Series['measure'], readonly Series['measure'][]>> = {
+  requests: ['writes', 'traffic'],
+  size: ['traffic'],
+  p50: ['p99'],
+  noWrite: ['conflicts'],
+}
+const ACTIONS = {
+  noWrite: 'Check the versions that it sends, and that no proxy changes ETag or If-Match.',
+  handshakes:
+    "Give that client an https:// URL with a name in the certificate, and the cluster's ca.crt.",
+}
+
+export class ChangeReport {
+  /** The latest cause of a client's failures, in words; '' if none is known. */
+  causeOf: (client: string) => string = () => ''
+  private readonly detector = new Detector<Series>()
+  private clientsSince: number | null = null
+
+  /** `past`: the stored samples, oldest first. */
+  constructor(past: readonly Sample[] = []) {
+    for (const sample of past) this.add(sample)
+  }
+
+  get seriesCount(): number {
+    return this.detector.size
+  }
+
+  add(sample: Sample): void {
+    if (sample.clients !== undefined) this.clientsSince ??= sample.at
+    const isWarm = sample.at - (this.clientsSince ?? sample.at) >= PAST_MS_MIN
+    this.detector.update(sample, readingsOf(sample, isWarm))
+  }
+
+  /** The timeline's states for the notes. It records the warnings as it does any finding. */
+  states(now: number): readonly State[] {
+    return this.notable().map(change => {
+      const { key, since: at, series } = change
+      const kind = series.kind === 'client' || series.kind === 'address' ? 'client' : 'finding'
+      const text = this.sentenceOf([change], now)
+      const gids = series.kind === 'group' ? [Number(series.subject)] : []
+      return {
+        key: `change/${key}/${at}`,
+        at,
+        kind,
+        level: 'note',
+        text,
+        href: hrefOf(change),
+        gids,
+      }
+    })
+  }
+
+  /** The warnings, and then the newest notes. `events` gives those that overlap a range. */
+  findings(
+    now: number,
+    events: (from: number, to: number) => readonly TimelineEvent[],
+  ): readonly Finding[] {
+    const faults = this.detector.changes.filter(isFault).sort(byImportance)
+    const warnings = faults.slice(0, SHOWN.warnings).map(change => {
+      const isOfClient = change.series.measure === 'noWrite'
+      return {
+        ...this.findingOf([change], now),
+        condition: isOfClient ? RECORDED.writes : RECORDED.handshakes,
+        level: 'warn',
+        impact: 'failing',
+        action: ACTIONS[isOfClient ? 'noWrite' : 'handshakes'],
+      } as const
+    })
+    const notes = together(this.notable()).slice(0, SHOWN.notes)
+    return [...warnings, ...notes.map(changes => this.noteOf(changes, now, events))]
+  }
+
+  private noteOf(
+    changes: readonly SeriesChange[],
+    now: number,
+    events: (from: number, to: number) => readonly TimelineEvent[],
+  ): Finding {
+    const subjects = groupBy(changes.toSorted(byImportance), ({ series }) => subjectOf(series))
+    const parts = subjects.map(own => this.findingOf(own, now))
+    const since = Math.min(...changes.map(change => change.since))
+    const causes = events(since - TOGETHER_MS, since + TOGETHER_MS)
+      .filter(({ at, kind }) => Math.abs(at - since) <= TOGETHER_MS && !EFFECTS.includes(kind))
+      .sort((one, other) => Math.abs(one.at - since) - Math.abs(other.at - since))
+      .slice(0, SHOWN.events)
+    const [first] = parts
+    return unknown({
+      condition: RECORDED.change,
+      key: `change/${since}`,
+      level: 'note',
+      text: parts
+        .slice(0, SHOWN.subjects)
+        .map(({ text }) => text)
+        .join(' '),
+      action:
+        causes.length === 0 ? '' : `In that minute: ${causes.map(({ text }) => text).join(' ')}`,
+      href: parts.length === 1 && first ? first.href : linkTo('/timeline', around(since, now)),
+      subjects: changes.flatMap(({ series }) => (series.kind === 'client' ? series.subject : [])),
+      symptoms: parts.slice(SHOWN.subjects, SHOWN.symptoms),
+      since,
+    })
+  }
+
+  private findingOf(own: Some<SeriesChange>, now: number): Finding {
+    const [first] = own
+    const { key, since } = first
+    const text = this.sentenceOf(own, now)
+    return unknown({
+      condition: RECORDED.change,
+      key,
+      level: 'note',
+      text,
+      since,
+      href: hrefOf(first),
+    })
+  }
+
+  private sentenceOf(own: Some<SeriesChange>, now: number): string {
+    const clauses = own.slice(0, SHOWN.clauses).map(({ series, since, before, value }) => {
+      const detail = series.measure === 'failed' ? this.causeOf(series.subject) : series.detail
+      return MEASURES[series.measure].clause({
+        before,
+        value,
+        detail,
+        since: momentText(since, now),
+      })
+    })
+    return `${subjectOf(own[0].series)}: ${clauses.join('; ')}.`
+  }
+
+  /** The changes that are no faults, and that no other change of their subject implies. */
+  private notable(): readonly SeriesChange[] {
+    const { changes } = this.detector
+    const implied = new Set(
+      changes.flatMap(({ series: { subject, measure } }) =>
+        (IMPLIED[measure] ?? []).map(other => `${subject} ${other}`),
+      ),
+    )
+    return changes.filter(one => {
+      const { subject, measure } = one.series
+      return !isFault(one) && !implied.has(`${subject} ${measure}`)
+    })
+  }
+}
+
+function isFault({ series }: SeriesChange): boolean {
+  return 'isFault' in MEASURES[series.measure]
+}
+
+/** Groups the changes that began within a minute of each other, the newest first. */
+function together(changes: readonly SeriesChange[]): readonly (readonly SeriesChange[])[] {
+  const groups: SeriesChange[][] = []
+  for (const change of changes.toSorted((one, other) => other.since - one.since)) {
+    const last = groups.at(-1)
+    if (last?.[0] !== undefined && last[0].since - change.since < TOGETHER_MS) last.push(change)
+    else groups.push([change])
+  }
+  return groups
+}
+
+/** By measure, and then the larger change first. */
+function byImportance(one: SeriesChange, other: SeriesChange): number {
+  const rank = ({ series }: SeriesChange): number => ORDER.indexOf(series.measure)
+  const size = ({ before, value }: SeriesChange): number => Math.abs(value - before)
+  return rank(one) - rank(other) || size(other) - size(one)
+}
+
+function subjectOf({ kind, subject }: Series): string {
+  if (kind === 'group') return subject === '0' ? 'The shardmasters' : `Group ${subject}`
+  if (kind === 'address') return `From ${subject}`
+  return kind === 'machine' ? `Machine ${subject}` : subject
+}
+
+function hrefOf({ series: { kind, subject } }: SeriesChange): string {
+  if (kind === 'client') return `/clients?token=${encodeURIComponent(subject)}`
+  if (kind === 'machine') return `/machines/${encodeURIComponent(subject)}`
+  return { address: '/clients', group: `/groups/${subject}`, store: '/timeline?view=groups' }[kind]
+}

@@ -1,0 +1,80 @@
+// The memory of each client: its row in a sample, and which clients get one.
+
+import { causeText, refusalText } from '../../ops/views/client-text.ts'
+import { type Client, type ClientList, failuresOf } from '../../ops/views/clients.ts'
+import { UNKNOWN_CLIENT } from '../../server/http/clients/client-report.ts'
+import { PAST_MS } from './change/detector.ts'
+
+/** The stored order, so only append. Latencies are in seconds, and all but `watches` per second. */
+export const CLIENT_FIGURES = [
+  ...(['requests', 'failed', 'reads', 'misses', 'writes', 'conflicts'] as const),
+  ...(['bytes', 'watches', 'p50', 'p99'] as const),
+] as const
+export type ClientFigures = Readonly<Record<(typeof CLIENT_FIGURES)[number], number>>
+
+/** The clients that keep their place until they have been idle for PAST_MS. */
+export const KEPT_CLIENTS_MAX = 90
+/** The busiest or most failing of the others are recorded too. */
+export const FURTHER_CLIENTS_MAX = 10
+/** The rows that each node is asked for. */
+export const CLIENTS_READ = 200
+
+/** Zeros at the end of a row are not stored. */
+export function clientFiguresOf(row: readonly number[] | undefined): ClientFigures {
+  const entries = CLIENT_FIGURES.map((name, index) => [name, row?.[index] ?? 0])
+  return Object.fromEntries(entries)
+}
+
+export class ClientMemory {
+  /** The last reading of the nodes; null before the first, and while most of them are silent. */
+  latest: { readonly at: number; readonly list: ClientList } | null = null
+  /** Name → when it was last active. */
+  private readonly kept = new Map<string, number>()
+
+  /** Gives their places back to the clients of a stored sample. */
+  resume(names: readonly string[], now: number): void {
+    for (const name of names.filter(one => one !== UNKNOWN_CLIENT).slice(0, KEPT_CLIENTS_MAX))
+      if (this.kept.size < KEPT_CLIENTS_MAX) this.kept.set(name, now)
+  }
+
+  note(list: ClientList, at: number): void {
+    this.latest = list.nodes > list.missing.length ? { at, list } : null
+    for (const [name, activeAt] of this.kept) if (at - activeAt > PAST_MS) this.kept.delete(name)
+    for (const { name } of list.clients.filter(isActive)) {
+      const hasPlace = this.kept.has(name) || this.kept.size < KEPT_CLIENTS_MAX
+      if (hasPlace && name !== UNKNOWN_CLIENT) this.kept.set(name, at)
+    }
+  }
+
+  /** Name → figures. A client that is missing is unknown, and not idle. */
+  figures({ clients, hasMore }: ClientList): ReadonlyMap<string, ClientFigures> {
+    const byName = new Map(clients.map(client => [client.name, figuresOf(client)]))
+    // The list is sorted by requests, so all that are missing are idle if the last one is.
+    const areAllListed = !hasMore || clients.at(-1)?.requests === 0
+    const weight = (client: Client): number => client.requests + 10 * figuresOf(client).failed
+    const further = clients
+      .filter(one => isActive(one) && !this.kept.has(one.name))
+      .sort((one, other) => weight(other) - weight(one))
+      .slice(0, FURTHER_CLIENTS_MAX)
+    const names = [...this.kept.keys(), ...further.map(({ name }) => name)]
+    const known = names.filter(name => areAllListed || byName.has(name))
+    return new Map(known.map(name => [name, byName.get(name) ?? clientFiguresOf([])]))
+  }
+
+  /** Why the client's requests have last failed. */
+  causeOf(name: string): string {
+    const client = this.latest?.list.clients.find(one => one.name === name)
+    if (client?.lastRefusal && client.refused > failuresOf(client))
+      return refusalText(client.lastRefusal, this.latest?.at ?? 0)
+    return client?.lastFailure ? causeText(client.lastFailure.cause) : ''
+  }
+}
+
+function isActive({ requests, watches }: Client): boolean {
+  return requests > 0 || watches > 0
+}
+
+function figuresOf(client: Client): ClientFigures {
+  const failed = Math.min(client.requests, client.refused + failuresOf(client))
+  return { ...client, failed, p50: client.p50 ?? 0, p99: client.p99 ?? 0 }
+}

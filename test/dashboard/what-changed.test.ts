@@ -1,0 +1,215 @@
+// The memory of each client and the detector of change, on the overview and in `shardctl health`.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { serve } from '@hono/node-server'
+import { suite } from 'uvu'
+import { verdictOf } from '../../ops/alerts/findings/verdict.ts'
+import { readRecorded, withRecorded } from '../../ops/health/recorded.ts'
+import { verdictText } from '../../ops/health/verdict-text.ts'
+import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { clientList, steady } from '../support/dashboard/simulated-clients.ts'
+import { SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
+
+const test = suite('what changed')
+const USUAL = { shop: steady(12), stock: steady(4) }
+const TIME = String.raw`\d\d:\d\d UTC`
+
+class Site extends SimulatedDeployment {
+  constructor() {
+    super({ machines: 3, groups: 1 })
+  }
+
+  /** Lets these clients run for a time. */
+  async traffic(seconds: number, clients: object, more = {}): Promise<void> {
+    this.rig.cluster.source.clients = async () => clientList(clients, more)
+    await this.run(seconds / 10)
+  }
+
+  async page(path: string): Promise<string> {
+    const { cookie } = await this.rig.login(TOKEN.reader)
+    return (await this.rig.get(path, { cookie })).text()
+  }
+
+  /** The verdict, after checking that `shardctl health` and the overview say the same. */
+  async verdict() {
+    const { verdict } = JSON.parse(await this.page('/overview.json'))
+    const fetch = request => this.rig.dashboard.app.hono.fetch(request)
+    const server = serve({ fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
+    await once(server, 'listening')
+    const recorded = await readRecorded([`http://127.0.0.1:${server.address().port}`], TOKEN.reader)
+    server.closeAllConnections()
+    server.close()
+    const health = withRecorded(verdictOf(verdict.at, [], verdict.headline), recorded)
+    assert.equal(verdictText(health), verdictText(verdict))
+    return { status: verdict.status, text: verdictText(verdict) }
+  }
+}
+
+function story(name: string, play: (site: Site) => Promise<void>): void {
+  test(name, async () => {
+    const site = new Site()
+    try {
+      await site.traffic(120, USUAL)
+      await play(site)
+      assert.deepEqual(site.rig.faults, [])
+    } finally {
+      await site.rig.stop()
+    }
+  })
+}
+
+const failing = (cause: string) => ({ handshakes: [{ address: '10.0.0.9', cause, rate: 3 }] })
+const lastFailure = { cause: 'timeout' }
+
+for (const [name, clients, more, status, expected] of [
+  [
+    'a firewall cuts a client off',
+    { shop: {} },
+    {},
+    'good',
+    `Note: shop: sent 12 requests/s, and nothing since ${TIME}\\.`,
+  ],
+  [
+    'a client has the wrong CA',
+    {},
+    failing('unknown-ca'),
+    'warning',
+    `Warning: From 10.0.0.9: 3 handshakes/s fail since ${TIME}: unknown CA`,
+  ],
+  ['a client uses http://', {}, failing('plain'), 'warning', 'Warning: From 10.0.0.9: .* http://'],
+  ["a load balancer's checks begin", {}, failing('unused'), 'good', 'Note: From 10.0.0.9: '],
+  [
+    'every write gets 412',
+    { stock: steady(4, { conflicts: 2 }) },
+    {},
+    'warning',
+    `Warning: stock: no write has succeeded since ${TIME}`,
+  ],
+  [
+    'half of the writes get 412',
+    { stock: steady(4, { conflicts: 1 }) },
+    {},
+    'good',
+    'Note: stock: 50 % of its writes fail their condition',
+  ],
+  [
+    'all reads miss',
+    { shop: steady(12, { misses: 6 }) },
+    {},
+    'good',
+    `Note: shop: 100 % of its reads find no key since ${TIME}, up from 0 %`,
+  ],
+  [
+    'latency rises twentyfold',
+    { shop: steady(12, { p50: 0.04, p99: 0.16 }) },
+    {},
+    'good',
+    `Note: shop: median latency 40 ms since ${TIME}, up from 2 ms\\.`,
+  ],
+  [
+    'some requests fail',
+    { shop: steady(12, { errors: 3, lastFailure }) },
+    {},
+    'good',
+    'Note: shop: 25 % of its requests fail .*: deadline exceeded',
+  ],
+  [
+    'a client stops writing',
+    { shop: steady(6, { writes: 0 }) },
+    {},
+    'good',
+    'Note: shop: sent 6 writes/s, and nothing since',
+  ],
+  [
+    'a new client sends few but large requests',
+    { '<b>': steady(2, { bytes: 40 * 2 ** 20 }) },
+    {},
+    'good',
+    'Note: <b>: transfers 40 MiB/s',
+  ],
+  [
+    'a new client floods',
+    { '<b>': steady(900) },
+    {},
+    'good',
+    'Note: <b>: began to send 900 requests/s',
+  ],
+]) {
+  story(`it says so within a minute when ${name}`, async site => {
+    assert.doesNotMatch((await site.verdict()).text, /Note|Warning/)
+    await site.traffic(50, { ...USUAL, ...clients }, more)
+    const verdict = await site.verdict()
+    assert.match(verdict.text, new RegExp(expected))
+    assert.equal(verdict.status, status)
+    assert.doesNotMatch(await site.page('/overview'), /<b>:/)
+    const { events } = JSON.parse(await site.page('/timeline.json'))
+    assert.equal(events.filter(({ text }) => / UTC/.test(text)).length, 1)
+    if (Object.keys(clients).includes('<b>')) return
+    await site.traffic(80, USUAL)
+    assert.doesNotMatch((await site.verdict()).text, /Note|Warning/)
+  })
+}
+
+story('what changed together is one note, beside the events of that minute', async site => {
+  const { recorder } = site.rig.dashboard.services
+  const text = 'Configuration 7: leave of group 2 by admin.'
+  recorder.eventLog.put({
+    id: 'x',
+    at: site.rig.nowMs,
+    kind: 'config',
+    level: 'note',
+    text,
+    href: null,
+    gids: [],
+  })
+  await site.traffic(50, { shop: steady(12, { p50: 0.05 }), stock: {} })
+  const lines = (await site.verdict()).text.split('\n')
+  assert.equal(lines.length, 2)
+  assert.match(lines[1], /^Note: stock: sent .* shop: median .* In that minute: Configuration 7/)
+})
+
+story('a burst of 20 s is no change, and a new level is news for half an hour', async site => {
+  await site.traffic(20, { ...USUAL, shop: steady(900) })
+  await site.traffic(60, USUAL)
+  assert.doesNotMatch((await site.verdict()).text, /Note/)
+  await site.traffic(60, { ...USUAL, shop: steady(900) })
+  assert.match((await site.verdict()).text, /Note: shop: 900 requests.s since .* up from 12/)
+  await site.traffic(1_800, { ...USUAL, shop: steady(900) })
+  assert.doesNotMatch((await site.verdict()).text, /Note/)
+})
+
+story('a change keeps its time through a restart of the dashboard', async site => {
+  const clients = { shop: {}, stock: steady(4, { conflicts: 2 }) }
+  await site.traffic(180, clients)
+  const before = await site.verdict()
+  await site.rig.restart(10_000)
+  await site.traffic(40, clients)
+  assert.deepEqual(await site.verdict(), before)
+})
+
+story('a dashboard that reaches few nodes blames no client', async site => {
+  await site.traffic(60, {}, { nodes: 1, missing: [{}, {}] })
+  assert.doesNotMatch((await site.verdict()).text, /Note/)
+})
+
+story("a client's page has its last 7 days, and links to its requests", async site => {
+  await site.traffic(600, USUAL)
+  await site.rig.restart(6 * 86_400_000)
+  await site.traffic(30, { shop: steady(50) })
+  const { history } = JSON.parse(await site.page('/clients.json?token=shop&from=7d'))
+  const rates = history.points.flatMap(({ figures }) => figures?.requests ?? [])
+  assert.deepEqual([...new Set(rates)], [12, 50])
+  const page = await site.page('/clients?token=shop&from=7d')
+  assert.match(page, /href="\/requests\?token=shop&amp;from=7d"/)
+  assert.match(page, /peak 50\/s/)
+  assert.match(await site.page('/clients?token=constructor'), /No request of this client/)
+})
+
+story('the recorded findings need a token', async site => {
+  assert.equal((await site.rig.get('/changes')).status, 401)
+  const authorization = `Bearer ${TOKEN.prefixed}`
+  assert.equal((await site.rig.get('/changes', { authorization })).status, 403)
+})
+
+test.run()
