@@ -45,6 +45,7 @@ import {
   serviceProgram,
 } from './programs.ts'
 import { replicaProblem } from './readiness/decision.ts'
+import { recentLog } from './recent-log.ts'
 import { currentProblem, type RunningReplica } from './running-replica.ts'
 
 export type ChildrenOptions = {
@@ -120,7 +121,7 @@ export class Children {
     for (const [gid, { planned }] of ending) {
       if (!replicas.some(one => isSameReplica(one, planned))) continue
       const text = "a replica's directory has gone: restarting it empty"
-      this.options.log('warn', text, { replica: replicaName(gid) })
+      this.options.log('warn', text, { event: 'directoryGone', replica: replicaName(gid) })
     }
     const moved = [...this.services].filter(([service]) => !services.includes(service))
     await Promise.all([
@@ -300,7 +301,10 @@ export class Children {
       SHARDGLASS_SUPERVISOR: String(process.pid),
       SHARDGLASS_STARTER: undefined,
     }
-    const print = (line: string): void => void process.stdout.write(`${line}\n`)
+    const print = (line: string): void => {
+      process.stdout.write(`${line}\n`)
+      recentLog.onOutput(line)
+    }
     return new Child({ ...options, cwd, env, log, print })
   }
 

@@ -97,5 +97,8 @@ async function startOnce(
 }
 
 function logChange(path: string, { log }: Lifecycle): void {
-  log('warn', 'the data folder has changed: starting again from what it has', { path })
+  log('warn', 'the data folder has changed: starting again from what it has', {
+    event: 'dataFolderChanged',
+    path,
+  })
 }

@@ -15,7 +15,7 @@ import { AcceptedTokens } from '../../server/http/tokens/accepted-tokens.ts'
 import { lockFolder } from '../../server/node/identity-lock.ts'
 import { listenOn } from '../../server/process/address-families.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
-import { describe, Refusal, runProcess } from '../../server/process/lifecycle.ts'
+import { describe, type Lifecycle, Refusal, runProcess } from '../../server/process/lifecycle.ts'
 import { retryTransient, transient } from '../../server/process/transient.ts'
 import { introductionRoute } from '../../server/runtime/discovery/introductions.ts'
 import { makeDataFolder } from '../../server/runtime/disk/data-folder.ts'
@@ -37,6 +37,7 @@ import {
 } from './late-mount.ts'
 import { listenAddress } from './programs.ts'
 import { readinessRoutes } from './readiness/routes.ts'
+import { recentLog } from './recent-log.ts'
 import { refoundingRoutes } from './refounding.ts'
 import { StateFile } from './state-file.ts'
 
@@ -83,10 +84,10 @@ export function runAgentProcess(folder: string, start: StartAgent): Promise<void
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   if (process.env.npm_command !== undefined) process.env.SHARDGLASS_STARTER ??= `${process.ppid}`
   const data = join(folder, FILES.data)
+  const run = (lifecycle: Lifecycle) =>
+    startOnCurrentData(data, { ...lifecycle, log: recentLog.tap(lifecycle.log) }, start)
   // The agent kills a child that does not stop, and must outlast it.
-  return runProcess('agent', lifecycle => startOnCurrentData(data, lifecycle, start), {
-    stopMsMax: null,
-  })
+  return runProcess('agent', run, { stopMsMax: null })
 }
 
 export function printWait(error: Error): void {
@@ -223,6 +224,7 @@ function routesOf(agent: Agent): readonly Route[] {
       unready: () => agent.problem,
     }),
     ...readinessRoutes(agent.readiness),
+    recentLog.route,
     {
       method: 'GET',
       path: '/v1/agent',

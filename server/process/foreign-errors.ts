@@ -15,6 +15,8 @@ const WORDINGS = Object.entries({
   SQLITE_UNBUILT: /bindings file|NODE_MODULE_VERSION|find package 'better-sqlite3'/,
   // V8, when the message quotes its input.
   JSON_QUOTED: /is not valid JSON$/,
+  // V8, as it ends a process.
+  HEAP_FULL: /heap out of memory$/,
 })
 
 /** Whether the text names one of the codes, or has the words of one. */
