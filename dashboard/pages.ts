@@ -7,6 +7,7 @@ import { clientsPage } from './pages/clients.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
 import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
+import { incidentPage } from './pages/incident.tsx'
 import { instancePage } from './pages/instances.tsx'
 import { joiningPage } from './pages/joining.tsx'
 import { writeAction } from './pages/key-write.tsx'
@@ -31,6 +32,7 @@ export const PAGES: readonly AnyPage[] = [
   overview,
   clientsPage,
   timeline,
+  incidentPage,
   requestsPage,
   reconfigure,
   planPage,

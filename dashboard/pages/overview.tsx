@@ -9,6 +9,7 @@ import type { ClusterReader, ClusterView } from '../model/cluster-reader.ts'
 import { loadOf } from '../model/group-load.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
+import { entryOf, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
 import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
 import { movesOf } from '../model/moves.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
@@ -17,7 +18,7 @@ import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
 import { upgradeNotes } from '../model/upgrade.ts'
 import { page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
-import { ChangeList } from '../views/change-list.tsx'
+import { ChangeList, IncidentList } from '../views/change-list.tsx'
 import { VerdictView } from '../views/findings.tsx'
 import { whole } from '../views/format.ts'
 import { GroupTable } from '../views/group-table.tsx'
@@ -38,6 +39,7 @@ export type OverviewModel = {
   readonly groups: readonly GroupView[]
   readonly moving: readonly TrackedHandoff[]
   readonly events: readonly Observation[]
+  readonly incidents: readonly IncidentEntry[]
   readonly traffic: readonly TrafficPoint[]
   readonly clients: readonly TopClient[]
   readonly machines: readonly MachineSummary[]
@@ -45,6 +47,7 @@ export type OverviewModel = {
 
 const GROUPS_SHOWN = 8
 const EVENTS_SHOWN = 12
+const INCIDENTS_SHOWN = 3
 
 export const overview = page<OverviewModel>({
   path: '/overview',
@@ -65,6 +68,7 @@ export const overview = page<OverviewModel>({
     ]
     const verdict = await reader.health.current()
     const { samples } = await recorder.samples(nowMs() - TREND_MS, nowMs())
+    const events = recorder.events(0)
     return {
       at: view.at,
       verdict,
@@ -73,7 +77,8 @@ export const overview = page<OverviewModel>({
       lastBackup,
       groups,
       moving,
-      events: latestChanges(recorder.events(0), EVENTS_SHOWN),
+      events: latestChanges(events, EVENTS_SHOWN),
+      incidents: incidentsOf(events, nowMs()).slice(0, INCIDENTS_SHOWN).map(entryOf),
       traffic: samples.map(sample => trafficOf(sample, null)),
       clients: reader.health.clients(),
       machines: machineSummaries(reader, groups),
@@ -172,9 +177,10 @@ export const overview = page<OverviewModel>({
         </p>
       ),
     backup: ({ lastBackup, at }) => <BackupPanel last={lastBackup} nowMs={at} />,
-    events: ({ events }) => (
+    events: ({ events, incidents }) => (
       <Panel title="Recent events" note={<a href="/timeline?from=24h">all of the last day</a>}>
-        {events.length === 0 ? (
+        {incidents.length > 0 && <IncidentList incidents={incidents} />}
+        {events.length + incidents.length === 0 ? (
           <Empty>None in the last 7 days.</Empty>
         ) : (
           <ChangeList events={events} />

@@ -4,12 +4,14 @@
 import { hasRole } from '../auth/gate.ts'
 import { type GroupSeries, groupSeriesOf } from '../model/group-series.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
+import { entryOf, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
 import { wholeParam } from '../model/params.ts'
 import { type LinkFields, linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
 import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
 import { page } from '../page.ts'
 import { concerns, EVENT_KINDS, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
 import { gidsIn } from '../recorder/sample.ts'
+import { IncidentList } from '../views/change-list.tsx'
 import { EventTable, KIND_NAMES } from '../views/event-table.tsx'
 import { time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
@@ -27,6 +29,9 @@ type TimelineModel = {
   readonly recording: { readonly since: number | null; readonly problem: string | null }
   /** Newest first. */
   readonly events: readonly TimelineEvent[]
+  /** Newest first. */
+  readonly incidents: readonly IncidentEntry[]
+  readonly hasAgents: boolean
   /** The number of events on earlier pages. */
   readonly skip: number
   readonly points: readonly TrafficPoint[]
@@ -37,6 +42,7 @@ type TimelineModel = {
 }
 
 const EVENTS_PER_PAGE = 200
+const INCIDENTS_SHOWN = 10
 
 export const timeline = page<TimelineModel>({
   path: '/timeline',
@@ -64,7 +70,12 @@ export const timeline = page<TimelineModel>({
       recording: { since: recorder.oldestAt, problem: recorder.problem },
       events: recorder
         .events(range.from, range.to)
-        .filter(event => concerns(event, gid) && (kind === null || event.kind === kind)),
+        .filter(event => concerns(event, gid) && isListed(event, kind)),
+      incidents: incidentsOf(recorder.events(0), now)
+        .filter(({ at, endedAt }) => at <= range.to && (endedAt ?? now) >= range.from)
+        .filter(({ troubles }) => troubles.some(event => concerns(event, gid)))
+        .map(entryOf),
+      hasAgents: reader.fleet.isManaged,
       skip: wholeParam(query.get('skip'), 0, Number.MAX_SAFE_INTEGER) ?? 0,
       points: samples.map(sample => trafficOf(sample, gid)),
       stepMs,
@@ -106,9 +117,19 @@ export const timeline = page<TimelineModel>({
         </Panel>
       )
     },
-    events: model => <Events {...model} />,
+    events: model => (
+      <>
+        <Incidents {...model} />
+        <Events {...model} />
+      </>
+    ),
   },
 })
+
+/** Logged warnings are many, so they are listed only on request. */
+function isListed(event: TimelineEvent, kind: EventKind | null): boolean {
+  return kind === null ? event.kind !== 'log' || event.level === 'bad' : event.kind === kind
+}
 
 /** The query fields that a change of the time range preserves. */
 function keptOf({ filter, byGroup }: TimelineModel): LinkFields {
@@ -185,12 +206,25 @@ function RequestSearch({ range }: TimelineModel) {
   )
 }
 
+function Incidents({ incidents, filter }: TimelineModel) {
+  if (incidents.length === 0 || filter.kind !== null) return null
+  const shown = incidents.slice(0, INCIDENTS_SHOWN)
+  return (
+    <Panel title="Incidents" note={`${shown.length} of ${whole(incidents.length)}, newest first`}>
+      <IncidentList incidents={shown} />
+    </Panel>
+  )
+}
+
 function Events(model: TimelineModel) {
   const { events, skip, range, now } = model
   const end = skip + EVENTS_PER_PAGE
   const shown = events.slice(skip, end)
   return (
     <Panel title="Events" note={`${whole(events.length)}, newest first`}>
+      {model.filter.kind === 'log' && !model.hasAgents && (
+        <p>Agents collect log lines. Without them, read the standard output of each process.</p>
+      )}
       {shown.length === 0 ? (
         <Empty>No events were recorded in this time range.</Empty>
       ) : (

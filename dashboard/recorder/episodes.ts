@@ -64,11 +64,13 @@ export class Episodes {
     const known = this.latest.get(key)
     const symptoms = distinct([...(known?.symptoms ?? []), ...(state.symptoms ?? [])])
     const isWorse = state.level === 'bad' && known?.level !== 'bad'
-    const isUnchanged = !isWorse && symptoms.length === (known?.symptoms?.length ?? 0)
+    const impact = known?.impact ?? state.impact
+    const isUnchanged =
+      !isWorse && impact === known?.impact && symptoms.length === (known?.symptoms?.length ?? 0)
     if (known?.endedAt === null && isUnchanged) return
     const event = known ?? { ...state, id: `${key}@${now}`, at }
     const { level, text } = isWorse ? state : event
-    this.save(key, { ...event, level, text, endedAt: null, isCutOff: undefined, symptoms })
+    this.save(key, { ...event, level, text, endedAt: null, isCutOff: undefined, symptoms, impact })
   }
 
   private save(key: string, event: TimelineEvent): void {

@@ -19,6 +19,8 @@ export const EVENT_KINDS = [
   'backup',
   'client',
   'recorder',
+  'token',
+  'log',
 ] as const
 
 /** An event as it is stored and copied. */
@@ -42,11 +44,15 @@ export const EVENT = z.object({
    * event instead of adding one.
    */
   key: z.string().optional(),
-  /** The name of the alert, if the event is a finding. */
+  /** The name of the alert, if the event is a finding; the `event` of a log line. */
   condition: z.string().optional(),
   /** What the operator should do about the finding. */
   action: z.string().optional(),
   symptoms: z.array(z.string()).optional(),
+  /** What clients first felt of the finding; absent if nothing. */
+  impact: z.string().optional(),
+  /** A line was logged at least this often. Absent if once. */
+  count: z.number().optional(),
   /** The dashboard that changed the event last, and when. Absent without --peer-url. */
   by: z.string().optional(),
   changedAt: z.number().optional(),
@@ -62,8 +68,8 @@ const EVENTS_MAX = 50_000
 const AMENDMENT_MS = 300_000
 /** Ongoing events are rewritten this often, so that they survive the deletion of old files. */
 const REFRESH_MS = 6 * 3_600_000
-/** The ids of events from the shardmasters' own history, which are equal at all dashboards. */
-const SHARED_IDS = /^(?:config|machine)\//
+/** The ids of events from the shardmasters' history and the agents' logs, which are equal at all dashboards. */
+const SHARED_IDS = /^(?:config|machine|token|log)\//
 
 export class EventLog {
   readonly journal: Journal<TimelineEvent>
@@ -92,6 +98,10 @@ export class EventLog {
 
   has(id: string): boolean {
     return this.feed.get(id) !== undefined
+  }
+
+  get(id: string): TimelineEvent | undefined {
+    return this.feed.get(id)
   }
 
   put(event: TimelineEvent): void {

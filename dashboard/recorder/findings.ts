@@ -16,7 +16,7 @@ export function causesIn({ findings }: Verdict): readonly Finding[] {
  * diagnosis changes, but not when only a measurement does.
  */
 export function stateOf(finding: Finding): State {
-  const { key, level, text, href, gid, condition, action, symptoms } = finding
+  const { key, level, text, href, gid, condition, action, symptoms, impact } = finding
   return {
     key: `${key} ${level} ${withoutNumbers(text)}`,
     kind: 'finding',
@@ -24,6 +24,7 @@ export function stateOf(finding: Finding): State {
     gids: gid === null ? [] : [gid],
     symptoms: symptoms.map(symptom => symptom.text),
     ...{ text, href, condition, action },
+    ...(impact !== 'none' && { impact }),
   }
 }
 

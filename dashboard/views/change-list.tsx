@@ -1,9 +1,26 @@
-// A short list of the latest changes. The timeline has all events.
+// Short lists of the latest incidents and changes. The timeline has all events.
 
+import type { IncidentEntry } from '../model/incidents.ts'
 import type { Observation } from '../model/observations.ts'
 import { time } from './format.ts'
 import { visible } from './html.ts'
 import { Time } from './layout.tsx'
+
+export function IncidentList({ incidents }: { readonly incidents: readonly IncidentEntry[] }) {
+  return (
+    <ul class="events">
+      {incidents.map(({ at, endedAt, level, text, href }) => (
+        <li>
+          <Time ms={at} text={time(at).slice(5)} />{' '}
+          <a href={href}>
+            <b class={level}>{endedAt === null ? 'Ongoing incident' : 'Incident'}:</b>{' '}
+            {visible(text)}
+          </a>
+        </li>
+      ))}
+    </ul>
+  )
+}
 
 export function ChangeList({ events }: { readonly events: readonly Observation[] }) {
   return (

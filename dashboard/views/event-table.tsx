@@ -2,7 +2,7 @@
 
 import { around, linkTo } from '../model/time-range.ts'
 import type { EventKind, TimelineEvent } from '../recorder/event-log.ts'
-import { seconds, time } from './format.ts'
+import { seconds, time, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Table, Time } from './layout.tsx'
 
@@ -19,6 +19,8 @@ export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   backup: 'Backup',
   client: 'Heavy client',
   recorder: 'Recording',
+  token: 'Token',
+  log: 'Log line',
 }
 
 export function EventTable(props: {
@@ -50,7 +52,8 @@ function Row({ event, now }: { readonly event: TimelineEvent; readonly now: numb
       <td class={level}>{kind === 'finding' ? <b>{severity}</b> : KIND_NAMES[kind]}</td>
       <td class="wrap">
         <p>
-          {visible(text)} {href === null ? null : <a href={href}>details</a>}
+          {visible(text)} {event.count && `At least ${whole(event.count)} times. `}
+          {href === null ? null : <a href={href}>details</a>}
         </p>
         {action === undefined ? null : (
           <details>

@@ -49,8 +49,9 @@ const LANES: readonly (readonly [string, readonly EventKind[]])[] = [
   ['Outages', ['outage']],
   ['Elections', ['election']],
   ['Nodes', ['node', 'restart']],
-  ['Changes', ['config', 'move', 'membership', 'machine']],
+  ['Changes', ['config', 'move', 'membership', 'machine', 'token']],
   ['Heavy clients', ['client']],
+  ['Logged', ['log']],
   ['Backups', ['backup']],
   ['Not recorded', ['recorder']],
 ]
