@@ -171,7 +171,7 @@ groups:
         annotations:
           summary: "{{ $labels.role }} {{ $labels.group }}: replica states diverged in the last 15 minutes"
           description: "Replicas applied the same log but reached different states, which points to a faulty disk, memory or build. If a majority agrees, the divergent replica stops and rejoins as a learner."
-          action: "Find statesCompared in the log of its leader. If no majority agrees, copy all data directories before any restart."
+          action: "The log of its leader names the replicas. If no majority agrees, copy all data directories before any restart."
           panel: "paxos: Consistency checks"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassstatesdiffer"
       - alert: ShardglassReplicaLagging

@@ -3,6 +3,7 @@
 
 import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/alerts/findings/verdict.ts'
 import { summedSymptoms } from '../../ops/health/symptoms.ts'
+import { logPageFor } from '../../ops/views/logged-lines.ts'
 import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'
@@ -102,13 +103,14 @@ function noteView(note: Note) {
   )
 }
 
-function linksOf({ href: details, runbook, recovery }: Partial<Finding>) {
-  return Object.entries({ details, runbook, recovery }).map(([label, href]) =>
-    href ? (
-      <>
-        {' '}
-        <a href={href}>{label}</a>
-      </>
-    ) : null,
+function linksOf({ href: details, runbook, recovery, action = '' }: Partial<Finding>) {
+  return Object.entries({ details, log: logPageFor(action), runbook, recovery }).map(
+    ([label, href]) =>
+      href ? (
+        <>
+          {' '}
+          <a href={href}>{label}</a>
+        </>
+      ) : null,
   )
 }

@@ -3,6 +3,7 @@
 import { escaped } from '../../server/process/log.ts'
 import { type Finding, LEVEL_WORDS, type Verdict } from '../alerts/findings/verdict.ts'
 import { groupBy } from '../promql/series.ts'
+import { logPageFor } from '../views/logged-lines.ts'
 import { summedSymptoms } from './symptoms.ts'
 
 /** More findings would push the first one off the screen. */
@@ -19,6 +20,7 @@ export function verdictText({ status, headline, findings, notes }: Verdict): str
 /** Findings of one kind share their symptoms' lines and their runbook entry. */
 function linesOf(kind: readonly [Finding, ...Finding[]]): readonly string[] {
   const [first] = kind
+  const log = logPageFor(first.action)
   const symptoms = summedSymptoms({
     ...first,
     subjects: kind.flatMap(({ subjects = [] }) => subjects),
@@ -27,6 +29,7 @@ function linesOf(kind: readonly [Finding, ...Finding[]]): readonly string[] {
   return [
     ...kind.map(({ level, text, action }) => `${LEVEL_WORDS[level]}: ${text} ${action}`.trim()),
     ...symptoms.map(({ text }) => `  symptom: ${text}`),
+    ...(log === null ? [] : [`  log: ${log} on the dashboard, if agents run the cluster`]),
     ...(first.runbook ? [`  runbook: ${first.runbook.replace('/runbook', 'ops/RUNBOOK.md')}`] : []),
   ]
 }

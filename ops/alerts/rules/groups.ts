@@ -198,7 +198,7 @@ export const REPLICA_ALERTS: readonly Alert[] = [
     description:
       'Replicas applied the same log but reached different states, which points to a faulty disk, memory or build. If a majority agrees, the divergent replica stops and rejoins as a learner.',
     action:
-      'Find statesCompared in the log of its leader. If no majority agrees, copy all data directories before any restart.',
+      'The log of its leader names the replicas. If no majority agrees, copy all data directories before any restart.',
     panel: ['paxos', 'Consistency checks'],
   },
   {
