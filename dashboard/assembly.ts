@@ -3,6 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { readStatus } from '../ops/views/cluster-view.ts'
+import type { TokenEntry } from '../server/base/tokens.ts'
 import { Connections } from '../server/client/connection/connections.ts'
 import { createOnce } from '../server/credentials/secrets.ts'
 import { followArchive } from '../server/credentials/services-file.ts'
@@ -44,6 +45,8 @@ export type AssemblyOptions = Omit<
   readonly partners?: Pick<PairingOptions, 'ownUrl' | 'urls' | 'peerTokens'> | undefined
   /** Without peer tokens, the spans of actions do not go to the archive. */
   readonly peerTokens?: ReceiverOptions['peerTokens'] | null
+  /** The cluster's list of tokens, as far as this process has it. */
+  readonly clusterTokens?: () => readonly TokenEntry[]
   readonly log?: Log
   /** Replaces the network in tests. */
   readonly source?: ClusterSource
@@ -87,7 +90,10 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     isStandby: (): boolean => recording.recorder.isStandby,
     ...source,
   })
+  const audit = new Audit(join(options.data, 'audit.jsonl'), nowMs)
   const recording = createRecording({
+    audit,
+    tokens: options.clusterTokens ?? (() => []),
     folder: join(options.data, 'history'),
     reader,
     token: readerToken,
@@ -106,7 +112,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     clients: new Clients({ shardmasters: currentShardmasters, archive }),
     connections: new Connections({ perNode: 4 }),
     keyNodes: nodes.map(({ url }) => url).filter(url => !shardmasters.includes(url)),
-    audit: new Audit(join(options.data, 'audit.jsonl'), nowMs),
+    audit,
     written: new WrittenSlots(),
     tokensFile: options.tokensFile,
     grafana: options.grafana,

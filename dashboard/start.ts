@@ -53,6 +53,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const dashboard = createDashboard({
     ...options,
     auth: tokens.auth,
+    clusterTokens: () => tokens.fromCluster.entries,
     partners: peerUrl && peerTokens ? { ownUrl: peerUrl, urls, peerTokens } : undefined,
     peerTokens,
     ownToken:

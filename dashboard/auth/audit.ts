@@ -1,6 +1,7 @@
 // The audit log of changes made through the dashboard, one JSON object per line. One line is
 // written before a change is attempted and another after it, so no change goes unrecorded. Values
-// and tokens are never logged. The log also holds the lines of the cluster's other dashboards.
+// and tokens are never logged. The log also holds the lines of the cluster's other dashboards, and
+// the changes of tokens that other clients made.
 
 import { randomBytes } from 'node:crypto'
 import {
@@ -86,7 +87,7 @@ export class Audit {
     await this.share?.()
   }
 
-  /** Adds the lines of another dashboard that are missing. Returns false if the disk is full. */
+  /** Adds those of the lines that are missing. Returns false if the disk is full. */
   merge(copies: readonly AuditEntry[]): boolean {
     const { lines } = this
     const missing = copies.filter(line => !lines.get(keyOf(line)) && !lines.isTooOld(line))

@@ -6,6 +6,7 @@ import { EventEmitter } from 'node:events'
 import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/alerts/scrape.ts'
 import { type ClientList, readClients } from '../../ops/views/clients.ts'
 import { readStatus } from '../../ops/views/cluster-view.ts'
+import { decodeLoggedLines, LOGGED_PATH, type LoggedLines } from '../../ops/views/logged-lines.ts'
 import { leaversIn } from '../../ops/views/model/pending-removals.ts'
 import { hostnameOf, Names } from '../../ops/views/names.ts'
 import { type NodeReport, readLinks } from '../../ops/views/network.ts'
@@ -21,6 +22,7 @@ import {
   ShardglassError,
   ShardmasterClient,
 } from '../../server/client/clerk.ts'
+import { callJson } from '../../server/client/connection/call-node.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import { type FleetView, isSilent } from '../../server/client/shardmaster/fleet.ts'
 import { CLIENTS_READ } from '../recorder/client-sample.ts'
@@ -67,6 +69,7 @@ export type ClusterSource = {
   history(token: string, limit: number): Promise<readonly ConfigView[]>
   links(url: string, token: string): Promise<NodeReport>
   machines(token: string): Promise<FleetView>
+  logged?(url: string, cursor: string, token: string): Promise<LoggedLines | null>
   waiting?: typeof waitingAmong
   agents?: typeof agentsAmong
   metrics(target: Target, token: string): Promise<ScrapeResult>
@@ -171,6 +174,7 @@ export class ClusterReader {
       metrics: (target, token) => scrape(target, { token, headers, connections: this.batches }),
       links: (url, token) => readLinks(url, { token, connections: this.batches }),
       status: (url, token) => this.fetchStatus(url, token),
+      logged: (url, cursor, token) => this.fetchLogged(url, cursor, token),
       waiting: waitingAmong,
       agents: agentsAmong,
     }
@@ -377,6 +381,18 @@ export class ClusterReader {
     const client = new ShardmasterClient({ shardmasters, token, attemptTimeoutMs: 800 })
     this.masters = { token, client }
     return client
+  }
+
+  /** The lines after `cursor` that the agent at `url` keeps; null if it gives none. */
+  async logged(url: string, cursor: string, token: string): Promise<LoggedLines | null> {
+    const found = await this.source.logged?.(url, cursor, token)
+    return this.isClosed ? null : (found ?? null)
+  }
+
+  private async fetchLogged(url: string, cursor: string, token: string) {
+    const path = `${LOGGED_PATH}?after=${encodeURIComponent(cursor)}`
+    const call = { path, token, timeoutMs: STATUS_TIMEOUT.maxMs, connections: this.connections }
+    return (await callJson(url, call, decodeLoggedLines)).value
   }
 
   private async fetchStatus(

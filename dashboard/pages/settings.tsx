@@ -10,6 +10,7 @@ import { usageOf } from '../model/client-reader.ts'
 import { causeText } from '../model/observations.ts'
 import { tokenStore } from '../model/token-store.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
+import { creationText, revocationText } from '../recorder/token-changes.ts'
 import { ClientLink, LastUsed } from '../views/client-table.tsx'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { time } from '../views/format.ts'
@@ -103,7 +104,10 @@ function Settings({ model, session, created, problem, draft }: SettingsProps) {
         <Tokens model={model} session={session} />
         <CreateToken model={model} session={session} draft={draft} />
       </div>
-      <Panel title="Audit log" note="what was done through this dashboard, newest first">
+      <Panel
+        title="Audit log"
+        note="what was done through the dashboard, and all changes of tokens, newest first"
+      >
         <AuditTable entries={model.audit} />
       </Panel>
       <Panel
@@ -283,7 +287,7 @@ export const createTokenAction = tokenAction('/settings/tokens', async (context,
   if (!/^(?:[1-9]\d{0,3})?$/.test(days)) return refuse('The expiry must be a whole number of days.')
   const ttlMs = days === '' ? undefined : Number(days) * DAY_MS
   const store = await tokenStore(services, session)
-  const what = `create the token ${name} with the role ${role}${prefix ? ' for a prefix' : ''}`
+  const what = creationText({ name, role, prefix })
   const created = await services.audit.around(session.grant.name, what, () =>
     store.create({ name, role, prefix, ttlMs }),
   )
@@ -305,7 +309,7 @@ export const revokeTokenAction = tokenAction('/settings/revoke', async (context,
   if (!isConfirmed(form)) return revokeConfirmation(token, session, store.isFile)
   const { unconfirmed } = await services.audit.around(
     session.grant.name,
-    `revoke the token ${name}`,
+    revocationText(name),
     () => store.revoke(name),
   )
   if (unconfirmed.length === 0 || store.isFile) return { type: 'go', to: '/settings' }

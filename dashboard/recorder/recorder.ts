@@ -14,6 +14,7 @@ import { Episodes } from './episodes.ts'
 import { EventLog, type TimelineEvent } from './event-log.ts'
 import { causesIn, FindingLines, stateOf } from './findings.ts'
 import { RETENTION_MS } from './journal.ts'
+import { MachineLogs } from './machine-logs.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
 import { clientRowOf, rounded, rowOf, type Sample } from './sample.ts'
@@ -40,6 +41,7 @@ const SAMPLE_MS_MAX = 15_000
 const GAP_MS = 30_000
 
 export class Recorder {
+  readonly logs: MachineLogs
   readonly store: SampleStore
   readonly eventLog: EventLog
   readonly changes: Changes
@@ -72,6 +74,7 @@ export class Recorder {
     this.eventLog = new EventLog(folder, nowMs, options.ownUrl)
     this.sampledAt = nowMs()
     this.changes = new Changes(this.eventLog, folder)
+    this.logs = new MachineLogs(this.eventLog, nowMs)
     this.findingLines = new FindingLines(options.log)
     if (options.ownUrl === null) this.resume(null)
     this.report()

@@ -1,12 +1,15 @@
 // Connects the recorder and the prober to the polls of the cluster.
 
+import type { TokenEntry } from '../../server/base/tokens.ts'
 import type { MetricRegistry } from '../../server/telemetry/metrics/metric-registry.ts'
+import type { Audit } from '../auth/audit.ts'
 import { groupsOf } from '../model/groups.ts'
 import { HostBatches } from '../model/host-batches.ts'
 import { type OwnFacts, ownMetrics } from './own-metrics.ts'
 import { Prober } from './prober.ts'
 import { Recorder, type RecorderOptions } from './recorder.ts'
 import { RenewedConnections } from './renewed-connections.ts'
+import { noteTokens } from './token-changes.ts'
 
 export type Recording = {
   readonly recorder: Recorder
@@ -18,6 +21,9 @@ type RecordingOptions = Omit<RecorderOptions, 'prober'> &
   OwnFacts & {
     /** False if statuses are simulated, in which case there are no nodes to probe. */
     readonly isProbing: boolean
+    /** The cluster's tokens; the same array until they change. */
+    readonly tokens: () => readonly TokenEntry[]
+    readonly audit: Audit
     readonly onFault: (error: unknown) => void
   }
 
@@ -26,6 +32,7 @@ const CLIENTS_MS = 9_000
 
 export function createRecording(options: RecordingOptions): Recording {
   const { reader, token, nowMs, onFault } = options
+  const collect = collector(options)
   const connections = new RenewedConnections(nowMs)
   const prober = new Prober(new HostBatches(connections, reader.hosts, nowMs), nowMs)
   const recorder = new Recorder({ ...options, prober })
@@ -34,6 +41,7 @@ export function createRecording(options: RecordingOptions): Recording {
     const { view } = reader
     token.note(view.nodes, view.at).catch(onFault)
     const current = token.current()
+    if (!recorder.isStandby && current !== null) collect(recorder, current).catch(onFault)
     if (options.isProbing && !recorder.isStandby && current !== null)
       prober.probe(view, groupsOf(view), current).catch(onFault)
     if (!recorder.isStandby && current !== null && Math.abs(view.at - clientsAt) >= CLIENTS_MS) {
@@ -58,5 +66,17 @@ export function createRecording(options: RecordingOptions): Recording {
       reader.changes.off('poll', onPoll).off('verdict', onVerdict)
       await Promise.all([connections.close(), recorder.close()])
     },
+  }
+}
+
+/** Returns the step of a poll that records changes of tokens and the agents' log lines. */
+function collector({ reader, tokens, audit, nowMs }: RecordingOptions) {
+  let noted: readonly TokenEntry[] = []
+  return async ({ eventLog: log, logs }: Recorder, token: string): Promise<void> => {
+    const all = tokens()
+    if (all.length > 0 && all !== noted && noteTokens(all, { log, audit, now: nowMs() }))
+      noted = all
+    const machines = reader.fleet.view?.machines ?? []
+    await logs.poll(machines, (url, cursor) => reader.logged(url, cursor, token))
   }
 }

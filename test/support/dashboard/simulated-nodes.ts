@@ -1,6 +1,7 @@
 // Simulated node statuses of a cluster of any size, for testing the dashboard's pages.
 
 import type { ClusterSource } from '../../../dashboard/model/cluster-reader.ts'
+import type { RecentLog } from '../../../ops/agent/recent-log.ts'
 import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
 import { type ConfigView, ShardglassError } from '../../../server/client/clerk.ts'
 import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
@@ -15,6 +16,8 @@ export type Simulated = {
   readonly statuses: Map<string, NodeStatus>
   /** By URL: series beside those that follow from the status. */
   readonly metrics: Map<string, Gauges>
+  /** By the agent's URL. */
+  readonly logs: Map<string, RecentLog>
   isMasterAway: boolean
   fleet: FleetView
   readonly source: ClusterSource
@@ -43,6 +46,7 @@ export function simulated(shards: number, groups: number): Simulated {
     config,
     statuses,
     metrics: new Map(),
+    logs: new Map(),
     isMasterAway: false,
     fleet: fleetOf(0),
     source: sourceOf(() => cluster),
@@ -99,6 +103,7 @@ function sourceOf(cluster: () => Simulated): ClusterSource {
     history: async () => [latest(), ...(cluster().earlier ?? [])],
     machines: async () => latest() && cluster().fleet,
     metrics: async target => simulatedScrape(cluster(), target),
+    logged: async (url, cursor) => cluster().logs.get(url)?.after(cursor) ?? null,
     links: async url => ({ url, report: null }),
     status: async url => {
       const status = cluster().statuses.get(url)

@@ -122,5 +122,7 @@ async function repeatedChange({ cluster }: KeptCluster): Promise<Repeat> {
 async function auditOf(kept: KeptCluster): Promise<readonly unknown[]> {
   const page = await kept.page('/settings.json')
   if (typeof page !== 'object' || page === null || !('audit' in page)) throw new Error('no audit')
-  return Array.isArray(page.audit) ? page.audit : []
+  const entries = Array.isArray(page.audit) ? page.audit : []
+  // These are derived from the cluster's tokens, and dated among those that a release has stored.
+  return entries.filter(({ id }) => !id.startsWith('token/'))
 }
