@@ -1,8 +1,17 @@
 // Collects the warnings and errors that the agents keep into the timeline, and tells which of them
 // explain a fault that no metric does.
 
-import { agentUrlOf, type LoggedLine, type LoggedLines } from '../../ops/views/logged-lines.ts'
+import { type Finding, unknown } from '../../ops/alerts/findings/verdict.ts'
+import { groupBy } from '../../ops/promql/series.ts'
+import {
+  agentUrlOf,
+  LOG_PAGE,
+  type LoggedLine,
+  type LoggedLines,
+} from '../../ops/views/logged-lines.ts'
 import type { MachineView } from '../../server/client/shardmaster/fleet.ts'
+import { summaryOf } from '../model/incidents.ts'
+import { time } from '../views/format.ts'
 import { type EventLog, endOf } from './event-log.ts'
 import { RETENTION_MS } from './journal.ts'
 
@@ -15,6 +24,8 @@ const WRITES_MAX = 300
 const REFILL_MS = 300_000
 /** A repeated line is written again when its count has doubled, or after this time. */
 const REWRITE_MS = 1_800_000
+/** How long the overview and `shardctl health` show a logged cause. */
+const NOTE_MS = 3_600_000
 /** The `event` of a line that names a cause → what to do about it. */
 const ACTIONS = new Map([
   [
@@ -91,4 +102,21 @@ export class MachineLogs {
       ...(count > 1 && { count, endedAt }),
     })
   }
+}
+
+/** A note for each kind of cause that was logged in the last hour, and one for all other errors. */
+export function loggedCauses(log: EventLog, now: number): readonly Finding[] {
+  const lines = log.between(now - NOTE_MS).filter(one => one.kind === 'log' && one.level === 'bad')
+  return groupBy(lines.toReversed(), one => one.action ?? '').map(alike => {
+    const [{ at, condition, action }] = alike
+    return unknown({
+      key: `Logged ${action === undefined ? 'error' : condition}`,
+      condition: 'Logged',
+      level: 'note',
+      text: `At ${time(at).slice(11, 16)} UTC: ${summaryOf(alike)}`,
+      action: action ?? '',
+      since: at,
+      href: LOG_PAGE,
+    })
+  })
 }

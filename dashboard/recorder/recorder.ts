@@ -14,7 +14,7 @@ import { Episodes } from './episodes.ts'
 import { EventLog, type TimelineEvent } from './event-log.ts'
 import { causesIn, FindingLines, stateOf } from './findings.ts'
 import { RETENTION_MS } from './journal.ts'
-import { MachineLogs } from './machine-logs.ts'
+import { loggedCauses, MachineLogs } from './machine-logs.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
 import { clientRowOf, rounded, rowOf, type Sample } from './sample.ts'
@@ -46,7 +46,7 @@ export class Recorder {
   readonly eventLog: EventLog
   readonly changes: Changes
   readonly clients = new ClientMemory()
-  /** The findings of the detector of change, as of the last sample. */
+  /** The findings of the detector of change and the logged causes, as of the last sample. */
   changed: readonly Finding[] = []
   private readonly options: RecorderOptions
   /** Null in a standby. */
@@ -274,7 +274,8 @@ export class Recorder {
     }
     this.store.add(sample)
     this.changeReport.add(sample)
-    this.changed = this.changeReport.findings(now, (from, to) => this.events(from, to))
+    const changes = this.changeReport.findings(now, (from, to) => this.events(from, to))
+    this.changed = [...changes, ...loggedCauses(this.eventLog, now)]
   }
 
   private probeFigures(gid: number): { readonly probe?: number; readonly probeFailed?: number } {

@@ -1,3 +1,5 @@
+import { once } from 'node:events'
+import { serve } from '@hono/node-server'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { eventsAround, incidentsOf, storyOf } from '../../dashboard/model/incidents.ts'
@@ -5,6 +7,7 @@ import { creationText } from '../../dashboard/recorder/token-changes.ts'
 import { RecentLog } from '../../ops/agent/recent-log.ts'
 import { ALERTS } from '../../ops/alerts/alert-rules.ts'
 import { unknown, verdictOf } from '../../ops/alerts/findings/verdict.ts'
+import { readRecorded, withRecorded } from '../../ops/health/recorded.ts'
 import { verdictText } from '../../ops/health/verdict-text.ts'
 import { LOG_PAGE, logPageFor } from '../../ops/views/logged-lines.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
@@ -37,6 +40,20 @@ async function get(rig: DashboardRig, path: string): Promise<string> {
 
 const json = async (rig: DashboardRig, path: string) => JSON.parse(await get(rig, path))
 
+/** What `shardctl health` prints for a healed cluster. The dashboard's verdict must say the same. */
+async function healthText(rig: DashboardRig): Promise<string> {
+  const { verdict } = await json(rig, '/overview.json')
+  const fetch = request => rig.dashboard.app.hono.fetch(request)
+  const server = serve({ fetch, port: 0, hostname: '127.0.0.1', overrideGlobalObjects: false })
+  await once(server, 'listening')
+  const recorded = await readRecorded([`http://127.0.0.1:${server.address().port}`], TOKEN.reader)
+  server.closeAllConnections()
+  server.close()
+  const text = verdictText(withRecorded(verdictOf(verdict.at, [], verdict.headline), recorded))
+  assert.is(text, verdictText(verdict))
+  return text
+}
+
 /** The log of each machine's agent. */
 function agentLogs(cluster, nowMs: () => number) {
   return cluster.fleet.machines.map(machine => {
@@ -62,7 +79,12 @@ test('deleted directories are named as the cause, although their replicas have h
   logs[0]('warn', 'cannot reach a <peer>')
   await deployment.run(4)
   const cause = `The agent on m2 logged “${GONE} replica=kv1”. The agent on m3 logged “${GONE} replica=kv2”.`
-  const { incidents } = await json(rig, '/overview.json')
+  const { verdict, incidents } = await json(rig, '/overview.json')
+  assert.equal(
+    [verdict.status, ...verdict.notes.map(({ text }) => text)],
+    ['good', `At 22:14 UTC: ${cause}`],
+  )
+  assert.match(await healthText(rig), `${cause} Something else deleted`)
   assert.equal(
     incidents.map(({ href }) => href),
     [`/incidents/${at}`],
@@ -75,8 +97,18 @@ test('deleted directories are named as the cause, although their replicas have h
     assert.match(await get(rig, path), `href="/incidents/${at}"`)
   await rig.restart(61 * MINUTE)
   await deployment.run(4)
+  assert.equal((await json(rig, '/overview.json')).verdict.notes, [])
   assert.is((await json(rig, '/timeline.json?kind=log&from=24h')).events.length, 3)
   assert.match(await get(rig, '/incidents/1'), 'No incident began at this time')
+})
+
+test('a logged error that no rule knows is a note too', async () => {
+  const { deployment, rig, logs } = await deployed()
+  logs[0]('error', 'failed to update the credentials')
+  logs[0]('warn', 'waiting to start')
+  await deployment.run(4)
+  const note = /^Good: .*\nNote: .* on m1 logged “failed to update the credentials”\.\n?$/
+  assert.match(await healthText(rig), note)
 })
 
 test('an incident names the client that was hurt', () => {

@@ -227,6 +227,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/both-moved.test.ts',
     'test/cluster/machines/api-port.test.ts',
     'test/cluster/machines/identity.test.ts',
+    'test/cluster/machines/logged-causes.test.ts',
     'test/cluster/machines/retired.test.ts',
     'test/cluster/new-machines.test.ts',
     'test/cluster/old-machines.test.ts',
