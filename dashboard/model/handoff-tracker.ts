@@ -3,6 +3,7 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ClusterView } from './cluster-reader.ts'
+import type { ConfigDiff } from './config-diff.ts'
 import { groupsOf } from './groups.ts'
 
 export type TrackedHandoff = {
@@ -54,10 +55,7 @@ export class HandoffTracker {
     const configs = configsOf(after)
     const cancelled = cancelledMoves(after)
     for (const [key, entry] of this.known) {
-      const isCancelled = cancelled
-        .get(entry.shard)
-        ?.some(([from, to]) => from <= entry.config && entry.config < to)
-      if (isCancelled === true) {
+      if (isAmong(cancelled, entry)) {
         this.known.delete(key)
         continue
       }
@@ -108,6 +106,27 @@ export class HandoffTracker {
   }
 }
 
+/**
+ * How many of a configuration's moves have arrived, and how many there are. A small shard can move
+ * between two polls, so `tracked` has only some of them.
+ */
+export function arrivalsOf(
+  { to: config, moved }: Pick<ConfigDiff, 'to' | 'moved'>,
+  tracked: readonly TrackedHandoff[],
+  view: ClusterView,
+): Arrivals {
+  const phases = new Map(tracked.map(({ shard, phase }) => [shard, phase]))
+  const adopted = configsOf(view)
+  const cancelled = cancelledMoves(view)
+  const due = moved.filter(({ shard, to }) => to !== 0 && !isAmong(cancelled, { config, shard }))
+  const arrived = due.filter(({ shard, to }) =>
+    phases.has(shard) ? phases.get(shard) === 'arrived' : (adopted.get(to) ?? 0) >= config,
+  )
+  return { arrived: arrived.length, total: due.length }
+}
+
+export type Arrivals = { readonly arrived: number; readonly total: number }
+
 type Reported = Omit<TrackedHandoff, 'rate' | 'since' | 'progressAt' | 'doneAt'>
 
 /** The handoffs in progress, merged from both groups' reports: only the source knows the size. */
@@ -149,6 +168,13 @@ function cancelledMoves({ recent }: ClusterView): ReadonlyMap<number, readonly [
     }
   }
   return ranges
+}
+
+function isAmong(
+  cancelled: ReturnType<typeof cancelledMoves>,
+  { config, shard }: Pick<TrackedHandoff, 'config' | 'shard'>,
+): boolean {
+  return cancelled.get(shard)?.some(([from, to]) => from <= config && config < to) === true
 }
 
 /** gid → the configuration that the group has adopted. */

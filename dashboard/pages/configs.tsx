@@ -11,7 +11,7 @@ import { hasRole } from '../auth/gate.ts'
 import type { ArchiveResult } from '../model/archive-result.ts'
 import { type ConfigDiff, diffOf } from '../model/config-diff.ts'
 import { groupsOf, isOutgoing } from '../model/groups.ts'
-import type { TrackedHandoff } from '../model/handoff-tracker.ts'
+import { type Arrivals, arrivalsOf, type TrackedHandoff } from '../model/handoff-tracker.ts'
 import { type CancelResult, cancelResultOf, type Move, movesOf } from '../model/moves.ts'
 import { clusterOf } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
@@ -276,6 +276,8 @@ type ConfigModel = {
   readonly latest: number
   readonly diff: ConfigDiff | null
   readonly moving: readonly TrackedHandoff[]
+  /** Null unless the dashboard has lately seen one of the handoffs in progress. */
+  readonly arrivals: Arrivals | null
   /** Groups that have not adopted this configuration; null unless it is the latest. */
   readonly behind: readonly number[] | null
   /** Groups of which no majority responds at the addresses of the latest configuration. */
@@ -314,6 +316,7 @@ export const configPage = page<ConfigModel>({
     const handoffs = context.services.reader.handoffs.list()
     const hasHandoffs = diff !== null && diff.moved.length > 0 && config.cause.op !== 'cancelled'
     const cluster = clusterOf(view.nodes)
+    const moving = handoffs.filter(one => one.config === num)
     return {
       ...{ config, latest, diff },
       traceId: cluster === null ? null : configTraceId(cluster, num),
@@ -323,7 +326,8 @@ export const configPage = page<ConfigModel>({
         config.cause.op === 'cancel'
           ? cancelResultOf(config, await configsAfter(context, num, latest), { handoffs, groups })
           : null,
-      moving: context.services.reader.handoffs.list(num),
+      moving,
+      arrivals: diff === null || moving.length === 0 ? null : arrivalsOf(diff, moving, view),
       behind: isLatest
         ? members.filter(({ configNum }) => (configNum ?? 0) < num).map(({ gid }) => gid)
         : null,
@@ -405,7 +409,7 @@ function FinishedHandoffs({ config, archived, moving }: ConfigModel) {
     <>
       {archived !== null && <ArchiveNote result={archived} />}
       {arrived.length > 0 && (
-        <Panel title="Finished handoffs">
+        <Panel title="Finished handoffs" note="only those that the dashboard saw in progress">
           <HandoffList moving={arrived} label="Shards that arrived" />
         </Panel>
       )}
@@ -414,8 +418,7 @@ function FinishedHandoffs({ config, archived, moving }: ConfigModel) {
 }
 
 function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
-  const { config, moving, behind, silent, unsettled, safe, moves, cancellation, canPlan } = props
-  const open = moving.filter(({ phase }) => phase !== 'arrived')
+  const { config, arrivals, behind, silent, unsettled, safe, moves, cancellation, canPlan } = props
   return (
     <>
       {cancellation !== null && <Cancellation {...cancellation} />}
@@ -433,15 +436,15 @@ function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
           <a href={`/traces/${props.traceId}`}>Trace of this change</a>
         </p>
       )}
-      {moving.length === 0 ? null : (
+      {arrivals === null || arrivals.total === 0 ? null : (
         <Panel
           title="Handoffs"
-          note={`${whole(moving.length - open.length)} of ${whole(moving.length)} arrived`}
+          note={`${whole(arrivals.arrived)} of ${whole(arrivals.total)} arrived`}
         >
           <progress
             class="wide"
-            max={moving.length}
-            value={moving.length - open.length}
+            max={arrivals.total}
+            value={arrivals.arrived}
             aria-label="shards that arrived"
           />
         </Panel>

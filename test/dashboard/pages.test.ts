@@ -253,6 +253,28 @@ test('a shard on its way is shown with what was sent, and arrives', async () => 
   assert.is(moved?.sentBytes, 1_000)
 })
 
+test('handoffs that ended between two polls count as arrived', async () => {
+  const { config, statuses } = rig.cluster
+  await html('/')
+  const moved = config.shards.flatMap((owner, shard) => (owner === 1 ? shard : []))
+  const cause = { op: 'leave', gid: 1 }
+  rig.cluster.config = { ...config, num: 3, shards: config.shards.map(() => 2), cause }
+  rig.cluster.earlier = [config]
+  const progress = async (awaited: number) => {
+    const held = moved
+      .slice(0, awaited)
+      .map(shard => ({ ...serving(shard), phase: 'awaited', config: 3, peer: 1 }))
+    for (const [replica, url] of urlsOf(2).entries()) {
+      const status = statusOf(2, replica, held)
+      statuses.set(url, { ...status, machine: { ...status.machine, config: 3 } })
+    }
+    await later()
+    return /\d+ of \d+ arrived/.exec(textOf(await html('/configs/3')))?.[0]
+  }
+  assert.is(await progress(2), `${moved.length - 2} of ${moved.length} arrived`)
+  assert.is(await progress(0), `${moved.length} of ${moved.length} arrived`)
+})
+
 test('untrusted input is rendered as text on every page that shows it', async () => {
   const evil = `"><img src=x onerror=alert(1)></script><script>alert(2)</script>`
   const hidden = 'a\u202eb\u0000c\u200dd'
