@@ -56,10 +56,10 @@ export const auditPage = page<ArchiveResult<AuditReport>>({
 })
 
 function OpenViolations({ report }: { readonly report: AuditReport }) {
-  const { status, text } = summaryOf(report)
+  const { status, text, isPartial } = summaryOf(report)
   return (
     <>
-      <Notice level={LEVELS[status]}>{text}</Notice>
+      <Notice level={isPartial ? 'note' : LEVELS[status]}>{text}</Notice>
       {report.problem === null ? null : <Notice level="warn">{visible(report.problem)}</Notice>}
       {report.violations.filter(isOpen).map(one => (
         <ViolationPanel violation={one} />

@@ -13,9 +13,8 @@ export const LOGS_MAX = 2 * GROUPS_MAX
  * if its spans arrive later.
  */
 const GAPS_MAX = 256
-const GAPS_SHOWN = 5
 
-const savedLog = logCoverage.omit({ missing: true }).extend({ reportedSlot: z.number() })
+const savedLog = logCoverage.omit({ id: true, missing: true }).extend({ reportedSlot: z.number() })
 export const savedCoverage = z.array(z.tuple([z.string(), savedLog]))
 
 type Log = z.infer<typeof savedLog>
@@ -57,9 +56,9 @@ export class Coverage {
 
   /** Returns each log's coverage, sorted by group, with each group's current log first. */
   report(): LogCoverage[] {
-    const logs = [...this.logs.values()].map(({ reportedSlot: _, ...log }) => {
+    const logs = [...this.logs].map(([id, { reportedSlot: _, ...log }]) => {
       const missing = log.lastSlot + 1 - log.firstSlot - log.checked - log.unverifiable
-      return { ...log, missing, gaps: log.gaps.slice(-GAPS_SHOWN) }
+      return { id, ...log, missing, gaps: [...log.gaps] }
     })
     return logs.sort((a, b) => a.gid - b.gid || b.heardAt - a.heardAt)
   }
@@ -77,6 +76,43 @@ export class Coverage {
     this.logs.set(of.logId, log)
     return log
   }
+}
+
+/**
+ * What two archives have seen of one log together. A slot that both have seen counts once, and one
+ * about which an archive has forgotten counts as missing there.
+ */
+export function jointCoverage(one: LogCoverage, other: LogCoverage): LogCoverage {
+  const firstSlot = Math.min(one.firstSlot, other.firstSlot)
+  const lastSlot = Math.max(one.lastSlot, other.lastSlot)
+  const all = lastSlot < firstSlot ? [] : [{ from: firstSlot, to: lastSlot }]
+  const gaps = withoutAll(all, [...seenIn(one), ...seenIn(other)])
+  const seenAlone = Math.max(...[one, other].map(log => log.checked + log.unverifiable))
+  const seen = Math.max(sizeOf(all) - sizeOf(gaps), seenAlone)
+  const unverifiable = Math.min(seen, one.unverifiable + other.unverifiable)
+  const latest = (time: 'reportedAt' | 'comparedAt'): number | null =>
+    one[time] === null ? other[time] : Math.max(one[time], other[time] ?? 0)
+  return {
+    ...one,
+    firstSlot,
+    lastSlot,
+    checked: seen - unverifiable,
+    unverifiable,
+    missing: sizeOf(all) - seen,
+    gaps,
+    reportedAt: latest('reportedAt'),
+    comparedAt: latest('comparedAt'),
+    heardAt: Math.max(one.heardAt, other.heardAt),
+  }
+}
+
+function seenIn({ firstSlot, lastSlot, missing, gaps }: LogCoverage): SlotRange[] {
+  const from = sizeOf(gaps) < missing ? (gaps[0]?.from ?? lastSlot + 1) : firstSlot
+  return from > lastSlot ? [] : withoutAll([{ from, to: lastSlot }], gaps)
+}
+
+function withoutAll(ranges: SlotRange[], others: readonly SlotRange[]): SlotRange[] {
+  return others.reduce((left, other) => left.flatMap(range => without(range, other)), ranges)
 }
 
 /** Extends the log to cover this range. The added slots start out as gaps. */

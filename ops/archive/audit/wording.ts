@@ -51,7 +51,16 @@ export const WORDING: Readonly<Record<Check, Wording>> = {
   },
 }
 
-export type Summary = { readonly status: 'clean' | 'violated' | 'unknown'; readonly text: string }
+const GAPS_SHOWN = 5
+/** Every crash loses a few spans. Beyond this share of the decisions, the summary says so. */
+const UNSEEN_SHARE_MAX = 0.05
+
+export type Summary = {
+  readonly status: 'clean' | 'violated' | 'unknown'
+  readonly text: string
+  /** Nothing was found, but much was not seen. */
+  readonly isPartial?: true
+}
 
 /** Summarizes a report. Without a recent report from any leader, the status is `unknown`. */
 export function summaryOf({ violations, checks, logs, at, omitted }: AuditReport): Summary {
@@ -68,7 +77,12 @@ export function summaryOf({ violations, checks, logs, at, omitted }: AuditReport
   const text = length === 0 ? 'No violations found.' : `No open violations; ${length} acknowledged.`
   const silent = checks.find(({ check }) => check === 'ownership')?.unseen ?? 0
   const caveat = silent === 0 ? '' : ` No group reports ${counted(silent, 'shard')} at present.`
-  return { status: 'clean', text: text + caveat }
+  const { checked = 0, unseen = 0 } = checks.find(({ check }) => check === 'quorum') ?? {}
+  if (unseen <= UNSEEN_SHARE_MAX * (checked + unseen))
+    return { status: 'clean', text: text + caveat }
+  const share = `${unseen.toLocaleString('en-US')} of ${counted(checked + unseen, 'decision')}`
+  const partial = ` ${share} could not be checked: their spans were lost, or went to an archive that does not respond.`
+  return { status: 'clean', text: text + caveat + partial, isPartial: true }
 }
 
 /** Returns a check's table cells: its rule, what was checked, and what was not seen. */
@@ -86,7 +100,8 @@ export function slotsText({ firstSlot, lastSlot }: LogCoverage): string {
   return lastSlot < firstSlot ? 'none yet' : `${firstSlot}-${lastSlot}`
 }
 
-export function unseenText({ missing, unverifiable, gaps }: LogCoverage): string {
+export function unseenText({ missing, unverifiable, gaps: all }: LogCoverage): string {
+  const gaps = all.slice(-GAPS_SHOWN)
   const ranges = gaps.map(({ from, to }) => (from === to ? from : `${from}-${to}`))
   const shown = gaps.reduce((sum, { from, to }) => sum + to + 1 - from, 0)
   const list = [...(shown < missing ? ['…'] : []), ...ranges].join(', ')

@@ -4,7 +4,8 @@ import type {
   ArchivedSpan,
   ArchiveStatus,
 } from '../../../server/telemetry/otlp/archive-responses.ts'
-import type { AuditReport } from '../audit/report.ts'
+import { jointCoverage } from '../audit/coverage.ts'
+import type { AuditReport, Check, LogCoverage } from '../audit/report.ts'
 import { identityOf, isOpen } from '../audit/violations.ts'
 import { uniqueBy } from './lists.ts'
 
@@ -50,18 +51,58 @@ export function mergeStatus(one: ArchiveStatus, other: ArchiveStatus): ArchiveSt
   }
 }
 
-/** The counts are those of the archive that the nodes last sent to, and the violations of both. */
+/** A node sends each span to one archive, so each audit has seen only a part of the evidence. */
 export function mergeAudits(one: AuditReport, other: AuditReport): AuditReport {
   const silenceOf = ({ at, logs }: AuditReport): number =>
     Math.min(...logs.map(({ heardAt }) => at - heardAt))
-  const current = silenceOf(other) < silenceOf(one) ? other : one
+  const [current, former] = silenceOf(other) < silenceOf(one) ? [other, one] : [one, other]
+  // An archive before 0.6.0 does not name its logs, so only one archive's counts can be used.
+  const isJoint = [...one.logs, ...other.logs].every(({ id }) => id !== undefined)
+  const counts = isJoint ? jointCounts(current, former) : current
   const both = [...one.violations, ...other.violations]
   const violations = uniqueBy([...both.filter(found => !isOpen(found)), ...both], identityOf)
   violations.sort((a, b) => Number(isOpen(b)) - Number(isOpen(a)) || b.id - a.id)
-  const checks = current.checks.map(row => {
+  const checks = counts.checks.map(row => {
     const open = violations.filter(found => found.check === row.check && isOpen(found))
     return { ...row, open: open.length }
   })
   const omitted = one.omitted + other.omitted
-  return { ...current, checks, violations, omitted, problem: one.problem ?? other.problem }
+  return { ...counts, checks, violations, omitted, problem: one.problem ?? other.problem }
+}
+
+/** `current` is from the archive that the nodes last sent to, whose clock the result has. */
+function jointCounts(current: AuditReport, former: AuditReport): AuditReport {
+  const byId = new Map(current.logs.map(log => [log.id, log]))
+  for (const log of former.logs.map(one => shifted(one, current.at - former.at))) {
+    const twin = byId.get(log.id)
+    byId.set(log.id, twin === undefined ? log : jointCoverage(twin, log))
+  }
+  const logs = [...byId.values()].sort((a, b) => a.gid - b.gid || b.heardAt - a.heardAt)
+  const total = (count: (log: LogCoverage) => number): number =>
+    logs.reduce((sum, log) => sum + count(log), 0)
+  const checks = current.checks.map(row => {
+    const twin = former.checks.find(({ check }) => check === row.check) ?? row
+    const sum = row.checked + twin.checked
+    const joint: Record<Check, readonly [checked: number, unseen: number]> = {
+      quorum: [total(log => log.checked), total(log => log.missing + log.unverifiable)],
+      ownership: [sum, row.unseen],
+      // Every report of a leader repeats its configuration, so both may have counted it.
+      configuration: [Math.max(row.checked, twin.checked), row.unseen],
+      state: [sum, total(log => Number(log.comparedAt === null))],
+      handoff: [sum, row.unseen + twin.unseen],
+    }
+    const [checked, unseen] = joint[row.check]
+    return { ...row, checked, unseen }
+  })
+  return { ...current, since: Math.min(current.since, former.since), checks, logs }
+}
+
+function shifted(log: LogCoverage, ms: number): LogCoverage {
+  const { heardAt, reportedAt, comparedAt } = log
+  return {
+    ...log,
+    heardAt: heardAt + ms,
+    reportedAt: reportedAt === null ? null : reportedAt + ms,
+    comparedAt: comparedAt === null ? null : comparedAt + ms,
+  }
 }

@@ -11,6 +11,7 @@ import { evidenceIn } from '../../../ops/archive/audit/evidence.ts'
 import { AuditService } from '../../../ops/archive/audit/service.ts'
 import { VIOLATIONS_MAX } from '../../../ops/archive/audit/violations.ts'
 import { summaryOf, unseenText } from '../../../ops/archive/audit/wording.ts'
+import { mergeAudits } from '../../../ops/archive/merged/answers.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { ATTR } from '../../../server/telemetry/otlp/span-model.ts'
 import { made } from '../../../server/telemetry/traces/span.ts'
@@ -294,6 +295,39 @@ test('an audit without recent reports is unknown, not clean', () => {
     [0, 60_000].map(ms => summaryOf(auditor.report(ms)).status),
     ['clean', 'unknown'],
   )
+})
+
+test('two archives together have seen what either has, and each slot counts once', () => {
+  const both = [auditor, new Auditor('other', 0)]
+  const leader = new Leader(1)
+  // More changes of archive than a report of 0.5.0 listed. Slot 20 is lost, and 21 is sent to both.
+  for (let slot = 1; slot <= 40; slot++) {
+    const evidence = leader.decide(slot).evidence()
+    const receivers = { 20: [], 21: both }[slot] ?? [both[(slot >> 1) % 2]]
+    for (const one of receivers) one.observe(evidence, 0)
+  }
+  for (const [at, one] of both.entries()) {
+    const move = { config: 4, shard: at, to: 2, slot: 9, loggedMs: 0, isLeader: true }
+    leader.tell([
+      { type: 'statesCompared', slot: 9, answered: [0, 1, 2], different: [2] },
+      { type: 'shardCompared', ...move, checksums: { source: 1, destination: 1 }, isEqual: true },
+    ])
+    one.observe(leader.report([0, 1, 2, 3]).evidence(), 0)
+    for (const { id } of one.report(0).violations) one.violations.acknowledge(id, 'admin', 0)
+  }
+  const reports = both.map(one => one.report(0))
+  assert.match(summaryOf(reports[0]).text, /21 of 40 decisions could not be checked/)
+  assert.ok(summaryOf(reports[0]).isPartial)
+  for (const merged of [mergeAudits(...reports), mergeAudits(...reports.toReversed())]) {
+    assert.equal(
+      merged.checks.map(({ check, checked, unseen }) => `${check} ${checked} ${unseen}`),
+      ['quorum 39 1', 'ownership 0 0', 'configuration 1 0', 'state 2 0', 'handoff 2 0'],
+    )
+    assert.equal(merged.logs.map(unseenText), ['1 slot missing (20)'])
+    assert.not(summaryOf(merged).isPartial)
+  }
+  const older = { ...reports[1], logs: reports[1].logs.map(({ id: _, ...log }) => log) }
+  assert.equal(mergeAudits(reports[0], older).logs, reports[0].logs)
 })
 
 test('malformed spans are no evidence', () => {
