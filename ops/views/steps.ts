@@ -200,9 +200,7 @@ function handoffText(span: ArchivedSpan, event: Event, part: number): string {
       return `applied configuration ${String(of[ATTR.config])} and waits for the shard`
     case EVENT.chunk: {
       const what = size(event.attributes[ATTR.keys], event.attributes[ATTR.bytes])
-      // The destination's count includes the shard's sessions.
-      const stored = what.replace('key', 'record')
-      return isSource ? `part ${part} sent (${what})` : `part ${part} committed (${stored})`
+      return `part ${part} ${isSource ? 'sent' : 'committed'} (${what})`
     }
     case EVENT.installed:
       return 'serves the shard: clients resume'

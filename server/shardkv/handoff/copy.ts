@@ -5,7 +5,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { type BulkWork, KEY_COST } from '../../base/pacer.ts'
 import type { Store, StoreEntry } from '../../base/store.ts'
-import { relativeKey, shardPrefix, shardRangeAfter } from '../keyspace.ts'
+import { isData, relativeKey, shardPrefix, shardRangeAfter } from '../keyspace.ts'
 import { COPY_END, type CopyPosition } from '../wire/message.ts'
 import type { ChangeTracker } from './changes.ts'
 
@@ -107,4 +107,12 @@ class ChunkBuilder {
     const { entries, deleted, bytes, cost, isBehind } = this
     return { next, entries, deleted, bytes, cost, isBehind }
   }
+}
+
+/** The clients' keys that a chunk writes or deletes. Sessions and transactions are not among them. */
+export function keysIn(
+  entries: readonly (readonly [ByteString, unknown])[],
+  deleted: readonly ByteString[] = [],
+): number {
+  return entries.filter(([key]) => isData(key)).length + deleted.filter(isData).length
 }

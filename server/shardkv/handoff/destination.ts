@@ -32,7 +32,7 @@ import {
 } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { ArrivalChecksums } from './arrivals.ts'
-import { bulkOf } from './copy.ts'
+import { bulkOf, keysIn } from './copy.ts'
 import { isPast, isSamePosition } from './copy-window.ts'
 import { EarlyChunks } from './early-chunks.ts'
 import type { MovePace } from './move-pace.ts'
@@ -249,7 +249,7 @@ export class HandoffDestination {
     for (const [key, value] of entries) this.put(chunk, key, value)
     for (const key of deleted) this.put(chunk, key, null)
     const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
-    this.emitChunk(shard, state, { keys: entries.length + deleted.length, bytes }, context)
+    this.emitChunk(shard, state, { keys: keysIn(entries, deleted), bytes }, context)
     if (total === null) return this.state.setShard(shard, updated)
     if (matchesTotal(updated, total)) return this.install(shard, updated, total, applied, context)
     // The counts differ from the source's, which still has the shard: discard it and copy again.
@@ -326,7 +326,7 @@ export class HandoffDestination {
     this.state.sessions.add(shard, entries.filter(([key]) => isSession(key)).length)
     const cursor = entries.at(-1)?.[0] ?? state.cursor
     const bytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
-    this.emitChunk(shard, state, { keys: entries.length, bytes }, context)
+    this.emitChunk(shard, state, { keys: keysIn(entries), bytes }, context)
     if (total === null) return this.state.setShard(shard, { ...next, cursor })
     assert(matchesTotal(next, total), 'a shard comes in whole', shard)
     this.install(shard, next, total, applied, context)

@@ -25,7 +25,7 @@ import type { MachineContext } from '../../base/machine.ts'
 import { costOf } from '../../base/pacer.ts'
 import type { StoreEntry } from '../../base/store.ts'
 import { possibleReplicas } from '../config/possible-replicas.ts'
-import { isData, relativeKey, shardRangeAfter } from '../keyspace.ts'
+import { relativeKey, shardRangeAfter } from '../keyspace.ts'
 import { dropStaleCopy } from '../recovery/stale-copy.ts'
 import { isSending, isServed, type ShardState } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -40,7 +40,7 @@ import {
 } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { ChangeTracker } from './changes.ts'
-import { bulkOf, readCopyChunk } from './copy.ts'
+import { bulkOf, keysIn, readCopyChunk } from './copy.ts'
 import { DepartureChecks, PROBE } from './departures.ts'
 import { MovePace } from './move-pace.ts'
 import { RateEstimator } from './rate-estimator.ts'
@@ -269,8 +269,7 @@ export class HandoffSource {
       entries.push([relativeKey(key), value])
       size += key.length + value.length
     }
-    const keys = entries.filter(([key]) => isData(key)).length
-    this.noteSent(shard, transfer, { keys, bytes: size }, context)
+    this.noteSent(shard, transfer, { keys: keysIn(entries), bytes: size }, context)
     const total = isLast ? this.totalOf(shard, context) : null
     return { type: 'receiveShard', config, shard, after: cursor, entries, total }
   }
@@ -299,7 +298,7 @@ export class HandoffSource {
     transfer.isBehind = chunk.isBehind
     const backlog = (this.changes.countOf(shard, copy) ?? Number.POSITIVE_INFINITY) - next.upTo
     if (at.cursor === COPY_END) transfer.noteBacklog(backlog)
-    this.noteSent(shard, transfer, { keys: entries.length + deleted.length, bytes }, context)
+    this.noteSent(shard, transfer, { keys: keysIn(entries, deleted), bytes }, context)
     const isWhole = next.cursor === COPY_END && backlog === 0
     // The window drains before the freeze, so that the last changes wait behind nothing.
     const hasMore = !isWhole && (phase === 'leaving' || !transfer.hasStoppedGaining)

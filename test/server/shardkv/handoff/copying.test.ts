@@ -307,4 +307,25 @@ test('a late query from when the shard was small does not end its copy', () => {
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
+for (const [way, rules, wholeShardBytes] of [
+  ['frozen', 0, 0],
+  ['whole', NEWEST, 1_000],
+  ['while it is served', NEWEST, 0],
+] as const) {
+  test(`both sides count the keys, and no sessions, of a shard that is sent ${way}`, () => {
+    const world = settled(() => rules)
+    world.wholeShardBytes = wholeShardBytes
+    for (const gid of [1, 2]) world.restart(gid)
+    for (const client of ['a', 'b', 'c']) world.put(1, 'd', client, { client, number: 1 })
+    world.settle()
+    world.configure(2, 1, 2, 2)
+    world.pass(1_000)
+    assertArrived(world)
+    const keys = { in: 0, out: 0 }
+    for (const { event } of world.events)
+      if (event.type === 'handoffChunk') keys[event.direction] += event.keys
+    assert.equal(keys, { in: 1, out: 1 })
+  })
+}
+
 test.run()
