@@ -94,6 +94,8 @@ export type Rules = {
   readonly recordsHousekeeping: boolean
   /** A machine can change its address. */
   readonly movesMachines: boolean
+  /** A configuration that carries out an operator's order has that operator as its actor. */
+  readonly namesOperators: boolean
   /** An add refuses a stored integer beyond ±(2^53 − 1), which it would round. */
   readonly addsExactly: boolean
   /**
@@ -191,6 +193,7 @@ const VERSION_0 = {
   backupJobsMax: 0,
   recordsHousekeeping: false,
   movesMachines: false,
+  namesOperators: false,
   addsExactly: false,
   marksReplays: false,
   touchesInTransactions: false,
@@ -284,6 +287,7 @@ const VERSION_6 = {
   ordersBatches: true,
   recordsHousekeeping: true,
   movesMachines: true,
+  namesOperators: true,
 } as const
 
 /**

@@ -16,8 +16,8 @@ import { NO_FLEET_YET } from './limits.ts'
 import { effectOfMerge, effectOfRebuild, lossShownBy } from './merge.ts'
 import { effectOfRelocate } from './relocation.ts'
 import type { Edit, FleetState, Note } from './state.ts'
-import { CONTROLLER } from './step.ts'
-import { effectOfStep, type Scene, type StepScene } from './step-effects.ts'
+import { CONTROLLER, type Purpose, type Step } from './step.ts'
+import { effectOfStep, runningOf, type Scene, type StepScene } from './step-effects.ts'
 
 /** The shardmasters' replicated state. */
 export type Replicated = { readonly fleet: FleetState; readonly history: ConfigHistory }
@@ -112,13 +112,38 @@ function takeSteps({ steps, isSettled, identity }: FleetCommandOf<'steps'>, cont
   for (const { step, purpose, reason } of steps) {
     const scene = sceneOf(context, context.transaction)
     if (scene === null) return
-    const edit = effectOfStep(step, stepSceneOf(scene, { wallMs, rules, reason, isSettled }))
+    const actor = (rules.namesOperators && operatorBehind(step, purpose, scene)) || CONTROLLER
+    const inputs = { wallMs, rules, reason, isSettled, actor }
+    const edit = effectOfStep(step, stepSceneOf(scene, inputs))
     if (typeof edit === 'string') continue
     const known = scene.latest.identity ?? identity
     if (edit.config) context.append({ ...edit.config, ...(known && { identity: known }) })
     const note = { op: step.op, purpose, actor: CONTROLLER, reason }
     commit(edit, note, 'gid' in step ? step.gid : null, context)
   }
+}
+
+/** Who ordered the group or the decommission that a step serves, while the history has the order. */
+function operatorBehind(
+  step: Step,
+  purpose: Purpose,
+  { fleet, latest }: Scene,
+): string | undefined {
+  if (step.op !== 'join' && step.op !== 'place') return undefined
+  const history = fleet.newestFirst(Number.POSITIVE_INFINITY)
+  if (purpose === 'group') {
+    const assignedAt = step.seats.map(id => {
+      const record = fleet.get(id)
+      return record && runningOf(record, step.gid)?.since
+    })
+    const orders = history.filter(({ op }) => op === 'addGroup' || op === 'refoundGroup')
+    return orders.find(({ revision }) => assignedAt.includes(revision))?.actor
+  }
+  const vacated = latest.seats?.[step.gid]?.find(id => id !== '' && !step.seats.includes(id))
+  const machine = fleet.get(vacated ?? '')
+  if (purpose !== 'decommission' || machine?.successor !== null) return undefined
+  const subject = `machine ${machine.name} `
+  return history.find(one => one.op === 'decommission' && one.reason.startsWith(subject))?.actor
 }
 
 function explain(effect: Explained | null, op: Note['op'], actor: string, context: Context): void {

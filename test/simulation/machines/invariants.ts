@@ -188,7 +188,9 @@ export class Invariants {
     site.world.trace?.(
       `${site.world.now} configuration ${num} [${config.shards}] ${JSON.stringify(cause)}`,
     )
-    if (!isNext || cause.op !== 'address' || cause.actor !== 'controller') return
+    // The controller names the operator whose order it carries out. Only the controller gives reasons.
+    const isByHand = cause.actor !== 'controller' && cause.reason === ''
+    if (!isNext || cause.op !== 'address' || isByHand) return
     if (cause.servers.filter(Boolean).length !== before.filter(Boolean).length) {
       throw new Violation(`strength: the controller changes the size of group ${cause.gid}`)
     }

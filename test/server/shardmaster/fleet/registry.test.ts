@@ -238,4 +238,27 @@ test('the history is bounded, and a restarted replica has the same state as the 
   )
 })
 
+test('a configuration names the operator whose order it carries out, from cluster version 6', () => {
+  const actorsOf = limits => {
+    const { masters, agents } = seated(5, limits)
+    const after = (op, purpose, seating) => {
+      const batch = masters.batchOf({ op, ...seating })
+      batch.command.steps[0].purpose = purpose
+      masters.decide(batch)
+      assert.equal(masters.query().seats[seating.gid], seating.seats)
+      return masters.query().cause.actor
+    }
+    masters.act({ op: 'addGroup', gid: 2, size: 1 })
+    const founder = agents.find(one => masters.recordOf(one).replicas.some(({ gid }) => gid === 2))
+    masters.act({ op: 'decommission', name: 'm1' })
+    return [
+      after('join', 'group', seatingOf(2, [founder])),
+      after('place', 'decommission', seatingOf(1, [null, ...agents.slice(1, 4)])),
+      after('place', 'repair', seatingOf(1, [null, null, ...agents.slice(2)])),
+    ]
+  }
+  assert.equal(actorsOf({}), ['ada', 'ada', 'controller'])
+  assert.equal(actorsOf({ namesOperators: false }), Array(3).fill('controller'))
+})
+
 test.run()
