@@ -137,7 +137,9 @@ export const HEALTH: readonly Panel[] = [
     width: 6,
     page: '/audit',
     badFrom: 1,
-    queries: [{ expr: `sum(${inCluster('audit_open_violations')})`, legend: 'violations' }],
+    queries: [
+      { expr: `sum(max by (check) (${inCluster('audit_open_violations')}))`, legend: 'violations' },
+    ],
   },
   {
     kind: 'number',

@@ -136,6 +136,7 @@ export const MACHINES: Row = {
     panelOf(
       {
         title: 'Groups at risk',
+        emptyWhile: 'no group is known to be at risk',
         question: 'Would the failure of one zone stop a group?',
         alerts: [
           'ShardglassMajorityInOneZone',

@@ -224,7 +224,7 @@ const audit: Panel = {
   page: '/audit',
   alerts: ['ShardglassAuditViolation'],
   badFrom: 1,
-  queries: [{ expr: sumBy('check', inCluster('audit_open_violations')), legend: '{{check}}' }],
+  queries: [{ expr: maxBy('check', inCluster('audit_open_violations')), legend: '{{check}}' }],
 }
 
 export const PAXOS: Board = {

@@ -171,15 +171,32 @@ const loop: readonly Panel[] = [
     kind: 'lines',
     title: 'Certificate expiry',
     question: 'When must certificates be renewed?',
-    description: 'Time until the TLS certificate in use, and its CA, expire.',
+    description: 'Time until the TLS certificate in use expires.',
     unit: 'age',
     width: 8,
     page: '/nodes',
     alerts: ['ShardglassCertificateExpiring', 'ShardglassCertificateExpired'],
     queries: [
       {
-        expr: `${selected('tls_expiry_timestamp_seconds')} - time()`,
-        legend: `${WHO} {{certificate}}`,
+        expr: `${selected('tls_expiry_timestamp_seconds', 'certificate="own"')} - time()`,
+        legend: WHO,
+        emptyWhile: 'TLS is off',
+      },
+    ],
+  },
+  {
+    kind: 'lines',
+    title: 'CA expiry',
+    question: 'When must the CA be replaced?',
+    description: 'Time until the CA of any process expires.',
+    unit: 'age',
+    width: 8,
+    page: '/nodes',
+    alerts: ['ShardglassCertificateExpiring', 'ShardglassCertificateExpired'],
+    queries: [
+      {
+        expr: `min(${selected('tls_expiry_timestamp_seconds', 'certificate="ca"')}) - time()`,
+        legend: 'CA',
         emptyWhile: 'TLS is off',
       },
     ],
@@ -304,7 +321,9 @@ const traces: readonly Panel[] = [
     unit: 'age',
     width: 8,
     page: '/traces',
-    queries: [{ expr: inCluster('archive_class_reach_seconds'), legend: '{{class}}' }],
+    queries: [
+      { expr: maxBy('class', inCluster('archive_class_reach_seconds')), legend: '{{class}}' },
+    ],
   },
   {
     kind: 'states',
@@ -319,7 +338,7 @@ const traces: readonly Panel[] = [
     ],
     width: 8,
     page: '/traces',
-    queries: [{ expr: inCluster('archive_is_full'), legend: 'full' }],
+    queries: [{ expr: inCluster('archive_is_full'), legend: '{{instance}}' }],
   },
 ]
 

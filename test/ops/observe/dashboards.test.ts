@@ -254,4 +254,42 @@ type Loose = {
   templating: { list: { name: string }[] }
 }
 
+const QUERIES = BOARDS.flatMap(panelsOf).flatMap(({ title, kind, queries }) =>
+  queries.map(query => ({ title, kind, ...query })),
+)
+
+test('no alert calls a process or a group by its role and ids', () => {
+  const text = readFileSync(join(ROOT, 'ops/alerts.yml'), 'utf8')
+  assert.equal(text.match(/^.*\$labels\.role }} {{ \$labels\.group.*$/gm), null)
+})
+
+test("a query of the archives' metrics combines them, or its legend tells them apart", () => {
+  const names = CATALOG.filter(({ on }) => on.includes('archive')).map(({ name }) => name)
+  const ofArchives = QUERIES.filter(({ expr }) => familiesIn(expr).some(one => names.includes(one)))
+  assert.ok(ofArchives.length > 5)
+  for (const { title, expr, legend } of ofArchives)
+    assert.ok(/{{(name|instance)}}/.test(legend) || /\b(sum|max|min)\b/.test(expr), title)
+})
+
+test('a panel blames the controller for being empty only if its series exist at rest', () => {
+  const always = /^shardglass_(controller_|service_)/
+  for (const { title, expr, emptyWhile } of QUERIES)
+    if (emptyWhile?.includes('no controller'))
+      assert.ok(
+        familiesIn(expr).every(name => always.test(name)),
+        title,
+      )
+})
+
+test('certificates do not share an axis with their CA', () => {
+  const expiries = QUERIES.filter(({ expr }) => expr.includes('tls_expiry'))
+  assert.equal(
+    expiries.map(({ title, expr }) => [title, /certificate="(\w+)"/.exec(expr)?.[1]]),
+    [
+      ['Certificate expiry', 'own'],
+      ['CA expiry', 'ca'],
+    ],
+  )
+})
+
 test.run()

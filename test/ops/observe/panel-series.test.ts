@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { withNames } from '../../../ops/observe/rules-text.ts'
 import { PANELS } from '../../support/observe/grafana-display.ts'
 import { filledIn } from '../../support/observe/promql.ts'
 import { hasPromtool, promtoolFailures } from '../../support/observe/promtool.ts'
@@ -39,7 +40,7 @@ function expectSeries({ title, label, series = {}, machine = '.*' }, expected): 
   const [{ expr }] = PANELS.find(one => one.title === title).targets
   const filled = filledIn(expr, { cluster: 'c', machine, __rate_interval: '2m', __interval: '1m' })
   const exp_samples = Object.entries(expected).map(([text, value]) => ({
-    labels: `{${label}="${text}"}`,
+    labels: text === '' ? '{}' : `{${label}="${text}"}`,
     value,
   }))
   const checks = [{ expr: `sum by (${label}) (${filled})`, eval_time: '10m', exp_samples }]
@@ -97,6 +98,55 @@ test('the table of alerts says what each alert concerns', () => {
     promtoolFailures({ series: { ...NODES, ...series }, stepSeconds: 60, checks: [check] }),
     '',
   )
+})
+
+test('two archives give one series for each legend, and each violation counts once', () => {
+  const ofBoth = (metric: string, label: string, values: readonly number[]) =>
+    values.map((value, at) => [
+      `shardglass_${metric}{cluster="c", role="archive", instance="h${at}:4300", ${label}}`,
+      `${value}x10`,
+    ])
+  const series = Object.fromEntries([
+    ...ofBoth('archive_class_reach_seconds', 'class="rare"', [60, 90]),
+    ...ofBoth('audit_open_violations', 'check="quorum"', [1, 1]),
+  ])
+  expectSeries({ title: 'How far back traces reach', label: 'class', series }, { rare: 90 })
+  expectSeries({ title: 'Open audit violations', label: 'check', series }, { quorum: 1 })
+  expectSeries({ title: 'Audit violations', label: 'none', series }, { '': 1 })
+})
+
+test('an alert calls a process and a group by their names', () => {
+  const group = '{{ $labels.role }} {{ $labels.group }}'
+  const other = (role: string) =>
+    `cluster="c", role="${role}", group="0", replica="0", instance="h:1"`
+  const leads = `shardglass_paxos_is_leader{${on(0)}}`
+  const cases = [
+    [`up{${on(0)}}`, `${group}-{{ $labels.replica }}`, 'Group 1: kv1-a'],
+    [`up{${on(1)}}`, `${group}-{{ $labels.replica }}`, 'Group 1: kv1-b'],
+    [`up{${on(2)}}`, `${group}-{{ $labels.replica }}`, 'Group 1: replica 2'],
+    [`lag{${on(0)}, peer="1"}`, `${group}-{{ $labels.peer }}`, 'Group 1: kv1-b'],
+    [`up{${other('archive')}}`, `${group}-{{ $labels.replica }}`, 'The archive at h:1'],
+    [
+      `up{${other('shardmaster')}}`,
+      `${group}-{{ $labels.replica }}`,
+      'The shardmasters: replica 0',
+    ],
+    [`up{${other('shardmaster')}}`, group, 'The shardmaster group'],
+    [leads, group, 'Group 1'],
+  ]
+  const rules = cases.map(([expr, template], at) => ({
+    alert: `A${at}`,
+    expr,
+    annotations: { summary: withNames(template) },
+  }))
+  const alerts = cases.map(([expr, , summary], at) => {
+    const exp_labels = Object.fromEntries([...expr.matchAll(/(\w+)="(.*?)"/g)].map(m => m.slice(1)))
+    const exp_alerts = [{ exp_labels, exp_annotations: { summary } }]
+    return { alertname: `A${at}`, eval_time: '10m', exp_alerts }
+  })
+  const series = { ...Object.fromEntries(cases.map(([expr]) => [expr, '1x10'])), ...NODES }
+  const file = JSON.stringify({ groups: [{ name: 'names', rules }] })
+  assert.is(promtoolFailures({ series, stepSeconds: 60, rules: [file], checks: [], alerts }), '')
 })
 
 test.run()

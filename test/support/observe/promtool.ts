@@ -44,10 +44,18 @@ type Run = {
   readonly rules?: readonly string[]
   /** Entries of `promql_expr_test`. */
   readonly checks: readonly unknown[]
+  /** Entries of `alert_rule_test`. */
+  readonly alerts?: readonly unknown[]
 }
 
 /** What promtool reports; '' if every check holds. */
-export function promtoolFailures({ series, stepSeconds, rules = [], checks }: Run): string {
+export function promtoolFailures({
+  series,
+  stepSeconds,
+  rules = [],
+  checks,
+  alerts = [],
+}: Run): string {
   const folder = mkdtempSync(join(tmpdir(), 'promtool-'))
   const write = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text)
@@ -59,7 +67,7 @@ export function promtoolFailures({ series, stepSeconds, rules = [], checks }: Ru
     const file = JSON.stringify({
       rule_files: rules.map((text, index) => write(`${index}.yml`, text)),
       evaluation_interval: interval,
-      tests: [{ interval, input_series: input, promql_expr_test: checks }],
+      tests: [{ interval, input_series: input, promql_expr_test: checks, alert_rule_test: alerts }],
     })
     const args = ['test', 'rules', write('test.json', file)]
     const { status, stdout, stderr } = spawnSync('promtool', args, { encoding: 'utf8' })
