@@ -9,7 +9,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} uses a certificate ({{ $labels.certificate }}) that has expired"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} uses a certificate ({{ $labels.certificate }}) that has expired"
           description: "Open connections still work, but no client or peer can connect, and the process cannot restart."
           action: "Run shardglass renew --out DIR --files-only, and copy DIR/MACHINE/tls into each machine's folder; under serve, renew the files in --tls-dir. Restart nothing: processes reload it within 5 s."
           panel: "runtime-and-tracing: Certificate expiry"
@@ -21,7 +21,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} uses a certificate ({{ $labels.certificate }}) that expires in {{ $value | humanizeDuration }}"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} uses a certificate ({{ $labels.certificate }}) that expires in {{ $value | humanizeDuration }}"
           description: "Once it has expired, no client or peer can connect, and the process cannot restart."
           action: "Run shardglass renew --out DIR, or replace the files; no restart is needed. Under serve, renew --tls-dir, or the CA with shardglass secret --rotate."
           panel: "runtime-and-tracing: Certificate expiry"
@@ -35,7 +35,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is down"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} is down"
           description: "Prometheus cannot scrape the replica. Its group stays available while a majority is up; clients see one short pause if it was the leader."
           action: "Read the end of its log, then start it again with its data directory, unless a recovery has given it up. With agents: Its agent restarts it, and the controller replaces it if it stays down; see shardctl machine list."
           panel: "overview: Replicas that are down"
@@ -71,7 +71,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }} is one failure away from losing quorum"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }} is one failure away from losing quorum"
           description: "The next voter failure will make the group unavailable. No data has been lost."
           action: "Restore the missing voter, and restart no other replica until then. With agents: Restart no other replica; shardctl machine list shows when the controller replaces the missing voter."
           panel: "overview: Fault tolerance of the weakest group"
@@ -83,7 +83,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }} has lost quorum"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }} has lost quorum"
           description: "Fewer than a majority of voters are up. The group cannot serve linearizable reads or writes. Acknowledged writes remain on disk."
           action: "Start a majority of its replicas with their data directories."
           panel: "overview: Fault tolerance of the weakest group"
@@ -95,7 +95,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }} has no leader"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }} has no leader"
           description: "An election normally takes about a second. If none succeeds, the group has no quorum or its replicas cannot reach each other."
           action: "Check the network between its replicas, and their disks."
           panel: "paxos: Leader by replica"
@@ -107,7 +107,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}: {{ $value }} replicas claim to be the leader"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }}: {{ $value }} replicas claim to be the leader"
           description: "This is safe, because only one holds promises from a majority, but the old leader should have stepped down within an election timeout."
           action: "Restart the one with the lower ballot."
           panel: "paxos: Leader by replica"
@@ -119,7 +119,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }} changed its leader {{ $value | humanize }} times"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }} changed its leader {{ $value | humanize }} times"
           description: "At least four leader changes in 15 minutes, each pausing requests for about a second. Usual causes are a slow disk, a saturated process or an unreliable network."
           action: "Look for a slow disk, a busy process or an unreliable network in that group."
           panel: "paxos: Elections and leader changes"
@@ -131,7 +131,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is up but not ready"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} is up but not ready"
           description: "It has no leader or has not caught up; /readyz returns 503."
           action: "Wait if shardctl status shows it catching up; otherwise check its network."
           panel: "paxos: Readiness and voter status"
@@ -143,7 +143,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is a learner and does not vote yet"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} is a learner and does not vote yet"
           description: "Either its group is still bootstrapping, or the replica is a learner (new, or restarted without data) and will be promoted once it has caught up."
           action: "Follow its progress with shardctl members, and stop no other replica meanwhile."
           panel: "paxos: Readiness and voter status"
@@ -157,7 +157,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} had a corrupt store, which differed from the majority and was quarantined"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} had a corrupt store, which differed from the majority and was quarantined"
           description: "It copies the state of its group when it restarts. The other replicas agree, but its disk or memory may be faulty."
           action: "Restart it if it is down, test its disk and memory, then delete store-differed-* in its data directory. With agents: Test the disk and memory of its machine, then delete store-differed-* in its data directory, or decommission the machine."
           panel: "runtime-and-tracing: Corrupt replicas"
@@ -169,7 +169,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}: replica states diverged in the last 15 minutes"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }}: replica states diverged in the last 15 minutes"
           description: "Replicas applied the same log but reached different states, which points to a faulty disk, memory or build. If a majority agrees, the divergent replica stops and rejoins as a learner."
           action: "The log of its leader names the replicas. If no majority agrees, copy all data directories before any restart."
           panel: "paxos: Consistency checks"
@@ -181,7 +181,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is {{ $value }} slots behind"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.peer | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.peer }}{{ end }}{{ end }} is {{ $value }} slots behind"
           description: "Reported by the leader. The replica must catch up from the log, or from a snapshot if the log has been truncated."
           action: "Wait if the lag shrinks; otherwise check its disk, CPU and network."
           panel: "paxos: Replication lag"
@@ -193,7 +193,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} is not responding to its leader"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.peer | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.peer }}{{ end }}{{ end }} is not responding to its leader"
           description: "No response for {{ $value | humanizeDuration }}. If ReplicaDown is not firing, the network between them is broken or the process is suspended."
           action: "Check the firewall, certificates and peer token between the two."
           panel: "paxos: Time since last follower response"
@@ -205,7 +205,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} applies too slowly"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} applies too slowly"
           description: "{{ $value }} slots are decided but not yet applied. Reads on this replica wait for them."
           action: "Give it more CPU, or move shards away."
           panel: "paxos: Apply backlog"
@@ -217,7 +217,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.peer }} has a p99 accept latency of {{ $value | humanizeDuration }}"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.peer | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.peer }}{{ end }}{{ end }} has a p99 accept latency of {{ $value | humanizeDuration }}"
           description: "Writes are slow whenever the quorum depends on it. The histogram ends at 409.6 ms, so that value is a lower bound."
           action: "Check its disk and its network."
           panel: "paxos: Accept latency by acceptor"
@@ -229,7 +229,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}: proposals are being rejected"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }}: proposals are being rejected"
           description: "{{ $value | humanize }} prepares and accepts per second were rejected because of a higher ballot: two replicas are competing for leadership."
           action: "Restart one of the replicas that compete for leadership."
           panel: "paxos: Rejected Paxos messages"
@@ -330,7 +330,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} cannot start: another program has its port"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} cannot start: another program has its port"
           description: "Its agent tries again at least once a minute, and at once on SIGHUP."
           action: "Find that program with ss -ltnp on machine {{ $labels.machine }}, and stop it."
           panel: "overview: Unclean exits"
@@ -390,7 +390,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} keeps crashing on machine {{ $labels.machine }}"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} keeps crashing on machine {{ $labels.machine }}"
           description: "Its agent has restarted it after at least three unclean exits, less than 15 minutes apart. It may exit too early to be scraped."
           action: "Read the log of that machine's agent for the reason."
           panel: "overview: Unclean exits"
@@ -588,7 +588,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }} is overloaded and rejecting requests"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }} is overloaded and rejecting requests"
           description: "{{ $value | humanize }} requests per second are rejected without taking effect."
           action: "Run shardctl balance --by load, or add a group. With agents: Run shardctl balance --by load. A further group helps only with more machines, or with idle cores and a higher SHARDGLASS_HOSTS."
           panel: "overview: Errors by code"
@@ -609,7 +609,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassclientrefused"
       - alert: ShardglassClientRejected
         expr: |
-          (sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.5 or sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.05 and sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) >= 10)
+          (sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / (sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) - sum by (cluster, token) ((shardglass_client_recent_retries unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0))) > 0.5 or sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / (sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) - sum by (cluster, token) ((shardglass_client_recent_retries unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0))) > 0.05 and sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) >= 10)
           and max by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) - min by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) >= 5
           unless sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended"} unless on (cluster, role, group, replica, instance) up == 0)) >= 10
         for: 60s
@@ -623,9 +623,9 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassclientrejected"
       - alert: ShardglassClientFailing
         expr: |
-          sum by (cluster, token) ((shardglass_client_recent_failures unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.5
+          1 - (sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) - sum by (cluster, token) ((shardglass_client_recent_failures unless on (cluster, role, group, replica, instance) up == 0))) / (sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) - sum by (cluster, token) ((shardglass_client_recent_retries unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0))) > 0.5
           and max by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) - min by (cluster, token) ((shardglass_client_failure_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) >= 5
-          unless sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) > 0.5
+          unless sum by (cluster, token) ((shardglass_client_recent_failures{cause=~"unauthorized|forbidden|too-many-requests|token-ended|bad-request|not-found|method-not-allowed|request-timeout|conflict|session-expired|too-large|unsupported-media-type|expectation-failed|tls-required|tls|request-mismatch|headers-too-large|watch-other-cluster|watch-other-key"} unless on (cluster, role, group, replica, instance) up == 0)) / (sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0)) - sum by (cluster, token) ((shardglass_client_recent_retries unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster, token) ((shardglass_client_recent_requests unless on (cluster, role, group, replica, instance) up == 0))) > 0.5
         for: 60s
         labels:
           severity: warning
@@ -704,7 +704,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} was frozen for at least {{ $value | humanizePercentage }} of the last 15 s"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} was frozen for at least {{ $value | humanizePercentage }} of the last 15 s"
           description: "It neither ran nor waited for a CPU. It responds in between, but requests are slow whenever they depend on it."
           action: "Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or replace it. With agents: Find what pauses it (SIGSTOP, a debugger, swapping, the hypervisor), or decommission its machine."
           panel: "runtime-and-tracing: Time frozen"
@@ -716,7 +716,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has a saturated event loop"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has a saturated event loop"
           description: "Its event loop is busy {{ $value | humanizePercentage }} of the time. All work is delayed, and its peers may soon consider it down."
           action: "Give it more CPU, or move shards away."
           panel: "runtime-and-tracing: Event loop utilization"
@@ -728,7 +728,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is starved of CPU, with a p90 event loop lag of {{ $value | humanizeDuration }}"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} is starved of CPU, with a p90 event loop lag of {{ $value | humanizeDuration }}"
           description: "Other processes are using the CPU, which makes its disk, peers and clients appear slow."
           action: "Move other work off that machine, or add cores."
           panel: "runtime-and-tracing: Event loop lag"
@@ -740,7 +740,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} keeps crashing: {{ $value }} unclean exits, less than 15 minutes apart"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} keeps crashing: {{ $value }} unclean exits, less than 15 minutes apart"
           description: "The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason."
           action: "Read the end of its log for the reason. With agents: Read the log of its machine's agent for the reason."
           panel: "runtime-and-tracing: Uptime"
@@ -752,7 +752,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} is at {{ $value | humanizePercentage }} of its limit of watches and waiting requests"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} is at {{ $value | humanizePercentage }} of its limit of watches and waiting requests"
           description: "At the limit it refuses further ones. Other requests are not affected."
           action: "See who holds them with shardctl clients; restart a client that leaks them, or spread them over more nodes."
           panel: "runtime-and-tracing: Open files and connections"
@@ -764,7 +764,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has {{ $value | humanizePercentage }} of its file descriptors in use"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has {{ $value | humanizePercentage }} of its file descriptors in use"
           description: "At the limit it cannot accept connections or open WAL segments."
           action: "Make clients reuse connections, then raise ulimit -n."
           panel: "runtime-and-tracing: Open files and connections"
@@ -780,7 +780,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has a slow disk: the median fsync takes {{ $value | humanizeDuration }}"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has a slow disk: the median fsync takes {{ $value | humanizeDuration }}"
           description: "The threshold is 0.1 s. Writes are slow whenever the quorum depends on this replica."
           action: "Stop what else uses that disk, or replace it. With agents: Stop what else uses that disk, or decommission its machine."
           panel: "runtime-and-tracing: Median of recent fsyncs"
@@ -794,7 +794,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has a p99 fsync latency of {{ $value | humanizeDuration }}"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has a p99 fsync latency of {{ $value | humanizeDuration }}"
           description: "The threshold is 0.1 s. Every write waits for a quorum of disks; a leader whose disk stalls steps down."
           action: "Find what else uses that disk, or the CPU of that machine."
           panel: "storage: WAL fsync latency"
@@ -806,7 +806,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}: its disk is full"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }}: its disk is full"
           description: "At most the reserve is left. Unless a majority of its group has space, writes that add data get 507; reads and deletes continue."
           action: "Free or add space, delete keys, or move shards away."
           panel: "storage: Disk full"
@@ -818,7 +818,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has quarantined acknowledged writes that its group may have lost"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has quarantined acknowledged writes that its group may have lost"
           description: "While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes."
           action: "Read the directory that shardctl status names with shardctl export --dir, then remove it."
           panel: "storage: Possibly lost writes"
@@ -835,7 +835,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has {{ $value | humanizePercentage }} of its disk free"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has {{ $value | humanizePercentage }} of its disk free"
           description: "Less than 10 % is free, or less than 40 % is free and the disk will fill within four hours at the rate of the last hour."
           action: "Add space, or move shards away."
           panel: "storage: Free disk space"
@@ -847,7 +847,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} has not flushed {{ $value }} slots to its store"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has not flushed {{ $value }} slots to its store"
           description: "Changes are in memory and in the WAL but are not being flushed to the store. The WAL cannot be truncated, and a restart would be slow."
           action: "Reduce the write load, or use a faster disk."
           panel: "storage: Store flush backlog"
@@ -1007,7 +1007,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }} runs without its data"
+          summary: "{{ if eq $labels.role \"shardmaster\" }}The shardmaster group{{ else }}Group {{ $labels.group }}{{ end }} runs without its data"
           description: "It started on empty or outdated directories. Check that its volumes are mounted before you recover it."
           action: "Mount its data directories. If they are lost, run shardctl recover {{ $labels.group }}."
           panel: "shards-and-handoff: Groups without their data"
@@ -1116,7 +1116,7 @@ groups:
     rules:
       - alert: ShardglassAuditViolation
         expr: |
-          sum by (cluster, check) ((shardglass_audit_open_violations{check!~"state|handoff"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
+          max by (cluster, check) ((shardglass_audit_open_violations{check!~"state|handoff"} unless on (cluster, role, group, replica, instance) up == 0)) > 0
         for: 0s
         labels:
           severity: critical
@@ -1197,7 +1197,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }} lost {{ $value | humanize }} spans ({{ $labels.result }})"
+          summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} lost {{ $value | humanize }} spans ({{ $labels.result }})"
           description: "Some instances or handoffs of the last five minutes have no trace. The export queue overflowed while the archive was down, the archive rejected spans, or tracing was paused."
           action: "Check the archive, and the log of the node for rejected exports."
           panel: "runtime-and-tracing: Span export results"

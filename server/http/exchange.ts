@@ -4,7 +4,7 @@
 
 import { STATUS_CODES } from 'node:http'
 import { REQUEST_TIMEOUT_MS_MAX } from '../base/limits.ts'
-import { parseRetried, RETRIED_HEADER } from '../client/calls/retry-report.ts'
+import { parseRetried, RETRIED_HEADER, retriesIn } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
 import type { Outcomes } from './clients/client-report.ts'
 import type { Ending } from './clients/endings.ts'
@@ -145,6 +145,11 @@ export abstract class Exchange implements Caller {
   get remoteAddress(): string {
     const forwarded = this.header(FORWARDED_FOR)
     return (forwarded && this.shared.auth.signedAddress(forwarded)) || this.socketAddress
+  }
+
+  /** How many of `operations` repeat one that has failed. */
+  get retries(): number {
+    return retriesIn(this, this.operations)
   }
 
   get isTraceable(): boolean {

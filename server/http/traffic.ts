@@ -66,6 +66,7 @@ type Codes = Float64Array
 type EndedRequest = RefusedRequest & {
   readonly grant: Grant | null
   readonly operations: number
+  readonly retries: number
   readonly operationProblems: readonly { readonly code: ProblemCode }[] | null
   readonly outcomes: Outcomes | null
   header(name: string): string | undefined
@@ -182,6 +183,7 @@ export class Traffic {
     if (request.op === 'other' || (problem === 'wrong-group' && !request.operationProblems)) return
     const { totals } = client
     totals.requests += request.operations
+    client.addRetries(request.retries)
     totals.bytesIn += request.heldBytes
     totals.bytesOut += bytesOut
     countOutcomes(totals, request, problem)

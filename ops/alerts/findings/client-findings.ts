@@ -110,9 +110,12 @@ export function clientFailures(
     )
     const cause = topBy(own, one => one.value, 1)[0]?.labels.cause
     if (cause === undefined) return {}
-    const count = `${sumOf(own.map(one => one.value))} in ${FAILURE_WINDOW_SECONDS} s`
+    // Each retry takes back one failure, and no client retries a rejection.
+    const retries = details('recentRetries').find(({ labels }) => labels.token === token)
+    const retried = classes.includes('failed') ? (retries?.value ?? 0) : 0
+    const count = `${Math.max(1, sumOf(own.map(one => one.value)) - retried)} in ${FAILURE_WINDOW_SECONDS} s`
     return {
-      text: `${token}: ${percentText(series.value)} of its requests ${verb}, ${count}: ${causeText(cause)}.`,
+      text: `${token}: ${percentText(Math.min(1, series.value))} of its requests ${verb}, ${count}: ${causeText(cause)}.`,
       ...(isEnding(cause) &&
         classOf(cause) === 'refused' && {
           action: 'Give it a suitable token with shardctl token create, or stop it.',

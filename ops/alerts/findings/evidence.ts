@@ -56,6 +56,7 @@ export const DETAIL_QUERIES = {
   clientErrors: 'sum by (token) (shardglass_client_errors_per_second)',
   clientFailures: 'sum by (token) (shardglass_client_failures_per_second)',
   clientBytes: 'sum by (token) (shardglass_client_throughput_bytes)',
+  recentRetries: 'sum by (token) (shardglass_client_recent_retries)',
   recentFailures: 'sum by (token, cause) (shardglass_client_recent_failures)',
   clientLatency: 'max by (token) (shardglass_client_latency_p99_seconds)',
   tokenEnds: 'max by (token) (shardglass_token_ended_timestamp_seconds)',

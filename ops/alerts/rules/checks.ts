@@ -8,7 +8,7 @@ export const CHECK_ALERTS: readonly Alert[] = [
     name: 'ShardglassAuditViolation',
     // The state and handoff checks have their own alerts, from the nodes: ReplicaCorrupt,
     // StatesDiffer and MovedShardDiffers.
-    expr: 'sum by (cluster, check) (shardglass_audit_open_violations{check!~"state|handoff"}) > 0',
+    expr: 'max by (cluster, check) (shardglass_audit_open_violations{check!~"state|handoff"}) > 0',
     forSeconds: 0,
     impact: 'data',
     kind: 'integrity',

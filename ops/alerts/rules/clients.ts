@@ -35,11 +35,14 @@ const OF_CLIENT = {
 
 const BY_TOKEN = 'by (cluster, token)'
 const REQUESTS = `sum ${BY_TOKEN} (shardglass_client_recent_requests)`
+/** A call counts once, however many attempts it takes. Not every token has retries. */
+const CALLS = `(${REQUESTS} - sum ${BY_TOKEN} (shardglass_client_recent_retries) > 0 or ${REQUESTS})`
+const SUCCESSES = `(${REQUESTS} - sum ${BY_TOKEN} (shardglass_client_recent_failures))`
 const AGE = 'shardglass_client_failure_age_seconds'
 const IS_STREAK = `max ${BY_TOKEN} (${AGE}) - min ${BY_TOKEN} (${AGE}) >= ${STREAK.secondsMin}`
 /** ShardglassClientRefused covers a token that is refused every other second. */
 const UNLESS_REFUSED = `unless ${failures('refused')} >= 10`
-const REJECTED_SHARE = `${failures('rejected', 'refused')} / ${REQUESTS}`
+const REJECTED_SHARE = `${failures('rejected', 'refused')} / ${CALLS}`
 
 function failures(...classes: readonly EndingClass[]): string {
   return `sum ${BY_TOKEN} (shardglass_client_recent_failures{cause=~"${endingsOf(...classes).join('|')}"})`
@@ -77,7 +80,7 @@ export const TOKEN_ALERTS: readonly Alert[] = [
   {
     ...OF_CLIENT,
     name: 'ShardglassClientFailing',
-    expr: `sum ${BY_TOKEN} (shardglass_client_recent_failures) / ${REQUESTS} > 0.5\nand ${IS_STREAK}\nunless ${REJECTED_SHARE} > 0.5`,
+    expr: `1 - ${SUCCESSES} / ${CALLS} > 0.5\nand ${IS_STREAK}\nunless ${REJECTED_SHARE} > 0.5`,
     impact: 'failing',
     kind: 'symptom',
     summary:

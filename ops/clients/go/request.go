@@ -70,6 +70,7 @@ type request struct {
 	id            [16]byte // all attempts share this Idempotency-Key, so a write is applied at most once
 	waitEnds      time.Time
 	isInDoubt     bool
+	refused       string // the code of the last error that a node responded with
 	nodes         []*node
 	failures      map[*node]*failure  // the last at each node
 	leftAt        map[*node]time.Time // when this call gave up waiting for each node
@@ -171,8 +172,11 @@ func (r *request) judge(a *attempt, position int) (*failure, error) {
 	} else {
 		r.record(failure.mayHaveRun)
 	}
-	// Such as a lost shard: a watch or a renewal waits for the operator.
 	status := a.response.Status
+	if status != 0 && strings.Trim(failure.code, "abcdefghijklmnopqrstuvwxyz-") == "" {
+		r.refused = failure.code
+	}
+	// Such as a lost shard: a watch or a renewal waits for the operator.
 	isRepairable := status == 409 || status == 410 || status == 507
 	if failure.isFinal && !(r.isEstablished && isRepairable) {
 		return failure, r.errorOf(failure.code, status, failure.err)

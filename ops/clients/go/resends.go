@@ -143,6 +143,10 @@ func (r *request) build(ctx context.Context, node *node, wait time.Duration) (*h
 	if wait == 0 { // a node that is cut off from the others says so, just before the request would be resent
 		outgoing.Header.Set("Shardglass-Retry-Ms", nodeMilliseconds(r.patience(responseTimeoutMin)))
 	}
+	if r.refused != "" { // or the cluster would count each attempt as a failed call
+		waited := longer(0, time.Since(r.waitEnds))
+		outgoing.Header.Set("Shardglass-Retried", fmt.Sprintf("%d; %s", waited.Milliseconds(), r.refused))
+	}
 	return outgoing, nil
 }
 

@@ -195,7 +195,9 @@ export class NodeQueue {
       ...headers(),
       ...callersHeaders(calls),
       ...timeHeaders(Math.min(lastMs, attemptTimeoutMs), retryMs),
-      ...calls.find(({ retries }) => retries !== null)?.retries?.headers(),
+      ...calls
+        .find(({ retries }) => retries !== null)
+        ?.retries?.headers(calls.map(({ retries }) => retries)),
       ...request.headers,
       ...(first?.numbers && sessionHeaders(first.numbers, first.number)),
     }

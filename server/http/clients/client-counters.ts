@@ -26,12 +26,15 @@ type Checkpoint = {
   readonly latency: readonly number[]
   /** The failures within the period. */
   causes: Map<Ending, number> | null
+  retries: number
 }
 
 /** A client's requests and failures within FAILURE_WINDOW_SECONDS. */
 export type RecentCalls = {
   readonly name: string
   readonly requests: number
+  /** Of `requests`, those that repeat a failed one, at this node or another. */
+  readonly retries: number
   readonly causes: ReadonlyMap<Ending, number>
   /** Seconds since the first and the last failure of the current streak. */
   readonly ages: { readonly first: number; readonly last: number } | null
@@ -63,6 +66,7 @@ export class ClientCounters {
       totals: { ...this.totals },
       latency: [...this.latency.counts],
       causes: null,
+      retries: 0,
     })
     if (this.checkpoints.length > FAILURE_PERIODS) this.checkpoints.shift()
   }
@@ -76,6 +80,12 @@ export class ClientCounters {
     if (classOf(cause) === 'dropped') return
     if (!this.isInStreak(nowMs)) this.streakAt = nowMs
     this.failedAt = nowMs
+  }
+
+  /** Call `advance` first. */
+  addRetries(count: number): void {
+    const current = count > 0 ? this.checkpoints.at(-1) : undefined
+    if (current !== undefined) current.retries += count
   }
 
   get keepsFailing(): boolean {
@@ -98,7 +108,8 @@ export class ClientCounters {
       causes.set(cause, (causes.get(cause) ?? 0) + count)
     const requests = this.totals.requests - (periods[0] ?? this).totals.requests
     const ages = { first: (nowMs - this.streakAt) / 1000, last: (nowMs - this.failedAt) / 1000 }
-    return { name, requests, causes, ages: this.isInStreak(nowMs) ? ages : null }
+    const retries = periods.reduce((sum, one) => sum + one.retries, 0)
+    return { name, requests, retries, causes, ages: this.isInStreak(nowMs) ? ages : null }
   }
 
   private isInStreak(nowMs: number): boolean {

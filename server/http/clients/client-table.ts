@@ -99,7 +99,7 @@ export class ClientTable {
     return [...this.byName].flatMap(([name, client]) => {
       const calls = name === UNKNOWN_CLIENT ? null : client.recent(name, nowMs)
       if (calls === null) return []
-      return this.servesKeys ? calls : { ...calls, requests: 0 }
+      return this.servesKeys ? calls : { ...calls, requests: 0, retries: 0 }
     })
   }
 

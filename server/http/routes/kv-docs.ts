@@ -27,8 +27,11 @@ const ROUTING = [
   }),
   header(
     'Shardglass-Retried',
-    'for the trace of a retry: ms since the first attempt, and its error, as in `700; no-leader`',
+    'marks a retry: ms since the first attempt, and its error, as in `700; no-leader`',
   ),
+  header('Shardglass-Retried-Count', 'how many operations a node has failed before; default: all', {
+    type: 'integer',
+  }),
   header('Shardglass-Timeout-Ms', 'deadline of the request in ms, up to 60000', {
     type: 'integer',
     default: 10_000,

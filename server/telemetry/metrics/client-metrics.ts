@@ -77,19 +77,23 @@ type Tally = RecentCalls & { readonly failures: Causes; readonly drops: Causes }
 
 function recentSources(
   table: ClientTable,
-): SourcesOf<`client_recent_${'failures' | 'requests' | 'drops'}` | 'client_failure_age_seconds'> {
+): SourcesOf<
+  `client_recent_${'failures' | 'requests' | 'retries' | 'drops'}` | 'client_failure_age_seconds'
+> {
   const all = cachedFor(READING_MS, () => table.recent().map(tallyOf))
   // Ranked by share, so that the stray failures of busy tokens cannot displace a quiet one.
   const urgency = ({ ages, failures, requests }: Tally): number =>
     ages === null ? 0 : 1 + totalOf(failures) / (requests + 1)
   const failing = (): readonly Tally[] => topBy(all(), urgency, TOKEN_SERIES_MAX)
+  const compared = (): readonly Tally[] => {
+    const busiest = topBy(all(), one => one.requests, COMPARED_TOKENS_MAX)
+    const byName = new Map([...failing(), ...busiest].map(one => [one.name, one]))
+    return [...byName.values()].slice(0, COMPARED_TOKENS_MAX)
+  }
   return {
     client_recent_failures: () => failing().flatMap(one => causeSamples(one.name, one.failures)),
-    client_recent_requests: () => {
-      const busiest = topBy(all(), one => one.requests, COMPARED_TOKENS_MAX)
-      const byName = new Map([...failing(), ...busiest].map(one => [one.name, one]))
-      return samplesOf([...byName.values()].slice(0, COMPARED_TOKENS_MAX), one => one.requests)
-    },
+    client_recent_requests: () => samplesOf(compared(), one => one.requests),
+    client_recent_retries: () => samplesOf(compared(), one => one.retries || null),
     client_failure_age_seconds: () =>
       failing().flatMap(({ name: token, ages }) =>
         Object.entries<number>(ages ?? {}).map(([edge, value]) => ({

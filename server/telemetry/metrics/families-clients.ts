@@ -54,6 +54,11 @@ export const CLIENT_FAMILIES = {
     'Requests in the last 20 s, of the tokens that fail and then the busiest',
     { token: { bound: 'name of a token', max: COMPARED_TOKENS_MAX } },
   ),
+  client_recent_retries: gauge(
+    NODES,
+    'Of those requests, the ones that repeat a failed attempt of the same call',
+    { token: { bound: 'name of a token', max: COMPARED_TOKENS_MAX } },
+  ),
   client_failure_age_seconds: gauge(
     NODES,
     "Time since the first and the last of a token's failures that are less than a minute apart",

@@ -197,6 +197,17 @@ row('a frozen machine behind one address is left', { wasQuick: true, isTls: true
   await cell.put(CALLERS)
 })
 
+row('a retry is marked, so that the call counts once', {}, async cell => {
+  const marks = []
+  cell.begin(({ request, response, isProbe }) => {
+    if (isProbe) return true
+    marks.push(request.headers['shardglass-retried']?.replace(/^\d+/, 'MS'))
+    return marks.length > 2 || problem(503, 'no-leader')({ request, response })
+  })
+  await cell.put(1)
+  assert.equal(marks, [undefined, 'MS; no-leader', 'MS; no-leader'])
+})
+
 row('a node gets the whole deadline, and a shorter time for its retries', {}, async cell => {
   const seen = []
   cell.begin(({ request, isProbe }) => isProbe || seen.push(request.headers))

@@ -226,6 +226,21 @@ test('deadlines that are too short, and locks that are lost, are named', () =>
     })
   }))
 
+test('the attempts of a call count once, whether it succeeds or fails', () =>
+  Site.run(site => {
+    const mark = { 'shardglass-retried': '10; timeout' }
+    const again = { ...HASTY, headers: { ...HASTY.headers, ...mark } }
+    const call = last => async send => {
+      await send(PUT, HASTY)
+      await times(8, () => send(PUT, again))
+      await send(PUT, last)
+    }
+    return site.rehearse({
+      patient: [null, 1_000, call({ body: 'x', headers: mark })],
+      hopeless: [/hopeless: \d+ % of its requests fail, \d\d? in 20 s/, 1_000, call(again)],
+    })
+  }))
+
 test('a lock whose waiters keep timing out is named by its holder', () =>
   Site.run(site =>
     site.rehearse({

@@ -3,6 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { RetryReport, retriesIn } from '../../../server/client/calls/retry-report.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { KvNode, TOKENS, withServer } from '../../support/http/kv-node.ts'
 import { until } from '../../support/until.ts'
@@ -129,6 +130,25 @@ test('retries for an unavailable key share no request with new calls', async () 
   while (node.got.filter(({ target }) => target !== '/v1/kv/up').length < 8) await clerk.get('up')
   await Promise.all([clerk.close(), node.close(), down])
   assert.not.ok(node.got.some(({ target }) => target === '/v1/batch'))
+})
+
+test('a node learns how many operations repeat one that has been counted as failed', () => {
+  const after = (...errors) => {
+    const report = new RetryReport(0)
+    for (const [code, status] of errors) report.add({ code, status })
+    return report
+  }
+  const refused = after(['unreachable', null], ['no-leader', 503], ['wrong-group', 421])
+  const uncounted = after(['unreachable', null], ['wrong-group', 421])
+  const counted = headers => retriesIn({ header: name => headers[name] }, 4)
+  assert.is(counted(uncounted.headers([uncounted, refused, null, refused])), 2)
+  assert.is(counted(uncounted.headers()), 0)
+  const marks = ['5; no-leader', '5; unreachable', 'nonsense', undefined]
+  assert.equal(
+    marks.map(mark => counted({ 'shardglass-retried': mark })),
+    [4, 0, 0, 0],
+  )
+  assert.is(counted({ 'shardglass-retried': marks[0], 'shardglass-retried-count': '99' }), 4)
 })
 
 test.run()

@@ -14,11 +14,12 @@ const ofToken = (what: string, name: string, values: string) => ({
 })
 
 /** Of 200 requests, `count` fail over `seconds`. */
-const failures = (what: string, cause: string, count: number, seconds = 30) => ({
+const failures = (what: string, cause: string, count: number, seconds = 30, retries = 0) => ({
   what,
   series: {
     [of('client_recent_failures', {}, `token="billing", cause="${cause}"`)]: `${count}x99`,
     [of('client_recent_requests', {}, 'token="billing"')]: '200x99',
+    ...(retries > 0 && { [of('client_recent_retries', {}, 'token="billing"')]: `${retries}x99` }),
     [of('client_failure_age_seconds', {}, 'token="billing", edge="first"')]: `${seconds}x99`,
     [of('client_failure_age_seconds', {}, 'token="billing", edge="last"')]: '0x99',
   },
@@ -36,7 +37,10 @@ export const TOKEN_CASES: readonly AlertCase[] = [
     alert: 'ShardglassClientFailing',
     fires: failures('a short timeout', 'abandoned', 150),
     spares: failures('an election', 'no-leader', 40),
-    sparesToo: failures('rejections', 'too-large', 200),
+    sparesToo: [
+      failures('rejections', 'too-large', 200),
+      failures('retries that succeed', 'no-leader', 190, 30, 190),
+    ],
   },
   {
     alert: 'ShardglassClientDropped',

@@ -75,6 +75,7 @@ class Call:
     renews: float = math.inf  # the TTL, if this is a renewal
     failures: dict[str, Failure] = field(default_factory=dict)  # the last at each node
     doubt: Failure | None = None  # the first attempt that may have been applied
+    refused: str | None = None  # the code of the last error that a node responded with
     open: dict[Attempt, Node] = field(default_factory=dict)  # the oldest first; whichever responds ends the call
     left_at: dict[Node, float] = field(default_factory=dict)  # when this call gave up waiting for each node
 
@@ -140,6 +141,9 @@ class Call:
         if wait == 0:  # a node that is cut off from the others says so, just before the request would be resent
             retry_seconds = NODE_SHARE * min(RESPONSE_SECONDS_MIN, self.renews / 8)
             headers.setdefault("Shardglass-Retry-Ms", f"{max(1, retry_seconds * 1000):.0f}")
+        if self.refused:  # or the cluster would count each attempt as a failed call
+            waited = max(0, time.monotonic() - self.wait_ends)
+            headers["Shardglass-Retried"] = f"{waited * 1000:.0f}; {self.refused}"
 
         def on_end(attempt: Attempt) -> None:
             node.learn(attempt, node.response_timeout)
@@ -195,6 +199,8 @@ class Call:
             raise cast(Exception, result)
         elif refusal := failure_of_response(self.method, self.path.partition("/")[0], result, self.expect):
             failure = refusal
+            if failure.code.replace("-", "").isalpha() and failure.code.isascii():
+                self.refused = failure.code
         else:
             for slower in overtaken:
                 slower.on_overtaken(attempt)
