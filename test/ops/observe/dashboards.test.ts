@@ -263,11 +263,12 @@ test('no alert calls a process or a group by its role and ids', () => {
   assert.equal(text.match(/^.*\$labels\.role }} {{ \$labels\.group.*$/gm), null)
 })
 
-test("a query of the archives' metrics combines them, or its legend tells them apart", () => {
-  const names = CATALOG.filter(({ on }) => on.includes('archive')).map(({ name }) => name)
-  const ofArchives = QUERIES.filter(({ expr }) => familiesIn(expr).some(one => names.includes(one)))
-  assert.ok(ofArchives.length > 5)
-  for (const { title, expr, legend } of ofArchives)
+test("a query combines the two copies of a service, or its legend tells them apart", () => {
+  const isOfService = ({ on }) => on.includes('archive') || on.includes('dashboard')
+  const names = CATALOG.filter(isOfService).map(({ name }) => name)
+  const ofServices = QUERIES.filter(({ expr }) => familiesIn(expr).some(one => names.includes(one)))
+  assert.ok(ofServices.length > 5)
+  for (const { title, expr, legend } of ofServices)
     assert.ok(/{{(name|instance)}}/.test(legend) || /\b(sum|max|min)\b/.test(expr), title)
 })
 
