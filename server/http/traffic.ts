@@ -183,7 +183,7 @@ export class Traffic {
     if (request.op === 'other' || (problem === 'wrong-group' && !request.operationProblems)) return
     const { totals } = client
     totals.requests += request.operations
-    client.addRetries(request.retries)
+    totals.retries += request.retries
     totals.bytesIn += request.heldBytes
     totals.bytesOut += bytesOut
     countOutcomes(totals, request, problem)

@@ -26,7 +26,6 @@ type Checkpoint = {
   readonly latency: readonly number[]
   /** The failures within the period. */
   causes: Map<Ending, number> | null
-  retries: number
 }
 
 /** A client's requests and failures within FAILURE_WINDOW_SECONDS. */
@@ -66,7 +65,6 @@ export class ClientCounters {
       totals: { ...this.totals },
       latency: [...this.latency.counts],
       causes: null,
-      retries: 0,
     })
     if (this.checkpoints.length > FAILURE_PERIODS) this.checkpoints.shift()
   }
@@ -80,12 +78,6 @@ export class ClientCounters {
     if (classOf(cause) === 'dropped') return
     if (!this.isInStreak(nowMs)) this.streakAt = nowMs
     this.failedAt = nowMs
-  }
-
-  /** Call `advance` first. */
-  addRetries(count: number): void {
-    const current = count > 0 ? this.checkpoints.at(-1) : undefined
-    if (current !== undefined) current.retries += count
   }
 
   get keepsFailing(): boolean {
@@ -106,9 +98,10 @@ export class ClientCounters {
     const causes = new Map<Ending, number>()
     for (const [cause, count] of periods.flatMap(one => [...(one.causes ?? [])]))
       causes.set(cause, (causes.get(cause) ?? 0) + count)
-    const requests = this.totals.requests - (periods[0] ?? this).totals.requests
+    const before = (periods[0] ?? this).totals
+    const requests = this.totals.requests - before.requests
+    const retries = this.totals.retries - before.retries
     const ages = { first: (nowMs - this.streakAt) / 1000, last: (nowMs - this.failedAt) / 1000 }
-    const retries = periods.reduce((sum, one) => sum + one.retries, 0)
     return { name, requests, retries, causes, ages: this.isInStreak(nowMs) ? ages : null }
   }
 

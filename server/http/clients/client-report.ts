@@ -35,7 +35,11 @@ export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 /** `requests` includes the `refused` ones, and the `errors`, which the cluster failed to serve. */
 export const CLIENT_RATES = ['requests', 'refused', 'errors', 'bytesIn', 'bytesOut'] as const
 /** `otherFailures` are of the classes `rejected`, `unserved` and `dropped` (endings.ts). */
-export type ClientRates = Record<(typeof CLIENT_RATES)[number] | 'otherFailures', number> & Outcomes
+export type ClientRates = Record<
+  (typeof CLIENT_RATES)[number] | 'otherFailures' | 'retries',
+  number
+> &
+  Outcomes
 
 /**
  * `misses` are the reads of an absent key, and `conflicts` the writes that expected another version.
@@ -67,6 +71,7 @@ export type ClientRefusal = ValueOf<typeof refusal>
 const clientRow = object({
   name: anyText,
   requests: described(rate, 'per second; each operation of a batch counts'),
+  retries: withDefault(described(rate, 'per second: requests that repeat a failed one'), 0),
   refused: rate,
   errors: rate,
   otherFailures: withDefault(described(rate, 'per second: rejected, unserved or dropped'), 0),
@@ -174,6 +179,7 @@ export function sumClients(name: string, rows: readonly ClientRow[]): ClientRow 
 export function ratesOf(read: (rate: keyof ClientRates) => number): ClientRates {
   return {
     requests: read('requests'),
+    retries: read('retries'),
     refused: read('refused'),
     errors: read('errors'),
     otherFailures: read('otherFailures'),

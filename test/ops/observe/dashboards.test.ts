@@ -263,7 +263,7 @@ test('no alert calls a process or a group by its role and ids', () => {
   assert.equal(text.match(/^.*\$labels\.role }} {{ \$labels\.group.*$/gm), null)
 })
 
-test("a query combines the two copies of a service, or its legend tells them apart", () => {
+test('a query combines the two copies of a service, or its legend tells them apart', () => {
   const isOfService = ({ on }) => on.includes('archive') || on.includes('dashboard')
   const names = CATALOG.filter(isOfService).map(({ name }) => name)
   const ofServices = QUERIES.filter(({ expr }) => familiesIn(expr).some(one => names.includes(one)))
