@@ -158,7 +158,7 @@ test('a handoff counts on both sides, with keys, bytes and times', () => {
   assert.equal(giver?.handoffs, { in: 0, out: 1 })
   assert.equal(taker?.handoffs, { in: 1, out: 0 })
   assert.is(giver?.keys.out, 1)
-  assert.is(taker?.keys.in, 2, 'its key and its session')
+  assert.is(taker?.keys.in, 1, 'its key, and not its session')
   assert.ok((giver?.bytes.out ?? 0) > 5 && (taker?.bytes.in ?? 0) > 5)
   assert.is(giver?.settled, 2)
   assert.is(taker?.heard, 2)
