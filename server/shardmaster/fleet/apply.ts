@@ -64,7 +64,9 @@ export function applyFleetCommand(command: FleetCommand, context: Context): stri
       const edit = effectOfAction(command, stepSceneOf(scene, inputs), applied)
       if (edit === null || typeof edit === 'string') return edit
       if (edit.config) context.append(edit.config)
-      const note = { op: action.op, purpose: null, actor, reason }
+      const isNamed = rules.namesOperators && action.op === 'decommission'
+      const subject = isNamed && { machine: action.name }
+      const note = { op: action.op, purpose: null, actor, reason, ...subject }
       commit(edit, note, result.gid, context)
       return null
     }
@@ -142,8 +144,7 @@ function operatorBehind(
   const vacated = latest.seats?.[step.gid]?.find(id => id !== '' && !step.seats.includes(id))
   const machine = fleet.get(vacated ?? '')
   if (purpose !== 'decommission' || machine?.successor !== null) return undefined
-  const subject = `machine ${machine.name} `
-  return history.find(one => one.op === 'decommission' && one.reason.startsWith(subject))?.actor
+  return history.find(one => one.op === 'decommission' && one.machine === machine.name)?.actor
 }
 
 function explain(effect: Explained | null, op: Note['op'], actor: string, context: Context): void {

@@ -68,7 +68,7 @@ export type Edit = {
 }
 
 /** What the history says about a change. */
-export type Note = Pick<HistoryEntry, 'op' | 'purpose' | 'actor' | 'reason'>
+export type Note = Pick<HistoryEntry, 'op' | 'purpose' | 'actor' | 'reason' | 'machine'>
 
 type Commit = {
   readonly applied: Applied

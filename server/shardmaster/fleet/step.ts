@@ -134,5 +134,7 @@ export const historyEntry = object({
   /** `controller`, a machine's name, or a token's name. */
   actor: words,
   reason: words,
+  /** The name of the machine that a `decommission` concerns. Absent below cluster version 6. */
+  machine: optional(words),
 })
 export type HistoryEntry = ValueOf<typeof historyEntry>
