@@ -75,6 +75,10 @@ function isActive({ requests, watches }: Client): boolean {
 }
 
 function figuresOf(client: Client): ClientFigures {
-  const failed = Math.min(client.requests, client.refused + failuresOf(client))
+  const { requests, retries } = client
+  const successes = Math.max(0, requests - client.refused - failuresOf(client))
+  // The failed attempts of a call that succeeds in the end are no failures.
+  const calls = requests > retries ? requests - retries : requests
+  const failed = calls > successes ? (requests * (calls - successes)) / calls : 0
   return { ...client, failed, p50: client.p50 ?? 0, p99: client.p99 ?? 0 }
 }

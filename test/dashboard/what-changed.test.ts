@@ -151,6 +151,14 @@ for (const [name, clients, more, status, expected] of [
   })
 }
 
+story('the attempts of a call count once, whether it succeeds or fails', async site => {
+  const shop = errors => ({ ...USUAL, shop: steady(12, { errors, retries: 11, lastFailure }) })
+  await site.traffic(50, shop(11))
+  assert.doesNotMatch((await site.verdict()).text, /fail/)
+  await site.traffic(50, shop(12))
+  assert.match((await site.verdict()).text, /shop: 100 % of its requests fail/)
+})
+
 story('what changed together is one note, beside the events of that minute', async site => {
   const { recorder } = site.rig.dashboard.services
   const text = 'Configuration 7: leave of group 2 by admin.'
