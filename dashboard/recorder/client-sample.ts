@@ -1,8 +1,12 @@
 // The memory of each client: its row in a sample, and which clients get one.
 
 import { causeText, refusalText } from '../../ops/views/client-text.ts'
-import { type Client, type ClientList, failuresOf } from '../../ops/views/clients.ts'
-import { UNKNOWN_CLIENT } from '../../server/http/clients/client-report.ts'
+import {
+  type Client,
+  type ClientList,
+  failuresOf,
+  UNKNOWN_CLIENT,
+} from '../../ops/views/clients.ts'
 import { PAST_MS } from './change/detector.ts'
 
 /** The stored order, so only append. Latencies are in seconds, and all but `watches` per second. */

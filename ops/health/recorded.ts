@@ -46,8 +46,8 @@ export function withRecorded(verdict: Verdict, recorded: readonly Finding[]): Ve
   })
   const isFelt = ({ impact, level }: Finding): boolean =>
     level === 'bad' || impact === 'data' || impact === 'failing'
-  const [felt, others] = [findings.filter(isFelt), findings.filter(one => !isFelt(one))]
-  return verdictOf(at, [...felt, ...added, ...others, ...notes], headline)
+  const others = findings.filter(one => !isFelt(one))
+  return verdictOf(at, [...findings.filter(isFelt), ...added, ...others, ...notes], headline)
 }
 
 /** Asks the dashboards in turn. A standby passes the request on. Null if none responds. */

@@ -30,6 +30,7 @@ export {
   CLIENT_WINDOW_SECONDS,
   type ClientOrder,
   failuresOf,
+  UNKNOWN_CLIENT,
   WATCH_BEHIND_SECONDS,
 } from '../../server/http/clients/client-report.ts'
 export {
@@ -38,6 +39,7 @@ export {
   FAILURE_CLASSES,
   isEnding,
 } from '../../server/http/clients/endings.ts'
+export type { HandshakeCause } from '../../server/http/clients/failed-handshakes.ts'
 export { lockQueue } from '../../server/http/locks/lock-docs.ts'
 
 type Call = Omit<NodeCall, 'path'>

@@ -34,7 +34,8 @@ function recorder() {
 function drawn(random: Random, rate: number, conflictShare = 0.02) {
   const noisy = (mean: number) =>
     Math.max(0, Math.round(mean + Math.sqrt(3 * mean) * (2 * random.next() - 1)))
-  const [reads, writes] = [noisy(0.7 * rate * STEP), noisy(0.3 * rate * STEP)]
+  const reads = noisy(0.7 * rate * STEP)
+  const writes = noisy(0.3 * rate * STEP)
   const counts = {
     reads,
     writes,
@@ -52,7 +53,8 @@ test('a healthy week raises no warning, and few notes', () => {
   const { record } = recorder()
   const noted = new Set<string>()
   for (let second = 0; second < 7 * DAY; second += STEP) {
-    const [day, time] = [Math.floor(second / DAY), second % DAY]
+    const day = Math.floor(second / DAY)
+    const time = second % DAY
     const wave = 1.1 - Math.cos((2 * Math.PI * time) / DAY)
     const isDeploying = time % (6 * HOUR) < 60
     const clients = {

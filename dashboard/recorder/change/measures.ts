@@ -2,7 +2,7 @@
 // of MEASURES is the order in which changes are listed, with what hurts a client first.
 
 import { percentText } from '../../../ops/views/client-text.ts'
-import type { HandshakeCause } from '../../../server/http/clients/failed-handshakes.ts'
+import type { HandshakeCause } from '../../../ops/views/clients.ts'
 import { usagePoint } from '../../model/machine-usage.ts'
 import { bytes, short, whole } from '../../views/format.ts'
 import { clientFiguresOf } from '../client-sample.ts'

@@ -52,10 +52,10 @@ test('misses and conflicts are counted for the client, alone and in a batch', as
       )
     }
     const before = totals()
-    const [target, absent] = ['/v1/kv/counted', '/v1/kv/absent']
+    const target = '/v1/kv/counted'
     for (const headers of [{}, { 'if-none-match': '*' }, { 'if-match': 'W/"1"' }])
       await ask({ ...PUT, target, headers })
-    for (const one of [target, absent]) await ask({ method: 'GET', target: one })
+    for (const one of [target, '/v1/kv/absent']) await ask({ method: 'GET', target: one })
     const ops = [
       { op: 'get', key: 'absent' },
       { op: 'cas', key: 'counted', value: 'v', version: 999_999 },

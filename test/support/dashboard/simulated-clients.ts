@@ -3,9 +3,21 @@
 import type { ClientList } from '../../../ops/views/clients.ts'
 
 const IDLE = {
-  ...{ requests: 0, refused: 0, errors: 0, otherFailures: 0, watches: 0, bytes: 0 },
-  ...{ reads: 0, misses: 0, writes: 0, conflicts: 0, p50: null, p99: null },
-  ...{ retries: 0, lastFailure: null, lastRefusal: null },
+  requests: 0,
+  refused: 0,
+  errors: 0,
+  otherFailures: 0,
+  watches: 0,
+  bytes: 0,
+  reads: 0,
+  misses: 0,
+  writes: 0,
+  conflicts: 0,
+  p50: null,
+  p99: null,
+  retries: 0,
+  lastFailure: null,
+  lastRefusal: null,
 }
 
 /** Half reads and half writes of 200 bytes, in 2 ms. */
