@@ -12,7 +12,7 @@ import { PAST_MS } from './change/detector.ts'
 /** The stored order, so only append. Latencies are in seconds, and all but `watches` per second. */
 export const CLIENT_FIGURES = [
   ...(['requests', 'failed', 'reads', 'misses', 'writes', 'conflicts'] as const),
-  ...(['bytes', 'watches', 'p50', 'p99'] as const),
+  ...(['bytes', 'watches', 'p50', 'p99', 'hangups', 'lockRefusals'] as const),
 ] as const
 export type ClientFigures = Readonly<Record<(typeof CLIENT_FIGURES)[number], number>>
 
@@ -74,8 +74,8 @@ export class ClientMemory {
   }
 }
 
-function isActive({ requests, watches }: Client): boolean {
-  return requests > 0 || watches > 0
+function isActive({ requests, watches, hangups }: Client): boolean {
+  return requests > 0 || watches > 0 || hangups > 0
 }
 
 function figuresOf(client: Client): ClientFigures {

@@ -7,6 +7,9 @@ import { type State, withoutNumbers } from './episodes.ts'
 /** Alerts about the dashboard itself, which the recorder reports with its own events instead. */
 const UNRECORDED = new Set(['Checking', 'NoRecentData', 'ShardglassNotRecording'])
 
+/** How the log line of a finding begins. */
+export const FINDING_LINE = 'finding: '
+
 export function causesIn({ findings }: Verdict): readonly Finding[] {
   return findings.filter(({ condition }) => !UNRECORDED.has(condition))
 }
@@ -55,7 +58,7 @@ export class FindingLines {
       const { key, text, action, condition } = cause
       if (withoutNumbers(this.logged.get(key)?.text ?? '') === withoutNumbers(text)) continue
       this.logged.set(key, cause)
-      this.log(isExpected(cause) ? 'info' : 'warn', `finding: ${text} ${action}`, {
+      this.log(isExpected(cause) ? 'info' : 'warn', `${FINDING_LINE}${text} ${action}`, {
         event: 'findingBegan',
         condition,
       })

@@ -13,6 +13,7 @@ import type { MachineView } from '../../server/client/shardmaster/fleet.ts'
 import { summaryOf } from '../model/incidents.ts'
 import { time } from '../views/format.ts'
 import { type EventLog, endOf } from './event-log.ts'
+import { FINDING_LINE } from './findings.ts'
 import { RETENTION_MS } from './journal.ts'
 
 const POLL_MS = 15_000
@@ -77,6 +78,8 @@ export class MachineLogs {
   /** `offsetMs` takes a time from the machine's clock to the dashboard's. */
   private note(machine: string, line: LoggedLine, offsetMs: number): void {
     const { source, text, count, event: condition } = line
+    // The timeline has the dashboard's findings already.
+    if (text.startsWith(FINDING_LINE)) return
     const id = `log/${machine}/${line.id}`
     const known = this.log.get(id)
     const at = known?.at ?? line.at + offsetMs

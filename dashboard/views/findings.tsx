@@ -3,6 +3,7 @@
 
 import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/alerts/findings/verdict.ts'
 import { summedSymptoms } from '../../ops/health/symptoms.ts'
+import { momentText } from '../../ops/views/client-text.ts'
 import { logPageFor } from '../../ops/views/logged-lines.ts'
 import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
@@ -12,7 +13,7 @@ import { visible } from './html.ts'
 const CAUSES_SHOWN = 3
 
 export function VerdictView(props: { readonly verdict: Verdict; readonly notes: readonly Note[] }) {
-  const { headline, findings, notes } = props.verdict
+  const { at, headline, findings, notes } = props.verdict
   const [first, ...others] = findings.slice(0, CAUSES_SHOWN)
   const folded = findings.slice(CAUSES_SHOWN)
   return (
@@ -22,10 +23,10 @@ export function VerdictView(props: { readonly verdict: Verdict; readonly notes: 
           <b class="mark">Good</b> <span>{headline}</span>
         </li>
       ) : (
-        <Cause finding={first} id="verdict" />
+        <Cause finding={first} id="verdict" now={at} />
       )}
       {others.map(finding => (
-        <Cause finding={finding} />
+        <Cause finding={finding} now={at} />
       ))}
       {folded.length === 0 ? null : (
         <li class="finding">
@@ -58,7 +59,10 @@ export function Findings(props: {
   )
 }
 
-function Cause({ finding, id }: { readonly finding: Finding; readonly id?: string }) {
+/** With `now`, it says since when the finding holds. */
+type CauseProps = { readonly finding: Finding; readonly id?: string; readonly now?: number }
+
+function Cause({ finding, id, now }: CauseProps) {
   const { level, text, action } = finding
   const symptoms = summedSymptoms(finding)
   return (
@@ -67,6 +71,9 @@ function Cause({ finding, id }: { readonly finding: Finding; readonly id?: strin
       <div>
         <span class="cause">{visible(text)}</span> {visible(action)}
         {linksOf(finding)}
+        {now !== undefined && (level === 'bad' || level === 'warn') && (
+          <small class="since">{` since ${momentText(finding.since, now)}`}</small>
+        )}
         {symptoms.length === 0 ? null : (
           <Folded summary={plural(symptoms.length, 'symptom')} findings={symptoms} />
         )}

@@ -125,7 +125,7 @@ function withDoubt(
   if (2 * reached.length > machines.size || !verdict.findings.some(lacksQuorum)) return verdict
   const doubt = unknown({
     condition: MINORITY,
-    text: doubtText(reached, machines.size),
+    text: doubtText(reached, [...machines].filter(machine => !heard.has(machine)).sort()),
     action:
       'Check the network from here, and run shardctl health on another machine. If the others are down, start them, except any that a recovery has given up; the runbook says what to do if that is impossible.',
     nodes: scraped.filter(isMute).map(({ url }) => url),
@@ -140,10 +140,10 @@ function withDoubt(
   return explainedBy(doubt, verdictOf(verdict.at, plain), one => !isSeen(one))
 }
 
-function doubtText(reached: readonly string[], count: number): string {
+function doubtText(reached: readonly string[], silent: readonly string[]): string {
   if (reached.length === 0)
     return 'No machine responds. They may be down, or this one may be cut off from them.'
-  const names = `Of ${count} machines, only ${namesText(reached)}`
+  const names = `No quorum on this side, without ${namesText(silent)}: only ${namesText(reached)}`
   return reached.length === 1
     ? `${names} responds. This machine reaches no other; it may be the one cut off.`
     : `${names} respond. They may be the ones cut off.`

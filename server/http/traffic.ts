@@ -187,6 +187,7 @@ export class Traffic {
     totals.bytesIn += request.heldBytes
     totals.bytesOut += bytesOut
     countOutcomes(totals, request, problem)
+    if (problem === 'lock-held') totals.lockRefusals += 1
     if (problem === undefined || RESULT_CODES.has(problem)) {
       if (isTimed(request.op)) client.latency.add((nowMs - request.startedAt) / 1000)
     }

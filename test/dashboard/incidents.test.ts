@@ -106,7 +106,9 @@ test('a logged error that no rule knows is a note too', async () => {
   const { deployment, rig, logs } = await deployed()
   logs[0]('error', 'failed to update the credentials')
   logs[0]('warn', 'waiting to start')
+  logs[0]('warn', 'finding: Group 1 has no leader.')
   await deployment.run(4)
+  assert.is((await json(rig, '/timeline.json?kind=log')).events.length, 2)
   const note = /^Good: .*\nNote: .* on m1 logged “failed to update the credentials”\.\n?$/
   assert.match(await healthText(rig), note)
 })

@@ -115,6 +115,20 @@ for (const [name, clients, more, status, expected] of [
     'Note: shop: 25 % of its requests fail .*: deadline exceeded',
   ],
   [
+    'a proxy cuts long polls',
+    { shop: steady(12, { hangups: 0.5 }) },
+    {},
+    'good',
+    `Note: shop: it, or a proxy before it, hangs up on 0.5 waits/s since ${TIME}`,
+  ],
+  [
+    'a lock is no longer granted',
+    { shop: steady(12, { lockRefusals: 0.5 }) },
+    {},
+    'good',
+    `Note: shop: 0.5 requests/s for a lock are not granted since ${TIME}`,
+  ],
+  [
     'a client stops writing',
     { shop: steady(6, { writes: 0 }) },
     {},

@@ -67,9 +67,11 @@ test('on no side of any partition of five machines does a minority advise a step
       assert.equal(status, 'critical')
       assert.match(headline, /cut off/)
       assert.doesNotMatch(JSON.stringify(verdict), RISKY, `${side}`)
+      assert.match(headline, /^No quorum on this side, without |^No machine responds/)
       if (side.length === 1) assert.match(headline, /reaches no other; it may be the one cut off/)
     }
     if (side.length >= 3) return
+    if (side.length > 0) assert.match(await pageOf(it, '/overview'), /since \d\d:\d\d/)
     for (const path of ['/overview/-/health', '/nodes', '/network'])
       assert.doesNotMatch(await pageOf(it, path), RISKY, `${side}: ${path}`)
     for (const gid of [0, 1]) {

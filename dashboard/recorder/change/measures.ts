@@ -64,6 +64,16 @@ export const MEASURES = {
     rise: 0.05,
     clause: level(percentText, share => `${share} of its requests fail`),
   },
+  hangups: {
+    factor: 3,
+    rise: 0.1,
+    clause: level(short, count => `it, or a proxy before it, hangs up on ${count} waits/s`),
+  },
+  lockRefusals: {
+    factor: 3,
+    rise: 0.1,
+    clause: level(short, count => `${count} requests/s for a lock are not granted`),
+  },
   requests: { factor: 2.5, rise: 5, fall: 0.2, clause: rate('requests') },
   writes: { factor: 2.5, rise: 5, fall: 0.2, clause: rate('writes') },
   conflicts: {
@@ -136,6 +146,8 @@ export function readingsOf(sample: Sample, isWarm: boolean): readonly Reading<Se
     add('traffic', rest.bytes, fresh)
     add('writes', writes)
     add('watches', rest.watches)
+    for (const ending of ['hangups', 'lockRefusals'] as const)
+      add(ending, rest[ending], { calls: rest[ending] })
     add('failed', failed / requests, { calls: requests, ...fresh })
     add('misses', misses / reads, { calls: reads })
     add('conflicts', conflicts / writes, { calls: writes })

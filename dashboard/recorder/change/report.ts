@@ -105,8 +105,10 @@ export class ChangeReport {
     const since = Math.min(...changes.map(change => change.since))
     const causes = events(since - TOGETHER_MS, since + TOGETHER_MS)
       .filter(({ at, kind }) => Math.abs(at - since) <= TOGETHER_MS && !EFFECTS.includes(kind))
+      .filter(({ kind, level }) => kind !== 'log' || level === 'bad')
       .sort((one, other) => Math.abs(one.at - since) - Math.abs(other.at - since))
-      .slice(0, SHOWN.events)
+      .map(({ text }) => text)
+    const shown = [...new Set(causes)].slice(0, SHOWN.events)
     const [first] = parts
     return unknown({
       condition: RECORDED.change,
@@ -116,8 +118,7 @@ export class ChangeReport {
         .slice(0, SHOWN.subjects)
         .map(({ text }) => text)
         .join(' '),
-      action:
-        causes.length === 0 ? '' : `In that minute: ${causes.map(({ text }) => text).join(' ')}`,
+      action: shown.length === 0 ? '' : `In that minute: ${shown.join(' ')}`,
       href: parts.length === 1 && first ? first.href : linkTo('/timeline', around(since, now)),
       subjects: changes.flatMap(({ series }) => (series.kind === 'client' ? series.subject : [])),
       symptoms: parts.slice(SHOWN.subjects, SHOWN.symptoms),

@@ -39,13 +39,16 @@ export type ClientRates = Record<
   (typeof CLIENT_RATES)[number] | 'otherFailures' | 'retries',
   number
 > &
-  Outcomes
+  Outcomes &
+  WaitOutcomes
 
 /**
  * `misses` are the reads of an absent key, and `conflicts` the writes that expected another version.
  * A write that finds a key which it was to create is neither: that is how one waits for a turn.
+ * `hangups` are the waits that the client left, and `lockRefusals` the locks that it did not get.
  */
 export type Outcomes = Record<'reads' | 'misses' | 'writes' | 'conflicts', number>
+export type WaitOutcomes = Record<'hangups' | 'lockRefusals', number>
 
 const time = described(measured, 'ms since 1970')
 const rate = described(measured, 'per second')
@@ -83,6 +86,8 @@ const clientRow = object({
   misses: withDefault(described(rate, 'per second: reads of an absent key'), 0),
   writes: withDefault(rate, 0),
   conflicts: withDefault(described(rate, 'per second: writes that expected another version'), 0),
+  hangups: withDefault(described(rate, 'per second: waits and watches that the client left'), 0),
+  lockRefusals: withDefault(described(rate, 'per second: locks that were not granted'), 0),
   bytesIn: rate,
   bytesOut: rate,
   /** The buckets are those of LATENCY_SECONDS. */
@@ -187,6 +192,8 @@ export function ratesOf(read: (rate: keyof ClientRates) => number): ClientRates 
     misses: read('misses'),
     writes: read('writes'),
     conflicts: read('conflicts'),
+    hangups: read('hangups'),
+    lockRefusals: read('lockRefusals'),
     bytesIn: read('bytesIn'),
     bytesOut: read('bytesOut'),
   }

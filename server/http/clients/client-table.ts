@@ -49,12 +49,17 @@ export class ClientTable {
     return this.named(grant.name)
   }
 
-  /** Counts an ending if it is a failure. The request itself is counted with its response. */
+  /** Counts an ending if it is a failure or a hangup. The request itself is counted with its response. */
   note({ grant, op }: Sender, cause: Ending, count = 1, nowMs = performance.now()): void {
     const kind = classOf(cause)
-    const client = kind === 'expected' ? null : this.of(grant)
+    const isHangup = cause === 'wait-cancelled'
+    const client = kind === 'expected' && !isHangup ? null : this.of(grant)
     if (grant === null || client === null || count === 0) return
     client.advance(nowMs)
+    if (isHangup) {
+      client.totals.hangups += count
+      return
+    }
     this.addFailures(client, cause, count, nowMs)
     if (kind === 'refused') return
     client.totals[kind === 'failed' ? 'errors' : 'otherFailures'] += count

@@ -355,4 +355,12 @@ test('a wait is blamed on the token that held the lock for most of it', () => {
   assert.equal([1_000, 150].map(ms => locks.holderOf('l', ms)).join(), 'shop,billing')
 })
 
+test('waits that a client leaves, and locks that it does not get, are counted and are no failures', () => {
+  const traffic = new Traffic()
+  send(traffic, 'web', 0, { problem: 'lock-held' })
+  traffic.clients.note({ grant: { name: 'web' }, op: 'get' }, 'wait-cancelled', 2, 0)
+  const { hangups, lockRefusals, errors, otherFailures } = traffic.clients.byName.get('web').totals
+  assert.equal([hangups, lockRefusals, errors, otherFailures], [2, 1, 0, 0])
+})
+
 test.run()

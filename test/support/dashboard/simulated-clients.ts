@@ -13,6 +13,8 @@ const IDLE = {
   misses: 0,
   writes: 0,
   conflicts: 0,
+  hangups: 0,
+  lockRefusals: 0,
   p50: null,
   p99: null,
   retries: 0,
