@@ -64,6 +64,7 @@ type CauseProps = { readonly finding: Finding; readonly id?: string; readonly no
 
 function Cause({ finding, id, now }: CauseProps) {
   const { level, text, action } = finding
+  const isDated = (level === 'bad' || level === 'warn') && !text.includes(' since ')
   const symptoms = summedSymptoms(finding)
   return (
     <li class={`finding ${level}`} id={id}>
@@ -71,7 +72,7 @@ function Cause({ finding, id, now }: CauseProps) {
       <div>
         <span class="cause">{visible(text)}</span> {visible(action)}
         {linksOf(finding)}
-        {now !== undefined && (level === 'bad' || level === 'warn') && (
+        {now !== undefined && isDated && (
           <small class="since">{` since ${momentText(finding.since, now)}`}</small>
         )}
         {symptoms.length === 0 ? null : (

@@ -3,6 +3,7 @@
 import { connect, createSecureContext } from 'node:tls'
 import { ambiguityOf, microsIn, SECOND } from '../../server/base/duration.ts'
 import { Clerk, ShardglassError, ShardmasterClient } from '../../server/client/clerk.ts'
+import { closeKeptConnections } from '../../server/client/connection/call-node.ts'
 import {
   ANY_PLAIN,
   plainRuleFor,
@@ -155,7 +156,7 @@ export function openSession(options: GlobalOptions): Session {
     entries: named,
     knownNodes: others,
     close: async () => {
-      await Promise.all([clerk.close(), masters.close()])
+      await Promise.all([clerk.close(), masters.close(), closeKeptConnections()])
       setProcessToken(null)
       setPlainRule(null)
       connectionDefaults().relays = null

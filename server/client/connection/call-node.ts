@@ -55,6 +55,14 @@ function keptTls(): Connections {
   return pool
 }
 
+/** Ends the shared pool's probes, which would keep a finished command waiting for a frozen node. */
+export async function closeKeptConnections(): Promise<void> {
+  const defaults = connectionDefaults()
+  const pool = keptPools.get(defaults)
+  keptPools.delete(defaults)
+  await pool?.close()
+}
+
 /** Resolves to the decoded JSON of a 200 response, or to why there is none. Never rejects. */
 export async function callJson<T = unknown>(
   url: string,

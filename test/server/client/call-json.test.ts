@@ -1,7 +1,9 @@
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import * as z from 'zod'
-import { callJson } from '../../../server/client/connection/call-node.ts'
+import { callJson, closeKeptConnections } from '../../../server/client/connection/call-node.ts'
 import { type Said, scriptedNode } from './scripted-node.ts'
 
 const test = suite('callJson')
@@ -67,6 +69,16 @@ test('the token and the JSON body are sent, and the response is decoded', async 
   await node.close()
   assert.equal(results[0].value, ['Bearer secret', 'application/json', { n: 1 }])
   assert.is(results[1].error.fault, 'odd')
+})
+
+test('closing the shared pool ends its requests to a frozen node', async () => {
+  const frozen = createServer(socket => socket.on('error', () => {}).resume())
+  await once(frozen.listen(0, '127.0.0.1'), 'listening')
+  const call = callJson(`https://127.0.0.1:${frozen.address().port}`, CALL)
+  await once(frozen, 'connection')
+  await closeKeptConnections()
+  assert.is((await call).error.fault, 'aborted')
+  frozen.close()
 })
 
 test.run()
