@@ -30,6 +30,8 @@ const QUIET_MS = 120_000
 const REACH_MS = 900_000
 /** A node or a probe that fails for a shorter time has missed a poll or met an election. */
 const BLIP_MS = 8_000
+/** Warnings that are over sooner do not mark the start of the cause. */
+const BRIEF_MS = 15_000
 /** A change this long before an incident may have led to it. */
 const LEAD_MS = 600_000
 const TEXTS_PER_LINE = 2
@@ -84,7 +86,9 @@ export function storyOf(incident: Incident, around: readonly TimelineEvent[], no
   const causes = new Set([cause, ...alike.filter(({ kind }) => kind === 'log')])
   const later = troubles.find(one => one.kind === 'finding' && isCritical(one))
   const sequel = later === undefined || isCritical(cause) ? '' : ` Then: ${later.text}`
-  const changes = CHANGES.flatMap(kind => around.filter(one => one.kind === kind && one !== cause))
+  const kinds = CHANGES.map(kind => around.filter(one => one.kind === kind && one !== cause))
+  // One of each kind first, or a hundred new tokens would hide a restart.
+  const changes = [...kinds.flatMap(all => all.slice(0, 1)), ...kinds.flat()]
   const lines = meanwhile.filter(one => one.kind === 'log' && !causes.has(one))
   return {
     cause: summaryOf([...causes]) + sequel,
@@ -129,8 +133,11 @@ function causeOf(troubles: Troubles, now: number): TimelineEvent {
     if (event.kind !== 'finding') return 4
     return isOfClient(event) ? 2 : 1
   }
-  const [cause = troubles[0]] = troubles
-    .filter(({ at }) => at <= troubles[0].at + QUIET_MS)
+  const isWeighty = (one: TimelineEvent): boolean =>
+    one.level === 'bad' || durationOf(one, now) >= BRIEF_MS
+  const first = troubles.find(isWeighty) ?? troubles[0]
+  const [cause = first] = troubles
+    .filter(({ at }) => Math.abs(at - first.at) <= QUIET_MS)
     .sort((one, other) => rank(one) - rank(other) || durationOf(other, now) - durationOf(one, now))
   return cause
 }

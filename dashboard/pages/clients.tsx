@@ -172,7 +172,9 @@ function Traffic(model: ClientsModel) {
     return (
       <Panel title="Requests">
         <Empty>
-          {nodes === 0 ? 'Unknown: no node reported.' : 'No node has seen such a token.'}
+          {nodes === 0
+            ? 'Unknown: no node reported.'
+            : 'No node has seen such a token since it started.'}
         </Empty>
       </Panel>
     )

@@ -20,6 +20,7 @@ export type ClientFigures = Readonly<Record<(typeof CLIENT_FIGURES)[number], num
 export const KEPT_CLIENTS_MAX = 90
 /** The busiest or most failing of the others are recorded too. */
 export const FURTHER_CLIENTS_MAX = 10
+const FADING = 0.95
 /** The rows that each node is asked for. */
 export const CLIENTS_READ = 200
 
@@ -35,6 +36,9 @@ export class ClientMemory {
   /** Name → when it was last active. */
   private readonly kept = new Map<string, number>()
 
+  /** Name → its weight. */
+  private further = new Map<string, number>()
+
   /** Gives their places back to the clients of a stored sample. */
   resume(names: readonly string[], now: number): void {
     for (const name of names.filter(one => one !== UNKNOWN_CLIENT).slice(0, KEPT_CLIENTS_MAX))
@@ -48,6 +52,14 @@ export class ClientMemory {
       const hasPlace = this.kept.has(name) || this.kept.size < KEPT_CLIENTS_MAX
       if (hasPlace && name !== UNKNOWN_CLIENT) this.kept.set(name, at)
     }
+    // A weight fades, so that a busy client that stops stays for the minutes that it takes to say so.
+    const weights = new Map([...this.further].map(([name, weight]) => [name, FADING * weight]))
+    for (const client of list.clients.filter(isActive)) {
+      const weight = client.requests + client.watches / 100 + 10 * figuresOf(client).failed
+      weights.set(client.name, Math.max(weight, weights.get(client.name) ?? 0))
+    }
+    const others = [...weights].filter(([name, weight]) => weight >= 0.01 && !this.kept.has(name))
+    this.further = new Map(others.sort(([, a], [, b]) => b - a).slice(0, FURTHER_CLIENTS_MAX))
   }
 
   /** Name → figures. A client that is missing is unknown, and not idle. */
@@ -55,12 +67,7 @@ export class ClientMemory {
     const byName = new Map(clients.map(client => [client.name, figuresOf(client)]))
     // The list is sorted by requests, so all that are missing are idle if the last one is.
     const areAllListed = !hasMore || clients.at(-1)?.requests === 0
-    const weight = (client: Client): number => client.requests + 10 * figuresOf(client).failed
-    const further = clients
-      .filter(one => isActive(one) && !this.kept.has(one.name))
-      .sort((one, other) => weight(other) - weight(one))
-      .slice(0, FURTHER_CLIENTS_MAX)
-    const names = [...this.kept.keys(), ...further.map(({ name }) => name)]
+    const names = [...this.kept.keys(), ...this.further.keys()]
     const known = names.filter(name => areAllListed || byName.has(name))
     return new Map(known.map(name => [name, byName.get(name) ?? clientFiguresOf([])]))
   }

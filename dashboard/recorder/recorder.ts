@@ -123,6 +123,7 @@ export class Recorder {
     this.clients.resume(Object.keys(lastHour.findLast(one => one.clients)?.clients ?? {}), now)
     this.changeReport = new ChangeReport(lastHour)
     this.changeReport.causeOf = name => this.clients.causeOf(name)
+    this.reportChanges(now)
     this.takenOverAt = takeover?.at ?? null
     if (takeover === null) return
     const { at, from } = takeover
@@ -274,6 +275,10 @@ export class Recorder {
     }
     this.store.add(sample)
     this.changeReport.add(sample)
+    this.reportChanges(now)
+  }
+
+  private reportChanges(now: number): void {
     const changes = this.changeReport.findings(now, (from, to) => this.events(from, to))
     this.changed = [...changes, ...loggedCauses(this.eventLog, now)]
   }

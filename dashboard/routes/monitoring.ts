@@ -24,10 +24,11 @@ export function metricsRoutes({ metrics, auth, services }: Site): Hono<Env> {
       async request =>
         refusalOf(request) ?? new Response(await metrics.scrape('text'), { headers }),
     )
-    .get(
-      CHANGES_PATH,
-      request => refusalOf(request) ?? json({ findings: services.recorder.changed }),
-    )
+    .get(CHANGES_PATH, request => {
+      const { isStandby, changed: findings } = services.recorder
+      // A standby gets here only if it could not pass the request on.
+      return refusalOf(request) ?? (isStandby ? request.body(null, 503) : json({ findings }))
+    })
 }
 
 /** `/status.json`, which every open page polls for its header. */

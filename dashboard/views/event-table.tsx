@@ -17,7 +17,7 @@ export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   membership: 'Membership',
   machine: 'Machines',
   backup: 'Backup',
-  client: 'Heavy client',
+  client: 'Client',
   recorder: 'Recording',
   token: 'Token',
   log: 'Log line',

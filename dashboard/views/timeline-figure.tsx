@@ -50,7 +50,7 @@ const LANES: readonly (readonly [string, readonly EventKind[]])[] = [
   ['Elections', ['election']],
   ['Nodes', ['node', 'restart']],
   ['Changes', ['config', 'move', 'membership', 'machine', 'token']],
-  ['Heavy clients', ['client']],
+  ['Clients', ['client']],
   ['Logged', ['log']],
   ['Backups', ['backup']],
   ['Not recorded', ['recorder']],

@@ -8,8 +8,7 @@ import { type Finding, unknown } from '../alerts/findings/verdict.ts'
 import { machineOf, type Scraped } from '../alerts/scrape.ts'
 import { groupBy, type Series } from '../promql/series.ts'
 
-/** `cores` is the limit of the machine's cgroup, if it has one. */
-export type FullCpu = { readonly machine: string; readonly cores: number }
+export type FullCpu = { readonly machine: string }
 
 const CONDITION = 'ShardglassProcessorStarved'
 /** The conditions that late responses are enough to raise. */
@@ -25,18 +24,13 @@ const SIGNS_OF_DELAY = [
  * A busy CPU alone does no harm, so most of the machine's replicas must also lag. A machine that
  * misses scrapes stays listed for the minute that the rates cover.
  */
-export function fullCpusIn(
-  { details }: Observation,
-  before: readonly FullCpu[],
-): readonly FullCpu[] {
+export function fullCpusIn({ details }: Observation): readonly FullCpu[] {
   const machineIn = ({ labels }: Series): string => labels.instance?.replace(/:0$/, '') ?? ''
   const starved = details('starvedReplicas').map(machineIn)
   const full = groupBy(details('coresIfFull'), machineIn).flatMap(replicas => {
     const machine = machineIn(replicas[0])
     const isStarved = 2 * starved.filter(one => one === machine).length > replicas.length
-    // Missed scrapes lower the rate that gives the cores.
-    const known = before.find(one => one.machine === machine)?.cores ?? 0
-    return isStarved ? { machine, cores: Math.max(known, replicas[0].value) } : []
+    return isStarved ? { machine } : []
   })
   return full.sort((one, other) => one.machine.localeCompare(other.machine))
 }
@@ -62,10 +56,9 @@ export function processorFinding(
   since: number,
 ): Finding {
   const machines = cpus.map(({ machine }) => machine)
-  const cores = Number(Math.min(...cpus.map(one => one.cores)).toPrecision(2))
   return unknown({
     condition: CONDITION,
-    text: `The CPU of ${namesText(machines)} is full, at its limit of ${cores} ${cores === 1 ? 'core' : 'cores'}, so processes there respond late.`,
+    text: `The CPU of ${namesText(machines)} is full or at its limit, so processes there respond late.`,
     action: 'Move other work away, raise the CPU limit, or add cores.',
     nodes: scraped.filter(one => machines.includes(machineOf(one))).map(({ url }) => url),
     since,

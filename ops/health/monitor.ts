@@ -62,7 +62,7 @@ export class HealthMonitor {
       details: detail => this.results.get(detail) ?? [],
     }
     const { findings, suspect } = diagnose(this.conditions.update(snapshot), observation)
-    this.fullCpus = fullCpusIn(observation, this.fullCpus)
+    this.fullCpus = fullCpusIn(observation)
     this.isSettled = this.conditions.isComplete && suspect === null
     this.gaps = gapsOf(observation, findings).map(gap => {
       return { ...gap, since: this.gaps.find(({ key }) => key === gap.key)?.since ?? at }

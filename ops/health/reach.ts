@@ -47,7 +47,10 @@ export async function verdictOnEntry(url: string, token: string): Promise<Verdic
     condition: status === 401 || status === 403 ? 'MetricsDenied' : CONDITION,
     // Clients of this address fail too, and scripts rely on exit code 1 for that.
     ...((status === 0 || status >= 500) && { level: 'bad', impact: 'failing' }),
-    text: `Cannot check the cluster through ${url}: ${status === 200 ? 'no list of nodes in time' : error?.reason}.`,
+    text: `Cannot check the cluster through ${url}: ${status === 200 ? 'no list of nodes in time' : error?.reason}.`.replace(
+      /\?\.$/,
+      '?',
+    ),
     action:
       'Check the address, the token and the network from here, or give the address of another machine.',
     nodes: [url],

@@ -19,7 +19,7 @@ export const RECORDED = {
 } as const
 
 const CALL_MS = 3_000
-const PLAIN = z.object({
+const FIELDS = z.object({
   key: z.string(),
   condition: z.string(),
   level: z.enum(['warn', 'note']).catch('note'),
@@ -30,8 +30,7 @@ const PLAIN = z.object({
   href: z.string().nullable(),
   subjects: z.array(z.string()).default([]),
 })
-const FINDING = PLAIN.extend({ symptoms: z.array(PLAIN.transform(unknown)) }).transform(unknown)
-const RESPONSE = z.object({ findings: z.array(FINDING) })
+const RESPONSE = z.object({ findings: z.array(FIELDS.transform(unknown)) })
 
 export function withRecorded(verdict: Verdict, recorded: readonly Finding[]): Verdict {
   if (recorded.length === 0) return verdict

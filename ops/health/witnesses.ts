@@ -47,6 +47,7 @@ export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
     const cause = processorFinding(fullCpus, scraped, verdict.at)
     verdict = explainedBy(cause, verdict, one => isDueToCpu(one, fullCpus, scraped))
   }
+  verdict = withLateReplicas(verdict, scraped)
   const others = agents.filter(({ name }) => waiting.every(one => one.name !== name))
   verdict = withAgentStates(verdict, others)
   const named = [...agents, ...waiting].map(({ name }) => name)
@@ -57,12 +58,14 @@ export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
 export function closedMachines(fleet: readonly MachineView[]): readonly string[] {
   const reporting = fleet.filter(one => one.state !== 'retired' && !isSilent(one))
   const failures = reporting.flatMap(({ last }) => last?.unreached ?? [])
-  return reporting.flatMap(machine => {
+  const closed = reporting.flatMap(machine => {
     const running = machine.replicas
       .filter(({ gid }) => machine.last?.replicas.some(one => one.gid === gid && one.observed))
       .map(entry => urlAt(machine, portIndexOf(entry)))
     return failures.filter(url => running.includes(url)).length >= WITNESSES_MIN ? machine.name : []
   })
+  // If most machines are late for each other, none of them is the cause.
+  return 2 * closed.length < reporting.length ? closed : []
 }
 
 function withClosed(
@@ -84,6 +87,21 @@ function withClosed(
     href: '/machines',
   })
   return withoutUnreached(verdict, processes.filter(isMute), finding)
+}
+
+/** A replica that misses a scrape on a machine that responds is late, and no reason for a recovery. */
+function withLateReplicas(verdict: Verdict, scraped: readonly Scraped[]): Verdict {
+  const heard = new Set(scraped.filter(one => !isMute(one)).map(machineOf))
+  const late = scraped.filter(one => one.type === 'timeout' && heard.has(machineOf(one)))
+  const isDoubtful = ({ condition, nodes }: Finding): boolean =>
+    NO_QUORUM.includes(condition) && late.some(({ url }) => nodes.includes(url))
+  if (!verdict.findings.some(isDoubtful)) return verdict
+  const action =
+    'A silent replica is on a machine that responds, so it may only be late. Wait a minute, and look for what slows or pauses it.'
+  const findings = verdict.findings.map(one =>
+    isDoubtful(one) ? { ...withoutAdvice(one), action } : one,
+  )
+  return verdictOf(verdict.at, [...findings, ...verdict.notes])
 }
 
 /** Begins the verdict on an outage with what the machines without a responding replica say. */

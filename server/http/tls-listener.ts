@@ -106,6 +106,7 @@ function handshaker(
     return server.on('secureConnection', socket => {
       socket.disableRenegotiation()
       const address = addressOf(socket)
+      failedHandshakes.noteFinished(address)
       // Most clients check the certificate's name only after the handshake.
       socket.once('close', () => socket.bytesRead === 0 && failedHandshakes.note(address, 'unused'))
       const fault = clientFault(socket)

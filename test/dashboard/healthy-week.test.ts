@@ -114,4 +114,24 @@ test('1,000 tokens and 10,000 addresses stay within the bounds, and displace no 
     assert.ok(JSON.stringify(rollup).length < 26_000)
 })
 
+test('a busy client without one of the kept places gets a note when it stops', () => {
+  const { record } = recorder()
+  const crowd = Object.fromEntries(Array.from({ length: 150 }, (_, at) => [`app-${at}`, steady(1)]))
+  record(0, crowd)
+  for (let second = STEP; second < 200; second += STEP)
+    record(second, { ...crowd, late: steady(6) })
+  const texts = [200, 210, 220, 230].flatMap(second => record(second, crowd).findings)
+  assert.match(texts.at(-1).text, /late: sent 6 requests.s, and nothing since/)
+})
+
+test('an address whose other handshakes finish is not taken for one with a wrong CA', () => {
+  const table = new FailedHandshakes()
+  for (const address of ['10.0.0.1', '10.0.0.2']) table.note(address, 'aborted', 0)
+  table.noteFinished('::ffff:10.0.0.2', 0)
+  assert.deepEqual(
+    table.rows(10_000).map(({ cause }) => cause),
+    ['aborted', 'sporadic'],
+  )
+})
+
 test.run()

@@ -230,6 +230,9 @@ test('a lasting warning swallows no later incident, and a missed poll is none', 
     event('machine down', 120.2, 180),
     event('repairing', 180, 185),
     event('disk', 200, 201),
+    event('brief', 240, 240.1),
+    event('brief again', 241.9, 242),
+    event('frozen', 243, 250),
   ]
   const incidents = incidentsOf(events.reverse(), 300 * MINUTE)
   assert.equal(
@@ -239,6 +242,7 @@ test('a lasting warning swallows no later incident, and a missed poll is none', 
       endedAt && endedAt / MINUTE,
     ]),
     [
+      ['frozen', 240, 250],
       ['disk', 200, 201],
       ['machine down', 120, 185],
       ['certificate', 0, null],

@@ -78,6 +78,7 @@ for (const [name, clients, more, status, expected] of [
     `Warning: From 10.0.0.9: 3 handshakes/s fail since ${TIME}: unknown CA`,
   ],
   ['a client uses http://', {}, failing('plain'), 'warning', 'Warning: From 10.0.0.9: .* http://'],
+  ['callers give up on a slow node', {}, failing('sporadic'), 'good', 'Note: From 10.0.0.9: '],
   ["a load balancer's checks begin", {}, failing('unused'), 'good', 'Note: From 10.0.0.9: '],
   [
     'every write gets 412',
@@ -208,6 +209,32 @@ story('a change keeps its time through a restart of the dashboard', async site =
   await site.rig.restart(10_000)
   await site.traffic(40, clients)
   assert.deepEqual(await site.verdict(), before)
+})
+
+story('failing writes keep their start through an outage, and are named at once', async site => {
+  const clients = { ...USUAL, stock: steady(4, { conflicts: 2 }) }
+  await site.traffic(60, clients)
+  const [warning] = (await site.verdict()).text.split('\n')
+  await site.traffic(90, {}, { nodes: 1, missing: [{}, {}] })
+  await site.traffic(20, { ...USUAL, stock: steady(4, { errors: 4 }) })
+  await site.traffic(20, clients)
+  assert.equal((await site.verdict()).text.split('\n')[0], warning)
+})
+
+story('handshakes that no longer fail end their warning with the next sample', async site => {
+  await site.traffic(50, USUAL, failing('aborted'))
+  assert.equal((await site.verdict()).status, 'warning')
+  await site.traffic(20, USUAL)
+  assert.equal((await site.verdict()).status, 'good')
+})
+
+story('a new client that stops is never said to have sent nothing before', async site => {
+  await site.traffic(100, { ...USUAL, batch: steady(10) })
+  for (let round = 0; round < 5; round++) {
+    await site.traffic(10, USUAL)
+    assert.doesNotMatch((await site.verdict()).text, /sent 0 /)
+  }
+  assert.match((await site.verdict()).text, /batch: sent 10 requests.s, and nothing since/)
 })
 
 story('a dashboard that reaches few nodes blames no client', async site => {

@@ -6,7 +6,7 @@ import { ALERTS } from '../../ops/alerts/alert-rules.ts'
 import { unknown, type Verdict, verdictOf } from '../../ops/alerts/findings/verdict.ts'
 import { rankOf } from '../../ops/health/ranking.ts'
 import { verdictText } from '../../ops/health/verdict-text.ts'
-import { corrected } from '../../ops/health/witnesses.ts'
+import { closedMachines, corrected } from '../../ops/health/witnesses.ts'
 import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { simulateLinks } from '../support/dashboard/simulated-links.ts'
 import { SimulatedObserver } from '../support/dashboard/simulated-observer.ts'
@@ -131,6 +131,23 @@ test("no rule's advice reaches a minority, whether as a cause, a symptom or a no
       }
 })
 
+test('replicas that are late on machines that respond are no reason for a recovery', () => {
+  const action = 'If the disks are lost, run shardctl recover 1.'
+  const fields = { condition: 'ShardglassQuorumLost', level: 'bad', text: '', since: 0, action }
+  const adviceIf = type => {
+    const scraped = MACHINES.flatMap((machine, replica) => [
+      { url: machine, machine, role: 'shardmaster', gid: 0, replica, type: 'up' },
+      { url: `${machine}/1`, machine, role: 'shardkv', gid: 1, replica, type },
+    ])
+    const verdict = verdictOf(0, [unknown({ ...fields, nodes: ['m1/1', 'm2/1'] })])
+    return verdictText(
+      corrected(verdict, { scraped, fullCpus: [], fleet: [], agents: [], waiting: [] }),
+    )
+  }
+  assert.match(adviceIf('down'), RISKY)
+  assert.doesNotMatch(adviceIf('timeout'), RISKY)
+})
+
 test('a few machines that have every quorum, as after a recovery, keep their advice', () => {
   const action = 'If a recovery has given it up, keep it switched off.'
   const fields = { condition: 'ShardglassMachineSilent', level: 'warn', text: '', action, since: 0 }
@@ -150,7 +167,13 @@ test('a machine that accepts no new connections is named, once two others have t
     assert.deepEqual([status, findings.length], ['warning', 1], headline)
     assert.match(headline, /^Machine m2 accepts no new connections/)
   }
-  it.cluster.fleet.machines[1].silentMs = 60_000
+  const { machines } = it.cluster.fleet
+  const everywhere = MACHINES.flatMap(name => it.urlsOn(name))
+  assert.deepEqual(
+    closedMachines(machines.map(one => ({ ...one, last: { ...one.last, unreached: everywhere } }))),
+    [],
+  )
+  machines[1].silentMs = 60_000
   assert.doesNotMatch((await it.dashboard()).headline, /new connections/)
 })
 
@@ -198,7 +221,7 @@ test('a full CPU is one finding, with cut links and missed scrapes as its sympto
   const verdicts = await agreed(it)
   it.late = ['m2']
   for (const { findings, headline } of [...verdicts, await it.dashboard(1)]) {
-    assert.match(headline, /^The CPU of m2 is full, at its limit of 0\.[45]\d? cores/)
+    assert.match(headline, /^The CPU of m2 is full or at its limit/)
     assert.equal(findings.length, 1)
     assert.ok(findings[0].symptoms.some(({ condition }) => condition === 'ShardglassLinkBroken'))
   }

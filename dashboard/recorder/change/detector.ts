@@ -30,7 +30,7 @@ export type Change<Series> = {
   readonly key: string
   readonly series: Series
   readonly since: number
-  /** The median before the change, and the latest value. */
+  /** The median before the change, and the latest value on the change's side of it. */
   readonly before: number
   readonly value: number
 }
@@ -47,7 +47,10 @@ const LASTING_MS = 25_000
 const UNSETTLED_MS = 15_000
 /** Of contended writes, half of which conflict, ten in a row fail every few hours. */
 const CALLS_MIN = { change: 10, fault: 30 }
-/** A change ends if its series has no value for this long, as when a client makes no such calls. */
+/**
+ * A change ends if its series has no value for this long, as when a client makes no such calls. A
+ * fault only rests, and keeps its start if the next calls fail too.
+ */
 const STALE_MS = 60_000
 const NOTHING: Range = { low: 0, middle: 0, high: 0 }
 
@@ -60,7 +63,7 @@ export class Detector<Series> {
   }
 
   get changes(): readonly Change<Series>[] {
-    return [...this.tracks.values()].flatMap(({ change }) => change ?? [])
+    return [...this.tracks.values()].flatMap(track => (track.isResting ? [] : (track.change ?? [])))
   }
 
   /** Takes the values of the interval from `since` to `at`. */
@@ -73,8 +76,8 @@ export class Detector<Series> {
     for (const [key, track] of this.tracks) {
       const silentMs = Math.abs(interval.at - track.readAt)
       if (silentMs < STALE_MS) continue
-      track.end()
-      if (silentMs >= PAST_MS || !track.hasPast) this.tracks.delete(key)
+      track.rest()
+      if (silentMs >= PAST_MS || !(track.hasPast || track.isResting)) this.tracks.delete(key)
     }
   }
 }
@@ -82,6 +85,8 @@ export class Detector<Series> {
 class Track<Series> {
   change: Change<Series> | null = null
   readAt = 0
+  isResting = false
+  private isFault = false
   private past: Point[] = []
   private range: { readonly at: number; readonly usual: Range } | null = null
   private prior: number | undefined
@@ -101,6 +106,8 @@ class Track<Series> {
   add({ since, at }: { since: number; at: number }, reading: Reading<Series>): void {
     const { tolerance, value, calls = Number.POSITIVE_INFINITY } = reading
     this.readAt = at
+    this.isResting = false
+    this.isFault = tolerance.isFault === true
     this.follow(at, reading)
     if (tolerance.isFault && this.change !== null) return
     const usual = tolerance.isFault ? NOTHING : this.usualAt(at)
@@ -122,7 +129,12 @@ class Track<Series> {
       this.begin(this.run, usual, reading)
   }
 
-  end(): void {
+  rest(): void {
+    this.isResting = this.isFault && this.change !== null
+    if (!this.isResting) this.end()
+  }
+
+  private end(): void {
     this.change = null
     this.former = null
     this.run = null
@@ -142,7 +154,9 @@ class Track<Series> {
   private follow(at: number, { series, value, tolerance }: Reading<Series>): void {
     const { change, former } = this
     if (change === null) return
-    this.change = { ...change, series, value }
+    // A value on the other side belongs to the next change, which has its own time.
+    if (Math.sign(value - change.before) === Math.sign(change.value - change.before))
+      this.change = { ...change, series, value }
     // Half of the tolerance, or a value near its edge would end the change and begin it again.
     const narrow = tolerance.isFault
       ? tolerance

@@ -26,7 +26,10 @@ const HANDSHAKES: Readonly<Record<string, string>> = {
   'unknown-ca': 'unknown CA',
   certificate: "it rejects the server's certificate",
   protocol: 'no common TLS version or cipher',
-  aborted: "it hangs up, as a client does that has an unknown CA or rejects the certificate's name",
+  aborted:
+    "it hangs up, as a client does that has an unknown CA, rejects the certificate's name, or finds the node too slow",
+  sporadic:
+    'it hangs up while others succeed, so a node is slow, or one program there has an unknown CA',
   unused:
     "it sends no request, as a client does that has an unknown CA or rejects the certificate's name",
 } satisfies Record<HandshakeCause, string>
@@ -92,11 +95,11 @@ export const MEASURES = {
     factor: 2.5,
     rise: 20,
     fall: 1,
-    clause: level(whole, count => `${count} open watches`),
+    clause: level(whole, count => `${count} open watch${count === '1' ? '' : 'es'}`),
   },
   size: { factor: 5, rise: 1_024, fall: 200, clause: level(bytes, size => `${size} per request`) },
   traffic: { factor: 5, rise: 2 ** 20, clause: level(bytes, size => `transfers ${size}/s`) },
-  // A load balancer's checks do this too, so it is no fault.
+  // A load balancer's checks and the callers of a slow node do this too, so it is no fault.
   unused: { factor: 3, rise: 0.5, clause: handshakes },
   keys: { factor: 1.25, rise: 10_000, fall: 50, clause: level(whole, count => `${count} keys`) },
   bytes: {
@@ -142,7 +145,7 @@ export function readingsOf(sample: Sample, isWarm: boolean): readonly Reading<Se
   for (const [name, row] of Object.entries(sample.clients ?? {})) {
     const { requests, failed, reads, misses, writes, conflicts, ...rest } = clientFiguresOf(row)
     const add = of('client', name)
-    add('requests', requests, fresh)
+    add('requests', requests + rest.hangups, fresh)
     add('traffic', rest.bytes, fresh)
     add('writes', writes)
     add('watches', rest.watches)
@@ -151,14 +154,17 @@ export function readingsOf(sample: Sample, isWarm: boolean): readonly Reading<Se
     add('failed', failed / requests, { calls: requests, ...fresh })
     add('misses', misses / reads, { calls: reads })
     add('conflicts', conflicts / writes, { calls: writes })
-    add('noWrite', writes > 0 ? Number(conflicts >= writes) : null, { calls: writes })
+    // Writes that fail in another way, as during an outage, say nothing about their condition.
+    const hasSuccess = conflicts + failed < 0.99 * writes
+    add('noWrite', hasSuccess ? 0 : conflicts > failed ? 1 : null, { calls: conflicts })
     add('size', rest.bytes / requests, { calls: requests })
     for (const quantile of ['p50', 'p99'] as const)
       add(quantile, rest[quantile] || null, { calls: requests })
   }
   for (const { address, cause: detail, rate: calls } of sample.handshakes ?? []) {
     const add = of('address', address)
-    add(detail === 'unused' ? 'unused' : 'handshakes', calls, { calls, detail, ...fresh })
+    const isFault = detail !== 'unused' && detail !== 'sporadic'
+    add(isFault ? 'handshakes' : 'unused', calls, { calls, detail, ...fresh })
   }
   const gids = gidsIn([sample])
   for (const measure of ['keys', 'bytes'] as const) {

@@ -10,7 +10,7 @@ import { around, linkTo } from '../../model/time-range.ts'
 import type { State } from '../episodes.ts'
 import type { TimelineEvent } from '../event-log.ts'
 import type { Sample } from '../sample.ts'
-import { type Change, Detector, PAST_MS_MIN } from './detector.ts'
+import { type Change, Detector, PAST_MS_MIN, type Reading } from './detector.ts'
 import { MEASURES, readingsOf, type Series } from './measures.ts'
 
 type SeriesChange = Change<Series>
@@ -18,7 +18,7 @@ type Some<T> = readonly [T, ...T[]]
 
 const TOGETHER_MS = 60_000
 /** What the first screen has room for. */
-const SHOWN = { notes: 3, warnings: 5, subjects: 4, clauses: 2, events: 2, symptoms: 20 } as const
+const SHOWN = { notes: 3, warnings: 5, subjects: 4, clauses: 2, events: 2 } as const
 /** The events that may be the cause of a change. The others are findings or changes themselves. */
 const EFFECTS: readonly TimelineEvent['kind'][] = ['finding', 'client', 'recorder', 'backup']
 const ORDER: readonly string[] = Object.keys(MEASURES)
@@ -40,6 +40,8 @@ export class ChangeReport {
   causeOf: (client: string) => string = () => ''
   private readonly detector = new Detector<Series>()
   private clientsSince: number | null = null
+  /** The addresses in the last sample that has the nodes' reports. */
+  private failing: readonly Reading<Series>[] = []
 
   /** `past`: the stored samples, oldest first. */
   constructor(past: readonly Sample[] = []) {
@@ -53,7 +55,13 @@ export class ChangeReport {
   add(sample: Sample): void {
     if (sample.clients !== undefined) this.clientsSince ??= sample.at
     const isWarm = sample.at - (this.clientsSince ?? sample.at) >= PAST_MS_MIN
-    this.detector.update(sample, readingsOf(sample, isWarm))
+    const readings = readingsOf(sample, isWarm)
+    // Nodes list only the addresses that fail.
+    const listed = new Set(readings.map(({ key }) => key))
+    const isRead = sample.clients !== undefined
+    const ended = this.failing.filter(({ key }) => isRead && !listed.has(key))
+    if (isRead) this.failing = readings.filter(({ series }) => series.kind === 'address')
+    this.detector.update(sample, [...readings, ...ended.map(one => ({ ...one, value: 0 }))])
   }
 
   /** The timeline's states for the notes. It records the warnings as it does any finding. */
@@ -109,19 +117,17 @@ export class ChangeReport {
       .sort((one, other) => Math.abs(one.at - since) - Math.abs(other.at - since))
       .map(({ text }) => text)
     const shown = [...new Set(causes)].slice(0, SHOWN.events)
+    const texts = parts.slice(0, SHOWN.subjects).map(({ text }) => text)
+    if (parts.length > texts.length) texts.push(`And ${parts.length - texts.length} more.`)
     const [first] = parts
     return unknown({
       condition: RECORDED.change,
       key: `change/${since}`,
       level: 'note',
-      text: parts
-        .slice(0, SHOWN.subjects)
-        .map(({ text }) => text)
-        .join(' '),
+      text: texts.join(' '),
       action: shown.length === 0 ? '' : `In that minute: ${shown.join(' ')}`,
       href: parts.length === 1 && first ? first.href : linkTo('/timeline', around(since, now)),
       subjects: changes.flatMap(({ series }) => (series.kind === 'client' ? series.subject : [])),
-      symptoms: parts.slice(SHOWN.subjects, SHOWN.symptoms),
       since,
     })
   }

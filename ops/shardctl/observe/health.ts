@@ -33,10 +33,13 @@ export async function healthOf(session: Session): Promise<Verdict> {
   )
   const archive = isKnown.archive ? archiveUrl : null
   const { readRecorded, withRecorded } = await import('../../health/recorded.ts')
-  const [verdict, targets] = await Promise.all([
+  const list = () => newestTargets({ shardmasters: session.archiveListers, token: () => token })
+  const [verdict, early] = await Promise.all([
     checkHealth({ shardmasters, nodes, archive, token, entries }),
-    newestTargets({ shardmasters: session.archiveListers, token: () => token }),
+    list(),
   ])
+  // A slow cluster must not pass for one without a dashboard.
+  const targets = early ?? (verdict.status === 'good' ? await list() : null)
   const listed = targets?.filter(({ labels }) => labels.role === 'dashboard').map(urlOfTarget) ?? []
   // The local cluster lists neither its archive nor its dashboard.
   const isLocal = listed.length === 0 && archiveUrl === cluster.archive.url

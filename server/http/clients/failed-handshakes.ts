@@ -11,6 +11,8 @@ export type HandshakeCause =
   | 'protocol'
   | 'aborted'
   | 'unused'
+  /** Aborted, from an address whose other handshakes succeed. */
+  | 'sporadic'
 
 /** The pairs of address and cause in one window. Further ones are counted as OTHER_ADDRESSES. */
 export const SOURCES_MAX = 256
@@ -26,10 +28,12 @@ export class FailedHandshakes {
   private window = 0
   private current: Counts = new Map()
   private previous: Counts = new Map()
+  /** The addresses with a finished handshake in this window and in the one before. */
+  private finished = [new Set<string>(), new Set<string>()] as const
 
   note(address: string | undefined, cause: HandshakeCause, nowMs = performance.now()): void {
     this.advance(nowMs)
-    const given = address?.replace(/^::ffff:/, '') ?? OTHER_ADDRESSES
+    const given = sourceOf(address)
     const fits = this.current.size < SOURCES_MAX || this.current.has(`${given} ${cause}`)
     const source = { address: fits ? given : OTHER_ADDRESSES, cause }
     const key = `${source.address} ${cause}`
@@ -38,13 +42,27 @@ export class FailedHandshakes {
     this.current.set(key, counted)
   }
 
+  noteFinished(address: string | undefined, nowMs = performance.now()): void {
+    this.advance(nowMs)
+    const [current] = this.finished
+    if (current.size < SOURCES_MAX) current.add(sourceOf(address))
+  }
+
   /** The most frequent failures of the last whole window. */
   rows(nowMs = performance.now()): readonly HandshakeFailure[] {
     this.advance(nowMs)
     return [...this.previous.values()]
       .sort((one, other) => other.count - one.count)
       .slice(0, SOURCES_LISTED)
-      .map(({ count, ...source }) => ({ ...source, rate: count / CLIENT_WINDOW_SECONDS }))
+      .map(({ address, cause, count }) => {
+        // Callers also give up on a slow node, but a wrong CA lets no handshake finish.
+        const isSporadic = cause === 'aborted' && this.finished.some(one => one.has(address))
+        return {
+          address,
+          cause: isSporadic ? 'sporadic' : cause,
+          rate: count / CLIENT_WINDOW_SECONDS,
+        }
+      })
   }
 
   private advance(nowMs: number): void {
@@ -52,8 +70,13 @@ export class FailedHandshakes {
     if (window === this.window) return
     this.previous = window === this.window + 1 ? this.current : new Map()
     this.current = new Map()
+    this.finished = [new Set(), window === this.window + 1 ? this.finished[0] : new Set()]
     this.window = window
   }
+}
+
+function sourceOf(address: string | undefined): string {
+  return address?.replace(/^::ffff:/, '') ?? OTHER_ADDRESSES
 }
 
 export const failedHandshakes = new FailedHandshakes()
