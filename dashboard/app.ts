@@ -12,6 +12,8 @@ import { ownHeaders, securityHeaders } from './routes/headers.ts'
 import { loginRoutes, logoutRoutes } from './routes/login.tsx'
 import { metricsRoutes, statusRoutes } from './routes/monitoring.ts'
 import { pageRoutes } from './routes/pages.ts'
+import { localTimes } from './routes/preferences.ts'
+import { timeZoneRoutes } from './routes/time-zone.tsx'
 import { Responses } from './views/responses.tsx'
 
 const FAULT =
@@ -58,7 +60,8 @@ function appOf(site: Site): Hono<Env> {
   app.route('/', loginRoutes(site))
   app.route('/', statusRoutes(site))
 
-  app.use(loggedIn(site))
+  app.use(loggedIn(site), localTimes(site))
+  app.route('/', timeZoneRoutes(site))
   const pages = pageRoutes(site)
   const actions = actionRoutes(site).route('/', logoutRoutes(site))
   app.route('/', pages).route('/', actions)

@@ -4,8 +4,10 @@
 import { hasRole } from './auth/gate.ts'
 import type { Sessions } from './auth/session.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
+import type { TimeZone } from './model/time-zone.ts'
 import { type AnyPage, loadPage, Missing, type PageContext } from './page.ts'
 import { rendered, withBasePath } from './views/html.ts'
+import { withLocalTimes } from './views/local-times.ts'
 import { partOf } from './views/part.tsx'
 
 const STREAMS_MAX = 300
@@ -58,7 +60,12 @@ export class LiveStreams {
   }
 
   /** Streams one page's updates until the client disconnects or its session ends. */
-  stream(url: string, page: AnyPage, context: PageContext): ReadableStream<Uint8Array> {
+  stream(
+    url: string,
+    page: AnyPage,
+    context: PageContext,
+    zone: TimeZone,
+  ): ReadableStream<Uint8Array> {
     const { reader, sessions, ends, onFault } = this
     let stop = (): void => undefined
     let release = (): boolean => false
@@ -84,7 +91,7 @@ export class LiveStreams {
           if (!ends.has(stop)) return
           const changed = [...parts].filter(([name, html]) => sent.get(name) !== html)
           for (const [name, html] of changed) sent.set(name, html)
-          if (changed.length > 0) send(eventOf(changed))
+          if (changed.length > 0) send(withLocalTimes(eventOf(changed), zone))
         }
         const onPoll = (): void => void update().catch(onFault)
         release = () => {

@@ -6,6 +6,7 @@ import { ShardglassError } from '../server/client/clerk.ts'
 import type { Role } from '../server/http/gate/auth.ts'
 import type { Session } from './auth/session.ts'
 import type { StartedChange } from './model/started-change.ts'
+import type { RangeUse } from './model/time-range.ts'
 import type { Services } from './services.ts'
 import type { Html } from './views/html.ts'
 
@@ -66,6 +67,8 @@ export type Page<Model> = {
   json?(model: Model): unknown
   /** Without scripts, reload the page every few seconds. Leave unset on pages with text input. */
   readonly isReloading?: boolean
+  /** How the page uses the viewer's time range, which it finds in its query; null for not at all. */
+  readonly range?: (query: URLSearchParams) => RangeUse | null
 }
 
 /** Handles a form post. */
@@ -103,7 +106,7 @@ export type LoadedPage = {
 /** A page with its model type erased, so that all pages fit into one list. */
 export type AnyPage = Pick<
   Page<unknown>,
-  'path' | 'patterns' | 'role' | 'scope' | 'section' | 'isReloading'
+  'path' | 'patterns' | 'role' | 'scope' | 'section' | 'isReloading' | 'range'
 > & {
   readonly partNames: readonly string[]
   load(context: PageContext): Promise<LoadedPage | Missing>

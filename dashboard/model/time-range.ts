@@ -1,8 +1,10 @@
-// The time range of a page, from `from` and `to` in its URL.
+// The time range of a page, from `from` and `to` in its URL. A time there is in UTC unless it names
+// a zone, or the URL has `zone`.
 
-import { endOf, timeOf } from '../../ops/archive/times.ts'
+import { endOf, standardForm, timeOf } from '../../ops/archive/times.ts'
 import { RETENTION_MS } from '../recorder/journal.ts'
 import { time } from '../views/format.ts'
+import { instantOf, type TimeZone, wallOf } from './time-zone.ts'
 
 /** A time interval; both ends are in ms since 1970. */
 export type Interval = { readonly from: number; readonly to: number }
@@ -14,10 +16,27 @@ export type TimeRange = Interval & {
   readonly ignored: readonly string[]
 }
 
-const CONTEXT_MS = 60_000
+/** How a page uses the time range. */
+export type RangeUse = {
+  /** The value of `from` while the viewer has chosen none. */
+  readonly span: string
+  /** The greatest length. */
+  readonly lengthMsMax: number
+}
 
-/** Parses the range. `span`, such as `1h`, is its length if the query has no `from`. */
-export function rangeOf(query: URLSearchParams, now: number, span: string): TimeRange {
+/** The value of `from` that leaves the start open. */
+export const ANY_TIME = '0'
+/** For what the dashboard has recorded. */
+export const RECORDED_RANGE: RangeUse = { span: '1h', lengthMsMax: RETENTION_MS }
+/** For a search of the archive, which may reach further back. */
+export const ARCHIVED_RANGE: RangeUse = { span: ANY_TIME, lengthMsMax: Number.POSITIVE_INFINITY }
+
+const CONTEXT_MS = 60_000
+/** A date, a time of day or both, in standard form and without a zone. */
+const WALL_TIME = /^(?=.)(?:\d{4}-\d\d-\d\d[t ]*)?(?:\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)?$/
+
+export function rangeOf(query: URLSearchParams, now: number, use = RECORDED_RANGE): TimeRange {
+  const { span, lengthMsMax } = use
   const ignored: string[] = []
   const typed = (name: string): string => {
     const text = query.get(name)?.trim() ?? ''
@@ -29,13 +48,33 @@ export function rangeOf(query: URLSearchParams, now: number, span: string): Time
   const start = timeOf(fields.from, now * 1000)
   const end = Math.min(now * 1000, endOf(fields.to, start ?? 0, now * 1000) ?? now * 1000)
   const to = Math.round(end / 1000)
-  const from = Math.max(0, to - RETENTION_MS, Math.round((start ?? timeOf(span, end) ?? 0) / 1000))
+  const from = Math.max(0, to - lengthMsMax, Math.round((start ?? timeOf(span, end) ?? 0) / 1000))
   if (from >= to) {
     ignored.push('the time range: it must start in the past, and before its end')
-    return { ...rangeOf(new URLSearchParams(), now, span), ignored }
+    return { ...rangeOf(new URLSearchParams(), now, use), ignored }
   }
   if (fields.from === '' && fields.to === '') fields.from = span
   return { from, to, fields, ignored }
+}
+
+/** The query with `from` and `to`, which were typed in `zone`, in UTC. Ages stay as they are. */
+export function inUtc(query: URLSearchParams, zone: TimeZone, now: number): URLSearchParams {
+  const converted = new URLSearchParams(query)
+  const nowMicros = 1000 * wallOf(now, zone)
+  let start = 0
+  for (const name of ['from', 'to']) {
+    const text = query.get(name) ?? ''
+    const wall = WALL_TIME.test(standardForm(text, 0)) ? endOf(text, start, nowMicros) : null
+    if (wall === null || wall <= 0) continue
+    converted.set(name, time(instantOf(wall / 1000, zone)))
+    start = wall
+  }
+  return converted
+}
+
+/** Whether a field is an age such as `1h`, so that it moves with the present. */
+export function isAge(field: string): boolean {
+  return timeOf(field, 0) !== timeOf(field, 1)
 }
 
 export function fieldsOf({ from, to }: Interval): TimeRange['fields'] {

@@ -18,6 +18,7 @@ import { ArchiveNote } from '../views/archive-note.tsx'
 import { ago, plural, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Empty, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
+import { timed } from '../views/times.tsx'
 
 const LEVELS = { clean: 'ok', violated: 'bad', unknown: 'warn' } as const
 const LOGS_SHOWN = 200
@@ -74,7 +75,7 @@ function ViolationPanel({ violation }: { readonly violation: Violation }) {
   return (
     <Panel
       title={`Violation ${id}: ${summary}`}
-      note={`${time(firstAt)} UTC${repeats}`}
+      note={timed(`at ${time(firstAt)} UTC${repeats}`)}
       class={acknowledged === null ? 'danger' : ''}
     >
       {evidence.map(({ traceId, node, claim }) => (
@@ -90,7 +91,7 @@ function ViolationPanel({ violation }: { readonly violation: Violation }) {
             <b>What to do:</b> {WORDING[check].remedy}
           </>
         ) : (
-          visible(`Acknowledged by ${acknowledged.by} at ${time(acknowledged.at)} UTC.`)
+          timed(`Acknowledged by ${acknowledged.by} at ${time(acknowledged.at)} UTC.`)
         )}
       </p>
     </Panel>
@@ -117,7 +118,7 @@ function Acknowledge(props: { readonly open: readonly Violation[]; readonly sess
 
 function Checks({ report }: { readonly report: AuditReport }) {
   return (
-    <Panel title="What was checked" note={`since ${time(report.since)} UTC`}>
+    <Panel title="What was checked" note={timed(`since ${time(report.since)} UTC`)}>
       <Table label="Checks" head={['Rule', 'Checked', 'Not seen', ['Open violations', 'num']]}>
         {report.checks.map(one => {
           const [rule, checked, unseen] = checkCells(one)

@@ -1,7 +1,7 @@
 // `/charts.json`: the recorded metrics by group. The Timeline page draws them.
 
 import { groupSeriesOf } from '../model/group-series.ts'
-import { rangeOf } from '../model/time-range.ts'
+import { RECORDED_RANGE, rangeOf } from '../model/time-range.ts'
 import { jsonPage } from '../page.ts'
 
 export const charts = jsonPage({
@@ -10,7 +10,7 @@ export const charts = jsonPage({
   section: 'timeline',
   async load({ services: { reader, recorder, nowMs, grafana }, query }) {
     const { config } = await reader.current()
-    const range = rangeOf(query, nowMs(), '15m')
+    const range = rangeOf(query, nowMs(), { ...RECORDED_RANGE, span: '15m' })
     const { samples, stepMs } = await recorder.samples(range.from, range.to)
     const { series, more, heat } = groupSeriesOf(samples, null)
     return {

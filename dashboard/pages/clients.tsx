@@ -14,7 +14,7 @@ import type { Client, ClientList, ClientQuery, LockList } from '../../ops/views/
 import { CLIENT_ORDERS, failuresOf } from '../../ops/views/clients.ts'
 import { hasRole } from '../auth/gate.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'
-import { linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
+import { linkTo, RECORDED_RANGE, rangeOf, type TimeRange } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import type { Recorder } from '../recorder/recorder.ts'
 import { clientIn } from '../recorder/sample.ts'
@@ -25,7 +25,8 @@ import { ago, bytes, plural, short } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
 import { Locks } from '../views/lock-panel.tsx'
-import { RangeLinks } from '../views/range-fields.tsx'
+import { Ignored } from '../views/search-fields.tsx'
+import { timed } from '../views/times.tsx'
 
 type ClientsModel = ClientList & {
   readonly at: number
@@ -45,36 +46,31 @@ export const clientsPage = page<ClientsModel>({
   role: 'monitor',
   section: 'clients',
   title: titleOf,
+  range: query => (query.get('token')?.trim() ? RECORDED_RANGE : null),
   load,
   view: (model, { session }, part) => (
     <>
-      <h1>{titleOf(model)}</h1>
+      <div class="title-row">
+        <h1>{titleOf(model)}</h1>
+        {model.history && hasRole(session, 'reader') && (
+          <a
+            href={linkTo('/requests', {
+              token: model.query.name ?? null,
+              ...model.history.range.fields,
+            })}
+          >
+            Its slow and failed requests →
+          </a>
+        )}
+      </div>
+      <Ignored fields={model.history?.range.ignored ?? []} />
       {part('findings')}
       {model.query.name === undefined && <Search {...model.query} />}
       {part('clients')}
-      {model.history && (
-        <div class="filters">
-          <RangeLinks
-            path="/clients"
-            range={model.history.range}
-            kept={{ token: model.query.name ?? null }}
-          />
-          {hasRole(session, 'reader') && (
-            <a
-              href={linkTo('/requests', {
-                token: model.query.name ?? null,
-                ...model.history.range.fields,
-              })}
-            >
-              Its slow and failed requests →
-            </a>
-          )}
-        </div>
-      )}
       {model.history && part('history')}
       <div id="locks">{part('locks')}</div>
       <p class="dim">
-        {memoryText(model, model.at)}{' '}
+        {timed(memoryText(model, model.at), model.at)}{' '}
         {hasRole(session, 'admin') && <a href="/settings">Manage tokens</a>}
       </p>
     </>
@@ -125,7 +121,7 @@ async function load({
   )
   const at = services.nowMs()
   const history =
-    name === undefined ? null : await historyOf(name, rangeOf(given, at, '1h'), services.recorder)
+    name === undefined ? null : await historyOf(name, rangeOf(given, at), services.recorder)
   return { ...list, at, query, findings, locks, history }
 }
 
@@ -209,7 +205,10 @@ function Details({ client, nowMs }: { readonly client: Client; readonly nowMs: n
       <dd>
         {last === null
           ? 'none seen'
-          : `${last.op} from ${last.address}, ${ago(last.at, nowMs)}: ${refusalText(last, nowMs)}`}
+          : timed(
+              `${last.op} from ${last.address}, ${ago(last.at, nowMs)}: ${refusalText(last, nowMs)}`,
+              nowMs,
+            )}
       </dd>
       <dt>Errors</dt>
       <dd class={errors > 0 ? 'bad' : ''}>{`${short(errors)}/s`}</dd>

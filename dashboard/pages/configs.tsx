@@ -17,6 +17,7 @@ import { clusterOf } from '../model/node-status.ts'
 import { causeText } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
 import { ignoredOf, type SearchFields, searchOf } from '../model/search.ts'
+import { ARCHIVED_RANGE } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { DiffTable, MapAt, Slider } from '../views/config-views.tsx'
@@ -62,6 +63,8 @@ export const configs = page<ConfigsModel>({
   role: 'monitor',
   section: 'configs',
   title: () => 'Configurations',
+  // Without `show`, `to` is the number of a configuration. A search by configuration needs no range.
+  range: query => (query.get('show') === 'handoffs' && isRanged(query) ? ARCHIVED_RANGE : null),
   async load(context) {
     const { services, session, query } = context
     const view = await services.reader.current()
@@ -120,6 +123,10 @@ export const configs = page<ConfigsModel>({
       ),
   },
 })
+
+function isRanged(query: URLSearchParams): boolean {
+  return !query.get('config') || query.has('from') || query.has('to')
+}
 
 async function loadHistory(context: PageContext): Promise<HistoryModel | Missing> {
   const { config: latest } = await context.services.reader.current()
@@ -188,7 +195,7 @@ function HandoffCells({
 
 const HISTORY_HEAD = [
   ['Number', 'num'],
-  'Decided (UTC)',
+  'Decided',
   'What',
   'Who',
   'Reason',

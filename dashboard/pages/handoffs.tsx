@@ -18,6 +18,7 @@ import { visible } from '../views/html.ts'
 import { Notice, Panel, Table } from '../views/layout.tsx'
 import { Moves } from '../views/moves.tsx'
 import { SpanFigure, sideText } from '../views/span-figure.tsx'
+import { timed } from '../views/times.tsx'
 
 const LIMIT = 50
 
@@ -138,7 +139,7 @@ function Waterfall({ spans }: { readonly spans: readonly ArchivedSpan[] }) {
   return (
     <>
       <Summary spans={spans} />
-      <Panel title="Phases" note={`from ${time(start / 1000)} UTC; notches mark events`}>
+      <Panel title="Phases" note={timed(`from ${time(start / 1000)} UTC; notches mark events`)}>
         <SpanFigure spans={spans} />
       </Panel>
       <Panel title="Events">

@@ -12,9 +12,10 @@ import { around, linkTo } from '../model/time-range.ts'
 import { Missing, page } from '../page.ts'
 import type { TimelineEvent } from '../recorder/event-log.ts'
 import { EventTable } from '../views/event-table.tsx'
-import { time, whole } from '../views/format.ts'
+import { whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
-import { Panel } from '../views/layout.tsx'
+import { Panel, Time } from '../views/layout.tsx'
+import { timed } from '../views/times.tsx'
 
 type IncidentModel = Omit<Incident, 'troubles'> & {
   readonly now: number
@@ -38,7 +39,7 @@ export const incidentPage = page<IncidentModel>({
   patterns: { at: '[0-9]+' },
   role: 'monitor',
   section: 'timeline',
-  title: ({ at }) => `Incident of ${time(at)}`,
+  title: () => 'Incident',
   async load({ services: { recorder, nowMs }, params }) {
     const now = nowMs()
     const all = recorder.events(0)
@@ -61,13 +62,19 @@ export const incidentPage = page<IncidentModel>({
   },
   view: ({ at, endedAt, level, story, events, eventCount, now }) => (
     <>
-      <h1>{`Incident of ${time(at)}`}</h1>
+      <h1>
+        Incident of <Time ms={at} />
+      </h1>
       <Panel title="What happened" note={LEVEL_WORDS[level]}>
         <dl class="facts">
           {LINES.map(([line, label]) => (
             <>
               <dt>{label}</dt>
-              <dd>{visible(story[line])}</dd>
+              <dd>
+                {line === 'changes' || line === 'logged'
+                  ? visible(story[line])
+                  : timed(story[line], at)}
+              </dd>
             </>
           ))}
         </dl>

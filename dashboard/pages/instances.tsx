@@ -14,7 +14,7 @@ import { ArchiveNote } from '../views/archive-note.tsx'
 import { bytes, clock, plural, time, whole } from '../views/format.ts'
 import { type Html, visible } from '../views/html.ts'
 import { Lanes } from '../views/lanes.tsx'
-import { Panel, Table } from '../views/layout.tsx'
+import { Panel, Table, Time } from '../views/layout.tsx'
 import { ClockNote } from '../views/time-axis.tsx'
 
 type InstanceModel = {
@@ -221,7 +221,7 @@ function Details({ gid, slot, span, others, replay }: InstanceModel) {
   const details: readonly (readonly [string, Html])[] = [
     ['Leader', visible(span.node)],
     ['Ballot', attributeOf(span, ATTR.ballot)],
-    ['Started (UTC)', `${time(start).slice(0, 10)} ${clock(start)}`],
+    ['Started', <Time ms={start} text={`${time(start).slice(0, 10)} ${clock(start)}`} />],
     ['Duration', durationFormat(replay.total)(span.durationMicros)],
     ['Value', valueText(span)],
     ['Phases', span.attributes[ATTR.path] === 'full' ? 'prepare and accept' : ONE_PHASE],

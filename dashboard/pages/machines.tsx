@@ -10,7 +10,7 @@ import { type MachineSummary, machineSummaries, runningNames } from '../model/ma
 import { usagePoint } from '../model/machine-usage.ts'
 import { type Headline, headlineOf, sentence, troublesOf } from '../model/machines.ts'
 import { clusterOf } from '../model/node-status.ts'
-import { rangeOf } from '../model/time-range.ts'
+import { RECORDED_RANGE, rangeOf } from '../model/time-range.ts'
 import { Missing, page } from '../page.ts'
 import type { Services } from '../services.ts'
 import { Changes } from '../views/change-editor.tsx'
@@ -19,8 +19,7 @@ import { ago, bytes, plural, time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { healthyText, MachineCards, MachineGrid } from '../views/machine-cards.tsx'
-import { MachineTable, machineHref } from '../views/machine-table.tsx'
-import { RangeLinks } from '../views/range-fields.tsx'
+import { MachineTable } from '../views/machine-table.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { UsageCharts, type UsageHistory } from '../views/usage-charts.tsx'
 
@@ -214,7 +213,7 @@ function History(props: {
       {entries.length === 0 ? (
         <Empty>Nothing has happened yet.</Empty>
       ) : (
-        <Table label="History" head={['Time (UTC)', 'By', 'What and why']}>
+        <Table label="History" head={['Time', 'By', 'What and why']}>
           {entries.map(entry => (
             <tr>
               <td>
@@ -252,13 +251,14 @@ export const machinePage = page<MachineModel>({
   role: 'monitor',
   section: 'machines',
   title: ({ name }) => `Machine ${name}`,
+  range: () => RECORDED_RANGE,
   async load({ services, params: { name = '' }, query }) {
     const { fleet, at, summaries: all } = await modelOf(services)
     const summaries = all.filter(one => one.name === name)
     const records = fleet?.machines.filter(one => one.name === name) ?? []
     if (summaries.length + records.length === 0)
       return new Missing(404, 'There is no such machine.')
-    const range = rangeOf(query, services.nowMs(), '1h')
+    const range = rangeOf(query, services.nowMs())
     const { samples, stepMs } = await services.recorder.samples(range.from, range.to)
     const usage = samples.map(sample => usagePoint(sample.at, sample.machines?.[name]))
     return { at, name, fleet, records, summaries, range, stepMs, usage }
@@ -266,17 +266,16 @@ export const machinePage = page<MachineModel>({
   json: ({ at, records, usage }) => ({ at, records, usage }),
   view: (model, { session }, part) => (
     <>
-      <h1>{visible(`Machine ${model.name}`)}</h1>
-      {part('machine')}
-      <Ignored fields={model.range.ignored} />
       <div class="title-row">
-        <RangeLinks path={machineHref(model.name)} range={model.range} />
+        <h1>{visible(`Machine ${model.name}`)}</h1>
         {model.summaries.some(({ replicas }) => replicas.length > 0) && (
           <p>
             <a href={`/nodes?machine=${encodeURIComponent(model.name)}`}>Nodes on this machine</a>
           </p>
         )}
       </div>
+      <Ignored fields={model.range.ignored} />
+      {part('machine')}
       {part('usage')}
       {hasRole(session, 'admin') && <MachineControls {...model} />}
     </>

@@ -5,7 +5,13 @@ import { queryArchive } from '../model/archive-result.ts'
 import type { ClusterView } from '../model/cluster-reader.ts'
 import { KEY_BYTES_MAX, keyInField, keyOf } from '../model/key-form.ts'
 import { wholeParam } from '../model/params.ts'
-import { type LinkFields, linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
+import {
+  type LinkFields,
+  linkTo,
+  RECORDED_RANGE,
+  rangeOf,
+  type TimeRange,
+} from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { concerns, type TimelineEvent } from '../recorder/event-log.ts'
 import { keyHashOf } from '../requests/key-hash.ts'
@@ -14,7 +20,7 @@ import { EventTable } from '../views/event-table.tsx'
 import { plural } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
-import { RangeFields, RangeLinks } from '../views/range-fields.tsx'
+import { KeptRange } from '../views/range-control.tsx'
 import { RequestCauses } from '../views/request-causes.tsx'
 import { Ignored, OrderAndSubmit } from '../views/search-fields.tsx'
 
@@ -51,13 +57,14 @@ export const requestsPage = page<RequestsModel>({
   role: 'reader',
   section: 'requests',
   title: () => 'Slow and failed requests',
+  range: () => RECORDED_RANGE,
   async load(context) {
     const { services, query } = context
     const view = await services.reader.current()
     const filter = filterOf(query, view)
     if (filter instanceof Missing) return filter
     const now = services.nowMs()
-    const range = rangeOf(query, now, '1h')
+    const range = rangeOf(query, now)
     const owner = view.config?.shards[filter.shard ?? -1] ?? null
     const outages = services.recorder
       .events(range.from, range.to)
@@ -65,12 +72,11 @@ export const requestsPage = page<RequestsModel>({
       .slice(0, OUTAGES_SHOWN)
     return { now, range, filter, outages, ...(await search(context, view, filter, range)) }
   },
-  view: model => (
+  view: (model, { query }) => (
     <>
       <h1>Slow and failed requests</h1>
-      <SearchForm {...model} />
+      <SearchForm filter={model.filter} query={query} />
       <Ignored fields={model.range.ignored} />
-      <RangeLinks path="/requests" range={model.range} kept={fieldsOf(model.filter)} />
       {model.problem === null ? null : <Notice level="warn">{visible(model.problem)}</Notice>}
       <Requests {...model} />
       {model.outages.length === 0 ? null : (
@@ -167,7 +173,7 @@ function fieldsOf({ key, shard, token, only, order }: Filter): LinkFields {
   }
 }
 
-function SearchForm({ filter, range }: RequestsModel) {
+function SearchForm({ filter, query }: Pick<RequestsModel, 'filter'> & Pick<PageContext, 'query'>) {
   const { text, isEncoded } = keyInField(filter.key ?? '')
   return (
     <form class="row" method="get" action="/requests">
@@ -197,7 +203,7 @@ function SearchForm({ filter, range }: RequestsModel) {
           spellcheck={false}
         />
       </label>
-      <RangeFields range={range} />
+      <KeptRange query={query} />
       <label>
         Result
         <select name="only">

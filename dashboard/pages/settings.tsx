@@ -16,6 +16,7 @@ import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { timed } from '../views/times.tsx'
 
 type SettingsModel = {
   readonly at: number
@@ -146,7 +147,7 @@ function Tokens({ model, session }: SettingsProps) {
     >
       {model.tokensError !== null && <Notice level="bad">{visible(model.tokensError)}</Notice>}
       {(model.search !== '' || model.tokens.length > TOKENS_SHOWN) && <TokenSearch {...model} />}
-      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires (UTC)', 'Last used', '']}>
+      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
         {model.tokens
           .slice(0, TOKENS_SHOWN)
           .map(({ name, role, prefix, expiresAt, lastUsedAt }) => (
@@ -178,7 +179,7 @@ function Tokens({ model, session }: SettingsProps) {
             </tr>
           ))}
       </Table>
-      <p class="dim">{model.usageNote}</p>
+      <p class="dim">{timed(model.usageNote)}</p>
     </Panel>
   )
 }
@@ -256,7 +257,7 @@ function CreateToken({ model, session, draft }: SettingsProps) {
 function AuditTable({ entries }: { readonly entries: readonly AuditEntry[] }) {
   if (entries.length === 0) return <Empty>Nothing yet.</Empty>
   return (
-    <Table label="Audit log" head={['When (UTC)', 'Who', 'What', 'Result']}>
+    <Table label="Audit log" head={['When', 'Who', 'What', 'Result']}>
       {entries.map(({ at, who, what, result }) => (
         <tr>
           <td>

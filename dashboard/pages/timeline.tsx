@@ -6,9 +6,15 @@ import { type GroupSeries, groupSeriesOf } from '../model/group-series.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
 import { entryOf, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
 import { wholeParam } from '../model/params.ts'
-import { type LinkFields, linkTo, rangeOf, type TimeRange } from '../model/time-range.ts'
+import {
+  type LinkFields,
+  linkTo,
+  RECORDED_RANGE,
+  rangeOf,
+  type TimeRange,
+} from '../model/time-range.ts'
 import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
-import { page } from '../page.ts'
+import { type PageContext, page } from '../page.ts'
 import { concerns, EVENT_KINDS, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
 import { gidsIn } from '../recorder/sample.ts'
 import { IncidentList } from '../views/change-list.tsx'
@@ -16,9 +22,10 @@ import { EventTable, KIND_NAMES } from '../views/event-table.tsx'
 import { time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
-import { RangeFields, RangeLinks } from '../views/range-fields.tsx'
+import { KeptRange } from '../views/range-control.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { TimelineFigure } from '../views/timeline-figure.tsx'
+import { timed } from '../views/times.tsx'
 
 type TimelineModel = {
   readonly now: number
@@ -49,10 +56,11 @@ export const timeline = page<TimelineModel>({
   role: 'monitor',
   section: 'timeline',
   title: () => 'Timeline',
+  range: () => RECORDED_RANGE,
   async load({ services: { reader, recorder, nowMs }, query }) {
     const view = await reader.current()
     const now = nowMs()
-    const range = rangeOf(query, now, '1h')
+    const range = rangeOf(query, now)
     const gid = wholeParam(query.get('gid'), 0, 2 ** 31)
     const kind = EVENT_KINDS.find(one => one === query.get('kind')) ?? null
     const { samples, stepMs } = await recorder.samples(range.from, range.to)
@@ -84,21 +92,20 @@ export const timeline = page<TimelineModel>({
     }
   },
   json: ({ byGroup, ...model }) => ({ ...model, series: byGroup?.series }),
-  view: (model, { services: { grafana }, session }, part) => (
+  view: (model, { services: { grafana }, session, query }, part) => (
     <>
-      <h1>Timeline</h1>
+      <div class="title-row">
+        <h1>Timeline</h1>
+        <ViewLinks {...model} grafana={grafana} />
+      </div>
       {model.recording.problem === null ? null : (
         <Notice level="warn">{visible(model.recording.problem)}</Notice>
       )}
       <Ignored fields={model.ignored} />
-      <div class="filters">
-        <RangeLinks path="/timeline" range={model.range} kept={keptOf(model)} />
-        <ViewLinks {...model} grafana={grafana} />
-      </div>
       {part('history')}
       <div class="filters">
-        <Filters {...model} />
-        {hasRole(session, 'reader') && <RequestSearch {...model} />}
+        <Filters {...model} query={query} />
+        {hasRole(session, 'reader') && <RequestSearch query={query} />}
       </div>
       {part('events')}
     </>
@@ -111,7 +118,7 @@ export const timeline = page<TimelineModel>({
       return (
         <Panel
           title={gid === null ? 'History' : `History: ${groupName(gid)}`}
-          note={`click to zoom in${reach}`}
+          note={timed(`click to zoom in${reach}`)}
         >
           <TimelineFigure {...model} kept={keptOf(model)} />
         </Panel>
@@ -158,11 +165,11 @@ function ViewLinks({
   )
 }
 
-function Filters({ range, filter, gids, byGroup }: TimelineModel) {
+function Filters({ query, filter, gids, byGroup }: TimelineModel & Pick<PageContext, 'query'>) {
   return (
     <form class="row" method="get" action="/timeline">
       {byGroup && <input type="hidden" name="view" value="groups" />}
-      <RangeFields range={range} />
+      <KeptRange query={query} />
       <label>
         Group
         <select name="gid">
@@ -190,11 +197,10 @@ function Filters({ range, filter, gids, byGroup }: TimelineModel) {
   )
 }
 
-function RequestSearch({ range }: TimelineModel) {
+function RequestSearch({ query }: Pick<PageContext, 'query'>) {
   return (
     <form class="row" method="get" action="/requests">
-      <input type="hidden" name="from" value={range.fields.from} />
-      <input type="hidden" name="to" value={range.fields.to} />
+      <KeptRange query={query} />
       <label>
         Key
         <input name="key" placeholder="any" spellcheck={false} autocomplete="off" />

@@ -11,9 +11,10 @@ import { Missing, page } from '../page.ts'
 import { analyze, type RequestRow } from '../requests/rows.ts'
 import { clock, plural, time } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
-import { Panel, Table } from '../views/layout.tsx'
+import { Panel, Table, Time } from '../views/layout.tsx'
 import { operationText } from '../views/request-causes.tsx'
 import { labelOf, replayLink, SpanFigure } from '../views/span-figure.tsx'
+import { timed } from '../views/times.tsx'
 
 type TraceModel = {
   readonly traceId: string
@@ -101,7 +102,7 @@ function RequestSummary({ sentence, isFailed, token, node, at }: RequestRow) {
     <p class="trace-summary">
       {isFailed && <b class="bad">Failed. </b>}
       <b>{`${visible(cut(sentence, TEXT_SHOWN))}.`}</b>
-      {visible(` Sent${client} to ${node} at ${time(at)} UTC.`)}
+      {timed(` Sent${client} to ${node} at ${time(at)} UTC.`)}
     </p>
   )
 }
@@ -118,7 +119,10 @@ function SpanPanel({ span, duration }: SpanProps) {
     <details class="panel">
       <summary>
         <b>{visible(cut(labelOf(span), 80))}</b> {duration(span.durationMicros)}{' '}
-        <span class="dim">{`${visible(cut(span.node, 64))}, ${clock(span.startMicros / 1000)} UTC`}</span>
+        <span class="dim">
+          {visible(cut(span.node, 64))},{' '}
+          <Time ms={span.startMicros / 1000} text={clock(span.startMicros / 1000)} />
+        </span>
         {status === 'error' ? (
           <span class="bad">{` error: ${visible(cut(statusMessage ?? '', TEXT_SHOWN))}`}</span>
         ) : null}

@@ -9,6 +9,7 @@ import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { groupsOf } from '../model/groups.ts'
 import { type LiveSearch, searchLive } from '../model/live-search.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
+import { ARCHIVED_RANGE } from '../model/time-range.ts'
 import { jsonPage, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { bytes, clock, micros, time, whole } from '../views/format.ts'
@@ -46,6 +47,7 @@ export const traces = page<TracesModel>({
   role: 'reader',
   section: 'traces',
   title: () => 'Spans',
+  range: () => ARCHIVED_RANGE,
   async load(context) {
     const { services, session, query } = context
     const id = query.get('id')?.trim().toLowerCase() ?? ''
@@ -196,8 +198,6 @@ const SEARCH = [
   ['shard', 'Shard', 5],
   ['config', 'Configuration', 8],
   ['outcome', 'Outcome', 10],
-  ['from', 'From (1h, or a time)', 12],
-  ['to', 'To', 12],
 ] as const
 
 /** Whether the search has a filter that only its form shows. */
@@ -213,7 +213,7 @@ function SearchForm({
   readonly fields: SearchFields
   readonly isForInstances: boolean
 }) {
-  const inputs = SEARCH.filter(([name]) => !isForInstances || ['gid', 'from', 'to'].includes(name))
+  const inputs = SEARCH.filter(([name]) => !isForInstances || name === 'gid')
   return (
     <form class="row" method="get" action="/traces">
       <label>
@@ -266,7 +266,7 @@ function SpanResults({
           label="Spans"
           head={[
             'Kind',
-            'Started (UTC)',
+            'Started',
             ['Duration', 'num'],
             'Node',
             ['Group', 'num'],

@@ -11,6 +11,7 @@ import type { LoginLink } from '../auth/login-link.ts'
 import type { Session, Sessions } from '../auth/session.ts'
 import type { LiveStreams } from '../live.ts'
 import type { StartedChange } from '../model/started-change.ts'
+import type { TimeZone } from '../model/time-zone.ts'
 import type { Action, AnyPage } from '../page.ts'
 import type { Services } from '../services.ts'
 import type { ActionTracer } from '../tracing/action-tracer.ts'
@@ -45,6 +46,8 @@ export type Env = {
   Variables: {
     /** Set by the guard `loggedIn`. */
     session: Session
+    /** Set by `localTimes`. */
+    zone: TimeZone
     /** Set by the guard `ownForm`. */
     form: URLSearchParams
     /** Set by `traced`, before an action. */

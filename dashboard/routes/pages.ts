@@ -3,11 +3,14 @@
 
 import { Hono } from 'hono'
 import { isInPlace, json, redirect } from '../exchange.ts'
+import { rangeOf } from '../model/time-range.ts'
 import { type AnyPage, type LoadedPage, loadPage, Missing, type PageContext } from '../page.ts'
 import { redirectOf } from '../redirects.ts'
 import { jsonUrl, partOf, streamUrl } from '../views/part.tsx'
+import type { RangeControlProps } from '../views/range-control.tsx'
 import { type Env, type Request, routeOf, type Site } from './context.ts'
 import { permitted, textQuery } from './guards.ts'
+import { rangeCookie, withKeptRange } from './preferences.ts'
 
 /** One request for a page, on any of its routes. */
 type Visit = {
@@ -81,9 +84,31 @@ async function withModel(
 }
 
 async function whole(visit: Visit): Promise<Response> {
-  const { site, page, context, url } = visit
-  const moved = redirectOf(page.path, context.query)
+  const { site, request, page, context, url } = visit
+  const { query } = context
+  const moved = redirectOf(page.path, query)
   if (moved !== null) return redirect(moved)
+  const use = page.range?.(query) ?? null
+  if (use === null) return framed(visit, null)
+  // The range goes into the URL of the live parts, which therefore need no cookie and stay shared.
+  const kept = withKeptRange(site, request, query, use)
+  const range = rangeOf(kept, site.services.nowMs(), use)
+  const { path } = request.req
+  const response = await framed(
+    {
+      ...visit,
+      context: { ...context, query: kept },
+      url: kept === query ? url : `${path}?${kept}`,
+    },
+    { path, query: kept, range, use, zone: request.var.zone },
+  )
+  if ((query.has('from') || query.has('to')) && range.ignored.length === 0)
+    response.headers.append('set-cookie', rangeCookie(site, range))
+  return response
+}
+
+function framed(visit: Visit, range: RangeControlProps | null): Promise<Response> {
+  const { site, page, context, url } = visit
   return withModel(visit, model => {
     const frame = {
       title: model.title,
@@ -92,6 +117,8 @@ async function whole(visit: Visit): Promise<Response> {
       live: page.partNames.length > 0 ? streamUrl(url) : null,
       isReloading: page.isReloading === true,
       jsonHref: jsonUrl(url),
+      url,
+      range,
     }
     const body = model.view(context, name => partOf(model, name, context, url))
     if (context.isInPlace) return site.responses.inPlace(200, body)
@@ -117,5 +144,7 @@ function stream({ site: { streams }, request, page, context, url }: Visit): Resp
   const headers = { 'content-type': 'text/event-stream', 'x-accel-buffering': 'no' }
   // The stream of a HEAD response would never be read.
   const isHead = request.req.method === 'HEAD'
-  return new Response(isHead ? null : streams.stream(url, page, context), { headers })
+  return new Response(isHead ? null : streams.stream(url, page, context, request.var.zone), {
+    headers,
+  })
 }

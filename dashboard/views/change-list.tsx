@@ -5,6 +5,7 @@ import type { Observation } from '../model/observations.ts'
 import { time } from './format.ts'
 import { visible } from './html.ts'
 import { Time } from './layout.tsx'
+import { timed } from './times.tsx'
 
 export function IncidentList({ incidents }: { readonly incidents: readonly IncidentEntry[] }) {
   return (
@@ -14,7 +15,7 @@ export function IncidentList({ incidents }: { readonly incidents: readonly Incid
           <Time ms={at} text={time(at).slice(5)} />{' '}
           <a href={href}>
             <b class={level}>{endedAt === null ? 'Ongoing incident' : 'Incident'}:</b>{' '}
-            {visible(text)}
+            {timed(text, at)}
           </a>
         </li>
       ))}

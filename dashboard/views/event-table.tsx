@@ -2,9 +2,11 @@
 
 import { around, linkTo } from '../model/time-range.ts'
 import type { EventKind, TimelineEvent } from '../recorder/event-log.ts'
+import { eventText } from './event-text.tsx'
 import { seconds, time, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Table, Time } from './layout.tsx'
+import { timed } from './times.tsx'
 
 export const KIND_NAMES: Readonly<Record<EventKind, string>> = {
   finding: 'Finding',
@@ -29,7 +31,7 @@ export function EventTable(props: {
 }) {
   return (
     <div class="stacked">
-      <Table label="Events" head={['Start (UTC)', 'Duration', 'Kind', 'What happened']}>
+      <Table label="Events" head={['Start', 'Duration', 'Kind', 'What happened']}>
         {props.events.map(event => (
           <Row event={event} now={props.now} />
         ))}
@@ -39,7 +41,7 @@ export function EventTable(props: {
 }
 
 function Row({ event, now }: { readonly event: TimelineEvent; readonly now: number }) {
-  const { at, endedAt = at, kind, level, text, href, action, symptoms = [] } = event
+  const { at, endedAt = at, kind, level, href, action, symptoms = [] } = event
   const severity = { bad: 'Critical', warn: 'Warning', note: 'Note' }[level]
   return (
     <tr>
@@ -52,7 +54,7 @@ function Row({ event, now }: { readonly event: TimelineEvent; readonly now: numb
       <td class={level}>{kind === 'finding' ? <b>{severity}</b> : KIND_NAMES[kind]}</td>
       <td class="wrap">
         <p>
-          {visible(text)} {event.count && `At least ${whole(event.count)} times. `}
+          {eventText(event)} {event.count && `At least ${whole(event.count)} times. `}
           {href === null ? null : <a href={href}>details</a>}
         </p>
         {action === undefined ? null : (
@@ -60,7 +62,7 @@ function Row({ event, now }: { readonly event: TimelineEvent; readonly now: numb
             <summary>{symptoms.length === 0 ? 'What to do' : 'What to do, and symptoms'}</summary>
             <p>{visible(action)}</p>
             {symptoms.map(symptom => (
-              <p class="dim">{visible(symptom)}</p>
+              <p class="dim">{timed(symptom, at)}</p>
             ))}
           </details>
         )}

@@ -8,6 +8,7 @@ import { logPageFor } from '../../ops/views/logged-lines.ts'
 import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'
+import { timed } from './times.tsx'
 
 /** Causes beyond this number are collapsed, so that they do not push the page out of sight. */
 const CAUSES_SHOWN = 3
@@ -70,7 +71,7 @@ function Cause({ finding, id, now }: CauseProps) {
     <li class={`finding ${level}`} id={id}>
       <b class="mark">{LEVEL_WORDS[level]}</b>{' '}
       <div>
-        <span class="cause">{visible(text)}</span> {visible(action)}
+        <span class="cause">{timed(text)}</span> {visible(action)}
         {linksOf(finding)}
         {now !== undefined && isDated && (
           <small class="since">{` since ${momentText(finding.since, now)}`}</small>
@@ -90,7 +91,7 @@ function Folded(props: { readonly summary: string; readonly findings: readonly F
       <ul>
         {props.findings.map(finding => (
           <li>
-            {visible(finding.text)}
+            {timed(finding.text)}
             {linksOf(finding)}
           </li>
         ))}

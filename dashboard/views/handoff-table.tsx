@@ -12,8 +12,6 @@ const SEARCH = [
   ['shard', 'Shard'],
   ['config', 'Configuration'],
   ['gid', 'Group'],
-  ['from', 'From (1h, or a time)'],
-  ['to', 'To'],
 ] as const
 
 export function HandoffSearch({ fields }: { readonly fields: SearchFields }) {
@@ -43,7 +41,9 @@ export function HandoffTable({
   return (
     <Panel title="Finished handoffs" note="a shard opens its phases" class="config-history">
       <ArchiveNote result={found} />
-      {found.value !== null && lines.length === 0 ? <Empty>The archive has none.</Empty> : null}
+      {found.value !== null && lines.length === 0 ? (
+        <Empty>The archive has none that match.</Empty>
+      ) : null}
       {lines.length === 0 ? null : (
         <Table
           label="Handoffs"
@@ -52,7 +52,7 @@ export function HandoffTable({
             ['Config', 'num'],
             'From',
             'To',
-            'Started (UTC)',
+            'Started',
             ['Duration', 'num'],
             ['Clients waited', 'num'],
             ['Keys', 'num'],

@@ -10,7 +10,7 @@ import { Table, Time } from './layout.tsx'
 
 const HEAD = [
   ['Slot', 'num'],
-  'At (UTC)',
+  'Started',
   ['Duration', 'num'],
   ['Decided in', 'num'],
   ['Applied in', 'num'],

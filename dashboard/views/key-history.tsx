@@ -13,14 +13,15 @@ import type { HistoryGap, HistoryWrite } from '../../server/telemetry/history/hi
 import { keyUrl } from '../model/key-form.ts'
 import { visible } from './html.ts'
 import { Empty, Panel, Table, Time } from './layout.tsx'
+import { timed } from './times.tsx'
 
-const HEAD = ['Time (UTC)', 'Operation', 'Token', 'Version', 'Paxos instance']
+const HEAD = ['Time', 'Operation', 'Token', 'Version', 'Paxos instance']
 
 export function LastWrite({ history }: { readonly history: HistoryResult }) {
   if ('problem' in history || !history.isNewest) return null
   return (
     <p>
-      <b>{visible(summaryText(history))}</b> <a href="#history">History</a>
+      <b>{timed(summaryText(history))}</b> <a href="#history">History</a>
     </p>
   )
 }
@@ -43,7 +44,7 @@ export function HistoryPanel({
   const { key, entries, next, isNewest } = history
   return (
     <div id="history" class="stacked key-history">
-      <Panel title="History" note={reachText(history)}>
+      <Panel title="History" note={timed(reachText(history))}>
         {entries.length === 0 ? (
           <Empty>No writes.</Empty>
         ) : (
@@ -104,7 +105,7 @@ function GapRow({ gap }: { readonly gap: HistoryGap }) {
   return (
     <tr>
       <td class="wrap" colspan={HEAD.length}>
-        {gap.reason === 'earlier' ? <b>End</b> : <b class="warn">Gap</b>} {gapText(gap)}
+        {gap.reason === 'earlier' ? <b>End</b> : <b class="warn">Gap</b>} {timed(gapText(gap))}
       </td>
     </tr>
   )

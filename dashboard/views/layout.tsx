@@ -4,11 +4,15 @@ import type { Child } from 'hono/jsx'
 import type { AssetUrls } from '../assets.ts'
 import type { Session } from '../auth/session.ts'
 import type { Level } from '../model/health.ts'
+import { linkTo } from '../model/time-range.ts'
 import type { Section } from '../page.ts'
-import type { Html } from './html.ts'
 import { visible } from './html.ts'
 import { Areas, Tabs } from './navigation.tsx'
+import { RangeControl, type RangeControlProps } from './range-control.tsx'
 import { STATUS_WORDS, type Status, StatusLink } from './status.tsx'
+import { ZoneName } from './times.tsx'
+
+export { Time } from './times.tsx'
 
 export type FrameOptions = {
   readonly title: string
@@ -24,6 +28,9 @@ export type FrameOptions = {
   /** Whether a browser without scripts reloads the page every few seconds. */
   readonly isReloading: boolean
   readonly jsonHref: string | null
+  /** The page's own path and query; absent for an error, or the result of a form. */
+  readonly url?: string
+  readonly range?: RangeControlProps | null
   readonly children?: Child
 }
 
@@ -60,10 +67,16 @@ export function Frame(options: FrameOptions) {
         </a>
         {session === null ? null : <Head {...options} session={session} />}
         {status === null ? null : <aside id="stale" class="stale-banner" hidden />}
-        {session === null ? null : <Tabs session={session} section={options.section} />}
+        {session === null ? null : (
+          <div class="toolbar">
+            <Tabs session={session} section={options.section} />
+            {options.range && <RangeControl {...options.range} />}
+          </div>
+        )}
         <main id="main" tabindex={-1}>
           {options.children}
         </main>
+        {session === null ? null : <Foot url={options.url} />}
         {live === null ? null : <div id="live" {...{ 'hx-sse:connect': live }} hx-swap="none" />}
       </body>
     </html>
@@ -99,6 +112,17 @@ function Head(options: FrameOptions & { session: Session }) {
         </form>
       </div>
     </header>
+  )
+}
+
+function Foot({ url }: { readonly url: string | undefined }) {
+  return (
+    <footer class="foot" data-reloadable={url === undefined ? undefined : ''}>
+      <p>
+        Times are in <ZoneName />.{' '}
+        <a href={linkTo('/time-zone', { to: url ?? null })}>Change the time zone</a>
+      </p>
+    </footer>
   )
 }
 
@@ -174,14 +198,6 @@ export function GroupTag({ gid }: { readonly gid: number }) {
 /** One of eight colours, none of which is used for a status; 0 for no group. */
 export function colourOf(gid: number): number {
   return gid <= 0 ? 0 : ((gid - 1) % 8) + 1
-}
-
-export function Time({ ms, text }: { readonly ms: number; readonly text: string }): Html {
-  return (
-    <time datetime={Number.isFinite(ms) && ms > 0 ? new Date(ms).toISOString() : undefined}>
-      {text}
-    </time>
-  )
 }
 
 /** A table that scrolls horizontally if it is too wide. */

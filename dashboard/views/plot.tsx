@@ -5,6 +5,7 @@ import type { Child } from 'hono/jsx'
 import type { Interval } from '../model/time-range.ts'
 import { bytes, time } from './format.ts'
 import { GAP_MS, round, type Sample } from './svg.ts'
+import { Time, ZoneName } from './times.tsx'
 
 export const WIDTH = 1000
 export const HEIGHT = 100
@@ -80,11 +81,15 @@ export function TimeAxis({ from, to }: Interval) {
     to - from > 43_200_000 ? time(ms).slice(5, 16) : time(ms).slice(11)
   return (
     <>
-      <span class="dim">UTC</span>
+      <span class="dim">
+        <ZoneName />
+      </span>
       <div class="axis">
-        {[0, 0.25, 0.5, 0.75, 1].map(share => (
-          <span>{label(from + share * (to - from))}</span>
-        ))}
+        {[0, 0.25, 0.5, 0.75, 1]
+          .map(share => from + share * (to - from))
+          .map(ms => (
+            <Time ms={ms} text={label(ms)} />
+          ))}
       </div>
     </>
   )

@@ -7,11 +7,12 @@ import { plural, time } from './format.ts'
 import { cut, visible } from './html.ts'
 import { Panel, Table, Time } from './layout.tsx'
 import { Legend, percent } from './time-axis.tsx'
+import { timed } from './times.tsx'
 
 const ROWS_SHOWN = 4
 const TOKENS_SHOWN = 3
 const HEAD = [
-  'Start (UTC)',
+  'Start',
   'Request',
   'Token',
   'Result',
@@ -50,7 +51,7 @@ function Cause({ cause, rows, ...rest }: Scaled & { readonly cause: string }) {
       note={summaryOf(rows)}
       class="request-cause stacked"
     >
-      {finding ? <p class="dim">{`At that time: ${visible(finding)}`}</p> : null}
+      {finding ? <p class="dim">{timed(`At that time: ${finding}`, rows[0]?.at)}</p> : null}
       <Rows label={`Requests: ${cause}`} rows={rows.slice(0, ROWS_SHOWN)} {...rest} />
       {more.length > 0 && (
         <details>

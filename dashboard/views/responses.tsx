@@ -9,7 +9,7 @@ import type { ClusterReader } from '../model/cluster-reader.ts'
 import { clusterOf } from '../model/node-status.ts'
 import type { Section } from '../page.ts'
 import { type Html, markup, rendered, withBasePath } from './html.ts'
-import { Frame, Notice } from './layout.tsx'
+import { Frame, type FrameOptions, Notice } from './layout.tsx'
 
 /** What an error response needs of Hono's context. There is no session before the login's guard. */
 type Request = {
@@ -73,14 +73,8 @@ export class Responses {
 
   async html(
     status: number,
-    frame: {
-      readonly title: string
-      readonly session: Session | null
-      readonly section: Section | null
-      readonly live?: string | null
-      readonly isReloading?: boolean
-      readonly jsonHref?: string | null
-    },
+    frame: Pick<FrameOptions, 'title' | 'session' | 'section' | 'url' | 'range'> &
+      Partial<Pick<FrameOptions, 'live' | 'isReloading' | 'jsonHref'>>,
     body: Html,
   ): Promise<Response> {
     const { assets, reader } = this.options

@@ -15,7 +15,7 @@ export function Retention({ usage, rows }: RetentionModel) {
       </summary>
       <Table
         label="Retention"
-        head={['Class', 'Reaches back', 'To (UTC)', ['Spans', 'num'], ['Size', 'num'], 'Contents']}
+        head={['Class', 'Reaches back', 'Oldest', ['Spans', 'num'], ['Size', 'num'], 'Contents']}
       >
         {rows.map(({ oldestMicros, ...row }) => (
           <tr>

@@ -12,9 +12,9 @@ import {
 import type { TrafficPoint } from '../model/traffic.ts'
 import { type EventKind, endOf, type TimelineEvent } from '../recorder/event-log.ts'
 import type { Measurement } from '../recorder/sample.ts'
+import { eventText } from './event-text.tsx'
 import { bytes, micros, plural, short } from './format.ts'
 import { HeatMap } from './heat-map.tsx'
-import { visible } from './html.ts'
 import { colourOf } from './layout.tsx'
 import {
   Chart,
@@ -156,7 +156,7 @@ function Lane({ name, range, events, kept }: FigureProps & { readonly name: stri
             tabindex={-1}
           >
             <rect class={event.level} x={x} y={15} width={width} height={70}>
-              <title>{visible(event.text)}</title>
+              <title>{eventText(event)}</title>
             </rect>
           </a>
         ))}

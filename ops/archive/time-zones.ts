@@ -47,18 +47,23 @@ export function withNumericZone(text: string, localMs: number): string {
  * name.
  */
 export function splitNamedZone(text: string): { wall: string; offsetAt: Offset } | null {
-  const [, wall, timeZone] = /^(.*\d[:-]\d.*) ([a-z]+\/[\w/+-]+)$/.exec(text) ?? []
+  const [, wall, timeZone = ''] = /^(.*\d[:-]\d.*) ([a-z]+\/[\w/+-]+)$/.exec(text) ?? []
   if (wall === undefined) return null
+  const offsetAt = offsetOf(timeZone)
+  return offsetAt && { wall: wall.trim(), offsetAt }
+}
+
+/** The offset of the zone with this IANA name; null if there is no such zone. */
+export function offsetOf(timeZone: string): Offset | null {
   try {
     const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
-    const offsetAt: Offset = atMs => {
+    return atMs => {
       const [, sign, hours = 0, minutes = 0] =
         /GMT([+-])(\d\d):(\d\d)/.exec(format.format(atMs)) ?? []
       return (sign === '-' ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes))
     }
-    return { wall: wall.trim(), offsetAt }
   } catch {
-    return null // no such zone
+    return null
   }
 }
 

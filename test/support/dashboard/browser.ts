@@ -20,6 +20,7 @@ export type ViewOptions = {
   readonly isDark?: boolean
   readonly isPhone?: boolean
   readonly hasScripts?: boolean
+  readonly timeZone?: string
   /** Accepts the certificate of a test deployment's own authority. */
   readonly hasOwnAuthority?: boolean
 }
@@ -41,6 +42,7 @@ export async function watchedPage(
   const context = await browser.newContext({
     viewport: isPhone ? { width: 390, height: 844 } : { width: 1360, height: 860 },
     colorScheme: isDark ? 'dark' : 'light',
+    timezoneId: options.timeZone ?? 'UTC',
     javaScriptEnabled: hasScripts,
     deviceScaleFactor: isPhone ? 2 : 1,
     ignoreHTTPSErrors: options.hasOwnAuthority ?? false,

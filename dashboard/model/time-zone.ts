@@ -1,0 +1,57 @@
+// A viewer's time zone, and the conversions between its clocks and UTC. Models, links and JSON forms
+// are in UTC throughout: only what a viewer reads and types is converted.
+
+import { type Offset, offsetAtWall, offsetOf } from '../../ops/archive/time-zones.ts'
+
+export type TimeZone = {
+  /** The IANA name, such as `Europe/Berlin`. It has no character that HTML or a cookie escapes. */
+  readonly name: string
+  readonly offsetAt: Offset
+}
+
+export const UTC: TimeZone = { name: 'UTC', offsetAt: () => 0 }
+
+const NAME = /^[a-z][\w/+-]{0,63}$/i
+const DAY_MS = 86_400_000
+/** Name → zone, since making one takes a millisecond. There are about 600, in any spelling. */
+const known = new Map<string, TimeZone>([[UTC.name, UTC]])
+const KNOWN_MAX = 1_000
+
+/** Null if there is no such zone. */
+export function zoneNamed(name: string | null | undefined): TimeZone | null {
+  if (!name || !NAME.test(name)) return null
+  const cached = known.get(name)
+  if (cached !== undefined) return cached
+  const offsetAt = offsetOf(name)
+  if (offsetAt === null) return null
+  const zone = { name, offsetAt }
+  if (known.size < KNOWN_MAX) known.set(name, zone)
+  return zone
+}
+
+/** What the zone's clocks show at `ms`, as the time at which clocks in UTC show the same. */
+export function wallOf(ms: number, { offsetAt }: TimeZone): number {
+  return ms + offsetAt(ms)
+}
+
+/** The inverse of `wallOf`. Of a time that occurs twice, it gives the first occurrence. */
+export function instantOf(wallMs: number, { offsetAt }: TimeZone): number {
+  return wallMs - offsetAtWall(wallMs, offsetAt)
+}
+
+/** Whether the clocks show this time twice, because daylight saving time ends. */
+export function isRepeated(ms: number, { offsetAt }: TimeZone): boolean {
+  const before = offsetAt(ms - DAY_MS)
+  const after = offsetAt(ms + DAY_MS)
+  const shift = before - after
+  return shift > 0 && offsetAt(ms - shift) !== offsetAt(ms + shift)
+}
+
+/** `UTC+2`, `UTC-3:30` or `UTC`. Unlike `CST`, it has one meaning, and `shardctl` reads it. */
+export function offsetText(ms: number, { offsetAt }: TimeZone): string {
+  const minutes = offsetAt(ms) / 60_000
+  if (minutes === 0) return 'UTC'
+  const rest = Math.abs(minutes) % 60
+  const hours = Math.floor(Math.abs(minutes) / 60)
+  return `UTC${minutes < 0 ? '-' : '+'}${hours}${rest === 0 ? '' : `:${String(rest).padStart(2, '0')}`}`
+}
