@@ -5,11 +5,12 @@ import { isRecord } from '../../../server/base/json.ts'
 import { BATCH_REQUEST_BYTES_MAX } from '../../../server/base/limits.ts'
 import type { AtomicOperation, Check, OperationResult } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
+import { jsonValue } from '../../views/export-line.ts'
 import { decodeBase64 } from '../import/fields.ts'
 import { parseJson, refuseRepeatedMembers } from '../import/json-source.ts'
 import { decoderFor } from '../import/text.ts'
 import { CODE, type Session, say, show, UsageError } from '../session.ts'
-import { jsonValue, readInput } from './keys.ts'
+import { readInput } from './keys.ts'
 
 /** An operation in JSON form. Only the extra fields are checked here; the Clerk checks the rest. */
 type Operation = AtomicOperation & {

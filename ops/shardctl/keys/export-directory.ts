@@ -4,8 +4,9 @@ import { type ByteString, textOf } from '../../../server/base/bytes.ts'
 import { givenPath } from '../../../server/process/invocation.ts'
 import { describe } from '../../../server/process/lifecycle.ts'
 import type { OfflineState } from '../../../server/runtime/disk/offline-state.ts'
+import type { ExportedKey } from '../../views/export-line.ts'
 import { CODE, say, UsageError } from '../session.ts'
-import { type ExportedKey, printExport, type RangeFlags } from './lists.ts'
+import { printExport, type RangeFlags } from './lists.ts'
 
 type Selection = RangeFlags & { readonly prefix: string }
 

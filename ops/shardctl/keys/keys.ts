@@ -1,6 +1,5 @@
 // shardctl's commands on single keys.
 
-import { isUtf8 } from 'node:buffer'
 import { SECOND } from '../../../server/base/duration.ts'
 import { VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
 import {
@@ -10,6 +9,7 @@ import {
   type WriteCondition,
 } from '../../../server/client/clerk.ts'
 import { invocation, isInputDirectory } from '../../../server/process/invocation.ts'
+import { jsonValue } from '../../views/export-line.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 
 export type ConditionFlags = {
@@ -160,10 +160,6 @@ export async function readInput(bytesMax: number): Promise<Buffer> {
     throw new UsageError(`standard input cannot be read: ${reason}`)
   }
   return Buffer.concat(chunks)
-}
-
-export function jsonValue(value: Buffer): { value: string } | { base64: string } {
-  return isUtf8(value) ? { value: value.toString('utf8') } : { base64: value.toString('base64') }
 }
 
 function optionsOf({ ttl, keepTtl, ...flags }: WriteFlags): PutOptions {

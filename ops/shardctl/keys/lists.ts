@@ -1,11 +1,11 @@
 // shardctl's commands that read many keys: list and export.
 
-import type { ListedKey, ListOptions } from '../../../server/client/clerk.ts'
+import type { ListOptions } from '../../../server/client/clerk.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { reserveOutput, syncOutput, writeOutput } from '../../../server/process/standard-output.ts'
+import { type ExportedKey, exportLine } from '../../views/export-line.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
-import { jsonValue } from './keys.ts'
 
 /** A key range: `from` is inclusive, `to` exclusive. */
 export type RangeFlags = {
@@ -63,16 +63,11 @@ function optionsOf(prefix: string | undefined, { snapshot, ...range }: RangeFlag
   return { prefix: prefix ?? '', ...range, ...(snapshot && { consistency: 'snapshot' }) }
 }
 
-export type ExportedKey = Pick<ListedKey, 'key' | 'value' | 'ttlMs'>
-
 export async function printExport(
   keys: AsyncIterable<ExportedKey> | Iterable<ExportedKey>,
 ): Promise<void> {
   reserveOutput()
-  const count = await print(keys, ({ key, value, ttlMs }) => {
-    const ttl = ttlMs === null ? {} : { ttl: ttlMs / 1000 }
-    return JSON.stringify({ key, ...jsonValue(value ?? Buffer.alloc(0)), ...ttl })
-  })
+  const count = await print(keys, exportLine)
   syncOutput()
   say(`${count} keys`)
 }

@@ -3,8 +3,8 @@
 import type { KeyEvent } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { writeOutput } from '../../../server/process/standard-output.ts'
+import { jsonValue } from '../../views/export-line.ts'
 import { CODE, type Session, say } from '../session.ts'
-import { jsonValue } from './keys.ts'
 
 export async function watch(
   session: Session,
