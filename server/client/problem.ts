@@ -88,6 +88,8 @@ export type Problem = {
   readonly key: string | null
   /** Set if the leader could not have served the request in time: when to try again. */
   readonly retryAfterMs?: number
+  /** Set if a delete by prefix broke off: the keys that it had deleted. */
+  readonly deleted?: number
 }
 
 const PREFIX = 'urn:shardglass:'
@@ -102,6 +104,7 @@ export function problemOf(status: number, value: unknown): Problem {
   const fields = isRecord(value) ? value : {}
   const { type, title, detail, outcome } = fields
   const retryAfterMs = wholeNumber(fields.retryAfterMs)
+  const deleted = wholeNumber(fields.deleted)
   const code =
     typeof type === 'string' && type.startsWith(PREFIX) ? type.slice(PREFIX.length) : null
   const hint = status === 303 ? ': is this the port of the dashboard, and not of the API?' : ''
@@ -115,6 +118,7 @@ export function problemOf(status: number, value: unknown): Problem {
     version: wholeNumber(fields.version),
     key: firstText(fields.key),
     ...(retryAfterMs !== null && { retryAfterMs }),
+    ...(deleted !== null && { deleted }),
   }
 }
 

@@ -3,7 +3,13 @@
 
 import { clearInterval, setInterval } from 'node:timers'
 import { jsonOf } from '../../base/json.ts'
-import { errorOf, notUnderstood, readProblem, type ShardglassError } from '../problem.ts'
+import {
+  errorOf,
+  notUnderstood,
+  type Problem,
+  readProblem,
+  type ShardglassError,
+} from '../problem.ts'
 import { ENTRY_ATTEMPTS_MAX } from '../relay/relays.ts'
 import {
   type Answer,
@@ -33,7 +39,8 @@ export type NodeCall = Omit<ExchangeLimits, 'signal'> &
 type Fault = 'timeout' | 'aborted' | 'unreachable' | 'tls' | 'refused' | 'not-json' | 'odd'
 
 /** `reason` is the `detail` without the address. */
-export type CallError = ShardglassError & { readonly fault: Fault; readonly reason: string }
+export type CallError = ShardglassError &
+  Pick<Problem, 'deleted'> & { readonly fault: Fault; readonly reason: string }
 
 export type CallResult<T> =
   | { readonly value: T; readonly error: null; readonly headers: Readonly<Record<string, unknown>> }
@@ -76,7 +83,11 @@ export async function callJson<T = unknown>(
     return failed(fault, failure(answer, isWrite, url), answer.cause.message)
   }
   const { status, headers, body } = answer
-  if (status !== 200) return failed('refused', errorOf(readProblem(status, body), status, isWrite))
+  if (status !== 200) {
+    const problem = readProblem(status, body)
+    const progress = problem.deleted === undefined ? {} : { deleted: problem.deleted }
+    return failed('refused', Object.assign(errorOf(problem, status, isWrite), progress))
+  }
   const invalid = (fault: Fault, cause?: unknown): CallResult<T> =>
     failed(fault, notUnderstood(url, status, isWrite, cause), 'its response is invalid')
   const json = jsonOf(body)
