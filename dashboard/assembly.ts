@@ -20,6 +20,8 @@ import { hostsOf } from './auth/gate.ts'
 import type { LoginLink } from './auth/login-link.ts'
 import { Sessions } from './auth/session.ts'
 import { ClusterReader, type ClusterSource } from './model/cluster-reader.ts'
+import { FolderMeter } from './model/folder-sizes.ts'
+import { KeyExports } from './model/key-export.ts'
 import { WrittenSlots } from './model/written-slots.ts'
 import type { Options } from './options.ts'
 import { ACTIONS, PAGES } from './pages.ts'
@@ -105,12 +107,16 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     onFault,
     log,
   })
+  const connections = new Connections({ perNode: 4 })
   const services: Services = {
     reader,
     recorder: recording.recorder,
     nowMs,
     clients: new Clients({ shardmasters: currentShardmasters, archive }),
-    connections: new Connections({ perNode: 4 }),
+    connections,
+    bulkConnections: connections.share(16),
+    folderMeter: new FolderMeter(),
+    keyExports: new KeyExports(),
     keyNodes: nodes.map(({ url }) => url).filter(url => !shardmasters.includes(url)),
     audit,
     written: new WrittenSlots(),
@@ -158,6 +164,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
       await tracer.close()
       await recording.close()
       await Promise.all([reader.close(), services.clients.close(), services.connections.close()])
+      await services.bulkConnections.close()
       services.audit.close()
     },
   }

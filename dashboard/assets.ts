@@ -22,7 +22,14 @@ export type AssetUrls = {
 type Asset = { readonly type: string; readonly plain: Buffer; readonly zipped: Buffer }
 
 const SCRIPT = 'text/javascript; charset=utf-8'
-const SCRIPTS = ['time-zone.js', 'dashboard.js', 'status.js', 'sizes.js', 'changes.js']
+const SCRIPTS = [
+  'time-zone.js',
+  'dashboard.js',
+  'status.js',
+  'sizes.js',
+  'key-forms.js',
+  'changes.js',
+]
 const HTMX = ['dist/htmx.min.js', 'dist/ext/hx-sse.min.js']
 /** Styles that all pages share. They come first, so that the styles of a page can override them. */
 const SHARED_STYLES = ['base.css', 'frame.css', 'tables.css', 'forms.css', 'groups.css']

@@ -18,6 +18,8 @@ export type PageContext = {
   readonly query: URLSearchParams
   /** Whether htmx shows the response inside another page. */
   readonly isInPlace: boolean
+  /** Whether the page's JSON form is asked for. */
+  readonly isJson?: boolean
   /** The W3C traceparent of an action's span, if the action is traced. */
   readonly traceParent?: string | undefined
 }
@@ -92,6 +94,15 @@ export type Outcome =
       readonly title: string
       readonly body: Html
     }
+  | Download
+
+/** A file to save, which is sent as it is produced. `name` must be plain ASCII without quotes. */
+export type Download = {
+  readonly type: 'download'
+  readonly name: string
+  readonly contentType: string
+  readonly pieces: AsyncGenerator<string>
+}
 
 /** A page bound to one loaded model, which all its views share. */
 export type LoadedPage = {

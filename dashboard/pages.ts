@@ -10,6 +10,9 @@ import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
 import { incidentPage } from './pages/incident.tsx'
 import { instancePage } from './pages/instances.tsx'
 import { joiningPage } from './pages/joining.tsx'
+import { deletePrefixAction, deletePrefixPage } from './pages/key-delete.tsx'
+import { exportAction } from './pages/key-export.tsx'
+import { createKeyAction, newKeyPage } from './pages/key-new.tsx'
 import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
 import { fleetAction, fleetPlanPage } from './pages/machine-actions.tsx'
@@ -60,6 +63,8 @@ export const PAGES: readonly AnyPage[] = [
   auditPage,
   charts,
   keysPage,
+  newKeyPage,
+  deletePrefixPage,
   settings,
   runbook,
 ]
@@ -73,6 +78,9 @@ export const ACTIONS: readonly Action[] = [
   reopenAction,
   acknowledgeAction,
   writeAction,
+  createKeyAction,
+  deletePrefixAction,
+  exportAction,
   createTokenAction,
   revokeTokenAction,
 ]

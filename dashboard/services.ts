@@ -7,6 +7,8 @@ import type { Connections } from '../server/client/connection/connections.ts'
 import type { Audit } from './auth/audit.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import { ConfigCache } from './model/config-cache.ts'
+import type { FolderMeter } from './model/folder-sizes.ts'
+import type { KeyExports } from './model/key-export.ts'
 import type { WrittenSlots } from './model/written-slots.ts'
 import type { Recorder } from './recorder/recorder.ts'
 
@@ -15,6 +17,10 @@ export type Services = {
   readonly recorder: Recorder
   readonly clients: Clients
   readonly connections: Connections
+  /** The same pools, for calls that take seconds. */
+  readonly bulkConnections: Connections
+  readonly folderMeter: FolderMeter
+  readonly keyExports: KeyExports
   /** Base URLs of shardkv nodes from the flags, for tokens that may not read the configuration. */
   readonly keyNodes: readonly string[]
   readonly audit: Audit

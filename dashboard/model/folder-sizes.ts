@@ -1,32 +1,63 @@
-// Reads the sizes of the folders on one page of the key list, with the viewer's token.
+// Reads the sizes of folders, with the viewer's token. Measuring a large folder takes the cluster
+// seconds, so viewers with the same token share a measurement, and a slow one is kept for a minute.
 
-import { REQUEST_TIMEOUT_MS } from '../../server/base/limits.ts'
-import { readSizes, type Sizes } from '../../server/client/bulk/sizes.ts'
+import { readSizes, type Sizes, type SizesOptions } from '../../server/client/bulk/sizes.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { type KeyAccess, nodesFor } from './key-client.ts'
+import { type KeyAccess, listSourcesOf } from './key-client.ts'
+import type { KeyList } from './key-listing.ts'
 
 export type FolderSizes = Sizes | { readonly problem: string }
-type FolderPage = {
-  readonly prefix: string
-  readonly delimiter: string
-  /** One or more, in byte order. */
-  readonly folders: readonly string[]
+/** `sizes` is null unless the query asks for them, and the page has folders. */
+export type SizedList = KeyList & { readonly sizes: FolderSizes | null }
+
+/** A measurement that takes longer is kept. A quicker one is repeated, and so is always current. */
+const SLOW_MS = 1_000
+const KEPT_MS = 60_000
+const KEPT_MAX = 100
+
+export class FolderMeter {
+  private readonly kept = new Map<string, Promise<FolderSizes>>()
+
+  /** The sizes of the folders on one page of a list; null if it has none. */
+  async of(access: KeyAccess, list: KeyList): Promise<FolderSizes | null> {
+    const folders = list.keys.filter(({ isFolder }) => isFolder).map(({ key }) => key)
+    if (folders.length === 0) return null
+    if (list.reverse) folders.reverse()
+    const options = {
+      prefix: list.search?.type === 'start' ? list.search.prefix : list.prefix,
+      delimiter: list.delimiter,
+      from: folders[0] ?? '',
+      to: endOf(folders.at(-1) ?? ''),
+      limit: folders.length,
+    }
+    const id = JSON.stringify([access.token, options])
+    return this.kept.get(id) ?? this.keep(id, measure(access, options))
+  }
+
+  /** Call this after a change of many keys. */
+  forget(): void {
+    this.kept.clear()
+  }
+
+  private async keep(id: string, measuring: Promise<FolderSizes>): Promise<FolderSizes> {
+    const startedAt = performance.now()
+    const drop = () => this.kept.get(id) === measuring && this.kept.delete(id)
+    if (this.kept.size < KEPT_MAX) this.kept.set(id, measuring)
+    let isKept = false
+    try {
+      const sizes = await measuring
+      isKept = !('problem' in sizes) && performance.now() - startedAt > SLOW_MS
+      return sizes
+    } finally {
+      if (isKept) setTimeout(drop, KEPT_MS).unref()
+      else drop()
+    }
+  }
 }
 
-export async function readFolderSizes(
-  access: KeyAccess,
-  { prefix, delimiter, folders }: FolderPage,
-): Promise<FolderSizes> {
-  const range = { from: folders[0] ?? '', to: endOf(folders.at(-1) ?? '') }
-  const sources = {
-    connections: access.connections,
-    headers: { authorization: `Bearer ${access.token}` },
-    timeoutMs: REQUEST_TIMEOUT_MS,
-    nodes: async () => nodesFor(access),
-    refresh: () => undefined,
-  }
+export async function measure(access: KeyAccess, options: SizesOptions): Promise<FolderSizes> {
   try {
-    return await readSizes({ prefix, delimiter, ...range, limit: folders.length }, sources)
+    return await readSizes(options, listSourcesOf(access))
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
     return { problem: error.detail }

@@ -1,6 +1,8 @@
 // Reads and writes one key through any responding node. Each result names the shard, group,
 // configuration and slot that served the request.
 
+import { REQUEST_TIMEOUT_MS } from '../../server/base/limits.ts'
+import type { ListSources } from '../../server/client/bulk/list.ts'
 import { nodesOf } from '../../server/client/clerk.ts'
 import type { Answer, Connections, Exchange } from '../../server/client/connection/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
@@ -24,6 +26,8 @@ export type KeyResult = {
   /** An error message; null on success. */
   readonly problem: string | null
   readonly isAbsent: boolean
+  /** The key did not meet the write's condition. */
+  readonly isMismatch?: boolean
   /** The write's outcome is unknown: it may still take effect. */
   readonly isUnknown: boolean
 }
@@ -48,6 +52,8 @@ export const NODE_TIMEOUT_MS = 0.8 * TIMEOUT_MS
 
 export type KeyAccess = {
   readonly connections: Connections
+  /** For calls that take seconds, behind which no read of a key should wait. */
+  readonly bulkConnections: Connections
   readonly view: ClusterView
   /**
    * Base URLs to try in order if the view has no ready node, for example because no token is
@@ -79,6 +85,17 @@ export async function runKeyOperation(
 export function nodesFor({ view, keyNodes }: KeyAccess): readonly string[] {
   const node = nodeFor(view)
   return node === null ? keyNodes : [node]
+}
+
+/** What the Clerk's lists and measurements need to run with the viewer's token. */
+export function listSourcesOf(access: KeyAccess): ListSources {
+  return {
+    connections: access.bulkConnections,
+    headers: { authorization: `Bearer ${access.token}` },
+    timeoutMs: REQUEST_TIMEOUT_MS,
+    nodes: async () => nodesFor(access),
+    refresh: () => undefined,
+  }
 }
 
 /** Chooses a ready node. Any node can forward, but one in the configuration may save a hop. */
@@ -126,8 +143,14 @@ function resultOf({ op }: KeyOperation, response: Answer): KeyResult {
   const problem = readProblem(status, body)
   const isAbsent = problem.code === 'no-such-key'
   const isUnknown = isWrite && problem.outcome === 'unknown'
-  const text = `${problem.detail.charAt(0).toUpperCase()}${problem.detail.slice(1)}.`
-  return { place, value: null, version, ttl, problem: text, isAbsent, isUnknown }
+  const mismatch = status === 412 ? { isMismatch: true } : {}
+  const text = sentence(problem.detail)
+  return { place, value: null, version, ttl, problem: text, isAbsent, isUnknown, ...mismatch }
+}
+
+/** A node's error text as a sentence. */
+export function sentence(detail: string): string {
+  return `${detail.charAt(0).toUpperCase()}${detail.slice(1).replace(/\.$/, '')}.`
 }
 
 type Headers = Extract<Answer, { type: 'answer' }>['headers']

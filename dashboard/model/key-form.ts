@@ -13,11 +13,11 @@ export const KEY_BYTES_MAX = 1024
 
 export type Fields = readonly (readonly [string, string])[]
 
-/** Hidden form fields that carry a key with any characters. */
-export function keyFields(key: string): Fields {
+/** Hidden form fields that carry a key, or a prefix of keys, with any characters. */
+export function keyFields(key: string, name = 'key'): Fields {
   return [
-    ['key', encodeURIComponent(key)],
-    ['keyAs', 'url'],
+    [name, encodeURIComponent(key)],
+    [`${name}As`, 'url'],
   ]
 }
 
@@ -34,16 +34,16 @@ export function isPlain(key: string): boolean {
 
 export type KeyError = { readonly problem: string }
 
-/** Reads the key from a form or query; null if there is none. */
-export function keyOf(fields: URLSearchParams): string | KeyError | null {
-  const text = fields.get('key') ?? ''
+/** Reads a key, or a prefix of keys, from the field `name` of a form or query; null if empty. */
+export function keyOf(fields: URLSearchParams, name = 'key'): string | KeyError | null {
+  const text = fields.get(name) ?? ''
   if (text === '') return null
-  const key = fields.get('keyAs') === 'url' ? decoded(text) : text
+  const key = fields.get(`${name}As`) === 'url' ? decoded(text) : text
   if (key === null)
-    return { problem: 'This key is not percent-encoded UTF-8; a % itself is written %25.' }
-  if (Buffer.byteLength(key) > KEY_BYTES_MAX)
-    return { problem: `A key must have 1 to ${KEY_BYTES_MAX} bytes; this one has ${sizeOf(key)}.` }
-  return key
+    return { problem: `This ${name} is not percent-encoded UTF-8; a % itself is written %25.` }
+  if (Buffer.byteLength(key) <= KEY_BYTES_MAX) return key
+  const size = Buffer.byteLength(key)
+  return { problem: `A ${name} must have 1 to ${KEY_BYTES_MAX} bytes; this one has ${size}.` }
 }
 
 function decoded(text: string): string | null {

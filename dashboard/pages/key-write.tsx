@@ -17,15 +17,14 @@ import { cut, visible } from '../views/html.ts'
 import { EMPTY_MODEL, Keys, keyAccessOf, loadKey, readKey } from './keys.tsx'
 
 /** Fits a value of 1 MiB, percent-encoded at three characters per byte. */
-const FORM_BYTES_MAX = 3.5 * 1024 * 1024
+export const VALUE_FORM_BYTES_MAX = 3.5 * 1024 * 1024
 
 export const writeAction: Action = {
   path: '/keys',
   role: 'writer',
   scope: 'key',
-  bytesMax: FORM_BYTES_MAX,
+  bytesMax: VALUE_FORM_BYTES_MAX,
   async run(context, form) {
-    const { services, session } = context
     const key = keyOf(form)
     if (key === null) return showRejection(context, null, { text: 'Enter a key.', status: 400 })
     if (typeof key !== 'string')
@@ -35,23 +34,37 @@ export const writeAction: Action = {
     if ('problem' in operation)
       return showRejection(context, key, { text: operation.problem, status: 400, draft })
     if (operation.op === 'delete' && !isConfirmed(form)) return confirmDelete(context, operation)
-    const what = `${operation.op} of a key of ${sizeOf(key)}`
-    const traced = { ...operation, traceParent: context.traceParent }
-    const work = async () => runKeyOperation(traced, await keyAccessOf(context))
-    const result = await services.audit.around(session.grant.name, what, work, resultOf)
-    if (result.problem === null) {
-      services.written.note(key, operation.op === 'delete' ? null : result.version, result.place)
-      const to = keyUrl(key, form.get('as') === 'hex' ? 'hex' : 'text')
-      return { type: 'go', to: `${to}&did=${operation.op}` }
-    }
-    const advice = result.isUnknown
-      ? ' It may still take effect: check before you retry.'
-      : ' Nothing was changed.'
-    return showRejection(context, key, { text: result.problem + advice, status: 409, draft })
+    const result = await writeKey(context, operation)
+    if (result.problem === null) return showWritten(operation, form)
+    return showRejection(context, key, { text: failureText(result), status: 409, draft })
   },
 }
 
-function draftOf(form: URLSearchParams): FieldValue | null {
+/** Runs a write with the viewer's token, and records it in the audit log. */
+export async function writeKey(context: PageContext, operation: KeyOperation): Promise<KeyResult> {
+  const { services, session, traceParent } = context
+  const { op, key } = operation
+  const what = `${op} of a key of ${sizeOf(key)}`
+  const work = async () =>
+    runKeyOperation({ ...operation, traceParent }, await keyAccessOf(context))
+  const result = await services.audit.around(session.grant.name, what, work, resultOf)
+  if (result.problem === null)
+    services.written.note(key, op === 'delete' ? null : result.version, result.place)
+  return result
+}
+
+export function showWritten({ op, key }: KeyOperation, form: URLSearchParams): Outcome {
+  return { type: 'go', to: `${keyUrl(key, form.get('as') === 'hex' ? 'hex' : 'text')}&did=${op}` }
+}
+
+export function failureText({ problem, isUnknown }: KeyResult): string {
+  const advice = isUnknown
+    ? 'It may still take effect: check before you retry.'
+    : 'Nothing was changed.'
+  return `${problem} ${advice}`
+}
+
+export function draftOf(form: URLSearchParams): FieldValue | null {
   const draft = { text: typedValue(form), form: form.get('as') === 'hex' ? 'hex' : 'text' } as const
   return form.get('op') === 'delete' || draft.text === '' ? null : draft
 }

@@ -1,10 +1,11 @@
-// The Keys page: lists keys, and shows one key's value, location and history, with a form to edit it.
+// The Keys page: lists a folder, or shows one key's value, location and history, with a form to edit it.
 
 import { type HistoryResult, readKeyHistory } from '../../ops/views/key-history.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import { type KeyLock, lockOfKey } from '../model/client-reader.ts'
+import type { SizedList } from '../model/folder-sizes.ts'
 import {
   type KeyAccess,
   type KeyLocation,
@@ -17,18 +18,26 @@ import {
   type FieldValue,
   fingerprintOf,
   isPlain,
-  KEY_BYTES_MAX,
   keyFields,
-  keyInField,
   keyOf,
+  keyUrl,
   valueInField,
 } from '../model/key-form.ts'
+import { DELIMITER, folderOf, listKeys } from '../model/key-listing.ts'
+import { wholeParam } from '../model/params.ts'
 import { type PageContext, page } from '../page.ts'
-import { bytes, seconds } from '../views/format.ts'
+import { bytes, plural, seconds } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
-import { CounterForm, ExpiryFields } from '../views/key-fields.tsx'
+import {
+  CounterForm,
+  ExpiryFields,
+  HiddenFields,
+  LookUp,
+  ValueFields,
+} from '../views/key-fields.tsx'
 import { HistoryPanel, LastWrite } from '../views/key-history.tsx'
-import { KeyBrowser, type KeyList, listKeys } from '../views/key-list.tsx'
+import { KeyBrowser } from '../views/key-list.tsx'
+import { KeyPath } from '../views/key-path.tsx'
 import { Csrf, Notice, Panel } from '../views/layout.tsx'
 import { LockFacts } from '../views/lock-panel.tsx'
 import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
@@ -36,6 +45,8 @@ import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
 type KeysModel = {
   readonly key: string | null
   readonly form: ValueForm
+  /** Whether a JSON value is shown as it is stored, and not indented. */
+  readonly isRaw: boolean
   readonly found: KeyResult | null
   readonly lock: KeyLock | null
   readonly history: HistoryResult | null
@@ -46,7 +57,7 @@ type KeysModel = {
   /** The value from a rejected form, so that the user need not type it again. */
   readonly draft: FieldValue | null
   /** The key list, shown while no key is selected. */
-  readonly list: KeyList | null
+  readonly list: SizedList | null
 }
 
 /** A larger value is not put into the text field to be edited. */
@@ -64,11 +75,9 @@ export const keysPage = page<KeysModel>({
     const key = keyOf(query)
     if (key !== null && typeof key !== 'string')
       return { ...EMPTY_MODEL, form, notice: { level: 'bad', text: key.problem } }
-    if (key === null) {
-      const list = await listKeys(query, await keyAccessOf(context), prefixOf(context.session))
-      return { ...EMPTY_MODEL, form, list }
-    }
-    return { ...(await loadKey(context, key)), form, notice: noticeOf(query.get('did')) }
+    const notice = noticeOf(query)
+    if (key === null) return { ...EMPTY_MODEL, form, notice, list: await loadList(context) }
+    return { ...(await loadKey(context, key)), form, isRaw: query.has('as'), notice }
   },
   json: ({ key, found, history, lock, written, notice, list }) => ({
     lock,
@@ -87,8 +96,18 @@ export const keysPage = page<KeysModel>({
 
 export const EMPTY_MODEL: KeysModel = {
   ...{ key: null, form: 'text', found: null, written: null, notice: null, draft: null, list: null },
+  isRaw: false,
   history: null,
   lock: null,
+}
+
+async function loadList(context: PageContext): Promise<SizedList> {
+  const { query, session, services } = context
+  const access = await keyAccessOf(context)
+  // Programs that read the JSON form expect all keys, unless they name a delimiter.
+  const list = await listKeys(query, access, prefixOf(session), context.isJson ? '' : DELIMITER)
+  const sizes = query.get('sizes') === 'true' ? await services.folderMeter.of(access, list) : null
+  return { ...list, sizes }
 }
 
 export async function loadKey(context: PageContext, key: string): Promise<KeysModel> {
@@ -117,8 +136,14 @@ function jsonValue(value: Buffer): string | { readonly base64: string } {
 }
 
 export async function keyAccessOf({ services, session }: PageContext): Promise<KeyAccess> {
-  const { connections, keyNodes, reader } = services
-  return { connections, keyNodes, view: await reader.current(), token: session.token }
+  const { connections, bulkConnections, keyNodes, reader } = services
+  return {
+    connections,
+    bulkConnections,
+    keyNodes,
+    view: await reader.current(),
+    token: session.token,
+  }
 }
 
 export async function readKey(context: PageContext, key: string): Promise<KeyResult> {
@@ -132,89 +157,56 @@ const SUCCESS_TEXTS: Readonly<Record<string, string>> = {
   puthash: 'Written: the hash of the previous value and yours.',
 }
 
-function noticeOf(did: string | null): KeysModel['notice'] {
+function noticeOf(query: URLSearchParams): KeysModel['notice'] {
+  const deleted = wholeParam(query.get('deleted'), 0, Number.MAX_SAFE_INTEGER)
+  if (deleted !== null) return { level: 'ok', text: `${plural(deleted, 'key')} deleted.` }
+  const did = query.get('did')
   const text = Object.hasOwn(SUCCESS_TEXTS, did ?? '') ? SUCCESS_TEXTS[did ?? ''] : undefined
   return text === undefined ? null : { level: 'ok', text }
 }
 
 export function Keys({ model, session }: { readonly model: KeysModel; readonly session: Session }) {
-  const { key, found, notice } = model
+  const { key, found, notice, list } = model
   const mayWrite = hasRole(session, 'writer')
+  const root = prefixOf(session)
+  const folder = list?.prefix ?? folderOf(key ?? '', DELIMITER)
+  const place = { root, prefix: folder, delimiter: DELIMITER, reverse: false }
   return (
     <>
-      <h1>Keys</h1>
-      <LookUp model={model} session={session} />
+      <div class="title-row keys-title">
+        <h1>Keys</h1>
+        {mayWrite ? (
+          <a class="button primary" href={`/keys/new?prefix=${encodeURIComponent(folder)}`}>
+            New key
+          </a>
+        ) : null}
+      </div>
+      {root === '' ? null : (
+        <p class="keys-scope">
+          {`The token ${visible(session.grant.name)} is for keys that begin with `}
+          <code class="key">{visible(root)}</code> only.
+        </p>
+      )}
       {notice === null ? null : <Notice level={notice.level}>{visible(notice.text)}</Notice>}
+      {list === null ? <KeyPath place={place} /> : <KeyBrowser list={list} session={session} />}
       {key === null || found === null ? (
-        <>
-          <p class="dim">Reads are linearizable, from the group that owns the key’s shard now.</p>
-          {model.list === null ? null : <KeyBrowser list={model.list} />}
-        </>
+        <LookUp start={folder || root} isOpen={list === null || list.problem !== null} />
       ) : (
         <div class="halves">
-          <ValuePanel model={{ ...model, key, found }} hasLinks={prefixOf(session) === ''} />
+          <ValuePanel model={{ ...model, key, found }} hasLinks={root === ''} />
           {mayWrite ? <Write model={{ ...model, key, found }} session={session} /> : null}
         </div>
       )}
       {model.history === null ? null : (
-        <HistoryPanel history={model.history} hasLinks={prefixOf(session) === ''} />
+        <HistoryPanel history={model.history} hasLinks={root === ''} />
       )}
     </>
   )
 }
 
 /** The key prefix to which the session's token is restricted; '' for none. */
-function prefixOf({ grant }: Session): string {
+export function prefixOf({ grant }: Session): string {
   return Buffer.from(grant.keyPrefix, 'latin1').toString('utf8')
-}
-
-function LookUp({ model, session }: { readonly model: KeysModel; readonly session: Session }) {
-  const prefix = prefixOf(session)
-  const { text, isEncoded } = keyInField(model.key ?? prefix)
-  return (
-    <>
-      {prefix === '' ? null : (
-        <p>
-          {`The token ${session.grant.name} is for keys that begin with `}
-          <code class="key">{visible(prefix)}</code> only.
-        </p>
-      )}
-      <form class="row" method="get" action="/keys">
-        <label class="grow">
-          Key
-          <input
-            name="key"
-            value={text}
-            required
-            maxlength={3 * KEY_BYTES_MAX}
-            spellcheck={false}
-            autocomplete="off"
-          />
-        </label>
-        <label>
-          Key given as
-          <select name="keyAs">
-            <option value="text">text</option>
-            <option value="url" selected={isEncoded}>
-              percent-encoded (%0A)
-            </option>
-          </select>
-        </label>
-        <label>
-          Value as
-          <select name="as">
-            <option value="text">text</option>
-            <option value="hex" selected={model.form === 'hex'}>
-              hexadecimal
-            </option>
-          </select>
-        </label>
-        <button class="primary" type="submit">
-          Look up
-        </button>
-      </form>
-    </>
-  )
 }
 
 /** The model once a key is selected. */
@@ -224,7 +216,7 @@ type KeyModel = KeysModel & { readonly key: string; readonly found: KeyResult }
 type KeyProps = { readonly model: KeyModel; readonly hasLinks: boolean }
 
 function ValuePanel({ model, hasLinks }: KeyProps) {
-  const { key, found, form, lock } = model
+  const { key, found, form, isRaw, lock } = model
   const isBareLock = lock?.holder && form === 'text' && isGeneratedLabel(lock.holder.value)
   return (
     <Panel title={cut(visible(key), 200)}>
@@ -234,7 +226,9 @@ function ValuePanel({ model, hasLinks }: KeyProps) {
         <Notice level="bad">{visible(found.problem)}</Notice>
       ) : null}
       {lock === null ? null : <LockFacts lock={lock} hasLinks={hasLinks} />}
-      {found.value === null || isBareLock ? null : <ValueView value={found.value} form={form} />}
+      {found.value === null || isBareLock ? null : (
+        <ValueView value={found.value} form={form} isRaw={isRaw} url={keyUrl(key)} />
+      )}
       <KeyDetails model={model} hasLinks={hasLinks} />
       {hasLinks ? (
         <p>
@@ -308,23 +302,9 @@ function Write({ model, session }: { readonly model: KeyModel; readonly session:
       {reason === null ? null : <Notice level="warn">{reason}</Notice>}
       <form class="stack" method="post" action="/keys">
         <Csrf session={session} />
-        {keyFields(key).map(([name, value]) => (
-          <input type="hidden" name={name} value={value} />
-        ))}
+        <HiddenFields fields={keyFields(key)} />
         {known === null ? null : <input type="hidden" name="shown" value={fingerprintOf(known)} />}
-        <label>
-          Value
-          <textarea name="value" rows={6} spellcheck={false}>{`\n${field.text}`}</textarea>
-        </label>
-        <label>
-          Written as
-          <select name="as">
-            <option value="text">text (line endings are stored as LF)</option>
-            <option value="hex" selected={field.form === 'hex'}>
-              hexadecimal
-            </option>
-          </select>
-        </label>
+        <ValueFields field={field} />
         <ExpiryFields ttl={found.ttl} />
         <Condition found={found} mustChoose={reason !== null || draft !== null} />
         <div class="buttons">

@@ -8,6 +8,7 @@ import { isInPlace, redirect } from '../exchange.ts'
 import { type Action, errorText, type Outcome } from '../page.ts'
 import { Following } from '../views/change-editor.tsx'
 import { type Env, type Request, routeOf, type Site } from './context.ts'
+import { download } from './download.ts'
 import { ownForm, permitted } from './guards.ts'
 
 /** The routes of all actions. They need the guard `loggedIn` before them. */
@@ -55,7 +56,11 @@ async function respond(site: Site, action: Action, request: Request): Promise<Re
     isInPlace: isInPlace(request.req.raw),
     traceParent,
   }
-  const outcome = await action.run(context, form).catch(failureOf)
+  const outcome = await action
+    .run(context, form)
+    .then(async result => (result.type === 'download' ? download(site, request, result) : result))
+    .catch(failureOf)
+  if (outcome instanceof Response) return outcome
   if (outcome.type === 'show') {
     const { status, title, section, body } = outcome
     if (context.isInPlace) return responses.inPlace(status, body)
@@ -69,7 +74,7 @@ async function respond(site: Site, action: Action, request: Request): Promise<Re
   return response
 }
 
-function failureOf(error: unknown): Outcome {
+function failureOf(error: unknown): Extract<Outcome, { type: 'show' }> {
   if (!(error instanceof ShardglassError)) throw error
   const body = <Refused text={errorText(error)} />
   const status = error.status ?? 503

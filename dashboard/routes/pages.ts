@@ -70,6 +70,7 @@ function visitOf(site: Site, request: Request, page: AnyPage): Visit {
     params,
     query,
     isInPlace: isInPlace(request.req.raw),
+    isJson: path.endsWith('.json'),
   }
   return { site, request, page, context, url: path.replace(/\/-\/[a-z]+$/, '') + search }
 }

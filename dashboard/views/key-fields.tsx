@@ -1,19 +1,125 @@
-// Parts of the key page's forms: the expiry of a put, and the form that adds to a counter.
+// Fields and small forms that the pages about keys share.
 
 import type { Session } from '../auth/session.ts'
 import type { KeyResult } from '../model/key-client.ts'
-import { keyFields } from '../model/key-form.ts'
+import {
+  type Fields,
+  type FieldValue,
+  KEY_BYTES_MAX,
+  keyFields,
+  keyInField,
+} from '../model/key-form.ts'
 import { Csrf } from './layout.tsx'
+
+export function HiddenFields({ fields }: { readonly fields: Fields }) {
+  return (
+    <>
+      {fields.map(([name, value]) => (
+        <input type="hidden" name={name} value={value} />
+      ))}
+    </>
+  )
+}
+
+/** The input for a key or a prefix. It is percent-encoded if a text field would change it. */
+export function KeyFields(props: {
+  readonly name: 'key' | 'prefix'
+  readonly value: string
+  readonly hasFocus?: boolean
+}) {
+  const { name, value, hasFocus = false } = props
+  const { text, isEncoded } = keyInField(value)
+  const label = name === 'key' ? 'Key' : 'Prefix'
+  return (
+    <>
+      <label class="grow">
+        {label}
+        <input
+          name={name}
+          value={text}
+          required
+          maxlength={3 * KEY_BYTES_MAX}
+          spellcheck={false}
+          autocomplete="off"
+          autofocus={hasFocus}
+        />
+      </label>
+      <label>
+        {`${label} given as`}
+        <select name={`${name}As`}>
+          <option value="text">text</option>
+          <option value="url" selected={isEncoded}>
+            percent-encoded (%0A)
+          </option>
+        </select>
+      </label>
+    </>
+  )
+}
+
+export function ValueFields({ field }: { readonly field: FieldValue }) {
+  return (
+    <>
+      <label>
+        Value
+        <textarea name="value" rows={6} spellcheck={false}>{`\n${field.text}`}</textarea>
+      </label>
+      <label>
+        Written as
+        <select name="as">
+          <option value="text">text (line endings are stored as LF)</option>
+          <option value="hex" selected={field.form === 'hex'}>
+            hexadecimal
+          </option>
+        </select>
+      </label>
+    </>
+  )
+}
+
+/** Opens a key without listing any, which also works while another group is down. */
+export function LookUp({ start, isOpen }: { readonly start: string; readonly isOpen: boolean }) {
+  return (
+    <details class="panel" open={isOpen}>
+      <summary>Open a key by its full name</summary>
+      <form class="row" method="get" action="/keys">
+        <KeyFields name="key" value={start} />
+        <button type="submit">Look up</button>
+      </form>
+    </details>
+  )
+}
+
+/** Downloads the keys with the prefix. */
+export function ExportButton(props: {
+  readonly prefix: string
+  readonly label: string
+  readonly session: Session
+}) {
+  return (
+    <form method="post" action="/keys/export">
+      <Csrf session={props.session} />
+      <HiddenFields fields={keyFields(props.prefix, 'prefix')} />
+      <button type="submit">{props.label}</button>
+    </form>
+  )
+}
+
+export function TtlField({ value }: { readonly value: string }) {
+  return (
+    <label>
+      TTL
+      <input name="ttl" value={value} placeholder="none; or 30 min, 7 days" autocomplete="off" />
+    </label>
+  )
+}
 
 /** The TTL fields. The remaining TTL is prefilled, so that editing a value keeps an expiry. */
 export function ExpiryFields({ ttl }: Pick<KeyResult, 'ttl'>) {
   const shown = ttl === null ? '' : `${ttl} s`
   return (
     <>
-      <label>
-        TTL
-        <input name="ttl" value={shown} placeholder="none; or 30 min, 7 days" autocomplete="off" />
-      </label>
+      <TtlField value={shown} />
       {ttl === null ? null : (
         <>
           <input type="hidden" name="shownTtl" value={shown} />
@@ -39,9 +145,7 @@ export function CounterForm({ name, found, session }: Counter) {
       <h3>Counter</h3>
       <form class="row" method="post" action="/keys">
         <Csrf session={session} />
-        {keyFields(name).map(([field, value]) => (
-          <input type="hidden" name={field} value={value} />
-        ))}
+        <HiddenFields fields={keyFields(name)} />
         <input type="hidden" name="condition" value="any" />
         <label>
           Amount

@@ -1,124 +1,157 @@
-// Reads and shows one page of the key listing.
+// Shows one page of the key list, with its search and what can be done with its keys.
 
 import { caveatsOf, keysText, marked } from '../../ops/views/sizes-text.ts'
-import { decodePage, type ListedKey, pagePath, queryOf } from '../../server/client/bulk/list.ts'
-import { callJson } from '../../server/client/connection/call-node.ts'
-import { type FolderSizes, readFolderSizes } from '../model/folder-sizes.ts'
-import { type KeyAccess, NODE_TIMEOUT_MS, nodesFor, TIMEOUT_MS } from '../model/key-client.ts'
-import { keyUrl } from '../model/key-form.ts'
-import { bytes, seconds } from './format.ts'
-import { cut, visible } from './html.ts'
-import { Panel, Table } from './layout.tsx'
+import { queryOf } from '../../server/client/bulk/list.ts'
+import { hasRole } from '../auth/gate.ts'
+import type { Session } from '../auth/session.ts'
+import type { FolderSizes, SizedList } from '../model/folder-sizes.ts'
+import { sentence } from '../model/key-client.ts'
+import { isPlain, KEY_BYTES_MAX, keyFields, keyUrl } from '../model/key-form.ts'
+import { folderOf, type KeyList, listUrl } from '../model/key-listing.ts'
+import { bytes, plural, seconds } from './format.ts'
+import { visible } from './html.ts'
+import { ExportButton, HiddenFields } from './key-fields.tsx'
+import { KeyName, KeyPath } from './key-path.tsx'
+import { Empty, Notice, Table } from './layout.tsx'
 
-/** `delimiter` is '' for a list without folders. */
-type ListView = { readonly prefix: string; readonly delimiter: string; readonly reverse: boolean }
+type ListProps = { readonly list: SizedList }
+type ToolsProps = ListProps & { readonly session: Session }
 
-export type KeyList = ListView & {
-  /** The prefix of the viewer's token: the topmost folder. */
-  readonly root: string
-  readonly keys: readonly Pick<ListedKey, 'key' | 'version' | 'ttlMs' | 'isFolder'>[]
-  /** The last key of this page if more follow, otherwise null. */
-  readonly next: string | null
-  readonly problem: string | null
-  /** The key after which this page starts. */
-  readonly after: string
-  /** Null unless the query asks for sizes, and the page has folders. */
-  readonly sizes: FolderSizes | null
-}
-
-const PAGE = 50
-/** Each link repeats the folders before it, so a very deep prefix would make a large page. */
-const PARENTS_MAX = 32
-const SIZE_COLUMNS = [
-  ['Keys', 'num'],
-  ['Size', 'num'],
-] as const
-
-export async function listKeys(
-  query: URLSearchParams,
-  access: KeyAccess,
-  root: string,
-): Promise<KeyList> {
-  const view = {
-    prefix: query.get('prefix') ?? root,
-    delimiter: query.get('delimiter') ?? '',
-    reverse: query.get('reverse') === 'true',
-  }
-  const after = query.get('after') ?? ''
-  const page = await readList(access, { ...view, after })
-  const folders = page.keys.filter(({ isFolder }) => isFolder).map(({ key }) => key)
-  if (view.reverse) folders.reverse()
-  const hasSizes = query.get('sizes') === 'true' && folders.length > 0
-  const sizes = hasSizes ? await readFolderSizes(access, { ...view, folders }) : null
-  return { ...view, root, after, ...page, sizes }
-}
-
-async function readList(
-  access: KeyAccess,
-  page: ListView & { readonly after: string; readonly skipLost?: true },
-): Promise<Pick<KeyList, 'keys' | 'next' | 'problem'>> {
-  const { connections, token } = access
-  const none = { keys: [], next: null }
-  const headers = { 'shardglass-timeout-ms': String(NODE_TIMEOUT_MS) }
-  const path = pagePath({ ...page, limit: PAGE })
-  const call = { path, headers, token, connections, timeoutMs: TIMEOUT_MS }
-  let timeout: string | null = null
-  for (const url of nodesFor(access)) {
-    const { value, error } = await callJson(url, call, decodePage)
-    if (error === null) return { ...value, problem: null }
-    const { status, code, detail } = error
-    if (status === null) continue
-    if (status === 200) return { ...none, problem: 'the node sent an invalid response' }
-    // This node may be the one that is cut off, so a second one is tried.
-    if (code === 'timeout' && timeout === null) {
-      timeout = `Keys cannot be listed: ${detail}. Keys of other groups can still be looked up.`
-      continue
-    }
-    if (code === 'timeout') break
-    if (code !== 'shard-lost' || page.skipLost) return { ...none, problem: detail }
-    const rest = await readList(access, { ...page, skipLost: true })
-    return { ...rest, problem: rest.problem ?? detail }
-  }
-  return { ...none, problem: timeout ?? 'no shardkv node is responding' }
-}
-
-export function KeyBrowser({ list }: { readonly list: KeyList }) {
-  const { keys, next, problem } = list
-  const hasFolders = keys.some(({ isFolder }) => isFolder)
+export function KeyBrowser({ list, session }: ToolsProps) {
+  const { keys, problem } = list
   return (
-    <Panel title="All keys" note={list.reverse ? 'in reverse byte order' : 'in byte order'}>
-      <ListForm list={list} />
-      {list.delimiter === '' || list.prefix === list.root ? null : <Parents list={list} />}
-      {problem === null ? null : <p class="dim">{visible(problem)}</p>}
-      {problem === null && keys.length === 0 ? <p class="dim">No keys found.</p> : null}
-      {keys.length === 0 ? null : (
-        <Table
-          label="Keys"
-          head={[
-            'Key',
-            ...(hasFolders ? SIZE_COLUMNS : []),
-            ['Version', 'num'],
-            ['Expires in', 'num'],
-          ]}
-        >
-          {keys.map(({ key, version, ttlMs, isFolder }) => (
-            <tr>
-              <td class="wrap">
-                <a href={isFolder ? listUrl(list, key) : keyUrl(key)}>
-                  <code class="key">{visible(cut(key, 200))}</code>
-                </a>
-                {isFolder ? <span class="dim"> folder</span> : null}
-              </td>
-              {hasFolders ? <SizeCells name={key} sizes={isFolder ? list.sizes : null} /> : null}
-              <td class="num">{isFolder ? '' : version}</td>
-              <td class="num">{ttlMs === null ? '' : seconds(ttlMs / 1000)}</td>
-            </tr>
-          ))}
-        </Table>
-      )}
-      {hasFolders ? <SizesNote list={list} /> : null}
-      {next === null ? null : <a href={listUrl(list, list.prefix, next)}>Next page</a>}
-    </Panel>
+    <section class="panel key-list" aria-label="List of keys">
+      <KeyPath place={list} isHere />
+      <div class="key-tools">
+        <SearchForm list={list} />
+        <BulkActions list={list} session={session} />
+      </div>
+      {problem === null ? null : <Notice level="warn">{visible(sentence(problem))}</Notice>}
+      <SearchNote list={list} />
+      {keys.length > 0 ? <KeyTable list={list} /> : null}
+      {keys.length === 0 && problem === null && list.search === null ? (
+        <Empty>{emptyText(list)}</Empty>
+      ) : null}
+      <div class="key-foot">
+        <Pages list={list} />
+        {keys.some(({ isFolder }) => isFolder) ? <SizesNote list={list} /> : null}
+        <ViewForm list={list} />
+      </div>
+    </section>
+  )
+}
+
+function emptyText({ prefix, root, after }: KeyList): string {
+  if (after !== '') return 'There are no more keys.'
+  return prefix === root ? 'There are no keys yet.' : 'There are no keys here.'
+}
+
+function SearchForm({ list }: ListProps) {
+  const { prefix, root, delimiter, reverse, search } = list
+  const label = prefix === root ? 'Search keys' : 'Search this folder'
+  return (
+    <form method="get" action="/keys">
+      <HiddenFields fields={[...prefixFields(prefix), ['delimiter', delimiter]]} />
+      {reverse ? <input type="hidden" name="reverse" value="true" /> : null}
+      <input
+        type="search"
+        name="q"
+        value={search === null ? '' : visible(search.text)}
+        aria-label={label}
+        placeholder={label}
+        maxlength={KEY_BYTES_MAX}
+        spellcheck={false}
+        autocomplete="off"
+      />
+      <button type="submit">Search</button>
+    </form>
+  )
+}
+
+/** Keeps the URL of a form readable, unless a browser would change the prefix. */
+function prefixFields(prefix: string): ReturnType<typeof keyFields> {
+  return isPlain(prefix) ? [['prefix', prefix]] : keyFields(prefix, 'prefix')
+}
+
+/** Export and delete take a prefix, so they are not offered for a search within names. */
+function BulkActions({ list, session }: ToolsProps) {
+  const { search, keys, delimiter } = list
+  if (keys.length === 0 || search?.type === 'anywhere') return null
+  const prefix = search?.prefix ?? list.prefix
+  const all = search !== null ? 'matches' : prefix === list.root ? 'all' : 'folder'
+  return (
+    <div class="buttons">
+      <ExportButton prefix={prefix} label={`Export ${all}`} session={session} />
+      {hasRole(session, 'writer') ? (
+        <a class="button" href={`/keys/delete?${queryOf({ prefix, delimiter })}`}>
+          {prefix === '' ? 'Delete by prefix…' : `Delete ${all}…`}
+        </a>
+      ) : null}
+    </div>
+  )
+}
+
+function SearchNote({ list }: ListProps) {
+  const { search, keys, next, problem, after } = list
+  if (search === null || (problem !== null && keys.length === 0)) return null
+  const text = <KeyName name={search.text} max={60} />
+  if (search.type === 'start') {
+    const anywhere = `${listUrl(list)}&${queryOf({ q: search.text, match: 'anywhere' })}`
+    return (
+      <p class="search-note">
+        Names that begin with {text}. <a href={anywhere}>Search anywhere in names</a>
+      </p>
+    )
+  }
+  const none = after === '' ? 'No name contains ' : 'No further name contains '
+  const scanned = plural(search.scanned, 'key')
+  return (
+    <p class="search-note">
+      {keys.length === 0 ? none : 'Names that contain '}
+      {text}
+      {next === null ? `. Searched ${scanned}, to the end.` : ` among the first ${scanned}.`}
+    </p>
+  )
+}
+
+function KeyTable({ list }: ListProps) {
+  const { keys, delimiter } = list
+  const has = {
+    folders: keys.some(({ isFolder }) => isFolder),
+    keys: keys.some(({ isFolder }) => !isFolder),
+    ttls: keys.some(({ ttlMs }) => ttlMs !== null),
+  }
+  const figures = [
+    ...(has.folders ? ['Keys', 'Size'] : []),
+    ...(has.keys ? ['Version'] : []),
+    ...(has.ttls ? ['Expires in'] : []),
+  ]
+  const folder = folderOf(list.prefix, delimiter)
+  return (
+    <Table
+      label="Keys"
+      head={[
+        'Name',
+        ...figures.map(name => [name, name === 'Version' ? 'num version' : 'num'] as const),
+      ]}
+    >
+      {keys.map(({ key, version, ttlMs, isFolder }) => (
+        <tr>
+          <td class="wrap">
+            <a
+              class={isFolder ? 'entry folder' : 'entry'}
+              href={isFolder ? listUrl({ ...list, prefix: key }) : keyUrl(key)}
+            >
+              <KeyName name={key.slice(folder.length) || key} />
+              {isFolder ? <span class="unseen"> folder</span> : null}
+            </a>
+          </td>
+          {has.folders ? <SizeCells name={key} sizes={isFolder ? list.sizes : null} /> : null}
+          {has.keys ? <td class="num version">{isFolder ? '' : version}</td> : null}
+          {has.ttls ? <td class="num">{ttlMs === null ? '' : seconds(ttlMs / 1000)}</td> : null}
+        </tr>
+      ))}
+    </Table>
   )
 }
 
@@ -139,12 +172,12 @@ function SizeCells({ name, sizes }: { readonly name: string; readonly sizes: Fol
   )
 }
 
-function SizesNote({ list }: { readonly list: KeyList }) {
-  const { sizes, prefix, after } = list
+function SizesNote({ list }: ListProps) {
+  const { sizes, after } = list
   return (
     <p id="sizes" class="dim" role="status">
       {sizes === null ? (
-        <a href={`${listUrl(list, prefix, after)}&sizes=true`}>Show sizes</a>
+        <a href={`${pageUrl(list, after)}&sizes=true`}>Show sizes</a>
       ) : (
         noteOf(sizes)
       )}
@@ -157,61 +190,60 @@ function noteOf(sizes: FolderSizes): string {
   return ['A size counts keys and values, in one copy.', ...caveatsOf(sizes)].join(' ')
 }
 
-function ListForm({ list }: { readonly list: KeyList }) {
+function Pages({ list }: ListProps) {
+  const { after, next, search } = list
+  if (after === '' && next === null) return null
   return (
-    <form class="row" method="get" action="/keys">
-      <label class="grow">
-        Prefix
-        <input name="prefix" value={list.prefix} spellcheck={false} autocomplete="off" />
-      </label>
-      <label>
-        Folder delimiter
-        <input
-          name="delimiter"
-          value={list.delimiter}
-          placeholder="such as /"
-          size={10}
-          spellcheck={false}
-        />
-      </label>
-      <label>
-        Order
-        <select name="reverse">
-          <option value="false">ascending</option>
-          <option value="true" selected={list.reverse}>
-            descending
-          </option>
-        </select>
-      </label>
-      <button type="submit">List</button>
-    </form>
+    <nav class="buttons" aria-label="Pages">
+      {after === '' ? null : (
+        <a class="button" href={pageUrl(list, '')}>
+          First page
+        </a>
+      )}
+      {next === null ? null : (
+        <a class="button" href={pageUrl(list, next)}>
+          {search?.type === 'anywhere' ? 'Search further' : 'Next page'}
+        </a>
+      )}
+    </nav>
   )
 }
 
-/** Links to the folders on the way from the token's prefix to the list's. */
-function Parents({ list }: { readonly list: KeyList }) {
-  const { root, prefix, delimiter } = list
-  const below = prefix.startsWith(root) ? prefix.slice(root.length) : ''
-  const names = below
-    .split(delimiter, PARENTS_MAX + 1)
-    .slice(0, -1)
-    .map(name => name + delimiter)
-  return (
-    <p>
-      <a href={listUrl(list, root)}>Top</a>
-      {names.map((name, depth) => (
-        <>
-          {' › '}
-          <a href={listUrl(list, root + names.slice(0, depth + 1).join(''))}>
-            <code class="key">{visible(cut(name, 40))}</code>
-          </a>
-        </>
-      ))}
-    </p>
-  )
+/** The URL of the same list or search, from the key after `after`. */
+function pageUrl(list: KeyList, after: string): string {
+  const { search } = list
+  const scan = search?.type === 'anywhere' && { match: 'anywhere', scanned: search.scanned }
+  const rest = queryOf({ q: search?.text ?? '', ...scan, after })
+  return rest === '' ? listUrl(list) : `${listUrl(list)}&${rest}`
 }
 
-function listUrl({ delimiter, reverse }: ListView, prefix: string, after = ''): string {
-  const rest = queryOf({ after, delimiter, ...(reverse && { reverse }) })
-  return `/keys?prefix=${encodeURIComponent(prefix)}&${rest}`
+function ViewForm({ list }: ListProps) {
+  return (
+    <details>
+      <summary>Folders and order</summary>
+      <form class="row" method="get" action="/keys">
+        <HiddenFields fields={prefixFields(list.prefix)} />
+        <label>
+          Folder delimiter
+          <input
+            name="delimiter"
+            value={visible(list.delimiter)}
+            placeholder="no folders"
+            size={12}
+            spellcheck={false}
+          />
+        </label>
+        <label>
+          Byte order
+          <select name="reverse">
+            <option value="false">ascending</option>
+            <option value="true" selected={list.reverse}>
+              descending
+            </option>
+          </select>
+        </label>
+        <button type="submit">List</button>
+      </form>
+    </details>
+  )
 }

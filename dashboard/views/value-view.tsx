@@ -1,5 +1,7 @@
-// Shows a value as escaped text or as a hex dump.
+// Shows a value as indented JSON, as escaped text or as a hex dump.
 
+import type { Child } from 'hono/jsx'
+import { type FormattedJson, formatJson, JSON_DEPTH_MAX } from '../model/json-format.ts'
 import { bytes } from './format.ts'
 import { visible } from './html.ts'
 
@@ -8,21 +10,85 @@ const SHOWN_BYTES = 4_096
 
 export type ValueForm = 'text' | 'hex'
 
-export function ValueView({ value, form }: { readonly value: Buffer; readonly form: ValueForm }) {
+type ValueProps = {
+  readonly value: Buffer
+  readonly form: ValueForm
+  /** Show JSON as it is stored. */
+  readonly isRaw: boolean
+  /** The URL of the key's page. */
+  readonly url: string
+}
+
+export function ValueView({ value, form, isRaw, url }: ValueProps) {
+  const isText = isUtf8(value)
+  const json = isText ? formatJson(value.toString('utf8')) : null
+  const formatted = json === 'too deep' ? null : json
+  const shown = form === 'hex' || !isText ? 'hex' : isRaw || formatted === null ? 'text' : 'json'
+  const link = (name: typeof shown, label: string) => (
+    <a
+      href={name === 'json' ? url : `${url}&as=${name}`}
+      aria-current={name === shown ? 'true' : undefined}
+    >
+      {label}
+    </a>
+  )
+  return (
+    <>
+      {isText && value.length > 0 ? (
+        <nav class="ranges value-forms" aria-label="Show the value as">
+          {formatted === null ? null : link('json', 'Formatted')}
+          {link('text', 'Text')}
+          {link('hex', 'Hex')}
+        </nav>
+      ) : null}
+      {shown === 'json' && formatted !== null ? (
+        <JsonValue json={formatted} size={value.length} />
+      ) : (
+        <StoredValue value={value} isHex={shown === 'hex'}>
+          {isText ? '' : ' It is not UTF-8 text, so it is shown as hexadecimal.'}
+          {json === 'too deep'
+            ? ` JSON is formatted only up to ${JSON_DEPTH_MAX} levels deep.`
+            : ''}
+        </StoredValue>
+      )}
+    </>
+  )
+}
+
+function JsonValue({ json, size }: { readonly json: FormattedJson; readonly size: number }) {
+  return (
+    <>
+      <pre class="json" tabindex={0}>
+        {json.tokens.map(({ type, text }) =>
+          type === 'layout' ? text : <span class={type}>{visible(text)}</span>,
+        )}
+      </pre>
+      <p class="dim">
+        {`${bytes(size)} of JSON, indented only for display.`}
+        {json.isCut ? ' Only its beginning is shown.' : ''}
+      </p>
+    </>
+  )
+}
+
+function StoredValue(props: {
+  readonly value: Buffer
+  readonly isHex: boolean
+  readonly children?: Child
+}) {
+  const { value, isHex, children } = props
   const shown = value.subarray(0, SHOWN_BYTES)
   const rest =
     value.length > shown.length
       ? ` The first ${bytes(shown.length)} of ${bytes(value.length)} are shown.`
       : ''
-  const isText = isUtf8(value)
-  const body = form === 'hex' || !isText ? hexLines(shown) : visible(shown.toString('utf8'), true)
   return (
     <>
-      <pre tabindex={0}>{value.length === 0 ? '' : body}</pre>
+      <pre tabindex={0}>{isHex ? hexLines(shown) : visible(shown.toString('utf8'), true)}</pre>
       <p class="dim">
         {value.length === 0 ? 'The value is empty.' : `${bytes(value.length)}.`}
         {rest}
-        {isText ? '' : ' It is not UTF-8 text, so it is shown as hexadecimal.'}
+        {children}
       </p>
     </>
   )

@@ -77,10 +77,10 @@ test.after.each(async () => {
 
 test('without a key, all are listed, page by page', async () => {
   const { cookie } = await rig.login(TOKEN.reader)
-  const page = await (await rig.get('/keys?prefix=a&after=a%3C', { cookie })).text()
+  const page = await (await rig.get('/keys?prefix=a&delimiter=&after=a%3C', { cookie })).text()
   assert.is(listed, '/v1/keys?prefix=a&after=a%3C&limit=50')
   assert.match(page, 'a&lt;b')
-  assert.match(page, 'href="/keys?prefix=a&amp;after=a%3Cb"')
+  assert.match(page, 'href="/keys?prefix=a&amp;delimiter=&amp;after=a%3Cb"')
 })
 
 test('the links to folders, their parents and the next page keep delimiter and order', async () => {
@@ -94,8 +94,9 @@ test('the links to folders, their parents and the next page keep delimiter and o
   ]
   assert.equal(
     links.map(([, link]) => decodeURIComponent(link)),
-    ['', 'a/', 'a/b/', 'a/b/<&/', 'a/b/&amp;after=a/b/<&/'],
+    ['', 'a/', 'a/b/', 'a/b/<&/'],
   )
+  assert.match(page, 'delimiter=%2F&amp;reverse=true&amp;after=a%2Fb%2F%3C%26%2F"')
 })
 
 async function formFor(cookie: string) {
@@ -160,11 +161,12 @@ test('the key that was opened is the key that is read, written and deleted', asy
   assert.is(asked.filter(line => line === 'DELETE "7"').length, ODD_KEYS.length, 'once it is sure')
 })
 
-test('an odd key is seen and looked up again in the form, encoded', async () => {
+test('an odd key is shown and looked up encoded', async () => {
   const { cookie } = await rig.login(TOKEN.reader)
   const page = await (await rig.get('/keys?key=two%0Alines', { cookie })).text()
-  assert.match(page, /<input name="key" value="two%0Alines"/)
-  assert.match(page, /<option value="url" selected/)
+  assert.match(page, /Key, encoded<\/dt><dd class="mono">two%0Alines/)
+  const form = await (await rig.get('/keys?prefix=two%0Alines', { cookie })).text()
+  assert.match(form, /<input name="key" value="two%0Alines".*<option value="url" selected/)
   await rig.get('/keys?key=two%250Alines&keyAs=url', { cookie })
   assert.equal([...new Set(keys)], ['two\nlines'])
   for (const wrong of [

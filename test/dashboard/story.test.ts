@@ -206,6 +206,7 @@ test('a change that would lose data is refused, with the reason', async () => {
 
 test('keys and values of any kind are characters on the page', async () => {
   await page.goto(`${site.url}/keys`)
+  await page.getByText('Open a key by its full name').click()
   await page.getByLabel('Key', { exact: true }).fill(EVIL)
   await press(/Look up/)
   await sees(/Key not found/)
@@ -241,7 +242,6 @@ test('the browser writes and deletes the very key that was opened', async () => 
     const saved = await clerk.get(key)
     assert.is(saved?.value.toString(), 'one\n\ntwo')
     assert.ok((saved?.version ?? 0) > before.version, 'written anew')
-    await press(/Look up/)
     await sees(/one\s+two/)
     await press(/^Delete$/)
     await press(/Delete key/)

@@ -35,6 +35,8 @@ export const SHOTS: readonly Shot[] = [
   ['audit', '/audit'],
   ['keys', '/keys'],
   ['key', `/keys?key=${SHOWN_KEY}`],
+  ['key-new', '/keys/new?prefix=settings/'],
+  ['key-delete', '/keys/delete?prefix=settings'],
   ['settings', '/settings'],
   ['runbook', '/runbook'],
   ['login', '/login'],

@@ -72,6 +72,7 @@ export const CI: readonly string[] = [
   'test/ops/health/applications.test.ts',
   'test/dashboard/head.test.ts',
   'test/dashboard/healthy-week.test.ts',
+  'test/dashboard/key-folders.test.ts',
   'test/dashboard/what-changed.test.ts',
   'test/dashboard/network.test.ts',
   'test/dashboard/overview-browser.test.ts',

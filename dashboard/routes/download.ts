@@ -1,0 +1,69 @@
+// Sends a file as it is produced, no faster than the browser takes it. If the producer fails, the
+// connection ends without the response's last chunk, so the browser reports a failed download.
+
+import { ShardglassError } from '../../server/client/clerk.ts'
+import type { Download } from '../page.ts'
+import type { Env, Request, Site } from './context.ts'
+
+/** A browser that takes nothing for this long is cut off, which frees what the producer holds. */
+const STALLED_MS = 60_000
+
+/** Rejects if the first piece fails, while an error page is still possible. */
+export async function download(site: Site, request: Request, file: Download): Promise<Response> {
+  const { pieces, contentType, name } = file
+  const { outgoing } = request.env ?? {}
+  const source = new Source({ pieces, outgoing, onFault: site.onFault }, await pieces.next())
+  const headers = {
+    'content-type': contentType,
+    'content-disposition': `attachment; filename="${name}"`,
+    'x-accel-buffering': 'no',
+  }
+  return new Response(new ReadableStream(source, { highWaterMark: 0 }), { headers })
+}
+
+class Source {
+  private readonly options: Pick<Download, 'pieces'> &
+    Pick<Site, 'onFault'> & { readonly outgoing: Env['Bindings']['outgoing'] }
+  private first: IteratorResult<string> | null
+  private stall: NodeJS.Timeout | undefined
+  private isCancelled = false
+
+  constructor(options: Source['options'], first: IteratorResult<string>) {
+    this.options = options
+    this.first = first
+    this.awaitReader()
+  }
+
+  async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    clearTimeout(this.stall)
+    const piece = this.first ?? (await this.options.pieces.next().catch(this.breakOff))
+    this.first = null
+    if (this.isCancelled) return
+    if (piece?.done) return controller.close()
+    if (piece !== null) controller.enqueue(Buffer.from(piece.value))
+    this.awaitReader()
+  }
+
+  async cancel(): Promise<void> {
+    this.isCancelled = true
+    clearTimeout(this.stall)
+    await this.options.pieces.return(undefined)
+  }
+
+  /** Ends the socket itself: at an error of the stream, the adapter would drop the unsent bytes. */
+  private readonly breakOff = (error: unknown): null => {
+    const { outgoing, onFault } = this.options
+    if (!(error instanceof ShardglassError)) onFault(error)
+    if (outgoing === undefined) throw error
+    outgoing.socket?.destroySoon()
+    return null
+  }
+
+  private awaitReader(): void {
+    const cutOff = (): void => {
+      this.options.outgoing?.destroy()
+      this.cancel().catch(this.options.onFault)
+    }
+    this.stall = setTimeout(cutOff, STALLED_MS).unref()
+  }
+}
