@@ -5,6 +5,7 @@ import { acknowledgeAction, auditPage } from './pages/audit.tsx'
 import { charts } from './pages/charts.tsx'
 import { clientsPage } from './pages/clients.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
+import { electionPage } from './pages/election.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
 import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
 import { incidentPage } from './pages/incident.tsx'
@@ -56,6 +57,7 @@ export const PAGES: readonly AnyPage[] = [
   recoveryPage,
   instancesJson,
   instancePage,
+  electionPage,
   handoffsJson,
   handoffPage,
   traces,

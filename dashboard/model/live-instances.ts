@@ -2,6 +2,7 @@
 // does not have them yet. A node that fails contributes nothing.
 
 import * as z from 'zod'
+import type { ArchiveClient } from '../../ops/archive/client.ts'
 import { callJson } from '../../server/client/connection/call-node.ts'
 import type { Connections } from '../../server/client/connection/connections.ts'
 import {
@@ -10,10 +11,13 @@ import {
   instanceAnswer,
   instanceLine,
 } from '../../server/telemetry/otlp/archive-responses.ts'
+import { queryArchive } from './archive-result.ts'
 import type { GroupView } from './groups.ts'
 import { isResponding } from './node-status.ts'
 
 const TIMEOUT_MS = 1_000
+/** How many of the newest instances are searched for one with commands. */
+const SEARCHED = 20
 const listed = z.object({ instances: z.array(instanceLine) })
 
 export type NodeAccess = { readonly connections: Connections; readonly token: string }
@@ -30,14 +34,23 @@ export async function recentInstances(
   return (await callJson(url, call, listed)).value?.instances ?? []
 }
 
-/** The newest slot whose trace the leader has, or else the last decided one. */
+/**
+ * The newest traced slot with commands, or else the last decided one. A new leader has only its
+ * no-op, so the archive is asked for those of its predecessor.
+ */
 export async function latestSlot(
   access: NodeAccess,
   group: GroupView | undefined,
+  archive: ArchiveClient | null,
 ): Promise<number | null> {
   if (group === undefined) return null
-  const [newest] = await recentInstances(access, group, 1)
-  return newest?.slot ?? (group.decided || null)
+  const hasCommands = ({ commands }: InstanceLine): boolean => Boolean(commands)
+  const recent = await recentInstances(access, group, SEARCHED)
+  const query = { gid: group.gid, origin: 'own', limit: SEARCHED }
+  const found =
+    recent.find(hasCommands) ??
+    (await queryArchive(archive, one => one.instances(query))).value?.instances.find(hasCommands)
+  return (found ?? recent[0])?.slot ?? (group.decided || null)
 }
 
 /** The spans of one slot, from every replica that recently proposed in it. */

@@ -23,6 +23,7 @@ export type StepKind =
   | 'abandoned'
   | 'decided'
   | 'applied'
+  | 'elected'
 
 export type Step = {
   readonly kind: StepKind
@@ -93,6 +94,16 @@ export function replayOf(span: ArchivedSpan, namesOf: ReplicaNames = NO_NAMES): 
   }
 }
 
+/** What the leader proposed. Only a batch of its own has a count of commands. */
+export function proposalText({ attributes }: ArchivedSpan): string {
+  const commands = numberOf(attributes[ATTR.commands]) ?? 0
+  if (commands > 0) return plural(commands, 'command')
+  if (attributes[ATTR.origin] === 'noop') return 'a no-op'
+  return attributes[ATTR.origin] === 'inherited'
+    ? 'a value inherited from an earlier leader'
+    : "a record of the group's own, such as its members"
+}
+
 function relativeTo(start: number) {
   return ({ name, atMicros, attributes }: ArchivedSpan['events'][number]): TimedEvent => {
     return { name, at: atMicros - start, attributes }
@@ -151,9 +162,7 @@ function stepOf(
   const acceptor = numberOf(attributes[ATTR.acceptor])
   const isByAcceptor = kind === 'promise' || kind === 'refused'
   const text = isByAcceptor && acceptor !== null ? `${nameOf(acceptor)} ${words}` : words
-  const commands = numberOf(span.attributes[ATTR.commands])
-  const batch =
-    kind === 'proposed' && commands !== null ? `, with ${plural(commands, 'command')}` : ''
+  const batch = kind === 'proposed' ? `, with ${proposalText(span)}` : ''
   return { kind, at, acceptor, isEstimate: false, text: text + batch }
 }
 

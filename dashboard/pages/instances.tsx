@@ -8,25 +8,34 @@ import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
 import { instanceFromNodes, latestSlot } from '../model/live-instances.ts'
 import { wholeParam } from '../model/params.ts'
-import { type Replay, replayOf } from '../model/replay.ts'
+import { instancePhases } from '../model/phases.ts'
+import { proposalText, type Replay, replayOf } from '../model/replay.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
-import { bytes, clock, plural, time, whole } from '../views/format.ts'
+import { bytes, clock, time, whole } from '../views/format.ts'
 import { type Html, visible } from '../views/html.ts'
-import { Lanes } from '../views/lanes.tsx'
-import { Panel, Table, Time } from '../views/layout.tsx'
-import { ClockNote } from '../views/time-axis.tsx'
+import { Panel, Time } from '../views/layout.tsx'
+import { Player, type Playing, StepTable, stepOf } from '../views/replay-player.tsx'
 
 type InstanceModel = {
   readonly gid: number
   readonly slot: number
-  readonly step: number
+  readonly step: number | null
   readonly span: ArchivedSpan
   readonly others: readonly ArchivedSpan[]
   readonly replay: Replay
   readonly archived: ArchiveResult<unknown>
   readonly decided: number | null
 }
+
+const LEGEND = [
+  ['wait', 'queued'],
+  ['work', 'waiting for a quorum'],
+  ['disk', 'syncing to disk'],
+  ['done', 'applying'],
+  ['message', 'message'],
+  ['decision', 'response that completed the quorum'],
+] as const
 
 export const instancePage = page<InstanceModel>({
   path: '/groups/{gid}/instances/{slot}',
@@ -43,9 +52,13 @@ export const instancePage = page<InstanceModel>({
       </div>
       <Summary {...model} />
       <ArchiveNote result={model.archived} />
-      <Player {...model} />
+      <Player
+        {...playingOf(model)}
+        span={model.span}
+        figure={{ phases: instancePhases(model.replay), legend: LEGEND, role: 'leader' }}
+      />
       <div class="halves">
-        <Steps {...model} />
+        <StepTable {...playingOf(model)} note="≈ estimated from the acceptor's own times" />
         <Details {...model} />
       </div>
     </>
@@ -61,7 +74,7 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   const caller = { connections: services.connections, token: session.token }
   const isLatest = params.slot === 'latest'
   const slot = isLatest
-    ? await latestSlot(caller, group)
+    ? await latestSlot(caller, group, archive)
     : wholeParam(params.slot, 1, Number.MAX_SAFE_INTEGER)
   if (gid === null || slot === null)
     return new Missing(
@@ -76,10 +89,9 @@ async function instanceModel(context: PageContext): Promise<InstanceModel | Miss
   if (chosen === undefined)
     return new Missing(404, absentText(found, gid, slot, group?.decided ?? null))
   const replay = replayOf(chosen, replicaNames(view, services.reader.names))
-  const step = wholeParam(query.get('step'), 0, 10_000) ?? replay.steps.length - 1
   return {
     ...{ gid, slot, span: chosen, replay, archived: found },
-    step: Math.min(step, Math.max(0, replay.steps.length - 1)),
+    step: stepOf(query, replay),
     others: spans.filter(({ spanId }) => spanId !== chosen.spanId),
     decided: group?.decided ?? null,
   }
@@ -116,7 +128,7 @@ function Neighbours({ gid, slot, decided }: InstanceModel) {
 function Summary({ span, replay: { steps, total, names } }: InstanceModel) {
   const decided = steps.find(({ kind }) => kind === 'decided')
   const voter = names[steps.find(({ kind }) => kind === 'quorum')?.acceptor ?? -1]
-  const batch = plural(Number(span.attributes[ATTR.commands] ?? 0), 'command')
+  const why = span.attributes[ATTR.origin] === 'noop' ? NO_OP : ''
   const quorum = voter === undefined ? '' : `, and ${voter} completed the quorum`
   return (
     <p class="trace-summary">
@@ -125,95 +137,14 @@ function Summary({ span, replay: { steps, total, names } }: InstanceModel) {
           ? 'Not decided under this leader.'
           : `Decided in ${durationFormat(total)(decided.at)}.`}
       </b>
-      {visible(` ${span.node} proposed ${batch}${quorum}.`)}
+      {visible(` ${span.node} proposed ${proposalText(span)}${quorum}.${why}`)}
     </p>
   )
 }
 
-function Player(model: InstanceModel) {
-  const { step, replay } = model
-  const now = replay.steps[step]
-  return (
-    <Panel title="Replay" note={replay.isThin ? 'summary span: main timings only' : undefined}>
-      <Lanes replay={replay} selected={step} />
-      <ClockNote spans={[model.span]} />
-      <p class="now" role="status">
-        {now === undefined
-          ? 'No steps recorded.'
-          : `${durationFormat(replay.total)(now.at)}: ${visible(now.text)}${now.isEstimate ? ' (time estimated)' : ''}.`}
-      </p>
-      <StepControls {...model} />
-    </Panel>
-  )
-}
-
-function StepControls({ gid, slot, step, replay, span, others }: InstanceModel) {
-  const last = replay.steps.length - 1
-  const extra = others.length > 0 ? `&span=${span.spanId}` : ''
-  const at = (wanted: number) => `/groups/${gid}/instances/${slot}?step=${wanted}${extra}`
-  return (
-    <form
-      class="row travel"
-      method="get"
-      action={`/groups/${gid}/instances/${slot}`}
-      data-steps="1"
-    >
-      {others.length > 0 ? <input type="hidden" name="span" value={span.spanId} /> : null}
-      <label class="grow">
-        {`Step ${step + 1} of ${last + 1}`}
-        <input
-          id="step-slider"
-          type="range"
-          name="step"
-          min={0}
-          max={Math.max(0, last)}
-          value={step}
-          data-submits="1"
-        />
-      </label>
-      <noscript>
-        <button type="submit">Go</button>
-      </noscript>
-      {step > 0 ? (
-        <a class="button" id="step-back" href={at(step - 1)}>
-          ← Back
-        </a>
-      ) : null}
-      {step < last ? (
-        <a class="button" id="step-on" href={at(step + 1)}>
-          Next →
-        </a>
-      ) : null}
-      {step > 0 ? (
-        <a class="button" href={at(0)}>
-          First step
-        </a>
-      ) : null}
-    </form>
-  )
-}
-
-function Steps({ gid, slot, step, replay, span, others }: InstanceModel) {
-  const extra = others.length > 0 ? `&span=${span.spanId}` : ''
-  return (
-    <Panel title="Steps" note="≈ estimated from the acceptor's own times">
-      <Table label="Steps" head={[['After', 'num'], 'What happened']}>
-        {replay.steps.map(({ at, text, isEstimate }, index) => (
-          <tr class={index === step ? 'now' : index > step ? 'later' : ''}>
-            <td class="num">
-              <a
-                href={`/groups/${gid}/instances/${slot}?step=${index}${extra}`}
-                aria-current={index === step ? 'step' : undefined}
-              >
-                {`${isEstimate ? '≈ ' : ''}${durationFormat(replay.total)(at)}`}
-              </a>
-            </td>
-            <td class="wrap">{visible(text)}</td>
-          </tr>
-        ))}
-      </Table>
-    </Panel>
-  )
+function playingOf({ gid, slot, step, replay, span, others }: InstanceModel): Playing {
+  const spanId = others.length > 0 ? span.spanId : undefined
+  return { replay, step, path: `/groups/${gid}/instances/${slot}`, spanId }
 }
 
 function Details({ gid, slot, span, others, replay }: InstanceModel) {
@@ -248,6 +179,7 @@ function Details({ gid, slot, span, others, replay }: InstanceModel) {
 }
 
 const ONE_PHASE = 'accept only: an earlier prepare covers this slot'
+const NO_OP = ' A no-op changes no key: a leader decides one to begin its term, or to fill a gap.'
 const REQUESTS_SHOWN = 20
 
 function attributeOf(span: ArchivedSpan, name: string): string {
@@ -257,12 +189,7 @@ function attributeOf(span: ArchivedSpan, name: string): string {
 
 function valueText(span: ArchivedSpan): string {
   const size = span.attributes[ATTR.bytes]
-  const commands = plural(Number(span.attributes[ATTR.commands] ?? 0), 'command')
-  return [
-    attributeOf(span, ATTR.origin),
-    commands,
-    typeof size === 'number' ? bytes(size) : '–',
-  ].join(', ')
+  return proposalText(span) + (typeof size === 'number' && size > 0 ? `, ${bytes(size)}` : '')
 }
 
 function TraceLink({ traceId }: { readonly traceId: string }) {

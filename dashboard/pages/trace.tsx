@@ -129,7 +129,7 @@ function SpanPanel({ span, duration }: SpanProps) {
       </summary>
       {replay !== null ? (
         <p>
-          <a href={replay}>Replay this instance</a>
+          <a href={replay}>Replay it step by step</a>
         </p>
       ) : null}
       <dl class="facts">

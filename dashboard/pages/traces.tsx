@@ -279,7 +279,9 @@ function SpanResults({
           {response.spans.map(span => (
             <tr>
               <th scope="row">
-                <a href={`/traces/${encodeURIComponent(span.traceId)}`}>
+                <a
+                  href={`/${span.name === SPAN.election ? 'elections' : 'traces'}/${encodeURIComponent(span.traceId)}`}
+                >
                   {visible(cut(span.name, 60))}
                 </a>
               </th>

@@ -1,8 +1,8 @@
-// Draws an instance as a sequence diagram: one lane for the leader and one per acceptor, time to
-// the right, and messages as arrows between lanes. Steps after the selected one are dimmed.
+// Draws an instance or an election as a sequence diagram: one lane for the proposer and one per
+// acceptor, time to the right, and messages as arrows. Steps after the selected one are dimmed.
 
 import { durationFormat } from '../../ops/views/time-scale.ts'
-import { instancePhases, type Phase } from '../model/phases.ts'
+import type { Phase } from '../model/phases.ts'
 import type { Replay, Step, StepKind } from '../model/replay.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'
@@ -17,18 +17,18 @@ const RESPONSES: Partial<Record<StepKind, string>> = {
   quorum: 'decision',
   refused: 'error',
 }
-const LEGEND = [
-  ['wait', 'queued'],
-  ['work', 'waiting for a quorum'],
-  ['disk', 'syncing to disk'],
-  ['done', 'applying'],
-  ['message', 'message'],
-  ['decision', 'response that completed the quorum'],
-] as const
 
-type Props = { readonly replay: Replay; readonly selected: number }
+/** What the proposer's lane shows and is called, and the legend's tones with their meanings. */
+export type Figure = {
+  readonly phases: readonly Phase[]
+  readonly role: string
+  readonly legend: Parameters<typeof Legend>[0]['entries']
+}
 
-export function Lanes({ replay, selected }: Props) {
+type Props = { readonly replay: Replay; readonly selected: number; readonly figure: Figure }
+
+export function Lanes({ replay, selected, figure }: Props) {
+  const { role, legend } = figure
   const { acceptors, steps, total, names, leader, leaderName } = replay
   const label = `Sequence diagram of ${plural(steps.length, 'step')}, which are listed below`
   const hasError = steps.some(({ kind }) => kind === 'refused' || kind === 'abandoned')
@@ -38,7 +38,7 @@ export function Lanes({ replay, selected }: Props) {
         <Axis total={total} />
         <ul>
           <li>
-            <b>{visible(leaderName)}</b> <small>leader</small>
+            <b>{visible(leaderName)}</b> <small>{role}</small>
           </li>
           {lanesOf(replay).map(id => (
             <li>
@@ -48,7 +48,7 @@ export function Lanes({ replay, selected }: Props) {
           ))}
         </ul>
         <svg height={(acceptors.length + 1) * LANE} role="img" aria-label={label}>
-          <Background replay={replay} selected={selected} />
+          <Background replay={replay} selected={selected} figure={figure} />
           {steps.map((step, index) => (
             <g class={index > selected ? 'later' : undefined}>
               <title>{visible(step.text)}</title>
@@ -57,12 +57,12 @@ export function Lanes({ replay, selected }: Props) {
           ))}
         </svg>
       </div>
-      <Legend entries={hasError ? [...LEGEND, ['error', 'rejected or abandoned']] : LEGEND} />
+      <Legend entries={hasError ? [...legend, ['error', 'rejected or abandoned']] : legend} />
     </>
   )
 }
 
-function Background({ replay, selected }: Props) {
+function Background({ replay, selected, figure }: Props) {
   const { acceptors, steps, total } = replay
   const now = steps[selected]?.at ?? 0
   const silent = acceptors.filter(id => steps.every(({ acceptor }) => acceptor !== id))
@@ -90,7 +90,7 @@ function Background({ replay, selected }: Props) {
           no response within this span
         </text>
       ))}
-      {instancePhases(replay).map(phase => (
+      {figure.phases.map(phase => (
         <g class={phase.from > now ? 'later' : undefined}>
           <Bar phase={phase} y={yOf(replay, null)} total={total} />
         </g>
@@ -124,9 +124,9 @@ function Shape({ replay, step }: { readonly replay: Replay; readonly step: Step 
   if (kind === 'received' || kind === 'resent') return arrow('message', leaderEdge, acceptorEdge)
   if (kind === 'durable')
     return <Bar phase={{ label: 'disk', tone: 'disk', from: since, to: at }} y={y} total={total} />
-  if (kind !== 'decided' && kind !== 'abandoned') return null
+  if (kind !== 'decided' && kind !== 'elected' && kind !== 'abandoned') return null
   return (
-    <g class={`milestone tone-${kind === 'decided' ? 'decision' : 'error'}`}>
+    <g class={`milestone tone-${kind === 'abandoned' ? 'error' : 'decision'}`}>
       <line x1={x2} x2={x2} y1="19" y2="100%" />
       <text x={x2} y="14" text-anchor={anchorAt(at, total)}>
         {kind}

@@ -94,8 +94,9 @@ function Line({
   )
 }
 
-/** The address of an instance's replay; null for any other span. */
-export function replayLink({ name, gid, attributes }: ArchivedSpan): string | null {
+/** The address of the replay of an instance or an election; null for any other span. */
+export function replayLink({ name, gid, traceId, attributes }: ArchivedSpan): string | null {
+  if (name === SPAN.election) return `/elections/${traceId}`
   const slot = attributes[ATTR.slot]
   const isInstance = name === SPAN.instance && gid !== null && typeof slot === 'number'
   return isInstance ? `/groups/${gid}/instances/${slot}` : null

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { Names } from '../../ops/views/names.ts'
 import { replicaNames } from '../../ops/views/replica-names.ts'
+import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { tabTo } from '../support/dashboard/browser.ts'
 import { type DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
@@ -73,6 +74,51 @@ test("the overview leads to the replay of a group's latest slot", async () => {
   const [, path] = /href="([^"]+)">Replay/.exec(await (await rig.get('/', { cookie })).text())
   assert.equal(await textOf(path), await textOf(REPLAY))
   assert.equal((await rig.get('/groups/9/instances/latest', { cookie })).status, 404)
+})
+
+test('the latest instance is one with commands, and a slot without any says what it holds', async () => {
+  const { archive } = rig.dashboard.services.clients.of(TOKEN.admin)
+  const [line] = (await archive.instances()).value.instances
+  const [span] = (await archive.instance(1, 7)).value.spans
+  const found = (value: object) => async () => ({ type: 'found', value })
+  archive.instances = found({ instances: [{ ...line, slot: 8, commands: 0 }, line] })
+  assert.match(await textOf('/groups/1/instances/latest'), /Slot 7 of group 1/)
+  for (const [origin, words] of Object.entries({
+    noop: /proposed a no-op, .* A no-op changes no key/,
+    inherited: /proposed a value inherited from an earlier leader/,
+    own: /proposed a record of the group/,
+  })) {
+    const attributes = { ...span.attributes, [ATTR.commands]: 0, [ATTR.origin]: origin }
+    archive.instance = found({ spans: [{ ...span, attributes }] })
+    assert.match(await textOf(REPLAY), words)
+    assert.doesNotMatch(await textOf(REPLAY), /0 commands/)
+  }
+})
+
+test('an election is replayed whether it was won or lost, and names stay text', async () => {
+  const { archive } = rig.dashboard.services.clients.of(TOKEN.admin)
+  const path = `/elections/${traceIdOf(100)}`
+  assert.equal((await rig.get(path, { cookie })).status, 404)
+  assert.equal((await rig.get('/elections/1', { cookie })).status, 400)
+  const [span] = (await archive.instance(1, 7)).value.spans
+  const event = (name: string, ms: number, attributes = {}) => {
+    return { name, atMicros: span.startMicros + 1000 * ms, attributes }
+  }
+  const shows = async (outcome: string, events: object[]) => {
+    const attributes = { [ATTR.ballot]: '4.0', [ATTR.outcome]: outcome }
+    const election = { ...span, name: SPAN.election, node: '<b>\u202e', attributes, events }
+    archive.trace = async () => ({ type: 'found', value: { spans: [election] } })
+    return textOf(path)
+  }
+  const asked = [event('prepare', 2), event('promise', 2, { [ATTR.acceptor]: 0 })]
+  const promised = event('promise', 82, { [ATTR.acceptor]: 2, [ATTR.entries]: 1 })
+  const won = await shows('won', [...asked, promised, event('won', 82)])
+  assert.match(won, /Won in 82.00 ms. &lt;b&gt;\\u\{202e\} became the leader/)
+  assert.match(won, /≈ 42.00 ms kv1c received .* kv1c promised .* 1 accepted value: quorum reached/)
+  assert.doesNotMatch(won, /\u202e/)
+  const lost = await shows('timeout', [...asked, event('lost', 82)])
+  assert.match(lost, /Not won.*no majority responded in time/)
+  assert.doesNotMatch(lost, /quorum reached/)
 })
 
 test('the replay names nodes, and has an axis and a legend', async () => {

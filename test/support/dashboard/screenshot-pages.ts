@@ -32,6 +32,7 @@ export const SHOTS: readonly Shot[] = [
   ['traces', '/traces'],
   ['trace', '/machines', 'a[href^="/traces/"]'],
   ['instance', '/traces?name=paxos.instance&gid=1&origin=own', 'a[href*="/instances/"]'],
+  ['election', '/traces?name=paxos.election', 'a[href^="/elections/"]'],
   ['audit', '/audit'],
   ['keys', '/keys'],
   ['key', `/keys?key=${SHOWN_KEY}`],
