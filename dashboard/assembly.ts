@@ -21,6 +21,7 @@ import type { LoginLink } from './auth/login-link.ts'
 import { Sessions } from './auth/session.ts'
 import { ClusterReader, type ClusterSource } from './model/cluster-reader.ts'
 import { FolderMeter } from './model/folder-sizes.ts'
+import { Guide } from './model/guide.ts'
 import { KeyExports } from './model/key-export.ts'
 import { WrittenSlots } from './model/written-slots.ts'
 import type { Options } from './options.ts'
@@ -111,6 +112,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
   const services: Services = {
     reader,
     recorder: recording.recorder,
+    guide: new Guide({ nowMs, onFault }),
     nowMs,
     clients: new Clients({ shardmasters: currentShardmasters, archive }),
     connections,
@@ -160,6 +162,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     http: { app: httpApp(app, pairing, options), hasPeers: false },
     close: async () => {
       app.endStreams()
+      await services.guide.traffic.stop()
       await pairing?.close()
       await tracer.close()
       await recording.close()

@@ -1,7 +1,6 @@
 // Serves one stream of server-sent events per open page. After each poll of the cluster, every part
 // (live HTML fragment) that changed is sent whole. Viewers of the same page share one rendering.
 
-import { hasRole } from './auth/gate.ts'
 import type { Sessions } from './auth/session.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import type { TimeZone } from './model/time-zone.ts'
@@ -27,7 +26,7 @@ export class LiveStreams {
   private readonly ends = new Set<() => void>()
   /**
    * Caches the rendered parts for one version of the cluster view. The key is the page's URL and
-   * whether the viewer has the reader role.
+   * the viewer's role.
    */
   private readonly shared = new Map<
     string,
@@ -116,7 +115,7 @@ export class LiveStreams {
   private parts(url: string, page: AnyPage, context: PageContext): Promise<Parts> {
     const { version } = this.reader.view
     // A session with only the monitor role must not receive parts rendered with a reader's token.
-    const key = `${hasRole(context.session, 'reader')} ${url}`
+    const key = `${context.session.grant.role} ${url}`
     const known = this.shared.get(key)
     if (known?.version === version) return known.parts
     const parts = partsOf(url, page, context, this.base)

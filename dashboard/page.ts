@@ -63,7 +63,7 @@ export type Page<Model> = {
   load(context: PageContext): Promise<Model | Missing>
   /** The body of the page, with its parts in place. */
   view(model: Model, context: PageContext, part: (name: string) => Html): Html
-  /** Parts that are updated live. They must not depend on the user, since viewers share them. */
+  /** Parts that are updated live. Viewers with the same role share them. */
   readonly parts?: Readonly<Record<string, (model: Model, context: PageContext) => Html>>
   /** The content of the page's JSON form; default: the whole model. */
   json?(model: Model): unknown

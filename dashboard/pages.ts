@@ -7,6 +7,7 @@ import { clientsPage } from './pages/clients.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
 import { electionPage } from './pages/election.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
+import { guideAction } from './pages/guide-actions.tsx'
 import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
 import { incidentPage } from './pages/incident.tsx'
 import { instancePage } from './pages/instances.tsx'
@@ -74,6 +75,7 @@ export const PAGES: readonly AnyPage[] = [
 export const ACTIONS: readonly Action[] = [
   applyAction,
   stepDownAction,
+  guideAction,
   fleetAction,
   finishUpgradeAction,
   recoverAction,

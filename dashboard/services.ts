@@ -8,6 +8,7 @@ import type { Audit } from './auth/audit.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import { ConfigCache } from './model/config-cache.ts'
 import type { FolderMeter } from './model/folder-sizes.ts'
+import type { Guide } from './model/guide.ts'
 import type { KeyExports } from './model/key-export.ts'
 import type { WrittenSlots } from './model/written-slots.ts'
 import type { Recorder } from './recorder/recorder.ts'
@@ -15,6 +16,7 @@ import type { Recorder } from './recorder/recorder.ts'
 export type Services = {
   readonly reader: ClusterReader
   readonly recorder: Recorder
+  readonly guide: Guide
   readonly clients: Clients
   readonly connections: Connections
   /** The same pools, for calls that take seconds. */
@@ -57,6 +59,10 @@ export class Clients {
 
   constructor(urls: Clients['urls']) {
     this.urls = urls
+  }
+
+  get hasArchive(): boolean {
+    return this.urls.archive().length > 0
   }
 
   of(token: string): TokenClients {

@@ -8,20 +8,23 @@ import { hasRole } from '../auth/gate.ts'
 import type { ClusterReader, ClusterView } from '../model/cluster-reader.ts'
 import { loadOf } from '../model/group-load.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
+import { type GuideModel, guideModel } from '../model/guide-steps.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { entryOf, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
 import { type MachineSummary, machineSummaries } from '../model/machine-summary.ts'
 import { movesOf } from '../model/moves.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
+import { sampleAccess } from '../model/sample-keys.ts'
 import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
 import { upgradeNotes } from '../model/upgrade.ts'
-import { page } from '../page.ts'
+import { type PageContext, page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
 import { ChangeList, IncidentList } from '../views/change-list.tsx'
 import { VerdictView } from '../views/findings.tsx'
 import { whole } from '../views/format.ts'
 import { GroupTable } from '../views/group-table.tsx'
+import { GuideForm, GuidePanel } from '../views/guide.tsx'
 import { visible } from '../views/html.ts'
 import { Empty, Panel } from '../views/layout.tsx'
 import { healthyText, MachineCards } from '../views/machine-cards.tsx'
@@ -33,6 +36,8 @@ import { TREND_MS, TrafficTiles } from '../views/traffic-tiles.tsx'
 export type OverviewModel = {
   readonly at: number
   readonly verdict: Verdict
+  /** Null once the cluster has users' keys. */
+  readonly guide: GuideModel | null
   readonly notes: readonly Note[]
   readonly config: ClusterView['config']
   readonly lastBackup: LastBackup | null
@@ -55,7 +60,8 @@ export const overview = page<OverviewModel>({
   section: 'overview',
   title: () => 'Overview',
   isReloading: true,
-  async load({ services }) {
+  async load(context) {
+    const { services } = context
     const { reader, recorder, nowMs } = services
     const view = await reader.current()
     const groups = groupsOf(view)
@@ -72,6 +78,7 @@ export const overview = page<OverviewModel>({
     return {
       at: view.at,
       verdict,
+      guide: await guideOf(context),
       notes,
       config: view.config,
       lastBackup,
@@ -95,6 +102,7 @@ export const overview = page<OverviewModel>({
     <div class="overview">
       <h1 class="unseen">Overview</h1>
       {part('health')}
+      {part('guide')}
       {part('traffic')}
       {part('links')}
       <div class="columns">
@@ -118,15 +126,18 @@ export const overview = page<OverviewModel>({
           {part('backup')}
         </div>
       </div>
+      <GuideForm session={session} />
     </div>
   ),
   parts: {
     health: ({ verdict, notes }) => <VerdictView verdict={verdict} notes={notes} />,
-    traffic: ({ traffic }, { services }) => (
-      <TrafficTiles traffic={traffic} at={services.nowMs()} />
-    ),
-    links: ({ groups }, { session, services }) =>
-      hasRole(session, 'reader') ? <TraceLinks groups={groups} reader={services.reader} /> : null,
+    guide: ({ guide }, { session }) => guide && <GuidePanel guide={guide} session={session} />,
+    traffic: (model, { services }) =>
+      isUnused(model) ? null : <TrafficTiles traffic={model.traffic} at={services.nowMs()} />,
+    links: ({ groups, guide }, { session, services }) =>
+      hasRole(session, 'reader') && guide === null ? (
+        <TraceLinks groups={groups} reader={services.reader} />
+      ) : null,
     machines: ({ machines }) => (
       <Panel
         title="Machines"
@@ -190,6 +201,18 @@ export const overview = page<OverviewModel>({
   },
 })
 
+async function guideOf({ services, session }: PageContext) {
+  const access = hasRole(session, 'reader') ? sampleAccess(services, session.token) : null
+  const applies = await services.guide.applies(services.reader.view, access)
+  return applies ? guideModel(services) : null
+}
+
+/** Whether the charts of traffic would be empty on a new cluster. */
+function isUnused({ guide, traffic }: OverviewModel): boolean {
+  if (guide === null || typeof guide.traffic?.secondsLeft === 'number') return false
+  return !traffic.some(({ requests, errors }) => requests || errors)
+}
+
 function TraceLinks({
   groups,
   reader,
@@ -200,11 +223,18 @@ function TraceLinks({
     .filter(({ leader }) => leader !== null)
     .sort((one, other) => load(other) - load(one))
   return (
-    <nav class="ranges" aria-label="Behind these figures">
-      {busiest && (
-        <a href={`/groups/${busiest.gid}/instances/latest`}>Replay the latest Paxos instance →</a>
-      )}
-      <a href="/requests">Explain slow requests →</a>
+    <nav class="panel replay-offer" aria-label="Behind these figures">
+      <p>
+        <b>Every decision is recorded.</b> See how the replicas agreed, message by message.
+      </p>
+      <div class="buttons">
+        {busiest && (
+          <a class="button" href={`/groups/${busiest.gid}/instances/latest`}>
+            Replay the latest decision
+          </a>
+        )}
+        <a href="/requests">Explain slow requests</a>
+      </div>
     </nav>
   )
 }

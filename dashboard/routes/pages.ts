@@ -6,6 +6,7 @@ import { isInPlace, json, redirect } from '../exchange.ts'
 import { rangeOf } from '../model/time-range.ts'
 import { type AnyPage, type LoadedPage, loadPage, Missing, type PageContext } from '../page.ts'
 import { redirectOf } from '../redirects.ts'
+import { guideBar } from '../views/guide.tsx'
 import { jsonUrl, partOf, streamUrl } from '../views/part.tsx'
 import type { RangeControlProps } from '../views/range-control.tsx'
 import { type Env, type Request, routeOf, type Site } from './context.ts'
@@ -123,7 +124,7 @@ function framed(visit: Visit, range: RangeControlProps | null): Promise<Response
     }
     const body = model.view(context, name => partOf(model, name, context, url))
     if (context.isInPlace) return site.responses.inPlace(200, body)
-    return site.responses.html(200, frame, body)
+    return site.responses.html(200, frame, [guideBar(context, visit.request.req.path), body])
   })
 }
 

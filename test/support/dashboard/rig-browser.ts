@@ -18,9 +18,10 @@ const VIEWS = { desktop: {}, 'phone-dark': { isPhone: true, isDark: true } } as 
 export async function inBrowser(
   rig: DashboardRig,
   use: (open: Open) => Promise<void>,
+  token: string = TOKEN.admin,
 ): Promise<void> {
   if (CHROMIUM === undefined) return console.log('SKIPPED: pages in a browser: needs Chromium')
-  const [name = '', value = ''] = (await rig.login(TOKEN.admin)).cookie.split('=')
+  const [name = '', value = ''] = (await rig.login(token)).cookie.split('=')
   await rig.poll()
   const browser = await launchBrowser()
   const { http } = rig.dashboard

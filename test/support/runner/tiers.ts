@@ -70,6 +70,7 @@ export const CI: readonly string[] = [
   'test/dashboard/changes-browser.test.ts',
   'test/dashboard/clients.test.ts',
   'test/ops/health/applications.test.ts',
+  'test/dashboard/guide.test.ts',
   'test/dashboard/head.test.ts',
   'test/dashboard/healthy-week.test.ts',
   'test/dashboard/key-folders.test.ts',
