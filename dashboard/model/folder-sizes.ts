@@ -1,4 +1,4 @@
-// Reads the sizes of folders, with the viewer's token. Measuring a large folder takes the cluster
+// Reads the sizes of folders, with the viewer's token. Measuring may take the cluster
 // seconds, so viewers with the same token share a measurement, and a slow one is kept for a minute.
 
 import { readSizes, type Sizes, type SizesOptions } from '../../server/client/bulk/sizes.ts'

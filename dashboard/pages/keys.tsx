@@ -1,4 +1,4 @@
-// The Keys page: lists a folder, or shows one key's value, location and history, with a form to edit it.
+// The Keys page: lists a folder, or shows one key's value, place and history, and a form to edit it.
 
 import { type HistoryResult, readKeyHistory } from '../../ops/views/key-history.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'

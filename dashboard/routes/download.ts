@@ -27,6 +27,7 @@ class Source {
   private first: IteratorResult<string> | null
   private stall: NodeJS.Timeout | undefined
   private isCancelled = false
+  private hasFailed = false
 
   constructor(options: Source['options'], first: IteratorResult<string>) {
     this.options = options
@@ -35,6 +36,8 @@ class Source {
   }
 
   async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    // A producer that has failed reports its end next, which must not end the response.
+    if (this.hasFailed) return
     clearTimeout(this.stall)
     const piece = this.first ?? (await this.options.pieces.next().catch(this.breakOff))
     this.first = null
@@ -53,6 +56,7 @@ class Source {
   /** Ends the socket itself: at an error of the stream, the adapter would drop the unsent bytes. */
   private readonly breakOff = (error: unknown): null => {
     const { outgoing, onFault } = this.options
+    this.hasFailed = true
     if (!(error instanceof ShardglassError)) onFault(error)
     if (outgoing === undefined) throw error
     outgoing.socket?.destroySoon()
