@@ -2,7 +2,8 @@
 // job's next backup.
 
 import { isoOf } from '../../backup/snapshot.ts'
-import { AdminCalls, jsonPost } from '../../restore/admin-calls.ts'
+import { AdminCalls } from '../../restore/admin-calls.ts'
+import { retireJob } from '../../restore/job-retirement.ts'
 import { columns, nodeViews } from '../../views/cluster-view.ts'
 import { bytesText, durationText } from '../../views/format.ts'
 import { lastBackupOf } from '../../views/last-backup.ts'
@@ -27,10 +28,7 @@ export async function record(session: Session, flags: JobFlags): Promise<number>
 
 export async function retire(session: Session, name: string): Promise<number> {
   const job = jobName(name)
-  const { 0: urls = [] } = await session.shardmasters.members()
-  const calls = new AdminCalls(session)
-  const request = jsonPost('/v1/backup-jobs/retire', { job })
-  await calls.post(urls, () => request).finally(() => calls.close())
+  await retireJob(session, job)
   show(session, { job, retired: true }, `retired job ${job}; it returns if it makes another backup`)
   return CODE.ok
 }

@@ -3,6 +3,7 @@
 
 import { escaped } from '../../../server/process/log.ts'
 import { type FleetView, isSilent } from '../../../server/shardmaster/fleet/view.ts'
+import { readmissionOf } from '../../views/model/readmission.ts'
 import { confirm } from '../confirmation.ts'
 import { CODE, type Session, say, sayFailure, UsageError } from '../session.ts'
 import { WaitTimeout } from '../wait-timeout.ts'
@@ -66,17 +67,6 @@ export async function readmitMachine(
   const op = flags.empty === true ? 'admit' : readmissionOf(fleet, name)
   showResult(session, await session.shardmasters.changeMachines({ op, name }))
   return CODE.ok
-}
-
-/**
- * The action that lets in the data that the machine has now. A machine that is off gets its old
- * record back, and an empty folder then counts as a lost disk.
- */
-function readmissionOf(fleet: FleetView, name: string): 'admit' | 'readmit' | 'recommission' {
-  const records = fleet.machines.filter(one => one.name === name)
-  const applicants = fleet.applicants.filter(one => one.name === name)
-  if (records.length === 0 || applicants.some(({ state }) => state === 'waiting')) return 'admit'
-  return machineNamed(fleet, name).state === 'decommissioning' ? 'recommission' : 'readmit'
 }
 
 async function waitForRetirement(

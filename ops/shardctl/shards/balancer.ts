@@ -2,18 +2,12 @@
 
 import type { Command } from 'commander'
 import { escaped } from '../../../server/process/log.ts'
-import {
-  type BalancerView,
-  HOLD_MS_MAX,
-  NO_BALANCER_YET,
-} from '../../../server/shardmaster/balancer/settings.ts'
+import { HOLD_MS_MAX } from '../../../server/shardmaster/balancer/settings.ts'
 import { FLEET_HISTORY_MAX } from '../../../server/shardmaster/fleet/limits.ts'
-import type { HistoryEntry } from '../../../server/shardmaster/fleet/step.ts'
+import { type BalancerReport, balancerOf, NO_BALANCER_YET } from '../../views/balancer.ts'
 import { conflict, readFleet, showResult } from '../machines/fleet.ts'
 import { historyLines, periodIn } from '../machines/repair.ts'
 import { CODE, type Run, type Session, show, wholeNumber } from '../session.ts'
-
-const OWN_OPS: readonly HistoryEntry['op'][] = ['balancer', 'move', 'defrag']
 
 export function addBalancerCommands(program: Command, run: Run): void {
   const balancer = program
@@ -52,15 +46,9 @@ async function status(session: Session, flags: { readonly limit: string }): Prom
   return CODE.ok
 }
 
-async function read(
-  session: Session,
-  limit: number,
-): Promise<BalancerView & { readonly history: readonly HistoryEntry[] }> {
-  const { balancer, history } = await readFleet(
-    session,
-    limit === 0 ? 0 : FLEET_HISTORY_MAX,
-    NO_BALANCER_YET,
-  )
-  if (balancer === undefined) throw conflict(NO_BALANCER_YET)
-  return { ...balancer, history: history.filter(({ op }) => OWN_OPS.includes(op)).slice(0, limit) }
+async function read(session: Session, limit: number): Promise<BalancerReport> {
+  const fleet = await readFleet(session, limit === 0 ? 0 : FLEET_HISTORY_MAX, NO_BALANCER_YET)
+  const balancer = balancerOf(fleet, limit)
+  if (balancer === null) throw conflict(NO_BALANCER_YET)
+  return balancer
 }
