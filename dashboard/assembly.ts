@@ -20,6 +20,7 @@ import { hostsOf } from './auth/gate.ts'
 import type { LoginLink } from './auth/login-link.ts'
 import { Sessions } from './auth/session.ts'
 import { ClusterReader, type ClusterSource } from './model/cluster-reader.ts'
+import { Defragmenter } from './model/defragmenter.ts'
 import { FolderMeter } from './model/folder-sizes.ts'
 import { Guide } from './model/guide.ts'
 import { KeyExports } from './model/key-export.ts'
@@ -121,6 +122,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     keyExports: new KeyExports(),
     keyNodes: nodes.map(({ url }) => url).filter(url => !shardmasters.includes(url)),
     audit,
+    defragmenter: new Defragmenter(audit, onFault),
     written: new WrittenSlots(),
     tokensFile: options.tokensFile,
     grafana: options.grafana,
@@ -163,6 +165,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     close: async () => {
       app.endStreams()
       await services.guide.traffic.stop()
+      await services.defragmenter.close()
       await pairing?.close()
       await tracer.close()
       await recording.close()

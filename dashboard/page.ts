@@ -101,7 +101,7 @@ export type Download = {
   readonly type: 'download'
   readonly name: string
   readonly contentType: string
-  readonly pieces: AsyncGenerator<string>
+  readonly pieces: AsyncGenerator<string | Uint8Array>
 }
 
 /** A page bound to one loaded model, which all its views share. */

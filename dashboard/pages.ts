@@ -2,9 +2,11 @@
 
 import type { Action, AnyPage } from './page.ts'
 import { acknowledgeAction, auditPage } from './pages/audit.tsx'
+import { retireJobAction } from './pages/backup-jobs.tsx'
 import { charts } from './pages/charts.tsx'
 import { clientsPage } from './pages/clients.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
+import { defragPage, startDefragAction, stopDefragAction } from './pages/defragment.tsx'
 import { electionPage } from './pages/election.tsx'
 import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
 import { guideAction } from './pages/guide-actions.tsx'
@@ -24,6 +26,7 @@ import { nodesPage } from './pages/nodes.tsx'
 import { overview } from './pages/overview.tsx'
 import { applyAction, planPage, reconfigure } from './pages/reconfigure.tsx'
 import { recoverAction, recoveryPage, reopenAction } from './pages/recovery.tsx'
+import { reportAction } from './pages/report.ts'
 import { requestsPage } from './pages/requests.tsx'
 import { runbook } from './pages/runbook.tsx'
 import { createTokenAction, revokeTokenAction, settings } from './pages/settings.tsx'
@@ -51,6 +54,7 @@ export const PAGES: readonly AnyPage[] = [
   fleetPlanPage,
   joiningPage,
   nodesPage,
+  defragPage,
   networkPage,
   shardsPage,
   shardPage,
@@ -77,6 +81,10 @@ export const ACTIONS: readonly Action[] = [
   stepDownAction,
   guideAction,
   fleetAction,
+  startDefragAction,
+  stopDefragAction,
+  retireJobAction,
+  reportAction,
   finishUpgradeAction,
   recoverAction,
   reopenAction,

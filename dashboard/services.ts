@@ -7,6 +7,7 @@ import type { Connections } from '../server/client/connection/connections.ts'
 import type { Audit } from './auth/audit.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import { ConfigCache } from './model/config-cache.ts'
+import type { Defragmenter } from './model/defragmenter.ts'
 import type { FolderMeter } from './model/folder-sizes.ts'
 import type { Guide } from './model/guide.ts'
 import type { KeyExports } from './model/key-export.ts'
@@ -26,6 +27,7 @@ export type Services = {
   /** Base URLs of shardkv nodes from the flags, for tokens that may not read the configuration. */
   readonly keyNodes: readonly string[]
   readonly audit: Audit
+  readonly defragmenter: Defragmenter
   readonly written: WrittenSlots
   /** The path of the tokens file; null if the dashboard may not change it. */
   readonly tokensFile: string | null
@@ -63,6 +65,10 @@ export class Clients {
 
   get hasArchive(): boolean {
     return this.urls.archive().length > 0
+  }
+
+  get archiveUrls(): readonly string[] {
+    return this.urls.archive()
   }
 
   of(token: string): TokenClients {

@@ -6,18 +6,15 @@ import type { FleetAction } from '../../server/client/shardmaster/fleet.ts'
 import { plural } from '../views/format.ts'
 import { wholeParam } from './params.ts'
 
-/** `readmit` belongs to a recovery, which `shardctl recover` leads. */
-export type FormAction = Exclude<
-  FleetAction,
-  { op: 'readmit' | 'refoundGroup' | 'admit' | 'balancer' }
->
+/** `refoundGroup` belongs to a recovery. */
+export type FormAction = Exclude<FleetAction, { op: 'refoundGroup' }>
 
 /** The fields that `parseAction` reads. */
-export const ACTION_FIELDS = ['op', 'name', 'for', 'gid', 'size'] as const
+export const ACTION_FIELDS = ['op', 'name', 'for', 'gid', 'size', 'to', 'empty'] as const
 
 /** The action that a form asks for, or what is wrong with the form. */
 export function parseAction(form: URLSearchParams): FormAction | string {
-  const [op, name = '', time = '', gid = '', size = ''] = ACTION_FIELDS.map(field =>
+  const [op, name = '', time = '', gid = '', size = '', to, empty] = ACTION_FIELDS.map(field =>
     form.get(field)?.trim(),
   )
   const micros = time === '0' ? 0 : durationOf(time)
@@ -34,6 +31,12 @@ export function parseAction(form: URLSearchParams): FormAction | string {
     case 'decommission':
     case 'recommission':
       return name === '' ? 'Name a machine.' : { op, name }
+    case 'readmit':
+      return name === '' ? 'Name a machine.' : { op: empty ? 'admit' : op, name }
+    case 'balancer':
+      if (to !== 'on' && to !== 'off') return 'Turn the balancer on or off.'
+      if (to === 'off' || time === '') return { op, isOn: to === 'on', holdMs: null }
+      return micros === null ? badTime : { op, isOn: true, holdMs: Math.ceil(micros / 1000) }
     case 'addGroup':
       return parseGroup(gid, size)
     default:
@@ -64,6 +67,14 @@ export function actionText(action: FormAction): string {
       return `decommission ${action.name}`
     case 'recommission':
       return `undo the decommission of ${action.name}`
+    case 'readmit':
+      return `readmit ${action.name}`
+    case 'admit':
+      return `readmit ${action.name} with an empty data folder`
+    case 'balancer':
+      if (typeof action.holdMs !== 'number')
+        return `turn the balancer ${action.isOn ? 'on' : 'off'}`
+      return `balance with a hold of ${periodText(action.holdMs)}`
     case 'addGroup': {
       const group = action.gid === null ? 'a group' : `group ${action.gid}`
       return `add ${group}${action.size === null ? '' : ` with ${plural(action.size, 'replica')}`}`

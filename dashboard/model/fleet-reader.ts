@@ -13,6 +13,7 @@ export class FleetReader {
   at = Number.NEGATIVE_INFINITY
   /** Why the last poll failed; null if it succeeded. */
   error: string | null = null
+  private isChanged = false
   private readonly read: (token: string) => Promise<FleetView>
   private readonly nowMs: () => number
 
@@ -26,14 +27,22 @@ export class FleetReader {
     return this.view !== null && this.view.machines.length + this.view.applicants.length > 0
   }
 
+  /** Makes the next poll read the view, even in a cluster without machines. */
+  markChanged(): void {
+    this.isChanged = true
+  }
+
   async poll(token: string): Promise<void> {
-    if (!this.isManaged && Math.abs(this.nowMs() - this.at) < UNMANAGED_MS) return
+    const isRecent = Math.abs(this.nowMs() - this.at) < UNMANAGED_MS
+    if (!this.isManaged && isRecent && !this.isChanged) return
+    this.isChanged = false
     try {
       this.view = await this.read(token)
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       if (error.status !== 404 || this.isManaged) {
         this.error = error.detail
+        this.isChanged = true
         return
       }
     }

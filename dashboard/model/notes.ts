@@ -20,7 +20,9 @@ export function configNotes({ config, configError }: ClusterView): readonly Note
 export function groupNotes(group: GroupView, isManaged: boolean): readonly Note[] {
   const href = `/groups/${group.gid}`
   const disks = group.replicas.filter(isResponding).flatMap(({ status }) => diskFindings(status))
-  const notes = disks.filter(({ level }) => level === 'note').map(({ text }) => ({ text, href }))
+  const notes = disks.flatMap(({ level, text }) =>
+    level === 'note' ? { text, href: `/nodes?gid=${group.gid}#space` } : [],
+  )
   const isOutside = group.isPlaced && !group.isMember && group.answering > 0
   return isOutside && !isManaged ? [outsideNote(group, href), ...notes] : notes
 }

@@ -78,6 +78,8 @@ export const groupPage = page<GroupModel>({
         <a href={`/nodes?gid=${model.group.gid}`}>Fsync, CPU and round trips</a>
         {' · '}
         <a href={`/timeline?view=groups&gid=${model.group.gid}`}>Metrics</a>
+        {' · '}
+        <a href={`/nodes?gid=${model.group.gid}#space`}>Disk space and defragmentation</a>
       </p>
       {part('tail')}
       {part('events')}

@@ -1,21 +1,29 @@
 // Changes of the fleet: the shardmasters' preview of an action, and its confirmation.
 
-import { ShardglassError } from '../../server/client/clerk.ts'
+import { NO_BALANCER_YET } from '../../ops/views/balancer.ts'
+import { readmissionOf } from '../../ops/views/model/readmission.ts'
+import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
 import type { ActionResult } from '../../server/client/shardmaster/fleet.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
 import { drainEffect, drainNodes } from '../model/machine-drain.ts'
 import { sentence } from '../model/machines.ts'
 import { digestOf, isOutdated, SHOWN_FIELD } from '../model/shown-plan.ts'
 import { stopBlockers } from '../model/stop-check.ts'
-import { type Action, errorText, Missing, type Outcome, page } from '../page.ts'
+import { type Action, errorText, Missing, page } from '../page.ts'
 import type { Services } from '../services.ts'
+import { balancerIn } from '../views/balancer-panel.tsx'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
+import { failure, type Origin } from '../views/failure.tsx'
 import { FLEET_PLAN_PATH } from '../views/fleet-forms.tsx'
 import { visible } from '../views/html.ts'
 import { Notice } from '../views/layout.tsx'
 
 const APPLY_PATH = `${FLEET_PLAN_PATH}/apply`
 const OUTDATED = 'The placement differs from its preview. Nothing was changed; preview it again.'
+const OTHER_DATA =
+  'The machine has changed since the preview. Nothing was changed; preview it again.'
+const MACHINES: Origin = { section: 'machines', href: '/machines' }
+const SHARDS: Origin = { section: 'shards', href: '/shards' }
 
 type PlanModel = ActionResult & { readonly action: FormAction }
 
@@ -25,17 +33,19 @@ export const fleetPlanPage = page<PlanModel>({
   section: 'machines',
   title: ({ action }) => titleOf(action),
   async load({ services, session, query }) {
-    const action = parseAction(query)
-    if (typeof action === 'string') return new Missing(400, action)
-    const refusal = await drainRefusal(services, action)
+    const asked = parseAction(query)
+    if (typeof asked === 'string') return new Missing(400, asked)
+    const refusal = await refusalOf(services, asked)
     if (refusal !== null) return new Missing(409, refusal)
     const { shardmasters } = services.clients.of(session.token)
     try {
+      const action = await resolved(shardmasters, asked)
       const result = await shardmasters.changeMachines(action, { isPreview: true })
       // The confirmation names the group's id, so that sending it twice adds one group.
       const named = action.op === 'addGroup' ? { ...action, gid: result.gid } : action
       const first = action.op === 'drain' ? [drainEffect(action)] : []
-      return { ...result, effects: [...first, ...result.effects], action: named }
+      const last = action.op === 'balancer' ? balancerEffects(services, action.isOn) : []
+      return { ...result, effects: [...first, ...result.effects, ...last], action: named }
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       return new Missing(error.status ?? 503, `${sentence(error.detail)} Nothing was changed.`)
@@ -55,7 +65,7 @@ export const fleetPlanPage = page<PlanModel>({
         [SHOWN_FIELD, digestOf(effects)],
       ]}
       yes={visible(titleOf(action))}
-      back="/machines"
+      back={originOf(action).href}
       session={session}
     >
       {warnings.map(text => (
@@ -69,6 +79,30 @@ export const fleetPlanPage = page<PlanModel>({
     </Confirmation>
   ),
 })
+
+/** A readmission depends on the data that the machine has now, as in `shardctl machine readmit`. */
+async function resolved(shardmasters: ShardmasterClient, action: FormAction): Promise<FormAction> {
+  if (action.op !== 'readmit') return action
+  return { ...action, op: readmissionOf(await shardmasters.machines(0), action.name) }
+}
+
+function balancerEffects({ reader }: Services, isOn: boolean): readonly string[] {
+  if (!isOn) return ['it takes no further step; one that has begun still ends']
+  const steps = 'it moves shards and defragments stores by itself, one step at a time'
+  return [steps, `as things stand: ${balancerIn(reader.fleet)?.reason ?? 'unknown'}`]
+}
+
+async function refusalOf(services: Services, action: FormAction): Promise<string | null> {
+  if (action.op !== 'balancer') return drainRefusal(services, action)
+  await services.reader.current()
+  const { fleet } = services.reader
+  // Shardmasters of an earlier release would only call the action malformed.
+  return fleet.error === null && balancerIn(fleet) === null ? sentence(NO_BALANCER_YET) : null
+}
+
+function originOf({ op }: FormAction): Origin {
+  return op === 'balancer' ? SHARDS : MACHINES
+}
 
 /** A drain announces a stop, of whose obstacles the shardmasters know only some. */
 async function drainRefusal({ reader }: Services, action: FormAction): Promise<string | null> {
@@ -86,18 +120,23 @@ export const fleetAction: Action = {
   path: APPLY_PATH,
   role: 'admin',
   async run({ services, session }, form) {
-    const action = parseAction(form)
-    if (typeof action === 'string') return failed(400, action)
-    if (!isConfirmed(form)) return failed(400, 'Preview the change first; nothing was changed.')
-    const refusal = await drainRefusal(services, action)
-    if (refusal !== null) return failed(409, refusal)
+    const asked = parseAction(form)
+    if (typeof asked === 'string') return failure(MACHINES, 400, asked)
+    const origin = originOf(asked)
+    if (!isConfirmed(form))
+      return failure(origin, 400, 'Preview the change first; nothing was changed.')
+    const refusal = await refusalOf(services, asked)
+    if (refusal !== null) return failure(origin, 409, refusal)
     const { shardmasters } = services.clients.of(session.token)
     const after = services.reader.view.config?.num ?? 0
     try {
-      if (action.op === 'addGroup' && form.has(SHOWN_FIELD)) {
-        // The shardmasters choose the machines anew, and accept a group that exists already.
+      const action = await resolved(shardmasters, asked)
+      if (['addGroup', 'readmit'].includes(asked.op) && form.has(SHOWN_FIELD)) {
+        // The shardmasters choose the machines anew, and accept a group that exists already. A
+        // machine to readmit may have come back with other data.
         const { effects } = await shardmasters.changeMachines(action, { isPreview: true })
-        if (isOutdated(form, effects)) return failed(412, OUTDATED)
+        if (isOutdated(form, effects))
+          return failure(origin, 412, asked.op === 'readmit' ? OTHER_DATA : OUTDATED)
       }
       await services.audit.around(session.grant.name, actionText(action), async () => {
         if (action.op === 'drain') await drainNodes({ shardmasters, token: session.token }, action)
@@ -105,25 +144,11 @@ export const fleetAction: Action = {
       })
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
-      return failed(error.status ?? 503, errorText(error))
+      return failure(origin, error.status ?? 503, errorText(error))
     }
+    services.reader.fleet.markChanged()
     await services.reader.refresh()
-    if (action.op !== 'addGroup' || action.gid === null) return { type: 'go', to: '/machines' }
-    return { type: 'go', to: '/machines', change: { type: 'joining', gid: action.gid, after } }
+    if (asked.op !== 'addGroup' || asked.gid === null) return { type: 'go', to: origin.href }
+    return { type: 'go', to: origin.href, change: { type: 'joining', gid: asked.gid, after } }
   },
-}
-
-function failed(status: number, text: string): Outcome {
-  const body = (
-    <>
-      <h1>Request failed</h1>
-      <Notice level="warn">{visible(text)}</Notice>
-      <p>
-        <a class="back" href="/machines">
-          Back
-        </a>
-      </p>
-    </>
-  )
-  return { type: 'show', status, section: 'machines', title: 'Request failed', body }
 }

@@ -1,12 +1,18 @@
 // The machines of a cluster with agents, the controller's work and its history; and one machine.
 
 import { distinctWork } from '../../ops/views/machine-text.ts'
+import { lockedOut } from '../../ops/views/model/readmission.ts'
 import { periodText } from '../../server/base/duration.ts'
 import type { FleetView, HistoryEntry, MachineView } from '../../server/client/shardmaster/fleet.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
 import { groupsOf } from '../model/groups.ts'
-import { type MachineSummary, machineSummaries, runningNames } from '../model/machine-summary.ts'
+import {
+  type MachineSummary,
+  machineSummaries,
+  naturally,
+  runningNames,
+} from '../model/machine-summary.ts'
 import { usagePoint } from '../model/machine-usage.ts'
 import { type Headline, headlineOf, sentence, troublesOf } from '../model/machines.ts'
 import { clusterOf } from '../model/node-status.ts'
@@ -14,7 +20,7 @@ import { RECORDED_RANGE, rangeOf } from '../model/time-range.ts'
 import { Missing, page } from '../page.ts'
 import type { Services } from '../services.ts'
 import { Changes } from '../views/change-editor.tsx'
-import { AddGroup, FleetForm } from '../views/fleet-forms.tsx'
+import { AddGroup, FleetForm, Readmit } from '../views/fleet-forms.tsx'
 import { ago, bytes, plural, time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
@@ -113,10 +119,14 @@ function Controls({ fleet }: { readonly fleet: FleetView }) {
             <input name="for" required size={12} value={periodText(fleet.repairAfterMs)} />
           </label>
         </FleetForm>
+        <p class="dim">
+          Its <a href="/shards">balancer</a> has a switch of its own.
+        </p>
       </Panel>
       <Changes>
         <AddGroup />
       </Changes>
+      <Readmit names={lockedOut(fleet).toSorted(naturally)} />
     </div>
   )
 }
@@ -277,6 +287,9 @@ export const machinePage = page<MachineModel>({
       <Ignored fields={model.range.ignored} />
       {part('machine')}
       {part('usage')}
+      {hasRole(session, 'admin') && model.fleet !== null && (
+        <Readmit names={lockedOut(model.fleet).filter(name => name === model.name)} />
+      )}
       {hasRole(session, 'admin') && <MachineControls {...model} />}
     </>
   ),

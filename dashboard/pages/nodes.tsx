@@ -1,11 +1,14 @@
 // The groups with their nodes, worst first, and the measurements that findings are based on.
 
 import type { Finding } from '../../ops/alerts/findings/verdict.ts'
+import { hasRole } from '../auth/gate.ts'
+import type { DefragRun } from '../model/defragmenter.ts'
 import { type GroupView, groupName, groupsOf } from '../model/groups.ts'
 import { type RankedNode, rankNodes } from '../model/node-ranking.ts'
 import { type NodeRow, nodeRows } from '../model/node-rows.ts'
 import { isResponding } from '../model/node-status.ts'
 import { wholeParam } from '../model/params.ts'
+import { type Store, storesOf } from '../model/stores.ts'
 import { Missing, page } from '../page.ts'
 import { Findings } from '../views/findings.tsx'
 import { plural, whole } from '../views/format.ts'
@@ -13,6 +16,7 @@ import { GroupTable } from '../views/group-table.tsx'
 import { visible } from '../views/html.ts'
 import { Empty, Panel } from '../views/layout.tsx'
 import { NodeColumns, NodeTable } from '../views/node-table.tsx'
+import { SPACE_ID, SpacePanel, SpaceState } from '../views/space-panel.tsx'
 
 type NodesModel = {
   readonly at: number
@@ -27,6 +31,9 @@ type NodesModel = {
   /** The nodes that get a row on the page. */
   readonly expanded: readonly NodeRow[]
   readonly groups: readonly GroupView[]
+  readonly stores: readonly Store[]
+  /** The latest defragmentation that was started on this dashboard. */
+  readonly defragmentation: DefragRun | null
 }
 
 /** The table is sent again with every poll, so its size is bounded. */
@@ -72,24 +79,38 @@ export const nodesPage = page<NodesModel>({
       nodes: nodeRows(ranked.slice(0, NODES_MAX), services),
       expanded: nodeRows(toExpand(ranked), services),
       groups: groups.filter(group => selected.has(group)),
+      stores: storesOf(services.reader, { gid, machine }),
+      defragmentation: services.defragmenter.run,
     }
   },
-  json: ({ expanded: _rows, groups: _groups, ...model }) => model,
-  view: (model, _context, part) => (
+  json: ({ expanded: _rows, groups: _groups, stores, ...model }) => ({
+    ...model,
+    stores: stores.slice(0, NODES_MAX),
+  }),
+  view: (model, { session }, part) => (
     <>
       <div class="title-row">
         <h1>{titleOf(model)}</h1>
-        <a class="button" href="/upgrade">
-          Releases and upgrade
-        </a>
+        <div class="buttons">
+          <a class="button" href={`#${SPACE_ID}`}>
+            Disk space
+          </a>
+          <a class="button" href="/upgrade">
+            Releases and upgrade
+          </a>
+        </div>
       </div>
       {part('findings')}
       <Filters {...model} />
       {part('nodes')}
       <NodeColumns />
+      <SpacePanel {...model} mayChange={hasRole(session, 'admin')}>
+        {part('space')}
+      </SpacePanel>
     </>
   ),
   parts: {
+    space: ({ stores, defragmentation }) => <SpaceState stores={stores} run={defragmentation} />,
     findings: ({ findings }) => {
       const more = { text: 'The overview lists further findings.', href: '/' }
       return (

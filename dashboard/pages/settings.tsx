@@ -1,6 +1,7 @@
-// The Settings page: lists, creates and revokes tokens, and shows the audit log of changes.
+// The Settings page: tokens, backup jobs, the support report, and the audit log of changes.
 
 import { memoryText } from '../../ops/views/client-text.ts'
+import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
 import { ROLES, type Role, TOKEN_NAME, takesPrefix } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken } from '../../server/client/shardmaster/token-calls.ts'
@@ -11,11 +12,13 @@ import { causeText } from '../model/observations.ts'
 import { tokenStore } from '../model/token-store.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { creationText, revocationText } from '../recorder/token-changes.ts'
+import { BackupPanel } from '../views/backup-panel.tsx'
 import { ClientLink, LastUsed } from '../views/client-table.tsx'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { ReportPanel } from '../views/report-panel.tsx'
 import { timed } from '../views/times.tsx'
 
 type SettingsModel = {
@@ -29,7 +32,8 @@ type SettingsModel = {
   readonly tokensError: string | null
   readonly isFile: boolean
   readonly audit: readonly AuditEntry[]
-  /** Recent configuration changes, including those made outside this dashboard. */
+  readonly lastBackup: LastBackup | null
+  /** Recent configuration changes, only for the released JSON form. */
   readonly configs: readonly { readonly num: number; readonly at: number; readonly text: string }[]
 }
 
@@ -77,6 +81,7 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
     tokensError: typeof tokens === 'string' ? tokens : null,
     isFile: store.isFile,
     audit: services.audit.newest(AUDIT_SHOWN),
+    lastBackup: lastBackupOf(view.nodes),
     configs: view.recent.map(config => ({
       num: config.num,
       at: config.at,
@@ -105,24 +110,15 @@ function Settings({ model, session, created, problem, draft }: SettingsProps) {
         <Tokens model={model} session={session} />
         <CreateToken model={model} session={session} draft={draft} />
       </div>
+      <div class="halves">
+        <BackupPanel last={model.lastBackup} nowMs={model.at} session={session} />
+        <ReportPanel session={session} />
+      </div>
       <Panel
         title="Audit log"
         note="what was done through the dashboard, and all changes of tokens, newest first"
       >
         <AuditTable entries={model.audit} />
-      </Panel>
-      <Panel
-        title="Configuration changes"
-        note="from all clients, as recorded in the configuration history"
-      >
-        <ul class="events">
-          {model.configs.map(({ num, at, text }) => (
-            <li>
-              <Time ms={at} text={time(at)} />{' '}
-              <a href={`/configs/${num}`}>{`${num}: ${visible(text)}`}</a>
-            </li>
-          ))}
-        </ul>
       </Panel>
     </>
   )

@@ -1,6 +1,7 @@
 // The shard map, the busiest shards and keys, and a page for each shard. Key names are fetched with
 // the viewer's token, and are never recorded.
 
+import type { BalancerReport } from '../../ops/views/balancer.ts'
 import { readTop, type Top } from '../../ops/views/top.ts'
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
 import {
@@ -9,10 +10,12 @@ import {
   figureText,
   TOP_LIMIT,
 } from '../../server/telemetry/keys/key-report.ts'
+import { hasRole } from '../auth/gate.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { isResponding } from '../model/node-status.ts'
 import { wholeParam } from '../model/params.ts'
 import { Missing, type PageContext, page } from '../page.ts'
+import { BalancerPanel, BalancerState, balancerIn } from '../views/balancer-panel.tsx'
 import { bytes, plural } from '../views/format.ts'
 import { Empty, GroupTag, Panel, Table } from '../views/layout.tsx'
 import { type Cell, cellsOf, shardMap } from '../views/shard-map.ts'
@@ -22,6 +25,7 @@ type ShardsModel = {
   readonly top: Top
   readonly owners: readonly number[]
   readonly cells: readonly Cell[]
+  readonly balancer: BalancerReport | null
 }
 
 type ShardModel = {
@@ -49,13 +53,17 @@ export const shardsPage = page<ShardsModel>({
     const view = await context.services.reader.current()
     const groups = groupsOf(view).filter(({ assigned, held }) => assigned.length + held.length > 0)
     const owners = view.config?.shards ?? []
-    return { top: await topOf(context, groups), owners, cells: cellsOf(owners, groups) }
+    const balancer = balancerIn(context.services.reader.fleet)
+    return { top: await topOf(context, groups), owners, cells: cellsOf(owners, groups), balancer }
   },
-  json: ({ top }) => top,
-  view: ({ owners }, _context, part) => (
+  json: ({ top, balancer }) => ({ ...top, balancer }),
+  view: ({ owners }, { services, session }, part) => (
     <>
       <h1>Shards</h1>
       {owners.length <= MAP_FIRST_MAX && part('map')}
+      <BalancerPanel fleet={services.reader.fleet} maySwitch={hasRole(session, 'admin')}>
+        {part('balancer')}
+      </BalancerPanel>
       {part('keys')}
       {part('shards')}
       <form class="row" method="get" action="/shards/find">
@@ -79,6 +87,9 @@ export const shardsPage = page<ShardsModel>({
       </Panel>
     ),
     shards: model => <Busiest {...model} />,
+    balancer: (_model, { services }) => (
+      <BalancerState fleet={services.reader.fleet} nowMs={services.nowMs()} />
+    ),
   },
 })
 

@@ -24,12 +24,12 @@ export async function download(site: Site, request: Request, file: Download): Pr
 class Source {
   private readonly options: Pick<Download, 'pieces'> &
     Pick<Site, 'onFault'> & { readonly outgoing: Env['Bindings']['outgoing'] }
-  private first: IteratorResult<string> | null
+  private first: IteratorResult<string | Uint8Array> | null
   private stall: NodeJS.Timeout | undefined
   private isCancelled = false
   private hasFailed = false
 
-  constructor(options: Source['options'], first: IteratorResult<string>) {
+  constructor(options: Source['options'], first: IteratorResult<string | Uint8Array>) {
     this.options = options
     this.first = first
     this.awaitReader()

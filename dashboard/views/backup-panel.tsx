@@ -1,19 +1,22 @@
-// Each backup job with its age, its size and the times to which it can restore the cluster.
+// How far back the backups reach, and each job with its age, its size and its restore points.
 
 import type { LastBackup } from '../../ops/views/last-backup.ts'
+import type { Session } from '../auth/session.ts'
 import { ago, bytes, seconds, time } from './format.ts'
 import { visible } from './html.ts'
-import { Empty, Panel, Time } from './layout.tsx'
+import { Csrf, Empty, Panel, Time } from './layout.tsx'
 
 type BackupJob = NonNullable<LastBackup['jobs']>[number]
 
-export function BackupPanel({
-  last,
-  nowMs,
-}: {
+export const RETIRE_JOB_PATH = '/settings/retire-backup-job'
+
+/** With an admin's `session`, the panel also retires jobs and says how to restore. */
+export function BackupPanel(props: {
   readonly last: LastBackup | null
   readonly nowMs: number
+  readonly session?: Session
 }) {
+  const { last, nowMs, session } = props
   // Shardmasters of older releases keep one record for all jobs.
   const jobs = last === null ? [] : (last.jobs ?? [{ ...last, name: 'Last backup' }])
   return (
@@ -23,18 +26,72 @@ export function BackupPanel({
           No job is recorded. Make a backup with <code class="command">shardctl backup FILE</code>.
         </Empty>
       )}
+      <Reach jobs={jobs} nowMs={nowMs} />
       {jobs.map(job => (
-        <p>
-          <b>{visible(job.name)}</b> <Time ms={job.at} text={ago(job.at, nowMs)} />
-          {job.extent && ` · ${bytes(job.extent.bytes)}`} · <Deadline {...job} nowMs={nowMs} />
-          {job.isHousekeepingFailing && <b class="warn"> · housekeeping fails</b>}
-          <br />
-          <span class="dim">
-            <RestorePoints {...job} />
-          </span>
-        </p>
+        <div class="upkeep-row">
+          <Job job={job} nowMs={nowMs} />
+          {session !== undefined && last?.jobs !== undefined && (
+            <Retire name={job.name} session={session} />
+          )}
+        </div>
       ))}
+      {session !== undefined && <Commands hasJobs={jobs.length > 0} />}
     </Panel>
+  )
+}
+
+/** A job reports only what it holds now, so the older files of single backups are not known. */
+function Reach({ jobs, nowMs }: { readonly jobs: readonly BackupJob[]; readonly nowMs: number }) {
+  const extents = jobs.flatMap(({ extent }) => extent ?? [])
+  if (extents.length === 0) return null
+  const age = (ms: number): string => seconds(Math.round(Math.max(0, nowMs - ms) / 1000))
+  const oldest = Math.min(...extents.map(({ from }) => from))
+  const newest = Math.max(...extents.map(({ to }) => to))
+  return (
+    <p>
+      Known restore points reach back <b>{age(oldest)}</b>
+      {`. The newest is ${age(newest)} old.`}
+    </p>
+  )
+}
+
+function Job({ job, nowMs }: { readonly job: BackupJob; readonly nowMs: number }) {
+  return (
+    <p>
+      <b>{visible(job.name)}</b> <Time ms={job.at} text={ago(job.at, nowMs)} />
+      {job.extent && ` · ${bytes(job.extent.bytes)}`} · <Deadline {...job} nowMs={nowMs} />
+      {job.isHousekeepingFailing && <b class="warn"> · cannot delete old backups</b>}
+      <br />
+      <span class="dim">
+        <RestorePoints {...job} />
+      </span>
+    </p>
+  )
+}
+
+function Retire({ name, session }: { readonly name: string; readonly session: Session }) {
+  return (
+    <form method="post" action={RETIRE_JOB_PATH}>
+      <Csrf session={session} />
+      <input type="hidden" name="job" value={name} />
+      <button class="quiet" type="submit" aria-label={visible(`Retire ${name}`)}>
+        Retire…
+      </button>
+    </form>
+  )
+}
+
+function Commands({ hasJobs }: { readonly hasJobs: boolean }) {
+  return hasJobs ? (
+    <p class="dim">
+      Restore with <code class="command">shardctl restore PATH</code>, adding{' '}
+      <code class="command">--at TIME</code> for an earlier point.
+    </p>
+  ) : (
+    <p class="dim">
+      To restore to any moment, keep <code class="command">shardctl backup --follow DIR</code>{' '}
+      running on a machine outside the cluster.
+    </p>
   )
 }
 
@@ -54,7 +111,7 @@ function Deadline({ at, alertAfterMs, nowMs }: BackupJob & { readonly nowMs: num
   const span = seconds(Math.round(Math.abs(inMs) / 1000))
   if (alertAfterMs === 0) return <span>no deadline</span>
   return inMs < 0 ? (
-    <b class="warn">{`overdue by ${span}`}</b>
+    <b class="warn deadline">{`overdue by ${span}`}</b>
   ) : (
     <span class="deadline">{`next due within ${span}`}</span>
   )

@@ -3,6 +3,7 @@
 import type { Child } from 'hono/jsx'
 import type { FormAction } from '../model/fleet-form.ts'
 import { ChangeForm } from './change-editor.tsx'
+import { visible } from './html.ts'
 import { Panel } from './layout.tsx'
 
 export const FLEET_PLAN_PATH = '/reconfigure/machines'
@@ -22,6 +23,32 @@ export function FleetForm(props: {
       {props.children}
       <button type="submit">{`${props.button}…`}</button>
     </form>
+  )
+}
+
+/** Nothing unless `names` has a machine that is locked out. */
+export function Readmit({ names }: { readonly names: readonly string[] }) {
+  if (names.length === 0) return null
+  return (
+    <Panel title="Readmit a machine" note="a retired machine is locked out until then">
+      <FleetForm op="readmit" button="Readmit">
+        <label>
+          Machine
+          <select name="name">
+            {names.map(name => (
+              <option value={name}>{visible(name)}</option>
+            ))}
+          </select>
+        </label>
+        <label>
+          Let it join with
+          <select name="empty">
+            <option value="">the data that it has</option>
+            <option value="yes">an empty data folder only</option>
+          </select>
+        </label>
+      </FleetForm>
+    </Panel>
   )
 }
 

@@ -22,6 +22,8 @@ test('the backup panel says when the next backup is due', () => {
   ]
   const both = String(BackupPanel({ last: { at: 30_000, alertAfterMs: 1, jobs }, nowMs: 31_000 }))
   assert.match(both, /follow.*30 s ago.*2 KiB.*overdue by 20 s.*manual.*no deadline/)
+  assert.match(both, /reach back <b>31 s<.* The newest is 30 s old/)
+  assert.not.match(both, 'Retire')
   assert.match(both, /Restore points from .*00:00:00<.* to .*00:00:01 UTC/)
 })
 

@@ -203,7 +203,7 @@ test('only an admin is offered the buttons that fit the state', async () => {
   assert.equal((await buttons('/machines'))[0], 'Resume')
   const undoing = ['Drain', 'End the drain', 'Undo the decommission']
   assert.deepEqual(await buttons('/machines/m2'), undoing)
-  assert.equal(await buttons('/machines/m4'), null)
+  assert.deepEqual(await buttons('/machines/m4'), ['Readmit'])
 })
 
 test('every action is previewed, applied as it was shown, and audited', async () => {
@@ -243,7 +243,11 @@ test('a refusal and a mistyped form name their cause', async () => {
     ['op=drain&name=m2&for=15mo', /15mo is ambiguous/],
     ['op=drain&for=1h', /Name a machine/],
     ['op=addGroup&size=many', /A group has 1 to 9 replicas/],
-    ['op=readmit&name=m2', /Choose an action/],
+    ['op=refoundGroup&gid=1', /Choose an action/],
+    ['op=readmit', /Name a machine/],
+    ['op=balancer&to=maybe', /Turn the balancer on or off/],
+    ['op=balancer&to=on&for=6', /Give a time with its unit/],
+    ['op=balancer&to=on', /The balancer needs cluster version 5/],
   ]
   for (const [query, text] of cases)
     assert.match(await textOf(`/reconfigure/machines?${query}`), text)

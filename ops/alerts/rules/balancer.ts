@@ -35,7 +35,7 @@ export const BALANCER_ALERTS: readonly Alert[] = [
     summary: 'The balancer cannot take its next step',
     description: 'A disk lacks room, or a group is too small to be defragmented safely.',
     action: 'Run shardctl balancer status for the reason.',
-    page: '/nodes',
+    page: '/shards',
     panel: ['shards-and-handoff', 'State of the balancer'],
   },
 ]

@@ -17,6 +17,7 @@ export const SHOTS: readonly Shot[] = [
   ['machine', '/machines/m3?from=5m'],
   ['drain', '/reconfigure/machines?op=drain&name=m2&for=30min'],
   ['nodes', '/nodes'],
+  ['defragment', '/defragment'],
   ['group', '/groups/2'],
   ['recovery', '/groups/2/recovery'],
   ['upgrade', '/upgrade'],

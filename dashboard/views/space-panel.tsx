@@ -1,0 +1,132 @@
+// The disk space that a defragmentation would free, and the progress of one.
+
+import type { Child } from 'hono/jsx'
+import { type DefragRun, resultText } from '../model/defragmenter.ts'
+import { sentence } from '../model/machines.ts'
+import { isWorthCopying, reclaimableOf, type Store, type StoreFilter } from '../model/stores.ts'
+import { linkTo } from '../model/time-range.ts'
+import { bytes, plural } from './format.ts'
+import { visible } from './html.ts'
+import { Empty, Panel, Table } from './layout.tsx'
+
+export const DEFRAG_PATH = '/defragment'
+/** The panel's anchor on the Nodes page. */
+export const SPACE_ID = 'space'
+
+const STORES_SHOWN = 6
+const FAILURES_SHOWN = 5
+
+/** `children` is the live `SpaceState`. The button stays outside it, since viewers share parts. */
+export function SpacePanel(
+  props: StoreFilter & {
+    readonly stores: readonly Store[]
+    readonly mayChange: boolean
+    readonly children?: Child
+  },
+) {
+  const { gid, machine, stores, mayChange, children } = props
+  return (
+    <div id={SPACE_ID}>
+      <Panel title="Disk space" note="deletes and moves leave free pages in a store" class="upkeep">
+        <div class="upkeep-row">
+          {children}
+          {mayChange && stores.length > 0 && (
+            <a class="button" href={linkTo(DEFRAG_PATH, { gid, machine })}>
+              Defragment…
+            </a>
+          )}
+        </div>
+      </Panel>
+    </div>
+  )
+}
+
+export function SpaceState(props: {
+  readonly stores: readonly Store[]
+  readonly run: DefragRun | null
+}) {
+  const { stores, run } = props
+  const worthy = stores.filter(isWorthCopying)
+  const listed = [...new Set([...stores.filter(isCopying), ...worthy])]
+  return (
+    <>
+      {run !== null && <Progress {...run} />}
+      {worthy.length > 0 ? (
+        <p>
+          A defragmentation would free <b>{bytes(reclaimableOf(worthy))}</b>
+          {` on ${plural(worthy.length, 'replica')}.`}
+        </p>
+      ) : (
+        <Empty>
+          {stores.length === 0
+            ? 'No replica that responds keeps its data on disk.'
+            : 'No store has enough free pages to be worth a defragmentation.'}
+        </Empty>
+      )}
+      {listed.length > 0 && (
+        <StoreTable stores={listed} limit={STORES_SHOWN} heading="Defragmented" last={defragText} />
+      )}
+    </>
+  )
+}
+
+export function StoreTable(props: {
+  readonly stores: readonly Store[]
+  readonly limit: number
+  /** The heading and the cells of the last column. */
+  readonly heading: string
+  readonly last: (store: Store) => Child
+}) {
+  const { stores, limit, heading, last } = props
+  return (
+    <div class="stores">
+      <Table label="Stores" head={['Replica', ['On disk', 'num'], ['Would free', 'num'], heading]}>
+        {stores.slice(0, limit).map(store => (
+          <tr>
+            <th scope="row">
+              <a href={`/groups/${store.gid}`}>{visible(store.name)}</a>
+            </th>
+            <td class="num">{bytes(store.diskBytes)}</td>
+            <td class="num">{bytes(store.reclaimableBytes)}</td>
+            <td>{last(store)}</td>
+          </tr>
+        ))}
+      </Table>
+      {stores.length > limit && <Empty>{`and ${stores.length - limit} more, with less`}</Empty>}
+    </div>
+  )
+}
+
+export function isCopying({ defrag }: Store): boolean {
+  return defrag?.state === 'running'
+}
+
+function defragText({ defrag }: Store): string {
+  if (defrag === null) return 'not since its start'
+  if (defrag.state === 'running') return `now: ${bytes(defrag.copiedBytes)} copied`
+  if (defrag.state === 'failed') return visible(`failed: ${defrag.error}`)
+  return `from ${bytes(defrag.beforeBytes)} to ${bytes(defrag.afterBytes)}`
+}
+
+function Progress(run: DefragRun) {
+  const { by, total, done, failures, current, isStopped, freedBytes } = run
+  const ended = done + failures.length
+  const stops = isStopped ? ' The run stops after this replica.' : ''
+  return (
+    <>
+      {current === null ? (
+        <p>{visible(`The last run, by ${by}, ${resultText(run)}.`)}</p>
+      ) : (
+        <p>
+          <progress max={total} value={ended} aria-label="Replicas defragmented" />{' '}
+          <b>{visible(`Defragmenting ${current}`)}</b>
+          {`, replica ${ended + 1} of ${total}; ${bytes(freedBytes)} freed so far.${stops}`}{' '}
+          {!isStopped && <a href={DEFRAG_PATH}>An admin can stop it.</a>}
+        </p>
+      )}
+      {failures.slice(0, FAILURES_SHOWN).map(({ name, error }) => (
+        <p class="warn">{visible(sentence(`${name}: ${error}`))}</p>
+      ))}
+    </>
+  )
+}
