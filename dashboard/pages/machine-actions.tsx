@@ -89,7 +89,7 @@ async function resolved(shardmasters: ShardmasterClient, action: FormAction): Pr
 function balancerEffects({ reader }: Services, isOn: boolean): readonly string[] {
   if (!isOn) return ['it takes no further step; one that has begun still ends']
   const steps = 'it moves shards and defragments stores by itself, one step at a time'
-  return [steps, `as things stand: ${balancerIn(reader.fleet)?.reason ?? 'unknown'}`]
+  return [steps, balancerIn(reader.fleet)?.reason ?? []].flat()
 }
 
 async function refusalOf(services: Services, action: FormAction): Promise<string | null> {

@@ -6,14 +6,15 @@ import { periodText } from '../../server/base/duration.ts'
 import type { FleetReader } from '../model/fleet-reader.ts'
 import { sentence } from '../model/machines.ts'
 import { FleetForm } from './fleet-forms.tsx'
-import { ago, bytes } from './format.ts'
+import { ago } from './format.ts'
 import { visible } from './html.ts'
 import { Empty, Panel, Time } from './layout.tsx'
+import { SPACE_ID } from './space-panel.tsx'
 
 const STEPS_SHOWN = 10
 
 const STATES: Readonly<Record<BalancerReport['state'], readonly [text: string, tone: string]>> = {
-  off: ['Off', 'dim'],
+  off: ['Off: it only plans', 'dim'],
   resting: ['On, at rest', 'ok'],
   waiting: ['On, waiting', 'ok'],
   running: ['On, at work', 'ok'],
@@ -58,34 +59,30 @@ export function BalancerState({ fleet, nowMs }: { readonly fleet: Fleet; readonl
     return <Empty>{isRead ? sentence(NO_BALANCER_YET) : 'No shardmaster has responded.'}</Empty>
   }
   const [text, tone] = STATES[balancer.state]
-  const curable = curableText(balancer)
+  const skew = skewText(balancer)
   return (
     <>
       {fleet.error !== null && (
         <p class="warn">{`The shardmasters do not respond. This is their view of ${ago(fleet.at, nowMs)}.`}</p>
       )}
       <p>
-        <b class={tone}>{`${text}.`}</b> {visible(reasonText(balancer))}
+        <b class={tone}>{`${text}.`}</b> {visible(sentence(balancer.reason))}
       </p>
-      {curable !== null && <p class="dim">{curable}</p>}
+      {skew !== null && <p class="dim">{skew}</p>}
+      {balancer.reclaimableBytes > 0 && (
+        <p class="dim">
+          Some stores are worth a <a href={`/nodes#${SPACE_ID}`}>defragmentation</a>.
+        </p>
+      )}
       {balancer.history.length > 0 && <Steps {...balancer} nowMs={nowMs} />}
     </>
   )
 }
 
-/** While it is off, the balancer goes on planning, and its reason says what it would do. */
-function reasonText({ isOn, reason }: BalancerReport): string {
-  return isOn ? sentence(reason) : sentence(`if it were on: ${reason}`)
-}
-
-function curableText({ bytesSkew, loadSkew, reclaimableBytes }: BalancerReport): string | null {
+function skewText({ bytesSkew, loadSkew }: BalancerReport): string | null {
   const skew = (share: number, what: string) =>
     share > 0 ? `a group is ${Math.round(100 * share)} % from an even share of the ${what}` : []
-  const found = [
-    skew(bytesSkew, 'data'),
-    skew(loadSkew, 'requests'),
-    reclaimableBytes > 0 ? `${bytes(reclaimableBytes)} can be freed on disk` : [],
-  ].flat()
+  const found = [skew(bytesSkew, 'data'), skew(loadSkew, 'requests')].flat()
   return found.length === 0 ? null : sentence(found.join('; '))
 }
 

@@ -62,7 +62,7 @@ test('the balancer is turned on and off', async () => {
   await shows('/shards', />On, .*Turn off….*stays there for 6 h/s)
   assert.match(await (await turn({ sure: 'yes', to: 'on', for: '8d' })).text(), /at most 7 days/)
   await turn({ sure: 'yes', to: 'off' })
-  await shows('/shards', />Off\..*Turn on…/s)
+  await shows('/shards', />Off:.*Turn on…/s)
 })
 
 test('the replicas are defragmented, and keep their keys', async () => {

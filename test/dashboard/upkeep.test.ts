@@ -123,7 +123,10 @@ async function previewed(path: string): Promise<() => Promise<Response>> {
 
 test("Shards has the balancer's state, reason and own steps, and says if they are old", async () => {
   const text = await textOf('/shards/-/balancer')
-  assert.match(text, /On, blocked\. Group 1 holds .* 60 % from an even share of the data; 500 MiB/)
+  assert.match(
+    text,
+    /On, blocked\. Group 1 holds .* 60 % from an even share of the data\. Some stores/,
+  )
   assert.match(text, /The balancer is on\. By ann/)
   assert.doesNotMatch(text, /drained/)
   rig.cluster.isMasterAway = true
@@ -167,7 +170,7 @@ test('without agents too, the switch shows its effect at once', async () => {
   const confirm = await previewed('/reconfigure/machines?op=balancer&to=off')
   rig.cluster.fleet = fleetOf(0, { balancer: { ...BALANCER, isOn: false, state: 'off' } })
   await confirm()
-  assert.match(await textOf('/shards'), /Off\. If it were on: group 1 holds.*Turn on…/)
+  assert.match(await textOf('/shards'), /Off: it only plans\. Group 1 holds.*Turn on…/)
   assert.equal(JSON.parse(await htmlOf('/shards.json')).balancer.state, 'off')
 })
 
