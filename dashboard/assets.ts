@@ -29,6 +29,7 @@ const SCRIPTS = [
   'sizes.js',
   'key-forms.js',
   'changes.js',
+  'picture.js',
 ]
 const HTMX = ['dist/htmx.min.js', 'dist/ext/hx-sse.min.js']
 /** Styles that all pages share. They come first, so that the styles of a page can override them. */

@@ -34,6 +34,7 @@ import { shardPage, shardsPage } from './pages/shards.tsx'
 import { timeline } from './pages/timeline.tsx'
 import { tracePage } from './pages/trace.tsx'
 import { instancesJson, traces } from './pages/traces.tsx'
+import { undoPage } from './pages/undo.tsx'
 import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
 
 export const PAGES: readonly AnyPage[] = [
@@ -47,6 +48,7 @@ export const PAGES: readonly AnyPage[] = [
   configs,
   configPage,
   comparePage,
+  undoPage,
   groupsPage,
   groupPage,
   machinesPage,

@@ -23,10 +23,27 @@ export function changeRows(spans: readonly ArchivedSpan[]): readonly ChangeRow[]
     bySubject.set(subject, [span, ...(bySubject.get(subject) ?? [])])
   }
   if (bySubject.size < 2) return null
-  return [...bySubject.values()]
-    .map(all => ({ row: rowOf(all), rank: ORDER.indexOf(all[0].name) }))
+  const rows = [...bySubject.values()].map(all => ({
+    row: rowOf(all),
+    rank: ORDER.indexOf(all[0].name),
+  }))
+  return [...rows, ...startRows(spans).map(row => ({ row, rank: 0 }))]
     .sort((one, other) => one.rank - other.rank || one.row.to - other.row.to)
     .map(({ row }) => row)
+}
+
+/** An added group joins only once it runs. No process has a span for that wait. */
+function startRows(spans: readonly ArchivedSpan[]): readonly ChangeRow[] {
+  const click = spans.find(
+    one => one.name === SPAN.action && one.attributes[ATTR.op] === 'addGroup',
+  )
+  const join = spans.find(({ name }) => name === SPAN.change)
+  if (click === undefined || join === undefined) return []
+  const from = click.startMicros + click.durationMicros
+  const label = 'the new replicas start and elect a leader'
+  return from < join.startMicros
+    ? [{ label, from, to: join.startMicros, depth: 1, tone: 'wait' }]
+    : []
 }
 
 function rowOf(spans: Spans): ChangeRow {

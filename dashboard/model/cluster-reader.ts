@@ -35,6 +35,7 @@ import { MetricsReader } from './metrics-reader.ts'
 import { NetworkReader } from './network-reader.ts'
 import { isResponding, type NodeView } from './node-status.ts'
 import { DRAWN_SAMPLES } from './scrape.ts'
+import { SteadyFigures } from './steady-figures.ts'
 
 export type KnownNode = { readonly name: string; readonly url: string }
 
@@ -121,6 +122,7 @@ export class ClusterReader {
   /** Emits `poll` after each poll, and `verdict` after each health check. */
   readonly changes = new EventEmitter()
   readonly handoffs = new HandoffTracker()
+  readonly steady = new SteadyFigures()
   readonly network = new NetworkReader((url, token) => this.source.links(url, token))
   /** Which replicas share a process. */
   readonly hosts: HostDirectory = new Map()

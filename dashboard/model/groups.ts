@@ -53,7 +53,16 @@ export type GroupView = {
   readonly isSafeToStop: boolean
 }
 
+/** Each poll has many readers, and its view never changes. */
+const byView = new WeakMap<ClusterView, readonly GroupView[]>()
+
 export function groupsOf(view: ClusterView): readonly GroupView[] {
+  const groups = byView.get(view) ?? groupsIn(view)
+  byView.set(view, groups)
+  return groups
+}
+
+function groupsIn(view: ClusterView): readonly GroupView[] {
   const gids = new Set<number>([0])
   for (const gid of Object.keys(view.config?.groups ?? {})) gids.add(Number(gid))
   for (const { status } of view.nodes) if (status !== null) gids.add(status.gid)

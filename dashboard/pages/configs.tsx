@@ -20,7 +20,7 @@ import { ignoredOf, type SearchFields, searchOf } from '../model/search.ts'
 import { ARCHIVED_RANGE } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
-import { DiffTable, MapAt, Slider } from '../views/config-views.tsx'
+import { DiffTable, MapAt, Slider, UndoLink } from '../views/config-views.tsx'
 import { micros, plural, time, whole } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
 import { HandoffSearch, HandoffTable } from '../views/handoff-table.tsx'
@@ -115,9 +115,9 @@ export const configs = page<ConfigsModel>({
       ) : (
         <Moves moves={moves} canPlan={hasRole(session, 'reader')} />
       ),
-    history: model =>
+    history: (model, { session }) =>
       model.search === null || model.archived === null ? (
-        <History {...model} />
+        <History {...model} canUndo={hasRole(session, 'admin')} />
       ) : (
         <HandoffTable found={model.archived} fields={model.search} />
       ),
@@ -205,10 +205,11 @@ const HISTORY_HEAD = [
   ['Longest pause', 'num'],
 ] as const
 
-function History({ lines, older, newer, moves, archived }: ConfigsModel) {
+function History(props: ConfigsModel & { readonly canUndo: boolean }) {
+  const { lines, older, newer, moves, archived, canUndo } = props
   return (
     <Panel title="History" note="a number opens its handoffs" class="config-history">
-      <Table label="Configurations" head={HISTORY_HEAD}>
+      <Table label="Configurations" head={canUndo ? [...HISTORY_HEAD, 'Undo'] : HISTORY_HEAD}>
         {lines.map(({ config, diff, changes }) => (
           <tr>
             <th scope="row" class="num">
@@ -235,6 +236,7 @@ function History({ lines, older, newer, moves, archived }: ConfigsModel) {
               )}
             </td>
             <HandoffCells diff={diff} moves={moves} archived={archived} />
+            {canUndo && <td>{config.num > 0 && <UndoLink num={config.num} />}</td>}
           </tr>
         ))}
       </Table>
@@ -352,9 +354,14 @@ export const configPage = page<ConfigModel>({
         .map(({ name }) => name),
     }
   },
-  view: (model, _context, part) => (
+  view: (model, { session }, part) => (
     <>
-      <h1>{`Configuration ${model.config.num}`}</h1>
+      <div class="heading-row">
+        <h1>{`Configuration ${model.config.num}`}</h1>
+        {hasRole(session, 'admin') && model.config.num > 0 && (
+          <UndoLink num={model.config.num} isButton />
+        )}
+      </div>
       <Slider num={model.config.num} latest={model.latest} />
       {part('progress')}
       <Cause {...model} />
@@ -536,7 +543,7 @@ async function comparison(context: PageContext): Promise<CompareModel | Missing 
 }
 
 /** Fetches these configurations in order, omitting those that do not exist. */
-async function fetchConfigs(
+export async function fetchConfigs(
   { services, session }: PageContext,
   nums: readonly number[],
 ): Promise<readonly ConfigView[]> {

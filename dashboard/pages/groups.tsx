@@ -4,6 +4,7 @@ import type { Finding } from '../../ops/alerts/findings/verdict.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { replicaNames } from '../../ops/views/replica-names.ts'
 import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
+import type { FleetView } from '../../server/client/shardmaster/fleet.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'
@@ -87,9 +88,9 @@ export const groupPage = page<GroupModel>({
         {hasRole(context.session, 'admin') && (
           <div>
             {model.group.replicas.length > 1 ? <StepDown model={model} context={context} /> : null}
-            {model.group.places.length > 0 ? (
-              <Members group={model.group} isManaged={context.services.reader.fleet.isManaged} />
-            ) : null}
+            {model.group.places.length > 0 && (
+              <Members group={model.group} fleet={context.services.reader.fleet.view} />
+            )}
             <p>
               Disks lost for good?{' '}
               <a href={`/groups/${model.group.gid}/recovery`}>Preview a recovery</a>.
@@ -167,16 +168,18 @@ function StepDown({
   )
 }
 
-/** Edits the group's list of addresses. Submitting it opens a preview. */
-function Members(props: { readonly group: GroupView; readonly isManaged: boolean }) {
+/** Edits the list of addresses of a group without agents. Submitting it opens a preview. */
+function Members(props: { readonly group: GroupView; readonly fleet: FleetView | null }) {
   const { gid, places } = props.group
+  if (props.fleet?.machines.some(({ replicas }) => replicas.some(one => one.gid === gid)))
+    return (
+      <p>
+        The controller places this group's replicas, and replaces a lost one. To move one,
+        decommission its <a href="/machines">machine</a>.
+      </p>
+    )
   return (
     <Panel title="Membership" note="replicas change one at a time while the group keeps serving">
-      {props.isManaged && (
-        <p class="dim">
-          The controller replaces a lost replica by itself: see <a href="/machines">Machines</a>.
-        </p>
-      )}
       <Changes>
         <ChangeForm class="stack">
           <input type="hidden" name="op" value="address" />
@@ -219,7 +222,9 @@ function ShardTable({ group }: { readonly group: GroupView }) {
         >
           {shown.slice(0, SHARDS_SHOWN).map(({ shard, phase, peer, keys, bytes: size, config }) => (
             <tr>
-              <th scope="row">{shard}</th>
+              <th scope="row">
+                <a href={`/shards/${shard}`}>{shard}</a>
+              </th>
               <td>{phaseText(phase, peer)}</td>
               <td class="num">{whole(keys)}</td>
               <td class="num">{bytes(size)}</td>

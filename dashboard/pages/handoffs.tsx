@@ -16,6 +16,7 @@ import { bytes, plural, time } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
 import { visible } from '../views/html.ts'
 import { Notice, Panel, Table } from '../views/layout.tsx'
+import { MoveShard } from '../views/move-shard.tsx'
 import { Moves } from '../views/moves.tsx'
 import { SpanFigure, sideText } from '../views/span-figure.tsx'
 import { timed } from '../views/times.tsx'
@@ -49,30 +50,38 @@ export async function searchHandoffs(
 }
 
 type HandoffModel = {
-  readonly config: number
+  /** Null if the latest handoff was asked for, and none is known. */
+  readonly config: number | null
   readonly shard: number
   readonly moving: TrackedHandoff | null
   readonly spans: readonly ArchivedSpan[]
   /** The move that this handoff belongs to, while it is in progress. */
   readonly moves: readonly Move[]
   /** The archive's response. The name is part of the released JSON form. */
-  readonly said: ArchiveResult<unknown>
+  readonly said: ArchiveResult<unknown> | null
 }
 
 export const handoffPage = page<HandoffModel>({
   path: '/handoffs/{config}/{shard}',
   role: 'reader',
   section: 'configs',
-  title: ({ config, shard }) => `Shard ${shard} at configuration ${config}`,
-  async load({ services, session, params }) {
-    const config = wholeParam(params.config, 0, Number.MAX_SAFE_INTEGER)
+  title: titleOf,
+  async load(context) {
+    const { services, session, params } = context
+    const isLatest = params.config === 'latest'
+    const given = wholeParam(params.config, 0, Number.MAX_SAFE_INTEGER)
     const shard = wholeParam(params.shard, 0, 10_000_000)
-    if (config === null || shard === null)
+    if ((given === null && !isLatest) || shard === null)
       return new Missing(
         404,
         'A handoff is identified by a configuration number and a shard number.',
       )
-    await services.reader.current()
+    const count = (await services.reader.current()).config?.shards.length
+    if (isLatest && count !== undefined && shard >= count)
+      return new Missing(404, `Shards are numbered 0 to ${count - 1}.`)
+    const { config, said } =
+      given === null ? await latestOf(context, shard) : { config: given, said: null }
+    if (config === null) return { config, shard, moving: null, moves: [], spans: [], said }
     const { archive } = services.clients.of(session.token)
     const found = await queryArchive(archive, client => client.handoff(config, shard))
     const moving =
@@ -82,22 +91,56 @@ export const handoffPage = page<HandoffModel>({
     )
     return { config, shard, moving, moves, spans: found.value?.spans ?? [], said: found }
   },
-  view: ({ config, shard }, _context, part) => (
+  view: ({ shard }, { services, session }, part) => (
     <>
-      <div class="heading-row">
-        <h1>{`Shard ${shard} at configuration ${config}`}</h1>
-        <p class="buttons">
-          <a href={`/configs/${config}`}>{`Configuration ${config}`}</a>
-          <a href={`/configs?show=handoffs&shard=${shard}`}>All moves of this shard</a>
-        </p>
-      </div>
       {part('handoff')}
+      {hasRole(session, 'admin') && (
+        <MoveShard shard={shard} config={services.reader.view.config} />
+      )}
     </>
   ),
-  parts: { handoff: model => <Handoff {...model} /> },
+  // The heading is live too, since a later handoff may become the latest.
+  parts: {
+    handoff: model => (
+      <>
+        <Heading {...model} />
+        <Handoff {...model} />
+      </>
+    ),
+  },
 })
 
-function Handoff({ moving, moves, spans, said: found }: HandoffModel) {
+function titleOf({ config, shard }: HandoffModel): string {
+  return config === null
+    ? `Handoffs of shard ${shard}`
+    : `Shard ${shard} at configuration ${config}`
+}
+
+/** The configuration of a shard's latest handoff, whether it is in progress or archived. */
+async function latestOf(context: PageContext, shard: number) {
+  const said = await searchHandoffs(context, { shard }, 1)
+  const tracked = context.services.reader.handoffs.list().filter(one => one.shard === shard)
+  const configs = [...tracked, ...(said?.value?.handoffs ?? [])].map(({ config }) => config)
+  return { config: configs.length === 0 ? null : Math.max(...configs), said }
+}
+
+function Heading(model: HandoffModel) {
+  const { config, shard } = model
+  return (
+    <div class="heading-row">
+      <h1>{titleOf(model)}</h1>
+      <p class="buttons">
+        <a href={`/shards/${shard}`}>Its size, load and keys</a>
+        {config !== null && <a href={`/configs/${config}`}>{`Configuration ${config}`}</a>}
+        {config !== null && (
+          <a href={`/configs?show=handoffs&shard=${shard}`}>All moves of this shard</a>
+        )}
+      </p>
+    </div>
+  )
+}
+
+function Handoff({ config, moving, moves, spans, said: found }: HandoffModel) {
   return (
     <>
       <Moves moves={moves} canPlan />
@@ -106,11 +149,13 @@ function Handoff({ moving, moves, spans, said: found }: HandoffModel) {
           <HandoffList moving={[moving]} />
         </Panel>
       )}
-      <ArchiveNote result={found} />
+      {found !== null && <ArchiveNote result={found} />}
       {spans.length > 0 ? <Waterfall spans={spans} /> : null}
-      {spans.length === 0 && found.problem === null ? (
+      {spans.length === 0 && found?.problem === null ? (
         <Notice level="note">
-          The archive has no spans for this handoff. Each side exports its span when it finishes.
+          {config === null
+            ? 'No handoff of this shard is recorded. Once it moves, its phases are shown here.'
+            : 'The archive has no spans for this handoff. Each side exports its span when it finishes.'}
         </Notice>
       ) : null}
     </>

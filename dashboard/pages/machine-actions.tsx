@@ -1,10 +1,13 @@
 // Changes of the fleet: the shardmasters' preview of an action, and its confirmation.
 
 import { NO_BALANCER_YET } from '../../ops/views/balancer.ts'
+import { type JoinEstimate, joinEstimateOf } from '../../ops/views/join-estimate.ts'
 import { readmissionOf } from '../../ops/views/model/readmission.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
 import type { ActionResult } from '../../server/client/shardmaster/fleet.ts'
+import type { ClusterView } from '../model/cluster-reader.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
+import { groupsOf } from '../model/groups.ts'
 import { drainEffect, drainNodes } from '../model/machine-drain.ts'
 import { sentence } from '../model/machines.ts'
 import { digestOf, isOutdated, SHOWN_FIELD } from '../model/shown-plan.ts'
@@ -14,7 +17,7 @@ import type { Services } from '../services.ts'
 import { balancerIn } from '../views/balancer-panel.tsx'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
 import { failure, type Origin } from '../views/failure.tsx'
-import { FLEET_PLAN_PATH } from '../views/fleet-forms.tsx'
+import { FLEET_PLAN_PATH, JoinCost } from '../views/fleet-forms.tsx'
 import { visible } from '../views/html.ts'
 import { Notice } from '../views/layout.tsx'
 
@@ -25,7 +28,10 @@ const OTHER_DATA =
 const MACHINES: Origin = { section: 'machines', href: '/machines' }
 const SHARDS: Origin = { section: 'shards', href: '/shards' }
 
-type PlanModel = ActionResult & { readonly action: FormAction }
+type PlanModel = ActionResult & {
+  readonly action: FormAction
+  readonly estimate: JoinEstimate | null
+}
 
 export const fleetPlanPage = page<PlanModel>({
   path: FLEET_PLAN_PATH,
@@ -45,13 +51,15 @@ export const fleetPlanPage = page<PlanModel>({
       const named = action.op === 'addGroup' ? { ...action, gid: result.gid } : action
       const first = action.op === 'drain' ? [drainEffect(action)] : []
       const last = action.op === 'balancer' ? balancerEffects(services, action.isOn) : []
-      return { ...result, effects: [...first, ...result.effects, ...last], action: named }
+      const gid = action.op === 'addGroup' ? result.gid : null
+      const estimate = gid === null ? null : estimateOf(gid, await services.reader.current())
+      return { ...result, effects: [...first, ...result.effects, ...last], action: named, estimate }
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       return new Missing(error.status ?? 503, `${sentence(error.detail)} Nothing was changed.`)
     }
   },
-  view: ({ action, effects, warnings, gid }, { session, query, isInPlace }) => (
+  view: ({ action, effects, warnings, gid, estimate }, { session, query, isInPlace }) => (
     <Confirmation
       title={visible(`${titleOf(action)}?`)}
       heading="What will happen"
@@ -76,6 +84,7 @@ export const fleetPlanPage = page<PlanModel>({
           <li>{visible(sentence(text))}</li>
         ))}
       </ul>
+      {estimate !== null && <JoinCost {...estimate} />}
     </Confirmation>
   ),
 })
@@ -102,6 +111,11 @@ async function refusalOf(services: Services, action: FormAction): Promise<string
 
 function originOf({ op }: FormAction): Origin {
   return op === 'balancer' ? SHARDS : MACHINES
+}
+
+function estimateOf(gid: number, view: ClusterView): JoinEstimate | null {
+  const held = groupsOf(view).flatMap(group => group.held)
+  return view.config && joinEstimateOf(gid, view.config, held)
 }
 
 /** A drain announces a stop, of whose obstacles the shardmasters know only some. */

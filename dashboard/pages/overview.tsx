@@ -15,21 +15,22 @@ import { type MachineSummary, machineSummaries } from '../model/machine-summary.
 import { movesOf } from '../model/moves.ts'
 import { configNotes, groupNotes, type Note } from '../model/notes.ts'
 import { causeText, latestChanges, type Observation } from '../model/observations.ts'
+import { type Picture, pictureOf } from '../model/picture.ts'
 import { sampleAccess } from '../model/sample-keys.ts'
 import { type TrafficPoint, trafficOf } from '../model/traffic.ts'
 import { upgradeNotes } from '../model/upgrade.ts'
 import { type PageContext, page } from '../page.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
 import { ChangeList, IncidentList } from '../views/change-list.tsx'
+import { UndoLink } from '../views/config-views.tsx'
 import { VerdictView } from '../views/findings.tsx'
 import { whole } from '../views/format.ts'
 import { GroupTable } from '../views/group-table.tsx'
 import { GuideForm, GuidePanel } from '../views/guide.tsx'
 import { visible } from '../views/html.ts'
 import { Empty, Panel } from '../views/layout.tsx'
-import { healthyText, MachineCards } from '../views/machine-cards.tsx'
 import { Moves } from '../views/moves.tsx'
-import { cellsOf, shardMap } from '../views/shard-map.ts'
+import { PictureGroups, PictureMachines, PicturePanel } from '../views/picture.tsx'
 import { TopClients } from '../views/top-clients.tsx'
 import { TREND_MS, TrafficTiles } from '../views/traffic-tiles.tsx'
 
@@ -48,6 +49,7 @@ export type OverviewModel = {
   readonly traffic: readonly TrafficPoint[]
   readonly clients: readonly TopClient[]
   readonly machines: readonly MachineSummary[]
+  readonly picture: Picture
 }
 
 const GROUPS_SHOWN = 8
@@ -75,6 +77,7 @@ export const overview = page<OverviewModel>({
     const verdict = await reader.health.current()
     const { samples } = await recorder.samples(nowMs() - TREND_MS, nowMs())
     const events = recorder.events(0)
+    const machines = machineSummaries(reader, groups)
     return {
       at: view.at,
       verdict,
@@ -88,40 +91,32 @@ export const overview = page<OverviewModel>({
       incidents: incidentsOf(events, nowMs()).slice(0, INCIDENTS_SHOWN).map(entryOf),
       traffic: samples.map(sample => trafficOf(sample, null)),
       clients: reader.health.clients(),
-      machines: machineSummaries(reader, groups),
+      machines,
+      picture: await pictureOf(context, groups, machines),
     }
   },
-  json: model => {
+  json: ({ picture: _, ...model }) => {
     const groups = model.groups.map(({ held, ...group }) => ({ ...group, held: held.length }))
     const { status, headline, findings, notes } = model.verdict
     const good = status === 'good' ? [{ level: 'ok', text: headline, href: null }] : []
     const remarks = model.notes.map(note => ({ level: 'note', ...note }))
     return { ...model, groups, findings: [...good, ...findings, ...notes, ...remarks] }
   },
-  view: (_model, { session }, part) => (
+  view: ({ picture }, { session }, part) => (
     <div class="overview">
       <h1 class="unseen">Overview</h1>
       {part('health')}
       {part('guide')}
       {part('traffic')}
       {part('links')}
+      <PicturePanel picture={picture} canMove={hasRole(session, 'admin')} part={part} />
       <div class="columns">
         <div>
-          {part('machines')}
           {part('groups')}
           {part('moving')}
           {part('events')}
         </div>
         <div>
-          <section class="panel small-map">
-            {part('map')}
-            {part('config')}
-            {hasRole(session, 'admin') && (
-              <a class="button" href="/reconfigure">
-                Reconfigure
-              </a>
-            )}
-          </section>
           {part('clients')}
           {part('backup')}
         </div>
@@ -138,18 +133,7 @@ export const overview = page<OverviewModel>({
       hasRole(session, 'reader') && guide === null ? (
         <TraceLinks groups={groups} reader={services.reader} />
       ) : null,
-    machines: ({ machines }) => (
-      <Panel
-        title="Machines"
-        note={
-          <>
-            <a href="/machines">{healthyText(machines)}</a> <span>★ leader</span>
-          </>
-        }
-      >
-        <MachineCards machines={machines} />
-      </Panel>
-    ),
+    machines: ({ picture }) => <PictureMachines picture={picture} />,
     groups: ({ groups, at }, { services: { reader } }) => (
       <Panel
         title="Groups"
@@ -164,11 +148,8 @@ export const overview = page<OverviewModel>({
         <GroupTable groups={groupsToShow(groups, reader)} reader={reader} at={at} />
       </Panel>
     ),
-    map: ({ config, groups }) => (
-      <>
-        <h2>Shards {config && <small>{`${whole(config.shards.length)}, one cell each`}</small>}</h2>
-        {config && shardMap({ cells: cellsOf(config.shards, groups), href: null })}
-      </>
+    map: ({ picture }, { session }) => (
+      <PictureGroups picture={picture} canRead={hasRole(session, 'reader')} />
     ),
     clients: ({ clients }) => <TopClients clients={clients} />,
     moving: (_model, { services: { reader }, session }) => (
@@ -178,13 +159,14 @@ export const overview = page<OverviewModel>({
         shardsShown={3}
       />
     ),
-    config: ({ config }) =>
+    config: ({ config }, { session }) =>
       config === null ? (
         <Empty>No configuration loaded yet.</Empty>
       ) : (
         <p>
           <a href={`/configs/${config.num}`}>{`Configuration ${config.num}`}</a>
-          {`: ${visible(causeText(config))}`}
+          {`: ${visible(causeText(config))} `}
+          {hasRole(session, 'admin') && config.num > 0 && <UndoLink num={config.num} />}
         </p>
       ),
     backup: ({ lastBackup, at }) => <BackupPanel last={lastBackup} nowMs={at} />,

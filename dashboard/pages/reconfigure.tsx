@@ -13,6 +13,8 @@ import {
 } from '../model/change-form.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { type Preview, previewOf } from '../model/preview.ts'
+import { type Cell, cellsOf } from '../model/shard-cells.ts'
+import { readLoad } from '../model/shard-load.ts'
 import { effectsOf, isOutdated } from '../model/shown-plan.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { CancelMoves } from '../views/cancel-moves.tsx'
@@ -21,9 +23,9 @@ import { AddGroup } from '../views/fleet-forms.tsx'
 import { bytes, plural, whole } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
-import { colourOf, Notice, Panel } from '../views/layout.tsx'
+import { Notice, Panel } from '../views/layout.tsx'
 import { PreviewView } from '../views/preview-view.tsx'
-import { cellsOf } from '../views/shard-map.ts'
+import { NAMED_MAX, shardMap } from '../views/shard-map.ts'
 
 /** Timeout for the status of a node that is about to join. */
 const PROBE_MS = 1_500
@@ -44,27 +46,30 @@ type ReconfigureModel = {
     | 'bytes'
   >[]
   readonly shards: readonly number[]
+  /** Empty if there are too many shards to pick from. */
+  readonly cells: readonly Cell[]
   /** Running groups that have not joined. */
   readonly spares: readonly { readonly gid: number; readonly servers: readonly string[] }[]
   readonly selected: number | null
   readonly isManaged: boolean
 }
 
-const CHECKBOXES_MAX = 1_024
-
 export const reconfigure = page<ReconfigureModel>({
   path: '/reconfigure',
   role: 'reader',
   section: 'configs',
   title: () => 'Reconfigure',
-  async load({ services, query }) {
+  async load(context) {
+    const { services, query } = context
     const view = await services.reader.current()
     const groups = groupsOf(view)
     const selected = query.get('shard')
+    const shards = view.config?.shards ?? []
     return {
       config: view.config?.num ?? null,
       groups,
-      shards: view.config?.shards ?? [],
+      shards,
+      cells: shards.length > NAMED_MAX ? [] : cellsOf(shards, groups, await readLoad(context)),
       spares: groups
         .filter(({ isMember, isPlaced, hasLeft }) => isPlaced && !isMember && !hasLeft)
         .map(spareOf),
@@ -95,7 +100,6 @@ export const reconfigure = page<ReconfigureModel>({
         </div>
         <Move {...model} />
         <Balance {...model} />
-        {model.isManaged && <Join {...model} />}
         <CancelMoves groups={model.groups} />
       </Changes>
     </>
@@ -107,13 +111,10 @@ function spareOf(group: GroupView) {
   return { gid: group.gid, servers: known.map(({ url }) => url) }
 }
 
-function Join({ spares, isManaged }: ReconfigureModel) {
+function Join({ spares }: ReconfigureModel) {
   const [spare] = spares
   return (
-    <Panel
-      title={isManaged ? 'Join a group that runs without agents' : 'Add a group'}
-      note="it takes its share of the shards"
-    >
+    <Panel title="Add a group" note="it takes its share of the shards">
       <ChangeForm class="stack">
         <input type="hidden" name="op" value="join" />
         <label>
@@ -176,7 +177,7 @@ function Leave({ groups, isManaged }: ReconfigureModel) {
   )
 }
 
-function Move({ groups, shards, selected }: ReconfigureModel) {
+function Move({ groups, cells, selected }: ReconfigureModel) {
   const members = groups.filter(({ gid, isMember }) => gid > 0 && isMember)
   return (
     <Panel
@@ -191,7 +192,7 @@ function Move({ groups, shards, selected }: ReconfigureModel) {
             <input
               name="shards"
               placeholder="3, 17, 40-47"
-              value={shards.length > CHECKBOXES_MAX && selected !== null ? selected : ''}
+              value={cells.length === 0 && selected !== null ? selected : ''}
             />
           </label>
           <label>
@@ -214,8 +215,11 @@ function Move({ groups, shards, selected }: ReconfigureModel) {
             Plan the move
           </button>
         </div>
-        {shards.length > CHECKBOXES_MAX ? null : (
-          <ShardCheckboxes shards={shards} selected={selected} />
+        {cells.length > 0 && (
+          <fieldset>
+            <legend>or on the map, which shows each shard's data and operations per second</legend>
+            {shardMap({ cells, href: null, checked: new Set(selected === null ? [] : [selected]) })}
+          </fieldset>
         )}
       </ChangeForm>
     </Panel>
@@ -250,38 +254,7 @@ function Balance({ groups }: ReconfigureModel) {
   )
 }
 
-function ShardCheckboxes({
-  shards,
-  selected,
-}: {
-  readonly shards: readonly number[]
-  readonly selected: number | null
-}) {
-  return (
-    <fieldset>
-      <legend>or on the map</legend>
-      <ol class="map">
-        {cellsOf(shards, []).map(({ shard, gid }) => (
-          <li class={`cell g${colourOf(gid)}`}>
-            <label>
-              <b>{shard}</b>
-              <i>{gid === 0 ? 'none' : `g${gid}`}</i>
-              <input
-                type="checkbox"
-                name="shard"
-                value={shard}
-                checked={shard === selected}
-                aria-label={`shard ${shard} of group ${gid}`}
-              />
-            </label>
-          </li>
-        ))}
-      </ol>
-    </fieldset>
-  )
-}
-
-type PlanModel = { readonly preview: Preview | null; readonly problem: string | null }
+export type PlanModel = { readonly preview: Preview | null; readonly problem: string | null }
 
 export const planPage = page<PlanModel>({
   path: '/reconfigure/plan',
@@ -313,7 +286,7 @@ function mayContact({ services, query, isInPlace }: PageContext, change: Request
 }
 
 /** Previews a change. A rejection by the shardmasters becomes the `problem` that the page shows. */
-async function planOf(context: PageContext, change: RequestedChange): Promise<PlanModel> {
+export async function planOf(context: PageContext, change: RequestedChange): Promise<PlanModel> {
   try {
     return { preview: await preview(context, change), problem: null }
   } catch (error) {

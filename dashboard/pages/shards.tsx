@@ -14,11 +14,13 @@ import { hasRole } from '../auth/gate.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { isResponding } from '../model/node-status.ts'
 import { wholeParam } from '../model/params.ts'
+import { type Cell, cellsOf } from '../model/shard-cells.ts'
+import { readLoad, scrapedLoad } from '../model/shard-load.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import { BalancerPanel, BalancerState, balancerIn } from '../views/balancer-panel.tsx'
 import { bytes, plural } from '../views/format.ts'
 import { Empty, GroupTag, Panel, Table } from '../views/layout.tsx'
-import { type Cell, cellsOf, shardMap } from '../views/shard-map.ts'
+import { NAMED_MAX, shardMap } from '../views/shard-map.ts'
 import { FIGURE_TITLES, NO_REPORT, TopKeys } from '../views/top-keys.tsx'
 
 type ShardsModel = {
@@ -54,7 +56,10 @@ export const shardsPage = page<ShardsModel>({
     const groups = groupsOf(view).filter(({ assigned, held }) => assigned.length + held.length > 0)
     const owners = view.config?.shards ?? []
     const balancer = balancerIn(context.services.reader.fleet)
-    return { top: await topOf(context, groups), owners, cells: cellsOf(owners, groups), balancer }
+    const load =
+      owners.length > NAMED_MAX ? scrapedLoad(context.services.reader) : readLoad(context)
+    const [top, rates] = await Promise.all([topOf(context, groups), load])
+    return { top, owners, cells: cellsOf(owners, groups, rates), balancer }
   },
   json: ({ top, balancer }) => ({ ...top, balancer }),
   view: ({ owners }, { services, session }, part) => (

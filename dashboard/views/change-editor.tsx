@@ -4,6 +4,7 @@
 
 import type { Child } from 'hono/jsx'
 import type { StartedChange } from '../model/started-change.ts'
+import { UndoLink } from './config-views.tsx'
 import type { Html } from './html.ts'
 import { Part } from './layout.tsx'
 
@@ -58,9 +59,12 @@ export function Following({ change }: { readonly change: StartedChange }): Html 
         <h2 tabindex={-1}>
           <a href={path + query}>{title}</a>
         </h2>
-        <a class="button" href="/reconfigure">
-          Make another change
-        </a>
+        <p class="buttons">
+          {change.type === 'decided' && <UndoLink num={change.config} isButton />}
+          <a class="button" href="/reconfigure">
+            Make another change
+          </a>
+        </p>
       </div>
       <Part name="progress" url={`${path}/-/progress${query}`}>
         <p>The shardmasters have accepted the change.</p>

@@ -24,6 +24,7 @@ export function MapAt({
     from: before.get(shard) ?? null,
     keys: null,
     bytes: null,
+    load: null,
     outage: null,
   }))
   return shardMap({ cells, href: null, marked })
@@ -127,5 +128,18 @@ export function Slider({ num, latest }: { readonly num: number; readonly latest:
       ) : null}
       {num < latest ? <a href={`/configs/${num}..${latest}`}>Compare with the latest</a> : null}
     </form>
+  )
+}
+
+/** Leads to the preview of a configuration's undo, or to the reason why it has none. */
+export function UndoLink({ num, isButton }: { readonly num: number; readonly isButton?: boolean }) {
+  return (
+    <a
+      class={isButton ? 'button' : undefined}
+      href={`/configs/${num}/undo`}
+      aria-label={`Undo configuration ${num}`}
+    >
+      Undo…
+    </a>
   )
 }

@@ -1,8 +1,10 @@
 // The forms that lead to the preview of a change of the fleet.
 
 import type { Child } from 'hono/jsx'
+import type { JoinEstimate } from '../../ops/views/join-estimate.ts'
 import type { FormAction } from '../model/fleet-form.ts'
 import { ChangeForm } from './change-editor.tsx'
+import { bytes, plural, seconds } from './format.ts'
 import { visible } from './html.ts'
 import { Panel } from './layout.tsx'
 
@@ -65,5 +67,25 @@ export function AddGroup() {
         <button type="submit">Add a group…</button>
       </ChangeForm>
     </Panel>
+  )
+}
+
+export function JoinCost({ shards, data, forecast }: JoinEstimate) {
+  const copying =
+    forecast &&
+    `about ${seconds(forecast.seconds)} at the usual pace; requests for one shard wait for up to ${forecast.pauseMs} ms`
+  return (
+    <dl class="facts join-cost">
+      <dt>Moves</dt>
+      <dd>{plural(shards, 'shard')}</dd>
+      <dt>Data</dt>
+      <dd>
+        {data === null
+          ? 'not known: a group does not respond'
+          : `${plural(data.keys, 'key')}, ${bytes(data.bytes)}`}
+      </dd>
+      <dt>Time</dt>
+      <dd>{`the start of the replicas${copying === null ? '' : `, then ${copying}`}`}</dd>
+    </dl>
   )
 }

@@ -36,8 +36,8 @@ export type FrameOptions = {
 
 const HTMX_CONFIG = JSON.stringify({
   includeIndicatorCSS: false,
-  // Keep an opened <details> element open when its part is updated.
-  morphIgnore: ['data-htmx-powered', 'open'],
+  // Keep an opened <details> element open when its part is updated, and a dragged shard marked.
+  morphIgnore: ['data-htmx-powered', 'open', 'data-drag'],
   history: false,
 })
 

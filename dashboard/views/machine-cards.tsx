@@ -1,5 +1,6 @@
 // Machines at a glance: a card for each, or in a large cluster for those that need attention.
 
+import { groupName } from '../model/groups.ts'
 import type { HostedReplica, MachineSummary } from '../model/machine-summary.ts'
 import { whole } from './format.ts'
 import { visible } from './html.ts'
@@ -10,6 +11,7 @@ type MachinesProps = { readonly machines: readonly MachineSummary[] }
 
 const CARDS_MAX = 10
 const REPLICAS_SHOWN = 16
+const PIPS_SHOWN = 8
 
 export function MachineCards({ machines }: MachinesProps) {
   const isLarge = machines.length > CARDS_MAX
@@ -28,14 +30,18 @@ export function MachineCards({ machines }: MachinesProps) {
   )
 }
 
-/** One small square per machine, zone by zone. */
+/** One small tile per machine, with its replicas, zone by zone. */
 export function MachineGrid({ machines }: MachinesProps) {
   const zones = [...new Set(machines.map(({ zone }) => zone ?? ''))].sort()
   return (
     <div class="machine-grid">
       {zones.map(zone => (
         <div>
-          {zones.length > 1 && <span class="dim">{visible(zone || 'no zone')}</span>}
+          {zones.length > 1 && (
+            <span class="dim" title={visible(zone)}>
+              {visible(zone || 'no zone')}
+            </span>
+          )}
           {machines
             .filter(one => (one.zone ?? '') === zone)
             .map(one => (
@@ -46,7 +52,10 @@ export function MachineGrid({ machines }: MachinesProps) {
                 tabindex={-1}
                 title={visible(`${one.name}: ${one.state}`)}
               >
-                {{ ok: '', note: '·', warn: '!', bad: '✕' }[one.level]}
+                <b>{visible(one.name) + { ok: '', note: '', warn: ' !', bad: ' ✕' }[one.level]}</b>
+                {one.replicas.slice(0, PIPS_SHOWN).map(replica => (
+                  <Pip {...replica} />
+                ))}
               </a>
             ))}
         </div>
@@ -79,13 +88,16 @@ function Card(machine: MachineSummary) {
   )
 }
 
-function Replica({ name, gid, state }: HostedReplica) {
+function Replica(replica: HostedReplica) {
+  const { name, gid, state } = replica
   return (
-    <span
-      class={state === 'down' ? 'tag down' : `tag g${colourOf(gid)}`}
-      title={visible(`${name}: ${state}`)}
-    >
-      {`${gid === 0 ? 'sm' : `g${gid}`}${state === 'leader' ? '★' : ''}`}
+    <span title={visible(`${name}: ${state}`)}>
+      <Pip {...replica} />
+      {groupName(gid)}
     </span>
   )
+}
+
+function Pip({ gid, state }: HostedReplica) {
+  return <i class={`pip ${state} hue${colourOf(gid)}`} />
 }

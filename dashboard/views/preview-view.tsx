@@ -9,16 +9,25 @@ import { bytes, plural, ranges, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Csrf, GroupTag, Notice, Panel, Table } from './layout.tsx'
 
-type Props = { readonly preview: Preview; readonly context: PageContext; readonly notice?: string }
+type Props = {
+  readonly preview: Preview
+  readonly context: PageContext
+  readonly notice?: string
+  /** The configuration that the change undoes. */
+  readonly undone?: number
+}
 
 const MOVES_SHOWN = 200
+/** Of more groups, only those that give or get a shard are listed. */
+const ALL_GROUPS_MAX = 8
 
-export function PreviewView({ preview, context, notice }: Props) {
+export function PreviewView(props: Props) {
+  const { preview, notice, undone } = props
   const { wish, moves, obstacles, warnings, explanation } = preview
   const isEmpty = wish.op === 'moves' && wish.moves.length === 0
   return (
     <>
-      <h1>Plan: {changeText(wish)}</h1>
+      <h1>{`${undone === undefined ? 'Plan' : `Undo configuration ${undone}`}: ${changeText(wish)}`}</h1>
       {notice === undefined ? null : <Notice level="warn">{notice}</Notice>}
       {obstacles.length === 0 ? null : (
         <Notice level="bad">
@@ -50,7 +59,7 @@ export function PreviewView({ preview, context, notice }: Props) {
           <Balance preview={preview} />
         </Panel>
       </div>
-      {obstacles.length > 0 || isEmpty ? null : <Apply preview={preview} context={context} />}
+      {obstacles.length > 0 || isEmpty ? null : <Apply {...props} />}
       <Moves moves={moves} />
     </>
   )
@@ -116,7 +125,10 @@ function Effect({ preview }: { readonly preview: Preview }) {
 }
 
 function Balance({ preview }: { readonly preview: Preview }) {
-  const { groups, moves, weights } = preview
+  const { moves, weights } = preview
+  const involved = new Set(moves.flatMap(({ from, to }) => [from, to]))
+  const isBrief = preview.groups.length > ALL_GROUPS_MAX && involved.size > 0
+  const groups = preview.groups.filter(({ gid }) => !isBrief || involved.has(gid))
   const weightTexts = new Map(
     weights?.map(({ gid, before, after }) => [gid, `${before} → ${after}`]),
   )
@@ -158,7 +170,7 @@ function Balance({ preview }: { readonly preview: Preview }) {
   )
 }
 
-function Apply({ preview, context: { session, isInPlace } }: Props) {
+function Apply({ preview, context: { session, isInPlace }, undone }: Props) {
   const { wish, moves, base, danger } = preview
   if (session.grant.role !== 'admin') {
     return <Notice level="note">Applying this plan requires an admin token.</Notice>
@@ -179,7 +191,12 @@ function Apply({ preview, context: { session, isInPlace } }: Props) {
         <input type="hidden" name={SHOWN_FIELD} value={digestOf(effectsOf(preview))} />
         <label>
           Reason, recorded in the configuration
-          <input name="reason" maxlength={200} autocomplete="off" />
+          <input
+            name="reason"
+            maxlength={200}
+            autocomplete="off"
+            value={undone === undefined ? undefined : `undo of configuration ${undone}`}
+          />
         </label>
         {isFinal ? (
           <label>

@@ -1,63 +1,18 @@
-// The shard map: one numbered cell per shard, coloured by group. Above NAMED_MAX shards, it becomes
-// a single SVG with a small square per shard.
+// The shard map: one numbered cell per shard, coloured by group, with its size and load if they are
+// known. Above NAMED_MAX shards, it becomes a single SVG with a small square per shard.
 
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
-import type { GroupView } from '../model/groups.ts'
-import { outagesOf } from '../model/shard-outages.ts'
-import { bytes, plural, ranges, whole } from './format.ts'
+import { type Cell, levelOf, type Peaks, peaksOf } from '../model/shard-cells.ts'
+import { bytes, plural, ranges, short, whole } from './format.ts'
 import { escapeText, type Html, markup } from './html.ts'
 import { colourOf } from './layout.tsx'
 
-export type Cell = {
-  readonly shard: number
-  /** The owner in the configuration; 0 for none. */
-  readonly gid: number
-  /** `waiting`: a handoff is due but no key has arrived yet. `moving`: keys are arriving. */
-  readonly phase: 'steady' | 'waiting' | 'moving'
-  /** The group that still holds the data during a handoff. */
-  readonly from: number | null
-  readonly keys: number | null
-  readonly bytes: number | null
-  /** Why requests for the shard fail; null if no outage is known. */
-  readonly outage: string | null
-}
-
-const NAMED_MAX = 1_024
+export const NAMED_MAX = 1_024
 const COLUMNS = 125
 /** The outage list below the map shows at most this many causes. */
 const CAUSES_SHOWN = 5
 /** The outage list names at most this many shards per cause. */
 const SHARDS_SHOWN = 32
-
-/** Combines each shard's configured owner with the group that actually holds it. */
-export function cellsOf(shards: readonly number[], groups: readonly GroupView[]): readonly Cell[] {
-  const serving = new Map<number, { gid: number; keys: number; bytes: number }>()
-  const awaited = new Map<number, { from: number; keys: number }>()
-  for (const group of groups) {
-    for (const { shard, phase, peer, keys, bytes: size } of group.held) {
-      if (phase === 'serving') serving.set(shard, { gid: group.gid, keys, bytes: size })
-      if (phase === 'awaited') awaited.set(shard, { from: peer, keys })
-      if (phase === 'leaving' && !serving.has(shard))
-        serving.set(shard, { gid: group.gid, keys, bytes: size })
-    }
-  }
-  const outages = outagesOf(shards, groups)
-  return shards.map((gid, shard) => {
-    const place = serving.get(shard)
-    const isHere = place === undefined || place.gid === gid
-    const waits = awaited.get(shard)
-    const isMoving = waits !== undefined && waits.keys > 0
-    return {
-      shard,
-      gid,
-      phase: isHere && waits === undefined ? 'steady' : isMoving ? 'moving' : 'waiting',
-      from: waits?.from ?? (isHere ? null : (place?.gid ?? null)),
-      keys: place?.keys ?? null,
-      bytes: place?.bytes ?? null,
-      outage: outages[shard] ?? null,
-    }
-  })
-}
 
 export type MapOptions = {
   readonly cells: readonly Cell[]
@@ -65,23 +20,45 @@ export type MapOptions = {
   readonly href: ((shard: number) => string) | null
   /** Shards to highlight, such as those that differ between two configurations. */
   readonly marked?: ReadonlySet<number>
+  /** Gives each cell a checkbox named `shard`, and checks these. */
+  readonly checked?: ReadonlySet<number>
 }
 
-export function shardMap({ cells, href, marked }: MapOptions): Html {
+export function shardMap(options: MapOptions): Html {
+  const { cells, marked } = options
   if (cells.length > NAMED_MAX) return markup(picture(cells) + outageList(cells))
+  const peaks = peaksOf(cells)
+  const isMeasured = cells.some(cell => cell.bytes !== null)
   const items = cells.map(cell => {
     const { shard, gid, phase, from, outage } = cell
     const mark = marked?.has(shard) === true ? ' marked' : ''
+    const hue = isMeasured ? ` hue${colourOf(gid)}` : ''
     const where = from === null || from === gid ? `g${gid}` : `g${from}→g${gid}`
-    const inner = `<b>${shard}${outage === null ? '' : ' ✕'}</b><i>${gid === 0 ? 'none' : where}</i>`
+    const name = `<b>${shard}${outage === null ? '' : ' ✕'}</b><i>${gid === 0 ? 'none' : where}</i>`
+    const inner = controlOf(cell, name + (isMeasured ? figuresOf(cell, peaks) : ''), options)
     const title = escapeText(titleOf(cell))
-    const link = href === null ? inner : `<a href="${escapeText(href(shard))}">${inner}</a>`
-    return `<li class="cell ${fillOf(cell)} ${phase}${mark}" title="${title}">${link}</li>`
+    return `<li class="cell ${fillOf(cell)} ${phase}${mark}${hue}" title="${title}">${inner}</li>`
   })
-  return markup(`<ol class="map" aria-label="Shards">${items.join('')}</ol>${outageList(cells)}`)
+  const list = `<ol class="map${isMeasured ? ' measured' : ''}" aria-label="Shards">`
+  return markup(`${list}${items.join('')}</ol>${outageList(cells)}`)
 }
 
-function outageList(cells: readonly Cell[]): string {
+function controlOf(cell: Cell, inner: string, { href, checked }: MapOptions): string {
+  const { shard } = cell
+  if (href !== null) return `<a href="${escapeText(href(shard))}">${inner}</a>`
+  if (checked === undefined) return inner
+  const state = checked.has(shard) ? ' checked' : ''
+  return `<label>${inner}<input type="checkbox" name="shard" value="${shard}"${state}></label>`
+}
+
+function figuresOf({ bytes: size, load }: Cell, peaks: Peaks): string {
+  const bar = (level: number, text: string) => `<small class="f${level}">${text}</small>`
+  const rate = load === null ? '–' : `${short(load)}/s`
+  return bar(levelOf(size, peaks.bytes), bytes(size)) + bar(levelOf(load, peaks.load), rate)
+}
+
+/** The unavailable shards by cause, as markup. */
+export function outageList(cells: readonly Cell[]): string {
   const byCause = new Map<string, number[]>()
   for (const { shard, outage } of cells) {
     if (outage === null) continue

@@ -7,6 +7,7 @@ import { suite } from 'uvu'
 import { axeFindings, tabTo } from '../support/dashboard/browser.ts'
 import { ChangeRig } from '../support/dashboard/change-rig.ts'
 import { inBrowser } from '../support/dashboard/rig-browser.ts'
+import { urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('reconfiguration in a browser')
@@ -102,6 +103,70 @@ test('a group is added on a dark phone, and another removed without scripts', ()
       { op: 'addGroup', gid: 3, size: 3 },
       { op: 'leave', gid: 1 },
     ])
+  }))
+
+/** Polls until the picture has this element. */
+function shows(page: Page, selector: string) {
+  return until(`the picture shows ${selector}`, async () => {
+    await rig.poll()
+    return (await page.locator(selector).count()) > 0
+  })
+}
+
+test('a shard is dragged to another group, travels there, and its move is undone', () =>
+  inBrowser(rig, async open => {
+    rig.isReassigning = true
+    const page = await open('/')
+    await page.waitForSelector('#move-dialog form[data-htmx-powered]', { state: 'attached' })
+    await page.dragAndDrop('#shard-4', '#group-2 .row-name')
+    await page.waitForSelector(offered('Move shard 4 to group 2'))
+    await isUsable(page, 'dropped')
+    assert.deepEqual(rig.made, [])
+    await page.click(offered('Move shard 4 to group 2'))
+    await page.waitForSelector('#move-dialog', { state: 'hidden' })
+    await rig.handOff(4, 1, 'copying')
+    await shows(page, '#group-2 #arriving-4.f4')
+    await page.waitForSelector('.flight')
+    await page.emulateMedia({ reducedMotion: 'reduce' })
+    await page.waitForSelector('.flight', { state: 'detached' })
+    await rig.handOff(4, 1, 'arrived')
+    await shows(page, '#group-2 #shard-4')
+    assert.equal(await page.evaluate('document.getAnimations().length'), 0)
+
+    const plain = await open('/', { hasScripts: false })
+    await plain.goto(new URL(await plain.getAttribute('#shard-4', 'href'), plain.url()).href)
+    assert.equal(await plain.innerText('h1'), 'Shard 4 at configuration 3')
+    await plain.click('text=Plan the move')
+    await plain.waitForSelector('button:has-text("Move shard 4 to group 1")')
+
+    await page.click('#p-config :text("Undo…")')
+    await page.waitForSelector('h1:text("Undo configuration 3: move shard 4 to group 1")')
+    await Promise.all([page.waitForURL(/configs\/4$/), page.click('button.primary')])
+    assert.deepEqual(rig.made, [
+      { op: 'move', shard: 4, gid: 2 },
+      { op: 'move', shard: 4, gid: 1 },
+    ])
+    await page.goto(new URL('/configs/3/undo', page.url()).href)
+    assert.match(await page.innerText('main'), /cannot be undone.*moved its shards again/s)
+  }))
+
+test('a shard is moved by keyboard, across a live update, and keeps the focus', () =>
+  inBrowser(rig, async open => {
+    const page = await open('/')
+    const press = async (...keys: string[]) => {
+      for (const key of keys) await page.keyboard.press(key)
+    }
+    await page.waitForSelector('#move-dialog form[data-htmx-powered]', { state: 'attached' })
+    await tabTo(page, '#shard-0')
+    await press('Space', 'Escape', 'ArrowDown', 'ArrowRight', 'Space')
+    assert.match(await page.innerText('#picture-help'), /^Shard 3 to group 1\?/)
+    rig.cluster.statuses.delete(urlsOf(1)[2])
+    await shows(page, '#group-1[data-drag] .down')
+    await press('Enter')
+    await tabTo(page, offered('Move shard 3 to group 1'))
+    await press('Enter')
+    await page.waitForSelector('#shard-3:focus')
+    assert.deepEqual(rig.made, [{ op: 'move', shard: 3, gid: 1 }])
   }))
 
 test.run()

@@ -61,7 +61,7 @@ test('changed parts are sent whole, and unchanged ones are not resent', async ()
   await look()
   await until('the news', () => listener.text.includes('#p-health'))
   assert.match(listener.text, /127\.0\.1\.2:4000 does not respond/)
-  assert.not.match(listener.text, /#p-map/, 'the map is as it was')
+  assert.not.match(listener.text, /#p-config/, 'the configuration is as it was')
   await listener.leave()
 })
 

@@ -56,7 +56,7 @@ test('the first screen has the content of each page, and no table is clipped', a
   await inBrowser(site.rig, async open => {
     const page = await open('/')
     for (const [path, content] of [
-      ['/', '.map'],
+      ['/', '#p-map'],
       ['/shards', '.map'],
       ['/timeline', '.chart'],
       ['/groups/1', '#p-tail'],
@@ -65,7 +65,7 @@ test('the first screen has the content of each page, and no table is clipped', a
       await page.goto(new URL(path, page.url()).href)
       const layout = await page.evaluate(selector => {
         const { bottom } = document.querySelector(selector).getBoundingClientRect()
-        const form = document.querySelector('main form')?.getBoundingClientRect()
+        const form = document.querySelector('main form:not(dialog *)')?.getBoundingClientRect()
         return { isInSight: bottom < innerHeight, isAfterForm: form?.top < bottom }
       }, content)
       assert.deepEqual(layout, { isInSight: true, isAfterForm: false }, path)

@@ -99,7 +99,7 @@ test('of many clients, a refused one comes first, and then the busiest', async (
 
 test('a dead machine, a dead node and a silent agent are told apart', async () => {
   await site.run(2)
-  assert.match(await machines(), /5 of 5 healthy.* m1 z1 up sm★ g1 m2/)
+  assert.match(await machines(), /5 of 5 healthy.* m1 z1 up m2/)
   site.kill('m3')
   site.rig.cluster.statuses.delete(site.urls[1][1])
   site.rig.cluster.fleet.machines[3].silentMs = 60_000
@@ -125,7 +125,7 @@ test('without agents, nodes are grouped by host', async () => {
   site.kill('m3')
   site.rig.cluster.fleet = fleetOf(0)
   await site.run(3)
-  assert.match(await machines(), /127\.9\.0\.2 up .* 127\.9\.0\.3 unreachable sm g2/)
+  assert.match(await machines(), /127\.9\.0\.2 up 127\.9\.0\.3 unreachable/)
 })
 
 test('the status is in the title and the header, except for a token with a prefix', async () => {

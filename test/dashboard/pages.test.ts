@@ -47,7 +47,7 @@ test('the overview says in words that all is well, and its JSON form says the sa
 })
 
 test('every shard is a cell with its group in words', async () => {
-  const page = await html('/overview/-/map')
+  const page = await html('/shards/-/map')
   for (let shard = 0; shard < 16; shard++) {
     assert.match(page, new RegExp(`<b>${shard}</b><i>g${(shard % 2) + 1}</i>`))
   }
@@ -80,7 +80,7 @@ test('a replica that is away, a lost majority and a silent shardmaster are repor
     page,
     /Cannot read the configuration from any shardmaster \(none answers\); configuration 2 is shown/,
   )
-  assert.match(page, /Shards 16, one cell each/)
+  assert.match(page, /Configuration 2 ?: join .* 16 shards/)
 })
 
 test('a node that hangs holds up no page', async () => {
@@ -237,7 +237,10 @@ test('a shard on its way is shown with what was sent, and arrives', async () => 
   put(1, [giver, ...others(1)])
   put(2, [taker, ...others(2)])
   await later()
-  assert.match(await html('/overview/-/map'), /<b>0<\/b><i>g1→g2<\/i>/)
+  assert.match(
+    await html('/overview/-/map'),
+    /id="group-1".*id="shard-0".*id="group-2".*id="arriving-0"/,
+  )
   assert.match(textOf(await html(HANDOFFS)), /being copied 500 B of 1000 B, 100 keys/)
   put(1, [{ ...giver, bytes: 400 }, ...others(1)])
   put(2, [{ ...taker, bytes: 100 }, ...others(2)])
@@ -246,7 +249,7 @@ test('a shard on its way is shown with what was sent, and arrives', async () => 
   put(1, others(1))
   put(2, [serving(0), ...others(2)])
   await later()
-  assert.match(await html('/overview/-/map'), /<b>0<\/b><i>g2<\/i>/)
+  assert.match(await html('/overview/-/map'), /id="group-2".*id="shard-0"/)
   assert.match(textOf(await html(HANDOFFS)), /No handoffs in progress/)
   const [moved] = rig.dashboard.services.reader.handoffs.list(3)
   assert.is(moved?.phase, 'arrived')
@@ -340,7 +343,7 @@ test('ten thousand shards and many groups stay a page, below a megabyte', async 
     const page = await html(path)
     assert.ok(page.length < 1_000_000, `${path}: ${page.length} bytes`)
   }
-  assert.match(await html('/'), /10,000 shards by group, 0 in transit/)
+  assert.match(await html('/shards'), /10,000 shards by group, 0 in transit/)
 })
 
 test('at 64 shards the overview is small', async () => {

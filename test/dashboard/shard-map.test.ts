@@ -67,11 +67,8 @@ for (const [situation, arrange, shards, cause] of [
     const cluster = simulated(4, 2)
     arrange(cluster)
     const page = await pageOf(cluster)
-    const marked = [...page.matchAll(/class="cell unavailable[^>]*title="shard (\d+)/g)]
-    assert.equal(
-      marked.map(match => Number(match[1])),
-      shards,
-    )
+    const marked = [...page.matchAll(/class="shard [^"]*unavailable"[^>]*title="shard (\d+)/g)]
+    assert.equal([...new Set(marked.map(match => Number(match[1])))].sort(), shards)
     if (cause) assert.match(page, `unavailable: ${cause}`)
   })
 }
@@ -89,7 +86,7 @@ test('a dead group has an unknown number of keys, not zero', async () => {
 test('the map of 10,000 shards shows an outage too', async () => {
   const cluster = simulated(10_000, 4)
   kill(cluster, 3, 2)
-  const page = await pageOf(cluster)
+  const page = await pageOf(cluster, '/shards')
   assert.match(page, '<path class="unavailable"')
   assert.match(page, '2,500 shards are unavailable: group 3 has lost quorum (2, 6, ')
 })

@@ -131,7 +131,7 @@ test('the link logs in, and the overview is live', async () => {
   await seesNoFault()
   await sees(/Group 3 is a spare and can join/)
   await page.locator('#pulse[data-state=live]').waitFor()
-  assert.is(await page.locator('.map .cell').count(), 64)
+  assert.is(await page.locator('#picture .shard').count(), 64)
 })
 
 test('group 3 joins after a preview, and its shards arrive', async () => {
@@ -157,7 +157,7 @@ test('group 3 joins after a preview, and its shards arrive', async () => {
   await page.waitForURL(/\/configs\/3$/)
   assert.match(await bodyText(), /join of group 3 by test \(more room\)/)
   await page.getByRole('link', { name: 'Overview' }).click()
-  await page.locator('.map .cell.g3').nth(20).waitFor()
+  await page.locator('#group-3 .shard').nth(20).waitFor()
 })
 
 test('a shard is moved from the map', async () => {
@@ -349,7 +349,7 @@ test('a token is made, works at once, and is revoked', async () => {
   await other.page.goto(`${site.url}/login`)
   await other.page.fill('[name=token]', token)
   await other.page.click('button')
-  await other.page.locator('.map').waitFor()
+  await other.page.locator('#picture').waitFor()
   await page.getByRole('button', { name: 'Revoke night-shift' }).click()
   await sees(/Revoke this token\?/)
   await page.getByRole('button', { name: 'Revoke night-shift' }).click()

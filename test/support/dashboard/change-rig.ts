@@ -2,13 +2,15 @@
 
 import { DashboardRig, TOKEN } from './dashboard-rig.ts'
 import { fleetOf } from './simulated-fleet.ts'
-import { urlsOf } from './simulated-nodes.ts'
+import { serving, urlsOf } from './simulated-nodes.ts'
 
 export class ChangeRig extends DashboardRig {
   /** The changes and fleet actions that the shardmasters have taken. */
   readonly made: object[] = []
   /** The shard that a join or a leave would move. */
   movedShard = 0
+  /** Whether a move changes the shard's owner. Its pages then search the archive for the handoff. */
+  isReassigning = false
   placement = 'group 3 starts on m2, m3, m4'
 
   /** With `archive`, actions are traced. */
@@ -39,8 +41,32 @@ export class ChangeRig extends DashboardRig {
     const { config, earlier = [] } = this.cluster
     const groups = { ...config.groups, [cause.gid]: urlsOf(cause.gid) }
     this.cluster.earlier = [config, ...earlier]
-    this.cluster.config = { ...config, num: config.num + 1, groups, cause }
+    const shards =
+      this.isReassigning && cause.op === 'move'
+        ? config.shards.with(cause.shard, cause.gid)
+        : config.shards
+    this.cluster.config = { ...config, num: config.num + 1, shards, groups, cause }
     return this.cluster.config
+  }
+
+  /** Lets the groups report a shard as being copied to its owner, or as arrived there. */
+  async handOff(shard: number, from: number, phase: 'copying' | 'arrived'): Promise<void> {
+    const { num, shards } = this.cluster.config
+    const to = shards[shard]
+    const held = { ...serving(shard), config: num }
+    const [given, taken] =
+      phase === 'arrived'
+        ? [[], [held]]
+        : [[{ ...held, peer: to }], [{ ...held, phase: 'awaited', peer: from, bytes: 5_000 }]]
+    for (const [gid, copies] of [
+      [from, given],
+      [to, taken],
+    ]) {
+      const { machine } = this.cluster.statuses.get(urlsOf(gid)[0])
+      machine.config = num
+      machine.shards = [...machine.shards.filter(one => one.shard !== shard), ...copies]
+    }
+    await this.poll()
   }
 
   private plan({ shard = this.movedShard }) {

@@ -26,6 +26,7 @@ export const SHOTS: readonly Shot[] = [
   ['shard', '/shards/5'],
   ['configs', '/configs'],
   ['config', '/configs/2'],
+  ['undo', '/configs/2/undo'],
   ['compare', '/configs/1..2'],
   ['handoff', '/configs?show=handoffs', 'a[href^="/handoffs/"]'],
   ['reconfigure', '/reconfigure'],

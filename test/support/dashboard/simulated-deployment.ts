@@ -27,8 +27,12 @@ export class SimulatedDeployment {
   readonly urls: string[][] = []
 
   /** Replicas are dealt to the machines m1, m2, … in turn, the shardmasters first. */
-  constructor({ machines, groups }: { machines: number; groups: number }) {
-    const cluster = simulated(64, groups)
+  constructor({
+    machines,
+    groups,
+    shards = 64,
+  }: { machines: number; groups: number; shards?: number }) {
+    const cluster = simulated(shards, groups)
     cluster.fleet = fleetOf(machines)
     const hosts = cluster.fleet.machines
     for (const [index, host] of hosts.entries()) {
