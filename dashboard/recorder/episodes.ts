@@ -10,7 +10,7 @@ export type State = Omit<TimelineEvent, 'id' | 'at' | 'endedAt' | 'key'> & {
 }
 
 /** A state that recurs within this time continues its event, so that flapping yields one event. */
-const FLAP_MS = 12_000
+export const FLAP_MS = 12_000
 /** Replaces FLAP_MS after a dashboard restart, since findings take a while to reappear. */
 const RESTART_MS = 60_000
 const SYMPTOMS_MAX = 12

@@ -15,6 +15,7 @@ import { EventLog, type TimelineEvent } from './event-log.ts'
 import { causesIn, FindingLines, stateOf } from './findings.ts'
 import { RETENTION_MS } from './journal.ts'
 import { loggedCauses, MachineLogs } from './machine-logs.ts'
+import { MissedPolls } from './missed-polls.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
 import { clientRowOf, rounded, rowOf, type Sample } from './sample.ts'
@@ -63,6 +64,7 @@ export class Recorder {
   /** gid → the prober's counts at the last sample. */
   private probeCounts = new Map<number, { readonly ok: number; readonly failed: number }>()
   private isFirstPoll = true
+  private missedPolls = new MissedPolls()
   /** The `problem` that was last logged. */
   private reported: string | null = null
   private flushing: Promise<void> | null = null
@@ -138,6 +140,7 @@ export class Recorder {
     if (this.isStandby) return
     this.episodes = null
     this.changed = []
+    this.missedPolls = new MissedPolls()
     this.causes = []
     this.findingLines = new FindingLines(this.options.log)
     this.options.prober.forget()
@@ -159,8 +162,12 @@ export class Recorder {
   onPoll(): void {
     if (this.isStandby) return
     const { view, fleet } = this.options.reader
-    this.changes.note(view, groupsOf(view), this.noteGap(view.at))
+    const groups = groupsOf(view)
+    this.changes.note(view, groups, this.noteGap(view.at))
     this.changes.noteFleet(fleet.view?.history ?? [], view)
+    const lost = unresponsiveNodes(groups.flatMap(({ replicas }) => replicas))
+    // The nodes that are missing at a takeover were lost together with the recorder.
+    this.missedPolls.onPoll(lost, this.takenOverAt ?? view.at, this.takenOverAt !== null)
     this.record(view.at)
     this.takenOverAt = null
   }
@@ -192,12 +199,10 @@ export class Recorder {
 
   private record(now: number): void {
     const { reader, prober } = this.options
-    const lost = unresponsiveNodes(groupsOf(reader.view).flatMap(({ replicas }) => replicas))
     const states = [
       ...this.causes.map(stateOf),
       ...outages(prober.results),
-      // The nodes that are missing at a takeover were lost together with the recorder.
-      ...lost.map(state => ({ ...state, at: this.takenOverAt ?? now })),
+      ...this.missedPolls.states,
       ...moves(reader.handoffs.list()),
       ...this.changeReport.states(now),
       ...recorderTrouble(this.problem),
@@ -235,6 +240,7 @@ export class Recorder {
       ? 'Nothing was recorded: the dashboard restarted.'
       : 'Nothing was recorded.'
     this.episodes?.cutOff(at)
+    this.missedPolls = new MissedPolls()
     this.causes = []
     this.eventLog.put({
       id: `gap@${at}`,
