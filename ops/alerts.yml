@@ -564,8 +564,8 @@ groups:
         labels:
           severity: info
         annotations:
-          summary: "Cluster {{ $labels.cluster }} is on course to exceed its error budget"
-          description: "Over three days it failed {{ $value | humanizePercentage }} of its requests, above the budget of 0.1 %."
+          summary: "Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its requests over three days"
+          description: "That is above the error budget of 0.1 % of requests, and it continues."
           action: "Look for a recurring cause, such as elections or nightly load."
           panel: "overview: Error rate"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasserrorbudgetleaks"

@@ -70,9 +70,9 @@ export const CLIENT_ALERTS: readonly Alert[] = [
     forSeconds: 3600,
     kind: 'symptom',
     severity: 'info',
-    summary: 'Cluster {{ $labels.cluster }} is on course to exceed its error budget',
-    description:
-      'Over three days it failed {{ $value | humanizePercentage }} of its requests, above the budget of 0.1 %.',
+    summary:
+      'Cluster {{ $labels.cluster }} failed {{ $value | humanizePercentage }} of its requests over three days',
+    description: 'That is above the error budget of 0.1 % of requests, and it continues.',
     action: 'Look for a recurring cause, such as elections or nightly load.',
     page: '/timeline?view=groups',
     panel: ['overview', 'Error rate'],

@@ -143,21 +143,21 @@ export const HEALTH: readonly Panel[] = [
   },
   {
     kind: 'number',
-    title: 'Error budget used in the last hour',
+    title: 'Failed requests in the last hour',
     question: 'Do clients see more errors than the objective allows?',
     description:
-      'Error rate of the last hour divided by the 0.1 % budget. 1 (100 %) is the highest sustainable burn rate. Unknown without requests, and while a group has no leader: dead nodes count no errors.',
+      'Share of the requests that the cluster failed. The objective allows 0.1 %. Unknown without requests, and while a group has no leader: dead nodes count no errors.',
     unit: 'ratio',
     width: 6,
     page: '/runbook',
     alerts: ['ShardglassErrorBudgetBurnsFast', 'ShardglassErrorBudgetBurns'],
-    warnFrom: 1,
-    badFrom: 14.4,
+    warnFrom: 0.001,
+    badFrom: 0.0144,
     emptyText: 'unknown',
     queries: [
       {
-        expr: `max(${inCluster('cluster:shardglass_request_errors:ratio_rate1h')}) / 0.001 unless on () (${LEADERLESS})`,
-        legend: 'of the budget',
+        expr: `max(${inCluster('cluster:shardglass_request_errors:ratio_rate1h')}) unless on () (${LEADERLESS})`,
+        legend: 'failed',
       },
     ],
   },

@@ -13,7 +13,7 @@ export const TILES = {
   },
   'Replicas that are down': { healthy: [0, 'green'], dead: [3, 'red'] },
   'Fault tolerance of the weakest group': { healthy: [1, 'green'], dead: [-2, 'red'] },
-  'Error budget used in the last hour': { healthy: [0, 'green'], dead: [null, 'gray'] },
+  'Failed requests in the last hour': { healthy: [0, 'green'], dead: [null, 'gray'] },
   'Groups failing probes': { healthy: [0, 'green'], dead: [1, 'red'] },
   'Audit violations': always(0, 'green'),
 }
