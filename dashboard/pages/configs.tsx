@@ -2,6 +2,7 @@
 // progress, and the comparison of two.
 
 import { cancellationText, replicaChanges } from '../../ops/views/change-details.ts'
+import type { Names } from '../../ops/views/names.ts'
 import { lengthOf } from '../../ops/views/time-scale.ts'
 import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
@@ -27,6 +28,7 @@ import { HandoffSearch, HandoffTable } from '../views/handoff-table.tsx'
 import { visible } from '../views/html.ts'
 import { GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { Cancellation, Moves } from '../views/moves.tsx'
+import { plainCause, plainReplicaChange } from '../views/plain-words.ts'
 import { Ignored } from '../views/search-fields.tsx'
 import { searchHandoffs } from './handoffs.tsx'
 
@@ -115,9 +117,9 @@ export const configs = page<ConfigsModel>({
       ) : (
         <Moves moves={moves} canPlan={hasRole(session, 'reader')} />
       ),
-    history: (model, { session }) =>
+    history: (model, { session, services }) =>
       model.search === null || model.archived === null ? (
-        <History {...model} canUndo={hasRole(session, 'admin')} />
+        <History {...model} names={services.reader.names} canUndo={hasRole(session, 'admin')} />
       ) : (
         <HandoffTable found={model.archived} fields={model.search} />
       ),
@@ -205,8 +207,8 @@ const HISTORY_HEAD = [
   ['Longest pause', 'num'],
 ] as const
 
-function History(props: ConfigsModel & { readonly canUndo: boolean }) {
-  const { lines, older, newer, moves, archived, canUndo } = props
+function History(props: ConfigsModel & Named & { readonly canUndo: boolean }) {
+  const { lines, older, newer, moves, archived, canUndo, names } = props
   return (
     <Panel title="History" note="a number opens its handoffs" class="config-history">
       <Table label="Configurations" head={canUndo ? [...HISTORY_HEAD, 'Undo'] : HISTORY_HEAD}>
@@ -219,7 +221,7 @@ function History(props: ConfigsModel & { readonly canUndo: boolean }) {
               <Time ms={config.at} text={time(config.at)} />
             </td>
             <td class="wrap">
-              {changes.length > 0 ? visible(changes.join(', ')) : changeSummary(config)}
+              {changes.length > 0 ? changesText(changes, names) : changeSummary(config)}
             </td>
             <td>{visible(text(config.cause.actor))}</td>
             <td class="wrap">{visible(text(config.cause.reason))}</td>
@@ -246,6 +248,12 @@ function History(props: ConfigsModel & { readonly canUndo: boolean }) {
       </p>
     </Panel>
   )
+}
+
+type Named = { readonly names: Names }
+
+function changesText(changes: readonly string[], names: Names): string {
+  return visible(changes.map(change => plainReplicaChange(change, names)).join(', '))
 }
 
 const GROUPS_SHOWN = 12
@@ -354,7 +362,7 @@ export const configPage = page<ConfigModel>({
         .map(({ name }) => name),
     }
   },
-  view: (model, { session }, part) => (
+  view: (model, { session, services }, part) => (
     <>
       <div class="heading-row">
         <h1>{`Configuration ${model.config.num}`}</h1>
@@ -364,7 +372,7 @@ export const configPage = page<ConfigModel>({
       </div>
       <Slider num={model.config.num} latest={model.latest} />
       {part('progress')}
-      <Cause {...model} />
+      <Cause {...model} names={services.reader.names} />
       <Panel
         title="Shard map"
         note={model.diff === null ? undefined : `outlined shards moved in this configuration`}
@@ -385,16 +393,16 @@ export const configPage = page<ConfigModel>({
   },
 })
 
-function Cause({ config, diff, changes }: ConfigModel) {
+function Cause({ config, diff, changes, names }: ConfigModel & Named) {
   return (
     <Panel title="Cause">
       <dl class="facts">
         <dt>What</dt>
-        <dd>{visible(causeText(config))}</dd>
+        <dd>{visible(plainCause(causeText(config)))}</dd>
         {changes.length === 0 ? null : (
           <>
             <dt>Replicas</dt>
-            <dd>{visible(changes.join(', '))}</dd>
+            <dd>{changesText(changes, names)}</dd>
           </>
         )}
         <dt>Decided</dt>
@@ -518,10 +526,10 @@ export const comparePage = page<CompareModel>({
         <DiffTable diff={diff} />
       </Panel>
       <div class="halves">
-        <Panel title={`At ${before.num}`} note={visible(causeText(before))}>
+        <Panel title={`At ${before.num}`} note={visible(plainCause(causeText(before)))}>
           <MapAt config={before} diff={null} />
         </Panel>
-        <Panel title={`At ${after.num}`} note={visible(causeText(after))}>
+        <Panel title={`At ${after.num}`} note={visible(plainCause(causeText(after)))}>
           <MapAt config={after} diff={diff} />
         </Panel>
       </div>

@@ -24,6 +24,7 @@ import { bytes, micros, plural, ranges, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { plainTimelineText } from '../views/plain-words.ts'
 import { type Disks, disksOf, ReplicaTable } from '../views/replica-table.tsx'
 
 /** `/groups.json`. The Nodes page shows the groups. */
@@ -76,7 +77,7 @@ export const groupPage = page<GroupModel>({
       {part('findings')}
       {part('replicas')}
       <p>
-        <a href={`/nodes?gid=${model.group.gid}`}>Fsync, CPU and round trips</a>
+        <a href={`/nodes?gid=${model.group.gid}`}>Disk, CPU and round trips</a>
         {' · '}
         <a href={`/timeline?view=groups&gid=${model.group.gid}`}>Metrics</a>
         {' · '}
@@ -218,7 +219,13 @@ function ShardTable({ group }: { readonly group: GroupView }) {
       ) : (
         <Table
           label="Shards"
-          head={['Shard', 'Phase', ['Keys', 'num'], ['Size', 'num'], ['Since config', 'num']]}
+          head={[
+            'Shard',
+            'Phase',
+            ['Keys', 'num'],
+            ['Size', 'num'],
+            ['Since configuration', 'num'],
+          ]}
         >
           {shown.slice(0, SHARDS_SHOWN).map(({ shard, phase, peer, keys, bytes: size, config }) => (
             <tr>
@@ -252,6 +259,7 @@ function phaseText(phase: string, peer: number): string {
   if (phase === 'awaited') return `waiting for data from ${groupName(peer)}`
   if (phase === 'serving' && peer !== 0) return `serving, being copied to ${groupName(peer)}`
   if (phase === 'kept') return `kept: the copy in ${groupName(peer)} differs`
+  if (phase === 'releasing') return 'moved away, being deleted'
   if (phase !== 'leaving') return phase
   return peer === 0 ? 'frozen until a group joins' : `frozen, moving to ${groupName(peer)}`
 }
@@ -266,7 +274,9 @@ function Timeline({ result: { value } }: { readonly result: ArchiveResult<Timeli
   const dated = value.entries.map(entry => ({
     ...entry,
     ms: (entry.startMicros + (entry.name === SPAN.leadership ? entry.durationMicros : 0)) / 1000,
-    text: NAMING_THEIR_NODE.includes(entry.name) ? entry.text : `${entry.node}: ${entry.text}`,
+    text:
+      (NAMING_THEIR_NODE.includes(entry.name) ? '' : `${entry.node}: `) +
+      plainTimelineText(entry.text),
   }))
   dated.sort((one, other) => other.ms - one.ms)
   return (

@@ -13,8 +13,9 @@ import { Missing, page } from '../page.ts'
 import type { TimelineEvent } from '../recorder/event-log.ts'
 import { EventTable } from '../views/event-table.tsx'
 import { whole } from '../views/format.ts'
-import { visible } from '../views/html.ts'
+import { type Html, visible } from '../views/html.ts'
 import { Panel, Time } from '../views/layout.tsx'
+import { plainEvent } from '../views/plain-words.ts'
 import { timed } from '../views/times.tsx'
 
 type IncidentModel = Omit<Incident, 'troubles'> & {
@@ -70,11 +71,7 @@ export const incidentPage = page<IncidentModel>({
           {LINES.map(([line, label]) => (
             <>
               <dt>{label}</dt>
-              <dd>
-                {line === 'changes' || line === 'logged'
-                  ? visible(story[line])
-                  : timed(story[line], at)}
-              </dd>
+              <dd>{lineText(line, story[line], at)}</dd>
             </>
           ))}
         </dl>
@@ -91,3 +88,9 @@ export const incidentPage = page<IncidentModel>({
     </>
   ),
 })
+
+/** A time in a log line or in the reason of a change stays as it was written. */
+function lineText(line: keyof Story, text: string, at: number): Html {
+  if (line === 'logged') return visible(text)
+  return line === 'changes' ? visible(plainEvent(text)) : timed(text, at)
+}

@@ -31,6 +31,7 @@ import { visible } from '../views/html.ts'
 import { Empty, Panel } from '../views/layout.tsx'
 import { Moves } from '../views/moves.tsx'
 import { PictureGroups, PictureMachines, PicturePanel } from '../views/picture.tsx'
+import { plainCause } from '../views/plain-words.ts'
 import { TopClients } from '../views/top-clients.tsx'
 import { TREND_MS, TrafficTiles } from '../views/traffic-tiles.tsx'
 
@@ -165,7 +166,7 @@ export const overview = page<OverviewModel>({
       ) : (
         <p>
           <a href={`/configs/${config.num}`}>{`Configuration ${config.num}`}</a>
-          {`: ${visible(causeText(config))} `}
+          {`: ${visible(plainCause(causeText(config)))} `}
           {hasRole(session, 'admin') && config.num > 0 && <UndoLink num={config.num} />}
         </p>
       ),

@@ -1,5 +1,5 @@
-// The search for spans. Paxos instances get columns of their own, and are read from the leaders
-// while the archive is down.
+// Opens on the notable traces, and searches all spans. Paxos instances get columns of their own, and
+// are read from the leaders while the archive is down.
 
 import { type ReplicaNames, replicaNames } from '../../ops/views/replica-names.ts'
 import { retentionRows, usageText } from '../../ops/views/retention.ts'
@@ -8,14 +8,25 @@ import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { groupsOf } from '../model/groups.ts'
 import { type LiveSearch, searchLive } from '../model/live-search.ts'
+import { NOTABLE_SHOWN, type NotableTraces, notableTraces } from '../model/notable-traces.ts'
 import { ignoredOf, pageLink, type SearchFields, searchOf } from '../model/search.ts'
-import { ARCHIVED_RANGE } from '../model/time-range.ts'
+import {
+  ANY_TIME,
+  ARCHIVED_RANGE,
+  linkTo,
+  RECORDED_RANGE,
+  rangeOf,
+  type TimeRange,
+} from '../model/time-range.ts'
 import { jsonPage, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { bytes, clock, micros, time, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
 import { Empty, Panel, Table, Time } from '../views/layout.tsx'
+import { NotableLists } from '../views/notable-traces.tsx'
+import { kindText, originText } from '../views/plain-words.ts'
+import { KeptRange } from '../views/range-control.tsx'
 import { Retention, type RetentionModel } from '../views/retention.tsx'
 import { Ignored, MinDurationField, OrderAndSubmit } from '../views/search-fields.tsx'
 
@@ -28,6 +39,15 @@ type TracesModel = {
   readonly retention: RetentionModel | null
   /** Set if the search is for Paxos instances. */
   readonly instances: InstanceSearch | null
+  /** Set if there is no search. */
+  readonly notable: Notable | null
+}
+
+type Notable = {
+  readonly range: TimeRange
+  /** Null while the archive is unavailable. */
+  readonly lists: NotableTraces | null
+  readonly instances: InstanceSearch
 }
 
 type InstanceSearch = {
@@ -41,13 +61,16 @@ type InstanceSearch = {
 }
 
 const LIMIT = 50
+const NOTABLE_RANGE = { ...ARCHIVED_RANGE, span: RECORDED_RANGE.span }
+/** Any of these parameters makes the page a search, even if it is empty. */
+const FILTERS = 'name gid shard config origin outcome minMs order before'.split(' ')
 
 export const traces = page<TracesModel>({
   path: '/traces',
   role: 'reader',
   section: 'traces',
-  title: () => 'Spans',
-  range: () => ARCHIVED_RANGE,
+  title: () => 'Traces',
+  range: query => (isSearch(query) ? ARCHIVED_RANGE : NOTABLE_RANGE),
   async load(context) {
     const { services, session, query } = context
     const id = query.get('id')?.trim().toLowerCase() ?? ''
@@ -82,12 +105,17 @@ export const traces = page<TracesModel>({
       id: id === '' ? null : id,
       ignored: ignoredOf(query),
       retention,
+      notable: isSearch(query) ? null : await notableOf(context, found.problem === null),
     }
   },
-  view: ({ fields, said: found, id, ignored, retention, instances }, { services: { reader } }) => (
+  json: ({ notable: _, ...model }) => model,
+  view: (
+    { fields, said: found, id, ignored, retention, instances, notable },
+    { services: { reader }, query },
+  ) => (
     <>
       <div class="heading-row">
-        <h1>Spans</h1>
+        <h1>Traces</h1>
         <form class="buttons" method="get" action="/traces/find">
           <input
             name="id"
@@ -103,26 +131,21 @@ export const traces = page<TracesModel>({
           <button type="submit">Open</button>
         </form>
       </div>
-      <nav class="ranges" aria-label="Common kinds">
-        {KINDS.map(([name, text]) => (
-          <a
-            href={name === undefined ? '/traces' : `/traces?name=${name}`}
-            aria-current={name === fields.name ? 'true' : undefined}
-          >
-            {text}
-          </a>
-        ))}
-      </nav>
+      <Kinds fields={fields} notable={notable} />
       <details class="search" open={isFiltered(fields) || ignored.length > 0}>
         <summary>Filter and sort</summary>
-        <SearchForm fields={fields} isForInstances={instances !== null} />
+        <SearchForm fields={fields} query={query} isForInstances={instances !== null} />
       </details>
       <Ignored fields={ignored} />
       <ArchiveNote result={instances?.said ?? found} />
       {instances !== null && (
         <InstanceResults {...instances} namesOf={replicaNames(reader.view, reader.names)} />
       )}
-      {instances === null && found.value !== null && (
+      {notable?.lists && <NotableLists {...notable.lists} range={notable.range} />}
+      {notable && (
+        <RecentInstances {...notable} namesOf={replicaNames(reader.view, reader.names)} />
+      )}
+      {notable === null && instances === null && found.value !== null && (
         <SpanResults response={found.value} fields={fields} />
       )}
       {retention === null ? null : <Retention {...retention} />}
@@ -136,6 +159,23 @@ export const instancesJson = jsonPage({
   section: 'traces',
   load: searchInstances,
 })
+
+function isSearch(query: URLSearchParams): boolean {
+  return FILTERS.some(name => query.has(name))
+}
+
+async function notableOf(context: PageContext, isArchiveUp: boolean): Promise<Notable> {
+  const { services, session, query } = context
+  const range = rangeOf(query, services.nowMs(), NOTABLE_RANGE)
+  const { archive } = services.clients.of(session.token)
+  const { nodes, config } = await services.reader.current()
+  const sources = { nodes, owners: config?.shards, events: services.recorder.events(range.from) }
+  const [lists, instances] = await Promise.all([
+    isArchiveUp && archive !== null ? notableTraces(archive, range, sources) : null,
+    searchInstances({ ...context, query: new URLSearchParams({ ...range.fields, origin: 'own' }) }),
+  ])
+  return { range, lists, instances }
+}
 
 async function searchInstances({ services, session, query }: PageContext): Promise<InstanceSearch> {
   const groups = groupsOf(await services.reader.current())
@@ -156,6 +196,37 @@ async function searchInstances({ services, session, query }: PageContext): Promi
   }
 }
 
+function RecentInstances({
+  instances,
+  range,
+  namesOf,
+}: Notable & { readonly namesOf: ReplicaNames }) {
+  const all = instances.said.value?.instances ?? instances.live?.rows ?? []
+  const rows = all.filter(({ commands }) => commands !== 0).slice(0, NOTABLE_SHOWN)
+  const href = linkTo('/traces', { name: SPAN.instance, ...range.fields })
+  return (
+    <Panel
+      title="Latest Paxos instances with commands"
+      note={
+        <a href={href} aria-label="all Paxos instances">
+          all
+        </a>
+      }
+    >
+      {rows.length === 0 ? (
+        <Empty>No write was traced in this time range.</Empty>
+      ) : (
+        <InstanceTable rows={rows} namesOf={namesOf} hasGroup />
+      )}
+    </Panel>
+  )
+}
+
+function NoMatches({ fields: { from, to } }: { readonly fields: SearchFields }) {
+  if ((from ?? ANY_TIME) === ANY_TIME && to === undefined) return <Empty>No matches.</Empty>
+  return <Empty>No matches in this time range.</Empty>
+}
+
 function InstanceResults({
   fields,
   said: found,
@@ -171,7 +242,7 @@ function InstanceResults({
     >
       {live !== null && <p>{live.reach}</p>}
       {rows.length === 0 ? (
-        <Empty>No matches.</Empty>
+        <NoMatches fields={fields} />
       ) : (
         <InstanceTable rows={rows} namesOf={namesOf} hasGroup />
       )}
@@ -185,13 +256,32 @@ function InstanceResults({
 }
 
 const KINDS = [
-  [undefined, 'All'],
-  [SPAN.instance, 'Paxos instances'],
-  [SPAN.request, 'Requests'],
-  [SPAN.atomic, 'Transactions'],
   [SPAN.election, 'Elections'],
   [SPAN.handoff, 'Handoffs'],
+  [SPAN.request, 'Requests'],
+  [SPAN.atomic, 'Transactions'],
+  [SPAN.instance, 'Paxos instances'],
+  [undefined, 'All spans'],
 ] as const
+
+function Kinds({ fields, notable }: Pick<TracesModel, 'fields' | 'notable'>) {
+  const range = notable?.range.fields ?? { from: fields.from ?? null, to: fields.to ?? null }
+  return (
+    <nav class="ranges" aria-label="Common kinds">
+      <a href={linkTo('/traces', range)} aria-current={notable === null ? undefined : 'true'}>
+        Notable
+      </a>
+      {KINDS.map(([name, text]) => (
+        <a
+          href={linkTo('/traces', { ...(name ? { name } : { order: 'newest' }), ...range })}
+          aria-current={notable === null && name === fields.name ? 'true' : undefined}
+        >
+          {text}
+        </a>
+      ))}
+    </nav>
+  )
+}
 
 const SEARCH = [
   ['gid', 'Group', 5],
@@ -208,32 +298,35 @@ function isFiltered(fields: SearchFields): boolean {
 
 function SearchForm({
   fields,
+  query,
   isForInstances,
 }: {
+  readonly query: URLSearchParams
   readonly fields: SearchFields
   readonly isForInstances: boolean
 }) {
   const inputs = SEARCH.filter(([name]) => !isForInstances || name === 'gid')
   return (
     <form class="row" method="get" action="/traces">
+      <KeptRange query={query} />
       <label>
         Kind
         <select name="name">
           <option value="">any</option>
           {Object.values(SPAN).map(name => (
             <option value={name} selected={name === fields.name}>
-              {name}
+              {kindText(name)}
             </option>
           ))}
         </select>
       </label>
       {isForInstances && (
         <label>
-          Value
+          Proposed
           <select name="origin">
             {['', 'own', 'inherited', 'noop'].map(origin => (
               <option value={origin} selected={origin === (fields.origin ?? '')}>
-                {origin || 'any'}
+                {originText(origin || 'any')}
               </option>
             ))}
           </select>
@@ -260,7 +353,7 @@ function SpanResults({
 }) {
   return (
     <Panel title={fields.order === 'slowest' ? 'Slowest first' : 'Newest first'}>
-      {response.spans.length === 0 ? <Empty>No matches.</Empty> : null}
+      {response.spans.length === 0 ? <NoMatches fields={fields} /> : null}
       {response.spans.length === 0 ? null : (
         <Table
           label="Spans"
@@ -272,7 +365,7 @@ function SpanResults({
             ['Group', 'num'],
             ['Slot', 'num'],
             ['Shard', 'num'],
-            ['Config', 'num'],
+            ['Configuration', 'num'],
             'Outcome',
           ]}
         >
@@ -282,7 +375,7 @@ function SpanResults({
                 <a
                   href={`/${span.name === SPAN.election ? 'elections' : 'traces'}/${encodeURIComponent(span.traceId)}`}
                 >
-                  {visible(cut(span.name, 60))}
+                  {visible(cut(kindText(span.name), 60))}
                 </a>
               </th>
               <td>
@@ -312,7 +405,15 @@ function SpanResults({
       )}
       {response.next === null ? null : (
         <p>
-          <a href={pageLink('/traces', fields, response.next)}>More</a>
+          <a
+            href={pageLink(
+              '/traces',
+              { ...fields, order: fields.order ?? 'newest' },
+              response.next,
+            )}
+          >
+            More
+          </a>
         </p>
       )}
     </Panel>

@@ -5,6 +5,7 @@ import type { Observation } from '../model/observations.ts'
 import { time } from './format.ts'
 import { visible } from './html.ts'
 import { Time } from './layout.tsx'
+import { plainEvent } from './plain-words.ts'
 import { timed } from './times.tsx'
 
 export function IncidentList({ incidents }: { readonly incidents: readonly IncidentEntry[] }) {
@@ -28,7 +29,7 @@ export function ChangeList({ events }: { readonly events: readonly Observation[]
     <ul class="events">
       {events.map(({ at, text, href, kind }) => (
         <li class={kind}>
-          <Time ms={at} text={time(at).slice(5)} /> <a href={href}>{visible(text)}</a>
+          <Time ms={at} text={time(at).slice(5)} /> <a href={href}>{visible(plainEvent(text))}</a>
         </li>
       ))}
     </ul>

@@ -22,8 +22,8 @@ const PLOTS: readonly Plot[] = [
   ['Failed or refused', 'failed', perSecond, 'bad'],
   ['Failed conditions', 'conflicts', perSecond, 'warn'],
   ['Absent keys', 'misses', perSecond, 'warn'],
-  ['Median latency', 'p50', ms, 'accent'],
-  ['p99 latency', 'p99', ms, 'accent'],
+  ['Latency, median', 'p50', ms, 'accent'],
+  ['Latency, p99', 'p99', ms, 'accent'],
   ['Data per second', 'bytes', bytes, 'accent'],
 ]
 

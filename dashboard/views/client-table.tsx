@@ -17,7 +17,7 @@ const COLUMNS: readonly (readonly [ClientOrder, title: string, classes: string])
   ['requests', 'Requests/s', 'num'],
   ['refused', 'Refused/s', 'num'],
   ['errors', 'Errors/s', 'num'],
-  ['p99', 'p99, ms', 'num minor'],
+  ['p99', 'Latency p99, ms', 'num minor'],
   ['bytesIn', 'In/s', 'num minor'],
   ['bytesOut', 'Out/s', 'num minor'],
   ['watches', 'Watches', 'num minor'],

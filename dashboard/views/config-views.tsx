@@ -5,6 +5,7 @@ import type { ConfigDiff } from '../model/config-diff.ts'
 import { ranges, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Empty, GroupTag, Table } from './layout.tsx'
+import { plainReplicaChange } from './plain-words.ts'
 import { shardMap } from './shard-map.ts'
 
 /** A configuration's shard map, with the shards that moved in `diff` highlighted. */
@@ -43,7 +44,7 @@ export function DiffTable({ diff }: { readonly diff: ConfigDiff }) {
       {details.length > 0 && (
         <ul>
           {details.map(detail => (
-            <li>{visible(detail)}</li>
+            <li>{visible(plainReplicaChange(detail))}</li>
           ))}
         </ul>
       )}

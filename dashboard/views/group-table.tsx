@@ -16,7 +16,11 @@ const headOf = (load: string) =>
     'Replicas',
     'Leader',
     [load, 'num'],
-    ['Entry p99', 'num'],
+    [
+      'Latency, p99',
+      'num',
+      'Of the requests that its nodes receive, including those that they forward',
+    ],
     ['Shards', 'num'],
     ['Keys', 'num'],
     ['Size', 'num'],
@@ -29,7 +33,10 @@ export function GroupTable(props: {
 }) {
   return (
     <div class="group-table">
-      <Table label="Groups" head={headOf(isLoadByOwner(props.reader) ? 'Ops/s' : 'Received/s')}>
+      <Table
+        label="Groups"
+        head={headOf(isLoadByOwner(props.reader) ? 'Operations/s' : 'Requests/s')}
+      >
         {props.groups.map(group => (
           <Row group={group} at={props.at} reader={props.reader} />
         ))}

@@ -49,7 +49,7 @@ export function HandoffTable({
           label="Handoffs"
           head={[
             'Shard',
-            ['Config', 'num'],
+            ['Configuration', 'num'],
             'From',
             'To',
             'Started',

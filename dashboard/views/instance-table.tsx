@@ -4,9 +4,10 @@ import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
 import { acceptorName } from '../../ops/views/steps.ts'
 import { durationFormat } from '../../ops/views/time-scale.ts'
 import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
-import { bytes, clock, whole } from './format.ts'
+import { bytes, clock, time, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Table, Time } from './layout.tsx'
+import { originText } from './plain-words.ts'
 
 const HEAD = [
   ['Slot', 'num'],
@@ -14,7 +15,7 @@ const HEAD = [
   ['Duration', 'num'],
   ['Decided in', 'num'],
   ['Applied in', 'num'],
-  'Value',
+  'Proposed',
   ['Commands', 'num'],
   ['Size', 'num'],
   'Quorum completed by',
@@ -38,7 +39,7 @@ export function InstanceTable(props: {
             <a href={`/groups/${row.gid}/instances/${row.slot}`}>{whole(row.slot)}</a>
           </th>
           <td>
-            <Time ms={row.startMicros / 1000} text={clock(row.startMicros / 1000)} />
+            <Time ms={row.startMicros / 1000} text={startText(row.startMicros / 1000, hasGroup)} />
           </td>
           <td class="num">{micros(row.durationMicros)}</td>
           <td class="num">{micros(row.decidedMicros)}</td>
@@ -54,8 +55,15 @@ export function InstanceTable(props: {
   )
 }
 
+/** A list across groups comes from a search, which may span days. */
+function startText(ms: number, hasDate: boolean): string {
+  return (hasDate ? time(ms).slice(5, 11) : '') + clock(ms)
+}
+
 function valueText({ origin, path, outcome }: InstanceLine): string {
-  const how = [origin ?? '–', path === 'full' ? 'both phases' : ''].filter(Boolean).join(', ')
+  const how = [originText(origin ?? '–'), path === 'full' ? 'after a prepare' : '']
+    .filter(Boolean)
+    .join(', ')
   return outcome === null || outcome === 'ok' ? how : `${how}: ${outcome}`
 }
 

@@ -203,7 +203,7 @@ export function colourOf(gid: number): number {
 /** A table that scrolls horizontally if it is too wide. */
 export function Table(props: {
   readonly label: string
-  readonly head: readonly (string | readonly [string, string])[]
+  readonly head: readonly (string | readonly [title: string, classes: string, meaning?: string])[]
   readonly children?: Child
 }) {
   return (
@@ -215,7 +215,7 @@ export function Table(props: {
               typeof column === 'string' ? (
                 <th scope="col">{column}</th>
               ) : (
-                <th scope="col" class={column[1]}>
+                <th scope="col" class={column[1]} title={column[2]}>
                   {column[0]}
                 </th>
               ),

@@ -135,7 +135,7 @@ function Holdings({ machine: { replicas, services, last } }: { readonly machine:
         ))}
       {gids.length + services.length === 0 ? '–' : services.join(' ')}
       {former > 0 && <small>{`${plural(former, 'former replica')} to delete`}</small>}
-      {exits > 0 && <small>{plural(exits, 'unclean exit')}</small>}
+      {exits > 0 && <small>{plural(exits, 'crash', 'crashes')}</small>}
     </>
   )
 }

@@ -30,7 +30,7 @@ const AREAS: readonly Area[] = [
   {
     name: 'Traces',
     tabs: [
-      ['traces', '/traces', 'Spans', 'reader'],
+      ['traces', '/traces', 'Traces', 'reader'],
       ['audit', '/audit', 'Audit', 'reader'],
     ],
   },

@@ -26,8 +26,8 @@ const PREFIX = 'Shardglass'
 
 export const NODE_COLUMNS: readonly Column[] = [
   {
-    title: 'Fsync p99',
-    meaning: 'Time to make a log write durable, and the median of the most recent writes.',
+    title: 'Disk write, p99',
+    meaning: 'Time to make a log write durable (fsync), and the median of the most recent writes.',
     conditions: ['DiskSlow'],
     lines: ({ figures: { fsyncP99, fsyncMedian } }) => [
       duration(fsyncP99),
@@ -35,8 +35,9 @@ export const NODE_COLUMNS: readonly Column[] = [
     ],
   },
   {
-    title: 'Event loop p90',
-    meaning: 'Delay before the process gets to run a task, and the share of time that it is busy.',
+    title: 'Task delay, p90',
+    meaning:
+      'Delay before the process gets to run a task (event loop lag), and the share of time that it is busy.',
     conditions: ['ProcessorStarved', 'EventLoopSaturated'],
     lines: ({ figures: { loopLagP90, loopBusy } }) => [
       duration(loopLagP90),
@@ -50,13 +51,13 @@ export const NODE_COLUMNS: readonly Column[] = [
     lines: ({ figures: { frozen } }) => [frozen ? percent(frozen.value) : null],
   },
   {
-    title: 'Round trip p99',
+    title: 'Round trip, p99',
     meaning: 'From the leader’s accept request to this follower’s response, including its fsync.',
     conditions: ['ReplicaSilent'],
     lines: ({ figures }) => [duration(figures.acceptP99)],
   },
   {
-    title: 'Lag',
+    title: 'Slots behind',
     meaning: 'Decided slots that it has not applied, according to its leader.',
     conditions: ['ReplicaLagging', 'ApplyBehind'],
     lines: ({ lagSlots }) => [lagSlots === null ? null : whole(lagSlots)],
@@ -84,7 +85,7 @@ export const NODE_COLUMNS: readonly Column[] = [
     meaning: 'Its release, and the newest cluster version that it supports.',
     conditions: [],
     lines: ({ version, clusterVersionMax }) =>
-      version === null ? [null] : [visible(version), `cluster ≤ ${clusterVersionMax}`],
+      version === null ? [null] : [visible(version), `up to cluster version ${clusterVersionMax}`],
   },
 ]
 
@@ -162,7 +163,8 @@ export function NodeColumns() {
         ))}
       </dl>
       <p>
-        Percentiles cover the same time as the findings. A dash means that nothing was measured.
+        p99 is the time that 99 of 100 stay below, over the same period as the findings. A dash
+        means that nothing was measured.
       </p>
     </details>
   )

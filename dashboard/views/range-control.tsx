@@ -120,7 +120,7 @@ function RangeForm({ path, range, zone, kept }: RangeControlProps & { readonly k
         To
         <input name="to" value={typed('to')} placeholder="now" autocomplete="off" />
       </label>
-      <p class="dim">{`An age (30m, 2 days), or a time in ${zone.name} (14:30, 2026-11-25 14:30).`}</p>
+      <p class="dim">{`An age such as 30m, or a time in ${zone.name} such as 14:30 or 2026-11-25 14:30.`}</p>
       <button class="primary" type="submit">
         Show
       </button>

@@ -3,7 +3,7 @@
 import type { GroupView } from '../model/groups.ts'
 import { isResponding, type NodeView } from '../model/node-status.ts'
 import type { Disk } from '../model/scrape.ts'
-import { bytes, hostOf, micros, seconds, whole } from './format.ts'
+import { bytes, hostOf, micros, plural, seconds, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Panel, Table } from './layout.tsx'
 import { stateText, toneOf } from './node-state.ts'
@@ -23,7 +23,16 @@ export function disksOf(
   return disks
 }
 
-const FIGURES = ['Ballot', 'Decided', 'Applied', 'Lag', 'Log', 'Disk', 'Config', 'Uptime']
+const FIGURES = [
+  'Ballot',
+  'Decided',
+  'Applied',
+  'Slots behind',
+  'Log',
+  'Disk',
+  'Configuration',
+  'Uptime',
+]
 const REPLICA_HEAD = ['Replica', 'State', ...FIGURES.map(title => [title, 'num'] as const)]
 
 /** A cell's value, and a detail below it. */
@@ -78,7 +87,7 @@ function ReplicaRow({
       <td class={isResponding(node) ? 'state' : 'state bad'}>
         {visible(stateText(node, at))}
         {group.leavers.includes(node.url) ? '; pending removal' : ''}
-        {node.status && <small>{`incarnation ${node.status.incarnation.slice(0, 12)}`}</small>}
+        {node.status && <small>{`data directory ${node.status.incarnation.slice(0, 12)}`}</small>}
       </td>
       {FIGURES.map((title, index) => (
         <td class="num" data-label={title}>
@@ -105,7 +114,7 @@ function figuresOf(
     [whole(slots.decided)],
     [whole(slots.applied), disk !== null && `checkpoint ${whole(slots.durable)}`],
     [whole(asSeen?.lagSlots ?? lag), silence > 0 && `heard ${micros(silence)} ago`],
-    [bytes(log.bytes), `${whole(log.entries)} from slot ${whole(slots.first)}`],
+    [bytes(log.bytes), `${plural(log.entries, 'slot')} from ${whole(slots.first)}`],
     diskFigure(disk),
     [whole(status.machine.config)],
     [seconds(status.uptimeSeconds)],

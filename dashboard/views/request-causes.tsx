@@ -14,7 +14,7 @@ const TOKENS_SHOWN = 3
 const HEAD = [
   'Start',
   'Request',
-  'Token',
+  'Client',
   'Result',
   ['Duration', 'num'],
   'Time in this cause',

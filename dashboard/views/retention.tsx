@@ -34,7 +34,7 @@ export function Retention({ usage, rows }: RetentionModel) {
           </tr>
         ))}
       </Table>
-      <p class="dim">{`${usage}. Rare, failed and slow spans last the whole period; of a flood, a sample does.`}</p>
+      <p class="dim">{`${usage}. Rare, failed and slow spans are kept for the whole period. If very many arrive at once, only a sample of them is.`}</p>
     </details>
   )
 }

@@ -13,6 +13,7 @@ import { requestPhases } from '../requests/explanation.ts'
 import { nestedInRequests } from '../requests/request-tree.ts'
 import { plural } from './format.ts'
 import { cut, visible } from './html.ts'
+import { kindText } from './plain-words.ts'
 import { Axis, ClockNote, Grid, percent } from './time-axis.tsx'
 
 const ROWS_MAX = 300
@@ -152,7 +153,7 @@ export function labelOf({ name, gid, attributes }: ArchivedSpan): string {
   const group = theGroup(gid ?? 0)
   if (side !== undefined) return `${sideText(String(side))}: ${group}`
   if (name === SPAN.instance) return `Paxos slot ${attributes[ATTR.slot] ?? '?'} of ${group}`
-  return name === SPAN.request ? String(attributes[ATTR.op] ?? name) : name
+  return name === SPAN.request ? String(attributes[ATTR.op] ?? name) : kindText(name)
 }
 
 function toneOf({ status, attributes }: ArchivedSpan): Phase['tone'] {

@@ -7,7 +7,12 @@ import { visible } from './html.ts'
 import { Empty, Panel, Table } from './layout.tsx'
 
 const CLIENTS_SHOWN = 5
-const HEAD = ['Token', ['Requests/s', 'num'], ['Failed/s', 'num'], ['p99', 'num']] as const
+const HEAD = [
+  'Client',
+  ['Requests/s', 'num'],
+  ['Failed/s', 'num'],
+  ['p99', 'num', 'The latency that 99 of 100 requests stay below'],
+] as const
 
 export function TopClients({ clients }: { readonly clients: readonly TopClient[] }) {
   const shown = clients

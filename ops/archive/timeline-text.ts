@@ -19,6 +19,11 @@ const REASONS: ReadonlyMap<string, string> = new Map(
   } satisfies Record<StepDownReason | ElectionLoss, string>),
 )
 
+/** Why an election was lost, or a leader stepped down. */
+export function reasonText(outcome: string): string {
+  return REASONS.get(outcome) ?? outcome
+}
+
 export function timelineText(span: ArchivedSpan): string {
   const { attributes } = span
   const phrase = (key: string, before = '', after = ''): string => {
@@ -31,7 +36,7 @@ export function timelineText(span: ArchivedSpan): string {
       return electionText(span, phrase, outcome)
     case SPAN.leadership: {
       const ballot = phrase(ATTR.ballot, ' with ballot ')
-      return `${span.node} stepped down${ballot}: ${REASONS.get(outcome) ?? outcome}`
+      return `${span.node} stepped down${ballot}: ${reasonText(outcome)}`
     }
     case SPAN.members: {
       const before = phrase(ATTR.votersBefore, '; before: ')
@@ -79,6 +84,6 @@ function electionText(span: ArchivedSpan, phrase: Phrase, outcome: string): stri
   const who = `${span.node}${phrase(ATTR.ballot, ', ballot ', ',')}`
   const isWon = outcome === 'won' || span.events.some(({ name }) => name === EVENT.won)
   if (!isWon)
-    return `${who} did not become leader: ${REASONS.get(outcome) ?? outcome}${phrase(ATTR.attempts, ', attempt ')}`
+    return `${who} did not become leader: ${reasonText(outcome)}${phrase(ATTR.attempts, ', attempt ')}`
   return `${who} leads${phrase(ATTR.inherited, ', inherited ')}${phrase(ATTR.noops, ', no-ops ')}`
 }

@@ -62,6 +62,7 @@ test('a replica that is away, a lost majority and a silent shardmaster are repor
     /Group 1: 127\.0\.1\.1:4000 does not respond, leaving no margin: one more failure stops it/
   assert.match(textOf(await html('/')), margin)
   assert.match(textOf(await html('/groups/1')), /not reachable, last seen 2 s ago/)
+  await later()
   assert.match(
     textOf(await html('/')),
     /127\.0\.1\.1:4000 \(last seen as leader of group 1\) did not respond: not reachable/,
@@ -178,13 +179,13 @@ test('an archive that hangs holds up one page once, for any user', async () => {
 
 test('the last events begin with what the shardmasters remember', async () => {
   const events = async () => textOf(await html('/overview/-/events'))
-  const made = /11-14 22:13:20 Configuration 2: join of group 2 by admin/
+  const made = /11-14 22:13:20 Configuration 2: group 2 added by admin/
   assert.match(await events(), made)
   await later()
   assert.is((await events()).split('Configuration 2').length, 2, 'once')
   rig.cluster.config = { ...rig.cluster.config, num: 3, cause: { op: 'leave', gid: 1 } }
   await later()
-  assert.match(await events(), /Configuration 3: leave of group 1\..*Configuration 2: join/)
+  assert.match(await events(), /Configuration 3: group 1 removed\..*Configuration 2: group 2 added/)
 })
 
 test('a new leader is an event', async () => {

@@ -190,7 +190,7 @@ test('after wrong addresses the page says what changed, and not that all is well
   await reconfigured({ addresses: { 1: servers }, cause: { op: 'address', gid: 1, servers } })
   const page = await (await get('/configs/3')).text()
   assert.match(page, 'No majority of group 1 responds')
-  assert.match(page, `1/1 moved from ${urlsOf(1)[1]} to http://127.0.0.1:1`)
+  assert.match(page, 'replica 1 of group 1 moved from 127.0.1.2:4000 to 127.0.0.1:1')
   assert.not.match(page, 'Settled')
 })
 

@@ -95,10 +95,13 @@ test('every kind of change is named, in a configuration and in a comparison', as
   const [a, b, c] = urlsOf(1)
   const d = 'http://127.0.1.9:4000'
   for (const [fields, text] of [
-    [{ addresses: { 1: [a, b, c, d] } }, `Replica 1/3 added at ${d}`],
-    [{ addresses: { 1: [a, '', c] } }, `Replica 1/1 removed from ${b}`],
-    [{ groups: { 1: [a, b, d], 2: urlsOf(2) } }, `Replica 1/2 moved from ${c} to ${d}`],
-    [{ addresses: { 0: [d] } }, `Replica 0/0 at ${d}`],
+    [{ addresses: { 1: [a, b, c, d] } }, 'Replica 3 of group 1 added at 127.0.1.9:4000'],
+    [{ addresses: { 1: [a, '', c] } }, 'Replica 1 of group 1 removed from 127.0.1.2:4000'],
+    [
+      { groups: { 1: [a, b, d], 2: urlsOf(2) } },
+      'Replica 2 of group 1 moved from 127.0.1.3:4000 to 127.0.1.9:4000',
+    ],
+    [{ addresses: { 0: [d] } }, 'Replica 0 of the shardmasters at 127.0.1.9:4000'],
     [{ pinned: [0, 1, 2] }, 'Shards pinned: 1–2'],
     [{ pinned: [] }, 'Shards unpinned: 0'],
     [{ abandoned: { 7: 3 } }, 'Group 7 abandoned'],

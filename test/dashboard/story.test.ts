@@ -155,7 +155,7 @@ test('group 3 joins after a preview, and its shards arrive', async () => {
   assert.equal(await axeFindings(page), [])
   await page.getByRole('link', { name: 'join: configuration 3' }).click()
   await page.waitForURL(/\/configs\/3$/)
-  assert.match(await bodyText(), /join of group 3 by test \(more room\)/)
+  assert.match(await bodyText(), /group 3 added by test \(more room\)/)
   await page.getByRole('link', { name: 'Overview' }).click()
   await page.locator('#group-3 .shard').nth(20).waitFor()
 })

@@ -81,6 +81,25 @@ test('a crash with nobody logged in is on the timeline after a restart of the da
   )
 })
 
+test('one missed poll is no event, and two are one that begins with the first', async () => {
+  const status = rig.cluster.statuses.get(B)
+  const miss = async (polls: number) => {
+    rig.cluster.statuses.delete(B)
+    await poll(polls)
+    change(B, status)
+    await poll(3)
+  }
+  await miss(1)
+  await miss(1)
+  assert.equal(await events('kind=node'), [])
+  const firstAt = rig.nowMs + 5_000
+  await miss(2)
+  assert.equal(
+    (await events('kind=node')).map(({ at, endedAt }) => [at, endedAt]),
+    [[firstAt, firstAt + 10_000]],
+  )
+})
+
 test('a finding is kept with its remedy and duration, and a new diagnosis is a new event', async () => {
   const healthy = new Map(rig.cluster.statuses)
   const seen = []
@@ -202,7 +221,7 @@ test('on a full disk the dashboard starts, and a user can log in and see the his
     symlinkSync('/dev/full', file)
   }
   await restart(1)
-  assert.match(await get('/timeline'), 'Configuration 2: join of group 2')
+  assert.match(await get('/timeline'), 'Configuration 2: group 2 added')
 })
 
 test('with 10,000 shards and a week of events the pages stay below a megabyte', async () => {

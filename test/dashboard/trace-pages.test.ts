@@ -185,6 +185,36 @@ test('a wait names the holder of its lock, and a slot is below each of its write
   ])
 })
 
+test('Traces opens on what is notable in the time range, and its JSON form stays a search', async () => {
+  const { archive } = rig.dashboard.services.clients.of(TOKEN.admin)
+  const { instances, handoffs } = archive
+  const starts = []
+  archive.handoffs = query => {
+    starts.push(query.from)
+    return handoffs(query)
+  }
+  archive.instances = async query => {
+    const found = await instances(query)
+    found.value.instances.unshift({ ...found.value.instances[0], slot: 8, commands: 0 })
+    return found
+  }
+  const text = await textOf('/traces')
+  for (const line of [
+    /kv1a became leader of group 1 120 ms/,
+    /kv2a did not become leader of group 2: its log is too far behind/,
+    /Shard 1 from group 1 to 2: 9,000 keys, 3.8 MiB 400 ms/,
+    /put by billing: group 1 had no leader \(and 5 more like it\)/,
+    /get failed: its shard was moving/,
+    /Leader 1 7 11-14 22:11:40.215 .* new commands 1 /,
+  ])
+    assert.match(text, line)
+  assert.deepEqual(starts, [rig.nowMs - 3_600_000])
+  assert.doesNotMatch(await textOf('/traces?name='), /became leader/)
+  const json = await (await rig.get('/traces.json', { cookie })).json()
+  assert.deepEqual(Object.keys(json), 'fields instances said id ignored retention'.split(' '))
+  assert.deepEqual([json.fields, json.said.value.spans.length], [{}, 2])
+})
+
 test('merged pages redirect with their query, and keep their JSON forms', async () => {
   for (const [path, target, list] of [
     ['/instances', '/traces?name=paxos.instance', 'instances'],
@@ -230,6 +260,7 @@ test('the pages pass axe on a desktop and a dark phone, and work by keyboard', a
     APPLICATION,
     '/requests',
     '/configs',
+    '/traces',
     '/traces?name=paxos.instance',
   ])
   await inBrowser(rig, async open => {

@@ -32,6 +32,7 @@ export const SHOTS: readonly Shot[] = [
   ['reconfigure', '/reconfigure'],
   ['plan', '/reconfigure/plan?op=leave&gid=1'],
   ['traces', '/traces'],
+  ['spans', '/traces?order=newest'],
   ['trace', '/machines', 'a[href^="/traces/"]'],
   ['instance', '/traces?name=paxos.instance&gid=1&origin=own', 'a[href*="/instances/"]'],
   ['election', '/traces?name=paxos.election', 'a[href^="/elections/"]'],
@@ -41,6 +42,7 @@ export const SHOTS: readonly Shot[] = [
   ['key-new', '/keys/new?prefix=settings/'],
   ['key-delete', '/keys/delete?prefix=settings'],
   ['settings', '/settings'],
+  ['time-zone', '/time-zone'],
   ['runbook', '/runbook'],
   ['login', '/login'],
 ]

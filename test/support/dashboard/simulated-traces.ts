@@ -1,6 +1,6 @@
 // A simulated dashboard whose archive holds slow requests, a Paxos instance and a handoff.
 
-import { archivedSpan, handoffLine, instanceLine } from '../../../ops/archive/lines.ts'
+import { archivedSpan, handoffLine, instanceLine, spanLine } from '../../../ops/archive/lines.ts'
 import { ProtobufDecoder } from '../../../ops/archive/otlp-protobuf.ts'
 import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { event, nodeResource, protobufBody, readableSpan } from '../traces/archive-spans.ts'
@@ -88,6 +88,11 @@ const HANDOFF = [
   ),
 ]
 
+const ELECTIONS = [
+  span({ id: 103, name: SPAN.election, startMs: 90, ms: 120 }, { [ATTR.outcome]: 'won' }, []),
+  span({ id: 104, name: SPAN.election, gid: 2, ms: 40 }, { [ATTR.outcome]: 'behind' }, []),
+]
+
 const attempt = (afterMs: number, ms: number, outcome: string): Events[number] => [
   EVENT.attempt,
   afterMs,
@@ -153,7 +158,8 @@ export function rigWithTraces(): DashboardRig {
   const found = async (value: object) => ({ type: 'found', value: { next: null, ...value } })
   Object.assign(rig.dashboard.services.clients.of(TOKEN.admin).archive, {
     status: async () => ({ type: 'absent' }),
-    spans: () => found({ spans: [] }),
+    spans: ({ name = SPAN.election }) =>
+      found({ spans: name === SPAN.election ? ELECTIONS.map(spanLine) : [] }),
     request: () => found({ instances: [] }),
     trace: (id: string) =>
       found({

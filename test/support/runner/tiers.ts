@@ -82,6 +82,7 @@ export const CI: readonly string[] = [
   'test/dashboard/slow-requests.test.ts',
   'test/dashboard/standby.test.ts',
   'test/dashboard/upkeep.test.ts',
+  'test/dashboard/times.test.ts',
   'test/dashboard/witnesses.test.ts',
   'test/ops/agent/child.test.ts',
   'test/ops/agent/served/command.test.ts',
