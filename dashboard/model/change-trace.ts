@@ -67,7 +67,7 @@ function rowOf(spans: Spans): ChangeRow {
         href: `/configs/${config}`,
       }
     case SPAN.reconfiguration:
-      return { ...row, node, label: `group ${gid} settles` }
+      return { ...row, node, label: `group ${gid} adopts it` }
     default: {
       const outcome = of[ATTR.outcome] === 'ok' ? '' : `, ${of[ATTR.outcome]}`
       const label = `shard ${shard}: group ${of[ATTR.from]} to ${of[ATTR.to]}${outcome}`

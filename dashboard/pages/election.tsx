@@ -10,6 +10,7 @@ import { groupName } from '../model/groups.ts'
 import type { Replay } from '../model/replay.ts'
 import { Missing, page } from '../page.ts'
 import { visible } from '../views/html.ts'
+import { plainTimelineText } from '../views/plain-words.ts'
 import { Player, StepTable, stepOf } from '../views/replay-player.tsx'
 
 type ElectionModel = { readonly gid: number; readonly span: ArchivedSpan; readonly replay: Replay }
@@ -71,7 +72,9 @@ function Summary({ span, replay: { steps, names, total } }: ElectionModel) {
     <p class="trace-summary">
       <b>{isWon(span) ? `Won in ${durationFormat(total)(total)}.` : 'Not won.'}</b>{' '}
       {visible(
-        isWon(span) ? `${span.node} became the leader${promised}.` : `${timelineText(span)}.`,
+        isWon(span)
+          ? `${span.node} became the leader${promised}.`
+          : `${plainTimelineText(timelineText(span))}.`,
       )}
     </p>
   )

@@ -154,7 +154,7 @@ function Details({ gid, slot, span, others, replay }: InstanceModel) {
     ['Ballot', attributeOf(span, ATTR.ballot)],
     ['Started', <Time ms={start} text={`${time(start).slice(0, 10)} ${clock(start)}`} />],
     ['Duration', durationFormat(replay.total)(span.durationMicros)],
-    ['Value', valueText(span)],
+    ['Proposed', valueText(span)],
     ['Phases', span.attributes[ATTR.path] === 'full' ? 'prepare and accept' : ONE_PHASE],
     ['Quorum', `${attributeOf(span, ATTR.quorum)} of ${attributeOf(span, ATTR.members)}`],
     ['Outcome', attributeOf(span, ATTR.outcome)],

@@ -132,6 +132,13 @@ function Controls({ fleet }: { readonly fleet: FleetView }) {
 }
 
 const WORK_ORDER = ['blocked', 'running', 'waiting']
+/** The other purposes are plain as they are. */
+const PURPOSES: Readonly<Record<string, string>> = {
+  follow: 'apply a change',
+  spread: 'spread the copies',
+  'even-out': 'even out machines',
+  group: 'add a group',
+}
 
 function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView }) {
   const ranked = distinctWork(work).toSorted(
@@ -158,7 +165,7 @@ function Pending({ fleet: { applicants, work } }: { readonly fleet: FleetView })
             {ranked.map(({ state, purpose, reason }) => (
               <tr>
                 <td class={state === 'blocked' ? 'bad' : ''}>{state}</td>
-                <td>{purpose.replace('-', ' ')}</td>
+                <td>{PURPOSES[purpose] ?? purpose.replace('-', ' ')}</td>
                 <td class="wrap">{visible(sentence(reason))}</td>
               </tr>
             ))}

@@ -159,7 +159,7 @@ test('the address of a merged page redirects with its query', async () => {
 test('load counts for the group that owns the shard, whichever node received it', async () => {
   const shard = site.rig.cluster.config.shards.indexOf(2)
   await site.run(4, { ...puts(10), [`shard_operations_total{shard="${shard}"}`]: 10 })
-  assert.match(await textOf('/overview/-/groups'), /Ops\/s.* kv1-m\d 0 8.* kv2-m\d 20 8/)
+  assert.match(await textOf('/overview/-/groups'), /Operations\/s.* kv1-m\d 0 8.* kv2-m\d 20 8/)
 })
 
 test('a machine that waits with an empty volume is not called unreachable', async () => {

@@ -32,7 +32,7 @@ export class Pages {
     const part = id === undefined ? html : element.exec(html)?.[2]
     if (part === undefined) throw new Error(`${path} has no #${id}`)
     return part
-      .replace(/<\/?(?:a|code|strong)\b[^>]*>/g, '')
+      .replace(/<\/?(?:a|code|strong|time)\b[^>]*>/g, '')
       .replace(/<[^>]+>/g, ' ')
       .replace(/&(\w+|#39);/g, (whole, name) => ENTITIES[name] ?? whole)
       .replace(/\s+/g, ' ')
