@@ -7,6 +7,7 @@ import { undoOf } from '../model/undo.ts'
 import { Missing, page } from '../page.ts'
 import { visible } from '../views/html.ts'
 import { Notice } from '../views/layout.tsx'
+import { plainCause } from '../views/plain-words.ts'
 import { PreviewView } from '../views/preview-view.tsx'
 import { fetchConfigs } from './configs.tsx'
 import { type PlanModel, planOf } from './reconfigure.tsx'
@@ -43,7 +44,7 @@ export const undoPage = page<UndoModel>({
         <Notice level="note">{visible(problem ?? '')}</Notice>
         <p>
           <a href={`/configs/${num}`}>{`Configuration ${num}`}</a>
-          {`: ${visible(cause)}. `}
+          {`: ${visible(plainCause(cause))}. `}
           <a href="/reconfigure">Plan another change</a>
         </p>
       </>

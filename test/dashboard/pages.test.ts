@@ -81,7 +81,7 @@ test('a replica that is away, a lost majority and a silent shardmaster are repor
     page,
     /Cannot read the configuration from any shardmaster \(none answers\); configuration 2 is shown/,
   )
-  assert.match(page, /Configuration 2 ?: join .* 16 shards/)
+  assert.match(page, /Configuration 2 ?: group 2 added .* 16 shards/)
 })
 
 test('a node that hangs holds up no page', async () => {
