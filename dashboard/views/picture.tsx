@@ -233,7 +233,10 @@ function Figures({ row, unit }: { readonly row: Row; readonly unit: string }) {
 
 function whyEmpty({ group }: Row): string {
   if (group.gid === 0) return 'They assign shards to groups.'
-  return group.isMember ? 'No shards.' : `No shards: ${memberText(group)}.`
+  if (group.isMember) return 'No shards.'
+  return group.isPlaced && !group.hasLeft
+    ? 'A spare: it gets shards when it joins.'
+    : `No shards: ${memberText(group)}.`
 }
 
 function Replicas({ row, picture, canRead }: Props & { readonly row: Row }) {

@@ -10,6 +10,7 @@ import { ChangeRig } from '../support/dashboard/change-rig.ts'
 import { type DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
 import { simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
+import { busyNode, withDashboard } from './shard-rig.ts'
 
 const test = suite('the picture of the cluster, and undo')
 let rig: DashboardRig | null = null
@@ -43,6 +44,22 @@ test('a shard is as wide as its data and as full as its load, or the reverse', a
   assert.match(textOf(await get('/overview/-/machines')), /m4 z1 up 100 ops\/s/)
   assert.match(textOf(await get('/reconfigure')), / 0 g1 39.1 KiB 20\/s 1 g2 9.8 KiB 0\/s /)
 })
+
+test('above 256 shards, the leaders are asked for the busiest, once for all viewers', () =>
+  withDashboard([busyNode(), busyNode()], async ({ get, rig: { dashboard } }) => {
+    const { connections } = dashboard.services
+    const exchange = connections.exchange
+    let asked = 0
+    connections.exchange = (url, request, ...rest) => {
+      if (request.path.startsWith('/v1/top')) asked += 1
+      return exchange(url, request, ...rest)
+    }
+    for (const token of [TOKEN.admin, TOKEN.reader]) {
+      const { html } = await get('/overview/-/map?by=load', token)
+      assert.match(html, /class="shard w16[^>]*title="shard 9999, about [^"]*, 100 ops\/s"/)
+    }
+    assert.equal(asked, 1)
+  }))
 
 test('the picture stays the same until a change is large enough to see', async () => {
   const site = new SimulatedDeployment({ machines: 5, groups: 2 })
