@@ -15,7 +15,8 @@ import { readLoad, scrapedLoad, type Viewer } from './shard-load.ts'
 export type PlacedReplica = HostedReplica & { readonly machine: string }
 
 /** A shard in a row. During a handoff it is in two: at its source, and at its destination. */
-export type Block = Cell & {
+export type Block = {
+  readonly cell: Cell
   readonly isArriving: boolean
   /** What its width is proportional to. */
   readonly weight: number
@@ -100,11 +101,11 @@ export async function pictureOf(
 
 function steadied(cells: readonly Cell[], { steady, view }: ClusterReader): readonly Cell[] {
   const when = { at: view.at, tolerance: TOLERANCE.shard }
-  return cells.map(cell => ({
-    ...cell,
-    bytes: steady.of(`bytes ${cell.shard}`, cell.bytes, when),
-    load: steady.of(`load ${cell.shard}`, cell.load, when),
-  }))
+  return cells.map(cell => {
+    const bytes = steady.of('shard bytes', cell.shard, cell.bytes, when)
+    const load = steady.of('shard load', cell.shard, cell.load, when)
+    return bytes === cell.bytes && load === cell.load ? cell : { ...cell, bytes, load }
+  })
 }
 
 /** A shard of unknown size counts as an average one, so that a dead group does not shrink. */
@@ -129,7 +130,7 @@ function blocksByGroup(
     if (gid === 0) return
     if (!blocks.has(gid)) blocks.set(gid, [])
     const copy = copies.get(cell.shard) ?? null
-    blocks.get(gid)?.push({ ...cell, isArriving, weight: weigh(cell), copy })
+    blocks.get(gid)?.push({ cell, isArriving, weight: weigh(cell), copy })
   }
   for (const cell of cells) {
     const isMoving = cell.from !== null && cell.from !== cell.gid
@@ -161,8 +162,8 @@ function rowOf(
   return {
     group,
     replicas,
-    load: gid === 0 ? null : reader.steady.of(`group load ${gid}`, loadOf(group, reader), when),
-    bytes: gid === 0 ? null : reader.steady.of(`group bytes ${gid}`, group.bytes, when),
+    load: gid === 0 ? null : reader.steady.of('group load', gid, loadOf(group, reader), when),
+    bytes: gid === 0 ? null : reader.steady.of('group bytes', gid, group.bytes, when),
     blocks,
     folded: 0,
     weight: blocks.reduce((sum, { weight }) => sum + weight, 0),
@@ -173,12 +174,12 @@ function urgencyOf({ group, replicas, blocks }: Row, opened: number | null): num
   if (group.gid === 0 || group.gid === opened) return 4
   if (group.leader === null) return 3
   if (replicas.some(({ state }) => state === 'down')) return 2
-  return blocks.some(({ phase }) => phase !== 'steady') ? 1 : 0
+  return blocks.some(({ cell }) => cell.phase !== 'steady') ? 1 : 0
 }
 
 function folded(row: Row, max: number): Row {
-  const blocks = foremost(row.blocks, max, ({ copy, phase, weight }) => [
-    Number(copy !== null) + Number(phase !== 'steady'),
+  const blocks = foremost(row.blocks, max, ({ copy, cell, weight }) => [
+    Number(copy !== null) + Number(cell.phase !== 'steady'),
     weight,
   ])
   return { ...row, blocks, folded: row.blocks.length - blocks.length }

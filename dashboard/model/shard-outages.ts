@@ -4,8 +4,6 @@
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import type { GroupView } from './groups.ts'
 
-type Copy = HeldShard & { readonly gid: number }
-
 /**
  * Returns the cause of each shard's outage, or null if the shard is served. `owners` maps each
  * shard to its group in the configuration.
@@ -15,9 +13,10 @@ export function outagesOf(
   groups: readonly GroupView[],
 ): readonly (string | null)[] {
   const troubles = new Map(groups.map(group => [group.gid, troubleOf(group)]))
-  const copies = owners.map((): Copy[] => [])
+  // The copies in groups that work.
+  const copies = owners.map((): HeldShard[] => [])
   for (const { gid, held } of groups)
-    for (const one of held) copies[one.shard]?.push({ ...one, gid })
+    if (troubles.get(gid) === null) for (const one of held) copies[one.shard]?.push(one)
   return owners.map((owner, shard) => {
     if (owner === 0) return 'no group has joined'
     return outageOf(owner, copies[shard] ?? [], troubles)
@@ -26,11 +25,10 @@ export function outagesOf(
 
 function outageOf(
   owner: number,
-  copies: readonly Copy[],
+  current: readonly HeldShard[],
   troubles: ReadonlyMap<number, string | null>,
 ): string | null {
   // During a move the source serves until it has handed over, whatever the destination's state.
-  const current = copies.filter(({ gid }) => troubles.get(gid) === null)
   if (current.some(one => one.phase === 'serving' && !one.isSuspended && !one.isLost)) return null
   if (current.some(({ isLost }) => isLost)) return 'lost in a recovery'
   if (current.some(({ isSuspended }) => isSuspended)) return 'suspended until a recovery completes'

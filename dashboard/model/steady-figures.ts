@@ -5,25 +5,32 @@
 const INTERVAL_MS = 5_000
 
 export class SteadyFigures {
-  /** Its names are those of shards and groups, which bounds it. */
-  private readonly shown = new Map<string, number>()
+  /** Kind of figure → shard or group → value. */
+  private readonly shown = new Map<string, Map<number, number>>()
   private changedAt = Number.NEGATIVE_INFINITY
 
   /**
    * The value to show for the view of time `at`: the one shown before, unless `value` differs from
    * it by more than the share `tolerance`. An unknown value is unknown at once.
    */
-  of(name: string, value: number | null, when: { at: number; tolerance: number }): number | null {
+  of(
+    kind: string,
+    id: number,
+    value: number | null,
+    when: { at: number; tolerance: number },
+  ): number | null {
     if (Math.abs(when.at - this.changedAt) >= INTERVAL_MS) this.changedAt = when.at
+    const values = this.shown.get(kind) ?? new Map<number, number>()
+    if (values.size === 0) this.shown.set(kind, values)
     if (value === null) {
-      this.shown.delete(name)
+      values.delete(id)
       return null
     }
-    const shown = this.shown.get(name)
+    const shown = values.get(id)
     const isDue = when.at === this.changedAt
     if (shown !== undefined && (!isDue || Math.abs(value - shown) <= when.tolerance * shown))
       return shown
-    this.shown.set(name, value)
+    values.set(id, value)
     return value
   }
 }

@@ -2,7 +2,7 @@
 // other. The policy for styles forbids inline widths, so both are classes.
 
 import type { Block, Picture, Row } from '../model/picture.ts'
-import { levelOf } from '../model/shard-cells.ts'
+import { type Cell, levelOf } from '../model/shard-cells.ts'
 import { bytes, short, whole } from './format.ts'
 
 type Props = { readonly row: Row; readonly picture: Picture; readonly canRead: boolean }
@@ -24,14 +24,14 @@ export function ShardStrip({
     <div class="strip">
       {blocks.map((block, index) => (
         <a
-          id={`${block.isArriving ? 'arriving' : 'shard'}-${block.shard}`}
+          id={`${block.isArriving ? 'arriving' : 'shard'}-${block.cell.shard}`}
           class={classOf(block, widest, picture)}
-          href={canRead ? `/handoffs/latest/${block.shard}` : `/groups/${group.gid}`}
-          title={titleOf(block)}
+          href={canRead ? `/handoffs/latest/${block.cell.shard}` : `/groups/${group.gid}`}
+          title={titleOf(block.cell)}
           tabindex={index === 0 ? undefined : -1}
-          data-source={block.isArriving && block.copy !== null ? block.from : undefined}
+          data-source={block.isArriving && block.copy !== null ? block.cell.from : undefined}
         >
-          <b>{block.shard}</b>
+          <b>{block.cell.shard}</b>
         </a>
       ))}
       {folded > 0 && (
@@ -52,17 +52,18 @@ export function ShardStrip({
 }
 
 function classOf(block: Block, widest: number, { by, peaks }: Picture): string {
-  const { isArriving, copy, phase, outage, weight } = block
+  const { isArriving, copy, cell, weight } = block
+  const { phase, outage } = cell
   const other = by === 'load' ? 'bytes' : 'load'
   const fill = isArriving
     ? levelOf(copy?.sentBytes ?? 0, copy?.bytes ?? 0)
-    : levelOf(block[other], peaks[other])
+    : levelOf(cell[other], peaks[other])
   const motion = isArriving ? ' arriving' : phase === 'steady' ? '' : ' leaving'
   const width = Math.max(1, Math.round((WIDTHS * weight) / widest))
   return `shard w${width} f${fill}${motion}${outage === null ? '' : ' unavailable'}`
 }
 
-function titleOf({ shard, gid, from, bytes: size, load, outage }: Block): string {
+function titleOf({ shard, gid, from, bytes: size, load, outage }: Cell): string {
   const facts = [
     size !== null && `about ${bytes(size)}`,
     load !== null && `${short(load)} ops/s`,
