@@ -39,10 +39,17 @@ export function withRecorded(verdict: Verdict, recorded: readonly Finding[]): Ve
   const hasCause = findings.some(
     ({ level, href }) => level !== 'unknown' && !href?.startsWith('/clients'),
   )
-  const added = recorded.map((one): Finding => {
-    const isSymptom = hasCause && one.condition === RECORDED.handshakes
-    return isSymptom ? { ...one, level: 'note', action: '' } : one
-  })
+  // The note on a client adds nothing to a warning about the same one.
+  const isRepeated = ({ condition, href }: Finding): boolean =>
+    condition === RECORDED.change &&
+    href?.startsWith('/clients?') === true &&
+    findings.some(one => one.href === href)
+  const added = recorded
+    .filter(one => !isRepeated(one))
+    .map((one): Finding => {
+      const isSymptom = hasCause && one.condition === RECORDED.handshakes
+      return isSymptom ? { ...one, level: 'note', action: '' } : one
+    })
   const isFelt = ({ impact, level }: Finding): boolean =>
     level === 'bad' || impact === 'data' || impact === 'failing'
   const others = findings.filter(one => !isFelt(one))

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { serve } from '@hono/node-server'
 import { suite } from 'uvu'
-import { verdictOf } from '../../ops/alerts/findings/verdict.ts'
+import { unknown, verdictOf } from '../../ops/alerts/findings/verdict.ts'
 import { readRecorded, withRecorded } from '../../ops/health/recorded.ts'
 import { verdictText } from '../../ops/health/verdict-text.ts'
 import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
@@ -235,6 +235,20 @@ story('a new client that stops is never said to have sent nothing before', async
     assert.doesNotMatch((await site.verdict()).text, /sent 0 /)
   }
   assert.match((await site.verdict()).text, /batch: sent 10 requests.s, and nothing since/)
+})
+
+test('the note on a client is left out while a warning names it', () => {
+  const about = (name, level, condition) =>
+    unknown({ condition, level, text: name, since: 0, href: `/clients?token=${name}` })
+  const verdict = verdictOf(0, [about('shop', 'warn', 'ShardglassClientRefused')])
+  const { notes } = withRecorded(
+    verdict,
+    ['shop', 'stock'].map(name => about(name, 'note', 'Changed')),
+  )
+  assert.deepEqual(
+    notes.map(({ text }) => text),
+    ['stock'],
+  )
 })
 
 story('a dashboard that reaches few nodes blames no client', async site => {
