@@ -151,6 +151,12 @@ function replicasByGroup(
   return placed
 }
 
+/** The table below the picture shows the same figure. */
+export function steadyLoadOf(group: GroupView, reader: ClusterReader): number | null {
+  const when = { at: reader.view.at, tolerance: TOLERANCE.group }
+  return reader.steady.of('group load', group.gid, loadOf(group, reader), when)
+}
+
 function rowOf(
   group: GroupView,
   replicas: readonly PlacedReplica[],
@@ -162,7 +168,7 @@ function rowOf(
   return {
     group,
     replicas,
-    load: gid === 0 ? null : reader.steady.of('group load', gid, loadOf(group, reader), when),
+    load: gid === 0 ? null : steadyLoadOf(group, reader),
     bytes: gid === 0 ? null : reader.steady.of('group bytes', gid, group.bytes, when),
     blocks,
     folded: 0,

@@ -28,7 +28,7 @@ import { HandoffSearch, HandoffTable } from '../views/handoff-table.tsx'
 import { visible } from '../views/html.ts'
 import { GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { Cancellation, Moves } from '../views/moves.tsx'
-import { plainCause, plainReplicaChange } from '../views/plain-words.ts'
+import { plainCause, plainReason, plainReplicaChange } from '../views/plain-words.ts'
 import { Ignored } from '../views/search-fields.tsx'
 import { searchHandoffs } from './handoffs.tsx'
 
@@ -224,7 +224,7 @@ function History(props: ConfigsModel & Named & { readonly canUndo: boolean }) {
               {changes.length > 0 ? changesText(changes, names) : changeSummary(config)}
             </td>
             <td>{visible(text(config.cause.actor))}</td>
-            <td class="wrap">{visible(text(config.cause.reason))}</td>
+            <td class="wrap">{visible(plainReason(text(config.cause.reason)))}</td>
             <td>
               <Groups config={config} />
             </td>

@@ -27,8 +27,8 @@ export function IncidentList({ incidents }: { readonly incidents: readonly Incid
 export function ChangeList({ events }: { readonly events: readonly Observation[] }) {
   return (
     <ul class="events">
-      {events.map(({ at, text, href, kind }) => (
-        <li class={kind}>
+      {events.map(({ at, text, href }) => (
+        <li>
           <Time ms={at} text={time(at).slice(5)} /> <a href={href}>{visible(plainEvent(text))}</a>
         </li>
       ))}

@@ -1,8 +1,9 @@
 // Groups as a table, one line each.
 
 import type { ClusterReader } from '../model/cluster-reader.ts'
-import { isLoadByOwner, loadOf } from '../model/group-load.ts'
+import { isLoadByOwner } from '../model/group-load.ts'
 import { type GroupView, memberText, shardsOf } from '../model/groups.ts'
+import { steadyLoadOf } from '../model/picture.ts'
 import { bytes, micros, short, whole } from './format.ts'
 import { visible } from './html.ts'
 import { GroupTag, Table } from './layout.tsx'
@@ -46,7 +47,7 @@ export function GroupTable(props: {
 }
 
 function Row({ group, at, reader }: GroupProps & { readonly reader: ClusterReader }) {
-  const load = loadOf(group, reader)
+  const load = steadyLoadOf(group, reader)
   const p99 = reader.metrics.of(group.gid).at(-1)?.p99 ?? null
   const figures = [
     load === null ? '–' : short(load),
