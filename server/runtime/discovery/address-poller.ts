@@ -143,14 +143,15 @@ function randomStart(): number {
   return Math.floor(Math.random() * 2 ** 30)
 }
 
-/** The shardmasters first, then all nodes in a ring. */
+/** The shardmasters first, also those that the agent has found, then all nodes in a ring. */
 function urlsToPoll(books: readonly Addresses[], position: number): readonly string[] {
   const others = distinctUrls(
     books.flatMap(addresses => Object.values(addresses.all().groups).flat()),
   )
   const start = position % others.length
   const inTurn = [...others.slice(start), ...others.slice(0, start)]
-  return distinctUrls([...shardmastersIn(books), ...inTurn])
+  const found = books.flatMap(addresses => addresses.foundShardmasters)
+  return distinctUrls([...shardmastersIn(books), ...found, ...inTurn])
 }
 
 function shardmastersIn(books: readonly Addresses[]): readonly string[] {

@@ -122,9 +122,14 @@ export class Addresses {
     )
   }
 
+  /** Where the agent has found shardmasters. They may be all that is left of them after a recovery. */
+  get foundShardmasters(): readonly string[] {
+    return this.sources.foundShardmasters?.() ?? []
+  }
+
   movedShardmasters(): readonly MovedShardmaster[] {
-    const { shardmasters, foundShardmasters } = this.sources
-    const found = foundShardmasters?.() ?? []
+    const { shardmasters } = this.sources
+    const found = this.foundShardmasters
     return (this.configured(0) ?? []).flatMap((configured, id) => {
       const given = [found[id], shardmasters[id]].find(url => url && url !== configured)
       return given && configured ? [{ id, configured, given }] : []

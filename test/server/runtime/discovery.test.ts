@@ -195,6 +195,20 @@ test('a lagging node fetches newer addresses once, and keeps them', async () => 
   assert.equal(lagging.of(2), current.all().groups[2])
 })
 
+test('a node that knows only dead shardmasters asks those that its agent has found', async () => {
+  const dead = ['http://127.0.0.1:1']
+  const addresses = new Addresses({
+    cluster: 'test',
+    gid: 1,
+    shardmasters: dead,
+    peers: [],
+    foundShardmasters: () => ['', nodes[0].url],
+    config: () => ({ num: 4, groups: {} }),
+  })
+  await pollBytes(addresses, addressesAt(5, 2))
+  assert.is(addresses.knownConfig, 5)
+})
+
 test('a response without addresses still settles whether there is an identity', async () => {
   for (const identity of [{ id: '0123456789abcdef', bornAt: 5 }, undefined]) {
     const addresses = addressesAt(5, 2)

@@ -41,7 +41,13 @@ export class Operator {
     const { site, random } = this
     const folder = { zone: site.zoneOf(site.machines.length), isFilled: random.chance(0.7) }
     const firstStart = this.firstStart(replaces)
-    const machine = new Machine(site, { ...folder, firstStart, seeds: firstStart.shardmasters })
+    // After a recovery, the configuration may not list the only shardmaster that is left.
+    const voters = site.groups.voters(0).flatMap(({ isUp, url }) => (isUp ? url : []))
+    const seeds = [
+      ...firstStart.shardmasters,
+      ...voters.filter(url => !firstStart.shardmasters.includes(url)),
+    ]
+    const machine = new Machine(site, { ...folder, firstStart, seeds })
     if (replaces === null) site.note('remedy', 'add a machine', machine.name)
     machine.switchOn()
   }

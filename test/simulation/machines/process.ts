@@ -158,7 +158,8 @@ export class Process {
       const mayBeLost = !addresses.hasConfig || !replica.node.status()?.isReady
       if (!mayBeLost && world.now < this.refreshAt && !replica.stateMachine.hasMoves?.()) return
       this.refreshAt = world.now + REFRESH_EVERY
-      const urls = [...(addresses.of(0) ?? []), ...Object.values(addresses.all().groups).flat()]
+      const masters = [...(addresses.of(0) ?? []), ...addresses.foundShardmasters]
+      const urls = [...masters, ...Object.values(addresses.all().groups).flat()]
       const asked = [...new Set(urls)].flatMap(url => this.reachedAt(url) ?? [])
       for (const other of asked.slice(0, POLLED_AT_ONCE)) addresses.onReport(other.addresses.all())
     })
