@@ -9,6 +9,13 @@ const ADMISSION = 'server/shardmaster/fleet/admission.ts'
 const RELOCATION = 'server/shardmaster/fleet/relocation.ts'
 
 export const RELOCATION_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'relocation-forgotten-by-a-rebuild',
+    file: RELOCATION,
+    find: 'gid === 0 ? holderOfUnnamed',
+    replace: 'gid < 0 ? holderOfUnnamed',
+    by: { file, test: 'just before a rebuild' },
+  },
   // A machine exists once.
   {
     name: 'relocation-without-the-flag',

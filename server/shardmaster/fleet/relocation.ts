@@ -11,7 +11,7 @@ import { isSamePlace } from './agent-move.ts'
 import { withBars } from './bars.ts'
 import type { Relocation } from './command.ts'
 import type { Round } from './controller-round.ts'
-import { type Entry, groupName } from './controller-survey.ts'
+import { type Entry, groupName, isRunAs } from './controller-survey.ts'
 import { portIndexOf, urlAt } from './ports.ts'
 import type { MachineRecord } from './registry.ts'
 import type { FleetState } from './state.ts'
@@ -88,6 +88,20 @@ function withFounders(
   })
 }
 
+/**
+ * A rebuild leaves the shardmasters' seats unnamed, and the controller names them by address. That
+ * finds no machine whose move the configuration had yet to follow, so its replica id must tell.
+ */
+function holderOfUnnamed(
+  { inputs, survey }: Round,
+  replica: number,
+  entries: readonly Entry[],
+): MachineRecord | undefined {
+  const seat = survey.groups.get(0)?.seats.find(one => one.replica === replica)
+  if (!inputs.isRebuilt || seat?.machineId !== '' || seat.isResponding) return undefined
+  return entries.find(one => isRunAs(one, replica) && one.machine.report !== null)?.machine.record
+}
+
 /** Gives the group's seats the addresses that their machines have now. */
 export function followMoves(round: Round, gid: number, entries: readonly Entry[]): void {
   const { config, formerServers } = round.inputs
@@ -97,7 +111,9 @@ export function followMoves(round: Round, gid: number, entries: readonly Entry[]
   const portIndex = portIndexOf(entry)
   const named = config.seats?.[gid] ?? []
   const servers = before.map((url, replica) => {
-    const record = round.survey.machines.get(named[replica] ?? '')?.record
+    const record =
+      round.survey.machines.get(named[replica] ?? '')?.record ??
+      (gid === 0 ? holderOfUnnamed(round, replica, entries) : undefined)
     return record === undefined || isAt(url, record, portIndex) ? url : urlAt(record, portIndex)
   })
   if (servers.every((url, replica) => url === before[replica])) return

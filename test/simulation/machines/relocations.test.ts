@@ -205,6 +205,25 @@ test('a survivor that has swapped addresses keeps its seat through a recovery', 
   assert.is(counters.get('remedy: give a removed survivor its address'), 1)
 })
 
+test('a shardmaster whose move is recorded just before a rebuild keeps its seat', async () => {
+  const counters = await play({ machines: 4, founders: 3, isServed: true }, async run => {
+    const { site, relocations } = run
+    const leader = site.groups.leader(0).machine
+    const [dead, moved] = site.machines.slice(0, 3).filter(machine => machine !== leader)
+    // The leader has the move in its log, and loses its majority before the group can follow.
+    site.onRelocationStep = step => {
+      if (step !== 'the move is proposed') return
+      dead.switchOff()
+      dead.volume.isLost = true
+    }
+    relocations.readdress([moved])
+    for (const replica of moved.volume.directories) replica.node.wipe('0'.repeat(32))
+    moved.switchOn()
+    await site.time.sleep(10_000)
+  })
+  assert.is(counters.get('remedy: recover the shardmasters'), 1)
+})
+
 test('a start at another address is refused without the flag', async () => {
   await keepingData({}, async run => {
     const machine = follower(run)
