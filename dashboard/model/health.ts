@@ -20,7 +20,7 @@ import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
 import { withRecorded } from '../../ops/health/recorded.ts'
 import { corrected, MINORITY, type Witnesses } from '../../ops/health/witnesses.ts'
 import type { WaitingMachine } from '../../ops/views/reach/waiting-machines.ts'
-import { hostOf, seconds } from '../views/format.ts'
+import { hostOf, plural, seconds } from '../views/format.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
 
@@ -69,6 +69,8 @@ export class ClusterHealth {
   private latest: Verdict | null = null
   private awaitsClusterUntil = Number.NEGATIVE_INFINITY
   private scraping: Promise<void> | null = null
+  /** The groups that a poll has found without a leader while a scrape was still running. */
+  private leaderless = 0
   private last = { at: Number.NEGATIVE_INFINITY, outline: '' }
 
   constructor(options: ClusterHealthOptions) {
@@ -88,12 +90,22 @@ export class ClusterHealth {
   verdict(): Verdict {
     const { latest } = this
     const now = this.options.nowMs()
-    if (latest !== null && now - latest.at <= STALE_MS) return withRecorded(latest, this.recorded())
+    if (latest !== null && now - latest.at <= STALE_MS)
+      return withRecorded(this.withDoubt(latest), this.recorded())
     const text =
       latest === null
         ? 'The cluster has not been checked yet.'
         : `The last check was ${seconds((now - latest.at) / 1000)} ago.`
     return verdictOf(now, [unknown({ condition: 'NoRecentData', text, since: now })])
+  }
+
+  /** A scrape waits seconds for frozen nodes, while the polls already show groups without a leader. */
+  private withDoubt(verdict: Verdict): Verdict {
+    const { at, status, findings, notes } = verdict
+    if (this.leaderless === 0 || status === 'critical') return verdict
+    const text = `${plural(this.leaderless, 'group')} without a leader: checking why.`
+    const checking = unknown({ condition: 'Checking', text, since: at })
+    return verdictOf(at, [checking, ...findings, ...notes])
   }
 
   /** The verdict, after a short wait for a newer one. */
@@ -133,6 +145,8 @@ export class ClusterHealth {
         ? 'attentive'
         : 'quiet'
     const elapsed = view.at - this.last.at
+    if (this.scraping !== null)
+      this.leaderless = groupsOf(view).filter(one => one.isMember && one.leader === null).length
     if (this.scraping !== null || Math.abs(elapsed) < INTERVAL_MS[urgency]) return
     if (this.latest !== null && (elapsed < 0 || elapsed > STALE_MS))
       this.monitor = new HealthMonitor()
@@ -167,6 +181,7 @@ export class ClusterHealth {
       now < this.awaitsClusterUntil ? awaitingVerdict(now) : this.monitor.observe(now, scraped)
     const { fullCpus } = this.monitor
     this.latest = withSince(corrected(verdict, { ...asked, scraped, fullCpus }), this.latest)
+    this.leaderless = 0
     onScraped(view, scraped)
   }
 }

@@ -79,6 +79,26 @@ test('a verdict that is not renewed becomes unknown', async () => {
   assert.equal([status, headline], ['unknown', 'The last check was 50 s ago.'])
 })
 
+test('a scrape that waits for frozen nodes leaves no Good above groups without a leader', async () => {
+  await later()
+  const { health } = rig.dashboard.services.reader
+  const { source, statuses } = rig.cluster
+  assert.is(health.verdict().status, 'good')
+  const { metrics } = source
+  let thaw = () => {}
+  const frozen = new Promise(resolve => (thaw = resolve))
+  source.metrics = (...args) => frozen.then(() => metrics(...args))
+  for (const url of urlsOf(2)) statuses.delete(url)
+  for (let poll = 0; poll < 2; poll++) {
+    rig.nowMs += 2_000
+    await rig.dashboard.services.reader.poll()
+  }
+  assert.match(health.verdict().headline, '1 group without a leader: checking why.')
+  thaw()
+  await later()
+  assert.is(health.verdict().status, 'critical')
+})
+
 test('a cause comes with its action, links and folded symptoms, also on the page of its group', async () => {
   for (const url of urlsOf(2)) rig.cluster.statuses.delete(url)
   await later()
