@@ -192,6 +192,11 @@ story('what changed together is one note, beside the events of that minute', asy
   assert.match(lines[1], /^Note: stock: sent .* shop: median .* In that minute: Configuration 7/)
 })
 
+story('clients that change alike share one sentence', async site => {
+  await site.traffic(50, { shop: {}, stock: {} })
+  assert.match((await site.verdict()).text, /Note: shop: sent 12 .* UTC\. Likewise: stock\.$/)
+})
+
 story('a burst of 20 s is no change, and a new level is news for half an hour', async site => {
   await site.traffic(20, { ...USUAL, shop: steady(900) })
   await site.traffic(60, USUAL)

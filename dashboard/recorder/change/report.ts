@@ -2,6 +2,7 @@
 // note, with that minute's events. Only calls that arrive and fail make a warning: a client behind a
 // new firewall looks like one that has ended.
 
+import { namesText } from '../../../ops/alerts/findings/explanations.ts'
 import { type Finding, unknown } from '../../../ops/alerts/findings/verdict.ts'
 import { RECORDED } from '../../../ops/health/recorded.ts'
 import { groupBy } from '../../../ops/promql/series.ts'
@@ -109,7 +110,6 @@ export class ChangeReport {
     events: (from: number, to: number) => readonly TimelineEvent[],
   ): Finding {
     const subjects = groupBy(changes.toSorted(byImportance), ({ series }) => subjectOf(series))
-    const parts = subjects.map(own => this.findingOf(own, now))
     const since = Math.min(...changes.map(change => change.since))
     const causes = events(since - TOGETHER_MS, since + TOGETHER_MS)
       .filter(({ at, kind }) => Math.abs(at - since) <= TOGETHER_MS && !EFFECTS.includes(kind))
@@ -117,19 +117,32 @@ export class ChangeReport {
       .sort((one, other) => Math.abs(one.at - since) - Math.abs(other.at - since))
       .map(({ text }) => text)
     const shown = [...new Set(causes)].slice(0, SHOWN.events)
-    const texts = parts.slice(0, SHOWN.subjects).map(({ text }) => text)
-    if (parts.length > texts.length) texts.push(`And ${parts.length - texts.length} more.`)
-    const [first] = parts
+    const texts = this.textsOf(subjects, now)
+    const [first] = subjects
     return unknown({
       condition: RECORDED.change,
       key: `change/${since}`,
       level: 'note',
       text: texts.join(' '),
       action: shown.length === 0 ? '' : `In that minute: ${shown.join(' ')}`,
-      href: parts.length === 1 && first ? first.href : linkTo('/timeline', around(since, now)),
+      href:
+        subjects.length === 1 && first ? hrefOf(first[0]) : linkTo('/timeline', around(since, now)),
       subjects: changes.flatMap(({ series }) => (series.kind === 'client' ? series.subject : [])),
       since,
     })
+  }
+
+  /** Subjects that changed in the same way share the sentence of the first. */
+  private textsOf(subjects: readonly Some<SeriesChange>[], now: number): readonly string[] {
+    const wayOf = ([{ series, before, value }]: Some<SeriesChange>): string =>
+      `${series.measure} ${series.detail} ${Math.sign(value - before)} ${value === 0}`
+    const texts = groupBy(subjects, wayOf).map(([first, ...alike]) => {
+      const names = alike.map(([{ series }]) => subjectOf(series))
+      const others = names.length === 0 ? '' : ` Likewise: ${namesText(names)}.`
+      return this.sentenceOf(first, now) + others
+    })
+    const more = texts.length - SHOWN.subjects
+    return more > 0 ? [...texts.slice(0, SHOWN.subjects), `And ${more} more.`] : texts
   }
 
   private findingOf(own: Some<SeriesChange>, now: number): Finding {
