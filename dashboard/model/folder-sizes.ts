@@ -8,12 +8,13 @@ import type { KeyList } from './key-listing.ts'
 
 export type FolderSizes = Sizes | { readonly problem: string }
 /** `sizes` is null unless the query asks for them, and the page has folders. */
-export type SizedList = KeyList & { readonly sizes: FolderSizes | null }
+export type SizedList = KeyList & { readonly sizes: FolderSizes | null; readonly isBySize?: true }
 
 /** A measurement that takes longer is kept. A quicker one is repeated, and so is always current. */
 const SLOW_MS = 1_000
 const KEPT_MS = 60_000
 const KEPT_MAX = 100
+const LARGEST_SHOWN = 50
 
 export class FolderMeter {
   private readonly kept = new Map<string, Promise<FolderSizes>>()
@@ -30,6 +31,24 @@ export class FolderMeter {
       to: endOf(folders.at(-1) ?? ''),
       limit: folders.length,
     }
+    return this.shared(access, options)
+  }
+
+  /** Replaces the entries of a list by its largest folders. */
+  async largest(access: KeyAccess, list: KeyList): Promise<SizedList> {
+    const { prefix, delimiter } = list
+    const sizes = await this.shared(access, { prefix, delimiter, limit: LARGEST_SHOWN })
+    if ('problem' in sizes) return { ...list, sizes }
+    const keys = sizes.folders.map(one => ({
+      key: one.prefix,
+      version: 0,
+      ttlMs: null,
+      isFolder: true as const,
+    }))
+    return { ...list, keys, after: '', next: null, sizes, isBySize: true }
+  }
+
+  private shared(access: KeyAccess, options: SizesOptions): Promise<FolderSizes> {
     const id = JSON.stringify([access.token, options])
     return this.kept.get(id) ?? this.keep(id, measure(access, options))
   }

@@ -47,6 +47,7 @@ export type KeyOperation = {
 }
 
 export const TIMEOUT_MS = 5_000
+export const NO_NODE = 'No replica is ready to serve keys. The overview says why.'
 /** A read's deadline at the node. It ends first, so that the node can say which group is down. */
 export const NODE_TIMEOUT_MS = 0.8 * TIMEOUT_MS
 
@@ -78,7 +79,7 @@ export async function runKeyOperation(
     const isFinal = node !== null || response.type === 'answer' || !response.isDefinite
     if (isFinal) return resultOf(operation, response)
   }
-  return failed('No shardkv node is responding. See the overview.', false)
+  return failed(NO_NODE, false)
 }
 
 /** The base URLs to try, in order. */

@@ -451,7 +451,7 @@ function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
         <Settled behind={behind} unsettled={unsettled} num={config.num} />
       )}
       {safe.map(name => (
-        <Notice level="note">{`${name} has left and no longer holds any shards: it is safe to stop its processes.`}</Notice>
+        <Notice level="note">{`${name} has left and no longer holds any shards: it is safe to stop its processes, unless agents run them and do so.`}</Notice>
       ))}
       {canPlan && props.traceId !== null && (
         <p class="trace-summary">

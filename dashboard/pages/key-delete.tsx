@@ -194,7 +194,8 @@ function Preview({ target, preview, session }: PreviewProps & { readonly session
           {count.keys > examples.length ? <li class="dim">and more</li> : null}
         </ul>
         <p class="dim">
-          Keys are not deleted all at once. One that is written meanwhile may go too.
+          Keys are deleted in rounds, so keep the next page open until it ends. A key that is
+          written meanwhile may go too.
         </p>
         <div class="buttons">
           <form method="post" action={PATH}>

@@ -1,7 +1,7 @@
 // Downloads the keys with a prefix, read with the viewer's token.
 
 import { Refused } from '../auth/login-page.tsx'
-import { listSourcesOf, nodesFor } from '../model/key-client.ts'
+import { listSourcesOf, NO_NODE, nodesFor } from '../model/key-client.ts'
 import { exportName } from '../model/key-export.ts'
 import { keyOf } from '../model/key-form.ts'
 import type { Action, Outcome } from '../page.ts'
@@ -16,7 +16,7 @@ export const exportAction: Action = {
     const prefix = keyOf(form, 'prefix') ?? prefixOf(session)
     if (typeof prefix !== 'string') return refusal(400, prefix.problem)
     const access = await keyAccessOf(context)
-    if (nodesFor(access).length === 0) return refusal(503, 'No shardkv node is responding.')
+    if (nodesFor(access).length === 0) return refusal(503, NO_NODE)
     // An export may outlast its node, so each page goes to one that is ready then.
     const nodes = async () => nodesFor(await keyAccessOf(context))
     return {

@@ -106,6 +106,8 @@ async function loadList(context: PageContext): Promise<SizedList> {
   const access = await keyAccessOf(context)
   // Programs that read the JSON form expect all keys, unless they name a delimiter.
   const list = await listKeys(query, access, prefixOf(session), context.isJson ? '' : DELIMITER)
+  if (query.get('order') === 'size' && list.search === null && list.delimiter !== '')
+    return services.folderMeter.largest(access, list)
   const sizes = query.get('sizes') === 'true' ? await services.folderMeter.of(access, list) : null
   return { ...list, sizes }
 }
@@ -311,7 +313,12 @@ function Write({ model, session }: { readonly model: KeyModel; readonly session:
           <button class="primary" type="submit" name="op" value="put">
             Put
           </button>
-          <button type="submit" name="op" value="puthash">
+          <button
+            type="submit"
+            name="op"
+            value="puthash"
+            title="Stores a hash of the old value and this one, and returns the old value"
+          >
             PutHash
           </button>
           <button class="danger" type="submit" name="op" value="delete" disabled={found.isAbsent}>

@@ -71,10 +71,10 @@ function Cause({ finding, id, now }: CauseProps) {
     <li class={`finding ${level}`} id={id}>
       <b class="mark">{LEVEL_WORDS[level]}</b>{' '}
       <div>
-        <span class="cause">{timed(text)}</span> {visible(action)}
+        <span class="cause">{timed(text)}</span> {timed(action)}
         {linksOf(finding)}
         {now !== undefined && isDated && (
-          <small class="since">{` since ${momentText(finding.since, now)}`}</small>
+          <small class="since">{timed(` since ${momentText(finding.since, now)}`, now)}</small>
         )}
         {symptoms.length === 0 ? null : (
           <Folded summary={plural(symptoms.length, 'symptom')} findings={symptoms} />

@@ -81,6 +81,11 @@ function BulkActions({ list, session }: ToolsProps) {
   const all = search !== null ? 'matches' : prefix === list.root ? 'all' : 'folder'
   return (
     <div class="buttons">
+      {search === null && keys.some(({ isFolder }) => isFolder) ? (
+        <a class="button" href={list.isBySize ? listUrl(list) : `${listUrl(list)}&order=size`}>
+          {list.isBySize ? 'Sort by name' : 'Largest folders'}
+        </a>
+      ) : null}
       <ExportButton prefix={prefix} label={`Export ${all}`} session={session} />
       {hasRole(session, 'writer') ? (
         <a class="button" href={`/keys/delete?${queryOf({ prefix, delimiter })}`}>

@@ -85,6 +85,12 @@ test('the page has folders by default, unless the cluster refuses them; its JSON
   assert.deepEqual(namesIn(await get('/keys?prefix=store/')), ['store/a', 'store/b/c'])
 })
 
+test('the largest folders come first on request', async () => {
+  const names = namesIn(await get('/keys?order=size'))
+  assert.deepEqual([names[0], names[1], names.at(-1)], ['many/', 'users/', 'tenant/'])
+  assert.match(await get('/keys'), /href="[^"]*order=size">Largest folders/)
+})
+
 test('a search finds beginnings, and otherwise any part of a name, page by page', async () => {
   assert.deepEqual(namesIn(await get('/keys?q=sto')), ['store', 'store/', 'storefront/'])
   assert.deepEqual(namesIn(await get('/keys?prefix=store/&q=store/b')), ['b/'])

@@ -71,7 +71,7 @@ test('on no side of any partition of five machines does a minority advise a step
       if (side.length === 1) assert.match(headline, /reaches no other; it may be the one cut off/)
     }
     if (side.length >= 3) return
-    if (side.length > 0) assert.match(await pageOf(it, '/overview'), /since \d\d:\d\d/)
+    if (side.length > 0) assert.match(await pageOf(it, '/overview'), /since <time[^>]*>\d\d:\d\d/)
     for (const path of ['/overview/-/health', '/nodes', '/network'])
       assert.doesNotMatch(await pageOf(it, path), RISKY, `${side}: ${path}`)
     for (const gid of [0, 1]) {
