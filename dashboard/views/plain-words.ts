@@ -26,9 +26,11 @@ export function plainCause(text: string): string {
   return reworded(text, CAUSES)
 }
 
+const REASONS: Rewordings = [[/^group \d+ has started, so it joins$/, '']]
+
 /** The reason of a configuration, unless it only repeats the change. */
 export function plainReason(text: string): string {
-  return text.replace(/^group \d+ has started, so it joins$/, '')
+  return reworded(text, REASONS)
 }
 
 /** The text of an event. Of a line with several, such as an incident's, each is reworded. */
