@@ -104,7 +104,7 @@ export async function useThrough(
     await page.locator('#pulse[data-state=live]').waitFor()
     const masters = site.cluster.shardmasters()
     const { num } = await masters.move(3, (await masters.query()).shards[3] === 2 ? 3 : 2)
-    await sees(new RegExp(`Configuration ${num}: move of shard`))
+    await sees(new RegExp(`Configuration ${num}: shard 3 moved`))
     assert.equal(faults, [])
   } finally {
     await context.close()
