@@ -121,8 +121,9 @@ test('tools that know only the first shardmaster find its replacement', async ()
   const login = await fetch(`http://${listen}/login`, { method: 'POST', body, redirect: 'manual' })
   const headers = { cookie: login.headers.get('set-cookie').split(';')[0] }
   await until('the dashboard shows the new configuration and the tokens', async () => {
-    const page = await (await fetch(`http://${listen}/settings`, { headers })).text()
-    return page.includes(`/configs/${num}`) && page.includes('in use by you')
+    const shows = async (path, text) =>
+      (await (await fetch(`http://${listen}${path}`, { headers })).text()).includes(text)
+    return (await shows('/configs', `/configs/${num}"`)) && shows('/settings', 'in use by you')
   })
 })
 
