@@ -3,6 +3,7 @@
 
 import { isRecord, jsonOf } from '../../base/json.ts'
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
+import { rejectionCode } from '../../base/released-texts.ts'
 import type { PendingHandoff } from '../../shardmaster/config/schema.ts'
 import { FLEET_HISTORY_DEFAULT } from '../../shardmaster/fleet/limits.ts'
 import { type ActionResult, actionResult, type FleetAction } from '../../shardmaster/fleet/step.ts'
@@ -428,7 +429,8 @@ export class ShardmasterClient {
       const base = places.current
       const answer = await this.exchange(base, sent, time, copy, options.isLong)
       const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
-      const step = interpret(answer, { isWrite, isNew, base, decode })
+      const isLearned = places.isLearned(base)
+      const step = interpret(answer, { isWrite, isNew, isLearned, base, decode })
       if (step.type === 'again') this.outage = moreInformative(this.outage, step.error, time)
       else if (answer.type === 'answer') this.outage = null
       if (step.type !== 'again') {
@@ -450,13 +452,15 @@ export class ShardmasterClient {
 
 /**
  * Turns an answer into a value, a retry or a failure. `isNew` means that shardmasters of the first
- * release lack the route, so a 404 is retried elsewhere.
+ * release lack the route, so a 404 is retried elsewhere. So is an unknown route at a learned address,
+ * which may lead to a node that is no shardmaster.
  */
 function interpret<T>(
   answer: Answer,
   context: {
     isWrite: boolean
     isNew: boolean
+    isLearned?: boolean
     base: string
     decode: (value: unknown) => T | null
   },
@@ -474,7 +478,8 @@ function interpret<T>(
   }
   const error = errorOf(readProblem(status, answer.body), status, isWrite)
   if (status === 421) return { type: 'again', error, isImmediate: true }
-  if (status === 404 && isNew) return { type: 'again', error }
+  const isStranger = context.isLearned === true && rejectionCode(error.detail) === 'no-route'
+  if (status === 404 && (isNew || isStranger)) return { type: 'again', error }
   return RETRIED.has(status) ? { type: 'again', error } : { type: 'failed', error }
 }
 

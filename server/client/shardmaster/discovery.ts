@@ -34,6 +34,11 @@ export class ShardmasterDiscovery {
     return this.shardmasters[this.preferred % this.shardmasters.length] ?? ''
   }
 
+  /** Whether the address comes from the cluster, where an operator may have mistyped it. */
+  isLearned(base: string): boolean {
+    return this.configured.length > 0 && !this.configured.includes(base)
+  }
+
   /** Each of the `nodes` in turn. */
   nextNode(): string {
     return this.nodes[this.nodeTurns++ % this.nodes.length] ?? ''

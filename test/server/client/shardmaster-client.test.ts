@@ -43,6 +43,22 @@ test('a change goes to the next shardmaster under the same number', async () => 
   assert.is(first.got.length, 1, 'the one that answered is asked first')
 })
 
+test('a listed address that leads to another kind of node is passed over', async () => {
+  const problem = detail => {
+    return { status: 404, body: JSON.stringify({ type: 'urn:shardglass:not-found', detail }) }
+  }
+  const stranger = await node(() => problem('there is no such resource: this node serves keys'))
+  const config = configOf(2, [1], {})
+  const master = await node((_, count) => (count === 1 ? refusal(503, 'no-leader') : config))
+  const client = clientOf(master)
+  client.alsoTry([stranger.url])
+  assert.is((await client.move(3, 1)).num, 2)
+  assert.is(stranger.got.length, 1)
+  master.answer = () => refusal(503, 'no-leader')
+  stranger.answer = () => problem('there is no configuration 9')
+  assert.is((await client.query(9).catch(error => error)).code, 'not-found')
+})
+
 test('a change whose answer was lost and that fails in the end is unknown', async () => {
   const master = await node((_, count) => (count === 1 ? 'reset' : refusal(503, 'no-leader')))
   try {
