@@ -58,6 +58,16 @@ async function minified(path: string): Promise<string> {
   return (await transform(await readFile(path, 'utf8'), options)).code
 }
 
+/** A direct `eval` keeps esbuild from renaming anything in its scope. */
+const KEEP_NAMES = 'eval("");'
+
+/** Shortens the names within functions. Those of top-level functions and methods stay. */
+async function withShortLocals(text: string): Promise<string> {
+  const options = { minifyIdentifiers: true, target: 'node20' }
+  const { code } = await transform(`${text}\n${KEEP_NAMES}`, options)
+  return code.replace(KEEP_NAMES, '')
+}
+
 /**
  * Transforms our own modules. `import.meta.url` is rewritten to the module's original location, so
  * that relative paths still resolve from a bundle.
@@ -66,6 +76,8 @@ async function transformed(dist: string, path: string): Promise<string> {
   const relativePath = relative(dist, path)
   if (relativePath.startsWith('..')) return minified(path)
   const text = withStableShapes(withoutDocComments(await readFile(path, 'utf8')))
+  // `forScript` edits the text of modules that know their own place.
+  if (!text.includes('import.meta.url')) return withShortLocals(text)
   const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
   return text.replaceAll('import.meta.url', originalUrl)
 }
