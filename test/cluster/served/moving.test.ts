@@ -2,7 +2,7 @@
 // renames its folder.
 
 import assert from 'node:assert/strict'
-import { cpSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, lstatSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import { ROOT } from '../../support/cluster/child.ts'
@@ -81,7 +81,8 @@ function copy(from: number, to: number): void {
   // Sockets cannot be copied, and the files of a running machine come and go.
   cpSync(cluster.home(from), cluster.home(to), {
     recursive: true,
-    filter: path => !/\.(sock|tmp)$/.test(path),
+    filter: path =>
+      !path.endsWith('.tmp') && lstatSync(path, { throwIfNoEntry: false })?.isSocket() === false,
   })
 }
 
@@ -156,8 +157,12 @@ step('the flag does no harm after the move, even while the original responds', a
 step('a stale copy is set aside as a rolled-back disk, and rebuilt', async () => {
   await cluster.shutDown(4)
   copy(4, 5)
-  cluster.start(4)
-  await cluster.fullStrength(GIDS)
+  // The fleet's view may still be that of the last run, so only the replicas tell that they ran again.
+  const original = cluster.start(4)
+  original.output = ''
+  const haveRun = () => original.output.split('ready to serve requests').length > 3
+  await until('its replicas have run again', haveRun, PATIENCE_MS)
+  await cluster.settled(GIDS)
   await cluster.wipe(4)
   start(5, 4)
   await untilAt(1, 2, 5)
