@@ -1,5 +1,5 @@
-// Rewords for display what is stored, or what programs read from JSON forms and from the archive.
-// Those texts stay as they were released. A text of an unknown form is shown as it is.
+// Rewords stored texts, and those of JSON forms and the archive, for display. Programs read the
+// originals, which keep their released wording. A text of an unknown form is shown as it is.
 
 import type { Names } from '../../ops/views/names.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'

@@ -18,7 +18,7 @@ type Props = {
 }
 
 const MOVES_SHOWN = 200
-/** Of more groups, only those that give or get a shard are listed. */
+/** A preview with more groups lists only those that give or get a shard. */
 const ALL_GROUPS_MAX = 8
 
 export function PreviewView(props: Props) {

@@ -128,7 +128,7 @@ function handshaker(
       keyedAt = Date.now()
       server = serverFor(loaded)
     }
-    // A socket remembers its address once it was asked, and can no longer find it after a reset.
+    // Reading the address makes the socket cache it. After a reset, the kernel does not tell it.
     void socket.remoteAddress
     server.emit('connection', socket)
   }

@@ -45,7 +45,7 @@ export const PAST_MS_MIN = 40_000
 const LASTING_MS = 25_000
 /** The newest points may belong to a change that has only begun. */
 const UNSETTLED_MS = 15_000
-/** Of contended writes, half of which conflict, ten in a row fail every few hours. */
+/** The calls that a change must cover. A fault needs more, since contended writes often fail ten in a row. */
 const CALLS_MIN = { change: 10, fault: 30 }
 /**
  * A change ends if its series has no value for this long, as when a client makes no such calls. A

@@ -32,7 +32,7 @@ type Checkpoint = {
 export type RecentCalls = {
   readonly name: string
   readonly requests: number
-  /** Of `requests`, those that repeat a failed one, at this node or another. */
+  /** The number of `requests` that repeat a failed one, at this node or another. */
   readonly retries: number
   readonly causes: ReadonlyMap<Ending, number>
   /** Seconds since the first and the last failure of the current streak. */

@@ -125,7 +125,7 @@ function takeSteps({ steps, isSettled, identity }: FleetCommandOf<'steps'>, cont
   }
 }
 
-/** Who ordered the group or the decommission that a step serves, while the history has the order. */
+/** The operator who ordered a step's group or decommission, if the history still has the order. */
 function operatorBehind(
   step: Step,
   purpose: Purpose,
