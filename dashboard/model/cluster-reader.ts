@@ -168,7 +168,7 @@ export class ClusterReader {
     this.source = options.source ?? {
       config: token => this.master(token).query(-1, { timeoutMs: 1_000 }),
       clients: (urls, token) => {
-        const call = { token, connections: this.connections, timeoutMs: STATUS_TIMEOUT.maxMs }
+        const call = { token, connections: this.batches, timeoutMs: STATUS_TIMEOUT.maxMs }
         return readClients(urls, { sort: 'requests', limit: CLIENTS_READ }, call)
       },
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),

@@ -11,7 +11,7 @@ export const HOST_READS_PATH = '/v1/host/reads'
 
 /** Whether a host serves this request target in a batch. None of them streams or waits for a change. */
 export function isHostRead(target: string): boolean {
-  return /^\/(?:metrics|v1\/status|v1\/links|v1\/kv\?key=[\w%.!~*'()-]+)$/.test(target)
+  return /^\/(?:metrics|v1\/(?:status|links|clients\?[\w=&]+|kv\?key=[\w%.!~*'()-]+))$/.test(target)
 }
 
 const result = object({

@@ -22,7 +22,7 @@ type Settle = (served: Served) => void
 const BODY_BYTES_MAX = 128 * 1024
 /** A slower read of a key is left out, so that a group without quorum fails no neighbour's probe. */
 const PROBE_MS_MAX = 500
-const TARGETS = '/v1/status, /v1/links, /metrics or /v1/kv?key=KEY'
+const TARGETS = '/v1/status, /v1/links, /metrics, /v1/clients?QUERY or /v1/kv?key=KEY'
 const BODY = z.strictObject({
   reads: z.record(z.string(), z.string().refine(isHostRead, `must be ${TARGETS}`)),
 })

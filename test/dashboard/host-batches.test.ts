@@ -1,12 +1,18 @@
 import '../support/steady-clock.ts'
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
 import { suite } from 'uvu'
+import { ClusterReader } from '../../dashboard/model/cluster-reader.ts'
 import { HostBatches } from '../../dashboard/model/host-batches.ts'
+import { readClients } from '../../ops/views/clients.ts'
 import { HOST_HEADER, HOST_READS_PATH } from '../../server/client/monitoring.ts'
 import { Entries } from '../../server/http/entries.ts'
 import { createAuth, hashToken } from '../../server/http/gate/auth.ts'
 import { hostReadsRoute } from '../../server/http/host-reads.ts'
 import { NodeRun } from '../../server/runtime/node-run.ts'
+import { clientRoutes } from '../../server/telemetry/clients/client-routes.ts'
+import { statusJson } from '../support/dashboard/node-views.ts'
 import { AUTH_OPTIONS, KvNode, TOKENS } from '../support/http/kv-node.ts'
 
 const test = suite('batched reads from a host')
@@ -27,7 +33,11 @@ async function fixture() {
     const node = new KvNode({
       status: () => ({ ...nodes.get(name).backend.status(), name }),
       auth: createAuth({ ...AUTH_OPTIONS, tokens }),
-      moreRoutes: [...moreRoutes, ...(entries ? [hostReadsRoute(entries, serve)] : [])],
+      moreRoutes: [
+        ...moreRoutes,
+        ...clientRoutes(),
+        ...(entries ? [hostReadsRoute(entries, serve)] : []),
+      ],
       statusHeaders: entries && [HOST_HEADER, `${name[0]}/${run.startId}`],
     })
     const entry = { ...node.app.entry, gid: name, startId: run.startId, router: node.app.router }
@@ -60,7 +70,7 @@ async function fixture() {
   }
   for (const name of ALL.split(' ')) start(name)
   assert.deepEqual(await poll(), [ALL, ALL])
-  return { nodes, runs, failures, clock, open, sent, start, read, poll }
+  return { nodes, runs, failures, clock, open, sent, start, read, poll, batches }
 }
 
 const ALL = 'a1 a2 a3 b1 b2 c1'
@@ -128,6 +138,49 @@ test('a slow probe is left out of its batch, and repeated directly', async () =>
   for (const { status } of answers) assert.equal(status, 404)
   assert.deepEqual(sent.sort(), ['a1*', 'a2', 'b1*', 'c1'])
   assert.ok(answers[0].heldMs > 400)
+})
+
+test("the replicas' clients are read in a batch, or directly if the host refuses that", async () => {
+  const { nodes, sent, batches } = await fixture()
+  const read = async (): Promise<string> => {
+    const call = { token: MONITOR, connections: batches, timeoutMs: 1_000 }
+    sent.length = 0
+    const list = await readClients(ALL.split(' '), { sort: 'requests', limit: 200 }, call)
+    assert.deepEqual([list.nodes, list.missing], [6, []])
+    return sent.sort().join(' ')
+  }
+  assert.equal(await read(), 'a1* b1* c1')
+  // A host of an earlier release takes no such read in a batch.
+  const node = nodes.get('b1')
+  const request = node.request.bind(node)
+  node.request = (method, ...rest) =>
+    method === 'POST' ? new Response('{}', { status: 400 }) : request(method, ...rest)
+  assert.equal(await read(), 'a1* b1 b1* b2 c1')
+})
+
+test('the dashboard asks the host for the clients of its replicas', async () => {
+  const asked: string[] = []
+  const servers = ['r1', 'r2'].map(run =>
+    createServer(async (request, response) => {
+      const body = Buffer.concat(await request.toArray())
+      if (`${request.url}${body}`.includes('/v1/clients')) asked.push(request.url)
+      if (request.url !== '/v1/status') response.writeHead(404).end()
+      else response.setHeader(HOST_HEADER, `host/${run}`).end(statusJson({}))
+    }),
+  )
+  await Promise.all(servers.map(server => once(server.listen(0, '127.0.0.1'), 'listening')))
+  const reader = new ClusterReader({
+    shardmasters: servers.map(server => `http://127.0.0.1:${server.address().port}`),
+    nodes: [],
+    token: () => 'token',
+    nowMs: () => Date.now(),
+    onFault: assert.ifError,
+  })
+  await reader.refresh()
+  await reader.clients('token')
+  await reader.close()
+  for (const server of servers) server.close().closeAllConnections()
+  assert.equal(asked[0], HOST_READS_PATH)
 })
 
 test('a host refuses reads that could stream or wait', async () => {
