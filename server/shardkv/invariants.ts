@@ -11,7 +11,7 @@ import {
   relativeKey,
   shardPrefix,
   shardRangeAfter,
-} from './keyspace.ts'
+} from './layout.ts'
 import { isMoving, isWhole, type Phase, type ShardState } from './shard.ts'
 import type { GroupState } from './state.ts'
 

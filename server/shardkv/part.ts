@@ -7,7 +7,7 @@ import type { ByteString } from '../base/bytes.ts'
 import { fnv1a, fnv1aBytes } from '../base/bytes.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
 import { prefixRange, type StoreEntry, type StoreRange, type StoreReader } from '../base/store.ts'
-import { isSession, relativeKey, SHARDS, shardOfStoreKey, shardPrefix } from './keyspace.ts'
+import { isSession, relativeKey, SHARDS, shardOfStoreKey, shardPrefix } from './layout.ts'
 import { encodeShard } from './shard.ts'
 import type { GroupState } from './state.ts'
 

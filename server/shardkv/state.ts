@@ -15,6 +15,10 @@ import { Journal } from './backup/journal.ts'
 import { PreviousOwners } from './handoff/previous-owners.ts'
 import { Rebase } from './handoff/rebase.ts'
 import { assertRecord, assertTransition } from './invariants.ts'
+import { GroupTime } from './kv/group-time.ts'
+import { OutcomeChecksum } from './kv/outcomes.ts'
+import { StepReads } from './kv/step-reads.ts'
+import { WriteFeed } from './kv/write-feed.ts'
 import {
   CONFIG_KEY,
   GROUPS_KEY,
@@ -23,11 +27,7 @@ import {
   SHARD_RECORDS,
   shardOfStoreKey,
   shardRecordKey,
-} from './keyspace.ts'
-import { GroupTime } from './kv/group-time.ts'
-import { OutcomeChecksum } from './kv/outcomes.ts'
-import { StepReads } from './kv/step-reads.ts'
-import { WriteFeed } from './kv/write-feed.ts'
+} from './layout.ts'
 import { decodeRecovery, encodeRecovery, NEVER_RECOVERED } from './recovery/state.ts'
 import { ResponseTimeout } from './response-timeout.ts'
 import { RestorePosition } from './restore/position.ts'

@@ -7,13 +7,13 @@ import type { Voucher } from '../../server/base/contract.ts'
 import type { Applied, GroupReply, Machine, MachineContext } from '../../server/base/machine.ts'
 import { type Part, type PartAsked, partOf } from '../../server/base/part.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../server/base/store.ts'
-import { dataKey, decodeVersioned } from '../../server/shardkv/keyspace.ts'
 import {
   readWriteRequest,
   type ShardkvRequest,
   writeWriteRequest,
 } from '../../server/shardkv/kv/operation.ts'
 import { runWrite } from '../../server/shardkv/kv/write.ts'
+import { dataKey, decodeVersioned } from '../../server/shardkv/layout.ts'
 import { OpenSessions } from '../../server/shardkv/sessions/open-sessions.ts'
 import { ABSENT, decodeShard, encodeShard, type ShardState } from '../../server/shardkv/shard.ts'
 import type { ShardkvReply } from '../../server/shardkv/wire/reply.ts'

@@ -4,6 +4,7 @@
 import { fnv1a, fnv1aBytes } from '../../server/base/bytes.ts'
 import type { Event, Message } from '../../server/base/contract.ts'
 import { prefixRange, type StoreReader } from '../../server/base/store.ts'
+import { countChange, NONE_COUNTED } from '../../server/shardkv/kv/shard-counts.ts'
 import {
   dataKey,
   decodeVersioned,
@@ -13,8 +14,7 @@ import {
   shardOfStoreKey,
   shardRangeAfter,
   shardRecordKey,
-} from '../../server/shardkv/keyspace.ts'
-import { countChange, NONE_COUNTED } from '../../server/shardkv/kv/shard-counts.ts'
+} from '../../server/shardkv/layout.ts'
 import { decodeShard, isServed } from '../../server/shardkv/shard.ts'
 import type { Config } from '../../server/shardmaster/config/config.ts'
 import type { AnyNode } from './node.ts'

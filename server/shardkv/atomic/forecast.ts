@@ -7,9 +7,9 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { dataKey, findVersioned, type Versioned } from '../keyspace.ts'
 import { type Condition, type Item, isTouch } from '../kv/operation.ts'
 import { isMet } from '../kv/value.ts'
+import { dataKey, findVersioned, type Versioned } from '../layout.ts'
 import type { GroupState } from '../state.ts'
 import type { Lock, LockTable } from './lock-table.ts'
 import type { LockWaits } from './lock-waits.ts'

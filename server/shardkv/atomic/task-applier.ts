@@ -9,6 +9,9 @@ import type { Applied, MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { AbortReason, ShardkvEvent } from '../event.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
+import type { DueKeys } from '../kv/expiry.ts'
+import { bytesOf, type Item, isTouch, keepsTtl, ttlOf } from '../kv/operation.ts'
+import { isMet, replace, roundsValue, setExpiry, usesValue, valueAfter } from '../kv/value.ts'
 import {
   dataKey,
   findVersioned,
@@ -17,10 +20,7 @@ import {
   relativeSessionKey,
   shardPrefix,
   type Versioned,
-} from '../keyspace.ts'
-import type { DueKeys } from '../kv/expiry.ts'
-import { bytesOf, type Item, isTouch, keepsTtl, ttlOf } from '../kv/operation.ts'
-import { isMet, replace, roundsValue, setExpiry, usesValue, valueAfter } from '../kv/value.ts'
+} from '../layout.ts'
 import type { Loads } from '../load/loads.ts'
 import { LocksInDoubt, reportResolved, resultInLostShard } from '../recovery/in-doubt.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'

@@ -4,7 +4,7 @@
 
 import { assert, isStrict } from '../../base/assert.ts'
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
-import type { Versioned } from '../keyspace.ts'
+import type { Versioned } from '../layout.ts'
 import { isAwaited, isServed, type ShardState } from '../shard.ts'
 import { isBefore, type Position } from './protocol.ts'
 

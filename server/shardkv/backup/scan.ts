@@ -4,7 +4,7 @@
 import { ByteReader, type ByteString, ByteWriter } from '../../base/bytes.ts'
 import { type BulkWork, costOf } from '../../base/pacer.ts'
 import { prefixRange, type StoreReader } from '../../base/store.ts'
-import { dataKey, decodeVersioned } from '../keyspace.ts'
+import { dataKey, decodeVersioned } from '../layout.ts'
 import { isWhole } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ReadStep, ScannedPart } from './protocol.ts'

@@ -5,7 +5,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { type BulkWork, KEY_COST } from '../../base/pacer.ts'
 import type { Store, StoreEntry } from '../../base/store.ts'
-import { isData, relativeKey, shardPrefix, shardRangeAfter } from '../keyspace.ts'
+import { isData, relativeKey, shardPrefix, shardRangeAfter } from '../layout.ts'
 import { COPY_END, type CopyPosition } from '../wire/message.ts'
 import type { ChangeTracker } from './changes.ts'
 

@@ -10,8 +10,8 @@ import type { Config } from '../../shardmaster/config/config.ts'
 import { digestOf } from '../../shardmaster/config/digest.ts'
 import { canAdopt } from '../config/tracker.ts'
 import { eventOf } from '../event.ts'
-import { isSession, relativeKey, shardRangeAfter } from '../keyspace.ts'
 import { NONE_COUNTED } from '../kv/shard-counts.ts'
+import { isSession, relativeKey, shardRangeAfter } from '../layout.ts'
 import { reopenShards } from '../recovery/apply.ts'
 import {
   ABSENT,

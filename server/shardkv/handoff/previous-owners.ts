@@ -4,7 +4,7 @@
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
-import { PREVIOUS_OWNERS_KEY } from '../keyspace.ts'
+import { PREVIOUS_OWNERS_KEY } from '../layout.ts'
 
 export class PreviousOwners {
   /** shard → gids, the more recent first; 0: none. */

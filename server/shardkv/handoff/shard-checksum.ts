@@ -6,7 +6,7 @@ import { KEY_COST } from '../../base/pacer.ts'
 import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { packedChecksum } from '../../paxos/chunk.ts'
-import { relativeKey, shardRangeAfter } from '../keyspace.ts'
+import { relativeKey, shardRangeAfter } from '../layout.ts'
 
 /** A multiplier that spreads an entry's hash over all bits of the checksum. */
 const SPREAD = 0x9e3779b1

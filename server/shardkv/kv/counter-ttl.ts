@@ -4,7 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { Store } from '../../base/store.ts'
-import { dataKey, decodeVersioned } from '../keyspace.ts'
+import { dataKey, decodeVersioned } from '../layout.ts'
 import type { GroupState } from '../state.ts'
 import type { KeyReply } from '../wire/reply.ts'
 import type { Write } from './operation.ts'

@@ -7,7 +7,7 @@ import { assert, isStrict } from '../../base/assert.ts'
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import { TIME_KEY } from '../keyspace.ts'
+import { TIME_KEY } from '../layout.ts'
 
 export class GroupTime {
   /** The latest time in the log. */

@@ -9,7 +9,7 @@ import {
   type StoreRange,
   type StoreReader,
 } from '../../base/store.ts'
-import { dataKey, type Versioned } from '../keyspace.ts'
+import { dataKey, type Versioned } from '../layout.ts'
 import { folderOf, type ListRange, listedAfter } from './list-order.ts'
 import type { ListRequest } from './operation.ts'
 import type { ValueScan } from './value-scan.ts'

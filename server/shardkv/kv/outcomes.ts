@@ -4,7 +4,7 @@
 
 import { ByteReader, ByteWriter, fnv1a, fnv1aBytes } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import { OUTCOMES_KEY } from '../keyspace.ts'
+import { OUTCOMES_KEY } from '../layout.ts'
 import type { RefusedReply, RunReply } from '../wire/reply.ts'
 
 export class OutcomeChecksum {

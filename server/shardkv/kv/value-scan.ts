@@ -10,7 +10,7 @@ import {
   type StoreEntry,
   type StoreRange,
 } from '../../base/store.ts'
-import { decodeVersioned, findVersioned, type Versioned } from '../keyspace.ts'
+import { decodeVersioned, findVersioned, type Versioned } from '../layout.ts'
 import type { ShardCounts } from './shard-counts.ts'
 
 export type ScannedStore = Pick<Store, 'range' | 'find' | 'findHead'>

@@ -4,7 +4,7 @@
 import { assert, isStrict, unreachable } from '../../base/assert.ts'
 import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
-import { dataKey, relativeDataKey, relativeDueKey, shardPrefix, Versioned } from '../keyspace.ts'
+import { dataKey, relativeDataKey, relativeDueKey, shardPrefix, Versioned } from '../layout.ts'
 import type { ShardState } from '../shard.ts'
 import type { RecentChanges } from '../watch/recent.ts'
 import type { Condition, LoggedWrite } from './operation.ts'

@@ -2,7 +2,7 @@
 
 import { ByteReader, ByteWriter } from '../../base/bytes.ts'
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
-import { RESTORE_KEY } from '../keyspace.ts'
+import { RESTORE_KEY } from '../layout.ts'
 
 export class RestorePosition {
   /** The configuration that began the restore, which identifies it. */

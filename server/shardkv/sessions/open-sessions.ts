@@ -8,7 +8,7 @@ import { OPEN_SESSIONS_BYTES_MAX, OPEN_SESSIONS_CHANGED_MAX } from '../../base/l
 import type { StoreReader, StoreTransaction } from '../../base/store.ts'
 import { decodeSession, OpenSession } from '../../replica/session.ts'
 import { labelOf, scopeOf, withoutLabel } from '../../replica/session-label.ts'
-import { sessionKey } from '../keyspace.ts'
+import { sessionKey } from '../layout.ts'
 import { RUN_REPLIES, type RunReply } from '../wire/reply.ts'
 
 /** A session in the cache. `isChanged` is true while it differs from its copy in the store. */

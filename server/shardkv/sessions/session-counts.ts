@@ -2,7 +2,7 @@
 // when the state is loaded, and the counts are then updated with each change.
 
 import type { StoreReader } from '../../base/store.ts'
-import { sessionRangeAfter } from '../keyspace.ts'
+import { sessionRangeAfter } from '../layout.ts'
 
 export class SessionCounts {
   private readonly counts = new Map<number, number>()

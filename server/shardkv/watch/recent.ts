@@ -8,7 +8,7 @@
 import { type ByteString, writeByteString, writeSlice, writeU32 } from '../../base/bytes.ts'
 import { RECENT_BYTES } from '../../base/limits.ts'
 import type { Journal } from '../backup/journal.ts'
-import type { Versioned } from '../keyspace.ts'
+import type { Versioned } from '../layout.ts'
 
 export type Change = {
   readonly shard: number

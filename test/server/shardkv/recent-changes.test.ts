@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RECENT_BYTES } from '../../../server/base/limits.ts'
-import { Versioned } from '../../../server/shardkv/keyspace.ts'
+import { Versioned } from '../../../server/shardkv/layout.ts'
 import { RecentChanges } from '../../../server/shardkv/watch/recent.ts'
 
 const test = suite('recent changes')

@@ -3,7 +3,7 @@
 
 import { CaptureError } from '../../../ops/backup/capture/port.ts'
 import { prefixRange } from '../../../server/base/store.ts'
-import { dataKey, decodeVersioned } from '../../../server/shardkv/keyspace.ts'
+import { dataKey, decodeVersioned } from '../../../server/shardkv/layout.ts'
 import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type { Cluster } from '../cluster.ts'
 import type { Site } from '../operator/site.ts'

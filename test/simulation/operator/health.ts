@@ -1,6 +1,6 @@
 // Finds why a cluster is not healthy, judged from inside all its replicas.
 
-import { decisionRange, dueRange, lockRange } from '../../../server/shardkv/keyspace.ts'
+import { decisionRange, dueRange, lockRange } from '../../../server/shardkv/layout.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
 import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
 import type { Config } from '../../../server/shardmaster/config/config.ts'

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { shardRecordKey } from '../../../server/shardkv/keyspace.ts'
+import { shardRecordKey } from '../../../server/shardkv/layout.ts'
 import { ABSENT, encodeShard } from '../../../server/shardkv/shard.ts'
 import { MemoryStore } from '../../../server/storage/memory.ts'
 import { World } from '../world.ts'

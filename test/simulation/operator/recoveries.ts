@@ -5,7 +5,7 @@ import { previewRecovery, type RecoveryPreview } from '../../../ops/recovery/rec
 import { HISTORY_MAX } from '../../../server/base/limits.ts'
 import { prefixRange, type StoreReader } from '../../../server/base/store.ts'
 import { requestRecovery } from '../../../server/runtime/recovery-request.ts'
-import { dataKey, shardRecordKey } from '../../../server/shardkv/keyspace.ts'
+import { dataKey, shardRecordKey } from '../../../server/shardkv/layout.ts'
 import { decodeShard, isWhole } from '../../../server/shardkv/shard.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
 import { Random } from '../../support/random.ts'

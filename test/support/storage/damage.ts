@@ -1,7 +1,7 @@
 // Corrupts a stored value as a bad disk would.
 
 import { join } from 'node:path'
-import { SHARDS } from '../../../server/shardkv/keyspace.ts'
+import { SHARDS } from '../../../server/shardkv/layout.ts'
 import { openLmdbStore } from '../../../server/storage/lmdb/lmdb-store.ts'
 import type { ClusterNode } from '../cluster/cluster.ts'
 

@@ -3,8 +3,8 @@
 import { Pacer } from '../../../../server/base/pacer.ts'
 import type { StoreRange } from '../../../../server/base/store.ts'
 import type { SizesSource } from '../../../../server/http/sizes/sampler.ts'
-import { dataKey, shardOfStoreKey } from '../../../../server/shardkv/keyspace.ts'
 import { type SizesQuery, sizesIn } from '../../../../server/shardkv/kv/list-sizes.ts'
+import { dataKey, shardOfStoreKey } from '../../../../server/shardkv/layout.ts'
 import { type Partitioner, shardOf } from '../../../../server/shardmaster/config/config.ts'
 
 /** `#` in the pattern is the key's number. Series are given in key order, and must not interleave. */

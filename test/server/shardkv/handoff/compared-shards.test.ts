@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import type { Event, Message } from '../../../../server/base/contract.ts'
 import { RULES } from '../../../../server/base/rules.ts'
 import { PROBE } from '../../../../server/shardkv/handoff/departures.ts'
-import { dataKey } from '../../../../server/shardkv/keyspace.ts'
+import { dataKey } from '../../../../server/shardkv/layout.ts'
 import {
   DirectedShards,
   KEYS,

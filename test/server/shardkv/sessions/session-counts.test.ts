@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SESSION_FORGET_MS } from '../../../../server/base/limits.ts'
-import { sessionRangeAfter } from '../../../../server/shardkv/keyspace.ts'
+import { sessionRangeAfter } from '../../../../server/shardkv/layout.ts'
 import { DirectedShards, KEYS } from '../../../support/core/directed-shards.ts'
 
 const test = suite('session counts')

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { ByteString } from '../../../../server/base/bytes.ts'
-import { dataKey, dueRange } from '../../../../server/shardkv/keyspace.ts'
+import { dataKey, dueRange } from '../../../../server/shardkv/layout.ts'
 import { packBlocks } from '../../../../server/storage/lmdb/block.ts'
 import type { Change } from '../../../../server/storage/lmdb/change.ts'
 import { Layer } from '../../../../server/storage/lmdb/layer.ts'

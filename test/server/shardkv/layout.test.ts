@@ -2,9 +2,9 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter, DecodeError } from '../../../server/base/bytes.ts'
 import { asBytes } from '../../../server/base/store.ts'
-import { decodeVersioned, Versioned } from '../../../server/shardkv/keyspace.ts'
+import { decodeVersioned, Versioned } from '../../../server/shardkv/layout.ts'
 
-const test = suite('keyspace')
+const test = suite('store layout')
 
 const VERSIONS = [1, 127, 128, 16_383, 16_384, 2 ** 31, 2 ** 32 + 1, 2 ** 49, 2 ** 53 - 1]
 
