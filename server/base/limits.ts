@@ -109,6 +109,19 @@ export const ROUTE_RECHECK_MS = 1_000
 /** Configurations in one response; each includes all shards and groups. */
 export const HISTORY_MAX = 1000
 
+// Keyspaces. The limits that etcd has too are its defaults.
+/** The size of one request of etcd's protocol, and so of a value. */
+export const KEYSPACE_REQUEST_BYTES_MAX = 1.5 * 1024 * 1024
+/** The operations in a branch of a transaction. A nested one gets what its parent leaves. */
+export const TXN_OPS_MAX = 128
+export const LEASE_SECONDS_MAX = 9_000_000_000
+/** Calls in one batch from the front to a leader. */
+export const KEYSPACE_CALLS_MAX = 1_000
+/** The size of such a batch. Many small operations take more bytes there than in protobuf. */
+export const KEYSPACE_BATCH_BYTES_MAX = 4 * 1024 * 1024
+/** Long polls that may wait at a leader: one for each front and watched keyspace. */
+export const KEYSPACE_POLLS_MAX = 10_000
+
 // HTTP server. Node's defaults (60 s for headers, 300 s for a request, unlimited connections) would
 // let slow clients exhaust the server.
 export const HEADERS_TIMEOUT_MS = 10_000

@@ -172,6 +172,11 @@ export interface Machine<Request, Reply> {
     waiter?: number | null,
   ): Reply | null
   /**
+   * The work of the commands since the last call, as a number of further commands. It decides only
+   * how many slots one step applies.
+   */
+  takeExtraCommands?(): number
+  /**
    * Whether a forced recovery omits this command if it is not known to be decided. `version` is the
    * cluster version.
    */

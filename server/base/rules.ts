@@ -153,6 +153,15 @@ export type Rules = {
    * (paxos/batch-order.ts).
    */
   readonly ordersBatches: boolean
+  /** Shards may hold keyspaces (shardkv/keyspaces/), and take their epoch along when they move. */
+  readonly hasKeyspaces: boolean
+  /** The cost after which a slot starts no further call, and the most of one transaction. */
+  readonly keyspaceWork: number
+  /** A new keyspace's quota in bytes, and how long it keeps its history. */
+  readonly keyspaceQuota: number
+  readonly keyspaceRetentionMs: number
+  /** After an election or a move, a lease has its TTL to be renewed, but at most this long. */
+  readonly leaseGraceMs: number
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -215,6 +224,11 @@ const VERSION_0 = {
   namesLostReplicas: false,
   serviceCopies: 1,
   ordersBatches: false,
+  hasKeyspaces: false,
+  keyspaceWork: 12_000,
+  keyspaceQuota: 2 * 1024 ** 3,
+  keyspaceRetentionMs: 3_600_000,
+  leaseGraceMs: 60_000,
 } as const
 
 const VERSION_1 = {
@@ -288,6 +302,7 @@ const VERSION_6 = {
   recordsHousekeeping: true,
   movesMachines: true,
   namesOperators: true,
+  hasKeyspaces: true,
 } as const
 
 /**

@@ -59,6 +59,7 @@ import { type LockStore, lockStore } from './locks/store.ts'
 import { ShardglassError } from './problem.ts'
 import { Relays } from './relay/relays.ts'
 import { servesKeys } from './routing/fallback.ts'
+import { ROUTED_ACCESS, type RoutedAccess } from './routing/routed-access.ts'
 import { Router } from './routing/router.ts'
 import { ShardmasterClient } from './shardmaster/client.ts'
 import type { ConfigView } from './shardmaster/config-decode.ts'
@@ -165,6 +166,7 @@ export class Clerk {
     delete: (key, options) =>
       this.run(() => operationOf({ op: 'delete', key }, options), options, keyExisted, 'lock'),
   }
+  private readonly shares: Connections[] = []
   private readonly numbering = new Numbering()
   private readonly turns = new CommitTurns()
   private readonly shardmasters: ShardmasterClient | null
@@ -233,6 +235,13 @@ export class Clerk {
    */
   deletePrefix(prefix: string, options: DeletePrefixOptions = NO_OPTIONS): Promise<number> {
     return deletePrefix(kind => this[BULK_KEYS](kind), prefix, options)
+  }
+
+  /** For use within Shardglass. Long polls would exhaust any limit on its connections. */
+  [ROUTED_ACCESS](): RoutedAccess {
+    const connections = this.connections.share(Number.POSITIVE_INFINITY)
+    this.shares.push(connections)
+    return { router: this.router, connections, token: this.options.token }
   }
 
   /** For use within Shardglass. Paced calls have their own queues, so no other waits with them. */
@@ -439,7 +448,8 @@ export class Clerk {
   async close(): Promise<void> {
     this.endRefresh()
     const { connections, unbatched, lockReads, shardmasters } = this
-    await Promise.all([connections, unbatched, lockReads, shardmasters].map(one => one?.close()))
+    const all = [connections, unbatched, lockReads, shardmasters, ...this.shares]
+    await Promise.all(all.map(one => one?.close()))
   }
 
   /**

@@ -374,6 +374,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
         const entry = peer.log.get(slot)
         assert(entry !== undefined, 'a decided slot is held until it is applied', slot)
         commands += Math.max(1, this.applySlot(slot, entry, transaction))
+        commands += this.machine.takeExtraCommands?.() ?? 0
         bytes += entry.value.length
         peer.applied += 1
         if (this.comparison.isDue) this.comparison.reportChecksum(transaction)

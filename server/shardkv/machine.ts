@@ -30,6 +30,7 @@ import { HandoffDestination } from './handoff/destination.ts'
 import { Moves } from './handoff/moves.ts'
 import { HandoffSource } from './handoff/source.ts'
 import { assertContents } from './invariants.ts'
+import { Keyspaces } from './keyspaces/keyspaces.ts'
 import { admitsMessage } from './kv/admission.ts'
 import { DueKeys } from './kv/expiry.ts'
 import { isRead, type ShardkvRequest } from './kv/operation.ts'
@@ -71,6 +72,8 @@ const KEEPS_SESSIONS_OPEN: ReadonlySet<LoggedCommand['type']> = new Set<LoggedCo
   'lapse',
   'task',
   'forget',
+  'keyspaceCalls',
+  'keyspaceUpkeep',
 ])
 
 /** Commands that may replace the data of a served shard without reporting each key. */
@@ -121,6 +124,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly views: SnapshotViews
   private readonly feeds: Feeds
   private readonly writes: Writes
+  private readonly keyspaces: Keyspaces
   private readonly sessionExpiry: SessionExpiry
   readonly dueKeys: DueKeys
   private readonly loader: RestoreLoader
@@ -161,6 +165,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.applier = new TaskApplier({ state, sessions, changes, loads, recent, dueKeys, held })
+    this.keyspaces = new Keyspaces({ state, sessions, changes, loads, recent })
     this.lockWaits = new LockWaits(held, state.taskTimeout)
     this.runner = new TaskRunner(state, this.applier, held, this.lockWaits)
     this.tasks = new TaskDispatcher(state, this.runner)
@@ -171,6 +176,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       waits: this.lockWaits,
       loader: this.loader,
       backups: this.backups,
+      keyspaces: this.keyspaces,
     })
     this.components = new Components(this.listComponents())
   }
@@ -179,7 +185,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private listComponents(): readonly Component[] {
     const { state, sessions, changes, held, backups, reporter, configs, source, destination } = this
     const { arrivals, loader, reconciler, locator, sessionExpiry, dueKeys, lockWaits } = this
-    const { tasks, transactions, requests, feeds, pauses, views } = this
+    const { tasks, transactions, requests, feeds, pauses, views, keyspaces } = this
     return [
       { load: store => state.load(store), onApplied: context => this.noteSettled(context) },
       { load: () => sessions.clear() },
@@ -261,6 +267,16 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       },
       { tick: context => requests.paced.tick(context), wakeAt: () => requests.paced.wakeAt },
       { ...onEveryEvent(context => feeds.tick(context)), wakeAt: () => feeds.wakeAt },
+      {
+        ...leaderWork(context => keyspaces.upkeep.tick(context)),
+        load: () => keyspaces.upkeep.clear(),
+        reset: () => keyspaces.upkeep.clear(),
+        wakeAt: () => keyspaces.upkeep.wakeAt,
+      },
+      {
+        ...onEveryEvent(context => keyspaces.respondToPolls(context)),
+        wakeAt: () => keyspaces.polls.wakeAt,
+      },
     ]
   }
 
@@ -425,12 +441,21 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'restore':
       case 'discardRestore':
         return this.loader.apply(command, { applied, transaction }, context)
+      case 'keyspaceCalls':
+        countFollowed(applied, context)
+        return this.keyspaces.apply(command, { applied, transaction }, context)
+      case 'keyspaceUpkeep':
+        return this.keyspaces.apply(command, { applied, transaction }, context)
       case 'lapse':
         this.dueKeys.apply(command, applied, transaction, context)
         return null
       default:
         return unreachable(command)
     }
+  }
+
+  takeExtraCommands(): number {
+    return this.keyspaces.takeCommands()
   }
 
   private adopt(

@@ -4,6 +4,7 @@
 
 import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
+import { rowPrefix } from '../base/keyspace-rows.ts'
 import type { GroupReply, MachineContext, Taken } from '../base/machine.ts'
 import { blocksWrite, type Lock, type LockTable } from './atomic/lock-table.ts'
 import type { LockWaits } from './atomic/lock-waits.ts'
@@ -13,6 +14,8 @@ import type { ConfigTracker } from './config/tracker.ts'
 import { VersionLag } from './config/version-lag.ts'
 import { HeldRequests } from './handoff/held-requests.ts'
 import type { HandoffSource } from './handoff/source.ts'
+import { isKeyspaceRequest, type KeyspaceRequest } from './keyspaces/calls.ts'
+import type { Keyspaces } from './keyspaces/keyspaces.ts'
 import {
   addsData,
   admitsWrite,
@@ -73,6 +76,7 @@ type Dependencies = {
   readonly transactions: Transactions
   readonly views: SnapshotViews
   readonly pauses: WritePauses
+  readonly keyspaces: Keyspaces
 }
 
 /** A request waits for a frozen shard for this many timeouts of the handoff. */
@@ -113,6 +117,7 @@ export class Requests {
     const { state, feeds } = this.dependencies
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
+    if (request.type === 'keyspace') return this.onKeyspace(id, request, context)
     if (!isBulk(request)) timeClient(id, request, context)
     if (request.type === 'list') return this.onList(id, request, context)
     if (request.type === 'snapshot') return this.onSnapshot(id, request, context)
@@ -187,6 +192,21 @@ export class Requests {
     if (home !== null && this.holdDuringHandoff(id, home, context)) return
     const onlyLeaderKnows = refusal.type === 'shardMoving' && !context.isLeader
     context.reply(id, onlyLeaderKnows ? notLeader(context) : refusal)
+  }
+
+  private onKeyspace(id: number, request: KeyspaceRequest, context: Context): void {
+    const { state, keyspaces } = this.dependencies
+    if (!context.rules.current.hasKeyspaces)
+      return context.reply(id, this.versionLag.refusal(context))
+    const shard = state.shardOfKey(rowPrefix(request.id))
+    const refusal = this.refusalIn(shard, context)
+    if (refusal !== null) {
+      if (this.holdDuringHandoff(id, shard, context)) return
+      const onlyLeaderKnows = refusal.type === 'shardMoving' && !context.isLeader
+      return context.reply(id, onlyLeaderKnows ? notLeader(context) : refusal)
+    }
+    if (request.kind !== 'poll') timeClient(id, request, context)
+    rejectUnlessTaken(id, keyspaces.submit(id, request, shard ?? 0, context), context)
   }
 
   private onSnapshot(id: number, request: SnapshotRequest, context: Context): void {
@@ -380,6 +400,7 @@ export class Requests {
       }
     }
     if (isSnapshotRequest(request)) return this.dependencies.views.run(request, context)
+    if (isKeyspaceRequest(request)) return this.dependencies.keyspaces.read(request, context)
     assert(isRead(request), 'only reads wait for a confirmation')
     return this.reads.read(request, context)
   }

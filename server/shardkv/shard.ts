@@ -76,6 +76,8 @@ export type ShardState = ShardCounts & {
   readonly isSuspended: boolean
   /** The data is gone. The shard moves like any other, but requests fail until it is reopened. */
   readonly isLost: boolean
+  /** The epoch of the group that the shard came from, if that was ahead of this group's. */
+  readonly epoch?: number
 }
 
 export const ABSENT: Readonly<ShardState> = {
@@ -209,6 +211,7 @@ export function change(
 /** Flags at the end of a record, from cluster version 3 on. */
 const SUSPENDED = 1
 const LOST = 2
+const HAS_EPOCH = 4
 
 export function encodeShard(state: ShardState): Uint8Array {
   const writer = new ByteWriter(48)
@@ -226,12 +229,14 @@ export function encodeShard(state: ShardState): Uint8Array {
     .uint(state.sample)
   // A record of cluster version 0 ends here.
   const { copy, upTo, timeOffset, transactionEntries } = state
-  const flags = (state.isSuspended ? SUSPENDED : 0) | (state.isLost ? LOST : 0)
+  const flags =
+    (state.isSuspended ? SUSPENDED : 0) | (state.isLost ? LOST : 0) | (state.epoch ? HAS_EPOCH : 0)
   const hasVersion2Fields = timeOffset !== 0 || transactionEntries > 0 || flags > 0
   if (copy > 0 || hasVersion2Fields) writer.uint(copy).uint(upTo)
   if (hasVersion2Fields)
     writer.uint(Math.max(0, timeOffset)).uint(Math.max(0, -timeOffset)).uint(transactionEntries)
   if (flags > 0) writer.uint(flags)
+  if (state.epoch) writer.uint(state.epoch)
   return writer.done()
 }
 
@@ -264,8 +269,9 @@ export function decodeShard(bytes: Uint8Array): ShardState {
       : { timeOffset: reader.uint() - reader.uint(), transactionEntries: reader.uint() }
   const flags = reader.remaining === 0 ? 0 : reader.uint()
   const flagged = { isSuspended: (flags & SUSPENDED) > 0, isLost: (flags & LOST) > 0 }
+  const epoch = (flags & HAS_EPOCH) > 0 && { epoch: reader.uint() }
   reader.end()
-  return { ...state, ...copied, ...later, ...flagged }
+  return { ...state, ...copied, ...later, ...flagged, ...epoch }
 }
 
 /** Reads the fields for sampled counts, with defaults for older records that end before them. */

@@ -83,6 +83,8 @@ export class GroupState {
   servedChanges = 0
   /** Shards that have become served here, and whose TTL index the leader has not scanned yet. */
   readonly newlyServed = new Set<number>()
+  /** The same for the leader's search for keyspaces. A reopened shard counts as newly served. */
+  readonly unsearched = new Set<number>()
   /** Shards with locks or decisions of unfinished transactions. */
   readonly inTransactions = new Set<number>()
   /** Shards that are whole here, but suspended until a recovery has reconciled them. */
@@ -173,6 +175,11 @@ export class GroupState {
     for (const [shard, state] of this.shards) if (isWhole(state)) this.setShard(shard, state)
   }
 
+  /** The floor for the revisions of the shard's keyspaces. */
+  epochOf(shard: number): number {
+    return Math.max(this.recovery.epoch, this.shard(shard).epoch ?? 0)
+  }
+
   /** Call this after changing the counters of a shard's record in place. */
   countChanged(shard: number): void {
     this.dirty.add(shard)
@@ -196,6 +203,7 @@ export class GroupState {
     if (isServed(state) && !isServed(before)) this.newlyServed.add(shard)
     const isServedAlike = isServed(state) === isServed(before) && state.isLost === before.isLost
     if (!isServedAlike) this.servedChanges += 1
+    if (!isServedAlike) this.unsearched.add(shard)
     if (state.transactionEntries > 0) this.inTransactions.add(shard)
     else this.inTransactions.delete(shard)
     this.shards.set(shard, state)

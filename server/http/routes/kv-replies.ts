@@ -378,9 +378,14 @@ export function createGateway(
     decide: decideShardkvRetry,
     admission: FORWARDING_ADMISSION,
     outcomeOf: reply => (reply.type === 'each' ? (reply.replies[0] ?? reply) : reply).type,
-    mayChange: ({ type }) =>
-      type === 'write' || type === 'writes' || type === 'atomic' || type === 'restore',
+    mayChange,
   })
+}
+
+function mayChange(request: ShardkvRequest): boolean {
+  const { type } = request
+  if (type === 'keyspace') return request.session !== undefined
+  return type === 'write' || type === 'writes' || type === 'atomic' || type === 'restore'
 }
 
 export function decideShardkvRetry(reply: ShardkvReply): RetryDecision {

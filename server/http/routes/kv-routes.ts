@@ -24,6 +24,7 @@ import { sizesRoute } from '../sizes/sizes-route.ts'
 import type { ClusterFeed } from '../watch/cluster-feed.ts'
 import { backupRoute } from './backup-route.ts'
 import { type KeyCall, keyRoutes } from './key-routes.ts'
+import { keyspaceRoute } from './keyspace-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
 import { deletePrefixRoute } from './kv-delete-prefix.ts'
@@ -52,6 +53,7 @@ export function kvRoutes(feed: ClusterFeed): readonly Route<KvRoutesOptions>[] {
     ...watchRoutes(watches),
     ...lockRoutes(watches),
     backupRoute(),
+    keyspaceRoute(),
   ]
 }
 

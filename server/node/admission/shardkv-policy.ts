@@ -38,6 +38,9 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
         return request.step.op === 'poll' && request.step.after?.scan !== null ? 'read' : null
       case 'atomic':
         return 'transaction'
+      case 'keyspace':
+        if (request.kind === 'poll') return null
+        return request.kind === 'read' ? 'read' : 'write'
       default:
         return null
     }
@@ -53,6 +56,8 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
         return TRANSACTION_FACTOR * costOfWrites(request.items)
       case 'gets':
         return 1 + request.keys.length
+      case 'keyspace':
+        return 1 + request.count + (request.calls.length >> 10)
       case 'snapshot':
         return 1 + Math.ceil(keysScannedBy(request.step) / LISTED_KEYS_PER_COST)
       case 'list':
@@ -79,6 +84,7 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
   },
 
   isRenewal(request) {
+    if (request.type === 'keyspace') return request.kind === 'renew'
     if (request.type === 'writes') return request.writes.every(isRenewal)
     return request.type === 'write' && isRenewal(request)
   },

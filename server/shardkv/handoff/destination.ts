@@ -345,7 +345,7 @@ export class HandoffDestination {
   private install(
     shard: number,
     whole: ShardState,
-    { version, time, now = 0, isLost = false }: LoggedTotal,
+    { version, time, now = 0, isLost = false, epoch = 0 }: LoggedTotal,
     { slot, wallMs: loggedMs }: Applied,
     context: Context,
   ): void {
@@ -362,6 +362,7 @@ export class HandoffDestination {
       installed: config,
       version,
       timeOffset,
+      ...(epoch > this.state.recovery.epoch && { epoch }),
     })
     const fields = { from, keys, bytes, slot, loggedMs, isFirst: false }
     event({ type: 'handoffInstalled', config, shard, ...fields, isLeader })

@@ -318,7 +318,9 @@ export class HandoffSource {
     const { keys, bytes, version, counting, sample, isLost } = this.state.shard(shard)
     const total = { keys, bytes, version, sample: counting === 'sample' ? sample : 1 }
     if (!rules.current.keysExpire) return total
-    return { ...total, time: this.state.timeAt(shard, now.micros), ...(isLost && { isLost }) }
+    const epoch = rules.current.hasKeyspaces ? this.state.epochOf(shard) : 0
+    const time = this.state.timeAt(shard, now.micros)
+    return { ...total, time, ...(isLost && { isLost }), ...(epoch > 0 && { epoch }) }
   }
 
   private noteSent(

@@ -19,6 +19,7 @@ import {
 import type { Rules } from '../../base/rules.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { BackupRequest } from '../backup/protocol.ts'
+import type { KeyspaceRequest } from '../keyspaces/calls.ts'
 import type { RestoreRequest } from '../restore/batch.ts'
 import type { SnapshotRequest } from '../snapshot/protocol.ts'
 import type { ListOrder } from './list-order.ts'
@@ -210,6 +211,7 @@ export type ShardkvRequest =
   | RestoreRequest
   | BackupRequest
   | SnapshotRequest
+  | KeyspaceRequest
 
 export function needsVersion3(request: ShardkvRequest): boolean {
   if (request.type === 'write') return keepsTtl(request.write)

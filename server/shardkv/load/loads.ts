@@ -48,13 +48,17 @@ export class Loads {
     if (isConflict && context.isLeader) context.event({ type: 'keyConflicted', shard, key })
   }
 
+  onKeyspaceCalls(shard: number, count: number): void {
+    this.add(shard, count)
+  }
+
   private sample(shard: number, key: ByteString, isWrite: boolean, context: Context): void {
     const weight = this.sampler.weigh(context.now.micros)
     if (weight > 0) context.event({ type: 'keySampled', shard, key, isWrite, weight })
   }
 
-  private add(shard: number): void {
-    this.counts.set(shard, (this.counts.get(shard) ?? 0) + 1)
+  private add(shard: number, count = 1): void {
+    this.counts.set(shard, (this.counts.get(shard) ?? 0) + count)
   }
 
   /** Updates the averages, at most once a second, and returns shard → requests per second. */

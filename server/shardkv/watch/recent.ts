@@ -6,6 +6,7 @@
 // collection would take a fifth of a put's CPU time.
 
 import { type ByteString, writeByteString, writeSlice, writeU32 } from '../../base/bytes.ts'
+import { isRow, ROW_MARK } from '../../base/keyspace-rows.ts'
 import { RECENT_BYTES } from '../../base/limits.ts'
 import type { Journal } from '../backup/journal.ts'
 import type { Versioned } from '../layout.ts'
@@ -68,9 +69,16 @@ export class RecentChanges {
     this.views = views
   }
 
-  add({ shard, version, key, next, isExpired }: AppliedChange): void {
+  add(change: AppliedChange): void {
+    const { shard, version, key, next, isExpired } = change
     this.journal?.onWrite(shard, key, version, next)
+    // A keyspace's row leaves an empty change, since watches need consecutive versions.
+    if (isRow(key)) return this.append({ shard, version, key: ROW_MARK, next: null, isExpired })
     this.views?.onChange(key, isExpired)
+    this.append(change)
+  }
+
+  private append({ shard, version, key, next, isExpired }: AppliedChange): void {
     const size = next?.size ?? 0
     const position = this.allocate(HEAD_BYTES + key.length + size)
     const chunk = this.chunks.at(-1) ?? Buffer.alloc(0)

@@ -1,5 +1,6 @@
 // The schemas of the requests that nodes forward to a shardkv replica, and of the replies.
 
+import { KEYSPACE_ID_MAX } from '../../base/keyspace-rows.ts'
 import {
   ATOMIC_KEYS_MAX,
   BATCH_REQUEST_OPS_MAX,
@@ -34,6 +35,7 @@ import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../../replica/session-label.ts'
 import { client, label, leader, number, session } from '../../shardmaster/calls.ts'
 import { gid, servers } from '../../shardmaster/config/schema.ts'
 import { backupResult, backupStep } from '../backup/protocol.ts'
+import { CALL_KINDS } from '../keyspaces/calls.ts'
 import type { Folders } from '../kv/list-order.ts'
 import {
   asksForSizes,
@@ -159,6 +161,7 @@ const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_RE
 
 /** The rejection of a request that a peer at cluster `version` would misread; otherwise null. */
 function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | null {
+  if (version < 6 && request.type === 'keyspace') return { type: 'olderRules' }
   if (version < 5 && asksForSizes(request)) return { type: 'olderRules' }
   if (version < 4 && needsVersion4(request)) return { type: 'olderRules' }
   if (version >= 3 || !needsVersion3(request)) return null
@@ -186,6 +189,7 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
     'restore',
     'backup',
     'snapshot',
+    'keyspace',
   ] satisfies ShardkvRequest['type'][],
   forWire3,
   refusalAt,
@@ -221,6 +225,14 @@ export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
     atomic: variant({ session, items }),
     restore: restoreRequest,
     snapshot: snapshotRequest,
+    keyspace: variant({
+      id: integer(0, KEYSPACE_ID_MAX),
+      kind: oneOf(...CALL_KINDS),
+      calls: bytes,
+      count: uint,
+      addsData: flag,
+      session: optional(session),
+    }),
     changes: variant({
       gid,
       after: list(pair(uint, uint), WATCH_SHARDS_MAX),

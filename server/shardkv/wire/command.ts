@@ -20,6 +20,7 @@ import {
 } from '../atomic/task.ts'
 import { type BackupCommand, readBackupCommand, writeBackupCommand } from '../backup/command.ts'
 import { type RebaseStep, readRebaseStep, writeRebaseStep } from '../handoff/rebase.ts'
+import { type KeyspaceCommand, keyspaceCommandForm } from '../keyspaces/command.ts'
 import {
   type LoggedWrite,
   type MultiKeyRequest,
@@ -111,6 +112,7 @@ export type Command =
   | StoreCopyChunkCommand
   | RestoreCommand
   | BackupCommand
+  | KeyspaceCommand
   | { readonly type: 'rebase'; readonly step: RebaseStep }
   | { readonly type: 'recovery'; readonly step: RecoveryStep }
   /** A step of a transaction. `time`: the group's time as the leader measured it. */
@@ -181,11 +183,14 @@ const KINDS = [
   'configDelta',
   'membersConfig',
   'membersDelta',
+  'keyspaceCalls',
+  'keyspaceUpkeep',
 ] as const
 
 /** The initial buffer size for a large command, which avoids copying as the buffer grows. */
 function estimatedBytes(command: Command): number {
   if (command.type === 'writes') return sizeOf(command.request)
+  if (command.type === 'keyspaceCalls') return command.calls.length + 256
   if (command.type !== 'storeCopyChunk' && command.type !== 'storeChunk') return 0
   return command.entries.reduce((sum, [key, value]) => sum + key.length + value.length + 8, 256)
 }
@@ -247,6 +252,10 @@ export function encodeCommand(command: Command): Uint8Array {
       return writer.done()
     case 'forget':
       return writeFinished(writer, command.finished).done()
+    case 'keyspaceCalls':
+    case 'keyspaceUpkeep':
+      keyspaceCommandForm.write(writer, command)
+      return writer.done()
     case 'lapse':
       return writeShards(writer.uint(command.time), command.shards).done()
   }
@@ -314,6 +323,9 @@ export function readCommand(reader: ByteReader): LoggedCommand {
       return { type }
     case 'forget':
       return { type, finished: readFinished(reader) }
+    case 'keyspaceCalls':
+    case 'keyspaceUpkeep':
+      return keyspaceCommandForm.read(reader, 0)
     case 'lapse': {
       const time = reader.uint()
       return { type, time, shards: readShards(reader) }
@@ -357,12 +369,17 @@ function readEntries(reader: ByteReader): readonly StoreEntry[] {
   return entries
 }
 
+/** Added to the kind of a total that has a time, if an epoch follows. */
+const WITH_EPOCH = 2
+
 function writeTotal(writer: ByteWriter, total: LoggedTotal | null): ByteWriter {
   if (total === null) return writer.u8(0)
-  const { keys, bytes, version, sample, time, now = 0 } = total
-  writer.u8(time === undefined ? 3 : total.isLost ? 5 : 4)
+  const { keys, bytes, version, sample, time, now = 0, epoch } = total
+  writer.u8(time === undefined ? 3 : (total.isLost ? 5 : 4) + (epoch ? WITH_EPOCH : 0))
   writer.uint(keys).uint(bytes).uint(version).uint(sample)
-  return time === undefined ? writer : writer.uint(time).uint(now)
+  if (time === undefined) return writer
+  writer.uint(time).uint(now)
+  return epoch ? writer.uint(epoch) : writer
 }
 
 function readTotal(reader: ByteReader): LoggedTotal | null {
@@ -373,5 +390,6 @@ function readTotal(reader: ByteReader): LoggedTotal | null {
   const sample = kind >= 3 ? reader.uint() : kind === 2 ? LEGACY_SAMPLE : 1
   if (kind < 4) return { ...total, sample }
   const timed = { ...total, sample, time: reader.uint(), now: reader.uint() }
-  return kind === 5 ? { ...timed, isLost: true } : timed
+  const whole = kind >= 4 + WITH_EPOCH ? { ...timed, epoch: reader.uint() } : timed
+  return kind % WITH_EPOCH === 1 ? { ...whole, isLost: true } : whole
 }

@@ -56,6 +56,8 @@ export type ShardTotal = {
   /** The shard's clock for TTLs; missing at cluster versions without TTLs. */
   readonly time?: number
   readonly isLost?: boolean
+  /** The shard's epoch, for its keyspaces; missing below cluster version 6, or if it is 0. */
+  readonly epoch?: number
 }
 
 /**
@@ -123,6 +125,7 @@ const total = object<ShardTotal>({
   sample: uint,
   time: optional(uint),
   isLost: optional(flag),
+  epoch: optional(uint),
 })
 const place = object<CopyPosition>({ cursor: storeKey, upTo: uint })
 const credit = object<CopyCredit>({ rate: uint, window: uint, waitMicros: uint })

@@ -3,6 +3,7 @@
 // where the shardmasters lost data and rebuilt their history (rebuild/).
 
 import { type ByteString, fnv1a } from '../../base/bytes.ts'
+import { isRow, keyspaceOfRow } from '../../base/keyspace-rows.ts'
 import type { Config, Partitioner } from './schema.ts'
 
 export type { Cause, Config, Partitioner, ShardMove } from './schema.ts'
@@ -43,6 +44,7 @@ export function nodesOf(config: Pick<Config, 'groups' | 'addresses'>): readonly 
 
 /** The shard of a key, which is given as one character per UTF-8 byte. */
 export function shardOf(key: ByteString, partitioner: Partitioner, shardCount: number): number {
+  if (isRow(key)) return keyspaceOfRow(key) % shardCount
   const hash = partitioner === 'hash' ? fnv1a(key) : key.charCodeAt(0)
   return hash % shardCount
 }

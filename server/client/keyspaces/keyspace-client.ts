@@ -1,0 +1,194 @@
+// Runs calls on one keyspace. Calls that arrive while earlier batches are in flight share the next.
+// Reads, writes and renewals queue apart, so a large delete or list holds up no lease.
+//
+// Each batch in flight has a session of its own, whose only reply is that batch's. No reply is
+// therefore evicted before its retry, however large the others are.
+
+import { ByteWriter } from '../../base/bytes.ts'
+import { Fifo } from '../../base/fifo.ts'
+import { KEYSPACE_BATCH_BYTES_MAX, KEYSPACE_CALLS_MAX } from '../../base/limits.ts'
+import {
+  addsData,
+  type Call,
+  type CallKind,
+  callForm,
+  isLogged,
+  kindOf,
+} from '../../shardkv/keyspaces/calls.ts'
+import { encode } from '../../shardkv/keyspaces/form.ts'
+import type { Result } from '../../shardkv/keyspaces/results.ts'
+import { hasCode, ShardglassError } from '../problem.ts'
+import type { Link } from './link.ts'
+
+/** Time and chance, which the simulation replaces. */
+export type Environment = {
+  nowMs(): number
+  /** With 0, resolves once the input of this turn of the event loop has been handled. */
+  sleep(ms: number): Promise<void>
+  /** Resolves like `sleep`, but keeps no process alive. */
+  idle(ms: number): Promise<void>
+  /** A random whole number from 1 to 2^53 − 1. */
+  randomId(): number
+}
+
+export type CallContext = {
+  /** In ms of `nowMs`. Without one, each call on the keyspace gets CALL_TIMEOUT_MS. */
+  readonly deadlineAt?: number
+  /** Whether the caller has gone. Its call is then not sent. */
+  readonly isCancelled?: () => boolean
+}
+
+export type KeyspaceClientOptions = {
+  readonly id: number
+  readonly caller: string | null
+  readonly link: Link
+  readonly environment: Environment
+}
+
+export type FinalResult = Exclude<Result, { type: 'again' }>
+
+type Waiting = {
+  readonly call: Call
+  readonly encoded: Uint8Array
+  readonly deadlineAt: number
+  readonly context: CallContext
+  resolve(result: FinalResult): void
+  reject(error: unknown): void
+}
+type Session = { readonly client: string; number: number }
+type Lane = { readonly queue: Fifo<Waiting>; bytes: number; senders: number; isStarting: boolean }
+
+/** Outlasts a failover and the pause of a move. */
+export const CALL_TIMEOUT_MS = 15_000
+const CALL_TIMEOUT_MS_MAX = 60_000
+/** Batches of one kind in flight: one in the log, and the next on its way there. */
+const SENDERS_MAX = 2
+/** A batch is sent once it has this size, which fills a slot. */
+const BATCH_BYTES = 512 * 1024
+const QUEUED_CALLS_MAX = 50_000
+const QUEUED_BYTES_MAX = 256 * 1024 * 1024
+/** The pause after a batch of which no call has run. */
+const AGAIN_MS = 5
+
+export class KeyspaceClient {
+  readonly id: number
+  readonly environment: Environment
+  private readonly options: KeyspaceClientOptions
+  private readonly lanes = new Map<CallKind, Lane>()
+  private readonly idleSessions: Session[] = []
+
+  constructor(options: KeyspaceClientOptions) {
+    this.options = options
+    this.id = options.id
+    this.environment = options.environment
+  }
+
+  /** Rejects with a ShardglassError, whose `outcome` says whether a write may have run. */
+  call(call: Call, context: CallContext = {}): Promise<FinalResult> {
+    return new Promise((resolve, reject) => {
+      const now = this.environment.nowMs()
+      const { deadlineAt: given = now + CALL_TIMEOUT_MS } = context
+      const deadlineAt = Math.min(given, now + CALL_TIMEOUT_MS_MAX)
+      const encoded = encode(callForm, call)
+      // The batch's count takes one more byte.
+      if (encoded.length >= KEYSPACE_BATCH_BYTES_MAX)
+        throw unsent('too-large', 'the call exceeds the size of a batch')
+      const kind = kindOf(call)
+      // A poll is always alone, and waits for no other.
+      const lane = kind === 'poll' ? newLane() : (this.lanes.get(kind) ?? newLane())
+      if (kind !== 'poll') this.lanes.set(kind, lane)
+      if (lane.queue.length >= QUEUED_CALLS_MAX || lane.bytes >= QUEUED_BYTES_MAX)
+        throw unsent('overloaded', 'too many calls wait for this keyspace')
+      lane.queue.push({ call, encoded, deadlineAt, context, resolve, reject })
+      lane.bytes += encoded.length
+      if (!lane.isStarting && lane.senders < SENDERS_MAX) void this.drain(lane, kind)
+    })
+  }
+
+  private async drain(lane: Lane, kind: CallKind): Promise<void> {
+    lane.senders += 1
+    lane.isStarting = true
+    if (kind !== 'poll') await this.environment.sleep(0)
+    lane.isStarting = false
+    const session = isLogged(kind) ? (this.idleSessions.pop() ?? this.newSession()) : null
+    for (let batch = this.take(lane); batch.length > 0; batch = this.take(lane)) {
+      const left = await this.send(batch, session)
+      if (left.length === batch.length) await this.environment.sleep(AGAIN_MS)
+      for (const waiting of left.toReversed()) {
+        lane.queue.unshift(waiting)
+        lane.bytes += waiting.encoded.length
+      }
+    }
+    if (session !== null) this.idleSessions.push(session)
+    lane.senders -= 1
+  }
+
+  private take(lane: Lane): readonly Waiting[] {
+    const now = this.environment.nowMs()
+    const batch: Waiting[] = []
+    let bytes = 0
+    while (batch.length < KEYSPACE_CALLS_MAX) {
+      const next = lane.queue.shift()
+      if (next === undefined) break
+      bytes += next.encoded.length
+      if (bytes > BATCH_BYTES && batch.length > 0) {
+        lane.queue.unshift(next)
+        break
+      }
+      lane.bytes -= next.encoded.length
+      if (next.context.isCancelled?.()) next.reject(unsent('aborted', 'aborted by the caller'))
+      else if (next.deadlineAt <= now)
+        next.reject(unsent('timeout', 'deadline exceeded in a queue'))
+      else batch.push(next)
+    }
+    return batch
+  }
+
+  /** Settles the calls that have run or failed, and returns the others. */
+  private async send(batch: readonly Waiting[], session: Session | null): Promise<Waiting[]> {
+    const { id, caller, link } = this.options
+    const writer = new ByteWriter().uint(batch.length)
+    for (const { encoded } of batch) writer.raw(encoded)
+    const deadlineAt = Math.max(...batch.map(waiting => waiting.deadlineAt))
+    try {
+      const results = await link({
+        id,
+        caller,
+        calls: writer.done(),
+        session: session && {
+          client: session.client,
+          acked: session.number,
+          number: ++session.number,
+        },
+        timeoutMs: deadlineAt - this.environment.nowMs(),
+        isLongPoll: batch.some(({ call }) => call.type === 'changes' && call.waitMs > 0),
+      })
+      return batch.filter((waiting, index) => {
+        const result = results[index]
+        if (result?.type === 'again') return true
+        if (result === undefined) waiting.reject(new Error('a reply lacks the result of a call'))
+        else waiting.resolve(result)
+        return false
+      })
+    } catch (error) {
+      // A full disk refuses a whole batch for any call in it that adds data.
+      const isFull = hasCode(error, 'disk-full') && error.outcome === 'not_applied'
+      const mayPass = ({ call }: Waiting): boolean => isFull && !addsData(call)
+      for (const waiting of batch) if (!mayPass(waiting)) waiting.reject(error)
+      return batch.filter(mayPass)
+    }
+  }
+
+  private newSession(): Session {
+    const part = (): string => this.environment.randomId().toString(36)
+    return { client: `ks-${part()}-${part()}`, number: 0 }
+  }
+}
+
+function newLane(): Lane {
+  return { queue: new Fifo(), bytes: 0, senders: 0, isStarting: false }
+}
+
+function unsent(code: string, detail: string): ShardglassError {
+  return new ShardglassError({ code, detail, outcome: 'not_applied' })
+}

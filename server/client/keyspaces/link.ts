@@ -1,0 +1,135 @@
+// Carries a batch of calls to the leader that serves its keyspace, by the Clerk's routes. It rides
+// out elections and moves: all attempts have one request number, so a batch runs at most once.
+
+import { DecodeError } from '../../base/bytes.ts'
+import { rowPrefix } from '../../base/keyspace-rows.ts'
+import { RETRY_AFTER_MS_MAX } from '../../base/limits.ts'
+import type { RequestId } from '../../replica/session.ts'
+import { decode } from '../../shardkv/keyspaces/form.ts'
+import { type Result, resultsForm } from '../../shardkv/keyspaces/results.ts'
+import { type Attempt, CallTime, untilDone } from '../calls/retry.ts'
+import { timeHeaders } from '../calls/time-headers.ts'
+import { type Answer, type Exchange, failure } from '../connection/connections.ts'
+import { errorOf, isAboutAddress, notUnderstood, readProblem } from '../problem.ts'
+import { ROUTED_ACCESS, type RoutedAccess } from '../routing/routed-access.ts'
+import type { Target } from '../routing/router.ts'
+
+export const KEYSPACE_PATH = '/v1/keyspace-calls'
+/** Names the token for which the front calls. Nodes believe it only beside the peer token. */
+export const CALLER_HEADER = 'shardglass-caller'
+
+export type Batch = {
+  /** The keyspace. */
+  readonly id: number
+  readonly calls: Uint8Array
+  /** Null unless the batch is logged. */
+  readonly session: RequestId | null
+  readonly caller: string | null
+  readonly timeoutMs: number
+  /** A long poll gets one attempt, so that its sender learns at once of a lost leader. */
+  readonly isLongPoll: boolean
+}
+
+/** Resolves to one result per call. Rejects with a ShardglassError. */
+export type Link = (batch: Batch) => Promise<readonly Result[]>
+
+type Results = readonly Result[]
+
+const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
+/** Waiting does not help these, and the caller has to tell its own clients. */
+const FINAL_CODES = new Set(['restoring', 'shard-lost', 'disk-full'])
+
+export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }): Link {
+  const access = clerk[ROUTED_ACCESS]()
+  return batch => {
+    const time = new CallTime(batch.timeoutMs, undefined)
+    return untilDone(time, async () => {
+      const step = await attempt(access, batch, time)
+      return step.type === 'again' && batch.isLongPoll ? { ...step, type: 'failed' } : step
+    })
+  }
+}
+
+async function attempt(
+  access: RoutedAccess,
+  batch: Batch,
+  time: CallTime,
+): Promise<Attempt<Results>> {
+  const { router, connections } = access
+  const key = rowPrefix(batch.id)
+  const target = router.target(key)
+  if (target === null) {
+    const error = await time.during(router.refresh())
+    if (error && error.code !== 'timeout') return { type: 'failed', error }
+    return { type: 'again', error: router.whyNoTarget(), isImmediate: router.target(key) !== null }
+  }
+  const timeoutMs = Math.max(1, time.leftMs())
+  const request = requestOf(access, batch, target, time)
+  const copy = (): Exchange | null => {
+    if (batch.isLongPoll || !router.retryBudget.take()) return null
+    time.mayHaveRun ||= batch.session !== null
+    return request
+  }
+  const others = router.hasOthers ? () => router.othersFor(target.base, key) : null
+  const evidence = { others, copy, copyTo: () => router.endpointAfter(target.base) }
+  const answer = await connections.exchange(target.base, request, { timeoutMs, evidence })
+  return interpret(access, answer, { target, time, isWrite: batch.session !== null })
+}
+
+function requestOf(
+  { router, token }: RoutedAccess,
+  { id, calls, session, caller }: Batch,
+  target: Target,
+  time: CallTime,
+): Exchange {
+  const headers = {
+    authorization: `Bearer ${token}`,
+    'content-type': 'application/octet-stream',
+    ...(caller !== null && { [CALLER_HEADER]: caller }),
+    ...(session !== null && {
+      'idempotency-key': `${session.client}/${session.number}`,
+      'shardglass-acked': String(session.acked),
+    }),
+    ...router.headersFor(target.base),
+    ...time.retries?.headers(),
+    ...timeHeaders(Math.max(1, time.leftMs())),
+  }
+  return { method: 'POST', path: `${KEYSPACE_PATH}?id=${id}`, headers, body: calls }
+}
+
+async function interpret(
+  { router }: RoutedAccess,
+  answer: Answer,
+  { target, time, isWrite }: { target: Target; time: CallTime; isWrite: boolean },
+): Promise<Attempt<Results>> {
+  if (answer.type === 'failed') {
+    const error = failure(answer, isWrite, target.base)
+    if (answer.reason === 'aborted') return { type: 'failed', error }
+    router.suspect(target)
+    void router.refresh()
+    return { type: 'again', error }
+  }
+  const { status, body, headers } = answer
+  if (status === 200) {
+    const now = performance.now()
+    router.retryBudget.onSuccess()
+    router.onServed(target, now)
+    router.onConfigSeen(Number(headers['shardglass-config'] ?? 0), now)
+    try {
+      return { type: 'done', value: decode(resultsForm, body) }
+    } catch (cause) {
+      if (!(cause instanceof DecodeError)) throw cause
+      return { type: 'failed', error: notUnderstood(target.base, status, isWrite, cause) }
+    }
+  }
+  const problem = readProblem(status, body)
+  const error = errorOf(problem, status, isWrite)
+  if (isAboutAddress(status, problem)) router.onRefused(target)
+  if (!RETRIED.has(status) || FINAL_CODES.has(problem.code)) return { type: 'failed', error }
+  if (status === 429) return { type: 'again', error, waitMs: RETRY_AFTER_MS_MAX }
+  if (problem.retryAfterMs !== undefined)
+    return router.retryBudget.afterRefusal(error, problem.retryAfterMs, time)
+  const hint = router.learn(target, problem)
+  if (hint === 'config') await time.during(router.refresh())
+  return { type: 'again', error, isImmediate: hint !== 'wait' }
+}

@@ -1,0 +1,117 @@
+// Runs a batch of calls on one keyspace, until the step has done enough. The calls that are left get
+// `again`, and the front sends them in its next batch.
+
+import { assert, unreachable } from '../../base/assert.ts'
+import { ByteWriter } from '../../base/bytes.ts'
+import { type Budget, sliceBudget, WRITE_COST } from './budget.ts'
+import { addsData, type Call } from './calls.ts'
+import type { Editor, View } from './editor.ts'
+import { failed, type Header, initialHeader, revisionFailure, skipTo, statusOf } from './header.ts'
+import { changesFrom } from './history.ts'
+import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
+import { type Result, resultForm } from './results.ts'
+import { runTxn } from './txn.ts'
+
+/** With this much in its reply a batch ends, since a session has to keep that reply. */
+const REPLY_BYTES = 1024 * 1024
+const AGAIN: Result = { type: 'again' }
+
+/** Returns the encoded results. The first call runs unless the budget is spent already. */
+export function runBatch(
+  calls: readonly Call[],
+  budget: Budget,
+  run: (call: Call) => Result,
+): Uint8Array {
+  const writer = new ByteWriter().uint(calls.length)
+  for (const call of calls)
+    resultForm.write(writer, budget.isSpent || writer.size > REPLY_BYTES ? AGAIN : run(call))
+  return writer.doneUnpooled()
+}
+
+/** `servedSince` is as in leases.ts. */
+export function runRead(view: View, call: Call, servedSince: number, total: Budget): Result {
+  const { header } = view
+  if (!header.exists) return failed(header, 'missing')
+  if (call.type === 'txn') return runTxn(view, null, call, total)
+  const budget = sliceBudget(view.rules)
+  const result = readPage(view, call, servedSince, budget)
+  total.charge(1 + budget.spent)
+  return result
+}
+
+function readPage(view: View, call: Call, servedSince: number, budget: Budget): Result {
+  switch (call.type) {
+    case 'status':
+      return { type: 'status', ...statusOf(view.header) }
+    case 'changes':
+      return changesFrom(view.rows, view.header, call, budget)
+    case 'lease':
+      return readLease(view, call, servedSince, budget)
+    case 'leases':
+      return listLeases(view, call.from, budget)
+    default:
+      return failed(view.header, 'malformed')
+  }
+}
+
+export function runWrite(editor: Editor, call: Call, total: Budget): Result {
+  const { header } = editor
+  const creates = call.type === 'configure' && call.creates
+  if (!header.exists && !creates) return failed(header, 'missing')
+  const mustWait = header.wipeFrom !== null || (header.deletion !== null && call.type !== 'renew')
+  if (mustWait) return AGAIN
+  if (header.bytes >= header.quota && addsData(call)) return failed(header, 'noSpace')
+  const { revision } = header
+  const result = write(editor, call, total)
+  editor.countBytes()
+  assert(result.type !== 'failed' || header.revision === revision, 'a failed call changes nothing')
+  return result
+}
+
+function write(editor: Editor, call: Call, total: Budget): Result {
+  const { header } = editor
+  if (call.type === 'txn') return runTxn(editor, editor, call, total)
+  total.charge(1 + WRITE_COST)
+  switch (call.type) {
+    case 'grant':
+      return grant(editor, call.lease, call.seconds)
+    case 'renew':
+      return renew(editor, call.lease)
+    case 'revoke':
+      return revoke(editor, call.lease, total)
+    case 'compact': {
+      const failure = revisionFailure(header, call.revision, header.compacted + 1)
+      if (failure !== null) return failed(header, failure)
+      header.compacted = call.revision
+      return done(header)
+    }
+    case 'configure':
+      header.exists = true
+      header.quota = call.quota ?? header.quota
+      header.retentionMs = call.retentionMs ?? header.retentionMs
+      if (header.retentionMs === 0) header.marks = []
+      return done(header)
+    case 'drop':
+      drop(editor)
+      return done(header)
+    case 'status':
+    case 'changes':
+    case 'lease':
+    case 'leases':
+      return failed(header, 'malformed')
+    default:
+      return unreachable(call)
+  }
+}
+
+/** Keeps the revision, so that a keyspace of the same name never repeats one. */
+function drop({ header, rules }: Editor): void {
+  skipTo(header, 0)
+  const { revision, floor, lastKept, resumed, bytes } = header
+  const kept = { revision, floor, lastKept, resumed, bytes, compacted: revision, sweptTo: revision }
+  Object.assign(header, initialHeader(0, rules), kept, { exists: false, wipeFrom: '' })
+}
+
+function done({ revision }: Header): Result {
+  return { type: 'done', revision, isDeleting: false, outcome: null }
+}

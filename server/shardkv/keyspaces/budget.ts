@@ -1,0 +1,28 @@
+// Bounds the work of one step on a keyspace. Costs count rows and bytes as the log determines them,
+// so that all replicas stop at the same place.
+
+/** Beside reading its row, writing a key costs this much. */
+export const WRITE_COST = 4
+export const BYTES_PER_COST = 512
+
+export class Budget {
+  spent = 0
+  private readonly max: number
+
+  constructor(max: number) {
+    this.max = max
+  }
+
+  get isSpent(): boolean {
+    return this.spent >= this.max
+  }
+
+  charge(cost: number, bytes = 0): void {
+    this.spent += cost + Math.floor(bytes / BYTES_PER_COST)
+  }
+}
+
+/** The budget of a page or a slice. It is a part of a step's, so that clients are served between. */
+export function sliceBudget({ keyspaceWork }: { readonly keyspaceWork: number }): Budget {
+  return new Budget(keyspaceWork / 4)
+}

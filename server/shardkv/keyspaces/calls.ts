@@ -1,0 +1,281 @@
+// The calls on a keyspace, and their encoding in requests and in the log. They have etcd's meaning,
+// but each does a bounded amount of work: the front (server/etcd/) pages, sorts and counts.
+
+import { type ByteString, DecodeError } from '../../base/bytes.ts'
+import { isRecord } from '../../base/json.ts'
+import {
+  KEY_BYTES_MAX,
+  KEYSPACE_CALLS_MAX,
+  KEYSPACE_REQUEST_BYTES_MAX,
+  LEASE_SECONDS_MAX,
+  TTL_MS_MAX,
+  TXN_OPS_MAX,
+} from '../../base/limits.ts'
+import type { RequestId } from '../../replica/session.ts'
+import * as form from './form.ts'
+
+/** The keys from `from` up to `to` (exclusive; '' for no end). */
+export type Span = { readonly from: ByteString; readonly to: ByteString }
+
+/** The place of a change in the history: its revision, and its index within that revision. */
+export type Position = { readonly revision: number; readonly sub: number }
+
+/** Where a scan goes on. `hop` is the change of that key up to which its history was followed. */
+export type Cursor = { readonly key: ByteString; readonly hop: Position | null }
+
+/** Bounds on a key's revisions, inclusive. 0: no bound. */
+export type Filter = {
+  readonly modMin: number
+  readonly modMax: number
+  readonly createMin: number
+  readonly createMax: number
+}
+
+export type Scan = Span & {
+  /** The revision to read; 0 or less for the current one. */
+  readonly revision: number
+  /** The most keys to return. */
+  readonly take: number
+  readonly hasValues: boolean
+  /** Whether to go on counting after `take` keys. */
+  readonly counts: boolean
+  readonly filter: Filter | null
+  /** Continues an earlier page, which may outlast a compaction until its sweep begins. */
+  readonly cursor: Cursor | null
+}
+
+/** Holds if all keys of the span compare so. `number` or `value` is the operand. */
+export type Compare = Span & {
+  readonly target: 'version' | 'create' | 'mod' | 'value' | 'lease'
+  readonly relation: 'equal' | 'greater' | 'less' | 'unequal' | 'any'
+  readonly number: bigint
+  readonly value: Uint8Array
+}
+
+export type Put = {
+  readonly type: 'put'
+  readonly key: ByteString
+  /** Null keeps the key's value, and so needs the key to exist. */
+  readonly value: Uint8Array | null
+  /** 0: none. Null keeps the key's lease. */
+  readonly lease: bigint | null
+  readonly wantsPrevious: boolean
+}
+
+export type Delete = Span & { readonly type: 'delete'; readonly wantsPrevious: boolean }
+
+export type Txn = {
+  readonly type: 'txn'
+  readonly compares: readonly Compare[]
+  readonly success: readonly Op[]
+  readonly failure: readonly Op[]
+}
+
+export type Op = (Scan & { readonly type: 'scan' }) | Put | Delete | Txn
+
+export type ChangesCall = Span & {
+  readonly type: 'changes'
+  readonly start: Position
+  readonly wantsPrevious: boolean
+  /** How long to wait if the keyspace has no change from `start` on. */
+  readonly waitMs: number
+}
+
+export type Call =
+  | Txn
+  | ChangesCall
+  | { readonly type: 'status' }
+  | { readonly type: 'compact'; readonly revision: number }
+  | { readonly type: 'grant'; readonly lease: bigint; readonly seconds: number }
+  | { readonly type: 'renew'; readonly lease: bigint }
+  | { readonly type: 'revoke'; readonly lease: bigint }
+  /** Reads a lease, and a page of its keys from `keysFrom` on unless that is null. */
+  | { readonly type: 'lease'; readonly lease: bigint; readonly keysFrom: ByteString | null }
+  | { readonly type: 'leases'; readonly from: bigint | null }
+  /** Changes the settings that are not null. With `creates`, the keyspace need not exist. */
+  | {
+      readonly type: 'configure'
+      readonly creates: boolean
+      readonly quota: number | null
+      readonly retentionMs: number | null
+    }
+  /** Deletes the keyspace. Its revision stays, for the next one with this id. */
+  | { readonly type: 'drop' }
+
+/**
+ * How a batch of calls runs. `read` waits for a confirmation of the leader, and `write` and `renew`
+ * are logged. Only renewals pass a large delete. `poll` reads decided history, unconfirmed.
+ */
+export const CALL_KINDS = ['read', 'write', 'renew', 'poll'] as const
+export type CallKind = (typeof CALL_KINDS)[number]
+
+/** A batch of calls of one kind. Its reply is `ok`, with the encoded results as the value. */
+export type KeyspaceRequest = {
+  readonly type: 'keyspace'
+  readonly id: number
+  readonly kind: CallKind
+  readonly calls: Uint8Array
+  readonly count: number
+  /** Whether a full disk refuses the batch. */
+  readonly addsData: boolean
+  /** Set if the batch is logged. */
+  readonly session?: RequestId
+}
+
+/** A bound may be longer than a key, to name a position between two keys of the greatest length. */
+export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 2
+/** One sub takes 4 bytes in a row's key. */
+const SUB_MAX = 2 ** 32 - 1
+const WAIT_MS_MAX = 60_000
+
+export const boundForm = form.byteString(BOUND_BYTES_MAX)
+export const positionForm = form.struct<Position>({
+  revision: form.uint,
+  sub: form.uintUpTo(SUB_MAX),
+})
+export const cursorForm = form.struct<Cursor>({ key: boundForm, hop: form.nullable(positionForm) })
+
+const span = { from: boundForm, to: boundForm }
+const lease = form.int64
+const filter = form.struct<Filter>({
+  modMin: form.int,
+  modMax: form.int,
+  createMin: form.int,
+  createMax: form.int,
+})
+const ops: form.Form<readonly Op[]> = form.recursive(() => opList, TXN_OPS_MAX + 2)
+const txn = {
+  compares: form.list(
+    form.struct<Compare>({
+      ...span,
+      target: form.oneOf('version', 'create', 'mod', 'value', 'lease'),
+      relation: form.oneOf('equal', 'greater', 'less', 'unequal', 'any'),
+      number: form.int64,
+      value: form.bytes,
+    }),
+  ),
+  success: ops,
+  failure: ops,
+}
+const opList = form.list(
+  form.union<Op>({
+    scan: {
+      ...span,
+      revision: form.int,
+      take: form.uint,
+      hasValues: form.flag,
+      counts: form.flag,
+      filter: form.nullable(filter),
+      cursor: form.nullable(cursorForm),
+    },
+    put: {
+      key: form.byteString(KEY_BYTES_MAX),
+      value: form.nullable(
+        form.checked(form.bytes, ({ length }) => length <= KEYSPACE_REQUEST_BYTES_MAX),
+      ),
+      lease: form.nullable(lease),
+      wantsPrevious: form.flag,
+    },
+    delete: { ...span, wantsPrevious: form.flag },
+    txn,
+  }),
+)
+
+export const callForm = form.union<Call>({
+  txn,
+  changes: {
+    ...span,
+    start: positionForm,
+    wantsPrevious: form.flag,
+    waitMs: form.uintUpTo(WAIT_MS_MAX),
+  },
+  status: {},
+  compact: { revision: form.int },
+  grant: {
+    lease: form.checked(lease, id => id !== 0n),
+    seconds: form.uintUpTo(LEASE_SECONDS_MAX),
+  },
+  renew: { lease },
+  revoke: { lease },
+  lease: { lease, keysFrom: form.nullable(boundForm) },
+  leases: { from: form.nullable(lease) },
+  configure: {
+    creates: form.flag,
+    quota: form.nullable(form.uint),
+    retentionMs: form.nullable(form.uintUpTo(TTL_MS_MAX)),
+  },
+  drop: {},
+})
+
+export const callsForm = form.list(callForm)
+
+/** Null unless the bytes are a batch of calls of one kind. A poll is always alone. */
+export function decodeCalls(bytes: Uint8Array): readonly [Call, ...Call[]] | null {
+  try {
+    const [first, ...rest] = form.decode(callsForm, bytes)
+    if (first === undefined) return null
+    const kind = kindOf(first)
+    const countMax = kind === 'poll' ? 1 : KEYSPACE_CALLS_MAX
+    return rest.length < countMax && rest.every(call => kindOf(call) === kind)
+      ? [first, ...rest]
+      : null
+  } catch (error) {
+    if (error instanceof DecodeError) return null
+    throw error
+  }
+}
+
+export function kindOf(call: Call): CallKind {
+  switch (call.type) {
+    case 'txn':
+      return hasOp(call, ({ type }) => type === 'put' || type === 'delete') ? 'write' : 'read'
+    case 'changes':
+      return 'poll'
+    case 'renew':
+      return 'renew'
+    case 'status':
+    case 'lease':
+    case 'leases':
+      return 'read'
+    default:
+      return 'write'
+  }
+}
+
+export function isKeyspaceRequest(request: unknown): request is KeyspaceRequest {
+  return isRecord(request) && request.type === 'keyspace'
+}
+
+export function isLogged(kind: CallKind): boolean {
+  return kind === 'write' || kind === 'renew'
+}
+
+/** Whether a full quota or disk refuses the call. As in etcd, either branch of a txn counts. */
+export function addsData(call: Call): boolean {
+  return call.type === 'grant' || (call.type === 'txn' && hasOp(call, ({ type }) => type === 'put'))
+}
+
+function hasOp({ success, failure }: Txn, matches: (op: Op) => boolean): boolean {
+  const isFound = (op: Op): boolean => (op.type === 'txn' ? hasOp(op, matches) : matches(op))
+  return success.some(isFound) || failure.some(isFound)
+}
+
+/** A transaction of these operations, without a condition. */
+export function txnOf(...success: readonly Op[]): Txn {
+  return { type: 'txn', compares: [], success, failure: [] }
+}
+
+/** A scan that returns all current keys of the span, with their values. */
+export function scanOf({ from, to }: Span): Scan & { readonly type: 'scan' } {
+  const take = Number.MAX_SAFE_INTEGER
+  const options = { hasValues: true, counts: true, filter: null, cursor: null }
+  return { type: 'scan', from, to, revision: 0, take, ...options }
+}
+
+export function spanOfKey(key: ByteString): Span {
+  return { from: key, to: `${key}\0` }
+}
+
+export function isInSpan(key: ByteString, { from, to }: Span): boolean {
+  return key >= from && (to === '' || key < to)
+}

@@ -1,0 +1,165 @@
+// Changes one keyspace while a command is applied. Changes collect in the next revision, which
+// readers do not see until `commit`.
+
+import { assert } from '../../base/assert.ts'
+import type { ByteString } from '../../base/bytes.ts'
+import type { Rules } from '../../base/rules.ts'
+import { type Budget, WRITE_COST } from './budget.ts'
+import type { Span } from './calls.ts'
+import { decode, encode } from './form.ts'
+import type { Header } from './header.ts'
+import { indexOf, NO_VALUE } from './history.ts'
+import {
+  attached,
+  CHANGE,
+  changeForm,
+  INDEX,
+  type IndexRow,
+  indexForm,
+  LEASE,
+  type LeaseRow,
+  leaseForm,
+  leaseKey,
+  positionKey,
+  type Rows,
+  type RowWriter,
+  timerRow,
+} from './rows.ts'
+
+/** What reading a keyspace takes. `time` is the shard's clock, in ms. */
+export type View = {
+  readonly rows: Rows
+  readonly header: Header
+  readonly rules: Rules
+  readonly time: number
+}
+
+/** Room for a change's fields beside its key and value. */
+const CHANGE_HEAD_BYTES = 64
+
+export class Editor implements View {
+  readonly rows: RowWriter
+  readonly header: Header
+  readonly rules: Rules
+  readonly time: number
+  /** The number of changes in the next revision so far. */
+  changes = 0
+  /** The earliest expiry that was set, in ms of the shard's clock. */
+  dueAt = Number.POSITIVE_INFINITY
+
+  constructor({ rows, header, rules, time }: View & { readonly rows: RowWriter }) {
+    this.rows = rows
+    this.header = header
+    this.rules = rules
+    this.time = time
+  }
+
+  /** The revision that includes the uncommitted changes. */
+  get revision(): number {
+    return this.header.revision + Math.sign(this.changes)
+  }
+
+  /** Null keeps the key's lease. */
+  put(key: ByteString, value: Uint8Array, lease: bigint | null): void {
+    const index = indexOf(this.rows, key)
+    const live = index?.version ? index : null
+    if (live === null) this.header.keys += 1
+    this.append(key, value, index, {
+      version: (live?.version ?? 0) + 1,
+      createRevision: live?.createRevision ?? this.header.revision + 1,
+      lease: lease ?? live?.lease ?? 0n,
+    })
+  }
+
+  /** Returns whether the key existed. */
+  delete(key: ByteString): boolean {
+    const index = indexOf(this.rows, key)
+    if (!index?.version) return false
+    this.header.keys -= 1
+    this.append(key, NO_VALUE, index, { version: 0, createRevision: 0, lease: 0n })
+    return true
+  }
+
+  private append(
+    key: ByteString,
+    value: Uint8Array,
+    index: IndexRow | null,
+    { version, createRevision, lease }: Omit<IndexRow, 'position'>,
+  ): void {
+    const { rows } = this
+    const position = { revision: this.header.revision + 1, sub: this.changes++ }
+    const previous = index?.position ?? null
+    const change = { previous, version, createRevision, lease, key, value }
+    const size = CHANGE_HEAD_BYTES + key.length + value.length
+    rows.add(CHANGE + positionKey(position), encode(changeForm, change, size))
+    const indexed = encode(indexForm, { position, version, createRevision, lease })
+    if (index === null) rows.add(INDEX + key, indexed)
+    else rows.put(INDEX + key, indexed)
+    const before = index?.lease ?? 0n
+    if (before === lease) return
+    if (before !== 0n) rows.delete(attached(before) + key)
+    if (lease !== 0n) rows.add(attached(lease) + key, NO_VALUE)
+  }
+
+  /** Issues the next revision if anything has changed. */
+  commit(): void {
+    this.header.revision = this.revision
+    this.changes = 0
+    this.countBytes()
+  }
+
+  countBytes(): void {
+    this.header.bytes += this.rows.growth
+    this.rows.growth = 0
+  }
+
+  /** Replaces a lease and its timer. Null stands for no lease. */
+  setLease(lease: bigint, before: LeaseRow | null, after: LeaseRow | null): void {
+    const { rows } = this
+    this.header.leases += Number(before === null) - Number(after === null)
+    if (before !== null) rows.delete(timerRow(lease, before))
+    if (after === null) return void rows.delete(LEASE + leaseKey(lease))
+    rows.put(LEASE + leaseKey(lease), encode(leaseForm, after))
+    rows.add(timerRow(lease, after), NO_VALUE)
+    this.dueAt = Math.min(this.dueAt, after.dueAt)
+  }
+
+  /** Writes the next slice of the header's deletion. The last slice commits its revision. */
+  deleteSlice(budget: Budget): void {
+    const { header, rows } = this
+    const { deletion } = header
+    assert(deletion !== null && this.changes === 0, 'a large delete has a revision of its own')
+    const { keys, next } = keysIn(rows, deletion, deletion.lease, budget)
+    this.changes = deletion.sub
+    for (const key of keys) this.delete(key)
+    header.deletion = next === null ? null : { ...deletion, from: next, sub: this.changes }
+    if (next !== null) this.changes = 0
+    else if (deletion.lease !== 0n)
+      this.setLease(deletion.lease, leaseOf(rows, deletion.lease), null)
+    this.commit()
+  }
+}
+
+export function leaseOf(rows: Rows, lease: bigint): LeaseRow | null {
+  return rows.get(LEASE + leaseKey(lease), leaseForm)
+}
+
+/**
+ * The span's keys, or those attached to a lease that is not 0, as far as the budget pays for
+ * deleting them. `next` is where to go on.
+ */
+export function keysIn(
+  rows: Rows,
+  span: Span,
+  lease: bigint,
+  budget: Budget,
+): { readonly keys: readonly ByteString[]; readonly next: ByteString | null } {
+  const keys: ByteString[] = []
+  for (const [key, stored] of rows.range(lease === 0n ? INDEX : attached(lease), span)) {
+    if (budget.isSpent) return { keys, next: key }
+    const isLive = lease !== 0n || decode(indexForm, stored).version > 0
+    budget.charge(isLive ? 1 + WRITE_COST : 1, key.length)
+    if (isLive) keys.push(key)
+  }
+  return { keys, next: null }
+}

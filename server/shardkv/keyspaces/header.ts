@@ -1,0 +1,166 @@
+// A keyspace's header: its revision, the history that it keeps, and its unfinished work.
+
+import { assert } from '../../base/assert.ts'
+import type { ByteString } from '../../base/bytes.ts'
+import { DEFAULT_KEYSPACE } from '../../base/keyspace-rows.ts'
+import type { Rules } from '../../base/rules.ts'
+import { boundForm, type Position, positionForm, type Span } from './calls.ts'
+import * as form from './form.ts'
+import type { Failure, ResultOf, Status } from './results.ts'
+
+/**
+ * A delete that is written in slices, at the revision after the header's. It deletes the span's
+ * keys, or with a `lease` that lease and its keys within the span. `sub` keys are done.
+ */
+export type Deletion = Span & { readonly lease: bigint; readonly sub: number }
+
+/** No change up to `revision` was made after `until`, in ms of the shard's clock. */
+type Mark = { readonly until: number; readonly revision: number }
+
+export type Header = {
+  revision: number
+  exists: boolean
+  /** Reads below this revision fail; −1 if nothing was compacted. */
+  compacted: number
+  /** The epoch (shardmaster/config/epoch.ts) that the revision was last raised for. */
+  floor: number
+  /** The revisions between these two may have been issued and lost. Both are 0 if none was. */
+  lastKept: number
+  resumed: number
+  /** History before this revision is deleted, or is being deleted. */
+  sweptTo: number
+  /** The next change that the sweep examines; null if it has ended. */
+  sweepAt: Position | null
+  deletion: Deletion | null
+  /** The next row of a dropped keyspace to delete; null if none is left. */
+  wipeFrom: ByteString | null
+  marks: readonly Mark[]
+  keys: number
+  leases: number
+  bytes: number
+  quota: number
+  retentionMs: number
+}
+
+const { uint, nullable } = form
+
+export const headerForm = form.struct<Header>({
+  revision: uint,
+  exists: form.flag,
+  compacted: form.int,
+  floor: uint,
+  lastKept: uint,
+  resumed: uint,
+  sweptTo: uint,
+  sweepAt: nullable(positionForm),
+  deletion: nullable(
+    form.struct<Deletion>({ from: boundForm, to: boundForm, lease: form.int64, sub: uint }),
+  ),
+  wipeFrom: nullable(form.byteString(Number.POSITIVE_INFINITY)),
+  marks: form.list(form.struct<Mark>({ until: uint, revision: uint })),
+  keys: uint,
+  leases: uint,
+  bytes: uint,
+  quota: uint,
+  retentionMs: uint,
+})
+
+/** Keeps a raised revision to 14 digits, which is all that some JSON encoders write exactly. */
+const EPOCHS_PER_REVISION = 32
+/** History outlives its retention by at most this fraction of it. */
+const MARKS = 10
+
+/** The header of a keyspace that has no row. As in etcd, the first write takes revision 2. */
+export function initialHeader(id: number, rules: Rules): Header {
+  return {
+    revision: 1,
+    exists: id <= DEFAULT_KEYSPACE.id,
+    compacted: -1,
+    floor: 0,
+    lastKept: 0,
+    resumed: 0,
+    sweptTo: 0,
+    sweepAt: null,
+    deletion: null,
+    wipeFrom: null,
+    marks: [],
+    keys: 0,
+    leases: 0,
+    bytes: 0,
+    quota: rules.keyspaceQuota,
+    retentionMs: rules.keyspaceRetentionMs,
+  }
+}
+
+/**
+ * Lifts the revision above all that a recovery or a restore may have lost. The result depends on
+ * replicated state alone, so a read applies it to its own copy and needs no log command.
+ */
+export function raiseFloor(header: Header, epoch: number): void {
+  if (epoch <= header.floor) return
+  assert(header.deletion === null, 'a delete ends before the revision is raised')
+  header.floor = epoch
+  // The marks are times of a clock that a restore does not bring back.
+  header.marks = []
+  skipTo(header, Math.floor(epoch / EPOCHS_PER_REVISION))
+}
+
+/** Leaves a gap in the revisions, which ends every watch. The history before it stays readable. */
+export function skipTo(header: Header, revision: number): void {
+  if (header.resumed !== header.revision) {
+    // One gap is remembered, so what precedes the last one is compacted.
+    if (header.resumed > 0) header.compacted = Math.max(header.compacted, header.resumed)
+    header.lastKept = header.revision
+  }
+  header.revision = Math.max(header.revision + 2, revision)
+  header.resumed = header.revision
+}
+
+/** Why the revision cannot be read or compacted, if `oldest` is the first that can. */
+export function revisionFailure(header: Header, revision: number, oldest: number): Failure | null {
+  if (revision > header.revision) return 'future'
+  const isLost = revision > header.lastKept && revision < header.resumed
+  return revision < oldest || isLost ? 'compacted' : null
+}
+
+/** Records that the current revision exists at `time`, from which its retention counts. */
+export function mark(header: Header, time: number): void {
+  const { marks, revision, retentionMs } = header
+  const last = marks.at(-1)
+  if (retentionMs === 0 || revision <= Math.max(last?.revision ?? 1, header.compacted)) return
+  header.marks =
+    last !== undefined && (time <= last.until || marks.length > 2 * MARKS)
+      ? [...marks.slice(0, -1), { until: Math.max(time, last.until), revision }]
+      : [...marks, { until: time + Math.ceil(retentionMs / MARKS), revision }]
+}
+
+/** When the oldest history has had its retention, in ms of the shard's clock. */
+export function retainedUntil({ marks: [oldest], retentionMs }: Header): number {
+  return oldest === undefined ? Number.POSITIVE_INFINITY : oldest.until + retentionMs
+}
+
+export function compactExpired(header: Header, time: number): void {
+  while (retainedUntil(header) <= time) {
+    header.compacted = Math.max(header.compacted, header.marks[0]?.revision ?? 0)
+    header.marks = header.marks.slice(1)
+  }
+}
+
+export function isSweeping({ sweepAt, sweptTo, compacted }: Header): boolean {
+  return sweepAt !== null || sweptTo < compacted
+}
+
+export function statusOf(header: Header): Status {
+  const { revision, keys, leases, bytes, quota, retentionMs } = header
+  const work = { isDeleting: header.deletion !== null, isSweeping: isSweeping(header) }
+  const compacted = firstWatchable(header)
+  return { revision, compacted, keys, leases, bytes, quota, retentionMs, ...work }
+}
+
+export function failed(header: Header, failure: Failure): ResultOf<'failed'> {
+  return { type: 'failed', failure, compacted: firstWatchable(header) }
+}
+
+function firstWatchable({ compacted, resumed }: Header): number {
+  return resumed > 0 ? Math.max(compacted, resumed) : compacted
+}

@@ -1,0 +1,124 @@
+// Reads a keyspace as of a revision, and the changes from a position on. The index names each key's
+// newest change, and each change the one before, so a read of the past follows that chain.
+
+import type { ByteString } from '../../base/bytes.ts'
+import type { Budget } from './budget.ts'
+import { type ChangesCall, type Filter, isInSpan, type Position, type Scan } from './calls.ts'
+import { decode } from './form.ts'
+import { failed, type Header } from './header.ts'
+import type { Change, Entry, Page, Result } from './results.ts'
+import {
+  CHANGE,
+  type ChangeRow,
+  changeForm,
+  INDEX,
+  type IndexRow,
+  indexForm,
+  positionIn,
+  positionKey,
+  type Rows,
+} from './rows.ts'
+
+export const NO_VALUE = new Uint8Array(0)
+
+/** A key's newest change, which may be a deletion; null if the key has no history. */
+export function indexOf(rows: Rows, key: ByteString): IndexRow | null {
+  return rows.get(INDEX + key, indexForm)
+}
+
+export function changeAt(rows: Rows, position: Position): ChangeRow | null {
+  return rows.get(CHANGE + positionKey(position), changeForm)
+}
+
+/** Reads one page at `revision`, which must not be swept. */
+export function scanAt(rows: Rows, scan: Scan, revision: number, budget: Budget): Page {
+  const { cursor, to, take, filter } = scan
+  const entries: Entry[] = []
+  let count = 0
+  for (const [key, stored] of rows.range(INDEX, { from: cursor?.key ?? scan.from, to })) {
+    const index = decode(indexForm, stored)
+    let position: Position | null = (key === cursor?.key && cursor.hop) || index.position
+    for (; position !== null && position.revision > revision; budget.charge(1)) {
+      if (budget.isSpent) return { revision, entries, count, next: { key, hop: position } }
+      position = rows.previousOf(position)
+    }
+    if (budget.isSpent && position !== null)
+      return { revision, entries, count, next: { key, hop: position } }
+    budget.charge(1, key.length)
+    if (position === null) continue
+    // A missing change is a deletion that was swept.
+    const past = index.position.revision > revision ? changeAt(rows, position) : undefined
+    budget.charge(0, past?.value.length)
+    const state = past === undefined ? index : past
+    if (state === null || state.version === 0) continue
+    count += 1
+    if (entries.length === take || !passes(filter, state.createRevision, position.revision))
+      continue
+    const loaded = scan.hasValues ? (past ?? changeAt(rows, position)) : null
+    if (loaded !== null && past === undefined) budget.charge(1, loaded.value.length)
+    entries.push(entryOf(key, loaded?.value ?? NO_VALUE, state, position.revision))
+    if (entries.length === take && !scan.counts) break
+  }
+  return { revision, entries, count, next: null }
+}
+
+function passes(filter: Filter | null, create: number, mod: number): boolean {
+  if (filter === null) return true
+  const { modMin, modMax, createMin, createMax } = filter
+  const isWithin = (value: number, min: number, max: number): boolean =>
+    value >= min && (max === 0 || value <= max)
+  return isWithin(mod, modMin, modMax) && isWithin(create, createMin, createMax)
+}
+
+function entryOf(
+  key: ByteString,
+  value: Uint8Array,
+  { createRevision, version, lease }: Omit<IndexRow, 'position'>,
+  modRevision: number,
+): Entry {
+  return { key, value, createRevision, modRevision, version, lease }
+}
+
+/**
+ * Reads one page of changes. It reaches back to the sweep, not only to the compaction: a watcher
+ * that is a moment behind then survives a compaction of the newest revision, as it does in etcd.
+ */
+export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budget: Budget): Result {
+  const { revision, sweptTo, resumed } = header
+  const { start } = call
+  if (start.revision < Math.max(sweptTo, resumed)) return failed(header, 'compacted')
+  const changes: Change[] = []
+  if (start.revision > revision) return { type: 'changes', revision, changes, next: start }
+  // The slices of an unfinished delete lie beyond the end.
+  const end = { revision: revision + 1, sub: 0 }
+  const span = { from: positionKey(start), to: positionKey(end) }
+  for (const [at, stored] of rows.range(CHANGE, span)) {
+    const position = positionIn(at)
+    if (budget.isSpent) return { type: 'changes', revision, changes, next: position }
+    budget.charge(1, stored.length)
+    const change = decode(changeForm, stored)
+    if (!isInSpan(change.key, call)) continue
+    const isCreation = change.createRevision === position.revision
+    const hasPrevious = call.wantsPrevious && !isCreation && position.revision > sweptTo
+    changes.push({
+      entry: entryOf(change.key, change.value, change, position.revision),
+      previous: hasPrevious ? entryBefore(rows, change, position.revision, budget) : null,
+    })
+  }
+  return { type: 'changes', revision, changes, next: end }
+}
+
+/** The key as it was before the revision, in which it may have changed more than once. */
+function entryBefore(
+  rows: Rows,
+  change: ChangeRow,
+  revision: number,
+  budget: Budget,
+): Entry | null {
+  let position = change.previous
+  while (position?.revision === revision) position = rows.previousOf(position)
+  const before = position && changeAt(rows, position)
+  budget.charge(1, before?.value.length)
+  if (position === null || before === null || before.version === 0) return null
+  return entryOf(before.key, before.value, before, position.revision)
+}

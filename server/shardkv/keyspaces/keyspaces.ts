@@ -1,0 +1,241 @@
+// The keyspaces of a group: named, ordered sets of keys, each in one shard, with one revision and a
+// history. This file takes their requests and applies their commands. A watch is a read of the
+// history, so a move or a failover needs no code for watches.
+
+import { assert } from '../../base/assert.ts'
+import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
+import { rowPrefix } from '../../base/keyspace-rows.ts'
+import type { Applied, MachineContext, Taken } from '../../base/machine.ts'
+import type { StoreTransaction } from '../../base/store.ts'
+import type { ChangeTracker } from '../handoff/changes.ts'
+import { relativeSessionKey } from '../layout.ts'
+import type { Loads } from '../load/loads.ts'
+import type { OpenSessions } from '../sessions/open-sessions.ts'
+import type { GroupState } from '../state.ts'
+import type { RecentChanges } from '../watch/recent.ts'
+import { encodeCommand } from '../wire/command.ts'
+import type { KeyReply, ShardkvReply } from '../wire/reply.ts'
+import { runBatch, runRead, runWrite } from './batch.ts'
+import { Budget, BYTES_PER_COST, sliceBudget, WRITE_COST } from './budget.ts'
+import { decodeCalls, isLogged, type KeyspaceRequest, kindOf } from './calls.ts'
+import type { KeyspaceCommand } from './command.ts'
+import { Editor } from './editor.ts'
+import { compactExpired, type Header, initialHeader, mark, raiseFloor } from './header.ts'
+import { expireLeases } from './leases.ts'
+import { Polls } from './polls.ts'
+import { Rows, RowWriter } from './rows.ts'
+import { sweep, wipe } from './sweep.ts'
+import { Upkeep } from './upkeep.ts'
+
+type Context = MachineContext<ShardkvReply>
+type CommandOf<Type> = Extract<KeyspaceCommand, { type: Type }>
+type Place = { readonly applied: Applied; readonly transaction: StoreTransaction }
+
+type Dependencies = {
+  readonly state: GroupState
+  readonly sessions: OpenSessions
+  readonly changes: ChangeTracker
+  readonly loads: Loads
+  readonly recent: RecentChanges
+}
+
+/** The keyspace has to finish a large delete first. Gateways and the front retry. */
+const BUSY = { type: 'keyHeld' } as const
+/** A node validates each batch, so only a faulty peer can cause this. */
+const MALFORMED = { type: 'requestMismatch' } as const
+
+export class Keyspaces {
+  readonly upkeep: Upkeep
+  readonly polls: Polls
+  private readonly dependencies: Dependencies
+  /** The work of the slot that is being applied, which all its commands share. */
+  private slot = { number: 0, budget: new Budget(0) }
+  /** The cost of the work since `takeCommands` was last called. */
+  private cost = 0
+
+  constructor(dependencies: Dependencies) {
+    this.dependencies = dependencies
+    this.upkeep = new Upkeep(dependencies.state)
+    this.polls = new Polls(dependencies.state)
+  }
+
+  /** Takes a request for a shard that is served here. */
+  submit(id: number, request: KeyspaceRequest, shard: number, context: Context): Taken {
+    // Until a new leader has applied all earlier slots, its clock may lag behind the log's.
+    if (!context.isLeader) return 'notLeader'
+    if (request.kind === 'read') return context.read(id, request, request.count)
+    if (request.kind === 'poll') return this.poll(id, request, shard, context)
+    const refusal = this.writeRefusal(request, shard, context)
+    if (refusal !== null || request.session === undefined) {
+      context.reply(id, refusal ?? MALFORMED)
+      return 'taken'
+    }
+    const command = {
+      ...request.session,
+      type: 'keyspaceCalls',
+      id: request.id,
+      time: this.dependencies.state.time.at(context.now.micros),
+      fingerprint: fnv1aBytes(request.calls, request.id),
+      calls: request.calls,
+    } as const
+    return context.propose(encodeCommand(command), id)
+  }
+
+  /** Keeps a batch out of the log if it would be logged in vain, or the disks are full. */
+  private writeRefusal(request: KeyspaceRequest, shard: number, context: Context): KeyReply | null {
+    if (request.addsData && context.space !== 'free')
+      return { type: context.space === 'full' ? 'diskFull' : 'overloaded' }
+    const header = new Rows(shard, request.id, context.store).header()
+    return header !== null && this.isBusy(header, shard, request.kind === 'write') ? BUSY : null
+  }
+
+  /** Writers wait for a large delete. Everybody does if the revision must be raised after it. */
+  private isBusy({ deletion, floor }: Header, shard: number, isWriter: boolean): boolean {
+    return deletion !== null && (isWriter || floor < this.dependencies.state.epochOf(shard))
+  }
+
+  private poll(id: number, request: KeyspaceRequest, shard: number, context: Context): Taken {
+    const [call] = decodeCalls(request.calls) ?? []
+    const stored = new Rows(shard, request.id, context.store).header()
+    const header = stored ?? initialHeader(request.id, context.rules.current)
+    if (header.deletion === null) raiseFloor(header, this.dependencies.state.epochOf(shard))
+    const isIdle = call?.type === 'changes' && call.start.revision > header.revision
+    if (isIdle && header.exists && call.waitMs > 0) {
+      const until = context.now.micros + 1000 * call.waitMs
+      return this.polls.add(id, request, until) ? 'taken' : 'overloaded'
+    }
+    context.reply(id, this.read(request, context))
+    return 'taken'
+  }
+
+  respondToPolls(context: Context): void {
+    const { isLeader, leader } = context
+    for (const { id, request } of this.polls.takeEnded(context))
+      context.reply(id, isLeader ? this.read(request, context) : { type: 'notLeader', leader })
+  }
+
+  /** Ownership is checked again, since the shard may have left while the request waited. */
+  read(request: KeyspaceRequest, context: Context): KeyReply {
+    const { state, loads } = this.dependencies
+    const rules = context.rules.current
+    const shard = state.shardOfKey(rowPrefix(request.id))
+    const refusal = state.refusal(shard, rules)
+    if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
+    if (state.stepReads.isSpent(context)) return { type: 'overloaded' }
+    const calls = decodeCalls(request.calls)
+    if (calls === null || kindOf(calls[0]) !== request.kind) return MALFORMED
+    const rows = new Rows(shard, request.id, context.store)
+    const header = rows.header() ?? initialHeader(request.id, rules)
+    if (this.isBusy(header, shard, false)) return BUSY
+    raiseFloor(header, state.epochOf(shard))
+    const view = { rows, header, rules, time: state.timeAt(shard, context.now.micros) }
+    const servedSince = this.upkeep.servedSince(request.id) + state.shard(shard).timeOffset
+    const budget = sliceBudget(rules)
+    const value = runBatch(calls, budget, call => runRead(view, call, servedSince, budget))
+    state.stepReads.add(budget.spent * BYTES_PER_COST, context)
+    if (request.kind === 'read') loads.onKeyspaceCalls(shard, calls.length)
+    return { type: 'ok', version: 0, value, slot: state.slot }
+  }
+
+  apply(command: KeyspaceCommand, place: Place, context: Context): KeyReply | null {
+    const { state, changes } = this.dependencies
+    const { rules, slot } = place.applied
+    assert(rules.hasKeyspaces, 'keyspaces are logged only from cluster version 6 on')
+    if (command.type === 'keyspaceUpkeep') this.upkeep.onUpkeepApplied(context)
+    const shard = state.shardOfKey(rowPrefix(command.id))
+    const refusal = state.refusal(shard, rules)
+    if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
+    state.time.advance(command.time, context)
+    if (this.slot.number !== slot)
+      this.slot = { number: slot, budget: new Budget(rules.keyspaceWork) }
+    const { spent } = this.slot.budget
+    const changed: ByteString[] | null = state.shard(shard).phase === 'copying' ? [] : null
+    const editor = this.open(command.id, shard, place, changed)
+    const { revision } = editor.header
+    const reply =
+      command.type === 'keyspaceCalls'
+        ? this.applyCalls(command, editor, { ...place, shard, changed }, context)
+        : this.applyUpkeep(command, editor, shard)
+    this.close(command.id, shard, editor, revision, context)
+    if (changed !== null) changes.note(shard, changed)
+    this.cost += this.slot.budget.spent - spent
+    return reply
+  }
+
+  /** The work done since the last call, as a number of native writes. */
+  takeCommands(): number {
+    const { cost } = this
+    this.cost = 0
+    return Math.floor(cost / (1 + WRITE_COST))
+  }
+
+  private open(id: number, shard: number, place: Place, changed: ByteString[] | null): Editor {
+    const { state, recent } = this.dependencies
+    const { rules } = place.applied
+    const rows = new RowWriter(id, { ...place, shard, recent, changed }, state.shard(shard))
+    const header = rows.header() ?? initialHeader(id, rules)
+    if (header.deletion === null) raiseFloor(header, state.epochOf(shard))
+    return new Editor({ rows, header, rules, time: state.timeOf(shard) })
+  }
+
+  private close(id: number, shard: number, editor: Editor, before: number, context: Context): void {
+    const { header, rows } = editor
+    assert(editor.changes === 0, 'a command leaves no revision half written', shard)
+    assert(header.revision >= before, 'a revision never goes back', shard)
+    if (!header.exists && rows.header() === null) return
+    editor.countBytes()
+    mark(header, editor.time)
+    rows.putHeader(header)
+    this.dependencies.state.countChanged(shard)
+    if (header.revision !== before) this.polls.onChanged(id)
+    if (context.isLeader) this.upkeep.onChanged(id, shard, header, editor.dueAt)
+  }
+
+  private applyCalls(
+    command: CommandOf<'keyspaceCalls'>,
+    editor: Editor,
+    place: Place & { readonly shard: number; readonly changed: ByteString[] | null },
+    context: Context,
+  ): KeyReply {
+    const { state, sessions, loads } = this.dependencies
+    const { applied, transaction, shard } = place
+    const cached = sessions.at(shard, command.client, transaction)
+    const { session } = cached
+    const known = session.lookUp(command, command.fingerprint)
+    if (known.type === 'repeated') {
+      context.event({ type: 'requestRepeated', shard })
+      return known.reply
+    }
+    if (known.type === 'expired') return { type: 'sessionExpired' }
+    const calls = known.type === 'new' ? decodeCalls(command.calls) : null
+    if (calls === null || !isLogged(kindOf(calls[0]))) return MALFORMED
+    if (this.isBusy(editor.header, shard, kindOf(calls[0]) === 'write')) return BUSY
+    const { budget } = this.slot
+    const value = runBatch(calls, budget, call => runWrite(editor, call, budget))
+    const reply = { type: 'ok', version: 0, value, slot: applied.slot } as const
+    if (session.isNew) state.sessions.add(shard, 1)
+    const { size } = session
+    session.remember(command, { reply, at: applied.wallMs }, applied.rules.session)
+    sessions.markChanged(cached, size, transaction)
+    place.changed?.push(relativeSessionKey(cached.name))
+    state.outcomes.add(reply)
+    loads.onKeyspaceCalls(shard, calls.length)
+    return reply
+  }
+
+  private applyUpkeep(command: CommandOf<'keyspaceUpkeep'>, editor: Editor, shard: number): null {
+    const { state } = this.dependencies
+    const { header } = editor
+    const budget = sliceBudget(editor.rules)
+    if (header.wipeFrom !== null) wipe(editor, header.wipeFrom, budget)
+    else if (header.deletion !== null) editor.deleteSlice(budget)
+    else {
+      if (header.leases > 0)
+        expireLeases(editor, command.servedSince + state.shard(shard).timeOffset, budget)
+      compactExpired(header, editor.time)
+      sweep(editor, command.sweepTo, budget)
+    }
+    this.slot.budget.charge(budget.spent)
+    return null
+  }
+}

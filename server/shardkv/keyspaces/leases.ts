@@ -1,0 +1,142 @@
+// The leases of a keyspace. A lease ends by the shard's clock (kv/group-time.ts), which never runs
+// faster than real time, and only when a logged command finds it due.
+//
+// That clock also counts time in which no client could renew. So a leader states since when it has
+// served the shard, and a lease that falls due within its grace from then is extended instead.
+
+import { assert } from '../../base/assert.ts'
+import type { ByteString } from '../../base/bytes.ts'
+import type { Rules } from '../../base/rules.ts'
+import { type Budget, sliceBudget, WRITE_COST } from './budget.ts'
+import { type Editor, leaseOf, type View } from './editor.ts'
+import { failed } from './header.ts'
+import type { Result } from './results.ts'
+import {
+  attached,
+  EVERYTHING,
+  LEASE,
+  type LeaseRow,
+  leaseIn,
+  leaseKey,
+  TIMER,
+  timerIn,
+} from './rows.ts'
+
+const SECOND_MS = 1_000
+
+export function grant(editor: Editor, lease: bigint, seconds: number): Result {
+  if (leaseOf(editor.rows, lease) !== null) return failed(editor.header, 'leaseExists')
+  editor.setLease(lease, null, restarted(editor, seconds))
+  return leaseResult(editor, seconds)
+}
+
+export function renew(editor: Editor, lease: bigint): Result {
+  const before = leaseOf(editor.rows, lease)
+  if (before === null || editor.header.deletion?.lease === lease) return leaseResult(editor, 0)
+  const after = restarted(editor, before.seconds)
+  const extendsLease = after.floor > before.floor || after.dueAt > before.dueAt
+  if (extendsLease) editor.setLease(lease, before, after)
+  return leaseResult(editor, before.seconds)
+}
+
+export function revoke(editor: Editor, lease: bigint, total: Budget): Result {
+  const { header } = editor
+  if (leaseOf(editor.rows, lease) === null) return failed(header, 'leaseNotFound')
+  const budget = sliceBudget(editor.rules)
+  end(editor, lease, budget)
+  total.charge(budget.spent)
+  const isDeleting = header.deletion !== null
+  return { type: 'done', revision: header.revision, isDeleting, outcome: null }
+}
+
+function end(editor: Editor, lease: bigint, budget: Budget): void {
+  editor.header.deletion = { ...EVERYTHING, lease, sub: 0 }
+  editor.deleteSlice(budget)
+}
+
+/** Ends or extends the leases that are due. `servedSince` is in ms of the shard's clock. */
+export function expireLeases(editor: Editor, servedSince: number, budget: Budget): void {
+  const { rows, header, time, rules } = editor
+  const due: bigint[] = []
+  for (const [key] of rows.range(TIMER, EVERYTHING)) {
+    const timer = timerIn(key)
+    if (timer.floor === header.floor && timer.dueAt > time) break
+    if (due.push(timer.lease) * 4 * (1 + WRITE_COST) >= rules.keyspaceWork) break
+  }
+  for (const lease of due) {
+    if (budget.isSpent || header.deletion !== null) return
+    budget.charge(1 + WRITE_COST)
+    const before = leaseOf(rows, lease)
+    assert(before !== null, 'a timer has its lease')
+    const dueAt = expiryOf(editor, before, servedSince)
+    if (dueAt > time) editor.setLease(lease, before, { ...before, floor: header.floor, dueAt })
+    else {
+      assert(before.floor === header.floor && before.dueAt <= time, 'no lease ends early')
+      end(editor, lease, budget)
+    }
+  }
+}
+
+/** When the first timer needs a command, in ms of the shard's clock. */
+export function firstTimerAt({ rows, header }: Pick<View, 'rows' | 'header'>): number {
+  if (header.leases === 0) return Number.POSITIVE_INFINITY
+  for (const [key] of rows.range(TIMER, EVERYTHING)) {
+    const { floor, dueAt } = timerIn(key)
+    return floor === header.floor ? dueAt : Number.NEGATIVE_INFINITY
+  }
+  return Number.POSITIVE_INFINITY
+}
+
+export function readLease(
+  view: View,
+  { lease, keysFrom }: { readonly lease: bigint; readonly keysFrom: ByteString | null },
+  servedSince: number,
+  budget: Budget,
+): Result {
+  const row = leaseOf(view.rows, lease)
+  if (row === null) return leaseResult(view, 0)
+  const remainingMs = Math.max(0, expiryOf(view, row, servedSince) - view.time)
+  const page = keysFrom === null ? {} : namesIn(view, attached(lease), keysFrom, budget)
+  return { ...leaseResult(view, row.seconds), remainingMs, ...page }
+}
+
+export function listLeases(view: View, from: bigint | null, budget: Budget): Result {
+  const { keys, next } = namesIn(view, LEASE, from === null ? '' : leaseKey(from), budget)
+  const { revision } = view.header
+  const leases = keys.map(leaseIn)
+  return { type: 'leases', revision, leases, next: next === null ? null : leaseIn(next) }
+}
+
+function namesIn(
+  { rows }: View,
+  kind: ByteString,
+  from: ByteString,
+  budget: Budget,
+): { readonly keys: readonly ByteString[]; readonly next: ByteString | null } {
+  const keys: ByteString[] = []
+  for (const [key] of rows.range(kind, { from, to: '' })) {
+    if (budget.isSpent) return { keys, next: key }
+    budget.charge(1, key.length)
+    keys.push(key)
+  }
+  return { keys, next: null }
+}
+
+/** A lease from before a restore or a recovery starts anew: its renewals may have been lost. */
+function expiryOf(view: View, lease: LeaseRow, servedSince: number): number {
+  if (lease.floor !== view.header.floor) return restarted(view, lease.seconds).dueAt
+  return Math.max(lease.dueAt, servedSince + graceMs(lease, view.rules))
+}
+
+function graceMs({ seconds }: LeaseRow, { leaseGraceMs }: Rules): number {
+  return Math.min(seconds * SECOND_MS, leaseGraceMs)
+}
+
+function restarted({ header, time }: View, seconds: number): LeaseRow {
+  return { seconds, floor: header.floor, dueAt: time + seconds * SECOND_MS }
+}
+
+function leaseResult({ header }: View, seconds: number): Extract<Result, { type: 'lease' }> {
+  const remainingMs = seconds * SECOND_MS
+  return { type: 'lease', revision: header.revision, seconds, remainingMs, keys: [], next: null }
+}

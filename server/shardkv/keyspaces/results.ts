@@ -1,0 +1,161 @@
+// The results of calls on a keyspace (calls.ts), and their encoding in replies and sessions.
+
+import type { ByteString } from '../../base/bytes.ts'
+import { boundForm, type Cursor, cursorForm, type Position, positionForm } from './calls.ts'
+import * as form from './form.ts'
+
+/** A key as of one change. A deletion has version 0, and only `key` and `modRevision`. */
+export type Entry = {
+  readonly key: ByteString
+  readonly value: Uint8Array
+  readonly createRevision: number
+  readonly modRevision: number
+  readonly version: number
+  readonly lease: bigint
+}
+
+/** A part of a scan. The rest is read at `revision`, from `next` on. */
+export type Page = {
+  readonly revision: number
+  readonly entries: readonly Entry[]
+  /** The keys that this page has passed, whatever the filter. */
+  readonly count: number
+  readonly next: Cursor | null
+}
+
+/** What one operation of a transaction did. */
+export type Outcome =
+  /** `page`: what a scan has read, or what a put or delete has replaced if that was wanted. */
+  | {
+      readonly type: 'op'
+      /** The keyspace's revision right after the operation. */
+      readonly revision: number
+      readonly page: Page | null
+      readonly deleted: number
+    }
+  | { readonly type: 'txn'; readonly isMet: boolean; readonly outcomes: readonly Outcome[] }
+
+/** `previous` is the key as it was before the change's revision. */
+export type Change = { readonly entry: Entry; readonly previous: Entry | null }
+
+export const FAILURES = [
+  'missing',
+  'compacted',
+  'future',
+  'keyNotFound',
+  'leaseNotFound',
+  'leaseExists',
+  'noSpace',
+  'tooMuchWork',
+  'malformed',
+] as const
+export type Failure = (typeof FAILURES)[number]
+
+export type Status = {
+  readonly revision: number
+  /** A watch may begin at this revision or later; −1 if nothing was compacted. */
+  readonly compacted: number
+  readonly keys: number
+  readonly leases: number
+  /** The size of all rows, and so with the history. */
+  readonly bytes: number
+  readonly quota: number
+  /** 0: the history is kept until a client compacts it. */
+  readonly retentionMs: number
+  /** A large delete is being written, and will take the next revision. */
+  readonly isDeleting: boolean
+  /** Compacted history has yet to be deleted. */
+  readonly isSweeping: boolean
+}
+
+export type Result =
+  /** The call did not run, since its step had done enough. Send it again in a new batch. */
+  | { readonly type: 'again' }
+  /** The call changed nothing. `compacted` is as in `Status`. */
+  | { readonly type: 'failed'; readonly failure: Failure; readonly compacted: number }
+  /** With `isDeleting`, the call has taken effect once the revision after `revision` is written. */
+  | {
+      readonly type: 'done'
+      readonly revision: number
+      readonly isDeleting: boolean
+      /** Null unless the call is a transaction. */
+      readonly outcome: Outcome | null
+    }
+  /** `seconds` is the granted TTL; 0 if there is no such lease. */
+  | {
+      readonly type: 'lease'
+      readonly revision: number
+      readonly seconds: number
+      readonly remainingMs: number
+      readonly keys: readonly ByteString[]
+      readonly next: ByteString | null
+    }
+  | {
+      readonly type: 'leases'
+      readonly revision: number
+      readonly leases: readonly bigint[]
+      readonly next: bigint | null
+    }
+  | (Status & { readonly type: 'status' })
+  /** All changes before `next` that the span has. That may be in the middle of a revision. */
+  | {
+      readonly type: 'changes'
+      readonly revision: number
+      readonly changes: readonly Change[]
+      readonly next: Position
+    }
+
+export type ResultOf<Type extends Result['type']> = Extract<Result, { type: Type }>
+
+const { uint, flag, int64, list, nullable } = form
+
+const entry = form.struct<Entry>({
+  key: boundForm,
+  value: form.bytes,
+  createRevision: uint,
+  modRevision: uint,
+  version: uint,
+  lease: int64,
+})
+const page = form.struct<Page>({
+  revision: uint,
+  entries: list(entry),
+  count: uint,
+  next: nullable(cursorForm),
+})
+const outcome: form.Form<Outcome> = form.union<Outcome>({
+  op: { revision: uint, page: nullable(page), deleted: uint },
+  txn: { isMet: flag, outcomes: list(form.recursive(() => outcome, Number.POSITIVE_INFINITY)) },
+})
+
+export const resultForm = form.union<Result>({
+  again: {},
+  failed: { failure: form.oneOf(...FAILURES), compacted: form.int },
+  done: { revision: uint, isDeleting: flag, outcome: nullable(outcome) },
+  lease: {
+    revision: uint,
+    seconds: uint,
+    remainingMs: uint,
+    keys: list(boundForm),
+    next: nullable(boundForm),
+  },
+  leases: { revision: uint, leases: list(int64), next: nullable(int64) },
+  status: {
+    revision: uint,
+    compacted: form.int,
+    keys: uint,
+    leases: uint,
+    bytes: uint,
+    quota: uint,
+    retentionMs: uint,
+    isDeleting: flag,
+    isSweeping: flag,
+  },
+  changes: {
+    revision: uint,
+    changes: list(form.struct<Change>({ entry, previous: nullable(entry) })),
+    next: positionForm,
+  },
+})
+
+export const resultsForm = list(resultForm)

@@ -1,0 +1,205 @@
+// The rows of a keyspace. They are ordinary keys of its shard (base/keyspace-rows.ts), so moves,
+// repairs and backups carry them like any others. Numbers in keys are big-endian.
+//
+//   h                      the header (header.ts)
+//   i KEY                  the index: the position of the key's newest change, and its metadata
+//   r REVISION SUB         a change: key, value, metadata, and the position of the change before
+//   l LEASE                a lease, with its expiry
+//   t FLOOR DUE_AT LEASE   the same expiry, in the order of time
+//   a LEASE KEY            a key that is attached to a lease
+
+import { assert, isStrict } from '../../base/assert.ts'
+import { ByteReader, type ByteString } from '../../base/bytes.ts'
+import { rowPrefix } from '../../base/keyspace-rows.ts'
+import { prefixRange, type StoreTransaction } from '../../base/store.ts'
+import { replace, type WriteTarget } from '../kv/value.ts'
+import { dataKey, decodeVersioned, findVersioned, Versioned } from '../layout.ts'
+import type { ShardState } from '../shard.ts'
+import { boundForm, type Position, positionForm, type Span } from './calls.ts'
+import * as form from './form.ts'
+import { type Header, headerForm } from './header.ts'
+
+type Metadata = {
+  /** 0: the change is a deletion. */
+  readonly version: number
+  readonly createRevision: number
+  readonly lease: bigint
+}
+export type IndexRow = Metadata & { readonly position: Position }
+export type ChangeRow = Metadata & {
+  readonly previous: Position | null
+  readonly key: ByteString
+  readonly value: Uint8Array
+}
+/** `dueAt` is in ms of the shard's clock, and means nothing once the header has another `floor`. */
+export type LeaseRow = { readonly seconds: number; readonly floor: number; readonly dueAt: number }
+
+const metadata = { version: form.uint, createRevision: form.uint, lease: form.int64 }
+const previous = form.nullable(positionForm)
+export const indexForm = form.struct<IndexRow>({ position: positionForm, ...metadata })
+/** `previous` comes first, so that the store need not load a large value to find it. */
+export const changeForm = form.struct<ChangeRow>({
+  previous,
+  ...metadata,
+  key: boundForm,
+  value: form.bytes,
+})
+export const leaseForm = form.struct<LeaseRow>({
+  seconds: form.uint,
+  floor: form.uint,
+  dueAt: form.uint,
+})
+
+const HEADER = 'h'
+export const INDEX = 'i'
+export const CHANGE = 'r'
+export const LEASE = 'l'
+export const TIMER = 't'
+export const EVERYTHING: Span = { from: '', to: '' }
+const NUMBER_BYTES = 7
+const SUB_BYTES = 4
+
+export function positionKey({ revision, sub }: Position): ByteString {
+  return numberKey(revision, NUMBER_BYTES) + numberKey(sub, SUB_BYTES)
+}
+
+export function positionIn(key: ByteString): Position {
+  const revision = numberIn(key.slice(0, NUMBER_BYTES))
+  return { revision, sub: numberIn(key.slice(NUMBER_BYTES)) }
+}
+
+export function leaseKey(lease: bigint): ByteString {
+  const word = Buffer.allocUnsafe(8)
+  word.writeBigInt64BE(lease)
+  return word.toString('latin1')
+}
+
+export function leaseIn(key: ByteString): bigint {
+  return Buffer.from(key, 'latin1').readBigInt64BE()
+}
+
+/** The prefix of the rows of a lease's keys. */
+export function attached(lease: bigint): ByteString {
+  return `a${leaseKey(lease)}`
+}
+
+export function timerRow(lease: bigint, { floor, dueAt }: LeaseRow): ByteString {
+  return TIMER + numberKey(floor, NUMBER_BYTES) + numberKey(dueAt, NUMBER_BYTES) + leaseKey(lease)
+}
+
+export function timerIn(key: ByteString): Omit<LeaseRow, 'seconds'> & { readonly lease: bigint } {
+  return {
+    floor: numberIn(key.slice(0, NUMBER_BYTES)),
+    dueAt: numberIn(key.slice(NUMBER_BYTES, 2 * NUMBER_BYTES)),
+    lease: leaseIn(key.slice(2 * NUMBER_BYTES)),
+  }
+}
+
+function numberKey(value: number, length: number): ByteString {
+  const codes = new Array<number>(length)
+  for (let at = length - 1, rest = value; at >= 0; at--, rest = Math.floor(rest / 256))
+    codes[at] = rest % 256
+  return String.fromCharCode(...codes)
+}
+
+function numberIn(key: ByteString): number {
+  let value = 0
+  for (let at = 0; at < key.length; at++) value = value * 256 + key.charCodeAt(at)
+  return value
+}
+
+type Source = Pick<StoreTransaction, 'find' | 'findHead' | 'range'>
+
+export class Rows {
+  private readonly store: Source
+  /** What precedes a row's name in the store. */
+  private readonly prefix: ByteString
+
+  constructor(shard: number, id: number, store: Source) {
+    this.store = store
+    this.prefix = dataKey(shard, rowPrefix(id))
+  }
+
+  header(): Header | null {
+    return this.get(HEADER, headerForm)
+  }
+
+  get<T>(row: ByteString, rowForm: form.Form<T>): T | null {
+    const found = this.find(row, true)
+    return found === null ? null : form.decode(rowForm, found.value)
+  }
+
+  /** The position of the change before this one; null if there is none, or either is swept. */
+  previousOf(position: Position): Position | null {
+    const found = this.find(CHANGE + positionKey(position), false)
+    return found && previous.read(new ByteReader(found.source.subarray(found.start)), 0)
+  }
+
+  /** The rows that begin with `kind` and go on within the span, by the rest of their names. */
+  *range(kind: ByteString, { from, to }: Span): Generator<readonly [ByteString, Uint8Array]> {
+    if (to !== '' && from >= to) return
+    if (to.length === from.length + 1 && to === `${from}\0`) {
+      // A look-up costs much less than a scan.
+      const found = this.find(kind + from, true)
+      if (found !== null) yield [from, found.value]
+      return
+    }
+    const start = this.prefix + kind
+    const end = to === '' ? prefixRange(start).to : start + to
+    for (const [at, stored] of this.store.range({ from: start + from, to: end }))
+      yield [at.slice(start.length), decodeVersioned(stored).value]
+  }
+
+  protected find(row: ByteString, needsValue: boolean): Versioned | null {
+    return findVersioned(this.store, this.prefix + row, needsValue)
+  }
+}
+
+export class RowWriter extends Rows {
+  /** By how much the rows have grown since this was last set to 0, without the header. */
+  growth = 0
+  private readonly target: WriteTarget
+  private readonly record: ShardState
+  private readonly keyPrefix: ByteString
+
+  constructor(id: number, target: WriteTarget, record: ShardState) {
+    super(target.shard, id, target.transaction)
+    this.target = target
+    this.record = record
+    this.keyPrefix = rowPrefix(id)
+  }
+
+  /** Writes a row that does not exist, which saves a look-up. */
+  add(row: ByteString, value: Uint8Array): void {
+    if (isStrict) assert(this.find(row, false) === null, 'an added row is new', this.target.shard)
+    this.write(row, null, value)
+  }
+
+  put(row: ByteString, value: Uint8Array): void {
+    this.write(row, this.find(row, false), value)
+  }
+
+  /** Returns the size of the deleted value; 0 if there was no such row. */
+  delete(row: ByteString): number {
+    const current = row === HEADER ? null : this.find(row, false)
+    if (current !== null) this.write(row, current, null)
+    return current?.size ?? 0
+  }
+
+  /** Writes the header, unless it is stored like this already. */
+  putHeader(header: Header): void {
+    const current = this.find(HEADER, true)
+    const value = form.encode(headerForm, header)
+    if (current === null || !value.equals(current.value)) this.write(HEADER, current, value)
+  }
+
+  private write(row: ByteString, current: Versioned | null, value: Uint8Array | null): void {
+    const key = this.keyPrefix + row
+    const version = this.record.version + 1
+    const next = value && new Versioned(version, value, 0, value.length)
+    replace(this.target, this.record, key, { current, next, version })
+    if (row === HEADER) return
+    if (current !== null) this.growth -= key.length + current.size
+    if (next !== null) this.growth += key.length + next.size
+  }
+}

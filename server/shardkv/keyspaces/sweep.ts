@@ -1,0 +1,64 @@
+// Deletes compacted history, and the rows of a dropped keyspace, a slice at a time.
+
+import { assert } from '../../base/assert.ts'
+import type { ByteString } from '../../base/bytes.ts'
+import type { Budget } from './budget.ts'
+import type { Position } from './calls.ts'
+import type { Editor } from './editor.ts'
+import { decode } from './form.ts'
+import { indexOf } from './history.ts'
+import { CHANGE, type ChangeRow, changeForm, INDEX, positionIn, positionKey } from './rows.ts'
+
+/** The cost of examining a change, and of deleting what it has replaced. */
+const SWEEP_COST = 3
+
+/**
+ * Goes on with the sweep, or begins one up to revision `target`. Each change deletes the one that it
+ * replaced. The changes of the last revision stay, deletions too, since a watch may begin there. The
+ * next sweep therefore examines that revision again.
+ */
+export function sweep({ rows, header }: Editor, target: number, budget: Budget): void {
+  const to = Math.min(target, header.compacted)
+  if (header.sweepAt === null && to > header.sweptTo) {
+    header.sweepAt = { revision: header.sweptTo, sub: 0 }
+    header.sweptTo = to
+  }
+  const { sweepAt, sweptTo } = header
+  if (sweepAt === null) return
+  assert(sweptTo <= header.revision, 'only issued revisions are swept')
+  const span = { from: positionKey(sweepAt), to: positionKey({ revision: sweptTo + 1, sub: 0 }) }
+  const found: (readonly [Position, Omit<ChangeRow, 'value'>])[] = []
+  header.sweepAt = null
+  for (const [at, stored] of rows.range(CHANGE, span)) {
+    if (budget.isSpent) {
+      header.sweepAt = positionIn(at)
+      break
+    }
+    budget.charge(SWEEP_COST, stored.length / 4)
+    found.push([positionIn(at), decode(changeForm, stored)])
+  }
+  for (const [position, { previous, version, key }] of found) {
+    if (previous !== null && previous.revision < sweptTo)
+      rows.delete(CHANGE + positionKey(previous))
+    if (version > 0 || position.revision === sweptTo) continue
+    rows.delete(CHANGE + positionKey(position))
+    const newest = indexOf(rows, key)?.position
+    if (newest?.revision === position.revision && newest.sub === position.sub)
+      rows.delete(INDEX + key)
+  }
+}
+
+/** Deletes the next rows of a dropped keyspace. Its header stays. */
+export function wipe({ rows, header }: Editor, from: ByteString, budget: Budget): void {
+  const found: ByteString[] = []
+  header.wipeFrom = null
+  for (const [row, stored] of rows.range('', { from, to: '' })) {
+    if (budget.isSpent) {
+      header.wipeFrom = row
+      break
+    }
+    budget.charge(SWEEP_COST, stored.length / 4)
+    found.push(row)
+  }
+  for (const row of found) rows.delete(row)
+}

@@ -1,0 +1,191 @@
+// Decides, on the leader, when a keyspace needs a `keyspaceUpkeep` command: for the slices of a large
+// delete, for leases and history that expire, and for sweeps. A group has one such command in flight,
+// and an idle keyspace needs none. Nothing here is replicated.
+
+import { keyspaceOfRow, ROW_MARK, rowPrefix } from '../../base/keyspace-rows.ts'
+import type { MachineContext } from '../../base/machine.ts'
+import { prefixRange, type StoreReader } from '../../base/store.ts'
+import { dataKey } from '../layout.ts'
+import { isServed } from '../shard.ts'
+import type { GroupState } from '../state.ts'
+import { encodeCommand } from '../wire/command.ts'
+import { type Header, retainedUntil } from './header.ts'
+import { firstTimerAt } from './leases.ts'
+import { Rows } from './rows.ts'
+
+type Context = MachineContext<never>
+
+/** Times are the group's, in ms. */
+type Plan = {
+  /** A lower bound on when the keyspace next needs a command. */
+  at: number
+  servedSince: number
+  /** The revision that the next sweep goes to, and when it may begin. */
+  sweepTo: number
+  sweepAt: number
+}
+
+const NEVER = Number.POSITIVE_INFINITY
+const NOW = Number.NEGATIVE_INFINITY
+/** Watchers and paged reads that a compaction overtakes have this long to finish. */
+const SWEEP_DELAY_MS = 2_000
+/** The pause between two commands, in which clients have the thread. */
+const PAUSE_MICROS = 3_000
+/** The same while a follower or the store lags. Sweeps must still outpace the writers. */
+const LAGGING_PAUSE_MICROS = 30_000
+/** The most shards that one tick searches for keyspaces. */
+const SEARCHES_PER_TICK = 32
+
+export class Upkeep {
+  wakeAt = NEVER
+  private readonly state: GroupState
+  /** By keyspace id. */
+  private readonly plans = new Map<number, Plan>()
+  /** The least `at` of the plans. */
+  private earliest = NEVER
+  private isProposed = false
+  private pausedUntil = 0
+  /** The epoch as of the last search of all shards; −1 if this leader has made none. */
+  private epoch = -1
+
+  constructor(state: GroupState) {
+    this.state = state
+  }
+
+  clear(): void {
+    this.plans.clear()
+    this.earliest = NEVER
+    this.wakeAt = NEVER
+    this.isProposed = false
+    this.epoch = -1
+  }
+
+  /** Since when this leader has served the keyspace, in ms of the group's time. */
+  servedSince(id: number): number {
+    return this.plans.get(id)?.servedSince ?? 0
+  }
+
+  /** Notes what a command has left to do. `dueAt` is the earliest expiry that it has set. */
+  onChanged(id: number, shard: number, header: Header, dueAt: number): void {
+    const plan = this.planOf(id)
+    const { time } = this.state
+    this.schedule(plan, Math.min(plan.at, this.nextWork(plan, shard, header, dueAt, time.latest)))
+  }
+
+  onUpkeepApplied({ now, hasStraggler, store }: Context): void {
+    const isLagging = hasStraggler || store.isFlushBehind
+    this.isProposed = false
+    this.pausedUntil = now.micros + (isLagging ? LAGGING_PAUSE_MICROS : PAUSE_MICROS)
+  }
+
+  /** Called only on the leader. */
+  tick(context: Context): void {
+    const { state } = this
+    const { micros } = context.now
+    this.wakeAt = NEVER
+    if (!context.rules.current.hasKeyspaces || state.isRestoring) return
+    if (!this.search(context)) {
+      this.wakeAt = micros
+      return
+    }
+    if (this.isProposed || this.earliest === NEVER) return
+    const time = state.time.at(micros)
+    if (this.earliest <= time && micros >= this.pausedUntil) this.proposeDue(time, context)
+    if (this.isProposed) return
+    this.wakeAt = Math.max(this.pausedUntil, state.time.microsAt(this.earliest))
+  }
+
+  /** Looks for keyspaces in the shards that are newly served. Returns whether it has seen all. */
+  private search({ store, now }: Context): boolean {
+    const { state } = this
+    const { unsearched } = state
+    if (this.epoch !== state.recovery.epoch) {
+      this.epoch = state.recovery.epoch
+      for (const shard of state.shards.keys()) unsearched.add(shard)
+    }
+    let left = SEARCHES_PER_TICK
+    for (const shard of unsearched) {
+      if (left === 0) return false
+      unsearched.delete(shard)
+      const record = state.shard(shard)
+      if (!isServed(record) || record.keys === 0) continue
+      left -= 1
+      for (const id of keyspacesIn(shard, store)) {
+        const plan = this.planOf(id)
+        plan.servedSince = state.time.at(now.micros)
+        this.schedule(plan, NOW)
+      }
+    }
+    return true
+  }
+
+  /** Examines the plans that are due, and proposes for the first that has work. */
+  private proposeDue(time: number, context: Context): void {
+    for (const [id, plan] of this.plans) {
+      if (plan.at > time) continue
+      plan.at = this.examine(id, plan, time, context)
+      if (plan.at > time) continue
+      const { servedSince, sweepAt } = plan
+      const sweepTo = sweepAt <= time ? plan.sweepTo : 0
+      const command = { type: 'keyspaceUpkeep', id, time, servedSince, sweepTo } as const
+      this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
+      this.pausedUntil = context.now.micros + PAUSE_MICROS
+      // The keyspace goes to the end, so that a long sweep delays no other's leases.
+      this.plans.delete(id)
+      this.plans.set(id, plan)
+      break
+    }
+    this.earliest = NEVER
+    for (const { at } of this.plans.values()) this.earliest = Math.min(this.earliest, at)
+  }
+
+  private examine(id: number, plan: Plan, time: number, { store, rules }: Context): number {
+    const { state } = this
+    const shard = state.shardOfKey(rowPrefix(id))
+    const isHere = shard !== null && state.refusal(shard, rules.current) === null
+    const rows = isHere ? new Rows(shard, id, store) : null
+    const header = rows?.header() ?? null
+    if (shard === null || rows === null || header === null) {
+      this.plans.delete(id)
+      return NEVER
+    }
+    if (header.floor < state.epochOf(shard)) return NOW
+    return this.nextWork(plan, shard, header, firstTimerAt({ rows, header }), time)
+  }
+
+  private nextWork(plan: Plan, shard: number, header: Header, dueAt: number, time: number): number {
+    const { deletion, wipeFrom, sweepAt, sweptTo, compacted } = header
+    if (deletion !== null || wipeFrom !== null || sweepAt !== null) return NOW
+    const isFull = header.bytes >= header.quota
+    if (plan.sweepTo <= sweptTo || plan.sweepTo > compacted || isFull) {
+      plan.sweepTo = Math.max(0, compacted)
+      plan.sweepAt = compacted <= sweptTo ? NEVER : time + (isFull ? 0 : SWEEP_DELAY_MS)
+    }
+    const expiresAt = Math.min(dueAt, retainedUntil(header))
+    return Math.min(plan.sweepAt, expiresAt - this.state.shard(shard).timeOffset)
+  }
+
+  private planOf(id: number): Plan {
+    const plan = this.plans.get(id) ?? { at: NEVER, servedSince: 0, sweepTo: 0, sweepAt: NEVER }
+    this.plans.set(id, plan)
+    return plan
+  }
+
+  private schedule(plan: Plan, at: number): void {
+    plan.at = at
+    this.earliest = Math.min(this.earliest, at)
+  }
+}
+
+/** The ids of the keyspaces that have a row in the shard. */
+export function* keyspacesIn(shard: number, store: StoreReader): Generator<number> {
+  const start = dataKey(shard, '')
+  const { to } = prefixRange(start)
+  for (let from = start + ROW_MARK; ; ) {
+    const [first] = store.range({ from, to, isForKeys: true })
+    if (first === undefined) return
+    const id = keyspaceOfRow(first[0].slice(start.length))
+    yield id
+    from = prefixRange(start + rowPrefix(id)).to
+  }
+}
