@@ -3,7 +3,7 @@
 
 import { checkFlags, readFlags } from '../server/process/flags.ts'
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
-import { createLogs } from '../server/process/log.ts'
+import { createLogs, type Log } from '../server/process/log.ts'
 import { DevCluster } from './dev/cluster.ts'
 import { DEV_FLAGS } from './dev/flags.ts'
 import { openServicePort } from './dev/service-port.ts'
@@ -13,7 +13,7 @@ const COMMAND = 'shardglass dev'
 
 async function main(argv: readonly string[]): Promise<void> {
   const given = readFlags(COMMAND, DEV_FLAGS, argv)
-  const { json, untilStdinCloses, listen, ...options } = checkFlags(DEV_FLAGS, given)
+  const { json, untilStdinCloses, listen, etcdPort, ...options } = checkFlags(DEV_FLAGS, given)
   if (listen !== undefined && options.port !== undefined)
     throw new Refusal('give either --listen or --port')
   // The data is discarded, so an orderly stop of the nodes would only take time.
@@ -27,16 +27,25 @@ async function main(argv: readonly string[]): Promise<void> {
   const { log } = createLogs('dev', env, argv, process.stderr)
   const cluster = await DevCluster.start(options, { log, onFatal })
   const access = listen === undefined ? cluster.access : await openServicePort(cluster, listen, log)
-  const text = json ? JSON.stringify({ ...access, pid: process.pid }) : shellText(access)
+  const etcdUrl = etcdPort === undefined ? undefined : await serveEtcd(cluster, etcdPort, log)
+  const ready = { ...access, etcdUrl, pid: process.pid }
+  const text = json ? JSON.stringify(ready) : shellText(access, etcdUrl)
   process.stdout.write(`${text}\n`)
 }
 
+/** Resolves to the front's URL. gRPC is loaded only here, since that slows the start. */
+async function serveEtcd(cluster: DevCluster, port: number, log: Log): Promise<string> {
+  const { openFront } = await import('./dev/front.ts')
+  return (await openFront(cluster.access, { port, log })).url
+}
+
 /** Text to paste into a shell, or to `source`. */
-function shellText({ url, token, shardmasters }: ClusterAccess): string {
+function shellText({ url, token, shardmasters }: ClusterAccess, etcdUrl?: string): string {
+  const etcd = etcdUrl === undefined ? '' : `\nexport ETCDCTL_ENDPOINTS=${etcdUrl}`
   return `# Shardglass is ready. Ctrl-C stops it and discards its data.
 export SHARDGLASS_URL=${url}
 export SHARDGLASS_SHARDMASTERS=${shardmasters.join()}
-export SHARDGLASS_TOKEN=${token}`
+export SHARDGLASS_TOKEN=${token}${etcd}`
 }
 
 function fail(code: number, error: unknown): never {

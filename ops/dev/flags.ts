@@ -19,6 +19,13 @@ export const DEV_FLAGS = {
       hostPort.optional(),
     ),
   ),
+  etcdPort: withoutVariable(
+    flag(
+      '<port>',
+      "also serve etcd's protocol on this port of loopback, without credentials; 0 for a free one",
+      integer(0, 65_535).optional(),
+    ),
+  ),
   token: withoutVariable(flag('<token>', 'admin token (default: a random one)', token.optional())),
   groups: withoutVariable(flag('<n>', 'groups, 1 to 9 (default: 2)', integer(1, 9).optional())),
   replicas: withoutVariable(

@@ -54,7 +54,7 @@ export type EventStream = {
 }
 
 export const EMPTY = Buffer.alloc(0)
-const LOOPBACK = /^(localhost|\[::1\]|127(\.\d{1,3}){3})(:\d{1,5})?$/i
+export const LOOPBACK = /^(localhost|\[::1\]|127(\.\d{1,3}){3})(:\d{1,5})?$/i
 const NO_HEADERS: readonly string[] = []
 const NO_CALLERS: readonly BatchCaller[] = []
 

@@ -15,6 +15,10 @@ import { type Problem, problem } from './gate/problem.ts'
 export type TlsListenerOptions = {
   /** Ask for a client certificate. Only peers need one: clients have tokens. */
   readonly hasPeers: boolean
+  /** Ask for a client certificate and name no CA, since the server knows its clients by their hashes. */
+  readonly takesAnyCertificate?: boolean
+  /** The protocols to negotiate, by preference. */
+  readonly protocols?: readonly string[]
   /** How long to wait for the first byte, and then again for the handshake. */
   readonly timeoutMs: number
 }
@@ -89,13 +93,15 @@ function unlessAbandoned(socket: Socket, hello: Buffer, handshake: (socket: Sock
 
 function handshaker(
   tls: TlsContext,
-  { hasPeers, timeoutMs }: TlsListenerOptions,
+  { hasPeers, takesAnyCertificate, protocols, timeoutMs }: TlsListenerOptions,
   serve: (socket: Socket) => void,
 ): (socket: Socket) => void {
   const serverFor = (loaded: TlsContext['loaded']): Server => {
     const server = createServer({
       ...loaded.pem,
       requestCert: hasPeers,
+      ...(takesAnyCertificate && { requestCert: true, ca: undefined }),
+      ...(protocols && { ALPNProtocols: [...protocols] }),
       rejectUnauthorized: false,
       handshakeTimeout: timeoutMs,
     })

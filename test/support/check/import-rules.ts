@@ -37,7 +37,7 @@ const GROUND = ['server/base/', 'server/replica/']
 export const SERVER_ORDER: readonly string[] = [
   ...['base', 'paxos', 'replica', 'shardmaster', 'shardkv'],
   ...['storage', 'client', 'process', 'network', 'credentials', 'tls'],
-  ...['node', 'http', 'telemetry', 'runtime'],
+  ...['node', 'http', 'telemetry', 'etcd', 'runtime'],
 ]
 
 /** The same for ops/. Its own files are entry points, which may import from any folder. */

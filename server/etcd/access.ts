@@ -1,0 +1,79 @@
+// Decides which keyspace a caller reaches. A token is presented as a password or as a self-signed
+// certificate, and reaches its first keyspace, or the one that the host name's first label names.
+
+import { DEFAULT_KEYSPACE } from '../base/keyspace-rows.ts'
+import { hashToken } from '../http/gate/auth.ts'
+import { ERRORS, ownError } from './errors.ts'
+
+export type KeyspaceName = { readonly name: string; readonly id: number }
+export type KeyspaceToken = { readonly name: string; readonly keyspaces: readonly KeyspaceName[] }
+
+export type Tokens = {
+  /** The valid token with this SHA-256, in hex. */
+  byHash(hash: string): KeyspaceToken | undefined
+  /** Calls the listener after each change, until the returned function is called. */
+  onChange(listener: () => void): () => void
+}
+
+/** What a connection has shown of its client. */
+export type Connection = {
+  readonly address: string
+  /** The SHA-256 of the client's certificate, in hex. */
+  readonly certificate: string | null
+  readonly serverName: string | null
+  readonly isSecure: boolean
+  readonly localPort: number
+  /** Its calls and streams in progress. */
+  open: number
+  /** The last password that it sent, with its hash. */
+  hashed: { readonly password: string; readonly hash: string } | null
+}
+
+export type Caller = {
+  readonly connection: Connection
+  /** What `Authenticate` returned, which is the password itself. */
+  readonly password: string | null
+  /** The host and port that the client has asked for. */
+  readonly authority: string
+}
+
+export type Grant = { readonly tokenName: string | null; readonly keyspace: KeyspaceName }
+
+const OPEN: Grant = { tokenName: null, keyspace: DEFAULT_KEYSPACE }
+const UNKNOWN_CERTIFICATE = ownError(
+  'permissionDenied',
+  'the client certificate is unknown, expired or revoked: see shardctl keyspace credentials',
+)
+
+/** Returns null for a caller without credentials. Throws an EtcdError for invalid ones. */
+export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
+  if (tokens === 'open') return OPEN
+  const { connection, password } = caller
+  if (password !== null && connection.hashed?.password !== password)
+    connection.hashed = { password, hash: hashToken(password) }
+  const hash = password === null ? connection.certificate : connection.hashed?.hash
+  if (!hash) return null
+  const token = tokens.byHash(hash)
+  const [first] = token?.keyspaces ?? []
+  if (token === undefined || first === undefined)
+    throw password === null ? UNKNOWN_CERTIFICATE : ERRORS.invalidToken
+  if (token.keyspaces.length === 1) return { tokenName: token.name, keyspace: first }
+  const [label] = hostOf(caller).split('.')
+  const keyspace = token.keyspaces.find(({ name }) => name === label) ?? first
+  return { tokenName: token.name, keyspace }
+}
+
+/**
+ * Checks a user's password, and returns it as the token of later calls. So every front accepts that
+ * token, and it ends exactly when the password does.
+ */
+export function authenticate(tokens: Tokens | 'open', name: string, password: string): string {
+  if (tokens === 'open') throw ERRORS.authNotEnabled
+  if (tokens.byHash(hashToken(password))?.name !== name) throw ERRORS.authFailed
+  return password
+}
+
+/** The name by which the client knows this front, without a port. */
+export function hostOf({ connection, authority }: Caller): string {
+  return (connection.serverName ?? authority.replace(/:\d*$/, '')).toLowerCase()
+}

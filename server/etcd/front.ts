@@ -1,0 +1,112 @@
+// The front: one port that serves keyspaces over etcd's v3 protocol. It stores nothing, so any front
+// serves any client. A connection that speaks HTTP/2 goes to gRPC, and any other to the JSON gateway.
+
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { CONNECTIONS_MAX, HEADERS_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
+import { REAL_ENVIRONMENT } from '../client/keyspaces/environment.ts'
+import { serveTls } from '../http/tls-listener.ts'
+import { formatHostPort, type HostPort } from '../process/flag-values.ts'
+import { Refusal } from '../process/lifecycle.ts'
+import type { TlsContext } from '../tls/tls-context.ts'
+import type { Connection } from './access.ts'
+import { ERRORS } from './errors.ts'
+import { createGateway } from './gateway.ts'
+import { createGrpcServer } from './grpc.ts'
+import { Hub, type HubOptions } from './hub.ts'
+
+export type FrontOptions = Omit<HubOptions, 'environment'> & {
+  readonly address: HostPort
+  readonly tls: TlsContext | null
+}
+
+export type Front = { readonly port: number; stop(): Promise<void> }
+
+/** How every connection of HTTP/2 begins. */
+const PREFACE = Buffer.from('PRI ')
+/** gRPC clients offer only h2. The others offer both, and so reach the gateway. */
+const PROTOCOLS = ['http/1.1', 'h2']
+/** How long a stop waits for the calls in progress. */
+const STOP_GRACE_MS = 1_000
+
+export async function startFront(options: FrontOptions): Promise<Front> {
+  const { address, tls, tokens } = options
+  if (tokens === 'open' && !['127.0.0.1', '::1'].includes(address.host))
+    throw new Refusal('a front without credentials listens only on loopback')
+  const hub = new Hub({ ...options, environment: REAL_ENVIRONMENT })
+  const bySocket = new Map<object, Connection>()
+  const byPeer = new Map<string, Connection>()
+  const grpc = createGrpcServer(hub, peer => byPeer.get(peer))
+  const gateway = createGateway(hub, socket => bySocket.get(socket))
+  const server = createServer({
+    noDelay: true,
+    keepAlive: true,
+    keepAliveInitialDelay: TCP_IDLE_MS,
+  })
+  server.maxConnections = CONNECTIONS_MAX
+  server.on('connection', socket => {
+    const connection = connectionOf(socket)
+    const peer = `${socket.remoteAddress}:${socket.remotePort}`
+    // A client may use one port for two addresses of this machine, which gRPC could not tell apart.
+    if (byPeer.has(peer)) return void socket.destroy()
+    bySocket.set(socket, connection)
+    byPeer.set(peer, connection)
+    socket.on('error', () => socket.destroy())
+    socket.once('close', () => bySocket.delete(socket) && byPeer.delete(peer))
+    whenKnown(socket, isGrpc => {
+      if (isGrpc) return grpc.inject(socket)
+      gateway.emit('connection', socket)
+      socket.resume()
+    })
+  })
+  const clients = { hasPeers: false, takesAnyCertificate: true, protocols: PROTOCOLS }
+  serveTls(server, tls, { ...clients, timeoutMs: HEADERS_TIMEOUT_MS })
+  try {
+    await once(server.listen(address), 'listening')
+  } catch (cause) {
+    throw new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
+  }
+  // Starts the checks of `headersTimeout`, which a server begins when it listens.
+  gateway.emit('listening')
+  return {
+    port: (server.address() as AddressInfo).port,
+    async stop() {
+      server.close()
+      for (const stream of [...hub.streams]) stream.end(ERRORS.stopped)
+      await grpc.stop(STOP_GRACE_MS)
+      gateway.close()
+      for (const socket of bySocket.keys()) (socket as Socket).destroy()
+    },
+  }
+}
+
+function connectionOf(socket: Socket): Connection {
+  const secure = socket instanceof TLSSocket ? socket : null
+  const certificate = secure?.getPeerCertificate()?.raw
+  return {
+    address: socket.remoteAddress ?? '',
+    certificate: certificate ? createHash('sha256').update(certificate).digest('hex') : null,
+    serverName: secure?.servername || null,
+    isSecure: secure !== null,
+    localPort: socket.localPort ?? 0,
+    open: 0,
+    hashed: null,
+  }
+}
+
+/** Tells the protocol by the TLS handshake, or else by the first bytes, which it puts back. */
+function whenKnown(socket: Socket, proceed: (isGrpc: boolean) => void): void {
+  if (socket instanceof TLSSocket) return proceed(socket.alpnProtocol === 'h2')
+  const timer = setTimeout(() => socket.destroy(), HEADERS_TIMEOUT_MS)
+  let first = Buffer.alloc(0)
+  const onData = (chunk: Buffer): void => {
+    first = Buffer.concat([first, chunk])
+    if (first.length < PREFACE.length) return
+    clearTimeout(timer)
+    socket.off('data', onData).pause().unshift(first)
+    proceed(first.subarray(0, PREFACE.length).equals(PREFACE))
+  }
+  socket.on('data', onData).once('close', () => clearTimeout(timer))
+}

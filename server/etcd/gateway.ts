@@ -1,0 +1,208 @@
+// Serves the methods as etcd's JSON gateway does, and `/health` and `/version`. A stream's response is
+// lines of `{"result":…}`.
+
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
+import { type Context, Hono } from 'hono'
+import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
+import { LOOPBACK } from '../http/exchange.ts'
+import type { Connection } from './access.ts'
+import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
+import type { Hub } from './hub.ts'
+import { ETCD_VERSION, METHODS, type Method, type Visit } from './methods.ts'
+import { checkSize, decoded, OpenStream, runUnary } from './visits.ts'
+import { decodeJson, encodeJson } from './wire/json.ts'
+import { JsonSplitter } from './wire/json-splitter.ts'
+import { REQUEST_BOUNDS } from './wire/messages.ts'
+import { encodeProtobuf } from './wire/protobuf.ts'
+
+type Env = { Bindings: HttpBindings }
+
+/** Base64 adds a third to a request, and the names of its fields more. */
+const BODY_BYTES_MAX = 2 * KEYSPACE_REQUEST_BYTES_MAX
+const CHUNK_CHARS = 64 * 1024
+const JSON_TYPE = { 'content-type': 'application/json' }
+/** Clients choose among these by the server's version. */
+const PREFIXES = ['/v3/', '/v3beta/']
+
+const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
+  [CODES.invalidArgument]: [400, 'Bad Request'],
+  [CODES.failedPrecondition]: [412, 'Precondition Failed'],
+  [CODES.outOfRange]: [400, 'Bad Request'],
+  [CODES.unauthenticated]: [401, 'Unauthorized'],
+  [CODES.permissionDenied]: [403, 'Forbidden'],
+  [CODES.notFound]: [404, 'Not Found'],
+  [CODES.resourceExhausted]: [429, 'Too Many Requests'],
+  [CODES.unimplemented]: [501, 'Not Implemented'],
+  [CODES.unavailable]: [503, 'Service Unavailable'],
+}
+
+/** The server takes connections by its `connection` event. */
+export function createGateway(hub: Hub, find: (socket: object) => Connection | undefined): Server {
+  const app = new Hono<Env>()
+  app.use(async (context, next) => {
+    const refusal = browserRefusal(hub, context.env.incoming)
+    return refusal === null ? next() : sendError(context.env.outgoing, refusal)
+  })
+  const cluster = ETCD_VERSION.replace(/\d+$/, '0')
+  app.get('/version', context => context.json({ etcdserver: ETCD_VERSION, etcdcluster: cluster }))
+  app.get('/health', async context => {
+    if (await hub.isHealthy()) return context.json({ health: 'true', reason: '' })
+    return context.json({ health: 'false', reason: 'RAFT NO LEADER' }, 503)
+  })
+  app.get('/readyz', async context =>
+    (await hub.isHealthy()) ? context.text('ok\n') : context.text('no keyspace responds\n', 503),
+  )
+  app.get('/livez', context => context.text('ok\n'))
+  for (const method of METHODS) {
+    const paths = PREFIXES.flatMap(prefix => method.jsonPaths.map(path => prefix + path))
+    app.on('POST', paths, context => serve(method, visitOf(hub, context, find), context.env))
+    for (const path of paths)
+      app.all(path, context => context.text('use POST\n', 405, { allow: 'POST' }))
+  }
+  const unknown = ownError('notFound', "no such path: this port serves etcd's v3 API")
+  app.notFound(context => sendError(context.env.outgoing, unknown))
+  app.onError((error, context) => sendError(context.env.outgoing, hub.toError(error)))
+  // A stream's request lasts as long as the stream does.
+  const serverOptions = { requestTimeout: 0, keepAliveTimeout: 0 }
+  const options = { fetch: app.fetch, serverOptions, overrideGlobalObjects: false }
+  return createAdaptorServer({ ...options, autoCleanupIncoming: false }) as Server
+}
+
+/** Keeps web pages from a front that needs no credentials, and from a certificate that a browser has. */
+function browserRefusal(hub: Hub, { headers }: IncomingMessage): EtcdError | null {
+  const { host = '', origin, 'sec-fetch-site': site = 'none' } = headers
+  if (hub.options.tokens === 'open' && !LOOPBACK.test(host))
+    return ownError('permissionDenied', 'without credentials, the Host must be a loopback address')
+  const isOwn = origin === undefined || origin.replace(/^https?:\/\//, '') === host
+  if (isOwn && (site === 'none' || site === 'same-origin')) return null
+  return ownError('permissionDenied', 'cross-origin requests are not allowed')
+}
+
+function visitOf(
+  hub: Hub,
+  { req, env }: Context<Env>,
+  find: (socket: object) => Connection | undefined,
+): Visit {
+  const connection = find(env.incoming.socket)
+  if (connection === undefined) throw ERRORS.stopped
+  return {
+    hub,
+    connection,
+    password: req.header('authorization') || req.header('grpc-metadata-token') || null,
+    authority: req.header('host') ?? '',
+    needsLeader: req.header('grpc-metadata-hasleader') === 'true',
+    context: { isCancelled: () => env.outgoing.destroyed },
+  }
+}
+
+function requestOf({ request }: Method, text: string): unknown {
+  const message = decodeJson(request, text, REQUEST_BOUNDS)
+  // The limit is on the binary form, which is always the shorter.
+  if (text.length > KEYSPACE_REQUEST_BYTES_MAX)
+    checkSize(encodeProtobuf(request, message as never).length)
+  return message
+}
+
+async function serve(method: Method, visit: Visit, bindings: HttpBindings): Promise<Response> {
+  const { incoming, outgoing } = bindings
+  if (method.type === 'stream') return serveStream(method, visit, bindings)
+  const text = await bodyOf(incoming)
+  const response = await runUnary(method, visit, () => requestOf(method, text))
+  const chunks = chunked(encodeJson(method.response, response as never))
+  const first = chunks.next().value ?? Buffer.alloc(0)
+  if (first.length < CHUNK_CHARS) {
+    outgoing.writeHead(200, { ...JSON_TYPE, 'content-length': first.length }).end(first)
+    return RESPONSE_ALREADY_SENT
+  }
+  outgoing.writeHead(200, JSON_TYPE).write(first)
+  // A failure means that the client has gone.
+  await pipeline(Readable.from(chunks), outgoing).catch(() => outgoing.destroy())
+  return RESPONSE_ALREADY_SENT
+}
+
+/** What follows the limit is read and dropped, since a reset could swallow the response. */
+function bodyOf(incoming: IncomingMessage): Promise<string> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = []
+    let bytes = 0
+    incoming.on('data', (chunk: Buffer) => {
+      bytes += chunk.length
+      if (bytes > BODY_BYTES_MAX) reject(ERRORS.tooLarge)
+      else chunks.push(chunk)
+    })
+    incoming.on('end', () => resolve(Buffer.concat(chunks).toString()))
+    incoming.on('error', () => reject(ERRORS.stopped))
+  })
+}
+
+function serveStream(
+  method: Extract<Method, { type: 'stream' }>,
+  visit: Visit,
+  { incoming, outgoing }: HttpBindings,
+): Response {
+  outgoing.setHeaders(new Headers({ ...JSON_TYPE, 'x-accel-buffering': 'no' }))
+  const stream = new OpenStream(method, visit, {
+    writable: outgoing,
+    // Some clients take each chunk of the body for one line.
+    encode: response => [Buffer.concat([...chunked(lineOf(method, response))])],
+    end: error => endStream(outgoing, error),
+  })
+  const splitter = new JsonSplitter()
+  incoming.on('data', (chunk: Buffer) => {
+    if (stream.isEnded) return
+    try {
+      for (const text of decoded(() => splitter.push(chunk)))
+        stream.onRequest(() => requestOf(method, text))
+      if (splitter.pendingBytes > BODY_BYTES_MAX) throw ERRORS.tooLarge
+    } catch (error) {
+      stream.end(visit.hub.toError(error))
+    }
+  })
+  incoming.on('end', () => {
+    if (splitter.pendingBytes === 0) stream.onRequestsEnd()
+    else stream.end(ownError('invalidArgument', 'the body ends within a JSON object'))
+  })
+  return RESPONSE_ALREADY_SENT
+}
+
+function* lineOf({ response }: Method, message: object): Generator<string> {
+  yield '{"result":'
+  yield* encodeJson(response, message as never)
+  yield '}\n'
+}
+
+function* chunked(pieces: Iterable<string>): Generator<Buffer, undefined> {
+  let text = ''
+  for (const piece of pieces) {
+    text += piece
+    if (text.length < CHUNK_CHARS) continue
+    yield Buffer.from(text)
+    text = ''
+  }
+  if (text !== '') yield Buffer.from(text)
+}
+
+function statusOf({ code }: EtcdError): readonly [number, string] {
+  return STATUSES[code] ?? [500, 'Internal Server Error']
+}
+
+function sendError(outgoing: ServerResponse, error: EtcdError): Response {
+  const { code, message } = error
+  const body = JSON.stringify({ error: message, code, message })
+  if (outgoing.headersSent) outgoing.destroy()
+  else outgoing.writeHead(statusOf(error)[0], JSON_TYPE).end(body)
+  return RESPONSE_ALREADY_SENT
+}
+
+function endStream(outgoing: ServerResponse, error: EtcdError | null): void {
+  if (error === null) return void outgoing.end()
+  const [status, name] = statusOf(error)
+  const { code, message } = error
+  if (!outgoing.headersSent) outgoing.statusCode = status
+  const fields = { grpc_code: code, http_code: status, message, http_status: name }
+  outgoing.end(`${JSON.stringify({ error: fields })}\n`)
+}

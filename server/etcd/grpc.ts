@@ -1,0 +1,122 @@
+// Serves the methods over gRPC. The library carries bytes, and wire/ decodes them, so that a malformed
+// request gets an error that names its fault.
+
+import type { Duplex } from 'node:stream'
+import {
+  type Metadata,
+  Server,
+  ServerCredentials,
+  type ServerDuplexStream,
+  type ServerUnaryCall,
+  type sendUnaryData,
+} from '@grpc/grpc-js'
+import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
+import type { Connection } from './access.ts'
+import { ERRORS, type EtcdError } from './errors.ts'
+import type { Hub } from './hub.ts'
+import { METHODS, type Method, type Visit } from './methods.ts'
+import { checkSize, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
+import { REQUEST_BOUNDS } from './wire/messages.ts'
+import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
+
+type UnaryCall = ServerUnaryCall<Buffer, Buffer>
+type StreamCall = ServerDuplexStream<Buffer, Buffer>
+/** Finds a connection by `address:port` of its client. */
+type FindConnection = (peer: string) => Connection | undefined
+
+export type GrpcServer = { inject(socket: Duplex): void; stop(graceMs: number): Promise<void> }
+
+/** As in etcd, a request somewhat beyond the limit is still read, so that it gets etcd's own error. */
+const MESSAGE_BYTES_MAX = KEYSPACE_REQUEST_BYTES_MAX + 512 * 1024
+/** Go's client cancels a stream for each call that times out. Node 20 ignores these options. */
+const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 100_000 }
+
+const unchanged = (bytes: Buffer): Buffer => bytes
+
+export function createGrpcServer(hub: Hub, find: FindConnection): GrpcServer {
+  const server = new Server({
+    'grpc.enable_channelz': 0,
+    'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
+    // Clients would wait at this limit. The lower one of OPEN_CALLS_MAX tells them.
+    'grpc.max_concurrent_streams': 2 * OPEN_CALLS_MAX,
+  })
+  Object.assign(Reflect.get(server, 'commonServerOptions'), RESET_LIMITS)
+  for (const method of METHODS) {
+    const visitOf = (call: UnaryCall | StreamCall): Visit | null => {
+      const connection = find(call.getPeer())
+      return connection === undefined ? null : visitFor(hub, connection, call)
+    }
+    if (method.type === 'unary') {
+      const handle = (call: UnaryCall, respond: sendUnaryData<Buffer>): void =>
+        serveUnary(method, visitOf(call), call, respond)
+      server.register(method.path, handle, unchanged, unchanged, 'unary')
+    } else {
+      const handle = (call: StreamCall): void => serveStream(method, visitOf(call), call)
+      server.register(method.path, handle, unchanged, unchanged, 'bidi')
+    }
+  }
+  const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
+  return {
+    inject: socket => injector.injectConnection(socket),
+    stop: graceMs =>
+      new Promise(resolve => {
+        const timer = setTimeout(resolve, graceMs)
+        server.tryShutdown(() => resolve(clearTimeout(timer)))
+      }),
+  }
+}
+
+function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall): Visit {
+  const { metadata } = call
+  const leftMs = Number(call.getDeadline()) - Date.now()
+  const deadline = Number.isFinite(leftMs) && { deadlineAt: performance.now() + leftMs }
+  return {
+    hub,
+    connection,
+    password: textOf(metadata, 'token') ?? textOf(metadata, 'authorization'),
+    authority: call.getHost() ?? '',
+    needsLeader: textOf(metadata, 'hasleader') === 'true',
+    context: { isCancelled: () => call.cancelled, ...deadline },
+  }
+}
+
+function textOf(metadata: Metadata, name: string): string | null {
+  const [value] = metadata.get(name)
+  return typeof value === 'string' && value !== '' ? value : null
+}
+
+function requestOf({ request }: Method, bytes: Buffer): unknown {
+  checkSize(bytes.length)
+  return decodeProtobuf(request, bytes, REQUEST_BOUNDS)
+}
+
+function statusOf({ code, message }: EtcdError): { code: number; details: string } {
+  return { code, details: message }
+}
+
+/** `visit` is null if the connection has closed meanwhile. */
+function serveUnary(
+  method: Extract<Method, { type: 'unary' }>,
+  visit: Visit | null,
+  call: UnaryCall,
+  respond: sendUnaryData<Buffer>,
+): void {
+  if (visit === null) return respond(statusOf(ERRORS.stopped))
+  runUnary(method, visit, () => requestOf(method, call.request))
+    .then(response => respond(null, encodeProtobuf(method.response, response as never)))
+    .catch(error => respond(statusOf(visit.hub.toError(error))))
+}
+
+function serveStream(
+  method: Extract<Method, { type: 'stream' }>,
+  visit: Visit | null,
+  call: StreamCall,
+): void {
+  const end = (error: EtcdError | null): void =>
+    void (error === null ? call.end() : call.emit('error', statusOf(error)))
+  if (visit === null) return end(ERRORS.stopped)
+  const encode = (response: object) => [encodeProtobuf(method.response, response as never)]
+  const stream = new OpenStream(method, visit, { writable: call, encode, end })
+  call.on('data', (bytes: Buffer) => stream.onRequest(() => requestOf(method, bytes)))
+  call.on('end', () => stream.onRequestsEnd())
+}

@@ -1,0 +1,212 @@
+// etcd's KV service. The keyspace does a bounded part of each call in one step. What is left is
+// finished here from the history: further pages, the order, and the count of a large delete.
+
+import { assert } from '../base/assert.ts'
+import { kindOf, type Op, type Scan, scanOf, txnOf } from '../shardkv/keyspaces/calls.ts'
+import { NO_VALUE } from '../shardkv/keyspaces/history.ts'
+import type { Entry, Outcome, ResultOf } from '../shardkv/keyspaces/results.ts'
+import type { Counts } from './counts.ts'
+import { ERRORS } from './errors.ts'
+import { type Collected, collect, countKeys, keyValueOf, onlyOp, readPage } from './pages.ts'
+import { deleteFor, putFor, scanFor, spanOf, txnFor } from './requests.ts'
+import { deletionEnded, run, type Scope, statusOnce } from './scope.ts'
+import type { Sent } from './wire/descriptor.ts'
+import {
+  type DeleteRequest,
+  type DeleteResponse,
+  type PutRequest,
+  type PutResponse,
+  type RangeRequest,
+  type RangeResponse,
+  type RequestOp,
+  type ResponseOp,
+  SORT_ORDERS,
+  SORT_TARGETS,
+  type TxnRequest,
+  type TxnResponse,
+} from './wire/messages.ts'
+
+type OpOutcome = Extract<Outcome, { type: 'op' }>
+/** A call that has run. `revision` rises when a large delete ends. */
+type Done = { readonly scope: Scope; readonly isDeleting: boolean; revision: number }
+
+/** How often a read of the current state begins anew after a compaction has overtaken its pages. */
+const RESTARTS_MAX = 3
+
+const ORDERS: Readonly<Record<string, (one: Entry, other: Entry) => number>> = {
+  KEY: (one, other) => (one.key < other.key ? -1 : 1),
+  VERSION: (one, other) => one.version - other.version,
+  CREATE: (one, other) => one.createRevision - other.createRevision,
+  MOD: (one, other) => one.modRevision - other.modRevision,
+  VALUE: (one, other) => Buffer.compare(one.value, other.value),
+}
+
+export function range(
+  scope: Scope,
+  request: RangeRequest,
+  counts: Counts,
+): Promise<Sent<RangeResponse>> {
+  const whole = { ...scanFor(request), revision: Math.max(0, request.revision) }
+  const isPage = whole.take === request.limit + 1 && !request.count_only
+  const counter = isPage && whole.revision > 0 ? counts.counter(scope, whole) : null
+  const scan = counter === null ? whole : { ...whole, counts: false }
+  return restarting(async () => {
+    const { revision, page } = await readPage(scope, scan)
+    const collected = await collectRange(scope, request, scan, page)
+    const count = counter === null ? collected.count : await counter()
+    const last = isPage && scan.filter === null ? collected.entries[request.limit - 1] : undefined
+    if (last !== undefined) {
+      const rest = { from: `${last.key}\0`, count: count - request.limit }
+      counts.remember(scope, { ...scan, revision: page.revision }, rest)
+    }
+    return rangeResponse(request, revision, { ...collected, count })
+  }, whole.revision === 0)
+}
+
+export async function put(scope: Scope, request: PutRequest): Promise<Sent<PutResponse>> {
+  const result = await run(scope, txnOf(putFor(request)), 'done')
+  return applied(putResponse(doneOf(scope, result), request, onlyOp(result.outcome)))
+}
+
+export async function deleteRange(
+  scope: Scope,
+  request: DeleteRequest,
+): Promise<Sent<DeleteResponse>> {
+  const result = await run(scope, txnOf(deleteFor(request)), 'done')
+  return applied(deleteResponse(doneOf(scope, result), request, onlyOp(result.outcome)))
+}
+
+export function txn(scope: Scope, request: TxnRequest): Promise<Sent<TxnResponse>> {
+  const call = txnFor(request)
+  const isRead = kindOf(call) === 'read'
+  return restarting(async () => {
+    const result = await run(scope, call, 'done')
+    const done = doneOf(scope, result)
+    const finished = txnResponse(done, request, result.outcome)
+    const response = await (isRead ? finished : applied(finished))
+    return { ...response, header: { revision: done.revision } }
+  }, isRead && !readsThePast(call))
+}
+
+export async function compact(
+  scope: Scope,
+  request: { readonly revision: number; readonly physical: boolean },
+): Promise<{ readonly header: { readonly revision: number } }> {
+  const { revision } = await run(scope, { type: 'compact', revision: request.revision }, 'done')
+  if (request.physical) await statusOnce(scope, status => !status.isSweeping)
+  return { header: { revision } }
+}
+
+function doneOf(scope: Scope, { revision, isDeleting }: ResultOf<'done'>): Done {
+  return { scope, revision, isDeleting }
+}
+
+/** Once a write has run, any other error would tell its client that it has not. */
+function applied<T>(response: Promise<T>): Promise<T> {
+  return response.catch(() => Promise.reject(ERRORS.timeout))
+}
+
+async function restarting<T>(read: () => Promise<T>, mayRestart: boolean): Promise<T> {
+  for (let left = mayRestart ? RESTARTS_MAX : 0; ; left--) {
+    try {
+      return await read()
+    } catch (error) {
+      if (error !== ERRORS.compacted || left === 0) throw error
+    }
+  }
+}
+
+function readsThePast(op: Op): boolean {
+  if (op.type === 'txn') return op.success.some(readsThePast) || op.failure.some(readsThePast)
+  return op.type === 'scan' && op.revision !== 0
+}
+
+/** A nested transaction's header is empty, as in etcd. */
+async function txnResponse(
+  done: Done,
+  request: TxnRequest,
+  outcome: Outcome | null,
+): Promise<Sent<TxnResponse>> {
+  assert(outcome?.type === 'txn', 'a transaction has its outcome')
+  const ops = outcome.isMet ? request.success : request.failure
+  const responses: Sent<ResponseOp>[] = []
+  for (const [index, op] of ops.entries())
+    responses.push(await opResponse(done, op, outcome.outcomes[index] ?? null))
+  return { header: {}, succeeded: outcome.isMet, responses }
+}
+
+async function opResponse(
+  done: Done,
+  op: RequestOp,
+  outcome: Outcome | null,
+): Promise<Sent<ResponseOp>> {
+  if (op.request_txn) return { response_txn: await txnResponse(done, op.request_txn, outcome) }
+  assert(outcome?.type === 'op', 'an operation has its outcome')
+  const { request_delete_range: deletion, request_put: write, request_range: read } = op
+  if (deletion) return { response_delete_range: await deleteResponse(done, deletion, outcome) }
+  if (write) return { response_put: await putResponse(done, write, outcome) }
+  assert(read !== null && outcome.page !== null, 'a range has its page')
+  const collected = await collectRange(done.scope, read, scanFor(read), outcome.page)
+  return { response_range: rangeResponse(read, outcome.revision, collected) }
+}
+
+async function putResponse(
+  { scope }: Done,
+  { key }: PutRequest,
+  { revision, page }: OpOutcome,
+): Promise<Sent<PutResponse>> {
+  if (page === null) return { header: { revision } }
+  const scan = scanOf(spanOf({ key, range_end: '' }))
+  const [previous] = (await collect(scope, scan, page)).entries
+  return { header: { revision }, prev_kv: previous ? keyValueOf(previous) : null }
+}
+
+async function deleteResponse(
+  done: Done,
+  request: DeleteRequest,
+  { revision, page, deleted }: OpOutcome,
+): Promise<Sent<DeleteResponse>> {
+  const { scope } = done
+  const scan = { ...scanOf(spanOf(request)), revision }
+  const previous = page && (await collect(scope, scan, page))
+  const prev_kvs = previous?.entries.map(entry => keyValueOf(entry)) ?? []
+  if (!done.isDeleting) return { header: { revision }, deleted, prev_kvs }
+  const count = previous?.count ?? (await countKeys(scope, scan))
+  await deletionEnded(scope, revision)
+  done.revision += Math.sign(count)
+  return { header: { revision: done.revision }, deleted: count, prev_kvs }
+}
+
+function collectRange(
+  scope: Scope,
+  request: RangeRequest,
+  scan: Scan,
+  page: Parameters<typeof collect>[2],
+): Promise<Collected> {
+  const kept = request.limit + 1
+  return collect(scope, scan, page, entries =>
+    kept > 1 && entries.length > 2 * kept ? sorted(request, entries).slice(0, kept) : entries,
+  )
+}
+
+/** Keys that compare equal stay in their order. */
+function sorted(request: RangeRequest, entries: readonly Entry[]): readonly Entry[] {
+  const order = ORDERS[SORT_TARGETS[request.sort_target] ?? '']
+  const isDescending = SORT_ORDERS[request.sort_order] === 'DESCEND'
+  if (order === undefined || (order === ORDERS.KEY && !isDescending)) return entries
+  return entries.toSorted(isDescending ? (one, other) => order(other, one) : order)
+}
+
+function rangeResponse(
+  request: RangeRequest,
+  revision: number,
+  { entries, count }: Collected,
+): Sent<RangeResponse> {
+  const { limit, keys_only: isKeysOnly } = request
+  const more = limit > 0 && entries.length > limit
+  const all = sorted(request, entries)
+  const kvs = (more ? all.slice(0, limit) : all).map(entry =>
+    keyValueOf(entry, isKeysOnly ? NO_VALUE : entry.value),
+  )
+  return { header: { revision }, kvs, more, count }
+}

@@ -1,0 +1,42 @@
+// The fronts as etcd's members. Clients replace their endpoints with this list, so each URL must be
+// one that the client can reach, and must select the same keyspace as the one it has used.
+
+import { createHash } from 'node:crypto'
+import { isHost } from '../http/gate/target.ts'
+import { type Caller, hostOf } from './access.ts'
+
+export type Member = {
+  readonly ID: bigint
+  readonly name: string
+  readonly clientURLs: readonly string[]
+}
+
+/** A positive number of 63 bits that depends on the text alone. */
+export function idOf(text: string): bigint {
+  return createHash('sha256').update(text).digest().readBigUInt64BE() >> 1n
+}
+
+/** `fronts` are base URLs. A client that came through a proxy, or by another name, gets only that. */
+export function membersFor(
+  caller: Caller,
+  fronts: readonly string[],
+  ownId: bigint,
+): readonly Member[] {
+  const { connection, authority } = caller
+  const host = hostOf(caller)
+  const port = /:(\d+)$/.exec(authority)?.[1] ?? String(connection.localPort)
+  const urls = fronts.map(front => new URL(front))
+  const prefixes = ['', host.slice(0, host.indexOf('.') + 1)]
+  const prefix = prefixes.find(one =>
+    urls.some(url => one + url.hostname === host && url.port === port),
+  )
+  if (prefix !== undefined || (urls.length > 0 && (host === '' || !isHost(host)))) {
+    return urls.map(url => ({
+      ID: idOf(url.origin),
+      name: url.host,
+      clientURLs: [`${url.protocol}//${prefix ?? ''}${url.host}`],
+    }))
+  }
+  const name = `${host}:${port}`
+  return [{ ID: ownId, name, clientURLs: [`${connection.isSecure ? 'https' : 'http'}://${name}`] }]
+}

@@ -1,0 +1,328 @@
+// The methods of etcd's protocol: their paths in gRPC and in the JSON gateway, their messages, and
+// what serves or refuses them.
+
+import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
+import { authenticate, type Caller, type Grant, grantOf } from './access.ts'
+import { ERRORS, ownError } from './errors.ts'
+import { type Hub, TERM } from './hub.ts'
+import { compact, deleteRange, put, range, txn } from './kv.ts'
+import { grant, keepAlive, listLeases, revoke, timeToLive } from './leases.ts'
+import { membersFor } from './members.ts'
+import { type Scope, statusOf, statusOnce } from './scope.ts'
+import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stream.ts'
+import { WatchStream } from './watch/watch-stream.ts'
+import type { Descriptor, MessageOf, Sent } from './wire/descriptor.ts'
+import * as wire from './wire/messages.ts'
+
+/** Kubernetes asks for progress only from 3.5.13 on. */
+export const ETCD_VERSION = '3.5.16'
+
+/** One call or stream of a client. */
+export type Visit = Caller & {
+  readonly hub: Hub
+  readonly context: CallContext
+  readonly needsLeader: boolean
+}
+
+type Message = { readonly header?: object | null }
+
+export type Method = {
+  /** `/package.Service/Method`. */
+  readonly path: string
+  /** Below `/v3/`. */
+  readonly jsonPaths: readonly string[]
+  readonly request: Descriptor<unknown>
+  readonly response: Descriptor<unknown>
+} & (
+  | { readonly type: 'unary'; run(visit: Visit, request: never): Promise<Message> }
+  | { readonly type: 'stream'; open(visit: Visit, outlet: Outlet<Message>): StreamHandler<never> }
+)
+
+const NOSPACE = 1
+const ACTIVATE = 1
+const DEACTIVATE = 2
+
+function unary<Request, Response extends Message>(
+  name: string,
+  jsonPaths: readonly string[],
+  [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
+  run: (visit: Visit, request: Request) => Promise<NoInfer<Sent<Response>>>,
+): Method {
+  return {
+    type: 'unary',
+    path: `/etcdserverpb.${name}`,
+    jsonPaths,
+    request,
+    response,
+    run,
+  } as Method
+}
+
+function stream<Request, Response extends Message>(
+  name: string,
+  jsonPath: string,
+  [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
+  open: (visit: Visit, outlet: Outlet<Sent<Response>>) => StreamHandler<Request>,
+): Method {
+  const path = `/etcdserverpb.${name}`
+  return { type: 'stream', path, jsonPaths: [jsonPath], request, response, open } as Method
+}
+
+/** `methods` maps each name in gRPC to its path in the gateway. */
+function refused(service: string, methods: Record<string, string>, advice: string): Method[] {
+  return Object.entries(methods).map(([name, jsonPath]) => {
+    const error = ownError('unimplemented', `${name} is not supported: ${advice}`)
+    const method = unary(name, [jsonPath], [wire.EMPTY, wire.HEADER_RESPONSE], async () => {
+      throw error
+    })
+    return { ...method, path: `/${service}/${name}` }
+  })
+}
+
+/** Throws unless the caller has valid credentials. */
+export function requiredGrant(visit: Visit): Grant {
+  const found = grantOf(visit.hub.options.tokens, visit)
+  if (found === null) throw ERRORS.userEmpty
+  return found
+}
+
+function scopeOf(visit: Visit): Scope {
+  return { client: visit.hub.clientOf(requiredGrant(visit)), context: visit.context }
+}
+
+function scoped<Request, Response>(
+  run: (scope: Scope, request: Request) => Promise<Response>,
+): (visit: Visit, request: Request) => Promise<Response> {
+  return (visit, request) => run(scopeOf(visit), request)
+}
+
+function openWatch(
+  visit: Visit,
+  outlet: Outlet<Sent<wire.WatchResponse>>,
+): StreamHandler<wire.WatchRequest> {
+  const { hub, needsLeader } = visit
+  const granted = requiredGrant(visit)
+  const keyspace = { client: hub.clientOf(granted), feed: hub.feedOf(granted) }
+  const shared = { room: hub.watcherRoom, toError: hub.toError }
+  return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader })
+}
+
+function openKeepAlive(
+  visit: Visit,
+  outlet: Outlet<Sent<MessageOf<typeof wire.LEASE_RESPONSE>>>,
+): StreamHandler<MessageOf<typeof wire.LEASE_ID>> {
+  const { client } = scopeOf(visit)
+  const { hub, needsLeader } = visit
+  const toError = (error: unknown) => {
+    const known = hub.toError(error)
+    return needsLeader && known === ERRORS.timeout ? ERRORS.noLeader : known
+  }
+  const sequence = new Sequence(outlet, toError)
+  return {
+    onRequest(request) {
+      const limit = needsLeader && { deadlineAt: client.environment.nowMs() + LEADERLESS_MS }
+      const scope = { client, context: { ...sequence.context, ...limit } }
+      sequence.add(
+        () => keepAlive(scope, request),
+        response => outlet.send(response),
+      )
+    },
+    onRequestsEnd: () =>
+      sequence.add(
+        async () => null,
+        () => outlet.end(null),
+      ),
+    close() {
+      sequence.isClosed = true
+    },
+  }
+}
+
+/** Needs no credentials, as in etcd. Without them it tells only the version. */
+async function status(visit: Visit): Promise<Sent<MessageOf<typeof wire.STATUS_RESPONSE>>> {
+  const { hub } = visit
+  const common = { version: ETCD_VERSION, leader: hub.memberId, raftTerm: TERM }
+  if (grantOf(hub.options.tokens, visit) === null) return common
+  const { revision, bytes, quota } = await statusOf(scopeOf(visit))
+  return {
+    ...common,
+    header: { revision },
+    dbSize: bytes,
+    dbSizeInUse: bytes,
+    raftIndex: revision,
+    raftAppliedIndex: revision,
+    errors: bytes >= quota ? [`memberID:${hub.memberId} alarm:NOSPACE `] : [],
+  }
+}
+
+/** A full quota is the one alarm. It clears by itself, so disarming it only waits for the sweep. */
+async function alarm(
+  visit: Visit,
+  { action }: MessageOf<typeof wire.ALARM_REQUEST>,
+): Promise<Sent<MessageOf<typeof wire.ALARM_RESPONSE>>> {
+  const scope = scopeOf(visit)
+  if (action === ACTIVATE) throw ownError('unimplemented', 'an alarm cannot be raised by hand')
+  const waits = action === DEACTIVATE
+  const { revision, bytes, quota } = await statusOnce(scope, now => !(waits && now.isSweeping))
+  const alarms = bytes >= quota && !waits ? [{ memberID: visit.hub.memberId, alarm: NOSPACE }] : []
+  return { header: { revision }, alarms }
+}
+
+async function defragment(scope: Scope): Promise<Sent<MessageOf<typeof wire.HEADER_RESPONSE>>> {
+  const { revision } = await statusOnce(scope, ({ isSweeping }) => !isSweeping)
+  return { header: { revision } }
+}
+
+const { EMPTY, HEADER_RESPONSE } = wire
+const leasePaths = (name: string): readonly string[] => [`lease/${name}`, `kv/lease/${name}`]
+
+export const METHODS: readonly Method[] = [
+  unary('KV/Range', ['kv/range'], [wire.RANGE_REQUEST, wire.RANGE_RESPONSE], (visit, request) =>
+    range(scopeOf(visit), request, visit.hub.counts),
+  ),
+  unary('KV/Put', ['kv/put'], [wire.PUT_REQUEST, wire.PUT_RESPONSE], scoped(put)),
+  unary(
+    'KV/DeleteRange',
+    ['kv/deleterange'],
+    [wire.DELETE_REQUEST, wire.DELETE_RESPONSE],
+    scoped(deleteRange),
+  ),
+  unary('KV/Txn', ['kv/txn'], [wire.TXN_REQUEST, wire.TXN_RESPONSE], scoped(txn)),
+  unary('KV/Compact', ['kv/compaction'], [wire.COMPACT_REQUEST, HEADER_RESPONSE], scoped(compact)),
+  stream('Watch/Watch', 'watch', [wire.WATCH_REQUEST, wire.WATCH_RESPONSE], openWatch),
+  unary(
+    'Lease/LeaseGrant',
+    ['lease/grant'],
+    [wire.GRANT_REQUEST, wire.LEASE_RESPONSE],
+    scoped(grant),
+  ),
+  unary(
+    'Lease/LeaseRevoke',
+    leasePaths('revoke'),
+    [wire.LEASE_ID, HEADER_RESPONSE],
+    scoped(revoke),
+  ),
+  stream(
+    'Lease/LeaseKeepAlive',
+    'lease/keepalive',
+    [wire.LEASE_ID, wire.LEASE_RESPONSE],
+    openKeepAlive,
+  ),
+  unary(
+    'Lease/LeaseTimeToLive',
+    leasePaths('timetolive'),
+    [wire.TIME_TO_LIVE_REQUEST, wire.TIME_TO_LIVE_RESPONSE],
+    scoped(timeToLive),
+  ),
+  unary(
+    'Lease/LeaseLeases',
+    leasePaths('leases'),
+    [EMPTY, wire.LEASES_RESPONSE],
+    scoped(listLeases),
+  ),
+  // Patroni asks for the members before it authenticates.
+  unary(
+    'Cluster/MemberList',
+    ['cluster/member/list'],
+    [EMPTY, wire.MEMBERS_RESPONSE],
+    async visit => ({
+      members: membersFor(visit, visit.hub.options.members(), visit.hub.memberId),
+    }),
+  ),
+  unary('Maintenance/Status', ['maintenance/status'], [EMPTY, wire.STATUS_RESPONSE], status),
+  unary(
+    'Maintenance/Alarm',
+    ['maintenance/alarm'],
+    [wire.ALARM_REQUEST, wire.ALARM_RESPONSE],
+    alarm,
+  ),
+  unary(
+    'Maintenance/Defragment',
+    ['maintenance/defragment'],
+    [EMPTY, HEADER_RESPONSE],
+    scoped(defragment),
+  ),
+  unary(
+    'Auth/Authenticate',
+    ['auth/authenticate'],
+    [wire.AUTHENTICATE_REQUEST, wire.AUTHENTICATE_RESPONSE],
+    async ({ hub }, { name, password }) => ({
+      token: authenticate(hub.options.tokens, name, password),
+    }),
+  ),
+  unary(
+    'Auth/AuthStatus',
+    ['auth/status'],
+    [EMPTY, wire.AUTH_STATUS_RESPONSE],
+    async ({ hub }) => ({
+      enabled: hub.options.tokens !== 'open',
+    }),
+  ),
+  ...refused(
+    'etcdserverpb.Maintenance',
+    { Snapshot: 'maintenance/snapshot' },
+    'use shardctl backup',
+  ),
+  ...refused(
+    'etcdserverpb.Maintenance',
+    { Hash: 'maintenance/hash', HashKV: 'maintenance/hashkv' },
+    'the replicas compare their data by themselves, and shardctl health reports a difference',
+  ),
+  ...refused(
+    'etcdserverpb.Maintenance',
+    { MoveLeader: 'maintenance/transfer-leadership' },
+    'use shardctl drain',
+  ),
+  ...refused(
+    'etcdserverpb.Maintenance',
+    { Downgrade: 'maintenance/downgrade' },
+    'see shardctl upgrade',
+  ),
+  ...refused(
+    'etcdserverpb.Cluster',
+    {
+      MemberAdd: 'cluster/member/add',
+      MemberRemove: 'cluster/member/remove',
+      MemberUpdate: 'cluster/member/update',
+      MemberPromote: 'cluster/member/promote',
+    },
+    'use shardctl machines',
+  ),
+  ...refused(
+    'etcdserverpb.Auth',
+    {
+      AuthEnable: 'auth/enable',
+      AuthDisable: 'auth/disable',
+      UserAdd: 'auth/user/add',
+      UserGet: 'auth/user/get',
+      UserList: 'auth/user/list',
+      UserDelete: 'auth/user/delete',
+      UserChangePassword: 'auth/user/changepw',
+      UserGrantRole: 'auth/user/grant',
+      UserRevokeRole: 'auth/user/revoke',
+      RoleAdd: 'auth/role/add',
+      RoleGet: 'auth/role/get',
+      RoleList: 'auth/role/list',
+      RoleDelete: 'auth/role/delete',
+      RoleGrantPermission: 'auth/role/grant',
+      RoleRevokePermission: 'auth/role/revoke',
+    },
+    'give each program a keyspace, and use shardctl keyspace credentials',
+  ),
+  ...refused(
+    'v3lockpb.Lock',
+    { Lock: 'lock/lock', Unlock: 'lock/unlock' },
+    "use etcdctl lock, or your client library's lock",
+  ),
+  ...refused(
+    'v3electionpb.Election',
+    {
+      Campaign: 'election/campaign',
+      Proclaim: 'election/proclaim',
+      Leader: 'election/leader',
+      Observe: 'election/observe',
+      Resign: 'election/resign',
+    },
+    "use etcdctl elect, or your client library's election",
+  ),
+]

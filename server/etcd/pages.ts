@@ -1,0 +1,88 @@
+// Reads the rest of a scan, a page at a time, at the revision of its first page.
+
+import { assert } from '../base/assert.ts'
+import { type Scan, txnOf } from '../shardkv/keyspaces/calls.ts'
+import type { Entry, Outcome, Page } from '../shardkv/keyspaces/results.ts'
+import { ownError } from './errors.ts'
+import { run, type Scope } from './scope.ts'
+import type { KeyValue } from './wire/messages.ts'
+
+export type Collected = { readonly entries: readonly Entry[]; readonly count: number }
+
+/** The memory that the unfinished responses of one process may take. gRPC's own limit is 2 GiB. */
+export const RESPONSES_BYTES_MAX = 1024 ** 3
+/** The memory of an entry beside its key and value. */
+const ENTRY_BYTES = 250
+
+const TOO_LARGE = ownError(
+  'resourceExhausted',
+  'the responses in progress exceed 1 GiB: read the range in pages, with a limit',
+)
+
+let heldBytes = 0
+
+/** `trim` may drop entries that the response will not need. */
+export async function collect(
+  scope: Scope,
+  scan: Scan,
+  first: Page,
+  trim: (entries: Entry[]) => Entry[] = entries => entries,
+): Promise<Collected> {
+  if (first.next === null) return first
+  let entries: Entry[] = []
+  let count = 0
+  let taken = 0
+  let bytes = 0
+  try {
+    for (let page = first; ; ) {
+      const before = bytes
+      for (const entry of page.entries) entries.push(entry)
+      const { length } = entries
+      entries = trim(entries)
+      bytes = entries.length < length ? sizeOf(entries) : bytes + sizeOf(page.entries)
+      heldBytes += bytes - before
+      if (heldBytes > RESPONSES_BYTES_MAX && bytes > heldBytes / 100) throw TOO_LARGE
+      count += page.count
+      taken += page.entries.length
+      if (page.next === null) return { entries, count }
+      const rest = { revision: page.revision, cursor: page.next, take: scan.take - taken }
+      page = (await readPage(scope, { ...scan, ...rest })).page
+    }
+  } finally {
+    heldBytes -= bytes
+  }
+}
+
+/** `revision` is the keyspace's current one. */
+export async function readPage(
+  scope: Scope,
+  scan: Scan,
+): Promise<{ readonly revision: number; readonly page: Page }> {
+  const { revision, outcome } = await run(scope, txnOf({ ...scan, type: 'scan' }), 'done')
+  const { page } = onlyOp(outcome)
+  assert(page !== null, 'a scan has a page')
+  return { revision, page }
+}
+
+/** Counts the keys of the scan's span, at its revision. */
+export async function countKeys(scope: Scope, scan: Scan): Promise<number> {
+  const counting = { ...scan, take: 0, counts: true, cursor: { key: scan.from, hop: null } }
+  const { page } = await readPage(scope, counting)
+  return (await collect(scope, counting, page)).count
+}
+
+/** The outcome of a transaction of one operation. */
+export function onlyOp(outcome: Outcome | null): Extract<Outcome, { type: 'op' }> {
+  const [only] = outcome?.type === 'txn' ? outcome.outcomes : []
+  assert(only?.type === 'op', 'an operation has an outcome')
+  return only
+}
+
+export function keyValueOf(entry: Entry, value = entry.value): KeyValue {
+  const { key, createRevision, modRevision, version, lease } = entry
+  return { key, create_revision: createRevision, mod_revision: modRevision, version, value, lease }
+}
+
+export function sizeOf(entries: readonly Entry[]): number {
+  return entries.reduce((sum, { key, value }) => sum + ENTRY_BYTES + key.length + value.length, 0)
+}

@@ -1,0 +1,157 @@
+// Checks the requests of etcd's KV service as etcd does, and turns them into calls on a keyspace.
+
+import type { ByteString } from '../base/bytes.ts'
+import { KEY_BYTES_MAX, TXN_OPS_MAX } from '../base/limits.ts'
+import {
+  type Compare,
+  type Delete,
+  type Op,
+  type Put,
+  type Scan,
+  type Span,
+  scanOf,
+  spanOfKey,
+  type Txn,
+} from '../shardkv/keyspaces/calls.ts'
+import { ERRORS, ownError } from './errors.ts'
+import {
+  type CompareRequest,
+  type DeleteRequest,
+  type PutRequest,
+  type RangeRequest,
+  type RequestOp,
+  SORT_ORDERS,
+  SORT_TARGETS,
+  type TxnRequest,
+} from './wire/messages.ts'
+
+type Bounded = { readonly key: ByteString; readonly range_end: ByteString }
+
+const TARGETS = ['version', 'create', 'mod', 'value', 'lease'] as const
+const RELATIONS = ['equal', 'greater', 'less', 'unequal'] as const
+
+/** No end means one key, and the end `\0` means all keys from there on. */
+export function spanOf({ key, range_end: end }: Bounded): Span {
+  if (end === '') return spanOfKey(bound(key))
+  return { from: bound(key), to: end === '\0' ? '' : bound(end) }
+}
+
+/** One byte more than the longest key decides every comparison with a key. */
+function bound(key: ByteString): ByteString {
+  return key.length > KEY_BYTES_MAX ? key.slice(0, KEY_BYTES_MAX + 1) : key
+}
+
+export function scanFor(request: RangeRequest): Scan & { readonly type: 'scan' } {
+  const { key, limit, revision, sort_order: order, sort_target: target } = request
+  if (key === '') throw ERRORS.emptyKey
+  if (SORT_ORDERS[order] === undefined || SORT_TARGETS[target] === undefined)
+    throw ERRORS.invalidSort
+  const filter = {
+    modMin: request.min_mod_revision,
+    modMax: request.max_mod_revision,
+    createMin: request.min_create_revision,
+    createMax: request.max_create_revision,
+  }
+  const isFiltered = Object.values(filter).some(Boolean)
+  const isInKeyOrder = SORT_TARGETS[target] === 'KEY' && SORT_ORDERS[order] !== 'DESCEND'
+  // With a target but no order or filter, etcd applies the limit before it sorts.
+  const stopsEarly = limit > 0 && (isInKeyOrder || (SORT_ORDERS[order] === 'NONE' && !isFiltered))
+  const all = scanOf(spanOf(request))
+  return {
+    ...all,
+    revision,
+    // One key beyond the limit shows whether there are more.
+    take: request.count_only ? 0 : Math.min(all.take, stopsEarly ? limit + 1 : all.take),
+    hasValues: !request.keys_only || SORT_TARGETS[target] === 'VALUE',
+    filter: isFiltered ? filter : null,
+  }
+}
+
+export function putFor(request: PutRequest): Put {
+  const { key, value, lease, ignore_value: keepsValue, ignore_lease: keepsLease } = request
+  if (key === '') throw ERRORS.emptyKey
+  if (keepsValue && value.length > 0) throw ERRORS.valueProvided
+  if (keepsLease && lease !== 0n) throw ERRORS.leaseProvided
+  if (key.length > KEY_BYTES_MAX)
+    throw ownError(
+      'invalidArgument',
+      `a key has ${key.length} bytes: the limit is ${KEY_BYTES_MAX}`,
+    )
+  return {
+    type: 'put',
+    key,
+    value: keepsValue ? null : value,
+    lease: keepsLease ? null : lease,
+    wantsPrevious: request.prev_kv,
+  }
+}
+
+export function deleteFor(request: DeleteRequest): Delete {
+  if (request.key === '') throw ERRORS.emptyKey
+  return { type: 'delete', ...spanOf(request), wantsPrevious: request.prev_kv }
+}
+
+export function txnFor(request: TxnRequest): Txn {
+  const txn = nestedTxnFor(request, TXN_OPS_MAX)
+  writesOf(request.success)
+  writesOf(request.failure)
+  return txn
+}
+
+function nestedTxnFor({ compare, success, failure }: TxnRequest, opsMax: number): Txn {
+  const ops = Math.max(compare.length, success.length, failure.length)
+  if (ops > opsMax) throw ERRORS.tooManyOps
+  const convert = (op: RequestOp): Op => opFor(op, opsMax - ops)
+  return {
+    type: 'txn',
+    compares: compare.map(compareFor),
+    success: success.map(convert),
+    failure: failure.map(convert),
+  }
+}
+
+/** Of several requests in one operation the last counts, as in any `oneof`. */
+function opFor(op: RequestOp, opsMax: number): Op {
+  if (op.request_txn !== null) return nestedTxnFor(op.request_txn, opsMax)
+  if (op.request_delete_range !== null) return deleteFor(op.request_delete_range)
+  if (op.request_put !== null) return putFor(op.request_put)
+  if (op.request_range !== null) return scanFor(op.request_range)
+  throw ERRORS.keyNotFound
+}
+
+function compareFor(request: CompareRequest): Compare {
+  if (request.key === '') throw ERRORS.emptyKey
+  const target = TARGETS[request.target]
+  const relation = RELATIONS[request.result] ?? 'any'
+  const { version, create_revision: create, mod_revision: mod, lease, value } = request
+  if (target === undefined) throw ownError('invalidArgument', 'a comparison has an unknown target')
+  const number = { version, create, mod, lease, value: 0n }[target]
+  return { ...spanOf(request), target, relation, number, value }
+}
+
+type Writes = { readonly puts: Set<ByteString>; readonly deletes: Bounded[] }
+
+/**
+ * Collects what the operations may write. Throws if a key could be put twice, or put and deleted.
+ * It misses the same overlaps as etcd: a delete that ends with `\0`, or in a later nested transaction.
+ */
+function writesOf(ops: readonly RequestOp[]): Writes {
+  const own = ops.filter(op => op.request_txn === null)
+  const deletes: Bounded[] = own.flatMap(op => op.request_delete_range ?? [])
+  const puts = new Set<ByteString>()
+  const add = (key: ByteString): void => {
+    const isDeleted = ({ key: from, range_end: to }: Bounded): boolean =>
+      to === '' ? key === from : key >= from && key < to
+    if (puts.has(key) || deletes.some(isDeleted)) throw ERRORS.duplicateKey
+    puts.add(key)
+  }
+  for (const { request_txn: nested } of ops) {
+    if (nested === null) continue
+    const success = writesOf(nested.success)
+    const failure = writesOf(nested.failure)
+    for (const key of new Set([...success.puts, ...failure.puts])) add(key)
+    for (const one of [...success.deletes, ...failure.deletes]) deletes.push(one)
+  }
+  for (const op of own) if (op.request_put && !op.request_delete_range) add(op.request_put.key)
+  return { puts, deletes }
+}

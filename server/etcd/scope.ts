@@ -1,0 +1,51 @@
+// What one call of etcd's protocol runs in: its keyspace, and its caller's deadline.
+
+import { assert } from '../base/assert.ts'
+import type { CallContext, KeyspaceClient } from '../client/keyspaces/keyspace-client.ts'
+import type { Call } from '../shardkv/keyspaces/calls.ts'
+import type { Result, ResultOf, Status } from '../shardkv/keyspaces/results.ts'
+import { ERRORS } from './errors.ts'
+
+export type Scope = { readonly client: KeyspaceClient; readonly context: CallContext }
+
+const POLL_MS = 20
+
+/** Throws the call's failure as an EtcdError. */
+export async function run<Type extends Result['type']>(
+  { client, context }: Scope,
+  call: Call,
+  type: Type,
+): Promise<ResultOf<Type>> {
+  const result: Result = await client.call(call, context)
+  if (result.type === 'failed') throw ERRORS[result.failure]
+  assert(isOfType(result, type), 'a call has the result of its kind')
+  return result
+}
+
+export function statusOf(scope: Scope): Promise<Status> {
+  return run(scope, { type: 'status' }, 'status')
+}
+
+/** Waits for work that the keyspace's leader does in slices. */
+export async function statusOnce(
+  scope: Scope,
+  holds: (status: Status) => boolean,
+): Promise<Status> {
+  for (;;) {
+    const status = await statusOf(scope)
+    if (holds(status)) return status
+    await scope.client.environment.sleep(POLL_MS)
+  }
+}
+
+/** Waits until the large delete that began after `revision` has ended. */
+export function deletionEnded(scope: Scope, revision: number): Promise<Status> {
+  return statusOnce(scope, status => !status.isDeleting || status.revision > revision)
+}
+
+function isOfType<Type extends Result['type']>(
+  result: Result,
+  type: Type,
+): result is ResultOf<Type> {
+  return result.type === type
+}

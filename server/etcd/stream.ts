@@ -1,0 +1,62 @@
+// A stream of etcd's protocol as its handler sees it, whether it runs over gRPC or JSON.
+
+import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
+import { ERRORS, type EtcdError } from './errors.ts'
+
+/** The way to the client. */
+export type Outlet<Response> = {
+  send(response: Response): void
+  /** Whether so much is unsent that the handler should wait for `drained`. */
+  readonly isCongested: boolean
+  /** Resolves once the stream is not congested, or has ended. */
+  drained(): Promise<void>
+  /** Null is the regular end. The handler's `close` follows. */
+  end(error: EtcdError | null): void
+}
+
+export type StreamHandler<Request> = {
+  onRequest(request: Request): void
+  /** The client will send no further request. */
+  onRequestsEnd(): void
+  /** The stream has ended, from either side. */
+  close(): void
+}
+
+/** A stream that asks for a leader ends after this long without its group. */
+export const LEADERLESS_MS = 3_000
+/** The requests of one stream that may await their responses. */
+export const PENDING_REQUESTS_MAX = 10_000
+
+/** Runs steps in the order in which they are added, each once the client has read enough. */
+export class Sequence {
+  isClosed = false
+  /** The context of calls that end with the stream. */
+  readonly context: CallContext = { isCancelled: () => this.isClosed }
+  private readonly outlet: Pick<Outlet<never>, 'isCongested' | 'drained' | 'end'>
+  private readonly toError: (error: unknown) => EtcdError
+  private last: Promise<void> = Promise.resolve()
+  private pending = 0
+
+  constructor(outlet: Sequence['outlet'], toError: Sequence['toError']) {
+    this.outlet = outlet
+    this.toError = toError
+  }
+
+  /** `start` runs at once, so that the requests of a stream share their batches. */
+  add<T>(start: () => Promise<T>, step: (value: T) => void): void {
+    if (this.isClosed) return
+    if (this.pending >= PENDING_REQUESTS_MAX) return this.outlet.end(ERRORS.tooManyRequests)
+    this.pending += 1
+    this.last = Promise.all([start(), this.last])
+      .then(async ([value]) => {
+        if (this.outlet.isCongested) await this.outlet.drained()
+        this.pending -= 1
+        if (!this.isClosed) step(value)
+      })
+      .catch(error => this.fail(error))
+  }
+
+  fail(error: unknown): void {
+    if (!this.isClosed) this.outlet.end(this.toError(error))
+  }
+}

@@ -1,0 +1,195 @@
+// One stream of etcd's Watch service: its requests, which take effect in their order, and its reports
+// of progress. A report promises that every event up to its revision has been sent, and none after.
+
+import { ShardglassError } from '../../client/problem.ts'
+import type { Status } from '../../shardkv/keyspaces/results.ts'
+import { ERRORS, type EtcdError } from '../errors.ts'
+import { type Scope, statusOf } from '../scope.ts'
+import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from '../stream.ts'
+import type { Sent } from '../wire/descriptor.ts'
+import type { WatchCreate, WatchRequest, WatchResponse } from '../wire/messages.ts'
+import type { Feed } from './feed.ts'
+import { type Owner, Watcher } from './watcher.ts'
+
+export type WatchStreamOptions = {
+  readonly client: Scope['client']
+  readonly feed: Feed
+  readonly outlet: Outlet<Sent<WatchResponse>>
+  /** The client wants the stream ended if the group cannot be reached. */
+  readonly needsLeader: boolean
+  /** How many more watchers the process takes. */
+  readonly room: { left: number }
+  readonly toError: (error: unknown) => EtcdError
+}
+
+export const WATCHERS_MAX = 100_000
+/** How often a quiet watcher that asked for it is told the revision. */
+export const PROGRESS_MS = 5_000
+/** The id of a response that is about no watcher, or about all. */
+const NO_WATCHER = -1n
+const RETRY_MS = 100
+
+export class WatchStream implements StreamHandler<WatchRequest>, Owner {
+  private readonly options: WatchStreamOptions
+  private readonly sequence: Sequence
+  /** As in etcd, a watcher that a compaction has ended stays until it is cancelled. */
+  private readonly watchers = new Map<bigint, Watcher>()
+  private nextId = 0n
+  /** The highest revision of any event that was sent. */
+  private highestSent = 0
+  /** The requests for progress that await their report, and the revision that it must reach. */
+  private progress = { requests: 0, revision: 0 }
+  private isReporting = false
+
+  constructor(options: WatchStreamOptions) {
+    this.options = options
+    this.sequence = new Sequence(options.outlet, options.toError)
+  }
+
+  get isCongested(): boolean {
+    return this.options.outlet.isCongested
+  }
+
+  drained(): Promise<void> {
+    return this.options.outlet.drained()
+  }
+
+  send(response: Sent<WatchResponse>): void {
+    if (response.events)
+      this.highestSent = Math.max(this.highestSent, response.header?.revision ?? 0)
+    this.options.outlet.send(response)
+  }
+
+  fail(error: unknown): void {
+    this.sequence.fail(error)
+  }
+
+  onLeaderless(): void {
+    if (this.options.needsLeader) this.fail(ERRORS.noLeader)
+  }
+
+  onRequest(request: WatchRequest): void {
+    const { create_request: create, cancel_request: cancel, progress_request: progress } = request
+    // Each request takes effect at a revision that includes all writes acknowledged before it.
+    this.sequence.add(
+      () => this.status(),
+      status => {
+        if (create !== null) this.create({ ...create, key: create.key || '\0' }, status)
+        else if (cancel !== null) this.cancel(cancel.watch_id, status)
+        else if (progress !== null) this.wantProgress(status)
+      },
+    )
+  }
+
+  /** Watches outlast the requests. */
+  onRequestsEnd(): void {}
+
+  close(): void {
+    this.sequence.isClosed = true
+    this.options.feed.listeners.delete(this.onAdvanced)
+    for (const watcher of this.watchers.values()) this.drop(watcher)
+  }
+
+  private async status(): Promise<Status> {
+    const { client, needsLeader } = this.options
+    const { environment } = client
+    for (;;) {
+      const limit = needsLeader && { deadlineAt: environment.nowMs() + LEADERLESS_MS }
+      try {
+        return await statusOf({ client, context: { ...this.sequence.context, ...limit } })
+      } catch (error) {
+        if (!(error instanceof ShardglassError) || this.sequence.isClosed) throw error
+        if (needsLeader) throw ERRORS.noLeader
+      }
+      await environment.idle(RETRY_MS)
+    }
+  }
+
+  private create(request: WatchCreate, { revision, compacted }: Status): void {
+    const header = { revision }
+    const refusal = this.refusalOf(request)
+    if (refusal !== null) {
+      const refused = { created: true, canceled: true, cancel_reason: refusal }
+      return this.send({ header, watch_id: NO_WATCHER, ...refused })
+    }
+    const id = request.watch_id || this.freeId()
+    const start = request.start_revision || revision + 1
+    const watcher = new Watcher(this, request, { id, next: Math.max(0, start), compacted })
+    this.watchers.set(id, watcher)
+    this.options.room.left -= 1
+    this.send({ header, watch_id: id, created: true })
+    if (start < compacted) {
+      watcher.state = 'ended'
+      return this.send({ header: {}, watch_id: id, canceled: true, compact_revision: compacted })
+    }
+    this.options.feed.add(watcher, revision)
+    if (request.progress_notify && !this.isReporting) void this.reportPeriodically()
+  }
+
+  private refusalOf({ key, range_end: end, watch_id: id }: WatchCreate): string | null {
+    if (end !== '' && end !== '\0' && key >= end) return 'mvcc: watcher range is empty'
+    if (id !== 0n && this.watchers.has(id))
+      return 'mvcc: duplicate watch ID provided on the WatchStream'
+    return this.options.room.left > 0 ? null : ERRORS.tooManyRequests.message
+  }
+
+  private freeId(): bigint {
+    while (this.watchers.has(this.nextId)) this.nextId += 1n
+    return this.nextId++
+  }
+
+  private cancel(id: bigint, { revision }: Status): void {
+    const watcher = this.watchers.get(id)
+    if (watcher === undefined) return
+    this.drop(watcher)
+    this.send({ header: { revision }, watch_id: id, canceled: true })
+    this.onAdvanced()
+  }
+
+  private drop(watcher: Watcher): void {
+    this.options.feed.remove(watcher)
+    this.watchers.delete(watcher.id)
+    this.options.room.left += 1
+  }
+
+  private wantProgress({ revision }: Status): void {
+    this.progress = { requests: this.progress.requests + 1, revision }
+    this.options.feed.listeners.add(this.onAdvanced)
+    this.onAdvanced()
+  }
+
+  /** Reports the progress that was asked for, once all watchers are level with the feed. */
+  readonly onAdvanced = (): void => {
+    const { requests, revision: wanted } = this.progress
+    if (requests === 0) return
+    const { feed } = this.options
+    const { revision } = feed
+    const states = new Set([...this.watchers.values()].map(({ state }) => state))
+    // As in etcd, a stream without watchers, or with one that has ended, gets no report.
+    const isPossible = states.size > 0 && !states.has('ended')
+    const isLevel = !states.has('behind') && revision >= Math.max(wanted, this.highestSent)
+    if (isPossible && !isLevel) return
+    this.progress = { requests: 0, revision: 0 }
+    feed.listeners.delete(this.onAdvanced)
+    for (let left = isPossible ? requests : 0; left > 0; left--)
+      this.send({ header: { revision }, watch_id: NO_WATCHER })
+  }
+
+  private async reportPeriodically(): Promise<void> {
+    const { client, feed } = this.options
+    this.isReporting = true
+    while (this.isReporting) {
+      await client.environment.idle(PROGRESS_MS)
+      const { revision } = feed
+      this.isReporting = false
+      for (const watcher of this.watchers.values()) {
+        if (!watcher.request.progress_notify) continue
+        const isLevel = watcher.state === 'live' && watcher.next <= revision + 1
+        if (isLevel && watcher.isQuiet && !this.isCongested)
+          this.send({ header: { revision }, watch_id: watcher.id })
+        watcher.isQuiet = true
+        this.isReporting = true
+      }
+    }
+  }
+}

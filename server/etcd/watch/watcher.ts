@@ -1,0 +1,117 @@
+// One watch: which changes it wants, how far it has got, and the responses that carry its events.
+
+import { KEYSPACE_REQUEST_BYTES_MAX } from '../../base/limits.ts'
+import { isInSpan, type Span } from '../../shardkv/keyspaces/calls.ts'
+import type { Change } from '../../shardkv/keyspaces/results.ts'
+import { keyValueOf } from '../pages.ts'
+import { spanOf } from '../requests.ts'
+import type { Sent } from '../wire/descriptor.ts'
+import type { WatchCreate, WatchEvent, WatchResponse } from '../wire/messages.ts'
+
+/** The filters of a request, and the types of events, by their numbers in the protocol. */
+const PUT = 0
+const DELETE = 1
+/** A response ends with the revision that reaches this size. Many clients accept only 4 MiB. */
+const RESPONSE_BYTES = 512 * 1024
+/** About what an event takes beside its keys and values. */
+const EVENT_BYTES = 64
+
+/** A change with its two events, each of which is encoded once for all watchers. */
+export class SharedChange {
+  readonly change: Change
+  readonly revision: number
+  private plain: WatchEvent | null = null
+  private withPrevious: WatchEvent | null = null
+
+  constructor(change: Change) {
+    this.change = change
+    this.revision = change.entry.modRevision
+  }
+
+  get type(): number {
+    return this.change.entry.version === 0 ? DELETE : PUT
+  }
+
+  event(wantsPrevious: boolean): WatchEvent {
+    const { entry, previous } = this.change
+    this.plain ??= { type: this.type, kv: keyValueOf(entry), prev_kv: null }
+    if (!wantsPrevious || previous === null) return this.plain
+    this.withPrevious ??= { ...this.plain, prev_kv: keyValueOf(previous) }
+    return this.withPrevious
+  }
+}
+
+/** What a watcher needs of its stream. */
+export type Owner = {
+  readonly isCongested: boolean
+  drained(): Promise<void>
+  send(response: Sent<WatchResponse>): void
+  /** A watcher has caught up. */
+  onAdvanced(): void
+  /** The keyspace's group has not responded for LEADERLESS_MS. */
+  onLeaderless(): void
+  fail(error: unknown): void
+}
+
+export class Watcher {
+  readonly id: bigint
+  readonly span: Span
+  readonly request: WatchCreate
+  readonly owner: Owner
+  /** `live`: the feed delivers to it. `behind`: it reads its own pages. */
+  state: 'behind' | 'live' | 'ended' = 'behind'
+  /** It needs no change before this revision. While it is live, the feed may be further. */
+  next: number
+  /** It has been sent no event since the last periodic report of progress was due. */
+  isQuiet = true
+  /** As in etcd, an event of the compacted revision has no previous key. */
+  private readonly compacted: number
+
+  constructor(
+    owner: Owner,
+    request: WatchCreate,
+    { id, next, compacted }: { id: bigint; next: number; compacted: number },
+  ) {
+    this.owner = owner
+    this.request = request
+    this.id = id
+    this.span = spanOf(request)
+    this.next = next
+    this.compacted = compacted
+  }
+
+  wants({ change, revision, type }: SharedChange): boolean {
+    if (revision < this.next || !isInSpan(change.entry.key, this.span)) return false
+    return !this.request.filters.includes(type)
+  }
+
+  /** Sends changes of whole revisions. A revision is split only into fragments, if those were asked for. */
+  deliver(changes: readonly SharedChange[]): void {
+    const { prev_kv: wantsPrevious, fragment: mayFragment } = this.request
+    let events: WatchEvent[] = []
+    let bytes = 0
+    for (const [index, change] of changes.entries()) {
+      const { revision } = change
+      const event = change.event(wantsPrevious && revision > this.compacted)
+      if (mayFragment && events.length > 0 && bytes + sizeOf(event) >= KEYSPACE_REQUEST_BYTES_MAX) {
+        this.owner.send({ header: { revision }, watch_id: this.id, events, fragment: true })
+        events = []
+        bytes = 0
+      }
+      events.push(event)
+      bytes += sizeOf(event)
+      const following = changes[index + 1]
+      if (following && (following.revision === revision || bytes < RESPONSE_BYTES)) continue
+      this.owner.send({ header: { revision }, watch_id: this.id, events })
+      events = []
+      bytes = 0
+      this.next = revision + 1
+      this.isQuiet = false
+    }
+  }
+}
+
+function sizeOf({ kv, prev_kv: previous }: WatchEvent): number {
+  const own = (kv?.key.length ?? 0) + (kv?.value.length ?? 0)
+  return EVENT_BYTES + own + (previous ? previous.key.length + previous.value.length : 0)
+}
