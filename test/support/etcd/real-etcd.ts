@@ -1,0 +1,46 @@
+// etcd 3.5's own programs, from the folder ETCD_BIN or else the PATH. `.ci/unpack-etcd` gets them.
+
+import { spawnSync } from 'node:child_process'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { freePorts } from '../../../ops/local/ports.ts'
+import { Program } from '../../lab/compare/program.ts'
+import { until } from '../until.ts'
+
+export const ETCD = join(process.env.ETCD_BIN ?? '', 'etcd')
+export const ETCDCTL = join(process.env.ETCD_BIN ?? '', 'etcdctl')
+
+/** Reports `what` as skipped if etcd 3.5 is missing. */
+export function hasEtcd(what: string): boolean {
+  const { stdout } = spawnSync(ETCD, ['--version'], { encoding: 'utf8' })
+  if (/^etcd Version: 3\.5\./.test(stdout ?? '')) return true
+  console.log(`\nSKIPPED: ${what}: etcd 3.5 is not installed (see .ci/unpack-etcd)`)
+  return false
+}
+
+/** Starts one member with an empty store. */
+export async function startRealEtcd(flags: readonly string[] = []) {
+  const folder = mkdtempSync(join(tmpdir(), 'etcd-'))
+  const [url, peer] = (await freePorts(2)).map(port => `http://127.0.0.1:${port}`)
+  const program = new Program(ETCD, [
+    ...['--data-dir', folder, '--log-level', 'error', '--unsafe-no-fsync'],
+    ...['--listen-client-urls', url, '--advertise-client-urls', url],
+    ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+    ...['--initial-cluster', `default=${peer}`, ...flags],
+  ])
+  const stop = () => program.stop().then(() => rmSync(folder, { recursive: true }))
+  const isHealthy = () =>
+    fetch(`${url}/health`).then(
+      async response => (await response.json()).health === 'true',
+      () => false,
+    )
+  try {
+    // `pid` throws with the program's output once that has ended.
+    await until('etcd serves', () => program.pid > 0 && isHealthy())
+  } catch (error) {
+    await stop()
+    throw error
+  }
+  return { url, program, stop }
+}
