@@ -2,6 +2,7 @@
 
 import type { ByteString } from '../base/bytes.ts'
 import { LEASE_SECONDS_MAX } from '../base/limits.ts'
+import type { KeyspaceClient } from '../client/keyspaces/keyspace-client.ts'
 import { ERRORS } from './errors.ts'
 import { deletionEnded, run, type Scope } from './scope.ts'
 import type { MessageOf, Sent } from './wire/descriptor.ts'
@@ -21,13 +22,24 @@ type LeaseId = MessageOf<typeof LEASE_ID>
 /** etcd's default, to which it raises a shorter TTL. */
 const SECONDS_MIN = 2
 
+const lastIds = new WeakMap<KeyspaceClient, number>()
+
+/**
+ * Ids count up from a random one, so that leases which fall due in the same ms are listed in the
+ * order of their grants. An id below 2^53 survives clients that keep it in a double.
+ */
+function nextId(client: KeyspaceClient): bigint {
+  const id = ((lastIds.get(client) ?? client.environment.randomId()) % Number.MAX_SAFE_INTEGER) + 1
+  lastIds.set(client, id)
+  return BigInt(id)
+}
+
 export async function grant(
   scope: Scope,
   request: MessageOf<typeof GRANT_REQUEST>,
 ): Response<typeof LEASE_RESPONSE> {
   if (request.TTL > LEASE_SECONDS_MAX) throw ERRORS.leaseTooLong
-  // An id below 2^53 survives clients that keep it in a double.
-  const lease = request.ID || BigInt(scope.client.environment.randomId())
+  const lease = request.ID || nextId(scope.client)
   const seconds = Math.max(SECONDS_MIN, request.TTL)
   const { revision } = await run(scope, { type: 'grant', lease, seconds }, 'lease')
   return { header: { revision }, ID: lease, TTL: seconds }
@@ -69,12 +81,16 @@ export async function timeToLive(
   }
 }
 
+/** As in etcd, the lease that ends first comes first. */
 export async function listLeases(scope: Scope): Response<typeof LEASES_RESPONSE> {
-  const leases: LeaseId[] = []
+  const leases: (LeaseId & { readonly dueAt: number })[] = []
   for (let from: bigint | null = null; ; ) {
     const page = await run(scope, { type: 'leases', from }, 'leases')
-    for (const ID of page.leases) leases.push({ ID })
-    if (page.next === null) return { header: { revision: page.revision }, leases }
+    for (const [at, ID] of page.leases.entries()) leases.push({ ID, dueAt: page.dueAt[at] ?? 0 })
+    if (page.next === null) {
+      leases.sort((a, b) => a.dueAt - b.dueAt)
+      return { header: { revision: page.revision }, leases }
+    }
     from = page.next as bigint
   }
 }

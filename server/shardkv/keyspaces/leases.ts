@@ -104,7 +104,8 @@ export function listLeases(view: View, from: bigint | null, budget: Budget): Res
   const { keys, next } = namesIn(view, LEASE, from === null ? '' : leaseKey(from), budget)
   const { revision } = view.header
   const leases = keys.map(leaseIn)
-  return { type: 'leases', revision, leases, next: next === null ? null : leaseIn(next) }
+  const dueAt = leases.map(lease => leaseOf(view.rows, lease)?.dueAt ?? 0)
+  return { type: 'leases', revision, leases, dueAt, next: next === null ? null : leaseIn(next) }
 }
 
 function namesIn(

@@ -93,7 +93,10 @@ export type Result =
   | {
       readonly type: 'leases'
       readonly revision: number
+      /** In the order of their ids. */
       readonly leases: readonly bigint[]
+      /** When each falls due, in ms of the shard's clock. */
+      readonly dueAt: readonly number[]
       readonly next: bigint | null
     }
   | (Status & { readonly type: 'status' })
@@ -139,7 +142,7 @@ export const resultForm = form.union<Result>({
     keys: list(boundForm),
     next: nullable(boundForm),
   },
-  leases: { revision: uint, leases: list(int64), next: nullable(int64) },
+  leases: { revision: uint, leases: list(int64), dueAt: list(uint), next: nullable(int64) },
   status: {
     revision: uint,
     compacted: form.int,
