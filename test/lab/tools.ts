@@ -9,6 +9,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
   contention: ['run-contention.ts', 'commits on ten hot accounts by number of clients, simulated'],
   size: ['size/run-size.ts', 'load, heal, move, back up and delete gigabytes on four machines'],
+  'keyspace-size': [
+    'keyspaces/run-keyspace-size.ts',
+    'calls and a paged list as a keyspace grows tenfold',
+    '[--keys 500000]',
+  ],
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',

@@ -8,6 +8,7 @@ import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
 import { HISTORY_MUTANTS } from './history.ts'
+import { KEYSPACE_UPKEEP_MUTANTS } from './keyspace-upkeep.ts'
 import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
 import { READS_MUTANTS } from './reads.ts'
@@ -24,6 +25,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...READS_MUTANTS,
   ...WRITES_MUTANTS,
   ...SHARDS_MUTANTS,
+  ...KEYSPACE_UPKEEP_MUTANTS,
   ...MACHINES_MUTANTS,
   ...RELOCATION_MUTANTS,
   ...FOUNDING_MUTANTS,

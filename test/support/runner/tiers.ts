@@ -147,6 +147,7 @@ export const CI: readonly string[] = [
   'test/server/credentials/peer-tokens.test.ts',
   'test/server/credentials/roles.test.ts',
   'test/server/etcd/lease-order.test.ts',
+  'test/server/etcd/front.test.ts',
   'test/server/http/fast/plain.test.ts',
   'test/server/http/gateway/vouched-reads.test.ts',
   'test/server/http/locks/leases.test.ts',
@@ -253,6 +254,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/served/scaling.test.ts',
     'test/cluster/served/stolen-machine.test.ts',
   ],
+  keyspaces: ['test/etcd/disturbances.test.ts'],
   observers: ['test/cluster/observers/survival.test.ts'],
   upgrades: [
     'test/cluster/recovery/stuck-release.test.ts',

@@ -1,0 +1,59 @@
+// Planted bugs of keyspaces' bounds, sweeps and failovers, and of the front's own guards.
+
+import type { Mutant } from './mutant.ts'
+
+const CORE = 'test/server/shardkv/keyspaces/keyspaces.test.ts'
+const FRONT = 'test/server/etcd/front.test.ts'
+const KEYSPACES = 'server/shardkv/keyspaces'
+
+export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'slot-without-budget',
+    file: `${KEYSPACES}/batch.ts`,
+    find: 'budget.isSpent || writer.size',
+    replace: 'writer.size',
+    by: { file: CORE, test: 'a slot starts no further call' },
+  },
+  {
+    name: 'writer-passes-large-delete',
+    file: `${KEYSPACES}/batch.ts`,
+    find: "header.deletion !== null && call.type !== 'renew'",
+    replace: 'false',
+    by: { file: CORE, test: 'a large delete takes one revision' },
+  },
+  {
+    name: 'sweep-takes-last-deletions',
+    file: `${KEYSPACES}/sweep.ts`,
+    find: 'version > 0 || position.revision === sweptTo',
+    replace: 'version > 0',
+    by: { file: CORE, test: 'a sweep keeps the deletions' },
+  },
+  {
+    name: 'lease-without-grace',
+    file: `${KEYSPACES}/leases.ts`,
+    find: 'servedSince + graceMs(lease, view.rules)',
+    replace: '0',
+    by: { file: CORE, test: 'after an election' },
+  },
+  {
+    name: 'dropped-keyspace-forgets-revision',
+    file: `${KEYSPACES}/batch.ts`,
+    find: '  skipTo(header, 0)\n',
+    replace: '',
+    by: { file: CORE, test: 'a dropped keyspace' },
+  },
+  {
+    name: 'each-page-counts-anew',
+    file: 'server/etcd/counts.ts',
+    find: 'known.count < COUNT_MIN',
+    replace: 'true',
+    by: { file: FRONT, test: 'a paged list counts its keys once' },
+  },
+  {
+    name: 'open-front-takes-any-host',
+    file: 'server/etcd/gateway.ts',
+    find: '!LOOPBACK.test(host)',
+    replace: 'false',
+    by: { file: FRONT, test: 'a web page reaches no keyspace' },
+  },
+]

@@ -1,0 +1,219 @@
+// What a keyspace does beyond etcd's answers: bounded steps, sweeps, quotas, leases across failovers,
+// and revisions across recoveries.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { scanOf, spanOfKey, txnOf } from '../../../../server/shardkv/keyspaces/calls.ts'
+import { EVERYTHING } from '../../../../server/shardkv/keyspaces/rows.ts'
+import { DirectedKeyspace, keyOf, put, remove } from '../../../support/core/directed-keyspace.ts'
+
+const test = suite('keyspaces')
+
+const configure = settings => ({
+  type: 'configure',
+  creates: false,
+  quota: null,
+  retentionMs: null,
+  ...settings,
+})
+const EPOCH = 1_800_000_000_000_000
+
+test('a repeated batch runs once, also after its shard has moved', () => {
+  const space = new DirectedKeyspace()
+  const session = { client: 'front', number: 1, acked: 0 }
+  const first = space.batch([txnOf(put('a')), txnOf(put('b'))], session)
+  space.move(2)
+  assert.equal(space.batch([txnOf(put('a')), txnOf(put('b'))], session), first)
+  assert.is(space.batch([txnOf(put('other'))], session), 'requestMismatch')
+  assert.is(space.status.revision, 3)
+})
+
+test('a large delete takes one revision, which readers see whole and writers wait for', () => {
+  const space = new DirectedKeyspace()
+  space.call({ type: 'grant', lease: 7n, seconds: 10 })
+  space.fill(3_000)
+  const { revision } = space.status
+  const [deletion, behind] = space.batch([txnOf(remove()), txnOf(put('late'))])
+  assert.equal([deletion.isDeleting, deletion.revision, behind.type], [true, revision, 'again'])
+  assert.is(space.get(keyOf(0)), 'v')
+  assert.equal(space.call(space.changes(revision + 1)).changes, [])
+  assert.is(space.write(put('late')), 'keyHeld')
+  assert.is(space.call({ type: 'renew', lease: 7n }).seconds, 10)
+  space.shards.restart(1)
+  space.move(2)
+  space.shards.pass(1_000)
+  assert.equal([space.status.revision, space.status.keys], [revision + 1, 0])
+  assert.is(space.get(keyOf(2_999), revision), 'v')
+})
+
+test('a transaction that would write too much fails whole', () => {
+  const space = new DirectedKeyspace()
+  space.fill(2_000)
+  assert.is(
+    space.write(put('a'), remove({ from: 'k', to: 'l' })).outcome.outcomes[1].deleted,
+    2_000,
+  )
+  space.fill(3_000)
+  const before = space.status
+  assert.is(space.write(put('b'), remove({ from: 'k', to: 'l' })).failure, 'tooMuchWork')
+  assert.equal(space.status, before)
+})
+
+test('a slot starts no further call once it has done enough', () => {
+  const space = new DirectedKeyspace()
+  const calls = Array.from({ length: 100 }, (_, call) =>
+    txnOf(...Array.from({ length: 100 }, (_, at) => put(keyOf(100 * call + at)))),
+  )
+  const ran = space.batch(calls).filter(({ type }) => type === 'done').length
+  assert.ok(ran > 10 && ran < 30, `${ran}`)
+  assert.is(space.status.keys, 100 * ran)
+})
+
+test('a long range in a transaction names the revision that its rest is read at', () => {
+  const space = new DirectedKeyspace()
+  space.fill(4_000)
+  const { revision } = space.status
+  const all = scanOf(EVERYTHING)
+  const [before, , after] = space.write(all, put('z'), all).outcome.outcomes
+  assert.equal([before.page.revision, after.page.revision], [revision, revision + 1])
+  assert.ok(before.page.next !== null && after.page.next !== null)
+  assert.is(space.write(put('y'), all, put('z')).failure, 'tooMuchWork')
+})
+
+test('a read of the past follows the history of a busy key in several steps', () => {
+  const space = new DirectedKeyspace()
+  space.write(put('hot', 'old'))
+  for (let round = 0; round < 8; round++) space.batch(Array(500).fill(txnOf(put('hot', 'new'))))
+  const first = space.page(spanOfKey('hot'), { revision: 2 })
+  assert.equal(first.entries, [])
+  const second = space.page(spanOfKey('hot'), { revision: 2, cursor: first.next })
+  assert.equal([second.entries[0].value.toString(), second.next], ['old', null])
+})
+
+test('a sweep keeps the deletions of its last revision, and the next leaves only live keys', () => {
+  const space = new DirectedKeyspace()
+  for (const op of [put('a'), put('a'), put('b'), remove(spanOfKey('b'))]) space.write(op)
+  space.call({ type: 'compact', revision: 5 })
+  assert.is(space.get('a', 4), 'compacted')
+  // A watcher that is a moment behind still gets its events.
+  assert.is(space.call(space.changes(4)).changes.length, 2)
+  space.shards.pass(2_500)
+  assert.is(space.call(space.changes(4)).failure, 'compacted')
+  assert.is(space.call(space.changes(5)).changes[0].entry.version, 0)
+  space.write(put('a'))
+  space.call({ type: 'compact', revision: 6 })
+  space.shards.pass(2_500)
+  assert.is(space.rowKinds, 'hir')
+})
+
+test('a full quota refuses puts and grants, and clears after a compaction', () => {
+  const space = new DirectedKeyspace()
+  space.call(configure({ quota: 10_000 }))
+  for (let round = 0; round < 10; round++) space.write(put('a', Buffer.alloc(1_000)))
+  assert.is(space.write(put('b')).failure, 'noSpace')
+  assert.is(space.call({ type: 'grant', lease: 1n, seconds: 5 }).failure, 'noSpace')
+  const { revision } = space.write(remove())
+  space.call({ type: 'compact', revision })
+  space.shards.pass(100)
+  assert.is(space.write(put('b')).type, 'done')
+})
+
+test('history is kept for its retention, and an idle keyspace then logs nothing', () => {
+  const space = new DirectedKeyspace()
+  space.call(configure({ retentionMs: 10_000 }))
+  space.write(put('a', 'one'))
+  space.write(put('a', 'two'))
+  space.shards.pass(9_900)
+  assert.is(space.get('a', 2), 'one')
+  space.shards.pass(3_500)
+  assert.equal([space.get('a', 2), space.get('a'), space.rowKinds], ['compacted', 'two', 'hir'])
+  const { slots } = space
+  space.shards.pass(30_000)
+  assert.is(space.slots, slots)
+})
+
+test('a lease lasts its TTL from its last renewal, and takes all its keys in one revision', () => {
+  const space = new DirectedKeyspace()
+  space.call({ type: 'grant', lease: -5n, seconds: 3 })
+  space.fill(1_500, -5n)
+  const { revision } = space.status
+  space.shards.pass(2_000)
+  space.call({ type: 'renew', lease: -5n })
+  space.shards.pass(2_950)
+  assert.is(space.status.keys, 1_500)
+  space.shards.pass(500)
+  assert.equal(
+    [space.status.keys, space.status.leases, space.status.revision],
+    [0, 0, revision + 1],
+  )
+})
+
+for (const [outage, interrupt] of Object.entries({
+  'an election': space => space.shards.restart(1),
+  'a move': space => space.move(2),
+})) {
+  test(`after ${outage}, a lease has its TTL to be renewed`, () => {
+    const space = new DirectedKeyspace()
+    space.call({ type: 'grant', lease: 1n, seconds: 5 })
+    space.write(put('a', 'v', 1n))
+    space.shards.pass(4_500)
+    space.write(put('b'))
+    interrupt(space)
+    space.shards.pass(3_500)
+    assert.is(space.get('a'), 'v')
+    space.shards.pass(2_000)
+    assert.is(space.get('a'), null)
+  })
+}
+
+test('a new epoch lifts the revision, ends watches, and keeps the earlier history readable', () => {
+  const space = new DirectedKeyspace()
+  space.write(put('a', 'one'))
+  space.write(put('a', 'two'))
+  const waiting = space.send([space.changes(4, { waitMs: 5_000 })])
+  space.shards.decide(1, { type: 'recovery', step: { type: 'raise', epoch: EPOCH } })
+  assert.is(space.resultsOf(waiting)[0].failure, 'compacted')
+  assert.is(space.status.revision, EPOCH / 32)
+  assert.equal([space.get('a', 2), space.get('a', 4), space.get('a')], ['one', 'compacted', 'two'])
+  assert.is(space.write(put('b')).revision, EPOCH / 32 + 1)
+})
+
+test('a shard takes its epoch to a group that has not heard of it', () => {
+  const space = new DirectedKeyspace()
+  space.shards.decide(1, { type: 'recovery', step: { type: 'raise', epoch: EPOCH } })
+  assert.is(space.status.revision, EPOCH / 32)
+  space.move(2)
+  space.shards.flush(2)
+  space.shards.restart(2)
+  assert.is(space.write(put('a')).revision, EPOCH / 32 + 1)
+})
+
+test('a dropped keyspace leaves only its revision to the next', () => {
+  const space = new DirectedKeyspace()
+  space.call({ type: 'grant', lease: 1n, seconds: 100 })
+  space.fill(1_000, 1n)
+  const { revision } = space.status
+  space.call({ type: 'drop' })
+  assert.is(space.write(put('a')).failure, 'missing')
+  space.shards.pass(1_000)
+  assert.is(space.rowKinds, 'h')
+  space.call(configure({ creates: true }))
+  const { keys, leases, bytes } = space.status
+  assert.equal({ keys, leases, bytes }, { keys: 0, leases: 0, bytes: 0 })
+  assert.ok(space.write(put('a')).revision > revision)
+  assert.is(space.call(space.changes(revision + 1)).failure, 'compacted')
+})
+
+test('a long poll waits for a change, and ends when its shard leaves', () => {
+  const space = new DirectedKeyspace()
+  const first = space.send([space.changes(2, { waitMs: 5_000 })])
+  space.shards.pass(1_000)
+  assert.is(space.resultsOf(first), null)
+  space.write(put('a'))
+  assert.is(space.resultsOf(first)[0].changes[0].entry.key, 'a')
+  const second = space.send([space.changes(3, { waitMs: 5_000 })])
+  space.move(2)
+  assert.ok(['shardMoving', 'wrongGroup'].includes(space.resultsOf(second)))
+})
+
+test.run()
