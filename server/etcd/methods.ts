@@ -286,7 +286,7 @@ export const METHODS: readonly Method[] = [
       MemberUpdate: 'cluster/member/update',
       MemberPromote: 'cluster/member/promote',
     },
-    'use shardctl machines',
+    'use shardctl machine',
   ),
   ...refused(
     'etcdserverpb.Auth',
