@@ -33,7 +33,7 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
     file: `${KEYSPACES}/leases.ts`,
     find: 'servedSince + graceMs(lease, view.rules)',
     replace: '0',
-    by: { file: CORE, test: 'after an election' },
+    by: { file: CORE, test: 'a lease has its TTL to be renewed' },
   },
   {
     name: 'dropped-keyspace-forgets-revision',
