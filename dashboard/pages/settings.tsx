@@ -146,13 +146,19 @@ function Tokens({ model, session }: SettingsProps) {
       <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
         {model.tokens
           .slice(0, TOKENS_SHOWN)
-          .map(({ name, role, prefix, expiresAt, lastUsedAt }) => (
+          .map(({ name, role, prefix, keyspaces, expiresAt, lastUsedAt }) => (
             <tr>
               <th scope="row">
                 <ClientLink name={name} />
               </th>
               <td>{role}</td>
-              <td>{prefix === undefined ? 'all' : <code>{`${visible(prefix)}…`}</code>}</td>
+              <td>
+                {prefix === undefined ? (
+                  (keyspaces?.map(one => one.name).join(', ') ?? 'all')
+                ) : (
+                  <code>{`${visible(prefix)}…`}</code>
+                )}
+              </td>
               <td>
                 {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}
               </td>

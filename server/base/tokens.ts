@@ -3,9 +3,12 @@
 // bring a revoked token back.
 
 import { assert, isStrict } from './assert.ts'
+import { KEYSPACE_ID_MAX } from './keyspace-rows.ts'
 import { anyList, anyText } from './lenient-schema.ts'
 import {
   described,
+  integer,
+  list,
   type ObjectOf,
   object,
   oneOf,
@@ -17,6 +20,9 @@ import {
 
 export const ROLES = ['monitor', 'reader', 'writer', 'backup', 'admin'] as const
 export type Role = (typeof ROLES)[number]
+/** A `keyspace` token has none of the rights of ROLES. Only the etcd front accepts it. */
+export const TOKEN_ROLES = [...ROLES, 'keyspace'] as const
+export type TokenRole = (typeof TOKEN_ROLES)[number]
 
 /** Role → the other roles whose rights it has. */
 const INCLUDED: Readonly<Record<Role, readonly Role[]>> = {
@@ -32,7 +38,7 @@ export function includesRole(role: Role, needed: Role): boolean {
 }
 
 /** Whether the role can be restricted to a key prefix. Only roles that act on single keys can. */
-export function takesPrefix(role: Role): boolean {
+export function takesPrefix(role: TokenRole): boolean {
   return role === 'reader' || role === 'writer'
 }
 
@@ -40,8 +46,13 @@ export function takesPrefix(role: Role): boolean {
  * Whether the token has a *job role*: `monitor` or `backup`. Releases before cluster version 4
  * cannot decode such a token.
  */
-export function hasJobRole({ role }: Pick<TokenRecord, 'role'>): boolean {
+export function hasJobRole({ role }: Pick<TokenEntry, 'role'>): boolean {
   return role === 'monitor' || role === 'backup'
+}
+
+/** Releases before cluster version 6 cannot decode the other entries, and never need them. */
+export function isNative(entry: TokenEntry): entry is TokenEntry & TokenRecord {
+  return entry.role !== 'keyspace'
 }
 
 /**
@@ -64,6 +75,13 @@ export const TOKEN_HASH = /^[0-9a-f]{64}$/
 export const TOKEN_PREFIX_LENGTH_MAX = 1024
 /** Entries in one log command. */
 export const TOKEN_BATCH_MAX = 100
+/** A DNS label, since a host name's first label selects among the keyspaces of a token. */
+export const KEYSPACE_NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
+export const TOKEN_KEYSPACES_MAX = 16
+
+/** The ids begin after the catalog's, which no token reaches. */
+const namedKeyspace = object({ name: text(63, KEYSPACE_NAME), id: integer(1, KEYSPACE_ID_MAX) })
+export type NamedKeyspace = ValueOf<typeof namedKeyspace>
 
 const grantFields = {
   /** The token's name, which is recorded as the author of the changes made with it. */
@@ -87,7 +105,15 @@ const lifetimeFields = {
   created: optional<Signature | undefined>(signature),
   revoked: optional<Signature | undefined>(signature),
 }
-export const tokenEntry = object({ ...recordFields, ...lifetimeFields })
+/** Only the cluster's tokens can have the role `keyspace`, and those of tokens files cannot. */
+const clusterFields = {
+  role: oneOf(...TOKEN_ROLES),
+  /** What a token with the role `keyspace` reaches. */
+  keyspaces: optional<readonly NamedKeyspace[] | undefined>(
+    list(namedKeyspace, TOKEN_KEYSPACES_MAX),
+  ),
+}
+export const tokenEntry = object({ ...recordFields, ...clusterFields, ...lifetimeFields })
 export type TokenEntry = ValueOf<typeof tokenEntry>
 
 export const tokenList = object({
@@ -99,6 +125,7 @@ export type TokenList = ValueOf<typeof tokenList>
 
 export const listedToken = object({
   ...grantFields,
+  ...clusterFields,
   ...lifetimeFields,
   state: oneOf('valid', 'expired', 'revoked'),
   source: oneOf('cluster', 'file'),

@@ -3,7 +3,16 @@
 // request also confirms the previous response.
 
 import * as z from 'zod'
-import { ROLES, TOKEN_HASH, TOKEN_NAME, TOKEN_PREFIX_LENGTH_MAX } from '../base/tokens.ts'
+import { KEYSPACE_ID_MAX } from '../base/keyspace-rows.ts'
+import {
+  KEYSPACE_NAME,
+  ROLES,
+  TOKEN_HASH,
+  TOKEN_KEYSPACES_MAX,
+  TOKEN_NAME,
+  TOKEN_PREFIX_LENGTH_MAX,
+  TOKEN_ROLES,
+} from '../base/tokens.ts'
 
 export const SYNC_PATH = '/v1/tokens/sync'
 /** A shardmaster is silent for at most this long, even if nothing has changed. */
@@ -23,11 +32,22 @@ export const TOKEN_RECORD = z.strictObject({
   prefix: z.string().min(1).max(TOKEN_PREFIX_LENGTH_MAX).optional(),
 })
 
+const keyspace = z.object({
+  name: z.string().regex(KEYSPACE_NAME),
+  id: z.int().min(1).max(KEYSPACE_ID_MAX),
+})
+/** A token of the cluster, which unlike one of a file may have the role `keyspace`. */
+export const CLUSTER_RECORD = z.object({
+  ...TOKEN_RECORD.shape,
+  role: z.enum(TOKEN_ROLES),
+  keyspaces: z.array(keyspace).min(1).max(TOKEN_KEYSPACES_MAX).optional(),
+})
+
 const time = z.int().min(0)
 /** When a token was created or revoked, and by whom. */
 const signature = z.object({ at: time, by: z.string().max(64) }).optional()
 const entry = z.object({
-  ...TOKEN_RECORD.shape,
+  ...CLUSTER_RECORD.shape,
   expiresAt: time.optional(),
   created: signature,
   revoked: signature,
@@ -68,6 +88,8 @@ export const SYNC_REQUEST = z.object({
    * both sides less than a new request. Releases up to 0.5.0 ignore this, and respond instead.
    */
   takesSpaces: z.boolean().optional(),
+  /** Absent if the sender's release cannot decode tokens with the role `keyspace`. */
+  takesKeyspaces: z.boolean().optional(),
 })
 
 export const SYNC_RESPONSE = z.object({

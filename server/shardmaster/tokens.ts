@@ -7,6 +7,7 @@ import { flag, list, object, text, uint, union, variant } from '../base/schema.t
 import { prefixRange, type StoreReader, type StoreTransaction } from '../base/store.ts'
 import {
   hasJobRole,
+  isNative,
   newsFor,
   TOKEN_BATCH_MAX,
   type TokenEntry,
@@ -44,12 +45,15 @@ export const tokenAction = union<TokenAction, 'op'>('op', {
 export const JOB_ROLES_REFUSAL =
   'the roles monitor and backup need cluster version 4: see shardctl upgrade'
 
+export const KEYSPACES_REFUSAL = 'keyspaces need cluster version 6: see shardctl upgrade'
+
 /** Why the action must not enter the log at this cluster version; null if it may. */
 export function versionRefusal(action: TokenAction, rules: Rules): string | null {
   if (rules.validTokensMax === 0) {
     return 'managing tokens needs cluster version 3: see shardctl upgrade'
   }
   const named = action.op === 'create' ? [action.entry] : action.entries
+  if (!rules.hasKeyspaces && !named.every(isNative)) return KEYSPACES_REFUSAL
   return !rules.hasJobRoles && named.some(hasJobRole) ? JOB_ROLES_REFUSAL : null
 }
 
@@ -121,12 +125,16 @@ export class TokenTable {
   }
 
   private createRefusal(
-    { name, hash, role, prefix }: TokenEntry,
+    { name, hash, role, prefix, keyspaces }: TokenEntry,
     { wallMs, rules }: Applied,
   ): string | null {
     const same = this.byHash.get(hash)
     if (same !== undefined) {
-      const isRetry = same.name === name && same.role === role && same.prefix === prefix
+      const isRetry =
+        same.name === name &&
+        same.role === role &&
+        same.prefix === prefix &&
+        idsOf(same.keyspaces) === idsOf(keyspaces)
       return isRetry && tokenState(same, wallMs) === 'valid' ? null : 'this secret was used before'
     }
     const valid = this.list().entries.filter(entry => tokenState(entry, wallMs) === 'valid')
@@ -152,6 +160,10 @@ export class TokenTable {
     }
     return oldest.at(-1)?.at ?? 0
   }
+}
+
+function idsOf(keyspaces: TokenEntry['keyspaces'] = []): string {
+  return keyspaces.map(({ id }) => id).join()
 }
 
 export function isFullAdmin({ role, prefix }: TokenEntry): boolean {

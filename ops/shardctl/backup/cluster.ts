@@ -62,8 +62,9 @@ export class HttpSourceCluster implements SourceCluster {
     const { 0: urls = [] } = await this.session.shardmasters.members({ signal })
     try {
       const response = await this.calls.post(urls, () => jsonPost('/v1/tokens/export', {}))
-      const { cluster, identity, tokens } = fromJson(tokenExport, response)
-      if (isStill(origin, { cluster, ...(identity && { identity }) })) return tokens
+      const { cluster, identity, tokens, keyspaceTokens = [] } = fromJson(tokenExport, response)
+      const all = { ...tokens, entries: [...tokens.entries, ...keyspaceTokens] }
+      if (isStill(origin, { cluster, ...(identity && { identity }) })) return all
       throw new Error('the shardmasters belong to another cluster now')
     } catch (error) {
       if (!(error instanceof ShardglassError && error.status === 404)) throw error

@@ -67,11 +67,15 @@ async function list(session: Session, flags: { readonly all?: boolean }): Promis
   return CODE.ok
 }
 
+function roleText({ role, keyspaces }: ListedToken): string {
+  return keyspaces === undefined ? role : `${role}:${keyspaces.map(({ name }) => name).join()}`
+}
+
 function rowOf(token: ListedToken & { readonly lastUsedAt: number | null }): string[] {
-  const { name, role, prefix, state, expiresAt, created, revoked, lastUsedAt } = token
+  const { name, prefix, state, expiresAt, created, revoked, lastUsedAt } = token
   const time = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
   return [
-    ...[name, role, escaped(prefix ?? '-')],
+    ...[name, roleText(token), escaped(prefix ?? '-')],
     revoked ? `revoked ${time(revoked.at)} by ${revoked.by}` : state,
     expiresAt === undefined ? 'never' : time(expiresAt),
     created ? `created ${time(created.at)} by ${created.by}` : 'tokens file',

@@ -3,7 +3,13 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { isRecord } from '../../base/json.ts'
 import { object } from '../../base/schema.ts'
-import { type Delivery, deliveryFields, type ListedToken, type Role } from '../../base/tokens.ts'
+import {
+  type Delivery,
+  deliveryFields,
+  type ListedToken,
+  type NamedKeyspace,
+  type Role,
+} from '../../base/tokens.ts'
 import { CALL_OPTIONS, checkOptions, isObject } from '../arguments.ts'
 import type { CallOptions } from '../calls/retry.ts'
 import type { Exchange } from '../connection/connections.ts'
@@ -15,6 +21,12 @@ export type NewToken = {
   readonly prefix?: string | undefined
   /** If omitted, the token does not expire. */
   readonly ttlMs?: number | undefined
+}
+
+export type NewKeyspaceToken = Pick<NewToken, 'name' | 'ttlMs'> & {
+  readonly keyspaces: readonly NamedKeyspace[]
+  /** The SHA-256, in hex, of a password or of a certificate's DER. */
+  readonly hash: string
 }
 
 export type { Delivery, ListedToken }
@@ -58,6 +70,11 @@ export class TokenCalls {
     const token = randomBytes(32).toString('hex')
     const hash = createHash('sha256').update(token).digest('hex')
     return { token, ...(await this.post('/v1/tokens', { ...wanted, hash }, options, LIMITING)) }
+  }
+
+  /** Creates a token for etcd clients, as `shardctl keyspace credentials` does. Safe to repeat. */
+  createForKeyspaces(wanted: NewKeyspaceToken, options: CallOptions = {}): Promise<Delivery> {
+    return this.post('/v1/tokens', { ...wanted, role: 'keyspace' }, options, LIMITING)
   }
 
   /** Revokes a token. `force` allows revoking the last admin token. */

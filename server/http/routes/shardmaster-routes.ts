@@ -138,6 +138,7 @@ export function shardmasterRoutes(): readonly ShardmasterRoute[] {
       ...READ,
       op: 'config',
       path: '/v1/config/handoffs',
+      isForPeers: true,
       scope: 'key',
       doc: HANDOFFS_DOC,
       handle: (exchange, options) => execute(options, exchange, { type: 'handoffs' }),
@@ -182,6 +183,7 @@ function configRoutes(): readonly ShardmasterRoute[] {
       ...READ,
       op: 'config',
       path: '/v1/config',
+      isForPeers: true, // the front routes by it
       isForBackups: true,
       // A client with a key prefix also needs the configuration to find its keys' groups.
       scope: 'key',

@@ -6,7 +6,9 @@ import { join } from 'node:path'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import * as z from 'zod'
 import {
+  isNative,
   mergeTokens,
+  type NamedKeyspace,
   NO_TOKENS,
   type TokenEntry,
   type TokenList,
@@ -41,16 +43,16 @@ export class AcceptedTokens {
   private isFailureLogged = false
   private stopExpiryChecks: (() => void) | null = null
   private readonly log: Lifecycle['log']
-  private readonly fileWatch: { stop(): void }
+  private readonly fileWatch: { stop(): void } | null
 
-  /** Throws if the tokens file cannot be used. */
+  /** Throws if the tokens file cannot be used. The front has none. */
   constructor(
-    tokensFile: string,
+    tokensFile: string | null,
     peerTokens: (() => readonly string[]) & Partial<Pick<FollowedPeerTokens, 'onRemoval'>>,
     lifecycle: Pick<Lifecycle, 'log' | 'onReload'>,
   ) {
     this.log = lifecycle.log
-    this.fromFile = readTokens(tokensFile)
+    this.fromFile = tokensFile === null ? [] : readTokens(tokensFile)
     this.auth = createAuth({ tokens: this.fromFile, peerTokens })
     this.apply()
     // Channels and streams check their token again whenever the accepted ones are replaced.
@@ -60,7 +62,8 @@ export class AcceptedTokens {
       this.apply()
       this.onFileChange?.()
     }
-    this.fileWatch = followTokens(tokensFile, { replaceTokens }, lifecycle)
+    this.fileWatch =
+      tokensFile === null ? null : followTokens(tokensFile, { replaceTokens }, lifecycle)
   }
 
   /** False while the latest tokens are not on disk in every folder. */
@@ -94,8 +97,16 @@ export class AcceptedTokens {
     return secret === null ? undefined : this.byHash.get(hashToken(secret))
   }
 
+  /** The valid token with this hash, if it has the role `keyspace`. */
+  keyspaceToken(hash: string): { name: string; keyspaces: readonly NamedKeyspace[] } | undefined {
+    const entry = this.byHash.get(hash)
+    if (entry === undefined || isNative(entry)) return undefined
+    if (tokenState(entry, Date.now()) !== 'valid') return undefined
+    return { name: entry.name, keyspaces: entry.keyspaces ?? [] }
+  }
+
   stop(): void {
-    this.fileWatch.stop()
+    this.fileWatch?.stop()
     this.stopExpiryChecks?.()
   }
 
@@ -116,8 +127,10 @@ export class AcceptedTokens {
     for (const entry of all) {
       const state = tokenState(entry, now)
       if (state !== 'valid') reasons.set(entry.hash, `the token ${entry.name} is ${state}`)
+      else if (!isNative(entry))
+        reasons.set(entry.hash, `the token ${entry.name} is for etcd clients, at the front's port`)
     }
-    this.auth.replaceTokens(valid, reasons)
+    this.auth.replaceTokens(valid.filter(isNative), reasons)
     this.stopExpiryChecks?.()
     const next = Math.min(...valid.flatMap(({ expiresAt }) => expiresAt ?? []))
     if (!Number.isFinite(next)) return

@@ -2,15 +2,21 @@
 
 import * as z from 'zod'
 import { anyList, anyText } from '../../base/lenient-schema.ts'
-import { nullable, object, opaque } from '../../base/schema.ts'
+import { nullable, object, opaque, optional } from '../../base/schema.ts'
 import {
   deliveryFields,
   listedToken,
   TOKEN_BATCH_MAX,
   TOKEN_NAME,
+  tokenEntry,
   tokenList,
 } from '../../base/tokens.ts'
-import { SYNC_RESPONSE, TOKEN_LIST, TOKEN_RECORD } from '../../credentials/token-sync.ts'
+import {
+  CLUSTER_RECORD,
+  SYNC_RESPONSE,
+  TOKEN_LIST,
+  TOKEN_RECORD,
+} from '../../credentials/token-sync.ts'
 import { identitySchema } from '../../shardmaster/config/identity.ts'
 import { jsonSchemaOf } from '../gate/json.ts'
 import { jsonBody, jsonWith, type OperationDoc } from '../route.ts'
@@ -23,7 +29,8 @@ const name = z
 
 export const CREATE_BODY = z.strictObject({
   name,
-  role: TOKEN_RECORD.shape.role,
+  role: CLUSTER_RECORD.shape.role,
+  keyspaces: CLUSTER_RECORD.shape.keyspaces,
   prefix: TOKEN_RECORD.shape.prefix,
   ttlMs: z
     .int()
@@ -42,6 +49,8 @@ export const tokenExport = object({
   cluster: anyText,
   identity: nullable(opaque(identitySchema)),
   tokens: opaque(tokenList),
+  /** Kept apart, because the backups of earlier releases would reject them in `tokens`. */
+  keyspaceTokens: optional(opaque(anyList(tokenEntry))),
 })
 
 function json(shape: z.ZodType, more: object = {}) {

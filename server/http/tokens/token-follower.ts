@@ -109,6 +109,7 @@ export class TokenFollower {
       isSaved: tokens.isSaved,
       // Each response retries a failed save.
       takesSpaces: tokens.isSaved,
+      takesKeyspaces: true,
       fileTokens: reported.filter(record => !hasJobRole(record)),
       jobTokens: reported.filter(hasJobRole),
     }

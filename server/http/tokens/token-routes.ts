@@ -5,7 +5,9 @@ import { RULES } from '../../base/rules.ts'
 import {
   asReader,
   hasJobRole,
+  isNative,
   TOKEN_BATCH_MAX,
+  type TokenEntry,
   takesPrefix,
   tokenState,
   withoutJobRoles,
@@ -18,7 +20,12 @@ import {
   type SyncRequest,
 } from '../../credentials/token-sync.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
-import { isFullAdmin, JOB_ROLES_REFUSAL, type TokenAction } from '../../shardmaster/tokens.ts'
+import {
+  isFullAdmin,
+  JOB_ROLES_REFUSAL,
+  KEYSPACES_REFUSAL,
+  type TokenAction,
+} from '../../shardmaster/tokens.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { hashToken, newToken } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
@@ -92,9 +99,12 @@ const create: Handler = async (options, exchange) => {
   if (!takesPrefix(record.role) && record.prefix !== undefined) {
     return problem('bad-request', `${record.role} tokens cannot be restricted to a prefix`)
   }
+  if ((record.role === 'keyspace') !== (record.keyspaces !== undefined))
+    return problem('bad-request', 'the role keyspace needs keyspaces, and no other role takes them')
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
   if (hasJobRole(record) && !hasJobRoles(options)) return problem('conflict', JOB_ROLES_REFUSAL)
+  if (record.keyspaces && !hasKeyspaces(options)) return problem('conflict', KEYSPACES_REFUSAL)
   const inFiles = options.roster.tokens().filter(({ created, revoked }) => !created && !revoked)
   const taken = inFiles.find(other => other.name === record.name || other.hash === hash)
   if (taken) return problem('conflict', `a tokens file already has the token ${taken.name}`)
@@ -133,16 +143,22 @@ const exportAll: Handler = async (options, exchange) => {
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
   const { cluster, config, roster } = options
+  const { entries, forgottenUpTo } = roster.table.list()
+  const keyspaceTokens = entries.filter(entry => !isNative(entry))
   return jsonResponse({
     cluster,
     identity: config()?.identity ?? null,
-    tokens: roster.table.list(),
+    tokens: { entries: entries.filter(isNative), forgottenUpTo },
+    ...(keyspaceTokens.length > 0 && { keyspaceTokens }),
   })
 }
 
 const importSome: Handler = async (options, exchange) => {
   const body = await readJson(exchange, docs.IMPORT_BODY, IMPORT_BYTES_MAX)
-  return isProblem(body) ? body : change(options, exchange, { op: 'merge', entries: body.entries })
+  if (isProblem(body)) return body
+  if (!body.entries.every(isNative) && !hasKeyspaces(options))
+    return problem('conflict', KEYSPACES_REFUSAL)
+  return change(options, exchange, { op: 'merge', entries: body.entries })
 }
 
 const sync: Handler = async (options, exchange) => {
@@ -162,14 +178,14 @@ const sync: Handler = async (options, exchange) => {
 /** The body of the response to a process's poll. */
 export async function* nextChange(
   options: TokenRoutesOptions,
-  { position, missing, jobTokens, takesSpaces }: SyncRequest,
+  { position, missing, jobTokens, takesSpaces, takesKeyspaces }: SyncRequest,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const { roster, gateway, cluster } = options
   const hasNews = (): boolean => !roster.includes(position, roster.table.revision)
   const isAhead = missing.length > 0
   if (isAhead && !(await roster.until(hasNews, LAG_MS, signal)) && !signal.aborted) {
-    const entries = hasJobRoles(options) ? missing : withoutJobRoles(missing)
+    const entries = decodable(missing, hasJobRoles(options), hasKeyspaces(options))
     const action = { op: 'merge', entries: entries.slice(0, TOKEN_BATCH_MAX) } as const
     await gateway.call({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
   }
@@ -180,10 +196,21 @@ export async function* nextChange(
     if (holds > 1) yield ' '
   }
   const list = isAhead || hasNews() ? roster.table.list() : null
-  const isEarlierRelease = jobTokens === undefined
-  const tokens =
-    list && isEarlierRelease ? { ...list, entries: withoutJobRoles(list.entries) } : list
+  const tokens = list && {
+    ...list,
+    entries: decodable(list.entries, jobTokens !== undefined, takesKeyspaces === true),
+  }
   yield JSON.stringify({ cluster, position: roster.position, tokens, takesNeighbours: true })
+}
+
+/** The entries that a release or cluster version with these features can decode. */
+function decodable(
+  entries: readonly TokenEntry[],
+  takesJobRoles: boolean,
+  takesKeyspaces: boolean,
+): readonly TokenEntry[] {
+  const known = takesKeyspaces ? entries : entries.filter(isNative)
+  return takesJobRoles ? known : withoutJobRoles(known)
 }
 
 async function change(
@@ -232,6 +259,10 @@ async function callLeader(
  */
 function hasJobRoles({ clusterVersion }: TokenRoutesOptions): boolean {
   return RULES[clusterVersion()]?.hasJobRoles === true
+}
+
+function hasKeyspaces({ clusterVersion }: TokenRoutesOptions): boolean {
+  return RULES[clusterVersion()]?.hasKeyspaces === true
 }
 
 function actorOf({ grant }: Exchange): string {
