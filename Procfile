@@ -12,3 +12,4 @@ kv3b: exec sh ops/supervise.sh kv3b
 kv3c: exec sh ops/supervise.sh kv3c
 archive: exec sh ops/supervise.sh archive
 dashboard: exec sh ops/supervise.sh dashboard
+front: exec sh ops/supervise.sh front

@@ -29,7 +29,7 @@ async function main(): Promise<void> {
     console.log(`there is no ${folder}/`)
     return
   }
-  const besides = ['archive', 'dashboard', 'prometheus', 'prometheus.yml', MACHINES_FOLDER]
+  const besides = ['archive', 'dashboard', 'front', 'prometheus', 'prometheus.yml', MACHINES_FOLDER]
   const known = new Set([...nodes.map(({ name }) => name), ...besides])
   const stems = [...Object.values(files), cluster.log].map(file => basename(file))
   const isOurs = (name: string): boolean =>

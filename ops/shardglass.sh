@@ -11,7 +11,7 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass serve --join A,B,C --data DIR --secret-file FILE
                                        run a machine, the same on each; then run shardctl create
        shardglass refound --join A,B,C start empty shardmasters after all have lost their data
-       shardglass shardmaster|shardkv|archive|dashboard FLAGS…
+       shardglass shardmaster|shardkv|archive|dashboard|front FLAGS…
                                        run one process of a multi-host cluster; --help lists its flags
 For deployments from init, which get no new features:
        shardglass init --machines A,B,C --out DIR
@@ -67,7 +67,7 @@ case $command in
     shift
     exec sh "$ops/supervise.sh" "$name" sh "$ops/shardglass.sh" "$@"
     ;;
-  shardmaster | shardkv | archive)
+  shardmaster | shardkv | archive | front)
     read_machine_env
     exec sh "$ops/node.sh" "$ops/../dist/ops/start-$command.js" "$@"
     ;;

@@ -17,6 +17,7 @@ if [ $# -eq 0 ]; then
     kv*) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-shardkv.js" --local "$name" ;;
     # The archive lowers its own priority once it runs; `nice` lets the nodes start first, too.
     archive) set -- nice -n 10 sh "$folder/node.sh" "$folder/../dist/ops/start-archive.js" --local "$name" ;;
+    front) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-front.js" --local "$name" ;;
     dashboard) set -- sh "$folder/node.sh" "$folder/../dist/dashboard/start.js" --local ;;
     prometheus) set -- sh "$folder/node.sh" "$folder/../dist/ops/observe/start-prometheus.js" ;;
     *) echo "$name: no such process of the local cluster" >&2; exit 64 ;;
@@ -79,7 +80,7 @@ end_child() {
 
 # Leave the CPUs to the first groups: `npm start` removes this file once they serve.
 case $name in
-  kv3* | archive | dashboard)
+  kv3* | archive | dashboard | front)
     while [ -e "${SHARDGLASS_LOADING:-}" ] && [ -z "$is_stopping" ] && ! starter_is_gone; do
       sleep 0.3
     done ;;

@@ -17,6 +17,7 @@ const PROGRAMS = [
   'ops/start-shardkv',
   'ops/start-host',
   'ops/start-archive',
+  'ops/start-front',
   'ops/start',
   'ops/start-dev',
   'ops/start-welcome',

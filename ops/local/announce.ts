@@ -8,6 +8,7 @@ import { readSecret } from '../../server/credentials/secrets.ts'
 import { poll } from '../../server/process/poll.ts'
 import { haveAdopted, nodeViews, progressOf } from '../views/cluster-view.ts'
 import { FIRST_CONFIG, type LocalCluster } from './defaults.ts'
+import { ETCD_USER, type EtcdAccess, openEtcdAccess } from './etcd-access.ts'
 import { answeringNodes, unreadyNodes } from './ports.ts'
 
 const POLL_MS = 250
@@ -59,9 +60,12 @@ export async function announce(
     const read = () => progressNow(cluster, client)
     const { config, missing } = await poll(read, isDone, { intervalMs: POLL_MS, isOver, onWait })
     if (config === null || isOver()) return
-    const link = await loginLink(cluster)
+    const [link, etcd] = await Promise.all([
+      loginLink(cluster),
+      openEtcdAccess(cluster, client, STRAGGLER_MS_MAX),
+    ])
     const stillMissing = missing.length === 0 ? [] : (await read()).missing
-    console.log(welcome({ cluster, config, missing: stillMissing, link, command, isQuiet }))
+    console.log(welcome({ cluster, config, missing: stillMissing, link, etcd, command, isQuiet }))
   } finally {
     await client.close()
   }
@@ -103,6 +107,7 @@ type Welcome = {
   readonly config: ConfigView
   readonly missing: readonly string[]
   readonly link: string | null
+  readonly etcd: EtcdAccess
 } & Pick<AnnounceOptions, 'command' | 'isQuiet'>
 
 /** The command prefix for `observe` and `reset`, given how the cluster was started. */
@@ -110,7 +115,7 @@ function commandPrefix(command: string): string {
   return command === 'npm start' ? 'npm run' : command.replace(/ start$/, '')
 }
 
-function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome): string {
+function welcome({ cluster, config, missing, link, etcd, command, isQuiet }: Welcome): string {
   const run = commandPrefix(command)
   const urls = (gid: number): readonly string[] =>
     cluster.nodes.filter(node => node.gid === gid).map(({ url }) => url)
@@ -123,6 +128,14 @@ function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome):
   const spares = spare.length === 0 ? '' : `, spare ${groupsText(spare)}`
   const verbose = command === 'npm start' ? 'npm start -- --logs' : `${command} --logs`
   const linkFile = file(cluster.loginLink)
+  const { front, files } = cluster
+  const shardctl = `${envPrefix(cluster)}npx shardctl`
+  const etcdLines: Readonly<Record<EtcdAccess, string>> = {
+    ready: `etcdctl --endpoints ${front.url} --user "${ETCD_USER}:$(cat ${file(files.etcdPassword)})" put greeting hello`,
+    down: `# the front for etcd clients is not serving: is port ${front.port} in use?`,
+    old: `# etcd clients need: ${shardctl} upgrade finish (no way back), then ${shardctl} keyspace credentials default`,
+    refused: `# etcd clients need: ${shardctl} keyspace credentials default`,
+  }
   return [
     `Shardglass is up: 3 shardmasters, ${groupsText(serving)} of 3 replicas${spares}.`,
     ...(missing.length === 0 ? [] : [`Still missing: ${missing.join(', ')}.`]),
@@ -134,6 +147,7 @@ function welcome({ cluster, config, missing, link, command, isQuiet }: Welcome):
     `Try, in another terminal, in ${process.cwd()}:`,
     `  curl -X PUT ${token} --data-binary hello ${first}/v1/kv/greeting`,
     `  curl ${token} ${second}/v1/kv/greeting`,
+    `  ${etcdLines[etcd]}`,
     `  ${envPrefix(cluster)}${spare.includes(3) ? join : 'npx shardctl status'}`,
     '',
     `Ctrl-C stops the cluster; its data stays in ${file(cluster.folder)}/ (${run} reset removes it).`,

@@ -35,8 +35,8 @@ export async function refuseIfTaken(cluster: LocalCluster, command: string): Pro
 async function alternativeCommand(cluster: LocalCluster, command: string, needsNewFolder: boolean) {
   for (let base = cluster.basePort + BASE_PORT_STEP; ; base += BASE_PORT_STEP) {
     if (base > BASE_PORT_MAX) base = BASE_PORT_MIN
-    const { nodes, services } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
-    if ((await takenPorts([...nodes, ...services])).length > 0) continue
+    const { nodes, services, front } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
+    if ((await takenPorts([...nodes, ...services, front])).length > 0) continue
     const folder = needsNewFolder ? `SHARDGLASS_DATA=data-${base} ` : ''
     return `SHARDGLASS_BASE_PORT=${base} ${folder}${command}`
   }

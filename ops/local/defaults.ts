@@ -32,10 +32,12 @@ export type LocalCluster = {
     readonly peerToken: string
     readonly cluster: string
     readonly basePort: string
+    /** The password for the keyspace `default`. */
+    readonly etcdPassword: string
   }
   /**
-   * A marker file that exists until the first groups serve. The spare group, the archive and the
-   * dashboard delay their start until it is gone.
+   * A marker file that exists until the first groups serve. The spare group, the archive, the
+   * dashboard and the front delay their start until it is gone.
    */
   readonly loading: string
   /** File with a link that logs in to the dashboard once. */
@@ -44,7 +46,9 @@ export type LocalCluster = {
   readonly log: string
   /** The trace archive, which keeps the spans of all nodes. */
   readonly archive: LocalService
-  /** The processes that are not nodes: the archive and the dashboard. */
+  /** The front for etcd clients. The cluster also runs without it, as when its port is taken. */
+  readonly front: LocalService
+  /** The other processes that are not nodes: the archive and the dashboard. */
   readonly services: readonly LocalService[]
   readonly ports: {
     readonly archive: number
@@ -92,11 +96,13 @@ export function localCluster(env: NodeJS.ProcessEnv = process.env): LocalCluster
       peerToken: join(folder, 'peer.token'),
       cluster: join(folder, 'cluster.id'),
       basePort: join(folder, 'base.port'),
+      etcdPassword: join(folder, 'etcd.password'),
     },
     loading: join(folder, 'loading'),
     loginLink: join(folder, 'dashboard', 'login.link'),
     log: join(folder, 'cluster.log'),
     archive,
+    front: service('front', base + 279),
     services: [archive, service('dashboard', base + 300)],
     ports: { archive: base + 200, prometheus: base + 290, dashboard: base + 300 },
   }
@@ -109,6 +115,7 @@ export function localFlags(
   clusterId: string,
 ): readonly string[] | null {
   if (name === cluster.archive.name) return archiveFlags(cluster)
+  if (name === cluster.front.name) return frontFlags(cluster)
   const self = cluster.nodes.find(candidate => candidate.name === name)
   if (self === undefined) return null
   const peers = cluster.nodes.filter(({ gid }) => gid === self.gid)
@@ -130,6 +137,13 @@ function archiveFlags({ archive, folder, files, shardmasters }: LocalCluster): r
     ...['--listen', `127.0.0.1:${archive.port}`, '--data', join(folder, archive.name)],
     ...['--tokens-file', files.tokens, '--peer-token-file', files.peerToken],
     ...['--name', archive.name, '--shardmasters', shardmasters.join(',')],
+  ]
+}
+
+function frontFlags({ front, folder, files, shardmasters }: LocalCluster): readonly string[] {
+  return [
+    ...['--listen', `127.0.0.1:${front.port}`, '--data', join(folder, front.name)],
+    ...['--peer-token-file', files.peerToken, '--shardmasters', shardmasters.join(',')],
   ]
 }
 

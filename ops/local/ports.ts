@@ -68,7 +68,7 @@ export function reservePort(port: number, host = HOST): Promise<boolean> {
   })
 }
 
-function canListen(port: number, host = HOST): Promise<boolean> {
+export function canListen(port: number, host = HOST): Promise<boolean> {
   return new Promise(resolve => {
     const server = createServer()
     server.once('error', () => resolve(false))

@@ -1,6 +1,7 @@
 // The environment variables that the processes of a cluster read, and the local cluster's `.env`.
 
 import { join, resolve } from 'node:path'
+import { FRONT_FLAGS } from '../../server/etcd/front-flags.ts'
 import { variableNames } from '../../server/process/flags.ts'
 import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../server/runtime/options.ts'
 import { ARCHIVE_FLAGS } from '../archive/archive-options.ts'
@@ -17,7 +18,7 @@ const DASHBOARD_ONLY = ['NODES', 'GRAFANA', 'PEER_URL', 'READER_TOKEN_FILE', 'LI
 const WITHOUT_FLAG = ['LOG', 'DIRECT_SOCKETS', 'WATCHDOG']
 
 export const PROCESS_VARIABLES: ReadonlySet<string> = new Set([
-  ...[SHARDKV_FLAGS, SHARDMASTER_FLAGS, ARCHIVE_FLAGS].flatMap(variableNames),
+  ...[SHARDKV_FLAGS, SHARDMASTER_FLAGS, ARCHIVE_FLAGS, FRONT_FLAGS].flatMap(variableNames),
   ...[...DASHBOARD_ONLY, ...WITHOUT_FLAG].map(name => `SHARDGLASS_${name}`),
 ])
 

@@ -179,7 +179,7 @@ export function mergeTokens(one: TokenList, other: TokenList): TokenList {
  */
 export function withFileTokens(
   entries: readonly TokenEntry[],
-  fromFiles: readonly TokenRecord[],
+  fromFiles: readonly TokenEntry[],
 ): readonly TokenEntry[] {
   const ofFiles = entries.filter(({ created }) => created === undefined)
   const revokedNames = new Map(ofFiles.map(({ name, revoked }) => [name, revoked]))

@@ -40,7 +40,7 @@ const keyspace = z.object({
 export const CLUSTER_RECORD = z.object({
   ...TOKEN_RECORD.shape,
   role: z.enum(TOKEN_ROLES),
-  keyspaces: z.array(keyspace).min(1).max(TOKEN_KEYSPACES_MAX).optional(),
+  keyspaces: z.array(keyspace).min(1).max(TOKEN_KEYSPACES_MAX).readonly().optional(),
 })
 
 const time = z.int().min(0)

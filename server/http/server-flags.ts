@@ -22,7 +22,7 @@ export const API_SERVER_FLAGS = {
   local: repeated('refused', {
     ...flag(
       '<name>',
-      'run as part of the local cluster: sm1 … sm3, kv1a … kv3c, archive',
+      'run as part of the local cluster: sm1 … sm3, kv1a … kv3c, archive, front',
       identifier.optional(),
     ),
     hasVariable: false,

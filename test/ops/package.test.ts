@@ -28,7 +28,7 @@ const OFFERED = Object.entries({
   '.': 'Procfile Procfile.observe',
   'dist/dashboard': 'start.js',
   'dist/ops': `shardctl.js start.js reset.js deploy.js start-archive.js start-dev.js start-host.js
-    start-shardkv.js start-shardmaster.js dev/testing.js dev/testing.cjs observe/start-prometheus.js`,
+    start-front.js start-shardkv.js start-shardmaster.js dev/testing.js dev/testing.cjs observe/start-prometheus.js`,
   'dist/server/client': 'clerk.js clerk.d.ts',
   'docs/examples': 'leader.ts queue.ts rate-limit.ts sessions.ts settings.ts openapi-client.mjs',
   'docs/examples/go': 'go.mod shardglass.go',

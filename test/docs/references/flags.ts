@@ -9,6 +9,7 @@ import { LOCAL_CLUSTER_FLAGS, START_FLAGS } from '../../../ops/local/flags.ts'
 import * as deploy from '../../../ops/provision/deploy-flags.ts'
 import { declareCommands } from '../../../ops/shardctl/commands.ts'
 import { HEADINGS, listedCommands, pathOf } from '../../../ops/shardctl/help.ts'
+import { FRONT_FLAGS } from '../../../server/etcd/front-flags.ts'
 import {
   type Flag,
   type FlagTable,
@@ -32,6 +33,7 @@ const COMMANDS: Readonly<Record<string, FlagTable | string>> = {
   shardkv: SHARDKV_FLAGS,
   archive: ARCHIVE_FLAGS,
   dashboard: DASHBOARD_FLAGS,
+  front: FRONT_FLAGS,
 }
 
 const INIT_COMMANDS: typeof COMMANDS = {

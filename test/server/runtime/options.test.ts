@@ -239,7 +239,7 @@ test('each local name stands for a full set of flags, and the Procfile names exa
     named.filter(([name]) => /^(?:sm|kv)/.test(name ?? '')),
     nodes,
   )
-  const services = cluster.services.map(({ name }) => [name, name])
+  const services = [...cluster.services, cluster.front].map(({ name }) => [name, name])
   assert.equal(
     named.filter(([name]) => !/^(?:sm|kv)/.test(name ?? '')),
     services,

@@ -105,4 +105,18 @@ test('the roles monitor and backup enter the log only from cluster version 4', (
   }
 })
 
+test('keyspace tokens enter the log only from cluster version 6, and never gain a keyspace', () => {
+  const entry = token('etcd', { role: 'keyspace', keyspaces: [{ name: 'shop', id: 70 }] })
+  const { create, revoke, ask, group } = masters(RULES[5])
+  const { length } = group.log
+  for (const reply of [create(entry), revoke(entry), ask({ op: 'merge', entries: [entry] })])
+    assert.match(reply.detail, 'cluster version 6')
+  assert.is(group.log.length, length)
+  const current = masters(RULES[6])
+  assert.equal([current.create(entry).revision, current.create(entry).revision], [1, 1])
+  assert.equal(current.list().entries[0].keyspaces, entry.keyspaces)
+  const other = { ...entry, keyspaces: [{ name: 'bank', id: 71 }] }
+  assert.match(current.create(other).detail, 'used before')
+})
+
 test.run()
