@@ -89,6 +89,19 @@ export function issueCertificate(
   return sign(ca, { ...options, name: host, extensions })
 }
 
+/**
+ * A client certificate that is known by its hash. It has no CA, since the cluster's would make it
+ * pass as a peer's. It outlasts any token, whose expiry is the one that counts.
+ */
+export function issueSelfSigned(name: string): Issued {
+  const extensions = [
+    basicConstraints(false),
+    keyUsage('digitalSignature'),
+    extendedKeyUsage('clientAuth'),
+  ]
+  return sign(null, { name, days: 10 * CA_DAYS, extensions })
+}
+
 /** Self-signs if `ca` is null. The validity starts a day ago, to tolerate slow clocks. */
 export function sign(ca: Issued | null, request: SigningRequest): Issued {
   const { AsnConvert, ...x509 } = asn1()

@@ -9,6 +9,7 @@ import type { Change } from '../../server/shardmaster/operation.ts'
 import { shardsIn } from '../views/shard-list.ts'
 import { HELP_LAYOUT } from './help.ts'
 import { addKeyCommands } from './keys/commands.ts'
+import { addKeyspaceCommands } from './keyspaces/commands.ts'
 import { addMachineCommands } from './machines/commands.ts'
 import { addMaintenanceCommands } from './maintenance/commands.ts'
 import { addDefragCommand } from './maintenance/defrag.ts'
@@ -207,6 +208,7 @@ export function declareCommands(run: Run): Command {
   addClientsCommand(program, run)
   addMaintenanceCommands(program, run)
   addTokenCommands(program, run)
+  addKeyspaceCommands(program, run)
   addDefragCommand(program, run)
   addBalancerCommands(program, run)
   addTraceCommands(program, run)

@@ -40,5 +40,10 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   repair: ['repair status', 'repair after 10min'],
   members: ['members remove kv1-m2 --plan', 'members replace kv1-m2 m3 --wait'],
   leader: ['leader --to kv1-m2'],
+  keyspace: [
+    'keyspace create shop --quota 8GB --retention never',
+    'keyspace credentials shop --ttl 90d',
+    'keyspace credentials kube kube-events --cert-dir pki',
+  ],
   token: ['token create shop --role writer --prefix shop/ --ttl 90d'],
 }

@@ -16,7 +16,7 @@ import type { GlobalOptions } from './session.ts'
 const PATHS = ['path', 'dir', 'file', 'backup']
 const DURATIONS = ['duration', 'time', 'seconds', 'ttl']
 /** Durations after which data is deleted. */
-const RETENTIONS = ['--keep']
+const RETENTIONS = ['--keep', '--retention']
 
 /**
  * By command, the flags that must not be repeated: ignoring a value would change or save the wrong

@@ -112,6 +112,8 @@ export const HISTORY_MAX = 1000
 // Keyspaces. The limits that etcd has too are its defaults.
 /** The size of one request of etcd's protocol, and so of a value. */
 export const KEYSPACE_REQUEST_BYTES_MAX = 1.5 * 1024 * 1024
+/** The keyspaces of a cluster, with `default`. */
+export const KEYSPACES_MAX = 1_000
 /** The operations in a branch of a transaction. A nested one gets what its parent leaves. */
 export const TXN_OPS_MAX = 128
 export const LEASE_SECONDS_MAX = 9_000_000_000

@@ -13,6 +13,8 @@ const LISTENER = 'test/server/tls/listener.test.ts'
 const SLOW_NODES = 'test/server/tls/slow-nodes.test.ts'
 const SESSIONS = 'test/server/tls/sessions.test.ts'
 const ENCRYPTION = 'test/ops/backup/encryption.test.ts'
+const KEYSPACE_TOKENS = 'test/server/credentials/keyspace-tokens.test.ts'
+const KEYSPACE_COMMANDS = 'test/ops/shardctl/keyspaces.test.ts'
 const GATE = 'test/dashboard/gate.test.ts'
 
 export const ACCESS_MUTANTS: readonly Mutant[] = [
@@ -255,6 +257,57 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     find: "const READ = { method: 'GET',",
     replace: "const READ = { isForPeers: true, method: 'GET',",
     by: { file: ARCHIVE_ROUTES, test: 'each route admits only' },
+  },
+
+  // A keyspace token reaches its keyspaces, and nothing else.
+  {
+    name: 'keyspace-token-is-native',
+    file: 'server/http/tokens/accepted-tokens.ts',
+    find: 'valid.filter(isNative)',
+    replace: 'valid',
+    by: { file: KEYSPACE_TOKENS, test: 'no native port' },
+  },
+  {
+    name: 'native-token-reaches-the-front',
+    file: 'server/http/tokens/accepted-tokens.ts',
+    find: 'entry === undefined || isNative(entry)',
+    replace: 'entry === undefined',
+    by: { file: KEYSPACE_TOKENS, test: 'only valid keyspace tokens' },
+  },
+  {
+    name: 'ended-token-reaches-the-front',
+    file: 'server/http/tokens/accepted-tokens.ts',
+    find: "tokenState(entry, Date.now()) !== 'valid'",
+    replace: 'false',
+    by: { file: KEYSPACE_TOKENS, test: 'only valid keyspace tokens' },
+  },
+  {
+    name: 'token-lists-the-catalog',
+    file: 'server/credentials/token-sync.ts',
+    find: 'z.int().min(1).max(KEYSPACE_ID_MAX)',
+    replace: 'z.int().min(0)',
+    by: { file: KEYSPACE_TOKENS, test: 'the catalog' },
+  },
+  {
+    name: 'keyspace-tokens-reach-earlier-releases',
+    file: 'server/http/tokens/token-routes.ts',
+    find: 'takesKeyspaces === true',
+    replace: 'true',
+    by: { file: KEYSPACE_TOKENS, test: 'an earlier release' },
+  },
+  {
+    name: 'keyspace-tokens-before-their-version',
+    file: 'server/shardmaster/tokens.ts',
+    find: '!rules.hasKeyspaces && !named.every(isNative)',
+    replace: 'false',
+    by: { file: TOKENS, test: 'only from cluster version 6' },
+  },
+  {
+    name: 'tokens-outlive-their-keyspace',
+    file: 'server/client/keyspaces/catalog.ts',
+    find: 'keyspaces?.some(reaches)',
+    replace: 'keyspaces?.every(reaches)',
+    by: { file: KEYSPACE_COMMANDS, test: 'delete revokes' },
   },
 
   // Peer credentials.

@@ -1,0 +1,172 @@
+// `shardctl keyspace`: create, list, change and delete the keyspaces that etcd clients use.
+
+import type { Command } from 'commander'
+import { periodText, SECOND } from '../../../server/base/duration.ts'
+import { TTL_MS_MAX } from '../../../server/base/limits.ts'
+import { bytesIn } from '../../../server/base/size.ts'
+import {
+  Catalog,
+  type ListedKeyspace,
+  type Settings,
+} from '../../../server/client/keyspaces/catalog.ts'
+import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
+import { linkOf } from '../../../server/client/keyspaces/link.ts'
+import { escaped } from '../../../server/process/log.ts'
+import { columns } from '../../views/cluster-view.ts'
+import { bytesText } from '../../views/format.ts'
+import { confirm, warn } from '../confirmation.ts'
+import { optionsInContext } from '../context.ts'
+import { CODE, microsOf, type Run, type Session, say, show, UsageError } from '../session.ts'
+import { type CredentialFlags, credentials } from './credentials.ts'
+
+type SettingFlags = { readonly quota?: string; readonly retention?: string }
+
+/** A smaller quota is a forgotten unit. */
+const QUOTA_BYTES_MIN = 1024 ** 2
+const HEAD = ['NAME', 'SHARD', 'GROUP', 'KEYS', 'SIZE', 'QUOTA', 'REVISION', 'RETENTION']
+
+export function addKeyspaceCommands(program: Command, run: Run): void {
+  const group = program
+    .command('keyspace')
+    .description('manage the keyspaces that etcd clients use')
+  withSettings(group.command('create <name>'))
+    .description('create a keyspace; safe to repeat')
+    .action(run(create))
+  group
+    .command('list')
+    .description('list the keyspaces; exits with 3 if one cannot be read')
+    .action(run(list))
+  group
+    .command('credentials <name> [more...]')
+    .description('create a password or a certificate for these keyspaces; it is shown only once')
+    .option('--user <name>', "the token's name (default: the first keyspace's)")
+    .option('--cert-dir <dir>', 'write a client certificate and its key there, for no password')
+    .option('--ttl <duration>', 'expire after this long, such as 90d')
+    .option('--front <url>', "the front's URL, for the printed etcdctl command")
+    .action(
+      run((session, name: string, more: string[], flags: CredentialFlags) => {
+        const { tlsCa } = optionsInContext(program)
+        return credentials(session, catalogOf(session), [name, ...more], { ...flags, tlsCa })
+      }),
+    )
+  withSettings(group.command('set <name>'))
+    .description("change a keyspace's quota or retention")
+    .action(run(set))
+  group
+    .command('delete <name>')
+    .description('delete a keyspace with all its keys, and revoke its tokens')
+    .option('--yes', 'do not ask for confirmation')
+    .action(run(remove))
+}
+
+function withSettings(command: Command): Command {
+  return command
+    .option('--quota <size>', 'the most data, with history (at first: 2GB)')
+    .option('--retention <duration>', 'compact older history, or never (at first: 1h)')
+}
+
+function catalogOf({ clerk, shardmasters, timeoutMs }: Session): Catalog {
+  return new Catalog({
+    link: linkOf(clerk),
+    shardmasters,
+    environment: REAL_ENVIRONMENT,
+    timeoutMs,
+  })
+}
+
+async function create(session: Session, name: string, flags: SettingFlags): Promise<number> {
+  const { keyspace, isNew } = await catalogOf(session).create(name, settingsOf(flags))
+  const next = `shardctl keyspace credentials ${name} gives access`
+  const title = isNew ? `created ${name}; ${next}` : `${name} exists already`
+  show(session, { ...jsonOf(keyspace), isNew }, `${title}\n${tableOf([keyspace])}`)
+  return CODE.ok
+}
+
+async function set(session: Session, name: string, flags: SettingFlags): Promise<number> {
+  if (flags.quota === undefined && flags.retention === undefined)
+    throw new UsageError('give --quota or --retention')
+  const keyspace = await catalogOf(session).configure(name, settingsOf(flags))
+  const { status } = keyspace
+  if (status !== null && status.bytes >= status.quota)
+    warn(session, `${name} is over its quota, and refuses puts until it shrinks`)
+  show(session, jsonOf(keyspace), tableOf([keyspace]))
+  return CODE.ok
+}
+
+async function list(session: Session): Promise<number> {
+  const { keyspaces, problem } = await catalogOf(session).list()
+  show(session, { keyspaces: keyspaces.map(jsonOf), problem }, tableOf(keyspaces))
+  const notes = keyspaces.flatMap(one =>
+    one.problem === null ? [] : `${one.name}: ${one.problem}`,
+  )
+  if (problem !== null) notes.push(`keyspaces without a token may be missing: ${problem}`)
+  if (!session.isJson) for (const note of notes) say(escaped(note))
+  return notes.length === 0 ? CODE.ok : CODE.unavailable
+}
+
+async function remove(
+  session: Session,
+  name: string,
+  flags: { readonly yes?: boolean },
+): Promise<number> {
+  const catalog = catalogOf(session)
+  const keyspace = await catalog.resolve(name)
+  const tokens = (await catalog.tokensOf(keyspace)).map(token => {
+    const others = (token.keyspaces ?? []).flatMap(one => (one.name === name ? [] : one.name))
+    return others.length === 0 ? token.name : `${token.name} (also for ${others.join(', ')})`
+  })
+  const revokes = tokens.length === 0 ? '' : `, and revokes the tokens ${tokens.join(', ')}`
+  if (flags.yes !== true) warn(session, `this deletes all keys of ${name}${revokes}`)
+  await confirm(name, flags)
+  const { revoked, unconfirmed } = await catalog.delete(keyspace, () => {
+    session.hasChanged = true
+  })
+  const lines = [
+    `deleted ${name}${revoked.length === 0 ? '' : `, and revoked ${revoked.join(', ')}`}`,
+  ]
+  if (unconfirmed.length > 0) {
+    lines.push('these may accept the tokens until they reach a shardmaster:')
+    lines.push(...unconfirmed.map(process => `  ${escaped(process)}`))
+  }
+  show(session, { ...keyspace, revoked, unconfirmed }, lines.join('\n'))
+  return unconfirmed.length === 0 ? CODE.ok : CODE.unavailable
+}
+
+function settingsOf({ quota, retention }: SettingFlags): Settings {
+  return {
+    quota: quota === undefined ? null : quotaOf(quota),
+    retentionMs: retention === undefined ? null : retentionOf(retention),
+  }
+}
+
+function quotaOf(text: string): number {
+  const bytes = bytesIn(text, { bare: 1, kilo: 1024 })
+  if (bytes !== null && bytes >= QUOTA_BYTES_MIN && Number.isSafeInteger(bytes)) return bytes
+  throw new UsageError(`--quota must be a size of 1MB or more, such as 8GB, not "${text}"`)
+}
+
+/** A bare number is refused: etcd's flag counts hours, and shardctl's others count seconds. */
+function retentionOf(text: string): number {
+  if (text.trim().toLowerCase() === 'never') return 0
+  const rule = '--retention must be never'
+  const ms = Number.isNaN(Number(text)) ? Math.round(microsOf(text, SECOND, rule) / 1e3) : 0
+  if (ms >= 1_000 && ms <= TTL_MS_MAX) return ms
+  throw new UsageError(`${rule}, or from 1s to 10y with a unit, not "${text}"`)
+}
+
+function jsonOf({ status, ...place }: ListedKeyspace): object {
+  if (status === null) return place
+  const { keys, leases, bytes, quota, revision, retentionMs } = status
+  return { ...place, keys, leases, bytes, quota, revision, retentionMs }
+}
+
+function tableOf(keyspaces: readonly ListedKeyspace[]): string {
+  const rows = keyspaces.map(({ name, shard, gid, status }) => {
+    const place = [name, String(shard), String(gid)]
+    if (status === null) return HEAD.map((_, at) => place[at] ?? '?')
+    const { keys, bytes, quota, revision, retentionMs } = status
+    const retention = retentionMs === 0 ? 'until compacted' : periodText(retentionMs)
+    return [...place, String(keys), bytesText(bytes), bytesText(quota), String(revision), retention]
+  })
+  return columns([HEAD, ...rows])
+}
