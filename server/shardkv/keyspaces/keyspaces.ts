@@ -182,7 +182,8 @@ export class Keyspaces {
     const { header, rows } = editor
     assert(editor.changes === 0, 'a command leaves no revision half written', shard)
     assert(header.revision >= before, 'a revision never goes back', shard)
-    if (!header.exists && rows.header() === null) return
+    // A drop is stored also if there was no row, since `default` exists without one.
+    if (!header.exists && header.wipeFrom === null && rows.header() === null) return
     editor.countBytes()
     mark(header, editor.time)
     rows.putHeader(header)
