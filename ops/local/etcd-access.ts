@@ -6,7 +6,6 @@ import { DEFAULT_KEYSPACE } from '../../server/base/keyspace-rows.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
 import { createOnce } from '../../server/credentials/secrets.ts'
 import { poll } from '../../server/process/poll.ts'
-import { KEYSPACES_REFUSAL } from '../../server/shardmaster/tokens.ts'
 import type { LocalCluster } from './defaults.ts'
 import { answeringNodes } from './ports.ts'
 
@@ -34,7 +33,8 @@ export function openEtcdAccess(
       return (await answeringNodes([front])).length > 0 ? 'ready' : 'down'
     } catch (error) {
       if (!(error instanceof ShardglassError && error.code === 'conflict')) return 'down'
-      return error.detail === KEYSPACES_REFUSAL ? 'old' : 'refused'
+      const known = await tokens.list({ timeoutMs }).catch(() => [])
+      return known.some(({ name }) => name === ETCD_USER) ? 'refused' : 'old'
     }
   }
   return poll(read, access => access !== 'down', { intervalMs: POLL_MS, timeoutMs })

@@ -104,6 +104,11 @@ test('npm start comes up, says what to try, survives kill -9, and Ctrl-C twice e
   await local.settled()
   assert.is(shell(put.replace('curl', 'curl -sS')), '')
   assert.is(shell(get.replace('curl', 'curl -sS')), 'hello')
+  const [, front, password] = /etcdctl --endpoints (\S+) --user "local-etcd:(\S+ \S+)"/.exec(
+    starter.output,
+  )
+  const range = `curl -fsS -H "Authorization: ${password}" -d '{"key":"YQ=="}' ${front}/v3/kv/range`
+  assert.is(JSON.parse(shell(range)).header.revision, '1')
   const joined = shell(join.replace('npx shardctl', 'node dist/ops/shardctl.js'))
   assert.match(joined, /join of group 3 by admin/)
   await survivesKill('kv1b')

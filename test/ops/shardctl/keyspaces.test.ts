@@ -124,13 +124,17 @@ test('a certificate is self-signed, private, known by its hash, and never overwr
 
 test('a backup brings keyspace tokens and their revocations to another cluster', async () => {
   const file = join(folder, 'backup')
-  const other = await startFrontCluster()
+  const source = await startFrontCluster({ groups: 1 })
+  const other = await startFrontCluster({ groups: 1 })
   try {
-    await json(`backup ${file}`)
+    for (const user of ['kept', 'ended'])
+      await json(`keyspace credentials default --user ${user}`, source)
+    await json('token revoke ended', source)
+    await json(`backup ${file}`, source)
     await json(`restore ${file}`, other)
-    assert.equal(await other.masters.tokens.list(), await rig.masters.tokens.list())
+    assert.equal(await other.masters.tokens.list(), await source.masters.tokens.list())
   } finally {
-    await other.stop()
+    await Promise.all([source.stop(), other.stop()])
   }
 })
 

@@ -12,7 +12,7 @@ import { built, Child, ROOT } from './child.ts'
 import { freeBase, until } from './cluster.ts'
 import { settled } from './settled.ts'
 
-/** Fourteen processes, on a machine that has much else to do. */
+/** Fifteen processes, on a machine that has much else to do. */
 const START_MS_MAX = 240_000
 const CALL_MS_MAX = 60_000
 
