@@ -13,7 +13,7 @@ import type { Connection } from './access.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { ETCD_VERSION, METHODS, type Method, type Visit } from './methods.ts'
-import { checkSize, decoded, OpenStream, runUnary } from './visits.ts'
+import { checkSize, decoded, firstOf, OpenStream, runUnary } from './visits.ts'
 import { decodeJson, encodeJson } from './wire/json.ts'
 import { JsonSplitter } from './wire/json-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
@@ -92,9 +92,9 @@ function visitOf(
   return {
     hub,
     connection,
-    password: req.header('authorization') || req.header('grpc-metadata-token') || null,
+    password: firstOf(req.header('authorization')) ?? firstOf(req.header('grpc-metadata-token')),
     authority: req.header('host') ?? '',
-    needsLeader: req.header('grpc-metadata-hasleader') === 'true',
+    needsLeader: firstOf(req.header('grpc-metadata-hasleader')) === 'true',
     context: { isCancelled: () => env.outgoing.destroyed },
   }
 }

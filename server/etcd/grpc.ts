@@ -15,7 +15,7 @@ import type { Connection } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { METHODS, type Method, type Visit } from './methods.ts'
-import { checkSize, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
+import { checkSize, firstOf, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
@@ -81,8 +81,7 @@ function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall
 }
 
 function textOf(metadata: Metadata, name: string): string | null {
-  const [value] = metadata.get(name)
-  return typeof value === 'string' && value !== '' ? value : null
+  return firstOf(metadata.get(name)[0])
 }
 
 function requestOf({ request }: Method, bytes: Buffer): unknown {

@@ -24,6 +24,11 @@ const UNSENT_BYTES_MAX = 2 * 1024 * 1024
 /** The memory of an unsent write beside its bytes. */
 const WRITE_BYTES = 256
 
+/** A header's first value, as in etcd: python-etcd3 sends its token twice. Node joins them by commas. */
+export function firstOf(header: unknown): string | null {
+  return (typeof header === 'string' && header.split(',', 1)[0]) || null
+}
+
 export function checkSize(bytes: number): void {
   if (bytes > KEYSPACE_REQUEST_BYTES_MAX) throw ERRORS.tooLarge
 }
