@@ -270,6 +270,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/releases/years-ahead.test.ts',
   ],
   buckets: ['test/ops/backup/s3/seaweedfs.test.ts'],
+  etcd: ['test/etcd/programs/'],
   node: ['test/cluster/node-versions/'],
   packages: [
     'test/ops/deploy/manual.test.ts',

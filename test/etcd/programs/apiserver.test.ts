@@ -1,0 +1,241 @@
+// kube-apiserver alone, without a controller or a kubelet. It reaches the front over TLS with a
+// self-signed certificate, and keeps its events in a second keyspace. The tests build on each other.
+
+import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { Agent, request } from 'node:https'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { freePorts } from '../../../ops/local/ports.ts'
+import { extendedKeyUsage, sign } from '../../../ops/provision/x509.ts'
+import { scanOf, txnOf } from '../../../server/shardkv/keyspaces/calls.ts'
+import { Child } from '../../support/cluster/child.ts'
+import { loopbackTls, startGuardedFront } from '../../support/etcd/programs.ts'
+import { isInstalled } from '../../support/languages.ts'
+import { tlsFiles } from '../../support/network/tls-files.ts'
+import { until } from '../../support/until.ts'
+
+const test = suite('kube-apiserver')
+/** The first label of the server name picks the keyspace, and only this name needs no DNS. */
+const EVENTS_KEYSPACE = { name: 'localhost', id: 2 }
+const MAPS = '/api/v1/namespaces/default/configmaps'
+const EVENTS = '/api/v1/namespaces/default/events'
+const NAMES = Array.from({ length: 50 }, (_, at) => `m${String(at).padStart(2, '0')}`)
+const TOKEN = randomUUID()
+
+const apiserver = new Child('kube-apiserver', 20_000)
+const versions = []
+let folder = ''
+let rig = null
+let agent = null
+let port = 0
+let watched = ''
+let secondPage = ''
+
+function open(method: string, path: string, body?: object) {
+  const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' }
+  return new Promise((resolve, reject) => {
+    request({ host: '127.0.0.1', port, path, method, agent, headers }, resolve)
+      .on('error', reject)
+      .end(body && JSON.stringify(body))
+  })
+}
+
+async function api(method: string, path: string, body?: object) {
+  const response = await open(method, path, body)
+  const text = await textOf(response)
+  return { http: response.statusCode, text, ...(text.startsWith('{') && JSON.parse(text)) }
+}
+
+async function create(path: string, object: object) {
+  const created = await api('POST', path, object)
+  assert.is(created.http, 201, created.text)
+  return created
+}
+
+function configMap(name: string, value: string, resourceVersion?: string) {
+  return { metadata: { name, resourceVersion }, data: { value } }
+}
+
+async function sumOfMetric(pattern: RegExp): Promise<number> {
+  const lines = (await api('GET', '/metrics')).text.split('\n').filter(line => pattern.test(line))
+  return lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0)
+}
+
+async function holds(id: number, key: string): Promise<boolean> {
+  const result = await rig.keyspace(id).call(txnOf(scanOf({ from: key, to: `${key}\0` })))
+  return result.outcome.outcomes[0].page.entries.length === 1
+}
+
+function flagsOf(serving, client): readonly string[] {
+  const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
+  const accountsKey = join(folder, 'accounts.key')
+  writeFileSync(accountsKey, privateKey.export({ type: 'pkcs1', format: 'pem' }))
+  writeFileSync(join(folder, 'tokens.csv'), `${TOKEN},admin,1,system:masters\n`)
+  return Object.entries({
+    'etcd-servers': rig.url,
+    'etcd-servers-overrides': `/events#${rig.url.replace('127.0.0.1', EVENTS_KEYSPACE.name)}`,
+    'etcd-cafile': client.tlsCa,
+    'etcd-certfile': client.tlsCert,
+    'etcd-keyfile': client.tlsKey,
+    'etcd-compaction-interval': '10s',
+    'event-ttl': '10s',
+    'lease-reuse-duration-seconds': 1,
+    'bind-address': '127.0.0.1',
+    'advertise-address': '127.0.0.1',
+    'secure-port': port,
+    'endpoint-reconciler-type': 'none',
+    'tls-cert-file': serving.tlsCert,
+    'tls-private-key-file': serving.tlsKey,
+    'token-auth-file': join(folder, 'tokens.csv'),
+    'authorization-mode': 'RBAC',
+    'disable-admission-plugins': 'ServiceAccount',
+    'service-cluster-ip-range': '10.96.0.0/24',
+    'service-account-key-file': accountsKey,
+    'service-account-signing-key-file': accountsKey,
+    'service-account-issuer': 'issuer',
+  }).map(([name, value]) => `--${name}=${value}`)
+}
+
+const step = isInstalled('kube-apiserver') ? test : test.skip
+
+step('it becomes ready', async () => {
+  folder = mkdtempSync(join(tmpdir(), 'shardglass-apiserver-'))
+  const { ca, files, tls } = await loopbackTls(folder)
+  const client = sign(null, { name: 'app', days: 1, extensions: [extendedKeyUsage('clientAuth')] })
+  rig = await startGuardedFront({ tls, certificate: client.cert, others: [EVENTS_KEYSPACE] })
+  agent = new Agent({ keepAlive: true, ca })
+  port = (await freePorts(1))[0]
+  const flags = flagsOf(files, tlsFiles(folder, client, ca).options)
+  apiserver.run(['kube-apiserver', ...flags], { no_proxy: '*', NO_PROXY: '*' })
+  for (const path of ['/readyz', '/api/v1/namespaces/default']) {
+    await until(path, async () => {
+      assert.ok(apiserver.isRunning, apiserver.output)
+      return (await api('GET', path).catch(() => null))?.http === 200
+    })
+  }
+})
+
+step(
+  'creates succeed while the shard moves there and back, and a second one conflicts',
+  async () => {
+    const from = (await api('GET', MAPS)).metadata.resourceVersion
+    const watch = await open('GET', `${MAPS}?watch=1&resourceVersion=${from}`)
+    // The end of kube-apiserver resets the connection.
+    watch.on('error', () => undefined)
+    watch.on('data', chunk => {
+      watched += chunk
+    })
+    for (const half of [NAMES.slice(0, 25), NAMES.slice(25)]) {
+      const moving = rig.moved()
+      for (const name of half)
+        versions.push((await create(MAPS, configMap(name, 'a'))).metadata.resourceVersion)
+      await moving
+    }
+    assert.is((await api('POST', MAPS, configMap('m00', 'a'))).http, 409)
+  },
+)
+
+step('an update passes, and a stale one conflicts', async () => {
+  assert.is((await api('PUT', `${MAPS}/m00`, configMap('m00', 'b', versions[0]))).http, 200)
+  assert.is((await api('PUT', `${MAPS}/m00`, configMap('m00', 'c', versions[0]))).http, 409)
+})
+
+step('a paged list ignores a later delete, also across a move', async () => {
+  let page = await api('GET', `${MAPS}?limit=20`)
+  const { items } = page
+  secondPage = `${MAPS}?limit=20&continue=${page.metadata.continue}`
+  assert.is((await api('DELETE', `${MAPS}/m49`)).http, 200)
+  await rig.moved()
+  while (page.metadata.continue && items.length <= NAMES.length) {
+    page = await api('GET', `${MAPS}?limit=20&continue=${page.metadata.continue}`)
+    assert.is(page.http, 200, page.text)
+    items.push(...page.items)
+  }
+  assert.equal(
+    items.map(item => item.metadata.name),
+    NAMES,
+  )
+})
+
+step('a value of 1 MB comes back unchanged', async () => {
+  const value = 'x'.repeat(1_040_000)
+  await create(MAPS, configMap('big', value))
+  assert.ok((await api('GET', `${MAPS}/big`)).data.value === value)
+})
+
+step('a watch has seen each change once, in order', async () => {
+  const expected = [
+    ...NAMES.map(name => `ADDED ${name}`),
+    'MODIFIED m00',
+    'DELETED m49',
+    'ADDED big',
+  ]
+  const lines = () => watched.split('\n').slice(0, -1)
+  await until('all events', () => lines().length >= expected.length)
+  const events = lines().map(line => JSON.parse(line))
+  assert.equal(
+    events.map(({ type, object }) => `${type} ${object.metadata.name}`),
+    expected,
+  )
+})
+
+step('a progress report lets the cache serve a consistent list of a quiet resource', async () => {
+  const fromCache =
+    /^apiserver_watch_cache_consistent_read_total\{fallback="false",.*"podtemplates",success="true"/
+  // One round could pass on a periodic report.
+  for (const name of ['s1', 's2', 's3', 's4']) {
+    const before = await sumOfMetric(fromCache)
+    await create('/api/v1/namespaces/default/secrets', { metadata: { name } })
+    assert.is((await api('GET', '/api/v1/podtemplates')).http, 200)
+    assert.ok((await sumOfMetric(fromCache)) > before, 'the list fell back to the store')
+  }
+})
+
+step('an event goes to the second keyspace, and expires there after a move', async () => {
+  const event = { metadata: { name: 'e' }, involvedObject: { namespace: 'default' } }
+  const { resourceVersion } = (await create(EVENTS, event)).metadata
+  const key = '/registry/events/default/e'
+  assert.equal([await holds(EVENTS_KEYSPACE.id, key), await holds(1, key)], [true, false])
+  assert.ok(Number(resourceVersion) < Number(versions[0]))
+  await rig.moved(EVENTS_KEYSPACE.id)
+  await until('the end of the lease', async () => (await api('GET', `${EVENTS}/e`)).http === 404)
+})
+
+step('a custom resource can be defined and created', async () => {
+  const schema = { openAPIV3Schema: { type: 'object' } }
+  await create('/apis/apiextensions.k8s.io/v1/customresourcedefinitions', {
+    metadata: { name: 'things.a.test' },
+    spec: {
+      group: 'a.test',
+      scope: 'Cluster',
+      names: { plural: 'things', kind: 'Thing' },
+      versions: [{ name: 'v1', served: true, storage: true, schema }],
+    },
+  })
+  const path = '/apis/a.test/v1/things'
+  await until('the new route', async () => (await api('GET', path)).http === 200)
+  await create(path, { apiVersion: 'a.test/v1', kind: 'Thing', metadata: { name: 't' } })
+})
+
+step('a page from before a compaction is gone', async () => {
+  await until('status 410', async () => (await api('GET', secondPage)).http === 410)
+})
+
+step('no cache had to list again, and the front logged no fault', async () => {
+  const starts = /^apiserver_watch_cache_initializations_total\{.*resource="configmaps"/
+  assert.is(await sumOfMetric(starts), 1)
+  assert.equal(rig.faults, [])
+})
+
+test.after(async () => {
+  await apiserver.kill()
+  agent?.destroy()
+  await rig?.stop()
+  rmSync(folder, { recursive: true, force: true })
+})
+
+test.run()
