@@ -1,10 +1,10 @@
 // Gives etcd clients access to the local cluster's keyspace `default`. The password is an ordinary
 // keyspace token, so it can be revoked, and it writes no key: a new cluster stays empty.
 
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { DEFAULT_KEYSPACE } from '../../server/base/keyspace-rows.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
-import { createOnce } from '../../server/credentials/secrets.ts'
+import { readSecret } from '../../server/credentials/secrets.ts'
 import { poll } from '../../server/process/poll.ts'
 import type { LocalCluster } from './defaults.ts'
 import { answeringNodes } from './ports.ts'
@@ -22,7 +22,7 @@ export function openEtcdAccess(
   { tokens }: ShardmasterClient,
   timeoutMs: number,
 ): Promise<EtcdAccess> {
-  const password = createOnce(files.etcdPassword, () => randomBytes(32).toString('hex'))
+  const password = readSecret(files.etcdPassword)
   const hash = createHash('sha256').update(password).digest('hex')
   const token = { name: ETCD_USER, keyspaces: [DEFAULT_KEYSPACE], hash }
   const read = async (): Promise<EtcdAccess> => {

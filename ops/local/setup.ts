@@ -34,6 +34,7 @@ export function ensureSecrets(cluster: LocalCluster): string {
   refuseOtherPorts(cluster)
   const admin = createOnce(files.adminToken, () => `sg_${randomBytes(32).toString('base64url')}`)
   createOnce(files.peerToken, () => `sgp_${randomBytes(32).toString('base64url')}`)
+  createOnce(files.etcdPassword, () => randomBytes(32).toString('hex'))
   const reader = createOnce(files.readerToken, () => `sg_${randomBytes(32).toString('base64url')}`)
   createOnce(files.tokens, () => tokenRecords({ admin, reader }))
   return createOnce(files.cluster, () => `local-${randomBytes(6).toString('hex')}`)

@@ -233,7 +233,11 @@ test('M is minutes in every duration of shardctl, but alone it is refused for a 
   )
   const refusing = text => durations.filter(({ give }) => !give(text).isRun).map(one => one.label)
   assert.ok(durations.some(({ label }) => label === 'trace slow --since'))
-  assert.deepEqual(refusing('30M'), ['backup --keep'])
+  assert.deepEqual(refusing('30M'), [
+    'backup --keep',
+    'keyspace create --retention',
+    'keyspace set --retention',
+  ])
   assert.deepEqual([...refusing('1M30S'), ...refusing('1H30M')], [])
   assert.match(call('backup', '--keep', '6M').said, /write 6min for minutes, or 186d for months/)
 })

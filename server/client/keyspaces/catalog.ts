@@ -310,7 +310,7 @@ export class Catalog {
       return await client.call(call, { deadlineAt: environment.nowMs() + timeoutMs })
     } catch (error) {
       // An earlier release lacks the route.
-      if (!(error instanceof ShardglassError && (error.status === 404 || error.status === 409)))
+      if (!(error instanceof ShardglassError && ['not-found', 'conflict'].includes(error.code)))
         throw error
       throw refusal(
         'conflict',
