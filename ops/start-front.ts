@@ -28,7 +28,10 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   )
   const { listen: address, data, shardmasters } = options
   if (shardmasters.length === 0) throw new Refusal('--shardmasters needs at least one URL')
-  await startTls(options, { isPeer: true }, lifecycle)
+  // Without a CA the certificate is only for clients, as before a cluster without TLS.
+  await startTls(options, { isPeer: options.tlsCa !== undefined }, lifecycle)
+  if (processTls()?.isEnforced && shardmasters.some(url => url.startsWith('http:')))
+    log('warn', 'using TLS for http:// URLs too: leave out --tls-ca if the cluster has no TLS')
   // Changes of the tokens would wait for a front that has reported and then cannot serve.
   if (!(await canListen(address.port, address.host)))
     throw new Refusal(
