@@ -8,7 +8,7 @@ import {
   type ByteWriter,
   DecodeError,
 } from '../../server/base/bytes.ts'
-import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../server/base/limits.ts'
+import { isRow, limitsOf } from '../../server/base/keyspace-rows.ts'
 import { type TokenList, tokenList } from '../../server/base/tokens.ts'
 import type { Partitioner } from '../../server/shardmaster/config/config.ts'
 import type { ClusterIdentity } from '../../server/shardmaster/config/identity.ts'
@@ -65,10 +65,15 @@ export type BackupRecord =
   /** All of the cluster's token hashes and revocations. */
   | { readonly type: 'tokens'; readonly tokens: TokenList }
 
-const KINDS = ['put', 'delete', 'rescan', 'tokens'] as const
+/**
+ * The last two are for the rows of keyspaces. A release without keyspaces refuses these kinds, where
+ * it would take a row for a native key.
+ */
+const KINDS = ['put', 'delete', 'rescan', 'tokens', 'put', 'delete'] as const
 
 export function writeRecord(writer: ByteWriter, record: BackupRecord): void {
-  writer.u8(KINDS.indexOf(record.type))
+  const isOfRow = isKeyRecord(record) && isRow(record.key)
+  writer.u8(isOfRow ? KINDS.lastIndexOf(record.type) : KINDS.indexOf(record.type))
   if (record.type === 'tokens') return void writer.json(record.tokens)
   writer.uint(record.shard)
   if (record.type !== 'rescan') writer.byteString(record.key)
@@ -92,11 +97,12 @@ export function readRecord(reader: ByteReader, shards: number): BackupRecord {
   if (shard >= shards) throw new DecodeError(`a record of shard ${shard}, of only ${shards}`)
   if (type === 'rescan') return { type, shard }
   const key = reader.byteString()
-  if (key === '' || key.length > KEY_BYTES_MAX) throw new DecodeError('a key of invalid length')
+  const limits = limitsOf(key)
+  if (key === '' || key.length > limits.key) throw new DecodeError('a key of invalid length')
   if (type === 'delete') return { type, shard, key }
   const dueAt = reader.uint()
   const value = reader.bytes()
-  if (value.length > VALUE_BYTES_MAX) throw new DecodeError('a value that is too large')
+  if (value.length > limits.value) throw new DecodeError('a value that is too large')
   return { type, shard, key, value, dueAt }
 }
 

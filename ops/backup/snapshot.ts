@@ -1,6 +1,7 @@
 // The state at one cut, as a backup file or a chain of them holds it. Opening reads and verifies
 // everything once, so that a restore never begins with a backup that it cannot finish.
 
+import { isRow } from '../../server/base/keyspace-rows.ts'
 import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { type Reading, readBackup } from './file-reader.ts'
 import { type Chain, chainAt, chainsIn } from './folder.ts'
@@ -36,6 +37,8 @@ export type Snapshot = {
    * the key of an encrypted backup, any put counts.
    */
   readonly isEmpty: boolean
+  /** Whether it has rows of keyspaces. False if an encrypted file was not decrypted. */
+  readonly hasKeyspaces: boolean
   /** If the wanted time lies between two chains: the time of the later one's first cut. */
   readonly resumedAt?: number | undefined
   /** The tokens as of the cut. */
@@ -176,6 +179,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   const index: Index = { ids: [], rescans: new Map() }
   const totals = { files: files.length, bytes: 0, records: 0 }
   const filledShards = new Set<number>()
+  const shardsWithRows = new Set<number>()
   let filledAt: number | null = null
   let hasUnreadPuts = false
   let keyRecords: number | null = 0
@@ -201,10 +205,12 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
             totals.records += 1
             if (keyRecords !== null && isKeyRecord(record)) keyRecords += 1
             if (record.type === 'put') filledShards.add(record.shard)
+            if (isKeyRecord(record) && isRow(record.key)) shardsWithRows.add(record.shard)
             if (record.type === 'tokens') tokens = mergeTokens(tokens, record.tokens)
             if (record.type !== 'rescan') continue
             index.rescans.set(record.shard, totals.records)
             filledShards.delete(record.shard)
+            shardsWithRows.delete(record.shard)
           }
         }
       }
@@ -218,8 +224,9 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   const writes: Snapshot['writes'] = onAgain => writesIn(files, index, onAgain)
   const laterTokens = () => Promise.resolve(NO_TOKENS)
   const isEmpty = filledShards.size === 0 && !hasUnreadPuts
+  const contents = { keyRecords, isEmpty, hasKeyspaces: shardsWithRows.size > 0, tokens }
   return {
-    snapshot: { ...last, ...totals, keyRecords, origin, isEmpty, tokens, laterTokens, writes },
+    snapshot: { ...last, ...totals, ...contents, origin, laterTokens, writes },
     filledAt,
   }
 }

@@ -1,6 +1,7 @@
 // Compares a part of a backup with the same part of a live cluster, key by key.
 
 import { type ByteString, textOf } from '../../server/base/bytes.ts'
+import { isRow } from '../../server/base/keyspace-rows.ts'
 import { isHiddenEntry } from '../../server/base/lock-entries.ts'
 import type { Clerk, ConfigView, ListedKey } from '../../server/client/clerk.ts'
 import type { RestoreEntry } from '../../server/shardkv/restore/batch.ts'
@@ -59,8 +60,8 @@ export class Comparison {
   }
 
   /**
-   * Reads the selected keys from the backup. Like a list request, it omits the hidden keys that
-   * queue the waiters of a lock.
+   * Reads the selected keys from the backup. Like a list request, it omits the rows of keyspaces,
+   * and the hidden keys that queue the waiters of a lock.
    */
   async load(onRead?: (bytes: number) => void): Promise<void> {
     const { shards } = this.selection
@@ -70,6 +71,7 @@ export class Comparison {
       const entries: RestoreEntry[] = []
       for (const record of records) {
         const { key } = record
+        if (isRow(key)) continue
         if (!prefixes.some(prefix => key.startsWith(prefix) && !isHiddenEntry(key, prefix)))
           continue
         const shard = shards

@@ -7,7 +7,7 @@ import type { RestoreStatus } from '../../server/shardkv/restore/batch.ts'
 import { isRestoring, type RestoreChange } from '../../server/shardmaster/recovery/restore.ts'
 import { clusterKey } from '../backup/origin.ts'
 import { isoOf } from '../backup/snapshot.ts'
-import { confirmed, type Pace, replay, type Source } from './replay.ts'
+import { checkVersion, confirmed, type Pace, replay, type Source } from './replay.ts'
 import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
 
 export type Restored = { readonly config: ConfigView; readonly isResumed: boolean }
@@ -39,7 +39,7 @@ export async function restoreCluster(
   const written = [...statuses].find(([, { position, isEmpty }]) => position === 0 && !isEmpty)
   if (written !== undefined) {
     await step('abandon', config)
-    throw notEmpty(written[0])
+    throw notEmpty(...written)
   }
   const positions = new Map([...statuses].map(([gid, { position }]) => [gid, position]))
   const loaded = await replay(target, source, { ...pace, config, since, positions })
@@ -53,7 +53,11 @@ export async function restoreCluster(
  * Throws if the restore would be refused, and disturbs no client. Returns the configuration that it
  * checked.
  */
-export async function checkTarget(target: Target, { id }: Pick<Source, 'id'>): Promise<ConfigView> {
+export async function checkTarget(
+  target: Target,
+  source: Pick<Source, 'id' | 'hasKeyspaces'>,
+): Promise<ConfigView> {
+  const { id } = source
   const config = await target.query()
   const { restore } = config
   if (restore?.phase === 'loading') {
@@ -62,13 +66,16 @@ export async function checkTarget(target: Target, { id }: Pick<Source, 'id'>): P
     throw new RestoreError('conflict', `another backup is being restored: ${hint}`)
   }
   if (config.shards.includes(0)) throw new RestoreError('conflict', 'no group has joined yet')
-  for (const [gid, { isEmpty, lost }] of await statusesIn(target, config, 0)) {
-    if (!isEmpty) throw notEmpty(gid, restore?.phase === 'finished' && restore.backup === id)
+  for (const [gid, status] of await statusesIn(target, config, 0)) {
+    const { isEmpty, lost } = status
+    if (!isEmpty)
+      throw notEmpty(gid, status, restore?.phase === 'finished' && restore.backup === id)
     if (lost.length > 0) {
       const hint = 'restore them with --shard, or run shardctl reopen first'
       throw new RestoreError('conflict', `group ${gid} has lost shards: ${hint}`)
     }
   }
+  await checkVersion(target, source, config.shards)
   return config
 }
 
@@ -92,9 +99,13 @@ export function statusesIn(
   return byGroup(shards, gid => settledStatus(target, gid, { config: num, since }))
 }
 
-function notEmpty(gid: number, isRestored = false): RestoreError {
+function notEmpty(gid: number, { hasKeyspaces }: RestoreStatus, isRestored = false): RestoreError {
   const hint = isRestored
     ? 'this backup has already been restored into it'
     : 'restore into a new cluster, or restore a part with --prefix or --shard'
-  return new RestoreError('not-empty', `the cluster is not empty (group ${gid} has keys): ${hint}`)
+  const data = hasKeyspaces ? 'keyspaces; a deleted one still keeps its name and revision' : 'keys'
+  return new RestoreError(
+    'not-empty',
+    `the cluster is not empty (group ${gid} has ${data}): ${hint}`,
+  )
 }

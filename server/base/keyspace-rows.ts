@@ -2,10 +2,19 @@
 // 0xFF | keyspace id (4 bytes) | rest. No UTF-8 text contains 0xFF, so rows sort after all native keys.
 
 import type { ByteString } from './bytes.ts'
+import { KEY_BYTES_MAX, KEYSPACE_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'
 
 export const ROW_MARK = '\xff'
 export const ROW_PREFIX_LENGTH = 5
 export const KEYSPACE_ID_MAX = 2 ** 32 - 2
+
+const NATIVE_LIMITS = { key: KEY_BYTES_MAX, value: VALUE_BYTES_MAX }
+export const ROW_LIMITS = {
+  /** The row that attaches a key to a lease: prefix, kind, lease and key. */
+  key: ROW_PREFIX_LENGTH + 1 + 8 + KEY_BYTES_MAX,
+  /** A change: a value, its key, and the numbers beside them. */
+  value: KEYSPACE_REQUEST_BYTES_MAX + KEY_BYTES_MAX + 128,
+}
 
 /** The keyspace whose keys are the names of the others. No token reaches it. */
 export const CATALOG_ID = 0
@@ -14,6 +23,11 @@ export const DEFAULT_KEYSPACE = { name: 'default', id: 1 } as const
 
 export function isRow(key: ByteString): boolean {
   return key.charCodeAt(0) === 0xff
+}
+
+/** The most bytes of a stored key of this kind, and of its value. */
+export function limitsOf(key: ByteString): { readonly key: number; readonly value: number } {
+  return isRow(key) ? ROW_LIMITS : NATIVE_LIMITS
 }
 
 export function rowPrefix(id: number): ByteString {

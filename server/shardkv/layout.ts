@@ -7,6 +7,7 @@
 
 import { assert } from '../base/assert.ts'
 import { ByteReader, type ByteString, DecodeError, uintLength, writeSlice } from '../base/bytes.ts'
+import { isRow, ROW_MARK } from '../base/keyspace-rows.ts'
 import {
   asBytes,
   prefixRange,
@@ -76,6 +77,15 @@ function uint32Key(value: number): ByteString {
 
 export function dataKey(shard: number, key: ByteString): ByteString {
   return shardPrefix(shard) + DATA + key
+}
+
+/**
+ * The shard's native keys from `from` up to but excluding `to` ('': no end). No bound, whoever has
+ * chosen it, reaches the rows of keyspaces.
+ */
+export function nativeRange(shard: number, from: ByteString, to: ByteString): StoreRange {
+  const end = to === '' || isRow(to) ? ROW_MARK : to
+  return { from: dataKey(shard, from < end ? from : end), to: dataKey(shard, end) }
 }
 
 export function sessionKey(shard: number, client: string): ByteString {

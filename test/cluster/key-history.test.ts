@@ -11,15 +11,20 @@ import { DevCluster } from '../../ops/dev/cluster.ts'
 import { freePorts } from '../../ops/local/ports.ts'
 import { declareCommands } from '../../ops/shardctl/commands.ts'
 import { openSession } from '../../ops/shardctl/session.ts'
+import { rowPrefix } from '../../server/base/keyspace-rows.ts'
+import { Clerk } from '../../server/client/clerk.ts'
 import { setProcessToken } from '../../server/client/connection/connections.ts'
 import { createAuth, hashToken } from '../../server/http/gate/auth.ts'
 import { startHttpServer } from '../../server/http/server.ts'
+import { shardOf } from '../../server/shardmaster/config/config.ts'
+import { KeyHasher } from '../../server/telemetry/history/key-hasher.ts'
 import { until } from '../support/cluster/cluster.ts'
 import { tabTo } from '../support/dashboard/browser.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
 import { simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { ApiContract } from '../support/http/api-contract.ts'
+import { keyspaceOf, putOp, txnOf } from '../support/keyspace-calls.ts'
 
 const test = suite('history of a key')
 const PEER = 'peer-token-0123456789'
@@ -150,12 +155,14 @@ test('every file that changes a key reports the change', () => {
   // A new call needs a report, and a case in the tests below.
   assert.equal(calls(/(?<!function |\.)\b(replace|putBlindly|setExpiry)\(/g), [
     'atomic/task-applier.ts 2',
+    'keyspaces/rows.ts 1',
     'kv/expiry.ts 1',
     'kv/write.ts 3',
     'restore/loader.ts 2',
   ])
-  assert.equal(calls(/writeFeed\.add\(/g), [
+  assert.equal(calls(/\b(writeF|f)eed\.add\(/g), [
     'atomic/task-applier.ts 2',
+    'keyspaces/rows.ts 1',
     'kv/expiry.ts 1',
     'kv/writes.ts 1',
     'restore/loader.ts 1',
@@ -267,6 +274,35 @@ test("a deleted key's page names the token, and links to the instance", async ()
     await tabTo(page, '#history a[href*="/instances/"]')
   })
   await checkPages(rig, ['/keys?key=k/invoice'])
+})
+
+test("a keyspace's writes leave no gap, and are recorded where no native lookup reaches", async () => {
+  const { shardmasters } = cluster.access
+  const clerk = new Clerk({ shardmasters, token: TOKENS.ops })
+  const { shards, identity } = await clerk.config()
+  const names = Array.from({ length: 2_000 }, (_, n) => `beside/${n}`)
+  const key = names.find(name => shardOf(name, 'hash', shards.length) === 1)
+  const keyspace = keyspaceOf(clerk)
+  await send('billing', `PUT /v1/kv/${key}`, '1')
+  await keyspace.call({ type: 'grant', lease: 1n, seconds: 3_600 })
+  await keyspace.call(txnOf(putOp(key, '1', 1n), putOp('other', '')))
+  await send('ops', `PUT /v1/kv/${key}`, '2')
+  await keyspace.call({ type: 'revoke', lease: 1n })
+  await clerk.close()
+  assert.is(await linesOf(key), 'recovery, put billing, put ops')
+  const hasher = KeyHasher.of(PEER, identity.id)
+  const hashes = `${hasher.secretId}-${hasher.hex(`${rowPrefix(1)}i${key}`)}`
+  const url = `http://127.0.0.1:${port}/v1/archive/writes?shard=1&head=0&hashes=${hashes}`
+  const response = await fetch(url, { headers: { authorization: `Bearer ${PEER}` } })
+  const entries = (await response.json()).entries.filter(({ type }) => type === 'write')
+  assert.equal(
+    entries.map(({ op, token }) => `${op} ${token}`),
+    ['delete ops', 'put ops'],
+  )
+  // The grant writes three rows, the two puts five and the header. The change is the first of these.
+  const [first, second] = (await entriesOf(key)).slice(-2)
+  assert.is(second.version - first.version, 10)
+  assert.is(entries[1].version - first.version, 4)
 })
 
 test('with one group down, the list says so, and its keys still have a history', async () => {

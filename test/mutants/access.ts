@@ -195,8 +195,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'sizes-total-leaves-its-prefix',
     file: 'server/shardkv/kv/list-sizes.ts',
-    find: "to === '' ? prefixRange(start).to : start + to",
-    replace: 'prefixRange(start).to',
+    find: 'nativeRange(shard, from, to)',
+    replace: "nativeRange(shard, from, '')",
     by: { file: SIZES, test: 'a token of a prefix' },
   },
   {

@@ -13,6 +13,7 @@ import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
 import { READS_MUTANTS } from './reads.ts'
 import { RELOCATION_MUTANTS } from './relocations.ts'
+import { ROWS_MUTANTS } from './rows.ts'
 import { SHARDS_MUTANTS } from './shards.ts'
 import { TIMEOUT_MUTANTS } from './timeouts.ts'
 import { WRITES_MUTANTS } from './writes.ts'
@@ -32,5 +33,6 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...BALANCER_MUTANTS,
   ...DETERMINISM_MUTANTS,
   ...HISTORY_MUTANTS,
+  ...ROWS_MUTANTS,
   ...ACCESS_MUTANTS,
 ]

@@ -93,8 +93,8 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   {
     name: 'key-history-hides-one-lost-write',
     file: 'ops/archive/history/runs.ts',
-    find: 'version === this.last + stepOf(kind)',
-    replace: 'version >= this.last + stepOf(kind)',
+    find: 'version === this.last + stepOf(',
+    replace: 'version >= this.last + stepOf(',
     by: { file: KEY_HISTORY, test: 'each kind of gap' },
   },
   {

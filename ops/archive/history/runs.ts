@@ -92,7 +92,8 @@ class RunBuilder implements Run {
     this.gid = batch.gid
     this.secretId = batch.secretId
     this.epoch = batch.epoch
-    this.base = view.getFloat64(at + FIELD.version, true) - stepOf(view.getUint8(at + FIELD.kind))
+    this.base =
+      view.getFloat64(at + FIELD.version, true) - stepOf(view.getUint8(at + FIELD.kind), view, at)
     this.last = this.base
     this.firstMs = view.getFloat64(at + FIELD.time, true)
     this.lastMs = this.firstMs
@@ -105,7 +106,8 @@ class RunBuilder implements Run {
     const version = view.getFloat64(at + FIELD.version, true)
     const slot = view.getFloat64(at + FIELD.slot, true)
     const ms = view.getFloat64(at + FIELD.time, true)
-    const isNext = version === this.last + stepOf(kind) && slot >= this.slot && ms >= this.lastMs
+    const isNext =
+      version === this.last + stepOf(kind, view, at) && slot >= this.slot && ms >= this.lastMs
     const isSameSource =
       batch.gid === this.gid && batch.secretId === this.secretId && batch.epoch === this.epoch
     if (!isNext || !isSameSource || this.count === RUN_WRITES_MAX) return false
@@ -144,6 +146,7 @@ export function writesIn(run: Run, hash: Buffer): readonly PlacedWrite[] {
   let match = hashes.indexOf(hash)
   if (match < 0) return []
   const tokens = [null, reader.json()].flat()
+  const view = viewOf(hashes)
   const found: PlacedWrite[] = []
   let [version, slot, atMs, label] = [run.base, 0, run.firstMs, 0]
   for (let at = 0; match >= 0; at += HASH_BYTES) {
@@ -151,8 +154,8 @@ export function writesIn(run: Run, hash: Buffer): readonly PlacedWrite[] {
     slot += Math.floor(head / 2)
     atMs += reader.uint()
     if (head % 2 === 1) label = reader.uint()
-    version += stepOf(label)
-    if (match === at) {
+    version += stepOf(label, view, at)
+    if (match === at && !isRows(label)) {
       const op = KIND_NAMES.get(label % IN_TRANSACTION) ?? 'write'
       const entry: HistoryWrite = {
         type: 'write',
@@ -173,7 +176,12 @@ export function writesIn(run: Run, hash: Buffer): readonly PlacedWrite[] {
   return found
 }
 
-/** By how much a write of this kind or label raises the shard's version. */
-function stepOf(kind: number): number {
+/** By how much a write of this kind or label raises the shard's version. Its hash is at `at`. */
+function stepOf(kind: number, view: DataView, at: number): number {
+  if (isRows(kind)) return view.getUint32(at, true)
   return kind % IN_TRANSACTION === KIND_CODES.touch ? 0 : 1
+}
+
+function isRows(kind: number): boolean {
+  return kind % IN_TRANSACTION === KIND_CODES.rows
 }

@@ -15,11 +15,12 @@ import { Comparison, type Difference, type Selection } from '../../restore/diffe
 import type { HttpTarget } from '../../restore/http-target.ts'
 import { type Applied, applyDifferences, type Policy } from '../../restore/live-keys.ts'
 import { lostAmong, restoreLostShards } from '../../restore/lost-shards.ts'
+import { checkVersion } from '../../restore/replay.ts'
 import { RestoreError, type Target } from '../../restore/target.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { plural } from '../../views/format.ts'
 import { shardsIn } from '../../views/shard-list.ts'
-import { backupJson, backupText, meter } from '../backup/source.ts'
+import { backupJson, backupText, meter, sayWarning } from '../backup/source.ts'
 import type { Progress } from '../progress.ts'
 import { CODE, type Session, show, UsageError } from '../session.ts'
 
@@ -81,6 +82,7 @@ export async function restorePart(
   flags: PartFlags,
 ): Promise<number> {
   const { session, target, snapshot, progress } = job
+  await checkKeyspaces(job, selection)
   const keys = session.clerk[BULK_KEYS]('restore')
   const listed = await shardByShard(job, selection)
   const comparison = new Comparison(keys, snapshot, listed, () => target.now())
@@ -110,6 +112,18 @@ export async function restorePart(
   } finally {
     await comparison.close()
   }
+}
+
+/** Keyspaces come back only with lost shards, and the preview does not count their keys. */
+async function checkKeyspaces(
+  { session, target, snapshot }: RestoreJob,
+  { shards }: Selection,
+): Promise<void> {
+  if (!snapshot.hasKeyspaces || shards === null) return
+  const owners = [...shards.lost].map(shard => shards.config.shards[shard] ?? 0)
+  await checkVersion(target, snapshot, owners)
+  if (shards.lost.size < shards.selected.length)
+    sayWarning(session, 'keyspaces are restored only in lost shards; the others keep theirs')
 }
 
 /**

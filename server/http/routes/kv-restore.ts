@@ -2,7 +2,7 @@
 // not forwarded: the sender finds the leader itself.
 
 import { ByteReader, DecodeError } from '../../base/bytes.ts'
-import { VALUE_BYTES_MAX } from '../../base/limits.ts'
+import { isRow, ROW_LIMITS, ROW_PREFIX_LENGTH } from '../../base/keyspace-rows.ts'
 import { collectAfter } from '../../process/young-garbage.ts'
 import {
   BATCH_BYTES,
@@ -24,7 +24,7 @@ import { checkedKey } from '../gate/target.ts'
 import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../route.ts'
 import { type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
-const BODY_BYTES_MAX = 2 * BATCH_BYTES + VALUE_BYTES_MAX
+const BODY_BYTES_MAX = 2 * BATCH_BYTES + ROW_LIMITS.value
 const MALFORMED = problem('bad-request', 'the body is not a valid batch of a restore')
 
 const DOC: OperationDoc = {
@@ -86,5 +86,8 @@ function decode(body: Buffer): RestoreRequest | Problem {
 }
 
 function isValid(entry: RestoreEntry): boolean {
-  return isWithinLimits(entry) && typeof checkedKey(entry.key) === 'string'
+  const { key, ttlMs } = entry
+  if (!isWithinLimits(entry)) return false
+  if (isRow(key)) return key.length > ROW_PREFIX_LENGTH && ttlMs === 0
+  return typeof checkedKey(key) === 'string'
 }

@@ -2,6 +2,7 @@
 // distinct prefix length, however many listeners there are.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { isRow } from '../../base/keyspace-rows.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import { type EncodedChange, encodeChange } from './event-text.ts'
@@ -57,6 +58,7 @@ export class ListenerIndex {
     const groups: PrefixGroup[] = []
     for (const change of changes) {
       const { key } = change
+      if (isRow(key)) continue
       let encoded: EncodedChange | null = null
       for (const length of this.lengths.keys()) {
         const group = length > key.length ? undefined : this.byPrefix.get(key.slice(0, length))

@@ -3,7 +3,7 @@
 // whether it comes from the current owner or a former one.
 
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
-import type { Change } from '../../shardkv/watch/recent.ts'
+import { type Change, weightOf } from '../../shardkv/watch/recent.ts'
 import { UNKNOWN } from './cursor.ts'
 import type { ResetReason } from './reset.ts'
 import type { ChangesReply, Sources } from './sources.ts'
@@ -96,6 +96,6 @@ export class Positions {
 /** Whether the reply reached its size limit, so that the group may have further changes. */
 function isTruncated({ changes }: ChangesReply): boolean {
   let bytes = 0
-  for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0)
+  for (const change of changes) bytes += weightOf(change)
   return bytes > LIST_BYTES_MAX
 }

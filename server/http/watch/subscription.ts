@@ -3,6 +3,7 @@
 // far behind loses its buffer and is reset.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { isRow } from '../../base/keyspace-rows.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { Change } from '../../shardkv/watch/recent.ts'
 import { WATCH_BEHIND_SECONDS } from '../clients/client-report.ts'
@@ -208,6 +209,7 @@ export class Subscription implements Listener, CatchUpClient {
   }
 
   private concerns(key: ByteString): boolean {
+    if (isRow(key)) return false
     if (this.lastKey !== null && key > this.lastKey) return false
     if (this.shard !== null) return key === this.prefix
     return key.startsWith(this.prefix) && !isHiddenEntry(key, this.prefix)

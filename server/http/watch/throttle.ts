@@ -2,7 +2,7 @@
 // therefore pauses after each event and then sends the accumulated changes as one. The more streams
 // are pausing, the longer the pause. An idle stream gets its next change at once.
 
-import type { Change } from '../../shardkv/watch/recent.ts'
+import { type Change, weightOf } from '../../shardkv/watch/recent.ts'
 
 /** The target rate for all streams together. It is exceeded only once pauses reach PAUSE_MS_MAX. */
 const EVENTS_PER_SECOND = 1_000
@@ -29,7 +29,7 @@ export class EventThrottle {
   /** Returns the pause before the next poll of a group that has replied with these changes. */
   pollPauseMs(changes: readonly Change[]): number {
     let bytes = 0
-    for (const { key, value } of changes) bytes += key.length + (value?.length ?? 0)
+    for (const change of changes) bytes += weightOf(change)
     return bytes >= LARGE_REPLY_BYTES ? 1 : Math.max(1, Math.round(this.pauseMs * POLL_SHARE))
   }
 

@@ -11,7 +11,7 @@ import { recover } from '../../paxos/recovery.ts'
 import { DEFAULT_SETTINGS } from '../../paxos/settings.ts'
 import { createReplica } from '../../replica/replica.ts'
 import { readApplied } from '../../replica/store-meta.ts'
-import { dataKey, decodeVersioned, lockRange } from '../../shardkv/layout.ts'
+import { dataKey, decodeVersioned, lockRange, nativeRange } from '../../shardkv/layout.ts'
 import { createShardkvMachine } from '../../shardkv/machine.ts'
 import { isAwaited } from '../../shardkv/shard.ts'
 import { GroupState } from '../../shardkv/state.ts'
@@ -62,9 +62,10 @@ export class OfflineState {
 
   /** Yields the unexpired keys with this prefix: shard by shard, and in key order within each. */
   *keys(prefix: ByteString): Generator<OfflineKey> {
+    const end = prefix === '' ? '' : prefixRange(prefix).to
     for (const shard of this.completeShards()) {
       const { length } = dataKey(shard, '')
-      for (const [key, stored] of this.store.range(prefixRange(dataKey(shard, prefix)))) {
+      for (const [key, stored] of this.store.range(nativeRange(shard, prefix, end))) {
         const { value, dueAt } = decodeVersioned(stored)
         const ttlMs = dueAt === 0 ? null : dueAt - this.state.timeOf(shard)
         if (ttlMs === null || ttlMs > 0) yield { key: key.slice(length), value, ttlMs }

@@ -2,7 +2,8 @@
 // replicas directly; nodes do not forward these requests.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
-import { KEY_BYTES_MAX, MESSAGE_TEXT_MAX } from '../../base/limits.ts'
+import { ROW_LIMITS } from '../../base/keyspace-rows.ts'
+import { MESSAGE_TEXT_MAX } from '../../base/limits.ts'
 import {
   byteString,
   bytes,
@@ -151,7 +152,7 @@ export function refused(reason: string): BackupResult {
   return { type: 'refused', reason }
 }
 
-const key = byteString(KEY_BYTES_MAX)
+const key = byteString(ROW_LIMITS.key)
 const cut = text(64)
 const words = text(MESSAGE_TEXT_MAX)
 const pageBytes = integer(1, PAGE_BYTES_MAX)

@@ -11,8 +11,6 @@ import type { Header } from './header.ts'
 import { indexOf, NO_VALUE } from './history.ts'
 import {
   attached,
-  CHANGE,
-  changeForm,
   INDEX,
   type IndexRow,
   indexForm,
@@ -20,7 +18,6 @@ import {
   type LeaseRow,
   leaseForm,
   leaseKey,
-  positionKey,
   type Rows,
   type RowWriter,
   timerRow,
@@ -33,9 +30,6 @@ export type View = {
   readonly rules: Rules
   readonly time: number
 }
-
-/** Room for a change's fields beside its key and value. */
-const CHANGE_HEAD_BYTES = 64
 
 export class Editor implements View {
   readonly rows: RowWriter
@@ -89,9 +83,7 @@ export class Editor implements View {
     const { rows } = this
     const position = { revision: this.header.revision + 1, sub: this.changes++ }
     const previous = index?.position ?? null
-    const change = { previous, version, createRevision, lease, key, value }
-    const size = CHANGE_HEAD_BYTES + key.length + value.length
-    rows.add(CHANGE + positionKey(position), encode(changeForm, change, size))
+    rows.addChange(position, { previous, version, createRevision, lease, key, value })
     const indexed = encode(indexForm, { position, version, createRevision, lease })
     if (index === null) rows.add(INDEX + key, indexed)
     else rows.put(INDEX + key, indexed)

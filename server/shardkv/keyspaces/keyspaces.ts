@@ -172,7 +172,12 @@ export class Keyspaces {
   private open(id: number, shard: number, place: Place, changed: ByteString[] | null): Editor {
     const { state, recent } = this.dependencies
     const { rules } = place.applied
-    const rows = new RowWriter(id, { ...place, shard, recent, changed }, state.shard(shard))
+    const rows = new RowWriter(
+      id,
+      { ...place, shard, recent, changed },
+      state.shard(shard),
+      state.writeFeed,
+    )
     const header = rows.header() ?? initialHeader(id, rules)
     if (header.deletion === null) raiseFloor(header, state.epochOf(shard))
     return new Editor({ rows, header, rules, time: state.timeOf(shard) })
@@ -187,6 +192,7 @@ export class Keyspaces {
     editor.countBytes()
     mark(header, editor.time)
     rows.putHeader(header)
+    rows.reportRest()
     this.dependencies.state.countChanged(shard)
     if (header.revision !== before) this.polls.onChanged(id)
     if (context.isLeader) this.upkeep.onChanged(id, shard, header, editor.dueAt)

@@ -13,6 +13,7 @@ import { ByteReader, type ByteString } from '../../base/bytes.ts'
 import { rowPrefix } from '../../base/keyspace-rows.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
 import { replace, type WriteTarget } from '../kv/value.ts'
+import type { WriteFeed } from '../kv/write-feed.ts'
 import { dataKey, decodeVersioned, findVersioned, Versioned } from '../layout.ts'
 import type { ShardState } from '../shard.ts'
 import { boundForm, type Position, positionForm, type Span } from './calls.ts'
@@ -58,6 +59,8 @@ export const TIMER = 't'
 export const EVERYTHING: Span = { from: '', to: '' }
 const NUMBER_BYTES = 7
 const SUB_BYTES = 4
+/** Room for a change's fields beside its key and value. */
+const CHANGE_HEAD_BYTES = 64
 
 export function positionKey({ revision, sub }: Position): ByteString {
   return numberKey(revision, NUMBER_BYTES) + numberKey(sub, SUB_BYTES)
@@ -161,12 +164,37 @@ export class RowWriter extends Rows {
   private readonly target: WriteTarget
   private readonly record: ShardState
   private readonly keyPrefix: ByteString
+  private readonly feed: WriteFeed
+  /** The shard's version up to which the feed has been told. */
+  private reported: number
 
-  constructor(id: number, target: WriteTarget, record: ShardState) {
+  constructor(id: number, target: WriteTarget, record: ShardState, feed: WriteFeed) {
     super(target.shard, id, target.transaction)
     this.target = target
     this.record = record
     this.keyPrefix = rowPrefix(id)
+    this.feed = feed
+    this.reported = record.version
+  }
+
+  /**
+   * Writes a change, and reports it to the history of keys under the name of the key's index row.
+   * The report has the version of the change's row, by which a revision leads to its writer.
+   */
+  addChange(position: Position, change: ChangeRow): void {
+    const { key, value, version } = change
+    this.reportRest()
+    const size = CHANGE_HEAD_BYTES + key.length + value.length
+    this.add(CHANGE + positionKey(position), form.encode(changeForm, change, size))
+    this.feed.add(version === 0 ? 'delete' : 'put', this.target.shard, this.keyPrefix + INDEX + key)
+    this.reported = this.record.version
+  }
+
+  /** Reports the versions of the other rows, which the history of native keys would take for a gap. */
+  reportRest(): void {
+    const { version } = this.record
+    if (version > this.reported) this.feed.addRows(this.target.shard, version - this.reported)
+    this.reported = version
   }
 
   /** Writes a row that does not exist, which saves a look-up. */

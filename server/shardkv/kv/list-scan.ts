@@ -2,14 +2,8 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
-import {
-  precedes,
-  prefixRange,
-  type StoreEntry,
-  type StoreRange,
-  type StoreReader,
-} from '../../base/store.ts'
-import { dataKey, type Versioned } from '../layout.ts'
+import { precedes, type StoreEntry, type StoreRange, type StoreReader } from '../../base/store.ts'
+import { dataKey, nativeRange, type Versioned } from '../layout.ts'
 import { folderOf, type ListRange, listedAfter } from './list-order.ts'
 import type { ListRequest } from './operation.ts'
 import type { ValueScan } from './value-scan.ts'
@@ -95,9 +89,8 @@ function* scanToSeek(
 ): Generator<Pending, ByteString | null> {
   const { from, to, isReverse = false, folders } = range
   const start = dataKey(shard, '')
-  const end = to === '' ? prefixRange(start).to : start + to
   let lastFolder: ByteString | null = null
-  for (const [at, stored] of read({ from: start + from, to: end, isReverse })) {
+  for (const [at, stored] of read({ ...nativeRange(shard, from, to), isReverse })) {
     const key = at.slice(start.length)
     const folder = folderOf(key, range)
     if (folder === null) yield { shard, key, stored }

@@ -4,8 +4,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { prefixRange } from '../../base/store.ts'
-import { dataKey } from '../layout.ts'
+import { dataKey, nativeRange } from '../layout.ts'
 import { groupByCuts, type KeySpan } from './list-cuts.ts'
 import { type Folders, folderOf } from './list-order.ts'
 import type { ShardCounts } from './shard-counts.ts'
@@ -89,9 +88,8 @@ function readKeys(
   const keys: SizedKey[] = []
   if (costMax <= 0) return { keys, cost: 0, unread: from }
   const start = dataKey(shard, '')
-  const end = to === '' ? prefixRange(start).to : start + to
   let cost = SEEK_COST
-  for (const [at, stored] of scan.range({ from: start + from, to: end })) {
+  for (const [at, stored] of scan.range(nativeRange(shard, from, to))) {
     const key = at.slice(start.length)
     const { size, dueAt, loadedBytes } = scan.load(at, stored)
     const isCounted = (dueAt === 0 || dueAt > timeMs) && !isHiddenEntry(key, prefix)

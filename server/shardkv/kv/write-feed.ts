@@ -10,8 +10,11 @@ import type { Applied } from '../../base/machine.ts'
 import type { WriteName } from '../../base/operations.ts'
 import type { AnyTask, Txn } from '../atomic/task.ts'
 
-/** `restore` loads a key from a backup, and `restore-delete` removes one during a restore. */
-export type WriteKind = WriteName | 'expire' | 'restore' | 'restore-delete'
+/**
+ * `restore` loads a key from a backup, and `restore-delete` removes one during a restore. `rows` has
+ * no key: it accounts for the versions that a keyspace takes beside those of its changes.
+ */
+export type WriteKind = WriteName | 'expire' | 'restore' | 'restore-delete' | 'rows'
 
 /** The command that is being applied. The object is reused, so an observer must not keep it. */
 export type WriteOrigin = {
@@ -29,8 +32,18 @@ export type WriteOrigin = {
 export type WriteObserver = {
   /** The name of the token behind a pending request. */
   tokenOf(requestId: number): string | null
-  /** `version` is the shard's version after the write. Only a touch leaves it unchanged. */
-  onWrite(kind: WriteKind, key: ByteString, shard: number, version: number, by: WriteOrigin): void
+  /**
+   * `version` is the shard's version after the write. A touch leaves it unchanged, `rows` raises it
+   * by `span`, and any other write by one.
+   */
+  onWrite(
+    kind: WriteKind,
+    key: ByteString,
+    shard: number,
+    version: number,
+    by: WriteOrigin,
+    span?: number,
+  ): void
 }
 
 type Group = {
@@ -82,6 +95,11 @@ export class WriteFeed {
   /** Reports a write. Call it after the shard's version is updated. */
   add(kind: WriteKind, shard: number, key: ByteString): void {
     this.observer?.onWrite(kind, key, shard, this.group.shard(shard).version, this.origin)
+  }
+
+  /** Reports that rows have taken the shard's last `span` versions. */
+  addRows(shard: number, span: number): void {
+    this.observer?.onWrite('rows', '', shard, this.group.shard(shard).version, this.origin, span)
   }
 
   /** Remembers the token of the local request that begins a transaction. */

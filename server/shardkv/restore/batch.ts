@@ -3,13 +3,15 @@
 // resume at the position that the group reports.
 
 import { ByteReader, type ByteString, type ByteWriter, DecodeError } from '../../base/bytes.ts'
-import { KEY_BYTES_MAX, SHARDS_MAX, TTL_MS_MAX, VALUE_BYTES_MAX } from '../../base/limits.ts'
+import { limitsOf } from '../../base/keyspace-rows.ts'
+import { SHARDS_MAX, TTL_MS_MAX } from '../../base/limits.ts'
 import {
   anyObject,
   bytes,
   flag,
   list,
   object,
+  optional,
   uint,
   type ValueOf,
   variant,
@@ -80,6 +82,10 @@ export const restoreStatus = object({
   /** A follower is far behind: the sender should slow down. */
   hasStraggler: flag,
   lost: list({ ...lostShard, json: anyObject.json }, SHARDS_MAX),
+  /** The group loads the rows of keyspaces. Missing below cluster version 6. */
+  takesKeyspaces: optional(flag),
+  /** In response to a probe: the group's first shard with data holds keyspaces alone. */
+  hasKeyspaces: optional(flag),
 })
 export type RestoreStatus = ValueOf<typeof restoreStatus>
 
@@ -126,7 +132,6 @@ export function readEntries(encoded: Uint8Array): readonly RestoreEntry[] | null
 }
 
 export function isWithinLimits({ key, value, ttlMs }: RestoreEntry): boolean {
-  return (
-    key.length <= KEY_BYTES_MAX && (value?.length ?? 0) <= VALUE_BYTES_MAX && ttlMs <= TTL_MS_MAX
-  )
+  const limits = limitsOf(key)
+  return key.length <= limits.key && (value?.length ?? 0) <= limits.value && ttlMs <= TTL_MS_MAX
 }

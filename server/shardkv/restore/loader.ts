@@ -3,6 +3,7 @@
 // if the group is empty, so discarding an abandoned restore never deletes what a client wrote.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { isRow } from '../../base/keyspace-rows.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
 import type { DueKeys } from '../kv/expiry.ts'
@@ -15,6 +16,7 @@ import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import {
+  probe,
   type RestoreBatch,
   type RestoreCommand,
   type RestoreEntry,
@@ -47,8 +49,11 @@ export class RestoreLoader {
     this.dueKeys = dueKeys
   }
 
-  onRequest(id: number, batch: RestoreRequest, context: Context): void {
-    const refusal = refusalOf(batch, this.state)
+  onRequest(id: number, request: RestoreRequest, context: Context): void {
+    // A replica of an earlier release would put a row into another shard, so none may be logged.
+    const isTooNew = !context.rules.current.hasKeyspaces && hasRows(request)
+    const batch = isTooNew ? probe(request.since) : request
+    const refusal = refusalOf(request, this.state)
     if (refusal !== null) return context.reply(id, refusal)
     const notLeader = { type: 'notLeader', leader: context.leader } as const
     if (!context.isLeader) return context.reply(id, notLeader)
@@ -98,7 +103,20 @@ export class RestoreLoader {
       for (const entry of entries) this.load(entry, batch, place)
       this.state.restored.set(batch.since, batch.upTo, place.transaction)
     }
-    return { type: 'restoreStatus', status: this.status(batch.since, context) }
+    const keyspaces = place.applied.rules.hasKeyspaces && {
+      takesKeyspaces: true,
+      hasKeyspaces: batch.upTo === 0 && this.beginsWithRow(place),
+    }
+    return { type: 'restoreStatus', status: { ...this.status(batch.since, context), ...keyspaces } }
+  }
+
+  /** Examines one shard only, since each takes a seek. Rows sort after its native keys. */
+  private beginsWithRow({ transaction }: ApplyScope): boolean {
+    const [shard] = this.wholeShards().find(([, { keys }]) => keys > 0) ?? []
+    if (shard === undefined) return false
+    const start = dataKey(shard, '')
+    const [first] = transaction.range({ ...prefixRange(start), isForKeys: true })
+    return first !== undefined && isRow(first[0].slice(start.length))
   }
 
   private accepts(batch: RestoreBatch, entries: readonly RestoreEntry[]): boolean {
@@ -212,6 +230,10 @@ export class RestoreLoader {
       lost: lost.map(([shard, { keys }]) => ({ shard, isEmpty: keys === 0 })),
     }
   }
+}
+
+function hasRows({ entries }: RestoreBatch): boolean {
+  return readEntries(entries)?.some(({ key }) => isRow(key)) === true
 }
 
 function hasExpired(ttlMs: number, elapsedMs: number): boolean {

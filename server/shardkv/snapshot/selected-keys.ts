@@ -4,9 +4,8 @@ import type { ByteString } from '../../base/bytes.ts'
 import { LIST_BYTES_MAX } from '../../base/limits.ts'
 import { isHiddenEntry } from '../../base/lock-entries.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { prefixRange } from '../../base/store.ts'
 import { ValueScan } from '../kv/value-scan.ts'
-import { dataKey, findVersioned, type Versioned } from '../layout.ts'
+import { dataKey, findVersioned, nativeRange, type Versioned } from '../layout.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ScanPosition, Selection, SnapshotEntry } from './protocol.ts'
@@ -91,8 +90,8 @@ export class SelectedKeys {
       if (!this.hasData(shard)) continue
       if (ranges++ === PAGE_RANGES) return [shard, '']
       const base = dataKey(shard, '')
-      const from = base + (shard === first && start !== '' ? start : selection.from)
-      const to = selection.to === '' ? prefixRange(base).to : base + selection.to
+      const begin = shard === first && start !== '' ? start : selection.from
+      const { from, to } = nativeRange(shard, begin, selection.to)
       if (from >= to) continue
       const scan = new ValueScan(context.store, selection.hasValues, [state.shard(shard)])
       for (const [at, stored] of scan.range({ from, to }))

@@ -8,7 +8,7 @@ import type { ChangesRequest } from '../kv/operation.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
-import type { Change, RecentChanges } from './recent.ts'
+import { type Change, type RecentChanges, weightOf } from './recent.ts'
 
 type Context = MachineContext<ShardkvReply>
 type Waiting = { readonly id: number; readonly request: ChangesRequest; readonly until: number }
@@ -74,7 +74,7 @@ export class Feeds {
       for (const change of known ?? []) {
         if (bytes > LIST_BYTES_MAX) break
         changes.push(change)
-        bytes += change.key.length + (change.value?.length ?? 0)
+        bytes += weightOf(change)
       }
     }
     if (!isNews && changes.length === 0) return false

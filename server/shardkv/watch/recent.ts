@@ -47,6 +47,14 @@ const HEAD_BYTES = 7
 const DELETED = 0xffffffff
 const NONE: readonly Change[] = []
 
+/** A row's empty change weighs as much as a small native one, or a reply could hold a million. */
+const ROW_WEIGHT = 64
+
+/** What a change counts towards the size limit of a reply. */
+export function weightOf({ key, value }: Change): number {
+  return isRow(key) ? ROW_WEIGHT : key.length + (value?.length ?? 0)
+}
+
 export class RecentChanges {
   /** A change was added since feeds.ts last reset this flag. */
   hasNews = false

@@ -3,7 +3,8 @@
 //   batch  = format (1), gid, secret id (4), epoch, token names, length, records
 //   record = key hash (6), token (2), kind and shard (4), version (8), slot (8), time in ms (8)
 //
-// Records have a fixed size, so that neither side makes an object per write.
+// Records have a fixed size, so that neither side makes an object per write. A record of the kind
+// `rows` has its number of versions in place of the hash.
 
 import { ByteReader, ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { WriteKind } from '../../shardkv/kv/write-feed.ts'
@@ -26,6 +27,7 @@ export const KIND_CODES: Readonly<Record<WriteKind, number>> = {
   expire: 5,
   restore: 6,
   'restore-delete': 7,
+  rows: 8,
 }
 /** Added to the code of a transaction's write. */
 export const IN_TRANSACTION = 16

@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { WriteKind, WriteOrigin } from '../../shardkv/kv/write-feed.ts'
-import { KeyHasher } from './key-hasher.ts'
+import { HASH_BYTES, KeyHasher } from './key-hasher.ts'
 import {
   encodeBatch,
   FIELD,
@@ -53,12 +53,20 @@ export class WriteRecorder {
     this.options = options
   }
 
-  onWrite(kind: WriteKind, key: ByteString, shard: number, version: number, by: WriteOrigin): void {
+  onWrite(
+    kind: WriteKind,
+    key: ByteString,
+    shard: number,
+    version: number,
+    by: WriteOrigin,
+    span = 1,
+  ): void {
     if (by.epoch !== this.epoch || by.identity !== this.identity) this.flush()
     const hasher = this.hasher ?? this.open(by)
     const { view, length: at } = this
     const code = KIND_CODES[kind] + (by.isTransaction ? IN_TRANSACTION : 0)
-    hasher.write(key, view, at)
+    if (kind === 'rows') this.records.writeUIntLE(span, at, HASH_BYTES)
+    else hasher.write(key, view, at)
     view.setUint16(at + FIELD.token, this.numberOf(by.tokenName), true)
     view.setUint32(at + FIELD.kind, (shard << 8) | code, true)
     view.setFloat64(at + FIELD.version, version, true)

@@ -49,7 +49,7 @@ export const SHARD_FAMILIES = {
   ),
   shard_keys: gauge(
     GROUPS,
-    `Keys in a shard that is held here; an estimate from ${SHARD_EXACT_KEYS} on`,
+    `Keys and keyspace rows in a shard that is held here; an estimate from ${SHARD_EXACT_KEYS} on`,
     SHARD,
   ),
   shard_bytes: gauge(

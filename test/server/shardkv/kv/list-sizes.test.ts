@@ -21,13 +21,13 @@ function leader(version = 5): LoneLeader {
 
 test('a key whose TTL has run out is not counted, even before it is deleted', () => {
   const made = leader()
-  made.write('one', '\xff/a')
-  made.write('two', '\xff/b', { op: 'put', value: Buffer.alloc(10), ttlMs: 1_000 })
+  made.write('one', '\xf4/a')
+  made.write('two', '\xf4/b', { op: 'put', value: Buffer.alloc(10), ttlMs: 1_000 })
   const folders = () => made.machine.read(REQUEST, made.context()).sizes.spans[0].folders
-  assert.deepEqual(folders(), [{ name: '\xff/', keys: 2, bytes: 17 }])
+  assert.deepEqual(folders(), [{ name: '\xf4/', keys: 2, bytes: 17 }])
   made.pass(5_000)
   assert.equal(made.entries('d').length, 2)
-  assert.deepEqual(folders(), [{ name: '\xff/', keys: 1, bytes: 4 }])
+  assert.deepEqual(folders(), [{ name: '\xf4/', keys: 1, bytes: 4 }])
 })
 
 test('pages are paced and limited per step, apart from the reads of clients', () => {

@@ -1,0 +1,58 @@
+// Planted bugs in how the rows of keyspaces are hidden, backed up and restored.
+
+import type { Mutant } from './mutant.ts'
+
+const HIDDEN = 'test/server/http/routes/hidden-rows.test.ts'
+const RESTORE = 'test/ops/restore/keyspaces.test.ts'
+
+export const ROWS_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'rows-listed',
+    file: 'server/shardkv/layout.ts',
+    find: 'isRow(to) ? ROW_MARK : to',
+    replace: 'isRow(to) ? ROW_MARK.repeat(2) : to',
+    by: { file: HIDDEN, test: 'have only native keys' },
+  },
+  {
+    name: 'rows-watched-live',
+    file: 'server/http/watch/listener-index.ts',
+    find: '      if (isRow(key)) continue\n',
+    replace: '',
+    by: { file: HIDDEN, test: 'passes rows unseen' },
+  },
+  {
+    name: 'rows-watched-on-resume',
+    file: 'server/http/watch/subscription.ts',
+    find: '    if (isRow(key)) return false\n',
+    replace: '',
+    by: { file: HIDDEN, test: 'passes rows unseen' },
+  },
+  {
+    name: 'rows-leave-a-gap-in-history',
+    file: 'server/shardkv/keyspaces/keyspaces.ts',
+    find: '    rows.reportRest()\n',
+    replace: '',
+    by: { file: 'test/cluster/key-history.test.ts', test: 'leave no gap' },
+  },
+  {
+    name: 'rows-restored-within-native-limits',
+    file: 'server/shardkv/restore/batch.ts',
+    find: 'limitsOf(key)',
+    replace: "limitsOf('')",
+    by: { file: RESTORE, test: 'keys of any bytes' },
+  },
+  {
+    name: 'rows-restored-as-native-keys',
+    file: 'ops/restore/differences.ts',
+    find: '        if (isRow(key)) continue\n',
+    replace: '',
+    by: { file: RESTORE, test: 'keys of any bytes' },
+  },
+  {
+    name: 'rows-logged-below-version-6',
+    file: 'server/shardkv/restore/loader.ts',
+    find: 'isTooNew ? probe(request.since) : request',
+    replace: 'request',
+    by: { file: RESTORE, test: 'no row is logged' },
+  },
+]
