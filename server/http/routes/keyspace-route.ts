@@ -8,11 +8,13 @@ import { CALLER_HEADER, KEYSPACE_PATH } from '../../client/keyspaces/link.ts'
 import { collectAfter } from '../../process/young-garbage.ts'
 import {
   addsData,
+  callsForm,
   decodeCalls,
   isLogged,
   type KeyspaceRequest,
   kindOf,
 } from '../../shardkv/keyspaces/calls.ts'
+import { encode } from '../../shardkv/keyspaces/form.ts'
 import { singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { PEER_GRANT } from '../gate/auth.ts'
@@ -25,6 +27,8 @@ import { isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
 const MEDIA_TYPE = 'application/octet-stream'
 const BINARY = { [MEDIA_TYPE]: { schema: { type: 'string', format: 'binary' } } }
+/** What a request without a body asks for. */
+const STATUS = encode(callsForm, [{ type: 'status' }])
 const HEADERS = contentHeaders(MEDIA_TYPE)
 
 const DOC: OperationDoc = {
@@ -32,12 +36,12 @@ const DOC: OperationDoc = {
   summary: 'Run a batch of calls on a keyspace',
   description:
     'Used by the etcd front and `shardctl keyspace`. The encoding may change between releases: ' +
-    "programs use etcd's protocol at the front.",
+    "programs use etcd's protocol at the front. Without a body, it returns the keyspace's status.",
   parameters: [
     { name: 'id', in: 'query', required: true, schema: { type: 'integer' }, example: '1' },
     header('Idempotency-Key', 'client/number; required if the batch writes'),
   ],
-  requestBody: { required: true, content: BINARY },
+  requestBody: { required: false, content: BINARY },
   responses: {
     200: { description: 'The results of the calls', content: BINARY },
     409: { description: 'conflict: the cluster version is below 6' },
@@ -61,7 +65,7 @@ async function run(options: KvRoutesOptions, exchange: Exchange): Promise<HttpRe
   const routing = routingOf(exchange)
   if (isProblem(routing)) return routing
   const request = await readBody(exchange, KEYSPACE_BATCH_BYTES_MAX, body =>
-    requestOf(exchange, body),
+    requestOf(exchange, body.length > 0 ? body : STATUS),
   )
   if (isProblem(request)) return request
   const tokenName = callerOf(exchange) ?? routing.tokenName

@@ -63,7 +63,8 @@ export class KvBackend implements Backend<ShardkvRequest, ShardkvReply> {
       return
     }
     if (request.type === 'backup') return done({ type: 'backup', result: { type: 'gap' } })
-    if (request.type === 'restore') return done({ type: 'olderRules' })
+    if (request.type === 'restore' || request.type === 'keyspace')
+      return done({ type: 'olderRules' })
     if (request.type === 'list') return done(this.list(request))
     if (request.type === 'atomic') return done(this.change(request))
     if (request.type !== 'gets' && request.type !== 'writes') {
