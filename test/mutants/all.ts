@@ -9,6 +9,7 @@ import { DURABILITY_MUTANTS } from './durability.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
 import { HISTORY_MUTANTS } from './history.ts'
 import { KEYSPACE_UPKEEP_MUTANTS } from './keyspace-upkeep.ts'
+import { KEYSPACE_MUTANTS } from './keyspaces.ts'
 import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
 import { READS_MUTANTS } from './reads.ts'
@@ -27,6 +28,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...WRITES_MUTANTS,
   ...SHARDS_MUTANTS,
   ...KEYSPACE_UPKEEP_MUTANTS,
+  ...KEYSPACE_MUTANTS,
   ...MACHINES_MUTANTS,
   ...RELOCATION_MUTANTS,
   ...FOUNDING_MUTANTS,

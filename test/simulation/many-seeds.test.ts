@@ -10,6 +10,7 @@ for (const flags of [
   '--single --seeds 240 --jobs 2 --quiet',
   '--backups --seeds 36 --jobs 2 --quiet',
   '--leases --seeds 100 --jobs 2 --quiet',
+  '--keyspaces --seeds 60 --jobs 2 --quiet',
   '--operator --seeds 48 --jobs 2 --quiet',
   '--machines --seeds 40 --jobs 2 --quiet',
   '--twice --seeds 10',

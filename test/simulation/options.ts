@@ -83,6 +83,8 @@ export type RunShape = {
   readonly hasMachines?: boolean
   /** See leases.ts. */
   readonly hasLeases?: boolean
+  /** See keyspaces/run-seed.ts. */
+  readonly hasKeyspaces?: boolean
   /** See slow/run-seed.ts. */
   readonly isSlow?: boolean
   readonly hasBackups?: boolean

@@ -5,6 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { flagsOf } from '../lab/usage.ts'
 import { runElsewhere, runSeeds } from './jobs.ts'
+import { WITH_KEYSPACES } from './keyspaces/run-seed.ts'
 import { LEASE_SECONDS } from './leases.ts'
 import { LIGHT_SECONDS } from './light.ts'
 import { runPiece } from './long-run.ts'
@@ -23,6 +24,7 @@ const USAGE = `npm run sim -- [flags]
   --operator                    light seeds with mistakes and disasters, repaired by the runbook
   --machines                    machines that fail, their agents, the controller and an operator
   --leases                      quiet seeds with locks, in which leaders stall and return
+  --keyspaces                   etcd's calls, leases and watches, through faults, recoveries and restores
   --slow                        throttled processes under a burst of calls, without other faults
   --backups                     light seeds with backups, each checked as one read of all keys;
                                 with --operator, a continuous backup through its disasters
@@ -40,6 +42,7 @@ const { values } = flagsOf(USAGE, {
     operator: { type: 'boolean', default: false },
     machines: { type: 'boolean', default: false },
     leases: { type: 'boolean', default: false },
+    keyspaces: { type: 'boolean', default: false },
     slow: { type: 'boolean', default: false },
     backups: { type: 'boolean', default: false },
     audit: { type: 'boolean', default: false },
@@ -62,9 +65,10 @@ if (values.machines && (values.single || values.operator || values.backups || va
 if (values.leases && (values.single || values.operator || values.backups || values.machines)) {
   throw new Error('--leases excludes --single, --operator, --backups and --machines')
 }
-const MODES = ['light', 'operator', 'machines', 'backups', 'leases', 'slow'] as const
-if (values.slow && (values.single || MODES.some(mode => mode !== 'slow' && values[mode]))) {
-  throw new Error('--slow excludes the other kinds of seeds')
+const MODES = ['light', 'operator', 'machines', 'backups', 'leases', 'keyspaces', 'slow'] as const
+for (const alone of ['keyspaces', 'slow'] as const) {
+  if (values[alone] && (values.single || MODES.some(mode => mode !== alone && values[mode])))
+    throw new Error(`--${alone} excludes the other kinds of seeds`)
 }
 const isLight = MODES.some(mode => values[mode])
 const usualSeconds = values.leases ? LEASE_SECONDS : isLight ? LIGHT_SECONDS : 20
@@ -76,6 +80,7 @@ const shape = {
   ...(values.operator && { hasOperator: true }),
   ...(values.machines && { hasMachines: true }),
   ...(values.leases && { hasLeases: true }),
+  ...(values.keyspaces && { hasKeyspaces: true }),
   ...(values.slow && { isSlow: true }),
   ...(values.backups && { hasBackups: true }),
   ...(values.audit && { hasAudit: true }),
@@ -105,6 +110,7 @@ function shrinkSeed(seed: number): boolean {
   if (values.operator) throw new Error('--shrink does not work with --operator: use --replay')
   if (values.machines) throw new Error('--shrink does not work with --machines: use --replay')
   if (values.backups) throw new Error('--shrink does not work with --backups: use --replay')
+  if (values.keyspaces) throw new Error('--shrink does not work with --keyspaces: use --replay')
   if (values.slow) throw new Error('--shrink does not work with --slow: use --replay')
   if (values.audit) throw new Error('--shrink does not work with --audit: use --replay')
   const smallest = shrink(drawOptions(seed, shape))
@@ -141,10 +147,10 @@ async function runLong(): Promise<boolean> {
 }
 
 function sawEverything(totals: Totals): boolean {
-  if (isLight && !values.machines) return true
-  const never = values.machines
-    ? WITH_MACHINES.filter(name => countOf(totals, name) === 0)
-    : neverSeen(totals, shape.isSingle)
+  const own = values.machines ? WITH_MACHINES : values.keyspaces ? WITH_KEYSPACES : null
+  if (isLight && own === null) return true
+  const never =
+    own?.filter(name => countOf(totals, name) === 0) ?? neverSeen(totals, shape.isSingle)
   for (const name of never) console.log(`never seen: ${name}`)
   return never.length === 0 || totals.seeds < SEEDS_FOR_ALL
 }

@@ -49,11 +49,17 @@ export class BackupProcess implements Port {
     })
   }
 
-  async cut(): Promise<BackupRead> {
+  async cut(): Promise<BackupRead & { readonly version: number }> {
     const cut = await this.capture.cut()
     const at = Math.round(cut.at * 1000)
     const contents = this.replay.contentsAt(cut)
-    return { client: this.options.name, calledAt: at, returnedAt: at, contents }
+    return {
+      client: this.options.name,
+      calledAt: at,
+      returnedAt: at,
+      contents,
+      version: cut.version,
+    }
   }
 
   async call(

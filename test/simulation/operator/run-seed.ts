@@ -46,15 +46,19 @@ const LOAD = { clients: 3, pauseMax: 600_000 }
 /** Disks are lost by incidents alone, so that the operator knows of it. A leap of a clock ends TTLs early. */
 const LEFT_OUT: readonly FaultType[] = ['wipe', 'damage', 'storm', 'clockLeap']
 
+/** Starts further clients, and returns their final check for the repaired cluster. */
+type Guest = (site: Site) => () => Promise<void>
+
 export async function runOperatorSeed(
   options: RunOptions,
   trace?: (line: string) => void,
+  guest?: Guest,
 ): Promise<RunResult> {
   const startedAt = process.cpuUsage()
   const run = new OperatorRun(adapted(options))
   const { world, time } = run.site
   world.trace = trace ?? null
-  const violation = await time.run(run.play()).then(() => null, violationOf)
+  const violation = await time.run(run.play(guest)).then(() => null, violationOf)
   return {
     seed: options.seed,
     events: world.eventCount,
@@ -67,7 +71,7 @@ export async function runOperatorSeed(
   }
 }
 
-function adapted(options: RunOptions): RunOptions {
+export function adapted(options: RunOptions): RunOptions {
   const { shardkv, rules, settings } = options
   // A leader that gathers no batches has more slots open when it is deposed.
   const isHasty = new Random(options.seed, 'hasty').chance(0.5)
@@ -77,7 +81,12 @@ function adapted(options: RunOptions): RunOptions {
     settings: isHasty ? { ...settings, batchWaitRoundTrip: 0, pipelineSlots: 8 } : settings,
     // Shards hold dozens of keys here. Moving them one key per slot would take most of the run.
     shardkv: { ...shardkv, handoffChunkBytes: Math.max(shardkv.handoffChunkBytes, 200) },
-    rules: RULES.map(row => ({ ...row, sweepKeys: Math.max(rules[row.number]!.sweepKeys, 10) })),
+    rules: RULES.map(row => {
+      const { sweepKeys, keyspaceWork, keyspaceQuota, keyspaceRetentionMs, leaseGraceMs } =
+        rules[row.number]!
+      const budgets = { keyspaceWork, keyspaceQuota, keyspaceRetentionMs, leaseGraceMs }
+      return { ...row, ...budgets, sweepKeys: Math.max(sweepKeys, 10) }
+    }),
   }
 }
 
@@ -101,11 +110,12 @@ class OperatorRun {
     this.runbook = new Runbook(this.site, this.terminal, this.recoveries, this.workload)
   }
 
-  async play(): Promise<void> {
+  async play(guest?: Guest): Promise<void> {
     const { site, random, workload } = this
     site.install(0)
     await this.join(1)
     workload.start()
+    const checkGuest = guest?.(site)
     const checkBackup = this.options.hasBackups ? followThroughDisasters(site) : null
     const incidents = new Incidents(
       site,
@@ -128,6 +138,7 @@ class OperatorRun {
     await workload.audit()
     await this.reconfigure()
     await workload.audit()
+    await checkGuest?.()
     await this.expectNo(leftoverOf)
     await checkBackup?.()
   }

@@ -1,0 +1,121 @@
+// Planted bugs in keyspaces and in the etcd front, one or more for each property that the simulation
+// checks. A seed's number picks its kind: see test/simulation/keyspaces/run-seed.ts.
+
+import type { Mutant } from './mutant.ts'
+
+const CORE = 'server/shardkv/keyspaces'
+const WATCH = 'server/etcd/watch'
+
+function seeds(from: number, count = 6): Mutant['by'] {
+  return { simulation: `--keyspaces --quiet --from ${from} --seeds ${count}` }
+}
+
+export const KEYSPACE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'keyspace-read-unconfirmed',
+    file: `${CORE}/keyspaces.ts`,
+    find: "    if (!context.isLeader) return 'notLeader'\n",
+    replace:
+      "    if (!context.isLeader && request.kind === 'read') return this.poll(id, request, shard, context)\n" +
+      "    if (!context.isLeader) return 'notLeader'\n",
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-batch-runs-twice',
+    file: `${CORE}/keyspaces.ts`,
+    find: 'session.remember(command, { reply, at: applied.wallMs }, applied.rules.session)',
+    replace: '',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-pages-of-two-revisions',
+    file: 'server/etcd/pages.ts',
+    find: '{ revision: page.revision, cursor: page.next,',
+    replace: '{ cursor: page.next,',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-watch-out-of-order',
+    file: `${WATCH}/feed.ts`,
+    find: 'else known.push(change)',
+    replace: 'else known.unshift(change)',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-watch-repeats-events',
+    file: `${WATCH}/watcher.ts`,
+    find: 'revision < this.next || ',
+    replace: '',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-slow-watcher-misses-events',
+    file: `${WATCH}/feed.ts`,
+    find: 'watcher.owner.isCongested) this.fallBehind(watcher)',
+    replace: 'watcher.owner.isCongested) continue',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-watch-splits-a-revision',
+    file: `${WATCH}/feed.ts`,
+    find: 'isPartial || change.entry.modRevision <= through',
+    replace: 'true',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-watch-resumes-too-late',
+    file: `${WATCH}/feed.ts`,
+    find: 'watcher.next <= (this.isPolling',
+    replace: 'watcher.next < (this.isPolling',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-watch-reads-swept-history',
+    file: `${CORE}/history.ts`,
+    find: 'start.revision < Math.max(sweptTo, resumed)',
+    replace: 'start.revision < resumed',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-watch-crosses-a-gap',
+    file: `${CORE}/history.ts`,
+    find: 'start.revision < Math.max(sweptTo, resumed)',
+    replace: 'start.revision < sweptTo',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-progress-overtakes-events',
+    file: `${WATCH}/watch-stream.ts`,
+    find: "!states.has('behind') && ",
+    replace: '',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-lease-ignores-renewals',
+    file: `${CORE}/leases.ts`,
+    find: ' || after.dueAt > before.dueAt',
+    replace: '',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-revision-not-raised',
+    file: `${CORE}/header.ts`,
+    find: 'skipTo(header, Math.floor(epoch / EPOCHS_PER_REVISION))',
+    replace: '',
+    by: seeds(3, 1),
+  },
+  {
+    name: 'keyspace-epoch-stays-behind-its-shard',
+    file: 'server/shardkv/handoff/source.ts',
+    find: ', ...(epoch > 0 && { epoch })',
+    replace: '',
+    by: seeds(6, 1),
+  },
+  {
+    name: 'keyspace-sweep-keeps-deleted-keys',
+    file: `${CORE}/sweep.ts`,
+    find: 'rows.delete(INDEX + key)',
+    replace: 'continue',
+    by: seeds(1),
+  },
+]

@@ -1,0 +1,62 @@
+// What is known of one keyspace for the whole seed, and what is seen of it in the replicas' stores.
+
+import { RULES } from '../../../server/base/rules.ts'
+import { initialHeader } from '../../../server/shardkv/keyspaces/header.ts'
+import { Rows } from '../../../server/shardkv/keyspaces/rows.ts'
+import { isWhole } from '../../../server/shardkv/shard.ts'
+import type { GroupState } from '../../../server/shardkv/state.ts'
+import type { Cluster } from '../cluster.ts'
+import type { AnyNode } from '../node.ts'
+import type { Checker } from './checker.ts'
+import { checkRows } from './stored-rows.ts'
+import type { Subscription } from './subscription.ts'
+
+export type Keyspace = {
+  readonly id: number
+  readonly checker: Checker
+  /** The watches of each stream. */
+  readonly streams: readonly (readonly Subscription[])[]
+}
+
+/** Of a replica's steps that apply something, one in so many has its rows checked. */
+const STEPS_PER_CHECK = 23
+
+/** Feeds the histories after each step, before any of its replies leaves. */
+export function observe(cluster: Cluster, keyspaces: readonly Keyspace[]): void {
+  for (const node of cluster.kv.values()) {
+    const seen = new Map<number, number>()
+    let steps = 0
+    let starts = 0
+    const after = (_, { events }): number => {
+      if (!events.some(({ type }) => type === 'applied')) return 0
+      if (starts !== node.starts) seen.clear()
+      starts = node.starts
+      steps += 1
+      for (const { id, checker } of keyspaces) {
+        const stored = storedIn(cluster, node, id)
+        if (stored === null) continue
+        const { rows, header, epoch } = stored
+        checker.history.observe(rows, header, epoch, seen.get(id) ?? 0)
+        seen.set(id, header.revision)
+        if (steps % STEPS_PER_CHECK === 0) checkRows(rows, header, checker.history)
+        const { deletion, sweepAt } = header
+        if (deletion)
+          cluster.world.count(`keyspace: ${deletion.lease ? 'lease ends' : 'delete'} in slices`)
+        if (sweepAt) cluster.world.count('keyspace: sweep in slices')
+      }
+      return 0
+    }
+    node.stepHooks = { before: () => {}, after }
+  }
+}
+
+/** Null unless the replica has all of the keyspace's shard. */
+export function storedIn(cluster: Cluster, node: AnyNode, id: number) {
+  const state: GroupState = Reflect.get(cluster.machineOf(node), 'state')
+  const shard = id % cluster.options.shardCount
+  const record = state.shards.get(shard)
+  if (record === undefined || !isWhole(record) || record.isLost || state.isRestoring) return null
+  const rows = new Rows(shard, id, node.store)
+  const header = rows.header() ?? initialHeader(id, RULES.at(-1)!)
+  return { rows, header, epoch: state.epochOf(shard) }
+}
