@@ -30,7 +30,7 @@ const PREFIXES = ['/v3/', '/v3beta/']
 
 const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
   [CODES.invalidArgument]: [400, 'Bad Request'],
-  [CODES.failedPrecondition]: [412, 'Precondition Failed'],
+  [CODES.failedPrecondition]: [400, 'Bad Request'],
   [CODES.outOfRange]: [400, 'Bad Request'],
   [CODES.unauthenticated]: [401, 'Unauthorized'],
   [CODES.permissionDenied]: [403, 'Forbidden'],

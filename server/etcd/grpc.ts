@@ -1,6 +1,7 @@
 // Serves the methods over gRPC. The library carries bytes, and wire/ decodes them, so that a malformed
 // request gets an error that names its fault.
 
+import type { Http2Server, Http2Session, Http2Stream } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import {
   type Metadata,
@@ -31,6 +32,9 @@ const MESSAGE_BYTES_MAX = KEYSPACE_REQUEST_BYTES_MAX + 512 * 1024
 /** Go's client cancels a stream for each call that times out. Node 20 ignores these options. */
 const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 100_000 }
 
+/** A client has this long to acknowledge a ping. */
+export const PING_MS = 60_000
+
 const unchanged = (bytes: Buffer): Buffer => bytes
 
 export function createGrpcServer(hub: Hub, find: FindConnection): GrpcServer {
@@ -56,6 +60,8 @@ export function createGrpcServer(hub: Hub, find: FindConnection): GrpcServer {
     }
   }
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
+  const servers: Map<Http2Server, unknown> = Reflect.get(server, 'http2Servers')
+  for (const http2 of servers.keys()) skipEndedStreams(http2.on('session', endWhenSilent))
   return {
     inject: socket => injector.injectConnection(socket),
     stop: graceMs =>
@@ -64,6 +70,33 @@ export function createGrpcServer(hub: Hub, find: FindConnection): GrpcServer {
         server.tryShutdown(() => resolve(clearTimeout(timer)))
       }),
   }
+}
+
+/** The library throws, and so ends the process, if it refuses a stream that has ended already. */
+function skipEndedStreams(http2: Http2Server): void {
+  const listeners = http2.listeners('stream')
+  http2.removeAllListeners('stream')
+  http2.on('stream', (stream: Http2Stream, ...rest: unknown[]) => {
+    stream.on('error', () => undefined)
+    if (stream.destroyed || stream.closed) return
+    for (const listener of listeners) Reflect.apply(listener, http2, [stream, ...rest])
+  })
+}
+
+/**
+ * After a protocol error Node stops reading, and so misses even the end of the connection. Such
+ * sessions would use up the front's connections.
+ */
+function endWhenSilent(session: Http2Session): void {
+  let isAwaited = false
+  const timer = setInterval(() => {
+    if (isAwaited || session.destroyed) return session.destroy()
+    isAwaited = true
+    session.ping(error => {
+      isAwaited = error !== null
+    })
+  }, PING_MS).unref()
+  session.once('close', () => clearInterval(timer))
 }
 
 function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall): Visit {

@@ -64,7 +64,12 @@ export function range(
 }
 
 export async function put(scope: Scope, request: PutRequest): Promise<Sent<PutResponse>> {
-  const result = await run(scope, txnOf(putFor(request)), 'done')
+  const result = await run(scope, txnOf(putFor(request)), 'done').catch(async error => {
+    if (error !== ERRORS.keyNotFound || request.lease === 0n) throw error
+    // Outside a transaction, etcd checks the lease before the key.
+    const call = { type: 'lease', lease: request.lease, keysFrom: null } as const
+    throw (await run(scope, call, 'lease')).seconds === 0 ? ERRORS.leaseNotFound : error
+  })
   return applied(putResponse(doneOf(scope, result), request, onlyOp(result.outcome)))
 }
 

@@ -21,7 +21,7 @@ import {
 /** Matches a string, so as to pass over it, or an integer that a double would round. */
 const STRING_OR_LONG_INTEGER = /"[^"\\]*(?:\\.[^"\\]*)*"?|(?<![\d.eE+-])-?\d{16,19}(?![\d.eE])/gs
 const HAS_LONG_INTEGER = /[:,[]\s*-?\d{16}/
-const BASE64 = /^[\w+/\r\n-]*={0,2}[\r\n]*$/
+const BASE64 = /^[\w+/-]*={0,2}$/
 const INTEGER = /^-?\d{1,20}$/
 
 /** Throws a WireError. An empty text is an empty message. */
@@ -69,14 +69,14 @@ function scalarFrom({ name, kind }: Field, json: unknown): unknown {
   if (kind === 'bool') return typeof json === 'boolean' ? json : invalid('true or false')
   if (kind === 'string') return typeof json === 'string' ? json : invalid('a string')
   if (kind === 'bytes' || kind === 'key') {
-    const isValid = typeof json === 'string' && BASE64.test(json) && isWholeBase64(json)
+    const isValid = typeof json === 'string' && isWholeBase64(json)
     const bytes = isValid ? Buffer.from(json, 'base64') : invalid('base64')
     return kind === 'key' ? bytes.toString('latin1') : bytes
   }
   if (typeof kind !== 'string') {
     const { names } = kind as Enum
     const number = typeof json === 'string' ? names.indexOf(json) : json
-    const isValid = typeof number === 'number' && Number.isInteger(number) && number >= 0
+    const isValid = typeof number === 'number' && number === (number | 0) && number >= 0
     return isValid ? number : invalid(`one of ${names.join(', ')}`)
   }
   const text = typeof json === 'number' || typeof json === 'string' ? String(json) : ''
@@ -87,7 +87,8 @@ function scalarFrom({ name, kind }: Field, json: unknown): unknown {
 
 /** Without its padding, a plain word would pass for base64 and be stored as other bytes. */
 function isWholeBase64(text: string): boolean {
-  return text.replace(/[\r\n]/g, '').length % 4 === 0
+  const joined = text.replace(/[\r\n]+/g, '')
+  return joined.length % 4 === 0 && BASE64.test(joined)
 }
 
 /** The text in pieces, since a large response exceeds the longest string. */
