@@ -47,6 +47,9 @@ export const CI: readonly string[] = [
   'test/cluster/clients/slowness.test.ts',
   'test/cluster/clients/traces.test.ts',
   'test/cluster/course/restarts.test.ts',
+  'test/cluster/etcd/fuzz.test.ts',
+  'test/cluster/etcd/limits.test.ts',
+  'test/cluster/etcd/oracle.test.ts',
   'test/cluster/examples/examples.test.ts',
   'test/cluster/expiry.test.ts',
   'test/cluster/key-history-crash.test.ts',
@@ -272,7 +275,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/releases/years-ahead.test.ts',
   ],
   buckets: ['test/ops/backup/s3/seaweedfs.test.ts'],
-  etcd: ['test/etcd/programs/'],
+  etcd: ['test/cluster/etcd/oracle-long.test.ts', 'test/etcd/programs/'],
   node: ['test/cluster/node-versions/'],
   packages: [
     'test/ops/deploy/manual.test.ts',
