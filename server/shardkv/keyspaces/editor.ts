@@ -101,7 +101,11 @@ export class Editor implements View {
   }
 
   countBytes(): void {
-    this.header.bytes += this.rows.growth
+    const { header } = this
+    // The counts are too low in a shard that was reopened after an interrupted restore.
+    header.bytes = Math.max(0, header.bytes + this.rows.growth)
+    header.keys = Math.max(0, header.keys)
+    header.leases = Math.max(0, header.leases)
     this.rows.growth = 0
   }
 

@@ -20,6 +20,7 @@ import {
   leaseKey,
   TIMER,
   timerIn,
+  timerRow,
 } from './rows.ts'
 
 const SECOND_MS = 1_000
@@ -57,17 +58,22 @@ function end(editor: Editor, lease: bigint, budget: Budget): void {
 /** Ends or extends the leases that are due. `servedSince` is in ms of the shard's clock. */
 export function expireLeases(editor: Editor, servedSince: number, budget: Budget): void {
   const { rows, header, time, rules } = editor
-  const due: bigint[] = []
+  const due: ByteString[] = []
   for (const [key] of rows.range(TIMER, EVERYTHING)) {
     const timer = timerIn(key)
     if (timer.floor === header.floor && timer.dueAt > time) break
-    if (due.push(timer.lease) * 4 * (1 + WRITE_COST) >= rules.keyspaceWork) break
+    if (due.push(key) * 4 * (1 + WRITE_COST) >= rules.keyspaceWork) break
   }
-  for (const lease of due) {
+  for (const key of due) {
+    const { lease } = timerIn(key)
     if (budget.isSpent || header.deletion !== null) return
     budget.charge(1 + WRITE_COST)
     const before = leaseOf(rows, lease)
-    assert(before !== null, 'a timer has its lease')
+    // A shard that was reopened after an interrupted restore may have only some of its rows.
+    if (before === null || timerRow(lease, before) !== TIMER + key) {
+      rows.delete(TIMER + key)
+      continue
+    }
     const dueAt = expiryOf(editor, before, servedSince)
     if (dueAt > time) editor.setLease(lease, before, { ...before, floor: header.floor, dueAt })
     else {

@@ -3,8 +3,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { rowPrefix } from '../../../../server/base/keyspace-rows.ts'
+import { prefixRange } from '../../../../server/base/store.ts'
 import { scanOf, spanOfKey, txnOf } from '../../../../server/shardkv/keyspaces/calls.ts'
 import { EVERYTHING } from '../../../../server/shardkv/keyspaces/rows.ts'
+import { dataKey } from '../../../../server/shardkv/layout.ts'
 import { DirectedKeyspace, keyOf, put, remove } from '../../../support/core/directed-keyspace.ts'
 
 const test = suite('keyspaces')
@@ -202,6 +205,24 @@ test('a dropped keyspace leaves only its revision to the next', () => {
   assert.equal({ keys, leases, bytes }, { keys: 0, leases: 0, bytes: 0 })
   assert.ok(space.write(put('a')).revision > revision)
   assert.is(space.call(space.changes(revision + 1)).failure, 'compacted')
+})
+
+test('a keyspace that lacks some of its rows stops no replica', () => {
+  for (const kind of 'ailrt') {
+    const space = new DirectedKeyspace()
+    space.call({ type: 'grant', lease: 1n, seconds: 2 })
+    space.fill(10, 1n)
+    const { store } = space.shards.life(1)
+    const rows = [...store.range(prefixRange(dataKey(1, rowPrefix(1) + kind)))]
+    store.transact(transaction => {
+      for (const [key] of rows) transaction.delete(key)
+    })
+    space.shards.pass(2_500)
+    const { revision } = space.write(remove())
+    space.call({ type: 'compact', revision })
+    space.shards.pass(2_500)
+    assert.is(space.write(put('a')).type, 'done', kind)
+  }
 })
 
 test('a long poll waits for a change, and ends when its shard leaves', () => {
