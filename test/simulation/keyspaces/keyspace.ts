@@ -3,7 +3,7 @@
 import { RULES } from '../../../server/base/rules.ts'
 import { initialHeader } from '../../../server/shardkv/keyspaces/header.ts'
 import { Rows } from '../../../server/shardkv/keyspaces/rows.ts'
-import { isWhole } from '../../../server/shardkv/shard.ts'
+import { isServed, isWhole } from '../../../server/shardkv/shard.ts'
 import type { GroupState } from '../../../server/shardkv/state.ts'
 import type { Cluster } from '../cluster.ts'
 import type { AnyNode } from '../node.ts'
@@ -56,7 +56,10 @@ export function storedIn(cluster: Cluster, node: AnyNode, id: number) {
   const shard = id % cluster.options.shardCount
   const record = state.shards.get(shard)
   if (record === undefined || !isWhole(record) || record.isLost || state.isRestoring) return null
+  // A recovery revives commands on copies that it may then drop, without ever serving them.
+  if (record.isSuspended || node.beforeStart !== null) return null
   const rows = new Rows(shard, id, node.store)
   const header = rows.header() ?? initialHeader(id, RULES.at(-1)!)
-  return { rows, header, epoch: state.epochOf(shard) }
+  // A copy that is not served may be stale, and no read raises its revision.
+  return { rows, header, epoch: isServed(record) ? state.epochOf(shard) : 0 }
 }

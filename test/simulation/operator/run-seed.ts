@@ -135,10 +135,10 @@ class OperatorRun {
     await site.time.sleep((site.faultsUntil - site.world.now) / 1000)
     await this.repair()
     workload.stop()
+    await checkGuest?.()
     await workload.audit()
     await this.reconfigure()
     await workload.audit()
-    await checkGuest?.()
     await this.expectNo(leftoverOf)
     await checkBackup?.()
   }
