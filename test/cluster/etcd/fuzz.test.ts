@@ -123,8 +123,10 @@ function byGrpc({ channel }, method, bytes: Buffer): Promise<number> {
 
 function byGateway(url: string, method, bytes: Buffer): Promise<number> {
   const isStream = method.type === 'stream'
-  const options = { method: 'POST', signal: AbortSignal.timeout(READY_MS_MAX) }
+  const options = { method: 'POST' }
   return new Promise((resolve, reject) => {
+    const onSilence = () => reject(new Error(`no response from ${method.path} to ${bytes}`))
+    setTimeout(onSilence, READY_MS_MAX).unref()
     const posted = httpRequest(`${url}/v3/${method.jsonPaths[0]}`, options, async response => {
       let text = ''
       for await (const chunk of response) {
