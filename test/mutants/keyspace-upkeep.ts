@@ -43,6 +43,20 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
     by: { file: CORE, test: 'a dropped keyspace' },
   },
   {
+    name: 'read-below-the-floor',
+    file: `${KEYSPACES}/keyspaces.ts`,
+    find: 'return BUSY\n    raiseFloor(header, state.epochOf(shard))',
+    replace: 'return BUSY',
+    by: { file: CORE, test: 'a new epoch lifts the revision' },
+  },
+  {
+    name: 'lost-revisions-issued-twice',
+    file: `${KEYSPACES}/header.ts`,
+    find: 'Math.floor(epoch / EPOCHS_PER_REVISION)',
+    replace: '0',
+    by: { file: CORE, test: 'a new epoch lifts the revision' },
+  },
+  {
     name: 'each-page-counts-anew',
     file: 'server/etcd/counts.ts',
     find: 'known.count < COUNT_MIN',
