@@ -87,6 +87,7 @@ export function troublesOf(machine: MachineView, fleet: FleetView, at: number): 
     ...machine.services
       .filter(service => !last.services.some(one => one.service === service && one.isRunning))
       .map(service => `the ${service}`),
+    ...(last.front?.isServing === false ? ['the front'] : []),
   ]
   return [
     down.length > 0 && `not running: ${namesOf(down)}`,

@@ -114,7 +114,9 @@ function clockText(offsetMs: number): string {
 function Holdings({ machine: { replicas, services, last } }: { readonly machine: MachineView }) {
   const gids = replicas.filter(({ order }) => order === 'run').map(({ gid }) => gid)
   const former = replicas.length - gids.length
-  const exits = [...(last?.replicas ?? []), ...(last?.services ?? [])].reduce(
+  const fronts = last?.front === undefined ? [] : [last.front]
+  const names = [...services, ...fronts.map(() => 'front')]
+  const exits = [...(last?.replicas ?? []), ...(last?.services ?? []), ...fronts].reduce(
     (sum, { uncleanExits }) => sum + uncleanExits,
     0,
   )
@@ -133,7 +135,7 @@ function Holdings({ machine: { replicas, services, last } }: { readonly machine:
             )}{' '}
           </>
         ))}
-      {gids.length + services.length === 0 ? '–' : services.join(' ')}
+      {gids.length + names.length === 0 ? '–' : names.join(' ')}
       {former > 0 && <small>{`${plural(former, 'former replica')} to delete`}</small>}
       {exits > 0 && <small>{plural(exits, 'crash', 'crashes')}</small>}
     </>

@@ -61,6 +61,8 @@ export type AgentOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   /** Base URLs by gid, as any node of the cluster last gave them. */
   readonly groups: () => Readonly<Record<string, readonly string[]>>
   readonly hasStaleCredentials?: (() => boolean) | undefined
+  /** Whether somebody may use a keyspace. Absent on a machine from `init`, which runs no front. */
+  readonly needsFront?: (() => boolean) | undefined
   /** The id of the data that this process has run on before a mount hid it. */
   readonly hiddenId?: string | undefined
   readonly log: Log
@@ -222,6 +224,7 @@ export class Agent {
       isApiServed: children.isApiServed,
       problemOf: entry => children.problemOf(entry),
       isServing: service => children.isServing(service),
+      lacksFront: this.wantsFront && !children.frontState.isServing,
     }
   }
 
@@ -242,6 +245,7 @@ export class Agent {
     return buildReport(file.state, {
       ...{ name, host, basePort, zone, isFilled, version, ...space },
       ...this.children.takeReport(),
+      ...(this.wantsFront && { front: this.children.frontState }),
       ...this.readiness.report(),
       ...(this.options.hasStaleCredentials?.() && { hasStaleCredentials: true }),
       ...(this.options.hiddenId !== undefined && { hiddenId: this.options.hiddenId }),
@@ -297,6 +301,7 @@ export class Agent {
       hasMissedLeader,
       shardmasters,
       children.epochs,
+      this.wantsFront,
     ])
   }
 
@@ -328,6 +333,7 @@ export class Agent {
     }
     for (const service of plan.services)
       if (!this.isStopping && this.children.runService(service)) this.reportSoon()
+    if (await this.children.setFront(this.wantsFront)) this.reportSoon()
     if (isDone && !this.isStopping) file.state = withPlanDone(file.state, plan)
     await this.save()
     await this.openForwarders(forwarded)
@@ -340,12 +346,24 @@ export class Agent {
   }
 
   private async save(): Promise<void> {
-    const services = this.options.file.state.assignment?.services ?? {
+    const { assignment } = this.options.file.state
+    const services = assignment?.services ?? {
       archive: this.urlOf('archive'),
       dashboard: this.urlOf('dashboard'),
     }
-    const located = { ...services, shardmasters: this.shardmasters }
+    const located = {
+      ...services,
+      shardmasters: this.shardmasters,
+      ...(assignment?.fronts && { fronts: assignment.fronts }),
+    }
     await this.attempt('save the orders', () => this.options.file.save(located))
+  }
+
+  /** A copy that claims to have moved runs nothing until its move is recorded, or nobody can. */
+  private get wantsFront(): boolean {
+    const { assignment, refusal, move } = this.options.file.state
+    if (assignment === null || refusal !== null) return false
+    return (move === undefined || this.hasMissedLeader) && this.options.needsFront?.() === true
   }
 
   private get shardmasters(): readonly string[] {
@@ -447,7 +465,7 @@ export class Agent {
 
   /** Any key/value node serves any key, so other groups stand in for the port's own. */
   private targetsOf(listener: Listener): readonly string[] {
-    if (listener === 'agent' || listener === 'api') return []
+    if (listener === 'agent' || listener === 'api' || listener === 'front') return []
     const services = this.options.file.state.assignment?.services
     if (listener === 'dashboard' && services !== undefined) return urlsOf(services, listener)
     if (typeof listener === 'string') return [this.urlOf(listener) ?? []].flat()

@@ -1,5 +1,5 @@
-// The replicas and services that run on a machine, and what their status says. The shardmaster and
-// each service have a process of their own, so that no crash of a shardkv replica can take them.
+// The replicas, services and front that run on a machine, and what their status says. All but the
+// shardkv replicas have a process of their own, so that no crash of such a replica can take them.
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -24,6 +24,7 @@ import {
   COPIES_PATH,
   copies,
   type RelayCounts,
+  type ReportedFront,
   type ReportedService,
 } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
@@ -37,6 +38,7 @@ import type { HostHandlers } from './host-link.ts'
 import { Hosts } from './hosts.ts'
 import {
   argumentsOf,
+  frontProgram,
   listenAddress,
   missesPeer,
   type Program,
@@ -83,6 +85,7 @@ export class Children {
   private readonly hosts: Hosts
   private readonly heaps: ReturnType<typeof heapOptions>
   private shardmaster: Child | null = null
+  private front: Child | null = null
   private polling: Promise<void> | null = null
   private probing: Promise<void> | null = null
   private isStopping = false
@@ -151,6 +154,15 @@ export class Children {
     return true
   }
 
+  /** Starts or stops the front. Resolves to whether that was needed. */
+  async setFront(isWanted: boolean): Promise<boolean> {
+    const { front } = this
+    if (isWanted === (front !== null) || this.isStopping) return false
+    await front?.stop()
+    this.front = isWanted && !this.isStopping ? this.start('front', frontProgram) : null
+    return true
+  }
+
   /** Asks each replica for its status, unless the previous request is still open. */
   async poll(): Promise<void> {
     this.polling ??= this.pollShardmaster().finally(() => {
@@ -173,6 +185,13 @@ export class Children {
   isServing(service: Service): boolean {
     const at = this.servedAt.get(service)
     return at !== undefined && this.services.get(service)?.exits.hasRunSince(at) === true
+  }
+
+  /** The front offers its answers once it listens. */
+  get frontState(): ReportedFront {
+    const isServing = this.front?.inquiry?.isOffered === true
+    const { uncleanExits = 0, obstacle = null } = this.front?.exits ?? {}
+    return { isServing, uncleanExits, ...(obstacle && !isServing && { obstacle }) }
   }
 
   get isApiServed(): boolean {
@@ -241,18 +260,22 @@ export class Children {
   reload(): void {
     this.hosts.reload()
     this.shardmaster?.reload()
+    this.front?.reload()
     for (const child of this.services.values()) child.reload()
   }
 
   restartOutdated(): void {
     this.hosts.restartOutdated()
     this.shardmaster?.restartIfOutdated()
+    this.front?.restartIfOutdated()
     for (const child of this.services.values()) child.restartIfOutdated()
   }
 
   /** Resolves when all processes have ended. */
   async stop(): Promise<void> {
     this.isStopping = true
+    // The front's last calls may need this machine's replicas.
+    await this.front?.stop()
     // The hosts keep their plan: they stop their replicas once the API port's clients have left.
     const replicas = Promise.all([this.hosts.close(), this.shardmaster?.stop()])
     await Promise.race([replicas, sleep(SERVICES_STAY_MS, null, { ref: false })])

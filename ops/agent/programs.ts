@@ -59,10 +59,10 @@ export function replicaProgram(
   return { command: 'shardmaster', flags: { ...flags, shards: machine.shards, 'join-hosts': '*' } }
 }
 
-export function serviceProgram({ machine, shardmasters }: Surroundings, service: Service): Program {
-  const known = shardmasters.filter(Boolean)
+export function serviceProgram(surroundings: Surroundings, service: Service): Program {
+  const { machine } = surroundings
   const flags = {
-    shardmasters: (known.length > 0 ? known : machine.seeds).join(),
+    shardmasters: knownShardmasters(surroundings),
     ...(service === 'archive' && {
       'listed-as': urlAt(machine, service),
       'services-file': FILES.services,
@@ -75,6 +75,20 @@ export function serviceProgram({ machine, shardmasters }: Surroundings, service:
     }),
   }
   return { command: service, flags }
+}
+
+/** The machine's own API port leads to the groups, wherever they and the shardmasters have moved. */
+export function frontProgram(surroundings: Surroundings): Program {
+  const { machine } = surroundings
+  const { 'tokens-file': _, ...common } = commonFlags(machine, 'front', 'front')
+  const flags = {
+    shardmasters: knownShardmasters(surroundings),
+    endpoints: urlAt(machine, 'api'),
+    advertise: urlAt(machine, 'front'),
+    'services-file': FILES.services,
+    ...common,
+  }
+  return { command: 'front', flags }
 }
 
 export function argumentsOf({ command, flags }: Program): readonly string[] {
@@ -112,6 +126,11 @@ function commonFlags(machine: MachineFile, listener: Listener, name: string): Pr
     'tls-key': FILES.tlsKey,
     'tls-ca': FILES.tlsCa,
   }
+}
+
+function knownShardmasters({ machine, shardmasters }: Surroundings): string {
+  const known = shardmasters.filter(Boolean)
+  return (known.length > 0 ? known : machine.seeds).join()
 }
 
 function withIds(urls: readonly string[]): string {

@@ -5,6 +5,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import { frontsNeededUntil } from '../../server/base/tokens.ts'
 import { followPeerTokens } from '../../server/credentials/peer-tokens.ts'
 import { isCode, readSecret } from '../../server/credentials/secrets.ts'
 import { createApp } from '../../server/http/app.ts'
@@ -56,6 +57,8 @@ export type AgentSetup = Pick<AgentOptions, 'memoryMib'> & {
   readonly isSupervised: boolean
   /** Whether the last update of a served machine's credentials has failed. */
   readonly hasStaleCredentials?: () => boolean
+  /** Whether the machine runs a front while the cluster has a keyspace token. */
+  readonly mayRunFront?: boolean
   /** Runs one step of the start. */
   readonly step: <T>(work: () => T | Promise<T>) => Promise<T>
   /** Adds what differs between `serve` and `run`. */
@@ -192,6 +195,7 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
     auth: tokens.auth,
     groups: following.groups,
     hasStaleCredentials: setup.hasStaleCredentials,
+    needsFront: setup.mayRunFront ? followFrontNeed(tokens) : undefined,
     hiddenId: run.hiddenId,
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
@@ -215,6 +219,15 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
       await server.close({ graceMs: REQUESTS_MS })
     },
   }
+}
+
+/** The saved copy of the tokens decides, so a machine also knows while the shardmasters are down. */
+function followFrontNeed(tokens: AcceptedTokens): () => boolean {
+  let until = frontsNeededUntil(tokens.fromCluster.entries)
+  tokens.auth.onChange(() => {
+    until = frontsNeededUntil(tokens.fromCluster.entries)
+  })
+  return () => Date.now() < until
 }
 
 function routesOf(agent: Agent): readonly Route[] {

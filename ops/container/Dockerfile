@@ -33,6 +33,6 @@ RUN node -e "require('lmdb'); require('better-sqlite3')(':memory:')" \
  && install -d -o 10001 -g 10001 /data /secret
 WORKDIR /data
 USER 10001:10001
-EXPOSE 4100 4200 4400
+EXPOSE 4100 4200 4379 4400
 ENTRYPOINT ["shardglass"]
 CMD ["--help"]

@@ -50,17 +50,17 @@ services:
     <<: *machine
     hostname: kv1
     volumes: ['kv1:/data', 'secret:/secret:ro']
-    ports: ['127.0.0.1:4200:4200', '127.0.0.1:4400:4400']
+    ports: ['127.0.0.1:4200:4200', '127.0.0.1:4379:4379', '127.0.0.1:4400:4400']
   kv2:
     <<: *machine
     hostname: kv2
     volumes: ['kv2:/data', 'secret:/secret:ro']
-    ports: ['127.0.0.1:5200:4200', '127.0.0.1:5400:4400']
+    ports: ['127.0.0.1:5200:4200', '127.0.0.1:5379:4379', '127.0.0.1:5400:4400']
   kv3:
     <<: *machine
     hostname: kv3
     volumes: ['kv3:/data', 'secret:/secret:ro']
-    ports: ['127.0.0.1:6200:4200', '127.0.0.1:6400:4400']
+    ports: ['127.0.0.1:6200:4200', '127.0.0.1:6379:4379', '127.0.0.1:6400:4400']
 
   # The profile keeps `up` from starting this service.
   shardctl:

@@ -67,7 +67,18 @@ export function servicesText(machine: MachineView): string {
     const reported = machine.last?.services.find(one => one.service === service)
     return reported?.isRunning === false ? `${service} (down)` : service
   })
+  const front = frontText(machine)
+  if (front !== null) texts.push(front)
   return texts.join(' ') || '-'
+}
+
+/** Null if the machine should run no front. */
+export function frontText({ state, last }: MachineView): string | null {
+  if (last?.front === undefined || state === 'retired') return null
+  const { isServing, obstacle, uncleanExits } = last.front
+  if (isServing) return 'front'
+  if (obstacle === 'port') return 'front (port taken)'
+  return uncleanExits === 0 ? 'front (starting)' : 'front (down)'
 }
 
 export function freeSpaceText({ last }: MachineView): string {

@@ -147,6 +147,19 @@ export function tokenState({ revoked, expiresAt }: TokenEntry, nowMs: number): T
   return expiresAt !== undefined && expiresAt <= nowMs ? 'expired' : 'valid'
 }
 
+/** Bridges a rotation, and lets the fronts confirm the last revocation. */
+export const FRONTS_STAY_MS = 10_000
+
+/** The time until which served machines run a front, in ms since 1970; 0 without a keyspace token. */
+export function frontsNeededUntil(entries: readonly TokenEntry[]): number {
+  let until = 0
+  for (const { role, revoked, expiresAt = Number.POSITIVE_INFINITY } of entries) {
+    if (role !== 'keyspace') continue
+    until = Math.max(until, Math.min(expiresAt, revoked?.at ?? expiresAt) + FRONTS_STAY_MS)
+  }
+  return until
+}
+
 function assertRevocationsKept(before: readonly TokenEntry[], after: readonly TokenEntry[]): void {
   const revoked = new Set(before.filter(entry => entry.revoked).map(({ hash }) => hash))
   for (const entry of after) {

@@ -58,7 +58,7 @@ import { type Lock, type LockOptions, takeLock } from './locks/lock.ts'
 import { type LockStore, lockStore } from './locks/store.ts'
 import { ShardglassError } from './problem.ts'
 import { Relays } from './relay/relays.ts'
-import { servesKeys } from './routing/fallback.ts'
+import { KEYS_PROBE, type KeysProbe, servesKeys } from './routing/fallback.ts'
 import { ROUTED_ACCESS, type RoutedAccess } from './routing/routed-access.ts'
 import { Router } from './routing/router.ts'
 import { ShardmasterClient } from './shardmaster/client.ts'
@@ -199,7 +199,7 @@ export class Clerk {
       // A single address with TLS may be an API port, which serves keys without the shardmasters.
       given.length === 1 && given[0]?.startsWith('https:') ? given : [...endpoints],
       base => this.connections.probe(base),
-      servesKeys(this.connections, token),
+      servesKeys(this.connections, token, (options as { [KEYS_PROBE]?: KeysProbe })[KEYS_PROBE]),
     )
     const { router, connections, numbering } = this
     this.attempts = new Attempts(this.options, { router, connections, numbering })

@@ -15,14 +15,18 @@ const SERVICES = z.object({
   dashboard: url.nullable().default(null),
   archives: z.array(url).exactOptional(),
   dashboards: z.array(url).exactOptional(),
+  fronts: z.array(url).exactOptional(),
   shardmasters: z.array(z.union([z.literal(''), url])).exactOptional(),
 })
 
 export { COPIES_PATH, urlsOf } from '../shardmaster/fleet/report.ts'
 export type { ServiceUrls }
 
-/** `shardmasters`: base URLs by replica id, for a process that has lost them all to a move. */
-export type ServicesFile = ServiceUrls & { readonly shardmasters?: readonly string[] }
+export type ServicesFile = ServiceUrls & {
+  /** Base URLs by replica id, for a process that has lost them all to a move. */
+  readonly shardmasters?: readonly string[]
+  readonly fronts?: readonly string[]
+}
 
 const NO_SERVICES: ServicesFile = { archive: null, dashboard: null }
 

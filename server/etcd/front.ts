@@ -2,12 +2,12 @@
 // serves any client. A connection that speaks HTTP/2 goes to gRPC, and any other to the JSON gateway.
 
 import { createHash } from 'node:crypto'
-import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { CONNECTIONS_MAX, HEADERS_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
 import { REAL_ENVIRONMENT } from '../client/keyspaces/environment.ts'
 import { serveTls } from '../http/tls-listener.ts'
+import { listenOn } from '../process/address-families.ts'
 import { formatHostPort, type HostPort } from '../process/flag-values.ts'
 import { Refusal } from '../process/lifecycle.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
@@ -64,7 +64,7 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   const clients = { hasPeers: false, takesAnyCertificate: true, protocols: PROTOCOLS }
   serveTls(server, tls, { ...clients, timeoutMs: HEADERS_TIMEOUT_MS })
   try {
-    await once(server.listen(address), 'listening')
+    await listenOn(server, address)
   } catch (cause) {
     throw new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
   }

@@ -1,6 +1,7 @@
 // Assembles a node that is one shardmaster: its state machine, routes, metrics and
 // background tasks. A process may start several nodes.
 
+import { frontsNeededUntil } from '../base/tokens.ts'
 import { Numbering } from '../client/calls/numbering.ts'
 import { followShardmasters } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
@@ -65,8 +66,9 @@ export async function startShardmaster(
     if (reason !== null) run.log('error', 'the next start with these flags will fail', { reason })
   })
   const members = () => ({ ...leavers(), ...addresses.all().groups })
+  const hasFronts = () => Date.now() < frontsNeededUntil(machine.tokens.list().entries)
   const roster = new Roster(machine.tokens, members, process =>
-    hasDeparted(process, members(), machine.registry()),
+    hasDeparted(process, members(), machine.registry(), hasFronts),
   )
   const node = await startNode<ShardmasterRequest, ShardmasterReply>(
     {

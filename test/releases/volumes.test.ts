@@ -11,7 +11,7 @@ import { releaseRoot, releasesSince } from '../support/releases/releases.ts'
 const test = suite('volumes of earlier releases')
 
 for (const release of releasesSince(5)) {
-  test(`a volume of ${release} starts after a crash with its cluster, keys and tokens`, async () => {
+  test(`a volume of ${release} starts after a crash with its cluster, keys and tokens, and serves etcd clients`, async () => {
     const cluster = await ServedCluster.start({ machines: 1, root: releaseRoot(release) })
     const identities = async () => {
       const [{ id, last }] = (await cluster.fullStrength([1], 1)).machines
@@ -34,6 +34,10 @@ for (const release of releasesSince(5)) {
         '180',
       ])
       assert.is(code, 4, err)
+      await cluster.shardctl('upgrade', 'finish')
+      const access = await cluster.credentials('default')
+      assert.equal(access.endpoints, [cluster.url(1, 'front')])
+      assert.is((await cluster.etcd(access, 'kv/put', { key: btoa('key') })).header.revision, '2')
     } catch (cause) {
       throw new Error(`${cause}\n${cluster.report()}`, { cause })
     } finally {

@@ -10,8 +10,8 @@ import type { AgentState } from '../../../server/shardmaster/fleet/agent-plan.ts
 import { groupName } from '../../../server/shardmaster/fleet/controller-survey.ts'
 import type { AssignedReplica, Service } from '../../../server/shardmaster/fleet/registry.ts'
 
-/** What an override names: a group id, with 0 for the shardmasters, or a service. */
-export type Subject = number | Service
+/** What an override names: a group id, with 0 for the shardmasters, a service or the front. */
+export type Subject = number | Service | 'front'
 
 export type Wait = {
   readonly type: 'machine' | 'admission' | 'orders' | 'copy' | 'replica' | 'service'
@@ -33,6 +33,8 @@ export type Facts = {
   /** As `replicaProblem`, for the process of this entry. */
   readonly problemOf: (entry: AssignedReplica) => string | null
   readonly isServing: (service: Service) => boolean
+  /** Whether the machine should run a front, which does not serve. */
+  readonly lacksFront: boolean
 }
 
 export type Decision = {
@@ -104,6 +106,8 @@ function waitsOf(facts: Facts): readonly Wait[] {
   }
   for (const service of assignment.record.services.filter(one => !facts.isServing(one)))
     waits.push({ type: 'service', subject: service, reason: `the ${service} has not started` })
+  if (facts.lacksFront)
+    waits.push({ type: 'service', subject: 'front', reason: 'the front has not started' })
   return waits
 }
 

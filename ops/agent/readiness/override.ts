@@ -5,12 +5,14 @@ import type { Subject } from './decision.ts'
 
 /** Takes a POST with the query parameter `for`, a comma-separated list of subjects. */
 export const OVERRIDE_PATH = '/v1/agent/override'
-export const SUBJECTS_EXPECTED = 'name group ids (0 for the shardmasters), archive or dashboard'
+export const SUBJECTS_EXPECTED =
+  'name group ids (0 for the shardmasters), archive, dashboard or front'
+const NAMES = [...SERVICES, 'front'] as const
 
 /** Null unless every word is a subject. */
 export function parseSubjects(list: string): readonly Subject[] | null {
   const subjects = list
     .split(',')
-    .map(word => (/^\d{1,10}$/.test(word) ? Number(word) : SERVICES.find(one => one === word)))
+    .map(word => (/^\d{1,10}$/.test(word) ? Number(word) : NAMES.find(one => one === word)))
   return subjects.every(one => one !== undefined) ? subjects : null
 }

@@ -62,6 +62,7 @@ async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent
   return await startAgent(run, {
     ...{ folder, machine, firstStart, isSupervised: false, memoryMib: memoryLimit() },
     hasStaleCredentials: () => credentials.problem !== null,
+    mayRunFront: true,
     step: async work => await work(),
     attach: (agent, agentOptions) => {
       const attached = membership.attach(agent, agentOptions)

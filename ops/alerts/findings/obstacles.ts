@@ -10,7 +10,10 @@ export function diskFailed({ series, observation }: Evidence): Explanation {
   return { text: `The data disk of machine ${machine} ${state}, so its processes cannot run.` }
 }
 
-export function portTaken({ process, target }: Evidence): Explanation {
+export function portTaken({ process, target, series }: Evidence): Explanation {
+  const { role, machine } = series.labels
+  if (role === 'front')
+    return { text: `The front of machine ${machine} cannot start: another program has its port.` }
   if (target === undefined) return {}
   return { text: `${process} cannot start: another program has port ${new URL(target.url).port}.` }
 }

@@ -42,7 +42,10 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
     .option('--user <name>', "the token's name (default: the first keyspace's)")
     .option('--cert-dir <dir>', 'write a client certificate and its key there, for no password')
     .option('--ttl <duration>', 'expire after this long, such as 90d')
-    .option('--front <url>', "the front's URL, for the printed etcdctl command")
+    .option(
+      '--front <url>',
+      "the URL in the printed etcdctl command (default: the machines' fronts)",
+    )
     .action(
       run((session, name: string, more: string[], flags: CredentialFlags) => {
         const { tlsCa } = optionsInContext(program)

@@ -8,15 +8,15 @@ import { type NamedKeyspace, TOKEN_KEYSPACES_MAX, TOKEN_NAME } from '../../../se
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import type { Catalog } from '../../../server/client/keyspaces/catalog.ts'
 import { parseBaseUrl } from '../../../server/process/flag-values.ts'
-import { givenPath, invocation } from '../../../server/process/invocation.ts'
+import { givenPath } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { requireWholeOutput } from '../../../server/process/standard-output.ts'
 import { readCertificates, toPem } from '../../../server/tls/certificates.ts'
-import { localCluster } from '../../local/defaults.ts'
 import { issueSelfSigned } from '../../provision/x509.ts'
 import { warn } from '../confirmation.ts'
 import { refuseRemote } from '../local-path.ts'
 import { CODE, microsOf, type Session, say, show, UsageError } from '../session.ts'
+import { awaitFronts } from './fronts.ts'
 
 export type CredentialFlags = {
   readonly user?: string
@@ -49,7 +49,9 @@ export async function credentials(
   const { ttl, certDir, tlsCa } = flags
   const ttlMs =
     ttl === undefined ? undefined : Math.round(microsOf(ttl, SECOND, '--ttl must be seconds') / 1e3)
-  const front = frontOf(session, flags)
+  const named = flags.front === undefined ? null : parseBaseUrl(flags.front)
+  if (flags.front !== undefined && named === null)
+    throw new UsageError(`--front must be an http:// or https:// URL, not "${flags.front}"`)
   const keyspaces: NamedKeyspace[] = []
   for (const name of names) keyspaces.push(await catalog.find(name))
   const name = flags.user ?? (await freeName(session, names[0] ?? ''))
@@ -63,6 +65,9 @@ export async function credentials(
       throw error
     })
   requireWholeOutput() // a password is shown only once
+  const found = await awaitFronts(session)
+  const endpoints = named === null ? found : [named]
+  const front = endpoints.join()
   const words = [
     'etcdctl',
     '--endpoints',
@@ -78,25 +83,16 @@ export async function credentials(
   const command = words.map(quoted).join(' ')
   const shown = { user: name, ...fields }
   const lines = Object.entries(shown).map(([label, value]) => `${label.padEnd(10)}${value}`)
-  show(session, { ...shown, keyspaces, command, ...delivery }, [...lines, command].join('\n'))
+  show(
+    session,
+    { ...shown, keyspaces, endpoints, command, ...delivery },
+    [...lines, command].join('\n'),
+  )
   if (certDir !== undefined && !front.startsWith('https:'))
     warn(session, `a certificate needs a front with TLS, and ${front} has none`)
   if (delivery.unconfirmed.length > 0 && !session.isJson)
     say(`not yet known to: ${escaped(delivery.unconfirmed.join(', '))}`)
   return CODE.ok
-}
-
-/** Without --front, the default port on the host of the first given address. */
-function frontOf({ entries: [entry] }: Session, { front }: CredentialFlags): string {
-  const local = localCluster(invocation().env).front
-  if (front !== undefined) {
-    const url = parseBaseUrl(front)
-    if (url !== null) return url
-    throw new UsageError(`--front must be an http:// or https:// URL, not "${front}"`)
-  }
-  if (entry === undefined) return local.url
-  const { protocol, hostname } = new URL(entry)
-  return `${protocol}//${hostname}:${local.port}`
 }
 
 /** The keyspace's name, or with the first free number, so that a token can be rotated. */

@@ -11,12 +11,16 @@ import { type Attempt, CallTime, untilDone } from '../calls/retry.ts'
 import { timeHeaders } from '../calls/time-headers.ts'
 import { type Answer, type Exchange, failure } from '../connection/connections.ts'
 import { errorOf, isAboutAddress, notUnderstood, readProblem } from '../problem.ts'
+import { KEYS_PROBE } from '../routing/fallback.ts'
 import { ROUTED_ACCESS, type RoutedAccess } from '../routing/routed-access.ts'
 import type { Target } from '../routing/router.ts'
 
 export const KEYSPACE_PATH = '/v1/keyspace-calls'
 /** Names the token for which the front calls. Nodes believe it only beside the peer token. */
 export const CALLER_HEADER = 'shardglass-caller'
+
+/** The options of a Clerk with the peer token, which opens no other route of a key/value node. */
+export const AS_PEER = { [KEYS_PROBE]: { method: 'POST', path: KEYSPACE_PATH } } as const
 
 export type Batch = {
   /** The keyspace. */

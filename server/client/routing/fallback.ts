@@ -3,17 +3,25 @@
 // replicas have all failed, since the client cannot learn where that group's shards have gone.
 
 import { REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
-import type { Connections } from '../connection/connections.ts'
+import type { Connections, Exchange } from '../connection/connections.ts'
 import type { Probe } from './detours.ts'
 import type { Owner } from './former-owners.ts'
+
+/** An option of a Clerk within Shardglass, whose token may not read keys: its request for `servesKeys`. */
+export const KEYS_PROBE = Symbol('keys probe')
+export type KeysProbe = Pick<Exchange, 'method' | 'path'>
 
 /**
  * Probes with a read that names no key. A shardkv node refuses that as a bad request. A shardmaster,
  * which may be among the endpoints, has no such route.
  */
-export function servesKeys(connections: Connections, token: string): Probe {
+export function servesKeys(
+  connections: Connections,
+  token: string,
+  probe: KeysProbe = { method: 'GET', path: '/v1/kv' },
+): Probe {
   const headers = { authorization: `Bearer ${token}` }
-  const request = { method: 'GET', path: '/v1/kv', headers } as const
+  const request = { ...probe, headers }
   return async base => {
     const answer = await connections.exchange(base, request, { timeoutMs: REQUEST_TIMEOUT_MS })
     return answer.type === 'answer' && answer.status === 400

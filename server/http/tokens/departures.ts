@@ -6,7 +6,8 @@ import { urlAt } from '../../shardmaster/fleet/ports.ts'
 import type { MachineRecord, Registry } from '../../shardmaster/fleet/registry.ts'
 
 /**
- * `process` is a follower's name: `GID/REPLICA`, `agent MACHINE`, `dashboard URL` or `archive [URL]`.
+ * `process` is a follower's name: `GID/REPLICA`, `agent MACHINE`, `dashboard URL`, `front URL` or
+ * `archive [URL]`. `hasFronts` tells whether the machines should run fronts at present.
  * Silence proves nothing, so one that the cluster has never known, such as a spare group, stays.
  * Null for a name that no machine has, which may be one from before a change of address.
  */
@@ -14,6 +15,7 @@ export function hasDeparted(
   process: string,
   members: Config['groups'],
   { machines, lastGid }: Pick<Registry, 'machines' | 'lastGid'>,
+  hasFronts: () => boolean,
 ): boolean | null {
   const live = machines.filter(({ state }) => state !== 'retired')
   const [, group, id] = /^(\d+)\/(\d+)$/.exec(process) ?? []
@@ -26,6 +28,8 @@ export function hasDeparted(
   }
   const isAgentOf = ({ name }: MachineRecord): boolean => process === `agent ${name}`
   if (machines.some(isAgentOf)) return !live.some(isAgentOf)
+  const isFrontOf = (one: MachineRecord): boolean => process === `front ${urlAt(one, 'front')}`
+  if (machines.some(isFrontOf)) return !live.some(isFrontOf) || !hasFronts()
   const service = process.startsWith('archive') ? 'archive' : 'dashboard'
   const hosts = machines.filter(one => process === `${service} ${urlAt(one, service)}`)
   return hosts.length === 0 ? null : !hosts.some(({ services }) => services.includes(service))

@@ -2,7 +2,7 @@
 
 import type { Rules } from '../../base/rules.ts'
 import { placesOf } from '../config/config.ts'
-import { RETIRED_IDS_MAX } from './limits.ts'
+import { FRONTS_LISTED_MAX, RETIRED_IDS_MAX } from './limits.ts'
 import { urlAt } from './ports.ts'
 import type { MachineRecord, Service } from './registry.ts'
 import type { Assignment } from './report.ts'
@@ -33,6 +33,12 @@ export function assignmentOf(
   const retired = fleet.settings.retired.slice(-RETIRED_IDS_MAX)
   const awaited = namesLostReplicas ? awaitedBy(record, fleet) : []
   return { record, groups, services, retired, ...(awaited.length > 0 && { awaited }) }
+}
+
+/** Like etcd's members, they include those that are down. A machine with a new disk has two records. */
+export function frontsOf(machines: readonly MachineRecord[]): readonly string[] {
+  const urls = machines.flatMap(one => (one.state === 'retired' ? [] : urlAt(one, 'front')))
+  return [...new Set(urls)].sort().slice(0, FRONTS_LISTED_MAX)
 }
 
 /**

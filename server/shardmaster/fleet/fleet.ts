@@ -18,7 +18,7 @@ import { refuseAsFollower, refuseUnlessTaken } from '../refusals.ts'
 import { planAction } from './actions.ts'
 import { Admission } from './admission.ts'
 import { type Replicated, sceneOf } from './apply.ts'
-import { assignmentOf } from './assignment.ts'
+import { assignmentOf, frontsOf } from './assignment.ts'
 import type { FleetCommand } from './command.ts'
 import type { ControllerInputs } from './controller.ts'
 import { hasNews } from './controller-rest.ts'
@@ -230,7 +230,11 @@ export class Fleet {
     if (scene === null || record === undefined || record.revision < fleet.settings.continuedAt) {
       return { type: 'waiting', reason: 'the registry has just changed: the next report decides' }
     }
-    return { type: 'assigned', assignment: assignmentOf(record, scene, this.peers, rules) }
+    const assignment = assignmentOf(record, scene, this.peers, rules)
+    if (this.admission.contacts.get(id)?.report.front === undefined)
+      return { type: 'assigned', assignment }
+    const fronts = frontsOf(fleet.registry.machines)
+    return { type: 'assigned', assignment: { ...assignment, fronts } }
   }
 
   private onAction(
@@ -323,8 +327,9 @@ export class Fleet {
     const { keptDirectories = 0, isApiPortClosed, unreadyMs, isOverridden } = contact.report
     const more = { keptDirectories, clockOffsetMs, ...(isApiPortClosed && { isApiPortClosed }) }
     const readiness = { ...(unreadyMs && { unreadyMs }), ...(isOverridden && { isOverridden }) }
-    const { hasStaleCredentials, relayed, unreached } = contact.report
+    const { front, hasStaleCredentials, relayed, unreached } = contact.report
     const signals = {
+      ...(front && { front }),
       ...(hasStaleCredentials && { hasStaleCredentials }),
       ...(relayed && { relayed }),
       ...(unreached && { unreached }),

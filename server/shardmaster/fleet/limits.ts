@@ -25,6 +25,9 @@ export const MACHINE_REPLICAS_MAX = 400
 /** The retired ids that an agent keeps for the shardmasters. Every report and order has them. */
 export const RETIRED_IDS_MAX = 32
 
+/** The fronts in an agent's orders, which are sent every second. */
+export const FRONTS_LISTED_MAX = 50
+
 /** Agents that report without being admitted. Beyond this, the one silent longest is forgotten. */
 export const APPLICANTS_MAX = 1_000
 /** An applicant that has been silent this long is forgotten, and its wait starts again. */

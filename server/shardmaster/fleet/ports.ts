@@ -12,14 +12,14 @@ import type { AssignedReplica, MachineAddress, MachineRecord, Service } from './
 /** The number of ports for groups, which lie between the API port and the archive's. */
 export const GROUP_PORTS = 99
 
-/** A group's port index, 0 for the shardmasters, a service, the agent, or the API port. */
-export type Listener = number | Service | 'agent' | 'api'
+/** A group's port index, 0 for the shardmasters, a service, the agent, the API port or the front. */
+export type Listener = number | Service | 'agent' | 'api' | 'front'
 
 export type GroupPort = Pick<AssignedReplica, 'gid' | 'portIndex'>
 export type Place = Pick<MachineAddress, 'host' | 'basePort'>
 type Records = readonly Pick<MachineRecord, 'replicas'>[]
 
-const OFFSETS = { agent: 0, api: 100, archive: 200, dashboard: 300 } as const
+const OFFSETS = { agent: 0, api: 100, archive: 200, front: 279, dashboard: 300 } as const
 
 export function portOf({ basePort }: Pick<MachineAddress, 'basePort'>, listener: Listener): number {
   if (typeof listener === 'string') return basePort + OFFSETS[listener]

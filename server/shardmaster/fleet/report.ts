@@ -21,7 +21,7 @@ import {
 } from '../../base/schema.ts'
 import type { ReplicaStatus } from '../../base/status.ts'
 import { servers, words } from '../config/schema.ts'
-import { LISTED_MAX, MACHINE_REPLICAS_MAX, RETIRED_IDS_MAX } from './limits.ts'
+import { FRONTS_LISTED_MAX, LISTED_MAX, MACHINE_REPLICAS_MAX, RETIRED_IDS_MAX } from './limits.ts'
 import { GROUP_PORTS } from './ports.ts'
 import {
   addressFields,
@@ -106,6 +106,9 @@ const reportedService = object({
 })
 export type ReportedService = ValueOf<typeof reportedService>
 
+const reportedFront = object({ isServing: flag, uncleanExits: uint, obstacle })
+export type ReportedFront = ValueOf<typeof reportedFront>
+
 /** Where a service tells its agent its `copiedFrom`. */
 export const COPIES_PATH = '/v1/copies'
 export const copies = object({ copiedFrom: list(words, LISTED_MAX) })
@@ -146,6 +149,8 @@ export type RelayCounts = ValueOf<typeof relayCounts>
 export const conditionFields = {
   replicas: list(reportedReplica, MACHINE_REPLICAS_MAX),
   services: list(reportedService, SERVICES.length),
+  /** Absent unless the machine should run one, which its agent decides. */
+  front: optional(reportedFront),
   freeBytes: measured,
   totalBytes: measured,
   /** The directories in `data/kept/`, which only an operator deletes. Absent means none. */
@@ -205,6 +210,8 @@ export const assignment = object({
   retired: retiredIds,
   /** The groups that have yet to replace a replica of its former disk. Absent if there are none. */
   awaited: optional(list(anyGid, LISTED_MAX)),
+  /** The base URLs of the machines' fronts. Only for a machine that has reported one. */
+  fronts: optional(list(words, FRONTS_LISTED_MAX)),
 })
 export type Assignment = ValueOf<typeof assignment>
 

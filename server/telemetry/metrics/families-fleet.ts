@@ -31,7 +31,7 @@ const machine: LabelValues = { bound: 'name of a machine', max: MACHINE_SERIES_M
 /** A group has at most nine replica ids. */
 const process: LabelValues = {
   bound: 'role, group and replica of a process',
-  max: 9 * (GROUP_PORTS + 1) + SERVICES.length,
+  max: 9 * (GROUP_PORTS + 1) + [...SERVICES, 'front'].length,
 }
 
 export const FLEET_FAMILIES = {

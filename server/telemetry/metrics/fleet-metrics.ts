@@ -195,7 +195,9 @@ function processesOf(machine: MachineView): readonly Process[] {
     } = last.services.find(one => one.service === service) ?? {}
     return { name: `${service}-0-0`, isUp: isRunning, uncleanExits, obstacle }
   })
-  return [...replicas, ...services]
+  if (last.front === undefined) return [...replicas, ...services]
+  const { isServing: isUp, uncleanExits, obstacle } = last.front
+  return [...replicas, ...services, { name: 'front-0-0', isUp, uncleanExits, obstacle }]
 }
 
 function applicantsOf({ applicants, machines }: FleetView): Iterable<Sample> {

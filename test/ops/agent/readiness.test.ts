@@ -79,6 +79,7 @@ const CASES = [
   ['a replica that has moved away', { replicas: [entry(1, { order: 'stop' })], down: [1] }, '', ''],
   ['a replica that the orders omit', { unlisted: [entry(3)], down: [3] }, 'replica3', ''],
   ['a setting that the archive rejects', { down: ['archive'] }, 'servicearchive', ''],
+  ['a front that is starting', { lacksFront: true }, 'servicefront', ''],
   ['no API port', { isApiServed: false }, 'machine', 'machine'],
   ['retired', { refusal: 'retired' }, 'machine', 'machine'],
   ['SIGTERM', { isStopping: true }, 'machine', 'machine'],
@@ -165,7 +166,7 @@ test('an old status, or one of an earlier run, proves nothing', () => {
 })
 
 test('an override names groups and services, and nothing else', () => {
-  assert.equal(parseSubjects('0,12,archive'), [0, 12, 'archive'])
+  assert.equal(parseSubjects('0,12,archive,front'), [0, 12, 'archive', 'front'])
   for (const list of ['', '1,', '-1', 'all', '1.5']) assert.is(parseSubjects(list), null, list)
 })
 

@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FRONTS_STAY_MS, frontsNeededUntil } from '../../../server/base/tokens.ts'
 import { hasDeparted } from '../../../server/http/tokens/departures.ts'
 import { Roster } from '../../../server/http/tokens/roster.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
@@ -50,6 +51,22 @@ test('a silent process is waited for unless the cluster has taken it out', () =>
     roster.report({ process, position: roster.position, isSaved: true })
     assert.ok(listed('confirmed'), what)
   }
+})
+
+test("a machine's front is waited for until a while after the last keyspace token", () => {
+  const front = (host: string) => `front ${urlAt({ host, basePort: 4000 }, 'front')}`
+  const departed = (hasFronts: boolean) =>
+    [...'acd'].map(host => hasDeparted(front(host), MEMBERS, REGISTRY, () => hasFronts))
+  assert.equal(departed(true), [false, true, null])
+  assert.equal(departed(false), [true, true, null])
+  const token = { role: 'keyspace' }
+  for (const [entries, until] of [
+    [[{ role: 'admin' }], 0],
+    [[token, { ...token, revoked: { at: 5 } }], Number.POSITIVE_INFINITY],
+    [[{ ...token, expiresAt: 9, revoked: { at: 5 } }], 5 + FRONTS_STAY_MS],
+    [[{ ...token, expiresAt: 3, revoked: { at: 5 } }], 3 + FRONTS_STAY_MS],
+  ])
+    assert.is(frontsNeededUntil(entries), until)
 })
 
 test('the names from before a change of address are not waited for', () => {

@@ -9,7 +9,7 @@ export async function freeBasePort(): Promise<number> {
   for (;;) {
     const base = 12_000 + randomInt(4_000)
     const ports = [0, 1, 2, 3].flatMap(index =>
-      ['agent', 'api', 0, 1, 2, 3, 'archive', 'dashboard'].map(one =>
+      ['agent', 'api', 0, 1, 2, 3, 'archive', 'front', 'dashboard'].map(one =>
         portOf({ basePort: base + 1000 * index }, one),
       ),
     )

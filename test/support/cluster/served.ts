@@ -2,8 +2,11 @@
 // `home(n)` a machine's --data.
 
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { rmSync } from 'node:fs'
+import { request } from 'node:https'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { promisify } from 'node:util'
 import { secret } from '../../../ops/deploy/secret.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
@@ -120,6 +123,24 @@ export class ServedCluster extends ManagedCluster {
   /** Runs shardctl with one address, the token and the CA. Rejects if it fails. */
   shardctl(...args: readonly string[]): Promise<string> {
     return shardctlSays([...this.access, ...args], {})
+  }
+
+  /** What `shardctl keyspace credentials` prints. */
+  async credentials(...args: readonly string[]) {
+    return JSON.parse(await this.shardctl('--json', 'keyspace', 'credentials', ...args))
+  }
+
+  /** Calls the JSON gateway of the first of these fronts. `servername` goes into the handshake. */
+  async etcd({ endpoints, password }, path: string, json: object = {}, servername?: string) {
+    const options = { method: 'POST', ca: this.ca, servername, agent: false }
+    const sent = request(`${endpoints[0]}/v3/${path}`, {
+      ...options,
+      headers: { authorization: password },
+    })
+    const [response] = await once(sent.end(JSON.stringify(json)), 'response')
+    const body = await text(response)
+    if (response.statusCode !== 200) throw new Error(`${response.statusCode} ${body}`)
+    return JSON.parse(body)
   }
 
   /** Knows only `address`, or else the founders' API ports. */

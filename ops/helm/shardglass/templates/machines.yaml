@@ -99,6 +99,7 @@ spec:
           ports:
             - { name: agent, containerPort: 4100 }
             - { name: api, containerPort: 4200 }
+            - { name: etcd, containerPort: 4379 }
             - { name: dashboard, containerPort: 4400 }
           readinessProbe:
             httpGet: { scheme: HTTPS, port: agent, path: /readyz/rollout }

@@ -12,6 +12,7 @@ spec:
     {{- include "shardglass.machineLabels" . | nindent 4 }}
   ports:
     - { name: api, port: 4200, targetPort: api }
+    - { name: etcd, port: 4379, targetPort: etcd }
 ---
 # For browsers. Every machine passes them on to a dashboard. In an outage no machine is ready, and
 # that is when the dashboard is needed.

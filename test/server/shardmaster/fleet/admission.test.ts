@@ -94,6 +94,19 @@ test("the view has a report's stale credentials and relay counts", () => {
   assert.equal({ hasStaleCredentials, unreached, relayed }, signals)
 })
 
+test('only a machine that reports a front is told the fronts of all', () => {
+  const masters = new Shardmasters()
+  const [first, second] = masters.admit(2)
+  const front = { isServing: false, uncleanExits: 0, obstacle: 'port' }
+  const { assignment } = new Agent(1, { ...first.sent, front }).report(masters)
+  assert.equal(
+    assignment.fronts,
+    [first, second].map(({ sent }) => `https://${sent.host}:${sent.basePort + 279}`),
+  )
+  assert.is(second.report(masters).assignment.fronts, undefined)
+  assert.equal(masters.view().machines[0].last.front, front)
+})
+
 test('first starts seed the registry, and a service goes to one machine only', () => {
   const masters = new Shardmasters()
   const [first, second] = [0, 1].map(id => new Agent(id + 1, { firstStart: firstStart(id) }))
