@@ -29,6 +29,8 @@ export type RequestRow = {
   readonly causeMicros: number
   /** The name of the client's token; null if the node's release does not record it. */
   readonly token: string | null
+  /** Set for an etcd call. */
+  readonly keyspace?: string
   /** A link to the instance that decided the request, if the archive still has it. */
   readonly replay: string | null
   /** The finding about the request's group at that time. */
@@ -154,6 +156,7 @@ export async function analyze(
     ...{ traceId, at, micros, op, node, gid, causeMicros },
     ...{ cause: cause.clause, causeTitle: cause.title },
     token: attributes[ATTR.token]?.toString() ?? null,
+    ...(ATTR.keyspace in attributes && { keyspace: String(attributes[ATTR.keyspace]) }),
     keys: numberIn(attributes, ATTR.keys),
     hasKeyHashes: hashesOf(request).length > 0,
     isFailed: failureOf(request) !== null,

@@ -117,7 +117,9 @@ function Rows({ label, rows, isByKey, longest }: Scaled & { readonly label: stri
   )
 }
 
-export function operationText({ op, keys }: Pick<RequestRow, 'op' | 'keys'>): string {
+export function operationText(row: Pick<RequestRow, 'op' | 'keys' | 'keyspace'>): string {
+  const { op, keys, keyspace } = row
   const name = op === 'atomic' ? 'transaction' : visible(cut(op, 20))
-  return keys === null ? name : `${name} of ${plural(keys, 'key')}`
+  const where = keyspace === undefined ? '' : ` in ${visible(cut(keyspace, 63))}`
+  return `${name}${keys === null ? '' : ` of ${plural(keys, 'key')}`}${where}`
 }

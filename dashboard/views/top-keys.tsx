@@ -102,6 +102,11 @@ function Contended({ top: { contended, seconds, nodes }, hasShardColumn }: Props
   )
 }
 
+function KeyName({ row: { key, keyspace } }: { readonly row: KeyStats }) {
+  const name = <code class="key">{visible(cut(key, 200))}</code>
+  return keyspace === undefined ? <a href={keyUrl(key)}>{name}</a> : name
+}
+
 function KeyTable(props: {
   readonly label: string
   readonly rows: readonly KeyStats[]
@@ -115,9 +120,7 @@ function KeyTable(props: {
       {rows.map(row => (
         <tr>
           <td class="wrap">
-            <a href={keyUrl(row.key)}>
-              <code class="key">{visible(cut(row.key, 200))}</code>
-            </a>
+            <KeyName row={row} />
           </td>
           {hasShardColumn ? (
             <td class="num">

@@ -11,7 +11,7 @@ const PATHS: readonly (readonly [PathKind, readonly string[]])[] = [
     ['/v1/kv', '/v1/puthash', '/v1/add', '/v1/touch', '/v1/keys', '/v1/batch', '/v1/atomic'],
   ],
   ['keys', ['/v1/locks', '/v1/watch', '/v1/changes', '/v1/history', '/v1/key-hash', '/v1/sizes']],
-  ['keys', ['/v1/keyspace-calls']],
+  ['keys', ['/v1/keyspace-calls', '/v1/keyspace-usage']],
   ['shardmasters', ['/v1/config', '/v1/machines', '/v1/tokens', '/v1/upgrade', '/v1/rebuild']],
   ['shardmasters', ['/v1/last-backup', '/v1/backup-jobs']],
   ['any', ['/v1/members', '/v1/targets']],

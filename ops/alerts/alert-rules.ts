@@ -8,6 +8,7 @@ import { CHECK_ALERTS } from './rules/checks.ts'
 import { TOKEN_ALERTS } from './rules/clients.ts'
 import { QUORUM_ALERTS, RELEASE_ALERTS, REPLICA_ALERTS } from './rules/groups.ts'
 import { KEY_ALERTS } from './rules/keys.ts'
+import { KEYSPACE_ALERTS } from './rules/keyspaces.ts'
 import { LINK_ALERTS } from './rules/links.ts'
 import { MACHINE_ALERTS } from './rules/machines.ts'
 import { PLACEMENT_ALERTS } from './rules/placement.ts'
@@ -29,6 +30,7 @@ export const ALERT_GROUPS: readonly AlertGroup[] = [
   { name: 'shardglass-shards', alerts: SHARD_ALERTS },
   { name: 'shardglass-balancer', alerts: BALANCER_ALERTS },
   { name: 'shardglass-keys', alerts: KEY_ALERTS },
+  { name: 'shardglass-keyspaces', alerts: KEYSPACE_ALERTS },
   { name: 'shardglass-checks', alerts: CHECK_ALERTS },
   { name: 'shardglass-backups', alerts: BACKUP_ALERTS },
   { name: 'shardglass-traces', alerts: TRACE_ALERTS },

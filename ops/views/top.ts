@@ -35,7 +35,7 @@ export async function readTop(
     reports.flatMap(one => one.shards),
     row => row.shard,
   )
-  const keys = sumBy(reports.flatMap(keysOf), row => row.key)
+  const keys = sumBy(reports.flatMap(keysOf), idOf)
   return {
     seconds: KEY_WINDOW_SECONDS,
     shards: topBy(shards, row => operationsOf(row) + row.lockWaits, limit),
@@ -48,17 +48,22 @@ export async function readTop(
 
 /** The report's keys without duplicates, since a key may be in both lists. */
 function keysOf({ hottest, contended }: KeyReport): readonly KeyStats[] {
-  return [...new Map([...hottest, ...contended].map(row => [row.key, row])).values()]
+  return [...new Map([...hottest, ...contended].map(row => [idOf(row), row])).values()]
+}
+
+/** A native key may read like one of a keyspace. */
+function idOf({ keyspace = '', key }: KeyStats): string {
+  return `${keyspace} ${key}`
 }
 
 function sumBy<Row extends ShardStats>(
   rows: readonly Row[],
-  idOf: (row: Row) => string | number,
+  identify: (row: Row) => string | number,
 ): readonly Row[] {
   const sums = new Map<string | number, Row>()
   for (const row of rows) {
-    const sum = sums.get(idOf(row))
-    if (sum === undefined) sums.set(idOf(row), { ...row })
+    const sum = sums.get(identify(row))
+    if (sum === undefined) sums.set(identify(row), { ...row })
     else addStats(sum, row)
   }
   return [...sums.values()]

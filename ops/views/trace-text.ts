@@ -225,6 +225,7 @@ export function requestText(
       : `${String(of[ATTR.op] ?? 'request')}: ${outcome} after ${duration(main.durationMicros)}`
   const details = [
     detail(of[ATTR.token], 'token '),
+    detail(of[ATTR.keyspace], 'keyspace '),
     detail(of[ATTR.shard], 'shard '),
     detail(of[ATTR.config], 'configuration '),
     detail(of[ATTR.readPath], 'read by '),

@@ -35,6 +35,10 @@ export type Caller = {
   readonly password: string | null
   /** The host and port that the client has asked for. */
   readonly authority: string
+  /** The password of an `Authenticate`. */
+  offered?: string
+  /** What its credentials were last found to reach. */
+  grant?: Grant
 }
 
 export type Grant = { readonly tokenName: string | null; readonly keyspace: KeyspaceName }
@@ -44,6 +48,12 @@ const UNKNOWN_CERTIFICATE = ownError(
   'permissionDenied',
   'the client certificate is unknown, expired or revoked: see shardctl keyspace credentials',
 )
+const REFUSALS = new Set<unknown>([
+  UNKNOWN_CERTIFICATE,
+  ERRORS.invalidToken,
+  ERRORS.authFailed,
+  ERRORS.userEmpty,
+])
 
 /** Returns null for a caller without credentials. Throws an EtcdError for invalid ones. */
 export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
@@ -71,6 +81,16 @@ export function authenticate(tokens: Tokens | 'open', name: string, password: st
   if (tokens === 'open') throw ERRORS.authNotEnabled
   if (tokens.byHash(hashToken(password))?.name !== name) throw ERRORS.authFailed
   return password
+}
+
+export function isRefusal(error: unknown): boolean {
+  return REFUSALS.has(error)
+}
+
+/** The hash by which tokens know the caller's credentials; '' if it has none. */
+export function hashOf({ connection, password, offered }: Caller): string {
+  const secret = offered ?? password
+  return secret === null ? (connection.certificate ?? '') : hashToken(secret)
 }
 
 /** The name by which the client knows this front, without a port. */

@@ -6,16 +6,20 @@ import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { CONNECTIONS_MAX, HEADERS_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
 import { REAL_ENVIRONMENT } from '../client/keyspaces/environment.ts'
+import { frontReportForm } from '../http/clients/front-reports.ts'
 import { serveTls } from '../http/tls-listener.ts'
 import { listenOn } from '../process/address-families.ts'
+import { every } from '../process/aligned-timer.ts'
 import { formatHostPort, type HostPort } from '../process/flag-values.ts'
 import { Refusal } from '../process/lifecycle.ts'
+import { encode } from '../shardkv/keyspaces/form.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { Connection } from './access.ts'
 import { ERRORS } from './errors.ts'
 import { createGateway } from './gateway.ts'
 import { createGrpcServer } from './grpc.ts'
 import { Hub, type HubOptions } from './hub.ts'
+import { REPORT_MS } from './usage.ts'
 
 export type FrontOptions = Omit<HubOptions, 'environment'> & {
   readonly address: HostPort
@@ -70,16 +74,30 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   }
   // Starts the checks of `headersTimeout`, which a server begins when it listens.
   gateway.emit('listening')
+  const stopReports = startReports(hub)
   return {
     port: (server.address() as AddressInfo).port,
     async stop() {
       server.close()
+      stopReports()
       for (const stream of [...hub.streams]) stream.end(ERRORS.stopped)
       await grpc.stop(STOP_GRACE_MS)
       gateway.close()
       for (const socket of bySocket.keys()) (socket as Socket).destroy()
     },
   }
+}
+
+/** While a report is under way, the counts wait for the next. */
+function startReports({ usage, options: { link } }: Hub): () => void {
+  let isSending = false
+  return every(REPORT_MS, async () => {
+    const report = isSending ? null : usage.takeReport()
+    if (report === null) return
+    isSending = true
+    await link.report?.(encode(frontReportForm, report))
+    isSending = false
+  })
 }
 
 function connectionOf(socket: Socket): Connection {

@@ -8,12 +8,13 @@ import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { type Context, Hono } from 'hono'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
+import { sampled } from '../client/trace/context.ts'
 import { LOOPBACK } from '../http/exchange.ts'
 import type { Connection } from './access.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { ETCD_VERSION, METHODS, type Method, type Visit } from './methods.ts'
-import { checkSize, decoded, firstOf, OpenStream, runUnary } from './visits.ts'
+import { checkSize, countBytes, decoded, firstOf, OpenStream, runUnary } from './visits.ts'
 import { decodeJson, encodeJson } from './wire/json.ts'
 import { JsonSplitter } from './wire/json-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
@@ -95,7 +96,13 @@ function visitOf(
     password: firstOf(req.header('authorization')) ?? firstOf(req.header('grpc-metadata-token')),
     authority: req.header('host') ?? '',
     needsLeader: firstOf(req.header('grpc-metadata-hasleader')) === 'true',
-    context: { isCancelled: () => env.outgoing.destroyed },
+    context: {
+      isCancelled: () => env.outgoing.destroyed,
+      trace: sampled(
+        req.header('traceparent') ?? req.header('grpc-metadata-traceparent'),
+        req.header('tracestate'),
+      ),
+    },
   }
 }
 
@@ -112,7 +119,8 @@ async function serve(method: Method, visit: Visit, bindings: HttpBindings): Prom
   if (method.type === 'stream') return serveStream(method, visit, bindings)
   const text = await bodyOf(incoming)
   const response = await runUnary(method, visit, () => requestOf(method, text))
-  const chunks = chunked(encodeJson(method.response, response as never))
+  countBytes(visit, 'bytesIn', text.length)
+  const chunks = counted(visit, chunked(encodeJson(method.response, response as never)))
   const first = chunks.next().value ?? Buffer.alloc(0)
   if (first.length < CHUNK_CHARS) {
     outgoing.writeHead(200, { ...JSON_TYPE, 'content-length': first.length }).end(first)
@@ -184,6 +192,13 @@ function* chunked(pieces: Iterable<string>): Generator<Buffer, undefined> {
     text = ''
   }
   if (text !== '') yield Buffer.from(text)
+}
+
+function* counted(visit: Visit, chunks: Iterable<Buffer>): Generator<Buffer, undefined> {
+  for (const chunk of chunks) {
+    countBytes(visit, 'bytesOut', chunk.length)
+    yield chunk
+  }
 }
 
 function statusOf({ code }: EtcdError): readonly [number, string] {

@@ -12,11 +12,12 @@ import {
   type sendUnaryData,
 } from '@grpc/grpc-js'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
+import { sampled } from '../client/trace/context.ts'
 import type { Connection } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { METHODS, type Method, type Visit } from './methods.ts'
-import { checkSize, firstOf, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
+import { checkSize, countBytes, firstOf, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
@@ -103,13 +104,15 @@ function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall
   const { metadata } = call
   const leftMs = Number(call.getDeadline()) - Date.now()
   const deadline = Number.isFinite(leftMs) && { deadlineAt: performance.now() + leftMs }
+  const parent = textOf(metadata, 'traceparent')
+  const trace = parent === null ? null : sampled(parent, textOf(metadata, 'tracestate'))
   return {
     hub,
     connection,
     password: textOf(metadata, 'token') ?? textOf(metadata, 'authorization'),
     authority: call.getHost() ?? '',
     needsLeader: textOf(metadata, 'hasleader') === 'true',
-    context: { isCancelled: () => call.cancelled, ...deadline },
+    context: { isCancelled: () => call.cancelled, trace, ...deadline },
   }
 }
 
@@ -135,7 +138,12 @@ function serveUnary(
 ): void {
   if (visit === null) return respond(statusOf(ERRORS.stopped))
   runUnary(method, visit, () => requestOf(method, call.request))
-    .then(response => respond(null, encodeProtobuf(method.response, response as never)))
+    .then(response => {
+      const bytes = encodeProtobuf(method.response, response as never)
+      countBytes(visit, 'bytesIn', call.request.length)
+      countBytes(visit, 'bytesOut', bytes.length)
+      respond(null, bytes)
+    })
     .catch(error => respond(statusOf(visit.hub.toError(error))))
 }
 

@@ -10,6 +10,7 @@ import { Counts } from './counts.ts'
 import { type EtcdError, etcdErrorOf, ownError } from './errors.ts'
 import { idOf } from './members.ts'
 import { LEADERLESS_MS, type Outlet } from './stream.ts'
+import { Usage } from './usage.ts'
 import { Feed } from './watch/feed.ts'
 import { WATCHERS_MAX } from './watch/watch-stream.ts'
 
@@ -32,6 +33,7 @@ const HEALTH_KEYSPACES_MAX = 8
 export class Hub {
   readonly options: HubOptions
   readonly counts = new Counts()
+  readonly usage: Usage
   readonly watcherRoom = { left: WATCHERS_MAX }
   readonly streams = new Set<Pick<Outlet<never>, 'end'>>()
   /** By keyspace id and token name. */
@@ -42,6 +44,7 @@ export class Hub {
 
   constructor(options: HubOptions) {
     this.options = options
+    this.usage = new Usage(options.environment)
   }
 
   get memberId(): bigint {
@@ -56,11 +59,12 @@ export class Hub {
     return { ...response, header: Object.assign(identity, response.header) }
   }
 
-  clientOf({ keyspace: { id }, tokenName }: Grant): KeyspaceClient {
-    const name = `${id} ${tokenName}`
+  clientOf({ keyspace, tokenName }: Grant): KeyspaceClient {
+    const name = `${keyspace.id} ${tokenName}`
     const { link, environment } = this.options
     const client =
-      this.clients.get(name) ?? new KeyspaceClient({ id, caller: tokenName, link, environment })
+      this.clients.get(name) ??
+      new KeyspaceClient({ ...keyspace, caller: tokenName, link, environment })
     this.clients.set(name, client)
     return client
   }

@@ -83,6 +83,7 @@ function refused(service: string, methods: Record<string, string>, advice: strin
 export function requiredGrant(visit: Visit): Grant {
   const found = grantOf(visit.hub.options.tokens, visit)
   if (found === null) throw ERRORS.userEmpty
+  visit.grant = found
   return found
 }
 
@@ -112,6 +113,7 @@ function openKeepAlive(
   outlet: Outlet<Sent<MessageOf<typeof wire.LEASE_RESPONSE>>>,
 ): StreamHandler<MessageOf<typeof wire.LEASE_ID>> {
   const { client } = scopeOf(visit)
+  const { trace } = visit.context
   const { hub, needsLeader } = visit
   const toError = (error: unknown) => {
     const known = hub.toError(error)
@@ -121,7 +123,7 @@ function openKeepAlive(
   return {
     onRequest(request) {
       const limit = needsLeader && { deadlineAt: client.environment.nowMs() + LEADERLESS_MS }
-      const scope = { client, context: { ...sequence.context, ...limit } }
+      const scope = { client, context: { ...sequence.context, ...limit, trace } }
       sequence.add(
         () => keepAlive(scope, request),
         response => outlet.send(response),
@@ -246,9 +248,10 @@ export const METHODS: readonly Method[] = [
     'Auth/Authenticate',
     ['auth/authenticate'],
     [wire.AUTHENTICATE_REQUEST, wire.AUTHENTICATE_RESPONSE],
-    async ({ hub }, { name, password }) => ({
-      token: authenticate(hub.options.tokens, name, password),
-    }),
+    async (visit, { name, password }) => {
+      visit.offered = password
+      return { token: authenticate(visit.hub.options.tokens, name, password) }
+    },
   ),
   unary(
     'Auth/AuthStatus',

@@ -20,6 +20,8 @@ export type StreamHandler<Request> = {
   onRequestsEnd(): void
   /** The stream has ended, from either side. */
   close(): void
+  /** Its watchers, and how long the slowest has been behind. */
+  watching?(nowMs: number): { readonly count: number; readonly behindMs: number }
 }
 
 /** A stream that asks for a leader ends after this long without its group. */

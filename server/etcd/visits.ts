@@ -50,21 +50,50 @@ export async function runUnary(
   decode: () => unknown,
 ): Promise<object> {
   const { hub, connection } = visit
+  const op = opOf(method)
+  const startedAt = hub.options.environment.nowMs()
+  let request: unknown = null
   connection.open += 1
   try {
     if (connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
-    return hub.stamped(await method.run(visit, decoded(decode) as never))
+    request = decoded(decode)
+    const response = await method.run(visit, request as never)
+    hub.usage.onCall(visit, { op, startedAt, request, response })
+    if (visit.context.isCancelled?.()) hub.usage.onFailure(visit, op, 'abandoned')
+    return hub.stamped(response)
   } catch (error) {
+    hub.usage.onCall(identified(visit), { op, startedAt, request, response: null }, error)
     throw hub.toError(error)
   } finally {
     connection.open -= 1
   }
 }
 
+/** Counts the bytes of a call, or of a part of a stream. */
+export function countBytes(visit: Visit, direction: 'bytesIn' | 'bytesOut', bytes: number): void {
+  const totals = visit.hub.usage.totalsOf(visit)
+  if (totals !== null) totals[direction] += bytes
+}
+
+function opOf({ path }: Method): string {
+  return path.slice(path.lastIndexOf('/') + 1)
+}
+
+/** Finds the token of a call that has failed before it needed one. */
+function identified(visit: Visit): Visit {
+  try {
+    if (visit.grant === undefined) requiredGrant(visit)
+  } catch {
+    // Without a token, the failure counts for nobody.
+  }
+  return visit
+}
+
 export class OpenStream implements Outlet<object> {
   isEnded = false
   private readonly visit: Visit
   private readonly sink: Sink
+  private readonly op: string
   private handler: StreamHandler<never> | null = null
   private unsentBytes = 0
   private onDrained: (() => void)[] = []
@@ -73,6 +102,7 @@ export class OpenStream implements Outlet<object> {
   constructor(method: MethodOf<'stream'>, visit: Visit, sink: Sink) {
     this.visit = visit
     this.sink = sink
+    this.op = opOf(method)
     const { tokens } = visit.hub.options
     visit.connection.open += 1
     visit.hub.streams.add(this)
@@ -80,6 +110,7 @@ export class OpenStream implements Outlet<object> {
     this.guarded(() => {
       if (visit.connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
       this.handler = method.open(visit, this)
+      if (visit.grant) visit.hub.usage.streams.set(this.handler, visit.grant)
       if (tokens !== 'open')
         this.stopChecks = tokens.onChange(() => this.guarded(() => requiredGrant(visit)))
     })
@@ -90,6 +121,8 @@ export class OpenStream implements Outlet<object> {
   }
 
   onRequest(decode: () => unknown): void {
+    const totals = this.isEnded ? null : this.visit.hub.usage.totalsOf(this.visit)
+    if (totals !== null) totals.requests += 1
     this.guarded(() => this.handler?.onRequest(decoded(decode) as never))
   }
 
@@ -102,6 +135,7 @@ export class OpenStream implements Outlet<object> {
     for (const bytes of this.sink.encode(this.visit.hub.stamped(response))) {
       const size = WRITE_BYTES + bytes.length
       this.unsentBytes += size
+      countBytes(this.visit, 'bytesOut', bytes.length)
       this.sink.writable.write(bytes, () => {
         this.unsentBytes -= size
         if (!this.isCongested) this.wake()
@@ -115,6 +149,7 @@ export class OpenStream implements Outlet<object> {
 
   end(error: EtcdError | null): void {
     if (this.isEnded) return
+    if (error !== null) this.visit.hub.usage.onError(this.visit, this.op, error)
     this.close()
     this.sink.end(error)
   }
@@ -125,6 +160,7 @@ export class OpenStream implements Outlet<object> {
     this.visit.connection.open -= 1
     this.visit.hub.streams.delete(this)
     this.stopChecks()
+    if (this.handler !== null) this.visit.hub.usage.streams.delete(this.handler)
     this.handler?.close()
     this.wake()
   }

@@ -55,11 +55,7 @@ export class Entries<Served extends KvEntry = KvEntry> implements FeedOptions {
     const { open, traffic } = entry.shared
     this.offered.delete(entry)
     const begun = [...open]
-    await poll(
-      () => begun.filter(one => open.has(one)).length <= traffic.waits.size,
-      Boolean,
-      DRAIN,
-    )
+    await poll(() => begun.filter(one => open.has(one)).length <= traffic.waiting, Boolean, DRAIN)
   }
 
   /** Ends the requests of a replica whose run is over, since their connections may stay. */

@@ -302,11 +302,11 @@ export abstract class Exchange implements Caller {
           traceParent,
           traceState: traceStateOf(this),
           isFailed,
-          tokenName: this.grant?.name,
           childTrace: this.childTrace,
           http: this.httpFacts,
         }
-        traceParent = trace.keep({ ...summarize(), ...request, retried, waitedMs })
+        const summary = { tokenName: this.grant?.name, ...summarize() }
+        traceParent = trace.keep({ ...summary, ...request, retried, waitedMs })
       }
     }
     if (traceParent === null) return NO_HEADERS

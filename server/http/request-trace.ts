@@ -27,7 +27,6 @@ export type CompletedRequest = RequestSummary & {
   /** The request's W3C tracestate, unchanged. */
   readonly traceState?: string | null
   readonly isFailed: boolean
-  readonly tokenName?: string | undefined
   /** The client's report of its earlier attempts. */
   readonly retried?: Retried | null
   /** Names the span if the caller has sampled the request, and has the wait that it reports. */
@@ -50,10 +49,14 @@ export type CallSummary = RequestSummary & {
 export type RequestSummary = {
   /** The operation, such as `get`, `put`, `batch` or `join`. */
   readonly op: string
+  /** By default that of the request's token. */
+  readonly tokenName?: string | undefined
   /** `ok`, or the reason for the failure. */
   readonly outcome: string
   readonly key: ByteString | null
   readonly shard: number | null
+  /** The keyspace of an etcd call. */
+  readonly keyspace?: string | undefined
   /** The keys of a batch or transaction. */
   readonly keys?: () => readonly { readonly key: ByteString; readonly shard: number }[]
   /** The number of operations in a batch. */

@@ -7,6 +7,7 @@ import { OPERATION_NAMES } from '../base/operations.ts'
 import type { Outcomes } from './clients/client-report.ts'
 import { ClientTable, type RefusedRequest } from './clients/client-table.ts'
 import { classOf, type Ending } from './clients/endings.ts'
+import { FrontReports } from './clients/front-reports.ts'
 import type { HttpResponse } from './exchange.ts'
 import type { Grant } from './gate/auth.ts'
 import { PROBLEM_CODES, type ProblemCode } from './gate/problem.ts'
@@ -47,10 +48,12 @@ export function isTimed(op: string): boolean {
 }
 
 /** The operations of a batch. JSON batches also have `cas`: a put with an expected version. */
-export const BATCH_OPS = OPERATION_NAMES.flatMap(op =>
+const KEY_BATCH_OPS = OPERATION_NAMES.flatMap(op =>
   op === 'delete' ? ([op, 'cas'] as const) : [op],
 )
-export type BatchOpName = (typeof BATCH_OPS)[number]
+/** `etcd` is a call in a batch on a keyspace. */
+export const BATCH_OPS = [...KEY_BATCH_OPS, 'etcd'] as const
+export type BatchOpName = (typeof KEY_BATCH_OPS)[number]
 
 /** `ok`, or the problem's code. */
 export const RESPONSE_CODES: readonly string[] = ['ok', ...PROBLEM_CODES]
@@ -121,6 +124,9 @@ export class Traffic {
   readonly watchResets = new Map<string, number>()
   readonly watches = new Set<{ backlog(): WatchBacklog }>()
   readonly clients: ClientTable
+  readonly fronts: FrontReports
+  /** The fronts' polls for changes that are in flight. */
+  polls = 0
   readonly responses: ResponseBudget
   bytesIn = 0
   bytesOut = 0
@@ -146,7 +152,13 @@ export class Traffic {
     this.responses = responses
     this.gid = gid
     this.clients = new ClientTable(gid !== 0)
+    this.fronts = new FrontReports(this.clients)
     this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))
+  }
+
+  /** The requests in flight that wait on purpose, and so are no load. */
+  get waiting(): number {
+    return this.waits.size + this.polls
   }
 
   /** Counts a finished request. `bytesOut` is the size of the response body. */
@@ -248,7 +260,7 @@ export class Traffic {
   }
 
   /** Counts one operation of a batch. */
-  batchOp(op: BatchOpName, code: string | undefined): void {
+  batchOp(op: (typeof BATCH_OPS)[number], code: string | undefined): void {
     count(this.batchCodes.get(op), code)
   }
 

@@ -84,6 +84,7 @@ export async function startShardkv(
           status: cachedFor(READING_MS, () => machine.status()),
           shardCount,
           expiryBacklog: () => machine.dueKeys.backlog(nowMicros()),
+          keyspaces: () => machine.keyspaces.upkeep.figures(),
           shards: events.shards,
           traffic,
           locks,

@@ -124,7 +124,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly views: SnapshotViews
   private readonly feeds: Feeds
   private readonly writes: Writes
-  private readonly keyspaces: Keyspaces
+  readonly keyspaces: Keyspaces
   private readonly sessionExpiry: SessionExpiry
   readonly dueKeys: DueKeys
   private readonly loader: RestoreLoader

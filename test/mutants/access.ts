@@ -607,4 +607,11 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     replace: 'true',
     by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'a volume that missed' },
   },
+  {
+    name: 'top-shows-keyspaces-to-a-reader',
+    file: 'server/telemetry/keys/top-route.ts',
+    find: "grant?.role !== 'admin'",
+    replace: 'false',
+    by: { file: 'test/server/etcd/visibility.test.ts', test: 'top and du show keyspaces' },
+  },
 ]

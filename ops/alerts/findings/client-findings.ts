@@ -120,6 +120,9 @@ export function clientFailures(
         classOf(cause) === 'refused' && {
           action: 'Give it a suitable token with shardctl token create, or stop it.',
         }),
+      ...(cause === 'quota-full' && {
+        action: 'Find its keyspace with shardctl keyspace list, and raise the quota.',
+      }),
     }
   }
 }

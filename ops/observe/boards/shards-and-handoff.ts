@@ -4,6 +4,7 @@ import type { Board, Panel } from '../board.ts'
 import { inCluster, maxBy, rateOf, selected, sumBy, topOf } from '../query.ts'
 import { BALANCER } from './balancer.ts'
 import { HOT_KEYS, TRANSACTIONS, WATCHES } from './keys.ts'
+import { KEYSPACES } from './keyspaces.ts'
 
 const GROUP = 'group {{group}}'
 /** Restricts an expression to leaders, since followers apply changes a little later. */
@@ -206,6 +207,7 @@ export const SHARDS_AND_HANDOFF: Board = {
     HOT_KEYS,
     TRANSACTIONS,
     WATCHES,
+    KEYSPACES,
     BALANCER,
   ],
 }

@@ -1,14 +1,17 @@
-// `shardctl du`: the keys and bytes of the largest folders below a prefix.
+// `shardctl du`: the keys and bytes of the largest folders below a prefix, and of the keyspaces.
 
 import type { Command } from 'commander'
 import { LIST_KEYS_MAX } from '../../../server/base/limits.ts'
-import type { Size, Sizes } from '../../../server/client/clerk.ts'
+import { ShardglassError, type Size } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { bytesText } from '../../views/format.ts'
 import { caveatsOf, keysText, marked } from '../../views/sizes-text.ts'
+import { catalogOf } from '../keyspaces/commands.ts'
+import { type FolderSizes, sizesIn } from '../keyspaces/sizes.ts'
 import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 
-type DuFlags = { readonly delimiter: string; readonly limit: string }
+type DuFlags = { readonly delimiter: string; readonly limit: string; readonly keyspace?: string }
+type KeyspaceSize = { readonly name: string; readonly keys: number; readonly bytes: number }
 
 export function addDuCommand(program: Command, run: Run): void {
   program
@@ -16,6 +19,7 @@ export function addDuCommand(program: Command, run: Run): void {
     .description('print the keys and bytes of the largest folders; ~ marks an estimate')
     .option('--delimiter <text>', "the text that ends a folder's name", '/')
     .option('--limit <n>', `the number of folders, up to ${LIST_KEYS_MAX}`, '20')
+    .option('--keyspace <name>', 'the folders of this keyspace, which reads all its keys')
     .action(run(du))
 }
 
@@ -24,8 +28,16 @@ async function du(session: Session, prefix: string | undefined, flags: DuFlags):
   const limit = wholeNumber(flags.limit, '--limit', 1)
   if (limit > LIST_KEYS_MAX) throw new UsageError(`--limit must be at most ${LIST_KEYS_MAX}`)
   if (delimiter === '') throw new UsageError('--delimiter must not be empty')
-  const sizes = await session.clerk.sizes({ prefix: prefix ?? '', delimiter, limit })
-  show(session, sizes, tableOf(sizes))
+  const query = { prefix: prefix ?? '', delimiter, limit }
+  if (flags.keyspace !== undefined) {
+    const sizes = await sizesIn(session, flags.keyspace, query)
+    show(session, sizes, tableOf(sizes))
+    return CODE.ok
+  }
+  const sizes = await session.clerk.sizes(query)
+  const keyspaces = query.prefix === '' ? await keyspaceSizes(session) : []
+  if (keyspaces.length === 0) show(session, sizes, tableOf(sizes))
+  else show(session, { ...sizes, keyspaces }, `${tableOf(sizes)}\n\n${keyspacesText(keyspaces)}`)
   if (session.isJson) return CODE.ok
   for (const caveat of caveatsOf(sizes)) say(caveat)
   if (sizes.folders.length === 0 && sizes.direct.keys > 0)
@@ -33,9 +45,45 @@ async function du(session: Session, prefix: string | undefined, flags: DuFlags):
   return CODE.ok
 }
 
-function tableOf({ folders, others, direct, total }: Sizes): string {
+/** The largest first. There are none for a token that is no admin's, or below cluster version 6. */
+async function keyspaceSizes(session: Session): Promise<readonly KeyspaceSize[]> {
+  try {
+    const { keyspaces } = await catalogOf(session).list()
+    for (const { name, problem } of keyspaces)
+      if (problem !== null && !session.isJson) say(`The keyspace ${name} is missing: ${problem}`)
+    return keyspaces
+      .flatMap(({ name, status }) =>
+        status?.bytes ? { name, keys: status.keys, bytes: status.bytes } : [],
+      )
+      .sort((one, other) => other.bytes - one.bytes)
+  } catch (error) {
+    if (!(error instanceof ShardglassError)) throw error
+    const isExpected = error.status === 403 || error.status === 409
+    if (!isExpected && !session.isJson) say(`Keyspaces are missing: ${error.detail}`)
+    return []
+  }
+}
+
+function keyspacesText(keyspaces: readonly KeyspaceSize[]): string {
+  const total = keyspaces.reduce((sum, { bytes }) => sum + bytes, 0)
+  const rows = keyspaces.map(({ name, keys, bytes }) =>
+    lineOf([
+      bytesText(bytes),
+      keysText({ keys, bytes, isEstimate: false }),
+      shareOf(bytes, total),
+      name,
+    ]),
+  )
+  return [lineOf(['SIZE', 'KEYS', 'SHARE', 'KEYSPACE, WITH ITS HISTORY']), ...rows].join('\n')
+}
+
+function shareOf(bytes: number, total: number): string {
+  return total === 0 ? '-' : `${((100 * bytes) / total).toFixed(1)}%`
+}
+
+function tableOf({ folders, others, direct, total }: FolderSizes): string {
   const row = (size: Size, name: string): string => {
-    const share = total.bytes === 0 ? '-' : `${((100 * size.bytes) / total.bytes).toFixed(1)}%`
+    const share = shareOf(size.bytes, total.bytes)
     return lineOf([marked(size, bytesText(size.bytes)), keysText(size), share, name])
   }
   return [

@@ -68,7 +68,7 @@ function withSettings(command: Command): Command {
     .option('--retention <duration>', 'compact older history, or never (at first: 1h)')
 }
 
-function catalogOf({ clerk, shardmasters, timeoutMs }: Session): Catalog {
+export function catalogOf({ clerk, shardmasters, timeoutMs }: Session): Catalog {
   return new Catalog({
     link: linkOf(clerk),
     shardmasters,

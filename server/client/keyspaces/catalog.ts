@@ -80,7 +80,7 @@ export class Catalog {
     const { id } = await this.record(name)
     const isNew = (await this.statusOf(id)) === null
     if (isNew || settings.quota !== null || settings.retentionMs !== null)
-      expected('done', await this.call(id, { type: 'configure', creates: true, ...settings }))
+      expected('done', await this.call(id, { type: 'configure', creates: true, name, ...settings }))
     // A concurrent delete may have dropped the keyspace just before, and must not hide the new one.
     if (isNew && id !== DEFAULT_KEYSPACE.id) await this.write({ name, id, isDeleted: false }, null)
     return { keyspace: await this.describe({ name, id }), isNew }
@@ -95,7 +95,12 @@ export class Catalog {
 
   async configure(name: string, settings: Settings): Promise<ListedKeyspace> {
     const keyspace = await this.resolve(name)
-    const result = await this.call(keyspace.id, { type: 'configure', creates: false, ...settings })
+    const result = await this.call(keyspace.id, {
+      type: 'configure',
+      creates: false,
+      name,
+      ...settings,
+    })
     if (isMissing(result)) throw notFound(name)
     expected('done', result)
     return this.describe(keyspace)

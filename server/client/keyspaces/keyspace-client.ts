@@ -18,6 +18,7 @@ import {
 import { encode } from '../../shardkv/keyspaces/form.ts'
 import type { Result } from '../../shardkv/keyspaces/results.ts'
 import { hasCode, ShardglassError } from '../problem.ts'
+import { CALLERS_BYTES_MAX, type CallTrace, callerBytes } from '../trace/callers.ts'
 import type { Link } from './link.ts'
 
 /** Time and chance, which the simulation replaces. */
@@ -36,10 +37,13 @@ export type CallContext = {
   readonly deadlineAt?: number
   /** Whether the caller has gone. Its call is then not sent. */
   readonly isCancelled?: () => boolean
+  readonly trace?: CallTrace | null | undefined
 }
 
 export type KeyspaceClientOptions = {
   readonly id: number
+  /** The keyspace's name, for spans. */
+  readonly name?: string
   readonly caller: string | null
   readonly link: Link
   readonly environment: Environment
@@ -127,11 +131,13 @@ export class KeyspaceClient {
     const now = this.environment.nowMs()
     const batch: Waiting[] = []
     let bytes = 0
+    let traceBytes = 0
     while (batch.length < KEYSPACE_CALLS_MAX) {
       const next = lane.queue.shift()
       if (next === undefined) break
       bytes += next.encoded.length
-      if (bytes > BATCH_BYTES && batch.length > 0) {
+      if (next.context.trace) traceBytes += callerBytes(next.context.trace)
+      if ((bytes > BATCH_BYTES || traceBytes > CALLERS_BYTES_MAX) && batch.length > 0) {
         lane.queue.unshift(next)
         break
       }
@@ -146,14 +152,19 @@ export class KeyspaceClient {
 
   /** Settles the calls that have run or failed, and returns the others. */
   private async send(batch: readonly Waiting[], session: Session | null): Promise<Waiting[]> {
-    const { id, caller, link } = this.options
+    const { id, name, caller, link } = this.options
+    const isTraced = batch.some(({ context }) => context.trace)
     const writer = new ByteWriter().uint(batch.length)
     for (const { encoded } of batch) writer.raw(encoded)
     const deadlineAt = Math.max(...batch.map(waiting => waiting.deadlineAt))
     try {
       const results = await link({
         id,
+        name,
         caller,
+        traces: isTraced
+          ? batch.map(({ context }) => ({ trace: context.trace ?? null }))
+          : undefined,
         calls: writer.done(),
         session: session && {
           client: session.client,

@@ -14,8 +14,12 @@ import { errorOf, isAboutAddress, notUnderstood, readProblem } from '../problem.
 import { KEYS_PROBE } from '../routing/fallback.ts'
 import { ROUTED_ACCESS, type RoutedAccess } from '../routing/routed-access.ts'
 import type { Target } from '../routing/router.ts'
+import { type CallTrace, callersHeaders } from '../trace/callers.ts'
 
 export const KEYSPACE_PATH = '/v1/keyspace-calls'
+export const USAGE_PATH = '/v1/keyspace-usage'
+/** Names the keyspace, for spans. */
+export const KEYSPACE_HEADER = 'shardglass-keyspace'
 /** Names the token for which the front calls. Nodes believe it only beside the peer token. */
 export const CALLER_HEADER = 'shardglass-caller'
 
@@ -25,7 +29,10 @@ export const AS_PEER = { [KEYS_PROBE]: { method: 'POST', path: KEYSPACE_PATH } }
 export type Batch = {
   /** The keyspace. */
   readonly id: number
+  readonly name?: string | undefined
   readonly calls: Uint8Array
+  /** The trace context of each call; absent if none has one. */
+  readonly traces?: readonly { readonly trace: CallTrace | null }[] | undefined
   /** Null unless the batch is logged. */
   readonly session: RequestId | null
   readonly caller: string | null
@@ -34,23 +41,52 @@ export type Batch = {
   readonly isLongPoll: boolean
 }
 
-/** Resolves to one result per call. Rejects with a ShardglassError. */
-export type Link = (batch: Batch) => Promise<readonly Result[]>
+export type Link = {
+  /** Resolves to one result per call. Rejects with a ShardglassError. */
+  (batch: Batch): Promise<readonly Result[]>
+  /** Sends a front's report to a node, at most once. Never rejects. */
+  report?(body: Uint8Array): Promise<void>
+}
 
 type Results = readonly Result[]
 
+const MEDIA_TYPE = 'application/octet-stream'
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 /** Waiting does not help these, and the caller has to tell its own clients. */
 const FINAL_CODES = new Set(['restoring', 'shard-lost', 'disk-full'])
+const REPORT_ATTEMPTS_MAX = 4
+const REPORT_TIMEOUT_MS = 2_000
 
 export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }): Link {
   const access = clerk[ROUTED_ACCESS]()
-  return batch => {
+  const link: Link = batch => {
     const time = new CallTime(batch.timeoutMs, undefined)
     return untilDone(time, async () => {
       const step = await attempt(access, batch, time)
       return step.type === 'again' && batch.isLongPoll ? { ...step, type: 'failed' } : step
     })
+  }
+  link.report = reporterOf(access)
+  return link
+}
+
+/** Stays with one node while that responds, since two would both list the front's watchers. */
+function reporterOf(access: RoutedAccess): (body: Uint8Array) => Promise<void> {
+  const { router, connections } = access
+  const limits = { timeoutMs: REPORT_TIMEOUT_MS }
+  let base = ''
+  return async body => {
+    const headers = { authorization: `Bearer ${access.token}`, 'content-type': MEDIA_TYPE }
+    const nodes = await router.nodes(limits).catch((): readonly string[] => [])
+    for (let left = Math.min(nodes.length, REPORT_ATTEMPTS_MAX); left > 0; left--) {
+      if (!nodes.includes(base)) base = nodes[0] ?? ''
+      const request = { method: 'POST', path: USAGE_PATH, headers, body } as const
+      const answer = await connections.exchange(base, request, limits)
+      if (answer.type === 'answer' && answer.status === 204) return
+      base = nodes[(nodes.indexOf(base) + 1) % nodes.length] ?? ''
+      router.onNodeFailed()
+      if (answer.type === 'failed' && !answer.isDefinite) return
+    }
   }
 }
 
@@ -82,14 +118,16 @@ async function attempt(
 
 function requestOf(
   { router, token }: RoutedAccess,
-  { id, calls, session, caller }: Batch,
+  { id, name, calls, traces, session, caller }: Batch,
   target: Target,
   time: CallTime,
 ): Exchange {
   const headers = {
     authorization: `Bearer ${token}`,
-    'content-type': 'application/octet-stream',
+    'content-type': MEDIA_TYPE,
     ...(caller !== null && { [CALLER_HEADER]: caller }),
+    ...(name && { [KEYSPACE_HEADER]: name }),
+    ...(traces && callersHeaders(traces)),
     ...(session !== null && {
       'idempotency-key': `${session.client}/${session.number}`,
       'shardglass-acked': String(session.acked),

@@ -79,7 +79,7 @@ function activeTrace(): CallTrace | null {
 }
 
 /** Ignores an invalid context, as the W3C standard requires. */
-function sampled(traceParent: unknown, state: unknown): CallTrace | null {
+export function sampled(traceParent: unknown, state: unknown): CallTrace | null {
   if (typeof traceParent !== 'string' || !SAMPLED_PARENT.test(traceParent)) return null
   const traceState = typeof state === 'string' && TRACE_STATE.test(state) ? state : ''
   return { traceParent, traceState, waitedMs: 0 }

@@ -133,6 +133,7 @@ export class Feed {
   }
 
   private startCatchUp(watcher: Watcher): void {
+    watcher.behindAt = this.client.environment.nowMs()
     this.catchUp(watcher).catch(error => watcher.owner.fail(error))
   }
 

@@ -90,6 +90,13 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     for (const watcher of this.watchers.values()) this.drop(watcher)
   }
 
+  watching(nowMs: number): { readonly count: number; readonly behindMs: number } {
+    let behindAt = nowMs
+    for (const watcher of this.watchers.values())
+      if (watcher.state === 'behind') behindAt = Math.min(behindAt, watcher.behindAt)
+    return { count: this.watchers.size, behindMs: nowMs - behindAt }
+  }
+
   private async status(): Promise<Status> {
     const { client, needsLeader } = this.options
     const { environment } = client

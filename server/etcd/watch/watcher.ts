@@ -60,6 +60,8 @@ export class Watcher {
   readonly owner: Owner
   /** `live`: the feed delivers to it. `behind`: it reads its own pages. */
   state: 'behind' | 'live' | 'ended' = 'behind'
+  /** When it last fell behind, in ms of `nowMs`. */
+  behindAt = 0
   /** It needs no change before this revision. While it is live, the feed may be further. */
   next: number
   /** It has been sent no event since the last periodic report of progress was due. */

@@ -115,8 +115,8 @@ export class ClientCounters {
     this.totals.bytesOut += bytes
   }
 
-  onWatchEnded(): void {
-    this.watches -= 1
+  onWatchEnded(count = 1): void {
+    this.watches -= count
     this.usedAt = performance.now()
   }
 

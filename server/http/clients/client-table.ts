@@ -71,18 +71,33 @@ export class ClientTable {
   refuse(request: RefusedRequest, isForbidden: boolean, nowMs: number): void {
     const { op, remoteAddress: address } = request
     const entry = this.tokens?.entryOf(request)
+    const hasEnded = entry !== undefined && tokenState(entry, Date.now()) !== 'valid'
+    // Peers report their own rejections, and tools try routes to learn what their token may do.
+    if ((op === 'other' && !hasEnded) || (isForbidden && entry === undefined)) return
+    this.addRefusals(entry, { op, address }, { count: 1, nowMs, isForbidden })
+  }
+
+  /** `entry` is the token that was presented, if it is known. */
+  addRefusals(
+    entry: TokenEntry | undefined,
+    { op, address }: Pick<ClientRefusal, 'op' | 'address'>,
+    { count, nowMs, isForbidden }: { count: number; nowMs: number; isForbidden?: boolean },
+  ): void {
     const at = Date.now()
     const state = entry === undefined ? 'unknown' : tokenState(entry, at)
     const hasEnded = state === 'expired' || state === 'revoked'
-    // Peers report their own rejections, and tools try routes to learn what their token may do.
-    if ((op === 'other' && !hasEnded) || (isForbidden && entry === undefined)) return
     const name = entry?.name ?? UNKNOWN_CLIENT
     const client = this.named(name)
     client.advance(nowMs)
-    client.totals.requests += 1
-    client.totals.refused += 1
+    client.totals.requests += count
+    client.totals.refused += count
     if (entry !== undefined)
-      this.addFailures(client, isForbidden ? 'forbidden' : 'unauthorized', 1, nowMs)
+      this.addFailures(
+        client,
+        (isForbidden ?? !hasEnded) ? 'forbidden' : 'unauthorized',
+        count,
+        nowMs,
+      )
     const endedAt = hasEnded ? (entry?.revoked?.at ?? entry?.expiresAt ?? null) : null
     const reason = state === 'valid' ? 'forbidden' : state
     client.lastRefusal = { at, reason, endedAt, op, address }
@@ -119,7 +134,7 @@ export class ClientTable {
     if (this.servesKeys || classOf(cause) === 'refused') client.addRecent(cause, count, nowMs)
   }
 
-  private named(name: string): ClientCounters {
+  named(name: string): ClientCounters {
     const known = this.byName.get(name)
     if (known !== undefined) return known
     if (this.byName.size >= CLIENTS_MAX) this.forgetIdlest()

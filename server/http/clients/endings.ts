@@ -40,6 +40,9 @@ export const ENDINGS = {
   tls: ['rejected', 'the TLS handshake failed'],
   'request-mismatch': ['rejected', 'Idempotency-Key reused for a different request'],
   'headers-too-large': ['rejected', 'URL or headers too large'],
+  'quota-full': ['rejected', "the keyspace's quota is full"],
+  'no-keyspace': ['rejected', 'the keyspace does not exist'],
+  unsupported: ['rejected', "a call of etcd's protocol that the front does not serve"],
   'watch-other-cluster': ['rejected', "a watch resumed with another cluster's cursor"],
   'watch-other-key': ['rejected', "a watch resumed with another key's cursor"],
 

@@ -24,7 +24,7 @@ import { sizesRoute } from '../sizes/sizes-route.ts'
 import type { ClusterFeed } from '../watch/cluster-feed.ts'
 import { backupRoute } from './backup-route.ts'
 import { type KeyCall, keyRoutes } from './key-routes.ts'
-import { keyspaceRoute } from './keyspace-route.ts'
+import { keyspaceRoute, keyspaceUsageRoute } from './keyspace-route.ts'
 import { atomicRoute } from './kv-atomic.ts'
 import { batchRoute } from './kv-batch.ts'
 import { deletePrefixRoute } from './kv-delete-prefix.ts'
@@ -54,6 +54,7 @@ export function kvRoutes(feed: ClusterFeed): readonly Route<KvRoutesOptions>[] {
     ...lockRoutes(watches),
     backupRoute(),
     keyspaceRoute(),
+    keyspaceUsageRoute(),
   ]
 }
 

@@ -9,22 +9,26 @@ import type { Editor, View } from './editor.ts'
 import { failed, type Header, initialHeader, revisionFailure, skipTo, statusOf } from './header.ts'
 import { changesFrom } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
-import { type Result, resultForm } from './results.ts'
+import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
 import { runTxn } from './txn.ts'
 
 /** With this much in its reply a batch ends, since a session has to keep that reply. */
 const REPLY_BYTES = 1024 * 1024
 const AGAIN: Result = { type: 'again' }
 
-/** Returns the encoded results. The first call runs unless the budget is spent already. */
+/** Returns the results in `resultsForm`. The first call runs unless the budget is spent already. */
 export function runBatch(
   calls: readonly Call[],
   budget: Budget,
   run: (call: Call) => Result,
 ): Uint8Array {
   const writer = new ByteWriter().uint(calls.length)
-  for (const call of calls)
-    resultForm.write(writer, budget.isSpent || writer.size > REPLY_BYTES ? AGAIN : run(call))
+  const verdicts = calls.map(call => {
+    const result = budget.isSpent || writer.size > REPLY_BYTES ? AGAIN : run(call)
+    resultForm.write(writer, result)
+    return verdictOf(result)
+  })
+  for (const verdict of verdicts) writer.u8(VERDICTS.indexOf(verdict))
   return writer.doneUnpooled()
 }
 
@@ -87,6 +91,7 @@ function write(editor: Editor, call: Call, total: Budget): Result {
     }
     case 'configure':
       header.exists = true
+      header.name = call.name || header.name
       header.quota = call.quota ?? header.quota
       header.retentionMs = call.retentionMs ?? header.retentionMs
       if (header.retentionMs === 0) header.marks = []

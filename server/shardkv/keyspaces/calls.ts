@@ -11,6 +11,7 @@ import {
   TTL_MS_MAX,
   TXN_OPS_MAX,
 } from '../../base/limits.ts'
+import { KEYSPACE_NAME } from '../../base/tokens.ts'
 import type { RequestId } from '../../replica/session.ts'
 import * as form from './form.ts'
 
@@ -96,6 +97,8 @@ export type Call =
   | {
       readonly type: 'configure'
       readonly creates: boolean
+      /** Only metrics and `top` use it. Without one, the name stays. */
+      readonly name?: string
       readonly quota: number | null
       readonly retentionMs: number | null
     }
@@ -129,6 +132,10 @@ const SUB_MAX = 2 ** 32 - 1
 const WAIT_MS_MAX = 60_000
 
 export const boundForm = form.byteString(BOUND_BYTES_MAX)
+export const nameForm = form.checked(
+  form.byteString(Number.POSITIVE_INFINITY),
+  name => name === '' || KEYSPACE_NAME.test(name),
+)
 export const positionForm = form.struct<Position>({
   revision: form.uint,
   sub: form.uintUpTo(SUB_MAX),
@@ -201,6 +208,7 @@ export const callForm = form.union<Call>({
   leases: { from: form.nullable(lease) },
   configure: {
     creates: form.flag,
+    name: { ...nameForm, write: (writer, name = '') => nameForm.write(writer, name) },
     quota: form.nullable(form.uint),
     retentionMs: form.nullable(form.uintUpTo(TTL_MS_MAX)),
   },
@@ -258,6 +266,15 @@ export function addsData(call: Call): boolean {
 function hasOp({ success, failure }: Txn, matches: (op: Op) => boolean): boolean {
   const isFound = (op: Op): boolean => (op.type === 'txn' ? hasOp(op, matches) : matches(op))
   return success.some(isFound) || failure.some(isFound)
+}
+
+/** The key that stands for a call in `top` and in spans: the first that it names. */
+export function keyOf(call: Call | Op): ByteString | null {
+  if (call.type === 'put') return call.key
+  if (call.type === 'scan' || call.type === 'delete') return call.from
+  if (call.type !== 'txn') return null
+  const first = call.success[0] ?? call.failure[0]
+  return call.compares[0]?.from ?? (first === undefined ? null : keyOf(first))
 }
 
 /** A transaction of these operations, without a condition. */

@@ -2,9 +2,9 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import { DEFAULT_KEYSPACE } from '../../base/keyspace-rows.ts'
+import { CATALOG_ID, DEFAULT_KEYSPACE } from '../../base/keyspace-rows.ts'
 import type { Rules } from '../../base/rules.ts'
-import { boundForm, type Position, positionForm, type Span } from './calls.ts'
+import { boundForm, nameForm, type Position, positionForm, type Span } from './calls.ts'
 import * as form from './form.ts'
 import type { Failure, ResultOf, Status } from './results.ts'
 
@@ -40,6 +40,8 @@ export type Header = {
   bytes: number
   quota: number
   retentionMs: number
+  /** '' if it was given none. */
+  name: string
 }
 
 const { uint, nullable } = form
@@ -63,6 +65,7 @@ export const headerForm = form.struct<Header>({
   bytes: uint,
   quota: uint,
   retentionMs: uint,
+  name: nameForm,
 })
 
 /** Keeps a raised revision to 14 digits, which is all that some JSON encoders write exactly. */
@@ -89,7 +92,14 @@ export function initialHeader(id: number, rules: Rules): Header {
     bytes: 0,
     quota: rules.keyspaceQuota,
     retentionMs: rules.keyspaceRetentionMs,
+    name: '',
   }
+}
+
+/** No keyspace's own name has parentheses. */
+export function nameOf(id: number, { name }: Header): string {
+  if (id === DEFAULT_KEYSPACE.id) return DEFAULT_KEYSPACE.name
+  return name || `(${id === CATALOG_ID ? 'catalog' : id})`
 }
 
 /**

@@ -4,7 +4,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { type ByteString, fnv1aBytes } from '../../base/bytes.ts'
-import { rowPrefix } from '../../base/keyspace-rows.ts'
+import { ROW_MARK, rowPrefix } from '../../base/keyspace-rows.ts'
 import type { Applied, MachineContext, Taken } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
@@ -17,12 +17,13 @@ import { encodeCommand } from '../wire/command.ts'
 import type { KeyReply, ShardkvReply } from '../wire/reply.ts'
 import { runBatch, runRead, runWrite } from './batch.ts'
 import { Budget, BYTES_PER_COST, sliceBudget, WRITE_COST } from './budget.ts'
-import { decodeCalls, isLogged, type KeyspaceRequest, kindOf } from './calls.ts'
+import { type Call, decodeCalls, isLogged, type KeyspaceRequest, keyOf, kindOf } from './calls.ts'
 import type { KeyspaceCommand } from './command.ts'
 import { Editor } from './editor.ts'
-import { compactExpired, type Header, initialHeader, mark, raiseFloor } from './header.ts'
+import { compactExpired, type Header, initialHeader, mark, nameOf, raiseFloor } from './header.ts'
 import { expireLeases } from './leases.ts'
 import { Polls } from './polls.ts'
+import { type Result, verdictOf } from './results.ts'
 import { Rows, RowWriter } from './rows.ts'
 import { sweep, wipe } from './sweep.ts'
 import { Upkeep } from './upkeep.ts'
@@ -30,6 +31,7 @@ import { Upkeep } from './upkeep.ts'
 type Context = MachineContext<ShardkvReply>
 type CommandOf<Type> = Extract<KeyspaceCommand, { type: Type }>
 type Place = { readonly applied: Applied; readonly transaction: StoreTransaction }
+type Sample = (call: Call, result: Result, isWrite: boolean) => Result
 
 type Dependencies = {
   readonly state: GroupState
@@ -131,7 +133,10 @@ export class Keyspaces {
     const view = { rows, header, rules, time: state.timeAt(shard, context.now.micros) }
     const servedSince = this.upkeep.servedSince(request.id) + state.shard(shard).timeOffset
     const budget = sliceBudget(rules)
-    const value = runBatch(calls, budget, call => runRead(view, call, servedSince, budget))
+    const sample = this.samplerOf(request.id, shard, header, context)
+    const value = runBatch(calls, budget, call =>
+      sample(call, runRead(view, call, servedSince, budget), false),
+    )
     state.stepReads.add(budget.spent * BYTES_PER_COST, context)
     if (request.kind === 'read') loads.onKeyspaceCalls(shard, calls.length)
     return { type: 'ok', version: 0, value, slot: state.slot }
@@ -218,7 +223,10 @@ export class Keyspaces {
     if (calls === null || !isLogged(kindOf(calls[0]))) return MALFORMED
     if (this.isBusy(editor.header, shard, kindOf(calls[0]) === 'write')) return BUSY
     const { budget } = this.slot
-    const value = runBatch(calls, budget, call => runWrite(editor, call, budget))
+    const sample = this.samplerOf(command.id, shard, editor.header, context)
+    const value = runBatch(calls, budget, call =>
+      sample(call, runWrite(editor, call, budget), true),
+    )
     const reply = { type: 'ok', version: 0, value, slot: applied.slot } as const
     if (session.isNew) state.sessions.add(shard, 1)
     const { size } = session
@@ -228,6 +236,21 @@ export class Keyspaces {
     state.outcomes.add(reply)
     loads.onKeyspaceCalls(shard, calls.length)
     return reply
+  }
+
+  /** Offers each transaction's key to the hot and contended keys, and passes its result on. */
+  private samplerOf(id: number, shard: number, header: Header, context: Context): Sample {
+    return (call, result, isWrite) => {
+      if (call.type !== 'txn' || result.type !== 'done' || !context.isLeader) return result
+      // As for native keys, a transaction that expected no key has no conflict.
+      const isConflict =
+        isWrite &&
+        verdictOf(result) === 'unmet' &&
+        call.compares.some(({ target, number }) => target === 'value' || number > 0n)
+      const key = (): ByteString => `${ROW_MARK}${nameOf(id, header)}:${keyOf(call) ?? ''}`
+      this.dependencies.loads.onKeyspaceKey(shard, { key, isWrite, isConflict }, context)
+      return result
+    }
   }
 
   private applyUpkeep(command: CommandOf<'keyspaceUpkeep'>, editor: Editor, shard: number): null {

@@ -161,4 +161,36 @@ export const resultForm = form.union<Result>({
   },
 })
 
-export const resultsForm = list(resultForm)
+const resultList = list(resultForm)
+
+/** What became of a call. `unmet` is a transaction whose comparisons failed. */
+export const VERDICTS = ['ok', 'unmet', 'again', ...FAILURES] as const
+export type Verdict = (typeof VERDICTS)[number]
+
+/** A byte for each result's verdict follows the list, so that a node counts without decoding. */
+export const resultsForm: form.Form<readonly Result[]> = {
+  write(writer, results) {
+    resultList.write(writer, results)
+    for (const result of results) writer.u8(VERDICTS.indexOf(verdictOf(result)))
+  },
+  read(reader, depth) {
+    const results = resultList.read(reader, depth)
+    reader.raw(results.length)
+    return results
+  },
+}
+
+export function verdictOf(result: Result): Verdict {
+  if (result.type === 'failed') return result.failure
+  if (result.type === 'again') return 'again'
+  const outcome = result.type === 'done' ? result.outcome : null
+  return outcome?.type === 'txn' && !outcome.isMet ? 'unmet' : 'ok'
+}
+
+/** The verdicts in the encoded results of `count` calls. */
+export function verdictsIn(encoded: Uint8Array, count: number): readonly Verdict[] {
+  const verdicts: Verdict[] = []
+  for (let at = encoded.length - count; at < encoded.length; at++)
+    verdicts.push(VERDICTS[encoded[at] ?? 0] ?? 'malformed')
+  return verdicts
+}

@@ -2,14 +2,14 @@
 // delete, for leases and history that expire, and for sweeps. A group has one such command in flight,
 // and an idle keyspace needs none. Nothing here is replicated.
 
-import { keyspaceOfRow, ROW_MARK, rowPrefix } from '../../base/keyspace-rows.ts'
+import { CATALOG_ID, keyspaceOfRow, ROW_MARK, rowPrefix } from '../../base/keyspace-rows.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { prefixRange, type StoreReader } from '../../base/store.ts'
 import { dataKey } from '../layout.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
-import { type Header, retainedUntil } from './header.ts'
+import { type Header, nameOf, retainedUntil } from './header.ts'
 import { firstTimerAt } from './leases.ts'
 import { Rows } from './rows.ts'
 
@@ -23,7 +23,11 @@ type Plan = {
   /** The revision that the next sweep goes to, and when it may begin. */
   sweepTo: number
   sweepAt: number
+  /** As it was last read or written; null until then. */
+  header: Header | null
 }
+
+export type KeyspaceFigures = Readonly<Pick<Header, 'name' | 'revision' | 'bytes' | 'quota'>>
 
 const NEVER = Number.POSITIVE_INFINITY
 const NOW = Number.NEGATIVE_INFINITY
@@ -65,10 +69,23 @@ export class Upkeep {
     return this.plans.get(id)?.servedSince ?? 0
   }
 
+  /** The keyspaces that this replica serves as the leader. */
+  figures(): readonly KeyspaceFigures[] {
+    const { state } = this
+    return [...this.plans].flatMap(([id, { header }]) => {
+      const shard = state.shardOfKey(rowPrefix(id))
+      const isHere = shard !== null && isServed(state.shard(shard))
+      if (!isHere || !header?.exists || id === CATALOG_ID) return []
+      const { revision, bytes, quota } = header
+      return { name: nameOf(id, header), revision, bytes, quota }
+    })
+  }
+
   /** Notes what a command has left to do. `dueAt` is the earliest expiry that it has set. */
   onChanged(id: number, shard: number, header: Header, dueAt: number): void {
     const plan = this.planOf(id)
     const { time } = this.state
+    plan.header = header
     this.schedule(plan, Math.min(plan.at, this.nextWork(plan, shard, header, dueAt, time.latest)))
   }
 
@@ -149,6 +166,7 @@ export class Upkeep {
       this.plans.delete(id)
       return NEVER
     }
+    plan.header = header
     if (header.floor < state.epochOf(shard)) return NOW
     return this.nextWork(plan, shard, header, firstTimerAt({ rows, header }), time)
   }
@@ -166,7 +184,13 @@ export class Upkeep {
   }
 
   private planOf(id: number): Plan {
-    const plan = this.plans.get(id) ?? { at: NEVER, servedSince: 0, sweepTo: 0, sweepAt: NEVER }
+    const plan = this.plans.get(id) ?? {
+      at: NEVER,
+      servedSince: 0,
+      sweepTo: 0,
+      sweepAt: NEVER,
+      header: null,
+    }
     this.plans.set(id, plan)
     return plan
   }

@@ -52,6 +52,17 @@ export class Loads {
     this.add(shard, count)
   }
 
+  /** `key` returns ROW_MARK and `keyspace:key`, which is built only for a sample. */
+  onKeyspaceKey(
+    shard: number,
+    { key, isWrite, isConflict }: { key(): ByteString; isWrite: boolean; isConflict: boolean },
+    context: Context,
+  ): void {
+    const weight = this.sampler.weigh(context.now.micros)
+    if (weight > 0) context.event({ type: 'keySampled', shard, key: key(), isWrite, weight })
+    if (isConflict) context.event({ type: 'keyConflicted', shard, key: key() })
+  }
+
   private sample(shard: number, key: ByteString, isWrite: boolean, context: Context): void {
     const weight = this.sampler.weigh(context.now.micros)
     if (weight > 0) context.event({ type: 'keySampled', shard, key, isWrite, weight })

@@ -2,6 +2,7 @@
 // per second, summed on request. No other part of telemetry keeps key names.
 
 import type { ByteString } from '../../base/bytes.ts'
+import { isRow } from '../../base/keyspace-rows.ts'
 import type { KeyEvent } from '../../shardkv/load/key-event.ts'
 import {
   addStats,
@@ -47,6 +48,8 @@ export type KeyQuery = {
    * Reports only keys with this prefix. Shard totals are then omitted, as they cover other keys.
    */
   readonly prefix?: ByteString
+  /** Omits the keys of keyspaces, each of which is ROW_MARK and `keyspace:key`. */
+  readonly isNative?: boolean
 }
 
 export class KeyActivity {
@@ -66,12 +69,13 @@ export class KeyActivity {
   /**
    * Sums the window into a report. Its keys are byte strings, and `limit` does not cut `shards`.
    */
-  report({ limit, shard: only, prefix = '' }: KeyQuery, micros: number): KeyReport {
+  report({ limit, shard: only, prefix = '', isNative }: KeyQuery, micros: number): KeyReport {
     this.tableAt(micros)
     const perSecond = 1 / (KEY_WINDOW_SECONDS - 1 + ((micros / SECOND) % 1))
     const isWanted = (shard: number): boolean => only === undefined || shard === only
     const rows = [...this.sumKeys(perSecond)]
       .filter(([key, entry]) => isWanted(entry.shard) && key.startsWith(prefix) && isNotable(entry))
+      .filter(([key]) => !(isNative && isRow(key)))
       .map(([key, entry]) => {
         const load = isMeasured(entry) ? {} : { reads: 0, writes: 0 }
         return { key, shard: entry.shard, ...entry.stats, ...load }

@@ -1,7 +1,7 @@
 // The body of `GET /v1/top`, and what counts as a hot or a contended key.
 
 import { anyInteger, anyList, anyText } from '../../base/lenient-schema.ts'
-import { described, measured, object, type ValueOf } from '../../base/schema.ts'
+import { described, measured, object, optional, type ValueOf } from '../../base/schema.ts'
 
 /** All statistics are means over this window. */
 export const KEY_WINDOW_SECONDS = 10
@@ -29,7 +29,8 @@ const shardFields = {
   lockWaits: described(measured, "waits for a transaction's lock, per second"),
   waiters: described(measured, 'mean number of requests waiting for such a lock'),
 }
-const keyRows = anyList(object({ key: anyText, ...shardFields }))
+const keyspace = optional(described(anyText, 'set for an etcd key, which reads keyspace:key'))
+const keyRows = anyList(object({ key: anyText, keyspace, ...shardFields }))
 
 export const keyReport = object({
   seconds: measured,

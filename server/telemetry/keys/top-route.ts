@@ -1,7 +1,9 @@
 // `GET /v1/top`: the hottest and the most contended keys that this node has served. A token sees
 // only the names of keys that it may read.
 
-import { textOf } from '../../base/bytes.ts'
+import { isUtf8 } from 'node:buffer'
+import { type ByteString, textOf } from '../../base/bytes.ts'
+import { isRow } from '../../base/keyspace-rows.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
@@ -28,7 +30,7 @@ const TOP_DOC: OperationDoc = {
   summary: `The busiest shards and keys of this node in the last ${KEY_WINDOW_SECONDS} seconds`,
   description:
     'A leader reports the operations of its group, a follower only its stale reads. ' +
-    'A token with a prefix gets its own keys, and no shards.',
+    'A token with a prefix gets its own keys, and no shards. Only an admin gets keys of keyspaces.',
   parameters: [
     {
       name: 'shard',
@@ -73,14 +75,25 @@ function handleTop(
   if (shard !== undefined && count > 0 && shard >= count) {
     return problem('bad-request', `shard must be 0 to ${count - 1}`)
   }
-  const found = report({ limit, shard, prefix: grant?.keyPrefix ?? '' })
-  const named = (row: KeyStats): KeyStats => ({ ...rounded(row), key: textOf(row.key) })
+  const isNative = grant?.role !== 'admin'
+  const found = report({ limit, shard, prefix: grant?.keyPrefix ?? '', isNative })
+  const named = (row: KeyStats): KeyStats => ({ ...rounded(row), ...nameOf(row.key) })
   return jsonResponse({
     seconds: found.seconds,
     shards: found.shards.slice(0, limit).map(rounded),
     hottest: found.hottest.map(named),
     contended: found.contended.map(named),
   })
+}
+
+/** A key of a keyspace may be any bytes. Unless they are UTF-8, those beyond ASCII read \xNN. */
+function nameOf(stored: ByteString): Pick<KeyStats, 'key' | 'keyspace'> {
+  if (!isRow(stored)) return { key: textOf(stored) }
+  const bytes = stored.slice(1)
+  const key = isUtf8(Buffer.from(bytes, 'latin1'))
+    ? textOf(bytes)
+    : bytes.replace(/[\x80-\xff]/g, byte => `\\x${byte.charCodeAt(0).toString(16)}`)
+  return { key, keyspace: bytes.slice(0, bytes.indexOf(':')) }
 }
 
 /** Parses a query parameter. Returns −1 if it is not a whole number. */

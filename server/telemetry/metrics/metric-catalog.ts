@@ -9,6 +9,7 @@ import { DASHBOARD_FAMILIES } from './families-dashboard.ts'
 import { FLEET_FAMILIES } from './families-fleet.ts'
 import { HEALTH_FAMILIES } from './families-health.ts'
 import { KEY_FAMILIES } from './families-keys.ts'
+import { KEYSPACE_FAMILIES } from './families-keyspaces.ts'
 import { LINK_FAMILIES } from './families-links.ts'
 import { PAXOS_FAMILIES } from './families-paxos.ts'
 import { PROCESS_FAMILIES } from './families-process.ts'
@@ -30,6 +31,7 @@ export const FAMILIES = {
   ...FLEET_FAMILIES,
   ...BALANCER_FAMILIES,
   ...KEY_FAMILIES,
+  ...KEYSPACE_FAMILIES,
   ...PROCESS_FAMILIES,
   ...DASHBOARD_FAMILIES,
   ...AGENT_FAMILIES,

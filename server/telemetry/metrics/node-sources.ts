@@ -39,8 +39,8 @@ export function requestSources(numbers: NodeNumbers): SourcesOf<RequestName> {
         if (isWanted && isTimed(op)) yield { labels: { op }, histogram, traceOf }
       }
     },
-    requests_in_flight: () => traffic.begun - traffic.ended - traffic.waits.size,
-    requests_waiting: () => traffic.waits.size,
+    requests_in_flight: () => traffic.begun - traffic.ended - traffic.waiting,
+    requests_waiting: () => traffic.waiting,
     request_streams: () => traffic.streams.size - traffic.internalStreams.size,
     watch_usage_ratio: () => watchUsage(traffic),
     response_budget_usage_ratio: () => traffic.responses.bytes / traffic.responses.bytesMax,

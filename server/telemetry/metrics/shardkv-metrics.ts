@@ -2,10 +2,12 @@
 
 import type { Traffic } from '../../http/traffic.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
+import type { KeyspaceFigures } from '../../shardkv/keyspaces/upkeep.ts'
 import type { ShardkvStatus } from '../../shardkv/status.ts'
 import type { LockActivity } from '../clients/lock-activity.ts'
 import { lockSources } from './client-metrics.ts'
 import { type KeyNumbers, keySources } from './key-metrics.ts'
+import { keyspaceSources } from './keyspace-metrics.ts'
 import { SHARD_SERIES_MAX } from './metric-family.ts'
 import { by, histogramsBy, type Sample, type SourcesOf } from './metric-sources.ts'
 import type { OwnSources, ShardkvSources } from './node-metrics.ts'
@@ -18,6 +20,7 @@ export type ShardkvNumbers = KeyNumbers & {
   readonly shardCount: () => number
   readonly shards: ShardMetrics
   readonly locks: LockActivity
+  readonly keyspaces: () => readonly KeyspaceFigures[]
 }
 
 export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
@@ -27,6 +30,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
     ...handoffSources(numbers),
     ...keySources(shards.byKey, numbers),
     ...lockSources(numbers.locks),
+    ...keyspaceSources(numbers.keyspaces, traffic.fronts),
     batch_operations_total: () => outcomes(traffic.batchOps()),
     operations_total: () =>
       by('kind', [

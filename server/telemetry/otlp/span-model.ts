@@ -132,6 +132,8 @@ export const ATTR = {
   keyHash: 'shardglass.key_hash',
   /** The name of the client's token. */
   token: 'shardglass.token',
+  /** The keyspace of an etcd call. */
+  keyspace: 'shardglass.keyspace',
   /**
    * The hashes of the keys of a slow or failed batch or transaction, comma-separated. Absent if
    * there are too many.

@@ -47,7 +47,9 @@ export class CallerSpans {
       setImmediate(() => {
         for (const { caller, holder } of calls) {
           const { first, count, waitedMs } = caller
-          const slots = new Set(replies.slice(first, first + count).flatMap(newSlotOf))
+          // The calls on a keyspace share one reply.
+          const own = request.type === 'keyspace' ? replies : replies.slice(first, first + count)
+          const slots = new Set(own.flatMap(newSlotOf))
           if (slots.size > 0 && waitedMs > 0) this.emitLockWait(caller, holder, time.of(arrivedAt))
           for (const slot of slots) this.emitWrite(caller, slot, interval)
         }

@@ -199,6 +199,7 @@ export class RequestSpans implements RequestTrace {
       [ATTR.attempts]: tries,
     }
     if (request.tokenName !== undefined) attributes[ATTR.token] = request.tokenName
+    if (request.keyspace !== undefined) attributes[ATTR.keyspace] = request.keyspace
     if (key !== null) attributes[ATTR.keyHash] = this.hash(key)
     if (shard !== null) attributes[ATTR.shard] = shard
     if (config !== null) attributes[ATTR.config] = config

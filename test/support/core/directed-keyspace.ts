@@ -25,6 +25,8 @@ export class DirectedKeyspace {
   readonly shards = new DirectedShards(2, {}, () => RULES.length - 1)
   /** The group that gets the calls. */
   gid = 1
+  /** The keyspace that gets them. */
+  id = 1
   private number = 0
 
   constructor() {
@@ -37,7 +39,7 @@ export class DirectedKeyspace {
     const kind = kindOf(calls[0])
     return this.shards.request(this.gid, {
       type: 'keyspace',
-      id: 1,
+      id: this.id,
       kind,
       calls: encode(callsForm, calls),
       count: calls.length,

@@ -10,6 +10,13 @@ function requests(right: string, wrong: string, code = 'timeout'): Record<string
   }
 }
 
+function keyspace(name: string, bytes: string): Record<string, string> {
+  return {
+    [of('keyspace_bytes', {}, `keyspace="${name}"`)]: bytes,
+    [of('keyspace_quota_bytes', {}, `keyspace="${name}"`)]: '1000x60',
+  }
+}
+
 const REFUSALS = of('host_admission_refusals_total', { group: 2 }, 'reason="predicted"')
 
 export const SERVICE_CASES: readonly AlertCase[] = [
@@ -86,6 +93,21 @@ export const SERVICE_CASES: readonly AlertCase[] = [
       what: 'an occasional wait',
       series: { [of('contended_key_shard')]: '0x99', [of('contended_key_waiters')]: '0.3x99' },
       at: '6m',
+    },
+  },
+  {
+    alert: 'ShardglassKeyspaceFilling',
+    stepSeconds: 60,
+    fires: {
+      what: 'one is full, and one is at 70 % and gains 1 % a minute',
+      series: { ...keyspace('full', '1000x60'), ...keyspace('growing', '300+10x60') },
+      at: '40m',
+      firing: 2,
+    },
+    spares: {
+      what: 'one stays at 80 %, and one is at 40 % and gains 1 % a minute',
+      series: { ...keyspace('level', '800x60'), ...keyspace('new', '0+10x60') },
+      at: '40m',
     },
   },
   {

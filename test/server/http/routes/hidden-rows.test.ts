@@ -41,6 +41,7 @@ const KEYLESS = [
   'POST /v1/drain/undo',
   'POST /v1/host/reads',
   'POST /v1/keyspace-calls',
+  'POST /v1/keyspace-usage',
   'POST /v1/leader/step-down',
   'POST /v1/leader/transfer',
   'POST /v1/recover',
@@ -130,7 +131,9 @@ test('lists, counts, sizes, snapshots and exports have only native keys', async 
   assert.equal((await read('/v1/keys?count=true')).count, 2)
   assert.equal((await read('/v1/sizes')).total.keys, 2)
   const lines = await send('GET /v1/keys', undefined, { accept: 'application/x-ndjson' })
-  for (const text of [lines.text, await rig.ctl(['export']), await rig.ctl(['top', '--json'])])
+  // `top` shows an admin the keys of keyspaces, marked as such.
+  const hot = JSON.parse(await rig.ctl(['top', '--json'])).hottest.filter(row => !row.keyspace)
+  for (const text of [lines.text, await rig.ctl(['export']), JSON.stringify(hot)])
     assert.doesNotMatch(text, /secret|\ufffd/)
 })
 

@@ -135,6 +135,31 @@ test('history is kept for its retention, and an idle keyspace then logs nothing'
   assert.is(space.slots, slots)
 })
 
+test('among 100 keyspaces with a watcher each, an idle one costs no log write', () => {
+  const space = new DirectedKeyspace()
+  const ids = Array.from({ length: 100 }, (_, index) => 1 + index)
+  for (space.id of ids) {
+    space.call(configure({ creates: true }))
+    space.write(put('a'))
+  }
+  const { slots } = space
+  const ROUNDS = 6
+  for (let round = 0; round < ROUNDS; round++) {
+    const polls = ids.map(id => {
+      space.id = id
+      return space.send([space.changes(id === 1 ? 3 + round : 3, { waitMs: 5_000 })])
+    })
+    const ended = () => polls.filter(poll => space.resultsOf(poll) !== null).length
+    space.id = 1
+    space.write(put('a'))
+    space.shards.pass(4_000)
+    assert.is(ended(), 1, 'a write wakes only the poll of its own keyspace')
+    space.shards.pass(1_100)
+    assert.is(ended(), ids.length)
+  }
+  assert.is(space.slots - slots, ROUNDS)
+})
+
 test('a lease lasts its TTL from its last renewal, and takes all its keys in one revision', () => {
   const space = new DirectedKeyspace()
   space.call({ type: 'grant', lease: -5n, seconds: 3 })

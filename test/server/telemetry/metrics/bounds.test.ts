@@ -10,6 +10,8 @@ import { Traffic } from '../../../../server/http/traffic.ts'
 import { targetsOf } from '../../../../server/runtime/discovery/targets-route.ts'
 import type { ShardkvStatus } from '../../../../server/shardkv/status.ts'
 import { type Config, initialConfig } from '../../../../server/shardmaster/config/config.ts'
+import { KEYSPACE_SERIES_MAX } from '../../../../server/telemetry/metrics/families-keyspaces.ts'
+import { keyspaceSources } from '../../../../server/telemetry/metrics/keyspace-metrics.ts'
 import { SHARD_SERIES_MAX } from '../../../../server/telemetry/metrics/metric-family.ts'
 import type { AnySource, Sample } from '../../../../server/telemetry/metrics/metric-sources.ts'
 import { ShardMetrics } from '../../../../server/telemetry/metrics/shard-metrics.ts'
@@ -42,6 +44,7 @@ function shardkv(shardCount: number): ReadonlyMap<string, AnySource> {
   }
   const { sources } = shardkvSources({
     locks: { awaited: () => [] },
+    keyspaces: () => [],
     status: () => status,
     shardCount: () => shardCount,
     shards: new ShardMetrics(1),
@@ -64,6 +67,22 @@ test('with many shards none has a series of its own, and their sums stay', () =>
   for (const name of BY_SHARD) assert.equal(samples(many.get(name)!), [], name)
   const phases = samples(many.get('shards')!)
   assert.is(phases.find(({ labels }) => labels.phase === 'serving')?.value, 257)
+})
+
+test('of many keyspaces, the fullest and those whose watchers lag have series', () => {
+  const names = Array.from({ length: 1_000 }, (_, index) => `k${index}`)
+  const served = names.map((name, at) => ({ name, revision: 1, bytes: 10, quota: 2_000 - at }))
+  const watchers = names.map(keyspace => {
+    const behindMs = keyspace === 'k500' ? 1_000 : 0
+    return { token: null, keyspace, count: 1, behindMs }
+  })
+  const { fronts } = new Traffic()
+  for (const front of [1, 2, 2]) fronts.add({ front, clients: [], refusals: [], watchers })
+  const sources = keyspaceSources(() => served, fronts)
+  for (const source of Object.values(sources))
+    assert.is(samples(source).length, KEYSPACE_SERIES_MAX)
+  assert.is(samples(sources.keyspace_bytes)[0].labels.keyspace, 'k999')
+  assert.equal(samples(sources.keyspace_watchers)[0], { labels: { keyspace: 'k500' }, value: 2 })
 })
 
 function withGroups(count: number): Config {

@@ -172,6 +172,7 @@ function fresh(kind: 'shardkv' | 'shardmaster') {
       ? shardmasterSources({ config: () => null, sessions: () => 0, events: shards })
       : shardkvSources({
           locks: { awaited: () => [] },
+          keyspaces: () => [],
           status: () => IDLE,
           shardCount: () => 0,
           expiryBacklog: () => ({ shards: 0, overdueMs: 0 }),

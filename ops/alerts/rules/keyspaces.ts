@@ -1,0 +1,31 @@
+// The alert on a keyspace's quota.
+
+import type { Alert } from '../alert.ts'
+
+const BYTES = 'shardglass_keyspace_bytes'
+const QUOTA = 'shardglass_keyspace_quota_bytes'
+const SHARE = `${BYTES} / ${QUOTA}`
+
+export const KEYSPACE_ALERTS: readonly Alert[] = [
+  {
+    name: 'ShardglassKeyspaceFilling',
+    // The history grows until its retention has passed, so a trend counts only in the upper half.
+    expr: `max by (cluster, keyspace) (${SHARE} > 0.9 or (${SHARE} > 0.5 and predict_linear(${BYTES}[30m], 3600) > ${QUOTA}))`,
+    forSeconds: 60,
+    findingSeconds: 0,
+    kind: 'capacity',
+    severity: 'warning',
+    summary:
+      'The keyspace {{ $labels.keyspace }} uses {{ $value | humanizePercentage }} of its quota',
+    description:
+      'It is over 90 % full, or will be full within an hour. A full keyspace refuses puts and new leases.',
+    action:
+      'Run shardctl keyspace set {{ $labels.keyspace }} with a higher --quota or a shorter --retention, or delete keys.',
+    explain: ({ series: { labels, value } }) =>
+      value < 1
+        ? {}
+        : { text: `The keyspace ${labels.keyspace} is full, and refuses puts.`, impact: 'failing' },
+    page: '/clients',
+    panel: ['shards-and-handoff', 'Keyspace quota in use'],
+  },
+]

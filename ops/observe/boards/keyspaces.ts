@@ -1,0 +1,63 @@
+// Panels of the keyspaces that etcd clients use.
+
+import type { Row } from '../board.ts'
+import { maxBy, selected, sumBy, topOf } from '../query.ts'
+
+const PANEL = { kind: 'lines', width: 4, page: '/clients' } as const
+const WRITTEN = { legend: '{{keyspace}}', emptyWhile: 'no keyspace has been written' }
+const WATCHED = { legend: '{{keyspace}}', emptyWhile: 'no etcd client watches' }
+const BYTES = selected('keyspace_bytes')
+
+const highest = (expr: string): string => topOf('keyspace', maxBy('keyspace', expr))
+
+export const KEYSPACES: Row = {
+  title: 'Keyspaces',
+  panels: [
+    {
+      ...PANEL,
+      title: 'Keyspace quota in use',
+      question: 'Will a keyspace refuse writes?',
+      description: 'The size of keys and history, as a share of the quota.',
+      unit: 'ratio',
+      warnFrom: 0.9,
+      alerts: ['ShardglassKeyspaceFilling'],
+      queries: [{ ...WRITTEN, expr: highest(`${BYTES} / ${selected('keyspace_quota_bytes')}`) }],
+    },
+    {
+      ...PANEL,
+      title: 'Keyspace size',
+      question: 'Which keyspace grows?',
+      description: 'Keys and history, in one copy. It falls with each compaction.',
+      unit: 'bytes',
+      queries: [{ ...WRITTEN, expr: highest(BYTES) }],
+    },
+    {
+      ...PANEL,
+      title: 'Keyspace revisions',
+      question: 'Which keyspace is written most?',
+      description: 'New revisions per second. A restore raises the revision, and shows as a spike.',
+      unit: 'perSecond',
+      queries: [
+        { ...WRITTEN, expr: highest(`deriv(${selected('keyspace_revision')}[$__rate_interval])`) },
+      ],
+    },
+    {
+      ...PANEL,
+      title: 'Keyspace watch lag',
+      question: 'Do etcd watchers keep up?',
+      description: 'How long the slowest watcher has been behind. A compaction may end it.',
+      unit: 'seconds',
+      queries: [{ ...WATCHED, expr: highest(selected('keyspace_watch_lag_seconds')) }],
+    },
+    {
+      ...PANEL,
+      title: 'Keyspace watchers',
+      question: 'Does a client leak watchers?',
+      description: 'Open watchers at all fronts.',
+      unit: 'count',
+      queries: [
+        { ...WATCHED, expr: topOf('keyspace', sumBy('keyspace', selected('keyspace_watchers'))) },
+      ],
+    },
+  ],
+}

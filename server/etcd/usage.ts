@@ -1,0 +1,191 @@
+// Counts the front's calls, refusals and watchers by token, and reports them to one node, which
+// shows them with its own clients (http/clients/front-reports.ts). So nothing scrapes a front.
+
+import { Histogram, LATENCY_SECONDS } from '../base/histogram.ts'
+import type { Environment } from '../client/keyspaces/keyspace-client.ts'
+import { ShardglassError } from '../client/problem.ts'
+import { classOf, type Ending, isEnding } from '../http/clients/endings.ts'
+import {
+  type Failures,
+  type FrontReport,
+  type Refusals,
+  type Totals,
+  WATCHERS_REPORT_MS,
+  type Watchers,
+} from '../http/clients/front-reports.ts'
+import { type Caller, type Grant, hashOf, isRefusal } from './access.ts'
+import { CODES, ERRORS, EtcdError } from './errors.ts'
+import type { StreamHandler } from './stream.ts'
+import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from './wire/messages.ts'
+
+type Tally = {
+  readonly totals: Totals
+  readonly latency: Histogram
+  readonly failures: Map<string, Failures>
+}
+
+/** `request` is null if it was malformed, and `response` if the call has failed. */
+export type EndedCall = {
+  readonly op: string
+  readonly startedAt: number
+  readonly request: unknown
+  readonly response: unknown
+}
+
+export const REPORT_MS = 1_000
+/** The distinct credentials in one report. Further ones count as unknown. */
+const REFUSALS_MAX = 64
+
+const ENDINGS_BY_ERROR = new Map<EtcdError, Ending>([
+  [ERRORS.keyNotFound, 'no-such-key'],
+  [ERRORS.leaseNotFound, 'no-such-key'],
+  [ERRORS.leaseExists, 'condition-failed'],
+  [ERRORS.compacted, 'condition-failed'],
+  [ERRORS.future, 'condition-failed'],
+  [ERRORS.noSpace, 'quota-full'],
+  [ERRORS.missing, 'no-keyspace'],
+  [ERRORS.tooLarge, 'too-large'],
+  [ERRORS.tooManyOps, 'too-large'],
+  [ERRORS.tooMuchWork, 'too-large'],
+  [ERRORS.noLeader, 'no-leader'],
+  [ERRORS.timeout, 'timeout'],
+  [ERRORS.stopped, 'node-closing'],
+])
+const ENDINGS_BY_CODE: Readonly<Record<number, Ending>> = {
+  [CODES.resourceExhausted]: 'overloaded',
+  [CODES.unimplemented]: 'unsupported',
+  [CODES.unavailable]: 'not-ready',
+  [CODES.dataLoss]: 'shard-lost',
+  [CODES.internal]: 'internal',
+}
+
+export class Usage {
+  /** The open streams. */
+  readonly streams = new Map<Pick<StreamHandler<never>, 'watching'>, Grant>()
+  private readonly environment: Environment
+  private readonly front: number
+  private readonly tallies = new Map<string, Tally>()
+  private readonly refusals = new Map<string, Refusals>()
+  private reported = { at: 0, watchers: '[]' }
+
+  constructor(environment: Environment) {
+    this.environment = environment
+    this.front = environment.randomId()
+  }
+
+  /** Null for a caller without a token. */
+  totalsOf(caller: Caller): Totals | null {
+    return this.tallyOf(caller)?.totals ?? null
+  }
+
+  /** The node counts a refused call with its refusal. */
+  onCall(caller: Caller, call: EndedCall, error: unknown = null): void {
+    const tally = error !== null && isRefusal(error) ? null : this.tallyOf(caller)
+    if (error !== null) this.onError(caller, call.op, error)
+    if (tally === null) return
+    tally.totals.requests += 1
+    if (call.request !== null) countOutcome(tally.totals, call)
+    if (error === null) tally.latency.add((this.environment.nowMs() - call.startedAt) / 1000)
+  }
+
+  onError(caller: Caller, op: string, error: unknown): void {
+    if (isRefusal(error)) this.onRefusal(caller, op)
+    else this.onFailure(caller, op, endingOf(error))
+  }
+
+  onFailure(caller: Caller, op: string, cause: Ending): void {
+    const failures = this.tallyOf(caller)?.failures
+    const count = 1 + (failures?.get(cause)?.count ?? 0)
+    failures?.set(cause, { cause, op, count })
+  }
+
+  /** Null if there is no news. */
+  takeReport(): FrontReport | null {
+    const { front, tallies, reported } = this
+    const at = this.environment.nowMs()
+    const watchers = this.watchers(at)
+    const text = JSON.stringify(watchers)
+    const isDue = watchers.length > 0 && at - reported.at > WATCHERS_REPORT_MS - REPORT_MS / 2
+    if (tallies.size + this.refusals.size === 0 && text === reported.watchers && !isDue) return null
+    const clients = [...tallies].map(([name, { totals, latency, failures }]) => ({
+      name,
+      totals,
+      latency: [...latency.counts],
+      failures: [...failures.values()],
+    }))
+    const refusals = [...this.refusals.values()]
+    tallies.clear()
+    this.refusals.clear()
+    this.reported = { at, watchers: text }
+    return { front, clients, refusals, watchers }
+  }
+
+  private onRefusal(caller: Caller, op: string): void {
+    const own = hashOf(caller)
+    const hash = this.refusals.has(own) || this.refusals.size < REFUSALS_MAX ? own : ''
+    const count = 1 + (this.refusals.get(hash)?.count ?? 0)
+    const address = caller.connection.address.replace(/^::ffff:/, '')
+    this.refusals.set(hash, { hash, op, address, count })
+  }
+
+  private watchers(nowMs: number): Watchers[] {
+    const sums = new Map<string, Watchers>()
+    for (const [stream, { tokenName: token, keyspace }] of this.streams) {
+      const own = stream.watching?.(nowMs)
+      if (!own?.count) continue
+      const id = `${token} ${keyspace.name}`
+      const sum = sums.get(id) ?? { token, keyspace: keyspace.name, count: 0, behindMs: 0 }
+      sum.count += own.count
+      sum.behindMs = Math.max(sum.behindMs, Math.round(own.behindMs))
+      sums.set(id, sum)
+    }
+    return [...sums.values()]
+  }
+
+  private tallyOf({ grant }: Caller): Tally | null {
+    if (!grant?.tokenName) return null
+    const known = this.tallies.get(grant.tokenName)
+    if (known !== undefined) return known
+    const tally = {
+      totals: {
+        requests: 0,
+        reads: 0,
+        misses: 0,
+        writes: 0,
+        conflicts: 0,
+        bytesIn: 0,
+        bytesOut: 0,
+      },
+      latency: new Histogram(LATENCY_SECONDS),
+      failures: new Map(),
+    }
+    this.tallies.set(grant.tokenName, tally)
+    return tally
+  }
+}
+
+function countOutcome(totals: Totals, { op, request, response }: EndedCall): void {
+  if (op === 'Put' || op === 'DeleteRange') totals.writes += 1
+  else if (op === 'Range') {
+    const isLone = (request as RangeRequest).range_end === ''
+    totals.reads += 1
+    if (isLone && (response as RangeResponse | null)?.count === 0) totals.misses += 1
+  } else if (op === 'Txn') {
+    const { compare, success } = request as TxnRequest
+    const isWrite = success.some(one => !one.request_range)
+    totals[isWrite ? 'writes' : 'reads'] += 1
+    if (!isWrite || (response as TxnResponse | null)?.succeeded !== false) return
+    // A transaction that finds a key which it was to create only waits for its turn.
+    if (compare.some(one => one.mod_revision || one.version || one.value.length > 0))
+      totals.conflicts += 1
+  }
+}
+
+function endingOf(error: unknown): Ending {
+  if (error instanceof EtcdError)
+    return ENDINGS_BY_ERROR.get(error) ?? ENDINGS_BY_CODE[error.code] ?? 'bad-request'
+  if (!(error instanceof ShardglassError) || !isEnding(error.code)) return 'internal'
+  if (error.code === 'aborted') return 'abandoned'
+  // A redirect, or a refusal of the front's own token, is no fault of the client.
+  return ['expected', 'refused'].includes(classOf(error.code)) ? 'unreachable' : error.code
+}
