@@ -16,6 +16,7 @@ import type { Cluster } from '../cluster.ts'
 export type Place = { readonly cluster: Cluster; readonly tasks: AsyncWorld }
 type Route = { gid: number; turn: number; leader: number | null }
 
+/** It doubles after each lost attempt. A real link never resends to a group that is only slow. */
 const ATTEMPT_MS = 400
 /** A real link learns of a lost leader from its connection, long before a poll's deadline. */
 const POLL_ATTEMPT_MS = 1_500
@@ -101,9 +102,11 @@ export class Front {
     this.routes.set(id, route)
     const deadline = this.nowMs() + batch.timeoutMs
     let mayHaveRun = false
+    let attemptMs = isLongPoll ? POLL_ATTEMPT_MS : ATTEMPT_MS
     for (let attempts = 1; ; attempts++) {
       const { gid } = route
-      const { reply, isDoubled } = await this.attempt(request, route, isLongPoll)
+      const { reply, isDoubled } = await this.attempt(request, route, attemptMs)
+      if (reply?.type === 'unknown') attemptMs *= 2
       if (reply?.type === 'ok') return this.resultsOf(reply.value)
       mayHaveRun ||= isDoubled || ['unknown', 'sessionExpired'].includes(reply?.type)
       if (reply?.type === 'requestMismatch') throw new Error('a batch is refused as malformed')
@@ -118,7 +121,7 @@ export class Front {
   }
 
   /** Now and then it asks any replica, which may be a deposed leader. */
-  private attempt(request, { gid, turn, leader }: Route, isLongPoll: boolean) {
+  private attempt(request, { gid, turn, leader }: Route, ms: number) {
     const { cluster, random } = this
     const { replicas, spares = 0 } = cluster.options
     const usual = leader ?? turn % (replicas + spares)
@@ -126,7 +129,6 @@ export class Front {
     return this.tasks.promise(resolve => {
       const done = reply => this.isKilled || resolve({ reply, isDoubled })
       const isDoubled = cluster.call(this.place, cluster.kv.get(`${gid}/${replica}`), request, done)
-      const ms = isLongPoll ? POLL_ATTEMPT_MS : ATTEMPT_MS
       cluster.world.after(ms * 1000, () => done({ type: 'unknown' }))
     })
   }
