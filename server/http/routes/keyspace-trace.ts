@@ -29,6 +29,7 @@ const METHODS: Readonly<Record<Exclude<Call['type'], 'txn'>, string>> = {
   leases: 'LeaseLeases',
   configure: 'configure',
   drop: 'drop',
+  past: 'past',
 }
 const LONE_OPS = { scan: 'Range', put: 'Put', delete: 'DeleteRange', txn: 'Txn' } as const
 

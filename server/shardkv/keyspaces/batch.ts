@@ -7,7 +7,7 @@ import { type Budget, sliceBudget, WRITE_COST } from './budget.ts'
 import { addsData, type Call } from './calls.ts'
 import type { Editor, View } from './editor.ts'
 import { failed, type Header, initialHeader, revisionFailure, skipTo, statusOf } from './header.ts'
-import { changesFrom } from './history.ts'
+import { changesFrom, pastOf } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
 import { runTxn } from './txn.ts'
@@ -49,6 +49,8 @@ function readPage(view: View, call: Call, servedSince: number, budget: Budget): 
       return { type: 'status', ...statusOf(view.header) }
     case 'changes':
       return changesFrom(view.rows, view.header, call, budget)
+    case 'past':
+      return pastOf(view.rows, view.header, call, budget)
     case 'lease':
       return readLease(view, call, servedSince, budget)
     case 'leases':
@@ -103,6 +105,7 @@ function write(editor: Editor, call: Call, total: Budget): Result {
     case 'changes':
     case 'lease':
     case 'leases':
+    case 'past':
       return failed(header, 'malformed')
     default:
       return unreachable(call)

@@ -82,9 +82,20 @@ export type ChangesCall = Span & {
   readonly waitMs: number
 }
 
+/** Reads one key's changes, newest first. Unlike a scan, it finds deletions and what preceded them. */
+export type PastCall = {
+  readonly type: 'past'
+  readonly key: ByteString
+  /** The first change to return; null for the newest. */
+  readonly start: Position | null
+  readonly take: number
+  readonly hasValues: boolean
+}
+
 export type Call =
   | Txn
   | ChangesCall
+  | PastCall
   | { readonly type: 'status' }
   | { readonly type: 'compact'; readonly revision: number }
   | { readonly type: 'grant'; readonly lease: bigint; readonly seconds: number }
@@ -213,6 +224,12 @@ export const callForm = form.union<Call>({
     retentionMs: form.nullable(form.uintUpTo(TTL_MS_MAX)),
   },
   drop: {},
+  past: {
+    key: boundForm,
+    start: form.nullable(positionForm),
+    take: form.uint,
+    hasValues: form.flag,
+  },
 })
 
 export const callsForm = form.list(callForm)
@@ -244,6 +261,7 @@ export function kindOf(call: Call): CallKind {
     case 'status':
     case 'lease':
     case 'leases':
+    case 'past':
       return 'read'
     default:
       return 'write'

@@ -3,10 +3,17 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Budget } from './budget.ts'
-import { type ChangesCall, type Filter, isInSpan, type Position, type Scan } from './calls.ts'
+import {
+  type ChangesCall,
+  type Filter,
+  isInSpan,
+  type PastCall,
+  type Position,
+  type Scan,
+} from './calls.ts'
 import { decode } from './form.ts'
 import { failed, type Header } from './header.ts'
-import type { Change, Entry, Page, Result } from './results.ts'
+import type { Change, Entry, Page, PastChange, Result } from './results.ts'
 import {
   CHANGE,
   type ChangeRow,
@@ -106,6 +113,24 @@ export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budge
     })
   }
   return { type: 'changes', revision, changes, next: end }
+}
+
+export function pastOf(rows: Rows, header: Header, call: PastCall, budget: Budget): Result {
+  const { key, take, hasValues } = call
+  const changes: PastChange[] = []
+  let next = call.start ?? indexOf(rows, key)?.position ?? null
+  while (next !== null && changes.length < take && !budget.isSpent) {
+    const { revision, sub } = next
+    const change = changeAt(rows, next)
+    budget.charge(2, key.length + (change?.value.length ?? 0))
+    if (change?.key !== key) return { type: 'past', changes, next: null }
+    const entry = entryOf(key, hasValues ? change.value : NO_VALUE, change, revision)
+    const shardVersion = rows.versionOf(CHANGE + positionKey(next))
+    // The slices of an unfinished delete lie beyond the header's revision.
+    if (revision <= header.revision) changes.push({ entry, sub, shardVersion })
+    next = revision > header.compacted ? change.previous : null
+  }
+  return { type: 'past', changes, next }
 }
 
 /** The key as it was before the revision, in which it may have changed more than once. */

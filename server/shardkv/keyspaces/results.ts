@@ -38,6 +38,13 @@ export type Outcome =
 /** `previous` is the key as it was before the change's revision. */
 export type Change = { readonly entry: Entry; readonly previous: Entry | null }
 
+/** Key history knows the change's writer by `shardVersion`. */
+export type PastChange = {
+  readonly entry: Entry
+  readonly sub: number
+  readonly shardVersion: number
+}
+
 export const FAILURES = [
   'missing',
   'compacted',
@@ -107,6 +114,12 @@ export type Result =
       readonly changes: readonly Change[]
       readonly next: Position
     }
+  /** `next` is null at the key's first change, and at the last compaction. */
+  | {
+      readonly type: 'past'
+      readonly changes: readonly PastChange[]
+      readonly next: Position | null
+    }
 
 export type ResultOf<Type extends Result['type']> = Extract<Result, { type: Type }>
 
@@ -158,6 +171,10 @@ export const resultForm = form.union<Result>({
     revision: uint,
     changes: list(form.struct<Change>({ entry, previous: nullable(entry) })),
     next: positionForm,
+  },
+  past: {
+    changes: list(form.struct<PastChange>({ entry, sub: uint, shardVersion: uint })),
+    next: nullable(positionForm),
   },
 })
 

@@ -132,6 +132,11 @@ export class Rows {
     return found === null ? null : form.decode(rowForm, found.value)
   }
 
+  /** The shard's version at which the row was written; 0 if there is no such row. */
+  versionOf(row: ByteString): number {
+    return this.find(row, false)?.version ?? 0
+  }
+
   /** The position of the change before this one; null if there is none, or either is swept. */
   previousOf(position: Position): Position | null {
     const found = this.find(CHANGE + positionKey(position), false)
