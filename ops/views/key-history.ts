@@ -1,5 +1,6 @@
 // Fetches the history of a key from a node, and words it for shardctl and the dashboard.
 
+import type { ByteString } from '../../server/base/bytes.ts'
 import {
   type CallError,
   callJson,
@@ -17,7 +18,14 @@ export type HistoryPage = KeyHistory & { readonly isNewest: boolean }
 type Failure = Pick<CallError, 'code' | 'detail' | 'status'>
 export type HistoryResult = HistoryPage | { readonly problem: Failure }
 
-type Query = { readonly key: string; readonly before: string | null; readonly limit?: string }
+type Query = {
+  /** Text, but a ByteString in a keyspace. */
+  readonly key: string
+  /** The keyspace's id. */
+  readonly keyspace?: string | null
+  readonly before: string | null
+  readonly limit?: string
+}
 
 const OLD_NODE = 'the node runs a release without key history'
 /** Every node queries the same archive, so after this many such failures the rest are not tried. */
@@ -29,8 +37,10 @@ export async function readKeyHistory(
   query: Query,
   call: Omit<NodeCall, 'path'>,
 ): Promise<HistoryResult> {
+  const encoded = (name: string, value: string): string =>
+    name === 'key' && query.keyspace ? percentEncoded(value) : encodeURIComponent(value)
   const parameters = Object.entries(query).flatMap(([name, value]) =>
-    value === null ? [] : `${name}=${encodeURIComponent(value)}`,
+    value === null ? [] : `${name}=${encoded(name, value)}`,
   )
   const path = `/v1/history?${parameters.join('&')}`
   let problem: Failure = { code: 'timeout', status: null, detail: 'no node responded in time' }
@@ -47,6 +57,10 @@ export async function readKeyHistory(
     if ((status < 500 && status !== 404) || unavailable === UNAVAILABLE_MAX) break
   }
   return { problem }
+}
+
+export function percentEncoded(bytes: ByteString): string {
+  return bytes.replace(/[^\w./-]/g, byte => `%${Buffer.from(byte, 'latin1').toString('hex')}`)
 }
 
 /**

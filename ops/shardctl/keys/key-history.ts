@@ -3,14 +3,19 @@
 import type { Command } from 'commander'
 import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../../server/base/limits.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
+import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
+import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
+import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { columns } from '../../views/cluster-view.ts'
+import { revisionsOf } from '../../views/keyspace-keys.ts'
+import { catalogOf } from '../keyspaces/commands.ts'
 import { configOrNull } from '../observe/top.ts'
 import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../session.ts'
 
-type Flags = { readonly limit: string; readonly before?: string }
+type Flags = { readonly limit: string; readonly before?: string; readonly keyspace?: string }
 
-const HEAD = ['TIME (UTC)', 'OPERATION', 'TOKEN', 'VERSION', 'INSTANCE']
+const HEAD = ['TIME (UTC)', 'OPERATION', 'TOKEN', 'VERSION']
 
 export function addKeyHistoryCommand(program: Command, run: Run): void {
   program
@@ -22,10 +27,11 @@ export function addKeyHistoryCommand(program: Command, run: Run): void {
       String(KEY_HISTORY_LIMIT),
     )
     .option('--before <version>', 'only writes below this version')
+    .option('--keyspace <name>', "the key's keyspace; needs the role admin")
     .action(run(keyHistory))
 }
 
-async function keyHistory(session: Session, key: string, flags: Flags): Promise<number> {
+async function keyHistory(session: Session, name: string, flags: Flags): Promise<number> {
   const { limit, before = null } = flags
   if (wholeNumber(limit, '--limit', 1) > KEY_HISTORY_LIMIT_MAX) {
     throw new UsageError(`--limit must be at most ${KEY_HISTORY_LIMIT_MAX}`)
@@ -37,18 +43,24 @@ async function keyHistory(session: Session, key: string, flags: Flags): Promise<
   // Loaded on demand: other commands should not wait for zod.
   const view = await import('../../views/key-history.ts')
   const call = { token: session.token, timeoutMs: session.timeoutMs / 2 }
-  const found = await view.readKeyHistory(urls, { key, limit, before }, call)
+  const client = flags.keyspace === undefined ? null : await clientOf(session, flags.keyspace)
+  const key = client === null ? name : Buffer.from(name).toString('latin1')
+  const keyspace = client && String(client.id)
+  const found = await view.readKeyHistory(urls, { key, keyspace, limit, before }, call)
   if ('problem' in found) throw new ShardglassError({ ...found.problem, outcome: 'not_applied' })
   const { isNewest, ...history } = found
   const writes = history.entries.filter(entry => entry.type === 'write')
+  const revisions = client && (await revisionsOf(client, key, writes))
   const cells = writes.map(write => [
     view.millisecondText(write.atMs),
     view.operationText(write),
     escaped(view.tokenText(write)),
     String(write.version ?? '-'),
+    ...(revisions === null ? [] : [String(revisions.get(write.version) ?? '-')]),
     `${write.gid}/${write.slot}`,
   ])
-  const [head, ...rows] = columns([HEAD, ...cells]).split('\n')
+  const titles = [...HEAD, ...(revisions === null ? [] : ['REVISION']), 'INSTANCE']
+  const [head, ...rows] = columns([titles, ...cells]).split('\n')
   const lines = [
     ...(isNewest ? [escaped(view.summaryText(history)), ''] : []),
     ...(writes.length > 0 ? [head] : []),
@@ -60,6 +72,17 @@ async function keyHistory(session: Session, key: string, flags: Flags): Promise<
     ...writes.slice(0, 1).map(({ gid, slot }) => `replay:  shardctl trace instance ${gid}/${slot}`),
     `history: ${view.reachText(history)}`,
   ]
-  show(session, history, lines.join('\n'))
+  const entries = history.entries.map(entry =>
+    entry.type === 'gap' || revisions === null
+      ? entry
+      : { ...entry, revision: revisions.get(entry.version) ?? null },
+  )
+  show(session, { ...history, entries }, lines.join('\n'))
   return CODE.ok
+}
+
+async function clientOf(session: Session, name: string): Promise<KeyspaceClient> {
+  const { id } = await catalogOf(session).resolve(name)
+  const link = linkOf(session.clerk)
+  return new KeyspaceClient({ id, caller: null, link, environment: REAL_ENVIRONMENT })
 }

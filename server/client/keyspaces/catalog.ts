@@ -127,6 +127,12 @@ export class Catalog {
     return { keyspaces: keyspaces.sort((one, other) => (one.name < other.name ? -1 : 1)), problem }
   }
 
+  /** Reads the catalog alone, so it includes `default` even after its deletion. */
+  async names(): Promise<readonly NamedKeyspace[]> {
+    const { entries } = await this.read()
+    return entries.flatMap(({ name, id, isDeleted }) => (isDeleted ? [] : { name, id }))
+  }
+
   /** Finds also a keyspace whose creation or deletion was interrupted. */
   async resolve(name: string): Promise<NamedKeyspace> {
     checkName(name)

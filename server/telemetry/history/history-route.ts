@@ -2,16 +2,18 @@
 // the token's prefix and hashes the key. It also fetches the shard's current version, against which
 // the archive proves that no recent write is missing.
 
-import { textOf } from '../../base/bytes.ts'
-import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../base/limits.ts'
+import { type ByteString, textOf } from '../../base/bytes.ts'
+import { KEYSPACE_ID_MAX, rowPrefix } from '../../base/keyspace-rows.ts'
+import { KEY_BYTES_MAX, KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../base/limits.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
-import { keyProblem } from '../../http/gate/auth.ts'
+import { keyProblem, roleProblem } from '../../http/gate/auth.ts'
 import { jsonSchemaOf } from '../../http/gate/json.ts'
 import { isProblem, type Problem, problem } from '../../http/gate/problem.ts'
 import { checkedKey } from '../../http/gate/target.ts'
 import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
 import type { KvRoutesOptions } from '../../http/routes/kv-replies.ts'
 import { poll } from '../../process/poll.ts'
+import { INDEX } from '../../shardkv/keyspaces/rows.ts'
 import type { ArchiveLink } from './archive-link.ts'
 import { type HistoryRange, keyHistory } from './history-model.ts'
 import { BATCH_MS } from './write-recorder.ts'
@@ -35,6 +37,12 @@ const DOC: OperationDoc = {
     'Values are not recorded. Wherever a write may be missing, the list has a gap entry.',
   parameters: [
     { name: 'key', in: 'query', required: true, schema: { type: 'string' }, example: 'greeting' },
+    {
+      name: 'keyspace',
+      in: 'query',
+      description: "the id of the key's keyspace; needs the role admin",
+      schema: { type: 'integer', minimum: 0 },
+    },
     {
       name: 'limit',
       in: 'query',
@@ -68,7 +76,7 @@ export function historyRoute(): Route<HistoryRouteOptions> {
     path: '/v1/history',
     role: 'reader',
     scope: 'key',
-    query: ['key', 'limit', 'before'],
+    query: ['key', 'keyspace', 'limit', 'before'],
     doc: DOC,
     handle: (exchange, options) => handleHistory(options, exchange),
   }
@@ -78,7 +86,10 @@ async function handleHistory(
   options: HistoryRouteOptions,
   { query, grant }: Exchange,
 ): Promise<HttpResponse | Problem> {
-  const key = checkedKey(query.get('key') ?? '')
+  const name = query.get('key') ?? ''
+  const id = wholeOf(query.get('keyspace'))
+  const key =
+    id === null ? checkedKey(name) : ((grant && roleProblem(grant, 'admin')) ?? rowOf(id, name))
   if (typeof key !== 'string') return key
   const page = (grant && keyProblem(grant, key)) ?? pageOf(query)
   if (isProblem(page)) return page
@@ -96,7 +107,15 @@ async function handleHistory(
     { intervalMs: POLL_MS, timeoutMs: CATCH_UP_MS },
   )
   if (typeof found === 'string') return problem('not-ready', found)
-  return jsonResponse({ key: textOf(key), shard, ...found })
+  return jsonResponse({ key: textOf(name), shard, ...found })
+}
+
+/** A keyspace's key has any bytes, and its writes are recorded under its index row. */
+function rowOf(id: number, key: ByteString): ByteString | Problem {
+  if (id < 0 || id > KEYSPACE_ID_MAX)
+    return problem('bad-request', 'keyspace must be an id, as in shardctl keyspace list --json')
+  if (key.length > 0 && key.length <= KEY_BYTES_MAX) return rowPrefix(id) + INDEX + key
+  return problem('bad-request', `the key must have 1 to ${KEY_BYTES_MAX} bytes`)
 }
 
 export function pageOf(query: Exchange['query']): Pick<HistoryRange, 'limit' | 'before'> | Problem {
