@@ -19,6 +19,7 @@ import { exportAction } from './pages/key-export.tsx'
 import { createKeyAction, newKeyPage } from './pages/key-new.tsx'
 import { writeAction } from './pages/key-write.tsx'
 import { keysPage } from './pages/keys.tsx'
+import { keyspacePage, revertAction } from './pages/keyspace.tsx'
 import { fleetAction, fleetPlanPage } from './pages/machine-actions.tsx'
 import { machinePage, machinesPage } from './pages/machines.tsx'
 import { networkPage } from './pages/network.tsx'
@@ -74,6 +75,7 @@ export const PAGES: readonly AnyPage[] = [
   keysPage,
   newKeyPage,
   deletePrefixPage,
+  keyspacePage,
   settings,
   runbook,
 ]
@@ -95,6 +97,7 @@ export const ACTIONS: readonly Action[] = [
   createKeyAction,
   deletePrefixAction,
   exportAction,
+  revertAction,
   createTokenAction,
   revokeTokenAction,
 ]

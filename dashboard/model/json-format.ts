@@ -20,10 +20,13 @@ export const JSON_DEPTH_MAX = 32
 const SHOWN_CHARS_MAX = 32 * 1024
 
 /** Null unless the text is a JSON object or array. */
-export function formatJson(text: string): FormattedJson | 'too deep' | null {
+export function formatJson(
+  text: string,
+  charsMax = SHOWN_CHARS_MAX,
+): FormattedJson | 'too deep' | null {
   if (!/^\s*[[{]/.test(text) || jsonOf(text) === undefined) return null
   const tokens: JsonToken[] = []
-  let room = SHOWN_CHARS_MAX
+  let room = charsMax
   for (const token of indented(text)) {
     if (token === 'too deep') return token
     tokens.push({ ...token, text: token.text.slice(0, room) })

@@ -50,7 +50,7 @@ type ReadPage = ListPage & {
 }
 
 export const DELIMITER = '/'
-const PAGE_KEYS = 50
+export const PAGE_KEYS = 50
 /** How long one page of a search reads names: briefly at first, and longer when asked to go on. */
 const SCAN_MS = { first: 1_000, further: 5_000 }
 

@@ -178,9 +178,16 @@ export function Keys({ model, session }: { readonly model: KeysModel; readonly s
       <div class="title-row keys-title">
         <h1>Keys</h1>
         {mayWrite ? (
-          <a class="button primary" href={`/keys/new?prefix=${encodeURIComponent(folder)}`}>
-            New key
-          </a>
+          <div class="buttons">
+            {hasRole(session, 'admin') && root === '' ? (
+              <a class="button" href="/keys/keyspace">
+                etcd keyspaces
+              </a>
+            ) : null}
+            <a class="button primary" href={`/keys/new?prefix=${encodeURIComponent(folder)}`}>
+              New key
+            </a>
+          </div>
         ) : null}
       </div>
       {root === '' ? null : (

@@ -46,7 +46,7 @@ export function KeyPath({
 }
 
 /** The parts of the prefix below the root. The last one has all that is no folder, or too deep. */
-function namesOf({ root, prefix, delimiter }: Place): readonly string[] {
+export function namesOf({ root, prefix, delimiter }: Place): readonly string[] {
   const below = prefix.startsWith(root) ? prefix.slice(root.length) : ''
   const parts = delimiter === '' ? [] : below.split(delimiter, PARENTS_MAX + 1).slice(0, -1)
   const folders = parts.map(name => name + delimiter)

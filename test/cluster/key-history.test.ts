@@ -305,6 +305,60 @@ test("a keyspace's writes leave no gap, and are recorded where no native lookup 
   assert.is(entries[1].version - first.version, 4)
 })
 
+test("shardctl and the dashboard name the writer of each revision of a keyspace's key", async () => {
+  const { shardmasters } = cluster.access
+  const clerk = new Clerk({ shardmasters, token: TOKENS.ops })
+  await ctl('ops', 'keyspace', 'create', 'apps')
+  const { id } = JSON.parse(await ctl('ops', 'keyspace', 'list', '--json')).keyspaces[0]
+  const key = 'ü +&%'
+  const bytes = Buffer.from(key).toString('latin1')
+  const keyspace = keyspaceOf(clerk, id)
+  await keyspace.call({ type: 'grant', lease: 1n, seconds: 2 })
+  await keyspace.call(txnOf(putOp('leased', '', 1n)))
+  await keyspace.call(txnOf(putOp(bytes, '{"replicas":3,"image":"web:1"}'), putOp('\xff', '')))
+  const { revision } = await keyspace.call(txnOf(putOp(bytes, '{"replicas":0,"image":"web:1"}')))
+  await keyspace.call(txnOf({ type: 'delete', from: bytes, to: '\xff', wantsPrevious: false }))
+  await clerk.close()
+  const args = ['key-history', key, '--keyspace', 'apps']
+  let writes = []
+  await until('the archive has the writes', async () => {
+    const { entries } = JSON.parse(await ctl('ops', ...args, '--json'))
+    writes = entries.filter(({ type }) => type === 'write')
+    return writes.length === 3
+  })
+  assert.equal(
+    writes.map(one => `${one.op} ${one.token} ${one.revision - revision}`),
+    ['delete ops 1', 'put ops 0', 'put ops -1'],
+  )
+  const { version, gid, slot } = writes[1]
+  const printed = await ctl('ops', ...args, '--limit', '1', '--before', String(version + 1))
+  assert.match(
+    printed,
+    new RegExp(`REVISION +INSTANCE\n.* put +ops +${version} +${revision} +${gid}/${slot}\n`),
+  )
+  assert.match(await ctl('billing', ...args).catch(String), 'role admin')
+  assert.is((await send('billing', `GET /v1/history?keyspace=${id}&key=a`)).status, 403)
+  for (const query of ['keyspace=apps&key=a', 'keyspace=4294967296&key=a', 'keyspace=1'])
+    assert.is((await send('ops', `GET /v1/history?${query}`)).status, 400, query)
+
+  const { cookie } = await rig.login(TOKEN.admin)
+  const url = `/keys/keyspace?${new URLSearchParams({ name: 'apps', key })}`
+  const page = await (await rig.get(url, { cookie })).text()
+  const lines = [...page.matchAll(/Revision (\d+)<.*?(\w+) by <b>(\w+).*?instances\/(\d+)/g)]
+  assert.equal(
+    lines.map(found => found.slice(1).join(' ')),
+    writes.map(
+      (one, at) => `${one.revision} ${['Deleted', 'Written', 'Created'][at]} ops ${one.slot}`,
+    ),
+  )
+  const binary = await rig.get('/keys/keyspace?name=apps&key=%25ff&keyAs=url', { cookie })
+  assert.match(await binary.text(), 'Created by <b>ops')
+  await checkPages(rig, [url])
+  await until('the lease has ended', async () =>
+    /delete +\(unknown\)/.test(await ctl('ops', 'key-history', 'leased', '--keyspace', 'apps')),
+  )
+})
+
 test('with one group down, the list says so, and its keys still have a history', async () => {
   const keys = keysOf('k/many')
   const reads = await Promise.all(keys.map(key => send('ops', `GET /v1/kv/${key}`)))

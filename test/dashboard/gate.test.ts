@@ -72,7 +72,8 @@ test('a token of one prefix opens the keys, and nothing that describes the clust
   const { cookie } = await rig.login(TOKEN.prefixed)
   for (const page of PAGES) {
     const { status } = await rig.get(filled(page.path), { cookie })
-    assert.is(status, page.path.startsWith('/keys') ? 200 : 403, page.path)
+    const isNative = page.path.startsWith('/keys') && page.path !== '/keys/keyspace'
+    assert.is(status, isNative ? 200 : 403, page.path)
   }
   const start = await rig.get('/', { cookie })
   assert.equal([start.status, start.headers.get('location')], [303, '/keys'], 'not an error')

@@ -104,4 +104,20 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
     replace: 'tokenName',
     by: { file: KEY_HISTORY, test: 'two tokens sent' },
   },
+
+  // Only admins see the history of a keyspace, and a revert overwrites nothing unseen.
+  {
+    name: 'keyspace-history-for-readers',
+    file: 'server/telemetry/history/history-route.ts',
+    find: "roleProblem(grant, 'admin')",
+    replace: "roleProblem(grant, 'reader')",
+    by: { file: 'test/cluster/key-history.test.ts', test: 'the writer of each revision' },
+  },
+  {
+    name: 'revert-without-condition',
+    file: 'ops/views/keyspace-keys.ts',
+    find: "relation: 'equal'",
+    replace: "relation: 'any'",
+    by: { file: 'test/dashboard/keyspaces.test.ts', test: 'fails if the key has changed' },
+  },
 ]

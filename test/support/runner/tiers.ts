@@ -78,6 +78,7 @@ export const CI: readonly string[] = [
   'test/dashboard/head.test.ts',
   'test/dashboard/healthy-week.test.ts',
   'test/dashboard/key-folders.test.ts',
+  'test/dashboard/keyspaces.test.ts',
   'test/dashboard/what-changed.test.ts',
   'test/dashboard/network.test.ts',
   'test/dashboard/overview-browser.test.ts',

@@ -1,0 +1,93 @@
+// Compares two values line by line. JSON is indented first, and a value that is not text is broken
+// after each readable run, which in protobuf is a field.
+
+import { isUtf8 } from 'node:buffer'
+import type { ByteString } from '../../server/base/bytes.ts'
+import { formatJson } from './json-format.ts'
+
+/** The mark `…` stands for lines that are left out. */
+export type DiffLine = { readonly mark: ' ' | '-' | '+' | '…'; readonly text: string }
+
+export const DIFF_BYTES_MAX = 128 * 1024
+/** Bounds the table of the comparison. Beyond it, all between the first and last difference differs. */
+const CELLS_MAX = 1_000_000
+const SHOWN_LINES_MAX = 100
+const CONTEXT_LINES = 2
+/** A longer line is broken, so that a difference near its end is shown too. */
+const LINE = /[^\n]{1,300}|(?<=^|\n)(?=\n|$)/gu
+
+/** Null stands for an absent key. Returns null if a value is too large. */
+export function diffOf(
+  before: Uint8Array | null,
+  after: Uint8Array | null,
+): readonly DiffLine[] | null {
+  if (Math.max(before?.length ?? 0, after?.length ?? 0) > DIFF_BYTES_MAX) return null
+  const all = compare(linesOf(before), linesOf(after))
+  const shown: DiffLine[] = []
+  for (const [at, line] of all.entries()) {
+    const near = all.slice(Math.max(0, at - CONTEXT_LINES), at + CONTEXT_LINES + 1)
+    if (near.every(({ mark }) => mark === ' ')) {
+      if (shown.at(-1)?.mark !== '…') shown.push({ mark: '…', text: '' })
+    } else if (shown.length < SHOWN_LINES_MAX) shown.push(line)
+    else return [...shown, { mark: '…', text: 'further differences are not shown' }]
+  }
+  return shown.some(({ mark }) => mark !== '…') ? shown : []
+}
+
+/** Printable ASCII stays, and every other byte and the backslash become `\xNN`. */
+export function escapedBytes(bytes: ByteString): string {
+  return bytes.replace(/[^ -[\]-~]/g, byte => `\\x${Buffer.from(byte, 'latin1').toString('hex')}`)
+}
+
+function linesOf(value: Uint8Array | null): readonly string[] {
+  if (value === null) return []
+  const stored = Buffer.from(value)
+  if (!isUtf8(stored) || stored.includes(0))
+    return (stored.toString('latin1').match(/.{0,60}?[ -~]{4,200}|.{1,60}/gs) ?? []).map(
+      escapedBytes,
+    )
+  const text = stored.toString('utf8')
+  const json = formatJson(text, 4 * DIFF_BYTES_MAX)
+  const isWhole = json !== null && json !== 'too deep' && !json.isCut
+  return (isWhole ? json.tokens.map(token => token.text).join('') : text).match(LINE) ?? []
+}
+
+function compare(old: readonly string[], now: readonly string[]): readonly DiffLine[] {
+  const shorter = Math.min(old.length, now.length)
+  let head = 0
+  let tail = 0
+  while (head < shorter && old[head] === now[head]) head += 1
+  while (head + tail < shorter && old.at(-1 - tail) === now.at(-1 - tail)) tail += 1
+  return [
+    ...marked(' ', old.slice(0, head)),
+    ...align(old.slice(head, old.length - tail), now.slice(head, now.length - tail)),
+    ...marked(' ', old.slice(old.length - tail)),
+  ]
+}
+
+/** Keeps a longest common subsequence. */
+function align(old: readonly string[], now: readonly string[]): readonly DiffLine[] {
+  if (old.length * now.length > CELLS_MAX) return [...marked('-', old), ...marked('+', now)]
+  const width = now.length + 1
+  const table = new Uint16Array((old.length + 1) * width)
+  const common = (row: number, column: number): number => table[row * width + column] ?? 0
+  for (let row = old.length - 1; row >= 0; row--)
+    for (let column = now.length - 1; column >= 0; column--)
+      table[row * width + column] =
+        old[row] === now[column]
+          ? 1 + common(row + 1, column + 1)
+          : Math.max(common(row + 1, column), common(row, column + 1))
+  const lines: DiffLine[] = []
+  for (let row = 0, column = 0; row < old.length || column < now.length; ) {
+    const isGone = row < old.length && common(row + 1, column) === common(row, column)
+    const mark = old[row] === now[column] ? ' ' : isGone ? '-' : '+'
+    lines.push({ mark, text: (mark === '+' ? now[column] : old[row]) ?? '' })
+    if (mark !== '+') row += 1
+    if (mark !== '-') column += 1
+  }
+  return lines
+}
+
+function marked(mark: DiffLine['mark'], texts: readonly string[]): readonly DiffLine[] {
+  return texts.map(text => ({ mark, text }))
+}

@@ -1,0 +1,232 @@
+// The keyspaces on the Keys page: picks one, lists a folder, shows a key's revisions, and reverts one.
+
+import { percentEncoded } from '../../ops/views/key-history.ts'
+import {
+  callFor,
+  type Folder,
+  type PastChange,
+  readFolder,
+  writeIfUnchanged,
+} from '../../ops/views/keyspace-keys.ts'
+import type { ByteString } from '../../server/base/bytes.ts'
+import type { NamedKeyspace } from '../../server/base/tokens.ts'
+import { Catalog } from '../../server/client/keyspaces/catalog.ts'
+import { REAL_ENVIRONMENT } from '../../server/client/keyspaces/environment.ts'
+import { KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'
+import { ShardglassError } from '../../server/client/problem.ts'
+import { sentence, TIMEOUT_MS } from '../model/key-client.ts'
+import { DELIMITER, folderOf, PAGE_KEYS } from '../model/key-listing.ts'
+import {
+  bytesIn,
+  FormError,
+  KEYSPACE_PAGE,
+  keyspaceUrl,
+  keyText,
+  positionIn,
+} from '../model/keyspace-form.ts'
+import {
+  type KeyPast,
+  linkOver,
+  liveValue,
+  readChange,
+  readKeyPast,
+} from '../model/keyspace-reader.ts'
+import { diffOf } from '../model/value-diff.ts'
+import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
+import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
+import { bytes } from '../views/format.ts'
+import { cut, visible } from '../views/html.ts'
+import { KeyName } from '../views/key-path.tsx'
+import { Diff, KeyspaceKey } from '../views/keyspace-key.tsx'
+import { KeyspaceList, KeyspaceLookUp, KeyspacePath } from '../views/keyspace-list.tsx'
+import { Notice } from '../views/layout.tsx'
+import { keyAccessOf } from './keys.tsx'
+
+/** `name` and `key` are '' unless one is chosen. Without a name, the folder has the keyspaces. */
+type Model = {
+  readonly name: string
+  readonly key: ByteString
+  readonly prefix: ByteString
+  readonly folder: Folder | null
+  readonly past: KeyPast | null
+  readonly problem: string | null
+}
+
+/** `target` is null for a deletion. `lease` is as in a put: null keeps the key's own. */
+type Revert = {
+  readonly name: string
+  readonly key: ByteString
+  readonly current: PastChange
+  readonly target: PastChange | null
+  readonly lease: bigint | null
+}
+
+const CHANGED = 'The key has changed since it was shown. Nothing was changed.'
+
+export const keyspacePage = page<Model>({
+  path: KEYSPACE_PAGE,
+  role: 'admin',
+  section: 'keys',
+  title: ({ name }) => (name === '' ? 'Keyspaces' : `Keyspace ${visible(cut(name, 63))}`),
+  load: context => load(context, context.query),
+  json: ({ name, key, folder, past, problem }) => ({
+    name,
+    key: percentEncoded(key),
+    names: folder?.names.map(one => ({ ...one, key: percentEncoded(one.key) })),
+    revisions: past?.revisions.map(({ entry, write, diff }) => ({
+      revision: entry.modRevision,
+      isDeleted: entry.version === 0,
+      write,
+      diff,
+    })),
+    problem,
+  }),
+  view: (model, context) => <Keyspace model={model} context={context} />,
+})
+
+export const revertAction: Action = {
+  path: KEYSPACE_PAGE,
+  role: 'admin',
+  async run(context, form) {
+    try {
+      const client = await clientOf(context, form)
+      const revert = await revertOf(client, form)
+      if (!isConfirmed(form)) return confirmation(context, revert, form)
+      const { name, key, current, target, lease } = revert
+      const to = target === null ? 'its absence' : `revision ${target.entry.modRevision}`
+      const what = `revert of a key of ${bytes(key.length)} in keyspace ${name} to ${to}`
+      const work = () =>
+        writeIfUnchanged(client, current, target && { value: target.entry.value, lease })
+      const resultOf = (isDone: boolean) => (isDone ? 'done' : 'refused: the key has changed')
+      if (!(await context.services.audit.around(context.session.grant.name, what, work, resultOf)))
+        throw new FormError(CHANGED)
+      return { type: 'go', to: `${keyspaceUrl(name, { key })}&did=revert` }
+    } catch (error) {
+      const model = { ...(await load(context, form)), problem: problemOf(error) }
+      const body = <Keyspace model={model} context={context} />
+      return { type: 'show', status: 409, section: 'keys', title: 'Keys', body }
+    }
+  },
+}
+
+async function load(context: PageContext, fields: URLSearchParams): Promise<Model> {
+  const name = fields.get('name') ?? ''
+  const empty = { name, key: '', prefix: '', folder: null, past: null, problem: null }
+  try {
+    if (name === '') {
+      const names = (await keyspacesOf(context)).map(one => ({ key: one.name, revision: null }))
+      return { ...empty, folder: { names, next: null } }
+    }
+    const client = await clientOf(context, fields)
+    const key = bytesIn(fields, 'key')
+    if (key === '' || fields.has('list')) {
+      const prefix = key || bytesIn(fields, 'prefix')
+      const folder = await readFolder(client, {
+        prefix,
+        from: bytesIn(fields, 'from'),
+        limit: PAGE_KEYS,
+      })
+      return { ...empty, prefix, folder }
+    }
+    const start = positionIn(fields, 'at')
+    const past = await readKeyPast(await keyAccessOf(context), client, { key, start })
+    return { ...empty, key, prefix: folderOf(key, DELIMITER), past }
+  } catch (error) {
+    return { ...empty, problem: problemOf(error) }
+  }
+}
+
+function problemOf(error: unknown): string {
+  if (error instanceof ShardglassError) return sentence(errorText(error))
+  if (error instanceof FormError) return error.message
+  throw error
+}
+
+async function keyspacesOf(context: PageContext): Promise<readonly NamedKeyspace[]> {
+  const link = linkOver(await keyAccessOf(context), undefined)
+  const { shardmasters } = context.services.clients.of(context.session.token)
+  const options = { link, shardmasters, environment: REAL_ENVIRONMENT, timeoutMs: TIMEOUT_MS }
+  return new Catalog(options).names()
+}
+
+async function clientOf(context: PageContext, fields: URLSearchParams): Promise<KeyspaceClient> {
+  const keyspace = (await keyspacesOf(context)).find(({ name }) => name === fields.get('name'))
+  if (keyspace === undefined) throw new FormError('There is no keyspace of this name.')
+  const link = linkOver(await keyAccessOf(context), context.traceParent)
+  return new KeyspaceClient({ ...keyspace, caller: null, link, environment: REAL_ENVIRONMENT })
+}
+
+async function revertOf(client: KeyspaceClient, form: URLSearchParams): Promise<Revert> {
+  const key = bytesIn(form, 'key')
+  const current = await readChange(client, key, null)
+  if (current === null || String(current.entry.modRevision) !== form.get('shown'))
+    throw new FormError(CHANGED)
+  const place = { name: form.get('name') ?? '', key, current }
+  if (form.get('op') === 'delete') return { ...place, target: null, lease: null }
+  const position = positionIn(form, 'to')
+  const target = position && (await readChange(client, key, position))
+  if (!target?.entry.version) throw new FormError('That value is compacted. Nothing was changed.')
+  if (current.entry.version > 0) return { ...place, target, lease: null }
+  // A lease that ends after the confirmation was shown fails the put, or the key would never expire.
+  const { lease } = target.entry
+  const hasLease = isConfirmed(form)
+    ? form.has('leased')
+    : (await callFor('lease', client, { type: 'lease', lease, keysFrom: null })).seconds > 0
+  return { ...place, target, lease: hasLease ? lease : 0n }
+}
+
+function confirmation({ session }: PageContext, revert: Revert, form: URLSearchParams): Outcome {
+  const { name, key, current, target, lease } = revert
+  const fields = [...form].filter(([field]) => !['csrf', 'sure', 'leased'].includes(field))
+  const effect =
+    target === null ? 'will be deleted' : `gets the value of revision ${target.entry.modRevision}`
+  const body = (
+    <Confirmation
+      title="Revert this key?"
+      heading="Its watchers see the change at once"
+      action={KEYSPACE_PAGE}
+      fields={lease ? [...fields, ['leased', 'true']] : fields}
+      yes={target === null ? 'Delete key' : 'Revert key'}
+      back={keyspaceUrl(name, { key })}
+      session={session}
+    >
+      <p>
+        <KeyName name={keyText(key)} max={400} />
+        {` in ${name} ${effect}, if it is still at revision ${current.entry.modRevision}. `}
+        {leaseText(revert)}
+      </p>
+      <Diff lines={diffOf(liveValue(current), liveValue(target))} />
+    </Confirmation>
+  )
+  return { type: 'show', status: 200, section: 'keys', title: 'Revert a key', body }
+}
+
+function leaseText({ current, target, lease }: Revert): string {
+  if (target === null) return ''
+  if (lease) return 'It is attached to its former lease again.'
+  if (current.entry.lease !== 0n) return 'It keeps its current lease.'
+  return target.entry.lease === 0n ? '' : 'That value had a lease; the key will now not expire.'
+}
+
+function Keyspace({ model, context }: { readonly model: Model; readonly context: PageContext }) {
+  const { name, key, prefix, folder, past, problem } = model
+  const { query, session } = context
+  return (
+    <>
+      <div class="title-row keys-title">
+        <h1>Keys</h1>
+      </div>
+      {query.has('did') ? <Notice level="ok">Reverted.</Notice> : null}
+      {problem === null ? null : <Notice level="bad">{visible(problem)}</Notice>}
+      {folder === null ? (
+        <KeyspacePath name={name} prefix={prefix} />
+      ) : (
+        <KeyspaceList name={name} prefix={prefix} folder={folder} />
+      )}
+      {past === null ? null : (
+        <KeyspaceKey place={{ name, key }} past={past} query={query} session={session} />
+      )}
+      {name === '' || past !== null ? null : <KeyspaceLookUp name={name} />}
+    </>
+  )
+}

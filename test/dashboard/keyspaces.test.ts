@@ -1,0 +1,202 @@
+// Browsing keyspaces, and reverting their keys, on a real cluster.
+
+import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { keyspaceUrl } from '../../dashboard/model/keyspace-form.ts'
+import { decodeCalls, kindOf, spanOfKey } from '../../server/shardkv/keyspaces/calls.ts'
+import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
+import { startKeyRig } from '../support/dashboard/key-rig.ts'
+import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
+import { entriesIn, keyspaceOf, putOp, txnOf } from '../support/keyspace-calls.ts'
+
+const test = suite('keyspaces on the Keys page')
+const PATH = '/keys/keyspace'
+const { rig, clerk, stop } = await startKeyRig()
+const { connections, audit } = rig.dashboard.services
+const keyspace = keyspaceOf(clerk)
+const logins = {}
+/** Sees each call on a keyspace before it is sent. */
+let intercept = null
+
+test.before(async () => {
+  const exchange = connections.exchange.bind(connections)
+  connections.exchange = async (...call) => {
+    if (call[1].path.endsWith('keyspace-calls?id=1'))
+      await intercept?.(decodeCalls(call[1].body)[0])
+    return exchange(...call)
+  }
+  for (const [role, token] of Object.entries(TOKEN)) logins[role] = await rig.login(token)
+})
+test.after.each(() => {
+  intercept = null
+  assert.deepEqual(rig.faults, [])
+})
+test.after(stop)
+
+const put = async (key, value, lease = 0n) =>
+  (await keyspace.call(txnOf(putOp(key, value, lease)))).revision
+const remove = async key =>
+  (await keyspace.call(txnOf({ type: 'delete', ...spanOfKey(key), wantsPrevious: false }))).revision
+const stored = async key => (await entriesIn(keyspace)).find(entry => entry.key === key)
+const get = async (path, role = 'admin') =>
+  (await rig.get(path, { cookie: logins[role].cookie })).text()
+const post = (fields, role = 'admin') =>
+  rig.post(PATH, { ...fields, csrf: logins[role].csrf }, { cookie: logins[role].cookie })
+const pageOf = key => get(keyspaceUrl('default', { key }))
+const allIn = (html, pattern) => [...html.matchAll(pattern)].map(([, found]) => found)
+const namesIn = html => allIn(html, /class="entry.*?"key">(.*?)</g)
+const revisionsIn = html => allIn(html, /<h3>Revision (\d+)/g).map(Number)
+const linkIn = (html, label) =>
+  new RegExp(`href="([^"]+)">${label}`).exec(html)?.[1].replaceAll('&amp;', '&')
+const formsIn = html =>
+  allIn(html, /<form method="post" action="\/keys\/keyspace"(.*?)<\/form>/g).map(form =>
+    Object.fromEntries([...form.matchAll(/name="(\w+)" value="(.*?)"/g)].map(one => one.slice(1))),
+  )
+
+/** Presses one of the page's Revert buttons. */
+async function ask(key, button = 0) {
+  const html = await (await post(formsIn(await pageOf(key))[button])).text()
+  return { html, confirm: () => post(formsIn(html)[0]) }
+}
+
+test('only an admin sees keyspaces, or reverts their keys', async () => {
+  await put('secret', 'old')
+  await put('secret', 'new')
+  assert.deepEqual(namesIn(await get(linkIn(await get('/keys'), 'etcd keyspaces'))), ['default'])
+  const [form] = formsIn(await pageOf('secret'))
+  for (const role of ['writer', 'reader', 'prefixed']) {
+    assert.doesNotMatch(await get('/keys', role), /keyspace|secret/)
+    for (const path of [PATH, `${PATH}.json`])
+      assert.equal((await rig.get(`${path}?name=default`, logins[role])).status, 403)
+    assert.equal((await post({ ...form, sure: 'yes' }, role)).status, 403)
+  }
+})
+
+test('a folder is listed in pages, and the keys of its folders are skipped', async () => {
+  const numbered = (prefix, count) => Array.from({ length: count }, (_, at) => prefix + (100 + at))
+  const keys = [...numbered('/r/a/', 300), ...numbered('/r/k', 49), '/r/z/1', '/r/z/2', '/s']
+  for (let at = 0; at < keys.length; at += 100)
+    await keyspace.call(txnOf(...keys.slice(at, at + 100).map(key => putOp(key, 'v'))))
+  const scans = []
+  intercept = ({ success: [scan] }) => void scans.push([scan.from, scan.counts, scan.hasValues])
+  const first = await get(keyspaceUrl('default', { prefix: '/r/' }))
+  assert.deepEqual(namesIn(first), ['a/', ...numbered('k', 49)])
+  assert.deepEqual(scans, [
+    ['/r/', false, false],
+    ['/r/a0', false, false],
+  ])
+  const second = await get(linkIn(first, 'Next page'))
+  assert.deepEqual([namesIn(second), linkIn(second, 'Next page')], [['z/'], undefined])
+  assert.deepEqual(
+    namesIn(await get(`${PATH}?name=default&key=/r/k14&list=true`)),
+    numbered('k', 49).slice(40),
+  )
+})
+
+test('keys and values of any bytes stay text, and are reverted byte for byte', async () => {
+  const key = '\xff<img src=x>"\r\n%'
+  const value = Buffer.from('\0<img src=x>\xfe', 'latin1')
+  await put(key, value)
+  await put(key, '<img src=x>\u202e')
+  const list = await get(keyspaceUrl('default', { prefix: '\xff' }))
+  assert.deepEqual(namesIn(list), ['\\xff&lt;img src=x&gt;&quot;\\x0d\\x0a%'])
+  const page = await get(linkIn(list, '<code class="key">.xff&lt;'))
+  assert.ok(page.includes('<del>- \\x00&lt;img src=x&gt;</del>'))
+  const { html, confirm } = await ask(key)
+  for (const shown of [list, page, html]) assert.doesNotMatch(shown, /<img src=x|\u202e/)
+  await confirm()
+  assert.deepEqual((await stored(key)).value, value)
+})
+
+test('a mistake in the URL gets a message', async () => {
+  for (const [query, message] of [
+    ['name=other', 'no keyspace of this name'],
+    ['name=default&key=%25&keyAs=url', 'not percent-encoded'],
+    [`name=default&key=${'k'.repeat(1025)}`, 'this one has 1025'],
+    ['name=default&key=secret&at=x', 'not a revision'],
+    ['name=default&key=other&at=2.0', 'No revision is kept'],
+  ])
+    assert.ok((await get(`${PATH}?${query}`)).includes(message), query)
+})
+
+test('a revert needs confirmation, fails if the key has changed, and is audited', async () => {
+  const first = await put('flag', 'off')
+  await put('flag', 'on')
+  const stale = await ask('flag')
+  assert.match(stale.html, /<del>- on<\/del><ins>\+ off</)
+  assert.equal(String((await stored('flag')).value), 'on')
+  await put('flag', 'newer')
+  assert.match(await (await stale.confirm()).text(), /has changed since it was shown/)
+  const overtaken = await ask('flag', 1)
+  intercept = call => kindOf(call) === 'write' && put('flag', 'raced')
+  assert.equal((await overtaken.confirm()).status, 409)
+  assert.equal(String((await stored('flag')).value), 'raced')
+  intercept = null
+  assert.equal((await (await ask('flag', 2)).confirm()).status, 303)
+  assert.equal(String((await stored('flag')).value), 'off')
+  const lines = audit.newest(20).map(({ who, what, result }) => `${who}: ${what}: ${result}`)
+  const what = `boss: revert of a key of 4 B in keyspace default to revision ${first}`
+  for (const result of ['done', 'refused: the key has changed'])
+    assert.ok(lines.includes(`${what}: ${result}`), lines.join('\n'))
+  await (await ask('flag', 4)).confirm()
+  assert.equal(await stored('flag'), undefined)
+})
+
+test('a revert keeps the current lease, or returns to a former one that still exists', async () => {
+  for (const lease of [7n, 8n]) await keyspace.call({ type: 'grant', lease, seconds: 600 })
+  const revert = async text => {
+    const { html, confirm } = await ask('leased')
+    assert.match(html, text)
+    await confirm()
+    return (await stored('leased')).lease
+  }
+  await put('leased', 'one', 7n)
+  await put('leased', 'two', 8n)
+  assert.equal(await revert(/keeps its current lease/), 8n)
+  await remove('leased')
+  assert.equal(await revert(/former lease again/), 8n)
+  await remove('leased')
+  const { confirm } = await ask('leased')
+  await keyspace.call({ type: 'revoke', lease: 8n })
+  assert.match(await (await confirm()).text(), /The lease has ended/)
+  assert.equal(await revert(/will now not expire/), 0n)
+})
+
+test('a history is paged across deletions and large values, and ends at the compaction', async () => {
+  const revisions = []
+  for (let at = 0; at < 13; at++) {
+    const value = at > 9 ? Buffer.alloc(900_000, at) : `value ${at}`
+    revisions.unshift(await (at === 5 ? remove('long') : put('long', value)))
+  }
+  const first = await pageOf('long')
+  assert.deepEqual(revisionsIn(first), revisions.slice(0, 10))
+  assert.ok(first.length < 50_000 && first.includes('are not compared'))
+  const older = linkIn(first, 'Older revisions')
+  assert.deepEqual(revisionsIn(await get(older)), revisions.slice(10))
+  await keyspace.call({ type: 'compact', revision: revisions[11] })
+  const compacted = await get(older)
+  assert.deepEqual(revisionsIn(compacted), revisions.slice(10, 12))
+  assert.match(compacted, /Earlier values are compacted/)
+  const json = JSON.parse(await get(`${PATH}.json?name=default&key=long`))
+  assert.equal(json.revisions.find(one => one.isDeleted).revision, revisions[7])
+})
+
+test('in a browser, a key is found and reverted', async () => {
+  const key = '/service/config'
+  const config = ttl => JSON.stringify({ loop_wait: 10, ttl, postgresql: { use_slots: true } })
+  await put(key, config(30))
+  await put(key, config(3))
+  await inBrowser(rig, async open => {
+    const page = await open('/keys')
+    for (const name of ['etcd keyspaces', 'default', '/', 'service/', 'config'])
+      await page.click(`main a:text-is("${name}"), .entry:has(:text-is("${name}"))`)
+    assert.equal(await page.innerText('.diff ins'), '+   "ttl": 3,')
+    await page.click('button:text("Revert to this value")')
+    await page.click('button:text("Revert key")')
+    await page.waitForSelector('.notice:has-text("Reverted")')
+  })
+  assert.equal(String((await stored(key)).value), config(30))
+  await checkPages(rig, [keyspaceUrl('default', { key }), keyspaceUrl('default')])
+})
+
+test.run()
