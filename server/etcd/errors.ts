@@ -69,6 +69,11 @@ export const ERRORS = {
     'invalidArgument',
     'the transaction touches too many keys or bytes: split it, or send its large delete alone',
   ),
+  importing: ownError('unavailable', 'the keyspace is closed until shardctl keyspace import ends'),
+  restoring: ownError('unavailable', 'the keyspace is closed until shardctl restore ends'),
+  // Only a loader gets these two.
+  notEmpty: ownError('internal', 'the keyspace is not empty'),
+  superseded: ownError('internal', 'another loader has taken over'),
   malformed: ownError('internal', 'the cluster did not understand the call'),
 } satisfies Record<Failure, EtcdError> & Record<string, EtcdError>
 

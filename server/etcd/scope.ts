@@ -22,8 +22,10 @@ export async function run<Type extends Result['type']>(
   return result
 }
 
-export function statusOf(scope: Scope): Promise<Status> {
-  return run(scope, { type: 'status' }, 'status')
+export async function statusOf(scope: Scope): Promise<Status> {
+  const status = await run(scope, { type: 'status' }, 'status')
+  if (status.loading !== null) throw ERRORS[status.loading]
+  return status
 }
 
 /** Waits for work that the keyspace's leader does in slices. */

@@ -44,6 +44,8 @@ const ENDINGS_BY_ERROR = new Map<EtcdError, Ending>([
   [ERRORS.future, 'condition-failed'],
   [ERRORS.noSpace, 'quota-full'],
   [ERRORS.missing, 'no-keyspace'],
+  [ERRORS.importing, 'restoring'],
+  [ERRORS.restoring, 'restoring'],
   [ERRORS.tooLarge, 'too-large'],
   [ERRORS.tooManyOps, 'too-large'],
   [ERRORS.tooMuchWork, 'too-large'],

@@ -8,6 +8,7 @@ import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
 import { HISTORY_MUTANTS } from './history.ts'
+import { KEYSPACE_LOAD_MUTANTS } from './keyspace-load.ts'
 import { KEYSPACE_UPKEEP_MUTANTS } from './keyspace-upkeep.ts'
 import { KEYSPACE_MUTANTS } from './keyspaces.ts'
 import { MACHINES_MUTANTS } from './machines.ts'
@@ -29,6 +30,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...SHARDS_MUTANTS,
   ...KEYSPACE_UPKEEP_MUTANTS,
   ...KEYSPACE_MUTANTS,
+  ...KEYSPACE_LOAD_MUTANTS,
   ...MACHINES_MUTANTS,
   ...RELOCATION_MUTANTS,
   ...FOUNDING_MUTANTS,

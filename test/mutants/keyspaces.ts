@@ -100,7 +100,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-revision-not-raised',
     file: `${CORE}/header.ts`,
-    find: 'skipTo(header, Math.floor(epoch / EPOCHS_PER_REVISION))',
+    find: 'skipTo(header, revisionAt(epoch))',
     replace: '',
     by: seeds(3, 1),
   },

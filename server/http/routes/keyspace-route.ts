@@ -59,6 +59,10 @@ const CODES: Readonly<Record<Exclude<Verdict, 'again'>, ProblemCode | undefined>
   noSpace: 'conflict',
   tooMuchWork: 'too-large',
   malformed: 'bad-request',
+  importing: 'restoring',
+  restoring: 'restoring',
+  notEmpty: 'conflict',
+  superseded: 'conflict',
 }
 
 const DOC: OperationDoc = {

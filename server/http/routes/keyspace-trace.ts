@@ -30,6 +30,11 @@ const METHODS: Readonly<Record<Exclude<Call['type'], 'txn'>, string>> = {
   configure: 'configure',
   drop: 'drop',
   past: 'past',
+  beginLoad: 'beginLoad',
+  load: 'load',
+  endLoad: 'endLoad',
+  allKeys: 'allKeys',
+  allLeases: 'allLeases',
 }
 const LONE_OPS = { scan: 'Range', put: 'Put', delete: 'DeleteRange', txn: 'Txn' } as const
 

@@ -4,17 +4,24 @@
 import { assert, unreachable } from '../../base/assert.ts'
 import { ByteWriter } from '../../base/bytes.ts'
 import { type Budget, sliceBudget, WRITE_COST } from './budget.ts'
-import { addsData, type Call } from './calls.ts'
+import { addsData, type Call, scanOf } from './calls.ts'
 import type { Editor, View } from './editor.ts'
 import { failed, type Header, initialHeader, revisionFailure, skipTo, statusOf } from './header.ts'
-import { changesFrom, pastOf } from './history.ts'
+import { changesFrom, pastOf, scanAt } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
+import { runLoad } from './load.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
+import { EVERYTHING } from './rows.ts'
 import { runTxn } from './txn.ts'
 
 /** With this much in its reply a batch ends, since a session has to keep that reply. */
 const REPLY_BYTES = 1024 * 1024
 const AGAIN: Result = { type: 'again' }
+/** The calls that run during a load. Watchers wait for its end in `changes`. */
+const DURING_LOAD = new Set<Call['type']>([
+  ...(['beginLoad', 'load', 'endLoad', 'allKeys', 'allLeases'] as const),
+  ...(['status', 'changes', 'configure', 'drop'] as const),
+])
 
 /** Returns the results in `resultsForm`. The first call runs unless the budget is spent already. */
 export function runBatch(
@@ -36,6 +43,8 @@ export function runBatch(
 export function runRead(view: View, call: Call, servedSince: number, total: Budget): Result {
   const { header } = view
   if (!header.exists) return failed(header, 'missing')
+  const refusal = loadRefusal(header, call)
+  if (refusal !== null) return refusal
   if (call.type === 'txn') return runTxn(view, null, call, total)
   const budget = sliceBudget(view.rules)
   const result = readPage(view, call, servedSince, budget)
@@ -54,7 +63,15 @@ function readPage(view: View, call: Call, servedSince: number, budget: Budget): 
     case 'lease':
       return readLease(view, call, servedSince, budget)
     case 'leases':
+    case 'allLeases':
       return listLeases(view, call.from, budget)
+    case 'allKeys': {
+      const { revision, load } = view.header
+      const scan = { ...scanOf(EVERYTHING), cursor: call.cursor }
+      const page = scanAt(view.rows, scan, Math.max(revision, load?.highest ?? 0), budget)
+      const outcome = { type: 'op', revision, page, deleted: 0 } as const
+      return { type: 'done', revision, isDeleting: false, outcome }
+    }
     default:
       return failed(view.header, 'malformed')
   }
@@ -64,6 +81,8 @@ export function runWrite(editor: Editor, call: Call, total: Budget): Result {
   const { header } = editor
   const creates = call.type === 'configure' && call.creates
   if (!header.exists && !creates) return failed(header, 'missing')
+  const refusal = loadRefusal(header, call)
+  if (refusal !== null) return refusal
   const mustWait = header.wipeFrom !== null || (header.deletion !== null && call.type !== 'renew')
   if (mustWait) return AGAIN
   if (header.bytes >= header.quota && addsData(call)) return failed(header, 'noSpace')
@@ -101,15 +120,26 @@ function write(editor: Editor, call: Call, total: Budget): Result {
     case 'drop':
       drop(editor)
       return done(header)
+    case 'beginLoad':
+    case 'load':
+    case 'endLoad':
+      return runLoad(editor, call, total)
     case 'status':
     case 'changes':
     case 'lease':
     case 'leases':
     case 'past':
+    case 'allKeys':
+    case 'allLeases':
       return failed(header, 'malformed')
     default:
       return unreachable(call)
   }
+}
+
+function loadRefusal(header: Header, call: Call): Result | null {
+  const { load } = header
+  return load === null || DURING_LOAD.has(call.type) ? null : failed(header, load.purpose)
 }
 
 /** Keeps the revision, so that a keyspace of the same name never repeats one. */

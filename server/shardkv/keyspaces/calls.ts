@@ -92,10 +92,41 @@ export type PastCall = {
   readonly hasValues: boolean
 }
 
+/** A key with the revisions that it has elsewhere. Version 0 deletes it. */
+export type LoadedKey = {
+  readonly key: ByteString
+  readonly value: Uint8Array
+  readonly createRevision: number
+  readonly modRevision: number
+  readonly version: number
+  readonly lease: bigint
+}
+/** 0 seconds remove the lease. */
+export type LoadedLease = { readonly lease: bigint; readonly seconds: number }
+
+export const LOAD_PURPOSES = ['importing', 'restoring'] as const
+export type LoadPurpose = (typeof LOAD_PURPOSES)[number]
+
+/** The steps of an import or a restore (load.ts). `loader` is a random number, and never 0. */
+export type LoadCall = { readonly loader: number } & (
+  | { readonly type: 'beginLoad'; readonly purpose: LoadPurpose; readonly replaces: boolean }
+  | {
+      readonly type: 'load'
+      readonly keys: readonly LoadedKey[]
+      readonly leases: readonly LoadedLease[]
+    }
+  /** The keyspace goes on above `revision`, and above its own. */
+  | { readonly type: 'endLoad'; readonly revision: number }
+)
+
 export type Call =
   | Txn
   | ChangesCall
   | PastCall
+  | LoadCall
+  /** These two read a page of all keys or leases, also during a load. */
+  | { readonly type: 'allKeys'; readonly cursor: Cursor | null }
+  | { readonly type: 'allLeases'; readonly from: bigint | null }
   | { readonly type: 'status' }
   | { readonly type: 'compact'; readonly revision: number }
   | { readonly type: 'grant'; readonly lease: bigint; readonly seconds: number }
@@ -141,6 +172,10 @@ export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 2
 /** One sub takes 4 bytes in a row's key. */
 const SUB_MAX = 2 ** 32 - 1
 const WAIT_MS_MAX = 60_000
+/** The most keys in one `load`, and the most leases. */
+export const LOAD_ITEMS_MAX = 200
+/** A loaded revision or version leaves this many more among the safe integers. */
+export const LOADED_NUMBER_MAX = 2 ** 52
 
 export const boundForm = form.byteString(BOUND_BYTES_MAX)
 export const nameForm = form.checked(
@@ -199,6 +234,23 @@ const opList = form.list(
   }),
 )
 
+const loader = form.checked(form.uint, number => number > 0)
+const loadedNumber = form.uintUpTo(LOADED_NUMBER_MAX)
+const loadedKey = form.struct<LoadedKey>({
+  key: form.byteString(KEY_BYTES_MAX),
+  value: form.checked(form.bytes, ({ length }) => length <= KEYSPACE_REQUEST_BYTES_MAX),
+  createRevision: loadedNumber,
+  modRevision: loadedNumber,
+  version: loadedNumber,
+  lease,
+})
+const loadedLease = form.struct<LoadedLease>({
+  lease: form.checked(lease, id => id !== 0n),
+  seconds: form.uintUpTo(LEASE_SECONDS_MAX),
+})
+const loadedList = <T>(item: form.Form<T>): form.Form<readonly T[]> =>
+  form.checked(form.list(item), ({ length }) => length <= LOAD_ITEMS_MAX)
+
 export const callForm = form.union<Call>({
   txn,
   changes: {
@@ -230,6 +282,11 @@ export const callForm = form.union<Call>({
     take: form.uint,
     hasValues: form.flag,
   },
+  beginLoad: { loader, purpose: form.oneOf(...LOAD_PURPOSES), replaces: form.flag },
+  load: { loader, keys: loadedList(loadedKey), leases: loadedList(loadedLease) },
+  endLoad: { loader, revision: loadedNumber },
+  allKeys: { cursor: form.nullable(cursorForm) },
+  allLeases: { from: form.nullable(lease) },
 })
 
 export const callsForm = form.list(callForm)
@@ -262,6 +319,8 @@ export function kindOf(call: Call): CallKind {
     case 'lease':
     case 'leases':
     case 'past':
+    case 'allKeys':
+    case 'allLeases':
       return 'read'
     default:
       return 'write'
@@ -278,6 +337,7 @@ export function isLogged(kind: CallKind): boolean {
 
 /** Whether a full quota or disk refuses the call. As in etcd, either branch of a txn counts. */
 export function addsData(call: Call): boolean {
+  if (call.type === 'load') return call.keys.some(({ version }) => version > 0)
   return call.type === 'grant' || (call.type === 'txn' && hasOp(call, ({ type }) => type === 'put'))
 }
 

@@ -81,6 +81,7 @@ export class Editor implements View {
     { version, createRevision, lease }: Omit<IndexRow, 'position'>,
   ): void {
     const { rows } = this
+    assert(this.header.load === null, 'only the loader writes during a load')
     const position = { revision: this.header.revision + 1, sub: this.changes++ }
     const previous = index?.position ?? null
     rows.addChange(position, { previous, version, createRevision, lease, key, value })

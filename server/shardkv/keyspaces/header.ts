@@ -4,7 +4,15 @@ import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { CATALOG_ID, DEFAULT_KEYSPACE } from '../../base/keyspace-rows.ts'
 import type { Rules } from '../../base/rules.ts'
-import { boundForm, nameForm, type Position, positionForm, type Span } from './calls.ts'
+import {
+  boundForm,
+  LOAD_PURPOSES,
+  type LoadPurpose,
+  nameForm,
+  type Position,
+  positionForm,
+  type Span,
+} from './calls.ts'
 import * as form from './form.ts'
 import type { Failure, ResultOf, Status } from './results.ts'
 
@@ -16,6 +24,12 @@ export type Deletion = Span & { readonly lease: bigint; readonly sub: number }
 
 /** No change up to `revision` was made after `until`, in ms of the shard's clock. */
 type Mark = { readonly until: number; readonly revision: number }
+
+/**
+ * An unfinished load (load.ts). `loader` is 0 if none may write. `sub` keys have been written, of
+ * which none has a revision above `highest`.
+ */
+export type Load = { readonly purpose: LoadPurpose; loader: number; sub: number; highest: number }
 
 export type Header = {
   revision: number
@@ -32,8 +46,9 @@ export type Header = {
   /** The next change that the sweep examines; null if it has ended. */
   sweepAt: Position | null
   deletion: Deletion | null
-  /** The next row of a dropped keyspace to delete; null if none is left. */
+  /** The next row of a dropped or replaced keyspace to delete; null if none is left. */
   wipeFrom: ByteString | null
+  load: Load | null
   marks: readonly Mark[]
   keys: number
   leases: number
@@ -59,6 +74,14 @@ export const headerForm = form.struct<Header>({
     form.struct<Deletion>({ from: boundForm, to: boundForm, lease: form.int64, sub: uint }),
   ),
   wipeFrom: nullable(form.byteString(Number.POSITIVE_INFINITY)),
+  load: nullable(
+    form.struct<Load>({
+      purpose: form.oneOf(...LOAD_PURPOSES),
+      loader: uint,
+      sub: uint,
+      highest: uint,
+    }),
+  ),
   marks: form.list(form.struct<Mark>({ until: uint, revision: uint })),
   keys: uint,
   leases: uint,
@@ -86,6 +109,7 @@ export function initialHeader(id: number, rules: Rules): Header {
     sweepAt: null,
     deletion: null,
     wipeFrom: null,
+    load: null,
     marks: [],
     keys: 0,
     leases: 0,
@@ -110,9 +134,14 @@ export function raiseFloor(header: Header, epoch: number): void {
   if (epoch <= header.floor) return
   assert(header.deletion === null, 'a delete ends before the revision is raised')
   header.floor = epoch
+  if (header.load !== null) header.load.loader = 0
   // The marks are times of a clock that a restore does not bring back.
   header.marks = []
-  skipTo(header, Math.floor(epoch / EPOCHS_PER_REVISION))
+  skipTo(header, revisionAt(epoch))
+}
+
+export function revisionAt(epoch: number): number {
+  return Math.floor(epoch / EPOCHS_PER_REVISION)
 }
 
 /** Leaves a gap in the revisions, which ends every watch. The history before it stays readable. */
@@ -156,15 +185,16 @@ export function compactExpired(header: Header, time: number): void {
   }
 }
 
-export function isSweeping({ sweepAt, sweptTo, compacted }: Header): boolean {
-  return sweepAt !== null || sweptTo < compacted
+export function isSweeping({ sweepAt, sweptTo, compacted, wipeFrom }: Header): boolean {
+  return sweepAt !== null || wipeFrom !== null || sweptTo < compacted
 }
 
 export function statusOf(header: Header): Status {
   const { revision, keys, leases, bytes, quota, retentionMs } = header
   const work = { isDeleting: header.deletion !== null, isSweeping: isSweeping(header) }
   const compacted = firstWatchable(header)
-  return { revision, compacted, keys, leases, bytes, quota, retentionMs, ...work }
+  const loading = header.load?.purpose ?? null
+  return { revision, compacted, keys, leases, bytes, quota, retentionMs, loading, ...work }
 }
 
 export function failed(header: Header, failure: Failure): ResultOf<'failed'> {

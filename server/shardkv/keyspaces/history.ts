@@ -93,6 +93,7 @@ function entryOf(
 export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budget: Budget): Result {
   const { revision, sweptTo, resumed } = header
   const { start } = call
+  if (header.load !== null && start.revision <= revision) return failed(header, 'compacted')
   if (start.revision < Math.max(sweptTo, resumed)) return failed(header, 'compacted')
   const changes: Change[] = []
   if (start.revision > revision) return { type: 'changes', revision, changes, next: start }

@@ -259,7 +259,7 @@ export class Keyspaces {
     const budget = sliceBudget(editor.rules)
     if (header.wipeFrom !== null) wipe(editor, header.wipeFrom, budget)
     else if (header.deletion !== null) editor.deleteSlice(budget)
-    else {
+    else if (header.load === null) {
       if (header.leases > 0)
         expireLeases(editor, command.servedSince + state.shard(shard).timeOffset, budget)
       compactExpired(header, editor.time)

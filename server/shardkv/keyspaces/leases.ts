@@ -24,6 +24,8 @@ import {
 } from './rows.ts'
 
 const SECOND_MS = 1_000
+/** The expiry of a loaded lease, whose TTL begins once the keyspace serves. */
+export const UNSTARTED = 0
 
 export function grant(editor: Editor, lease: bigint, seconds: number): Result {
   if (leaseOf(editor.rows, lease) !== null) return failed(editor.header, 'leaseExists')
@@ -58,6 +60,7 @@ function end(editor: Editor, lease: bigint, budget: Budget): void {
 /** Ends or extends the leases that are due. `servedSince` is in ms of the shard's clock. */
 export function expireLeases(editor: Editor, servedSince: number, budget: Budget): void {
   const { rows, header, time, rules } = editor
+  assert(header.load === null, 'no lease expires during a load')
   const due: ByteString[] = []
   for (const [key] of rows.range(TIMER, EVERYTHING)) {
     const timer = timerIn(key)
@@ -75,7 +78,8 @@ export function expireLeases(editor: Editor, servedSince: number, budget: Budget
       continue
     }
     const dueAt = expiryOf(editor, before, servedSince)
-    if (dueAt > time) editor.setLease(lease, before, { ...before, floor: header.floor, dueAt })
+    if (dueAt > time || before.floor !== header.floor)
+      editor.setLease(lease, before, { ...before, floor: header.floor, dueAt })
     else {
       assert(before.floor === header.floor && before.dueAt <= time, 'no lease ends early')
       end(editor, lease, budget)
@@ -132,6 +136,7 @@ function namesIn(
 /** A lease from before a restore or a recovery starts anew: its renewals may have been lost. */
 function expiryOf(view: View, lease: LeaseRow, servedSince: number): number {
   if (lease.floor !== view.header.floor) return restarted(view, lease.seconds).dueAt
+  if (lease.dueAt === UNSTARTED) return restarted(view, lease.seconds).dueAt
   return Math.max(lease.dueAt, servedSince + graceMs(lease, view.rules))
 }
 

@@ -1,7 +1,15 @@
 // The results of calls on a keyspace (calls.ts), and their encoding in replies and sessions.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { boundForm, type Cursor, cursorForm, type Position, positionForm } from './calls.ts'
+import {
+  boundForm,
+  type Cursor,
+  cursorForm,
+  LOAD_PURPOSES,
+  type LoadPurpose,
+  type Position,
+  positionForm,
+} from './calls.ts'
 import * as form from './form.ts'
 
 /** A key as of one change. A deletion has version 0, and only `key` and `modRevision`. */
@@ -55,6 +63,9 @@ export const FAILURES = [
   'noSpace',
   'tooMuchWork',
   'malformed',
+  ...LOAD_PURPOSES,
+  'notEmpty',
+  'superseded',
 ] as const
 export type Failure = (typeof FAILURES)[number]
 
@@ -73,6 +84,8 @@ export type Status = {
   readonly isDeleting: boolean
   /** Compacted history has yet to be deleted. */
   readonly isSweeping: boolean
+  /** Why clients are refused; null unless a load has begun. */
+  readonly loading: LoadPurpose | null
 }
 
 export type Result =
@@ -166,6 +179,7 @@ export const resultForm = form.union<Result>({
     retentionMs: uint,
     isDeleting: flag,
     isSweeping: flag,
+    loading: nullable(form.oneOf(...LOAD_PURPOSES)),
   },
   changes: {
     revision: uint,

@@ -51,7 +51,7 @@ export const leaseForm = form.struct<LeaseRow>({
   dueAt: form.uint,
 })
 
-const HEADER = 'h'
+export const HEADER = 'h'
 export const INDEX = 'i'
 export const CHANGE = 'r'
 export const LEASE = 'l'

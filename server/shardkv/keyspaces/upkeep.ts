@@ -174,6 +174,7 @@ export class Upkeep {
   private nextWork(plan: Plan, shard: number, header: Header, dueAt: number, time: number): number {
     const { deletion, wipeFrom, sweepAt, sweptTo, compacted } = header
     if (deletion !== null || wipeFrom !== null || sweepAt !== null) return NOW
+    if (header.load !== null) return NEVER
     const isFull = header.bytes >= header.quota
     if (plan.sweepTo <= sweptTo || plan.sweepTo > compacted || isFull) {
       plan.sweepTo = Math.max(0, compacted)

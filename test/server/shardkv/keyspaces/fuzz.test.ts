@@ -10,6 +10,8 @@ import {
   decodeCalls,
   isLogged,
   kindOf,
+  LOAD_PURPOSES,
+  LOADED_NUMBER_MAX,
 } from '../../../../server/shardkv/keyspaces/calls.ts'
 import { decode, encode } from '../../../../server/shardkv/keyspaces/form.ts'
 import { resultsForm } from '../../../../server/shardkv/keyspaces/results.ts'
@@ -24,7 +26,7 @@ const KEYS = ['', '\0', 'a', 'a\0', 'b', 'c', 'm1', 'm5', '\xff', '\xff'.repeat(
 const LEASES = [0n, 1n, 2n, -1n, -(2n ** 63n)]
 
 /** Draws calls that the encoding allows, whether or not they make sense. */
-function callDrawer(random: Random, latest: { revision: number }) {
+function callDrawer(random: Random, latest: { revision: number }, hasLoads: boolean) {
   const flag = () => random.chance(0.5)
   const maybe = draw => (flag() ? null : draw())
   const list = (max, draw) => Array.from({ length: random.between(0, max) }, draw)
@@ -72,7 +74,34 @@ function callDrawer(random: Random, latest: { revision: number }) {
     return only(Array.from({ length: 700 }, (_, index) => ({ ...common, key: `m${index}` })))
   }
   const seconds = () => random.pick([0, 1, 600, LEASE_SECONDS_MAX])
+  const loader = () => random.pick([1, 1, 1, 2, MAX])
+  const loadedNumber = () => Math.min(uint(), LOADED_NUMBER_MAX)
+  const loadedKey = () => ({
+    key: random.pick(KEYS),
+    value: value(),
+    createRevision: loadedNumber(),
+    modRevision: loadedNumber(),
+    version: random.pick([0, 1, 1, LOADED_NUMBER_MAX]),
+    lease: lease(),
+  })
+  const loadedLease = () => ({ lease: lease() || 1n, seconds: seconds() })
+  const purpose = () => random.pick(LOAD_PURPOSES)
+  const loads = [
+    [12, () => ({ type: 'beginLoad', loader: loader(), purpose: purpose(), replaces: flag() })],
+    [
+      30,
+      () => ({
+        type: 'load',
+        loader: loader(),
+        keys: list(4, loadedKey),
+        leases: list(2, loadedLease),
+      }),
+    ],
+    [20, () => ({ type: 'endLoad', loader: loader(), revision: loadedNumber() })],
+    [5, () => ({ type: 'allKeys', cursor: scan().cursor })],
+  ]
   const weighted = [
+    ...(hasLoads ? loads : []),
     [120, () => txn()],
     [20, () => only([random.pick([scan, put, deletion])()])],
     [1, bulk],
@@ -85,7 +114,7 @@ function callDrawer(random: Random, latest: { revision: number }) {
     [15, () => ({ type: 'grant', lease: lease(), seconds: seconds() })],
     [10, () => ({ type: random.pick(['renew', 'revoke']), lease: lease() })],
     [5, () => ({ type: 'lease', lease: lease(), keysFrom: maybe(bound) })],
-    [5, () => ({ type: random.pick(['leases', 'status']), from: maybe(lease) })],
+    [5, () => ({ type: random.pick(['leases', 'allLeases', 'status']), from: maybe(lease) })],
     [
       10,
       () => ({
@@ -106,7 +135,9 @@ function run(seed: number, seen: Set<string>): void {
   shards.configure(1, 1, 1, 1)
   shards.pass(500)
   const latest = { revision: 1 }
-  const drawCall = callDrawer(random, latest)
+  // Loads empty the keyspace and refuse the other calls, so only some runs have them and new epochs.
+  const hasLoads = seed % 3 === 0
+  const drawCall = callDrawer(random, latest, hasLoads)
   const id = random.pick([0, 1, 1, 2 ** 32 - 1])
   for (let number = 1; number <= 600; number++) {
     const drawn = Array.from({ length: random.skewed(1, 6) }, drawCall)
@@ -124,6 +155,8 @@ function run(seed: number, seen: Set<string>): void {
     shards.settle()
     if (random.chance(0.1)) shards.pass(random.pick([50, 50, 2_100]))
     if (random.chance(0.005)) shards.restart(1)
+    if (hasLoads && random.chance(0.005))
+      shards.decide(1, { type: 'recovery', step: { type: 'raise', epoch: 2 ** 40 * number } })
     const reply = shards.replies.get(sent)
     assert.ok(reply !== undefined || kind === 'poll', 'only a poll waits')
     if (reply?.type !== 'ok') continue
@@ -149,6 +182,7 @@ test('no batch that a node decodes trips an assertion, and each gets its results
   }
   for (const kind of ['done', 'changes', 'lease', 'compacted', 'missing', 'noSpace', 'deleting'])
     assert.ok(seen.has(kind), kind)
+  for (const kind of [...LOAD_PURPOSES, 'superseded', 'notEmpty']) assert.ok(seen.has(kind), kind)
 })
 
 test.run()

@@ -206,6 +206,16 @@ test('a new epoch lifts the revision, ends watches, and keeps the earlier histor
   assert.is(space.write(put('b')).revision, EPOCH / 32 + 1)
 })
 
+test('a lease of no seconds ends also if a new epoch comes first', () => {
+  const space = new DirectedKeyspace()
+  // The leader pauses after this command, and so does not end the lease at once.
+  space.shards.decide(1, { type: 'keyspaceUpkeep', id: 1, time: 0, servedSince: 0, sweepTo: 0 })
+  space.batch([{ type: 'grant', lease: 1n, seconds: 0 }, txnOf(put('a', 'v', 1n))])
+  space.shards.decide(1, { type: 'recovery', step: { type: 'raise', epoch: EPOCH } })
+  space.shards.pass(100)
+  assert.is(space.get('a'), null)
+})
+
 test('a shard takes its epoch to a group that has not heard of it', () => {
   const space = new DirectedKeyspace()
   space.shards.decide(1, { type: 'recovery', step: { type: 'raise', epoch: EPOCH } })
