@@ -33,6 +33,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'restore nightly.backup',
     'restore backups --at "14:02 UTC" --prefix users/',
     'restore backups --shard 32-39',
+    'restore backups --at "10min ago" --keyspace shop --as shop-old',
   ],
   recover: ['recover 1    # prints the plan', 'recover 1 --yes'],
   machine: ['machine drain m2 --for 1h', 'machine decommission m2 --wait'],
@@ -43,6 +44,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   keyspace: [
     'keyspace create shop --quota 8GB --retention never',
     'keyspace credentials shop --ttl 90d',
+    'keyspace import shop --from https://10.0.0.9:2379 --cacert ca.crt',
     'keyspace credentials kube kube-events --cert-dir pki',
   ],
   token: ['token create shop --role writer --prefix shop/ --ttl 90d'],

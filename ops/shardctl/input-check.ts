@@ -32,6 +32,8 @@ const SINGLE: Readonly<Record<string, readonly string[]>> = {
   export: ['--from', '--to', '--dir'],
   backup: ['--follow'],
   recover: ['--from', '--readmit'],
+  restore: ['--keyspace', '--as'],
+  'keyspace import': ['--from'],
   'token create': ['--role', '--prefix'],
 }
 

@@ -35,6 +35,8 @@ export type Folder = {
 const CALLS_MAX = 100
 
 const FAILURE_TEXTS: Readonly<Record<string, string>> = {
+  importing: 'the keyspace is closed until its import ends',
+  restoring: 'the keyspace is closed until its restore ends',
   missing: 'the keyspace does not exist',
   noSpace: 'the keyspace is over its quota',
   leaseNotFound: 'the lease has ended',

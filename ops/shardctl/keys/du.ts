@@ -6,7 +6,7 @@ import { ShardglassError, type Size } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { bytesText } from '../../views/format.ts'
 import { caveatsOf, keysText, marked } from '../../views/sizes-text.ts'
-import { catalogOf } from '../keyspaces/commands.ts'
+import { catalogOf } from '../keyspaces/catalog.ts'
 import { type FolderSizes, sizesIn } from '../keyspaces/sizes.ts'
 import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 

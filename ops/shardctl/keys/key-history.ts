@@ -9,7 +9,7 @@ import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { revisionsOf } from '../../views/keyspace-keys.ts'
-import { catalogOf } from '../keyspaces/commands.ts'
+import { catalogOf } from '../keyspaces/catalog.ts'
 import { configOrNull } from '../observe/top.ts'
 import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../session.ts'
 

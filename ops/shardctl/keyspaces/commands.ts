@@ -1,23 +1,19 @@
-// `shardctl keyspace`: create, list, change and delete the keyspaces that etcd clients use.
+// `shardctl keyspace`: create, list, change, import and delete the keyspaces that etcd clients use.
 
 import type { Command } from 'commander'
 import { periodText, SECOND } from '../../../server/base/duration.ts'
 import { TTL_MS_MAX } from '../../../server/base/limits.ts'
 import { bytesIn } from '../../../server/base/size.ts'
-import {
-  Catalog,
-  type ListedKeyspace,
-  type Settings,
-} from '../../../server/client/keyspaces/catalog.ts'
-import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
-import { linkOf } from '../../../server/client/keyspaces/link.ts'
+import type { ListedKeyspace, Settings } from '../../../server/client/keyspaces/catalog.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { bytesText } from '../../views/format.ts'
 import { confirm, warn } from '../confirmation.ts'
 import { optionsInContext } from '../context.ts'
 import { CODE, microsOf, type Run, type Session, say, show, UsageError } from '../session.ts'
+import { catalogOf } from './catalog.ts'
 import { type CredentialFlags, credentials } from './credentials.ts'
+import type { ImportFlags } from './import.ts'
 
 type SettingFlags = { readonly quota?: string; readonly retention?: string }
 
@@ -56,6 +52,24 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
     .description("change a keyspace's quota or retention")
     .action(run(set))
   group
+    .command('import <name>')
+    .description(
+      'copy a running etcd into an empty keyspace; ends once etcd is idle. If interrupted, run it again',
+    )
+    .requiredOption('--from <urls>', "etcd's client URLs, as for etcdctl --endpoints")
+    .option('--cacert <path>', "etcd's CA (or ETCDCTL_CACERT)")
+    .option('--cert <path>', 'client certificate for etcd (or ETCDCTL_CERT)')
+    .option('--key <path>', 'its key (or ETCDCTL_KEY)')
+    .option('--insecure-skip-tls-verify', "do not check etcd's certificate")
+    .option('--user <name>', "etcd's user, or NAME:PASSWORD (or ETCDCTL_USER)")
+    .option('--password <text>', 'its password (or ETCDCTL_PASSWORD)')
+    .option('--idle-for <duration>', 'how long etcd must get no write or renewal', '15s')
+    .action(
+      run(async (session, name: string, flags: ImportFlags) =>
+        (await import('./import.ts')).importEtcd(session, name, flags),
+      ),
+    )
+  group
     .command('delete <name>')
     .description('delete a keyspace with all its keys, and revoke its tokens')
     .option('--yes', 'do not ask for confirmation')
@@ -66,15 +80,6 @@ function withSettings(command: Command): Command {
   return command
     .option('--quota <size>', 'the most data, with history (at first: 2GB)')
     .option('--retention <duration>', 'compact older history, or never (at first: 1h)')
-}
-
-export function catalogOf({ clerk, shardmasters, timeoutMs }: Session): Catalog {
-  return new Catalog({
-    link: linkOf(clerk),
-    shardmasters,
-    environment: REAL_ENVIRONMENT,
-    timeoutMs,
-  })
 }
 
 async function create(session: Session, name: string, flags: SettingFlags): Promise<number> {
@@ -159,8 +164,17 @@ function retentionOf(text: string): number {
 
 function jsonOf({ status, ...place }: ListedKeyspace): object {
   if (status === null) return place
-  const { keys, leases, bytes, quota, revision, retentionMs } = status
-  return { ...place, keys, leases, bytes, quota, revision, retentionMs }
+  const { keys, leases, bytes, quota, revision, retentionMs, loading } = status
+  return {
+    ...place,
+    keys,
+    leases,
+    bytes,
+    quota,
+    revision,
+    retentionMs,
+    ...(loading && { loading }),
+  }
 }
 
 function tableOf(keyspaces: readonly ListedKeyspace[]): string {
@@ -169,7 +183,8 @@ function tableOf(keyspaces: readonly ListedKeyspace[]): string {
     if (status === null) return HEAD.map((_, at) => place[at] ?? '?')
     const { keys, bytes, quota, revision, retentionMs } = status
     const retention = retentionMs === 0 ? 'until compacted' : periodText(retentionMs)
-    return [...place, String(keys), bytesText(bytes), bytesText(quota), String(revision), retention]
+    const state = status.loading ?? String(revision)
+    return [...place, String(keys), bytesText(bytes), bytesText(quota), state, retention]
   })
   return columns([HEAD, ...rows])
 }

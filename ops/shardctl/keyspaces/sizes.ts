@@ -9,7 +9,7 @@ import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { readPage } from '../../../server/etcd/pages.ts'
 import { type Scan, scanOf } from '../../../server/shardkv/keyspaces/calls.ts'
 import type { Session } from '../session.ts'
-import { catalogOf } from './commands.ts'
+import { catalogOf } from './catalog.ts'
 
 type Query = { readonly prefix: string; readonly delimiter: string; readonly limit: number }
 type Sum = { keys: number; bytes: number }

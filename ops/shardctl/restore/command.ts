@@ -6,7 +6,8 @@ import type { Output, Run } from '../session.ts'
 import type { RestoreFlags } from './restore.ts'
 
 export function addRestoreCommand(program: Command, run: Run): void {
-  const others = ['at', 'prefix', 'shard', 'onlyMissing', 'deleteExtra', 'dryRun', 'fromCluster']
+  const native = ['prefix', 'shard', 'onlyMissing', 'deleteExtra']
+  const others = ['at', ...native, 'keyspace', 'as', 'dryRun', 'fromCluster']
   program
     .command('restore [backup]')
     .description(
@@ -23,7 +24,11 @@ export function addRestoreCommand(program: Command, run: Run): void {
     .option('--shard <shards>', 'only these shards of a live cluster: 17, or 3,5-7', collect)
     .option('--only-missing', 'with --prefix or --shard: do not overwrite existing keys')
     .option('--delete-extra', 'with --prefix or --shard: delete keys that the backup does not have')
-    .option('--yes', 'with --prefix or --shard: do not ask after the preview')
+    .addOption(
+      new Option('--keyspace <name>', 'only this keyspace, into a live cluster').conflicts(native),
+    )
+    .option('--as <name>', 'with --keyspace: into a new keyspace of this name')
+    .option('--yes', 'with --prefix, --shard or --keyspace: do not ask after the preview')
     .addOption(identityOption())
     .option('--dry-run', 'check and preview; change nothing')
     .option('--rate <size>', 'at most this much data per second, such as 20MB')

@@ -211,7 +211,7 @@ function appliedText({ written, deleted, skipped }: Applied): string {
   return `${plural(written, 'key')} restored, ${deleted} deleted${raced}`
 }
 
-async function isConfirmed({ isJson }: Session): Promise<boolean> {
+export async function isConfirmed({ isJson }: Session): Promise<boolean> {
   if (isJson || !invocation().stdin.isTTY || !invocation().stdout.isTTY) return false
   const lines = createInterface({ input: invocation().stdin, output: invocation().stderr })
   const closed = new Promise<string>(resolve => lines.once('close', () => resolve('')))

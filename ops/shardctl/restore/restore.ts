@@ -35,18 +35,20 @@ import {
 } from '../backup/source.ts'
 import { Progress } from '../progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from '../session.ts'
+import { destinationOf, type KeyspaceFlags, restoreKeyspace } from './keyspace.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './part.ts'
 import { importTokens, tokenPlanOf, tokensJson, tokensText } from './tokens.ts'
 
-export type RestoreFlags = PartFlags & {
-  readonly at?: string
-  readonly rate?: string
-  readonly identity?: readonly string[]
-  readonly fromCluster?: string
-  /** False with `--no-tokens`. */
-  readonly tokens?: boolean
-  readonly abandon?: boolean
-}
+export type RestoreFlags = PartFlags &
+  KeyspaceFlags & {
+    readonly at?: string
+    readonly rate?: string
+    readonly identity?: readonly string[]
+    readonly fromCluster?: string
+    /** False with `--no-tokens`. */
+    readonly tokens?: boolean
+    readonly abandon?: boolean
+  }
 
 /**
  * A note is printed if the last cut is this long before `--at`. A continuous backup cuts every
@@ -91,6 +93,7 @@ async function restoreFrom(
   const pipe = await pipeAt(session, path)
   const reading = await readingOf(session, flags.identity)
   const selection = await selectionOf(target, flags)
+  const destination = await destinationOf(session, flags)
   // If the cluster is down, still report a mistake in --at first.
   await target.measureClock().catch(error => {
     momentAt(Date.now())
@@ -115,8 +118,12 @@ async function restoreFrom(
     if (snapshot.isEmpty) warnOfEmpty(session, pipe ? [] : await keptFilesOf(givenSource(path)))
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }
+    if (destination !== null) {
+      const isOwn = await checkOrigin(job)
+      return await restoreKeyspace(job, destination, { ...flags, isOwn })
+    }
     if (selection !== null) {
-      await warnIfUnrelated(job)
+      await checkOrigin(job)
       return await restorePart(job, selection, flags)
     }
     const tokens =
@@ -140,11 +147,14 @@ function refuseOtherCluster({ origin }: Snapshot, fromCluster: string | undefine
   throw new UsageError(`the backup is of cluster ${clusterText(origin)}, not of ${fromCluster}`)
 }
 
-async function warnIfUnrelated({ session, target, snapshot }: RestoreJob): Promise<void> {
+/** Warns of a backup of an unrelated cluster. Returns whether it is known to be of this one. */
+async function checkOrigin({ session, target, snapshot }: RestoreJob): Promise<boolean> {
   const { identity, restore } = await target.query()
   const source = snapshot.origin.identity?.id
-  if (source === undefined || source === identity?.id || source === restore?.source) return
-  sayWarning(session, `the backup is of another cluster, ${clusterText(snapshot.origin)}`)
+  if (source === undefined) return false
+  if (source !== identity?.id && source !== restore?.source)
+    sayWarning(session, `the backup is of another cluster, ${clusterText(snapshot.origin)}`)
+  return source === identity?.id
 }
 
 /**

@@ -13,6 +13,7 @@ import { freePorts } from '../../../ops/local/ports.ts'
 import { extendedKeyUsage, sign } from '../../../ops/provision/x509.ts'
 import { scanOf, txnOf } from '../../../server/shardkv/keyspaces/calls.ts'
 import { Child } from '../../support/cluster/child.ts'
+import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { loopbackTls, startGuardedFront } from '../../support/etcd/programs.ts'
 import { isInstalled } from '../../support/languages.ts'
 import { tlsFiles } from '../../support/network/tls-files.ts'
@@ -229,6 +230,25 @@ step('no cache had to list again, and the front logged no fault', async () => {
   const starts = /^apiserver_watch_cache_initializations_total\{.*resource="configmaps"/
   assert.is(await sumOfMetric(starts), 1)
   assert.equal(rig.faults, [])
+})
+
+step('a restore of the keyspace brings an object back, and reaches its caches', async () => {
+  const { shardmasters, token } = rig.cluster.access
+  const env = { SHARDGLASS_SHARDMASTERS: shardmasters.join(), SHARDGLASS_TOKEN: token }
+  const backup = join(folder, 'kube.backup')
+  const saved = await api('GET', `${MAPS}/m01`)
+  await shardctlSays(['backup', backup], env)
+  assert.is((await api('DELETE', `${MAPS}/m01`)).http, 200)
+  await create(MAPS, configMap('later', 'a'))
+  await shardctlSays(['restore', backup, '--keyspace', 'default', '--yes'], env)
+  // With the version 0, the cache responds by itself.
+  const cached = name => api('GET', `${MAPS}/${name}?resourceVersion=0`)
+  await until('the cache has listed again', async () => (await cached('later')).http === 404)
+  assert.is((await cached('m01')).text, saved.text)
+  const update = configMap('m01', 'b', saved.metadata.resourceVersion)
+  assert.is((await api('PUT', `${MAPS}/m01`, update)).http, 200)
+  await until('the cache follows', async () => (await cached('m01')).data?.value === 'b')
+  await until('/readyz', async () => (await api('GET', '/readyz')).http === 200)
 })
 
 test.after(async () => {

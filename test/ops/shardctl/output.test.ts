@@ -65,6 +65,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, imp
   repair after, group, group add, token, token list, token revoke, defrag, trace, trace instance, trace handoff, trace slow, trace request,
   trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
   balancer, balancer status, balancer on, balancer off,
+  keyspace, keyspace create, keyspace list, keyspace credentials, keyspace set, keyspace import, keyspace delete,
   shardglass add, shardglass replace, shardglass remove, shardglass renew, shardglass convert,
   shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass refresh, shardglass secret`
 /** Their output is a log, or that of another program. */

@@ -43,7 +43,7 @@ export const SERVER_ORDER: readonly string[] = [
 /** The same for ops/. Its own files are entry points, which may import from any folder. */
 export const OPS_ORDER: readonly string[] = [
   ...['build', 'container', 'promql', 'archive', 'views', 'membership'],
-  ...['recovery', 'report', 'backup', 'restore', 'alerts', 'health'],
+  ...['recovery', 'report', 'backup', 'restore', 'keyspaces', 'alerts', 'health'],
   ...['local', 'observe', 'provision', 'agent', 'host', 'dev', 'deploy', 'shardctl'],
   'legacy-init',
 ]

@@ -19,13 +19,16 @@ export function hasEtcd(what: string): boolean {
   return false
 }
 
-/** Starts one member with an empty store. */
-export async function startRealEtcd(flags: readonly string[] = []) {
+/** Starts one member with an empty store. It also serves clients at `alsoAt`. */
+export async function startRealEtcd(
+  flags: readonly string[] = [],
+  { path = ETCD, alsoAt = [] as readonly string[] } = {},
+) {
   const folder = mkdtempSync(join(tmpdir(), 'etcd-'))
   const [url, peer] = (await freePorts(2)).map(port => `http://127.0.0.1:${port}`)
-  const program = new Program(ETCD, [
+  const program = new Program(path, [
     ...['--data-dir', folder, '--log-level', 'error', '--unsafe-no-fsync'],
-    ...['--listen-client-urls', url, '--advertise-client-urls', url],
+    ...['--listen-client-urls', [url, ...alsoAt].join(), '--advertise-client-urls', url],
     ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
     ...['--initial-cluster', `default=${peer}`, ...flags],
   ])

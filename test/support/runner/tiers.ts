@@ -116,6 +116,8 @@ export const CI: readonly string[] = [
   'test/ops/health/rules.test.ts',
   'test/ops/health/verdict.test.ts',
   'test/ops/host/replica-host.test.ts',
+  'test/ops/keyspaces/import.test.ts',
+  'test/ops/keyspaces/restore.test.ts',
   'test/ops/local/supervise.test.ts',
   'test/ops/observe/alertmanager.test.ts',
   'test/ops/observe/every-rule.test.ts',
@@ -278,7 +280,11 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/releases/years-ahead.test.ts',
   ],
   buckets: ['test/ops/backup/s3/seaweedfs.test.ts'],
-  etcd: ['test/cluster/etcd/oracle-long.test.ts', 'test/etcd/programs/'],
+  etcd: [
+    'test/cluster/etcd/oracle-long.test.ts',
+    'test/etcd/large-import.test.ts',
+    'test/etcd/programs/',
+  ],
   node: ['test/cluster/node-versions/'],
   packages: [
     'test/ops/deploy/manual.test.ts',

@@ -1,0 +1,201 @@
+// Copies a running etcd into a keyspace. It alternates between a pass over all keys at one revision,
+// and following etcd's changes until they stop. It ends once a pass has found both sides equal, and
+// no client has written since.
+
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Status } from '../../server/shardkv/keyspaces/results.ts'
+import { RestoreError } from '../restore/target.ts'
+import { bytesText, durationText, plural } from '../views/format.ts'
+import { EtcdChanges } from './etcd-changes.ts'
+import {
+  type EtcdConnection,
+  LEASES,
+  RANGE,
+  Setback,
+  TIME_TO_LIVE,
+  TooLarge,
+} from './etcd-connection.ts'
+import { ALL, type PageRequest, pagesOf } from './etcd-pages.ts'
+import type { Leases, Loader, Tally } from './loader.ts'
+
+export type ImportOptions = {
+  readonly etcd: EtcdConnection
+  readonly loader: Loader
+  /** How long no client may have written, or renewed a lease. */
+  readonly idleMs: number
+  readonly onProgress: (text: string) => void
+  readonly onNote: (text: string) => void
+}
+
+export type Imported = Pick<Status, 'revision' | 'keys' | 'leases'> & {
+  readonly etcdRevision: number
+}
+
+/** The import gives up at this many setbacks without a catch-up between them. */
+const SETBACKS_MAX = 3
+/** It also gives up if so many comparisons find differences that the watch should have covered. */
+const MISMATCHES_MAX = 3
+const IDLE_POLL_MS = 200
+const EVENTS_POLL_MS = 5
+const LEASE_CALLS_MAX = 64
+
+export class EtcdImport {
+  private readonly options: ImportOptions
+  /** The revision of etcd whose keys the keyspace has; null before a whole pass. */
+  private revision: number | null = null
+  /** When a client of etcd was last seen to be active, or else when the copy began. */
+  private activeAt = 0
+  /** Whether the keyspace was found equal, and only leases have expired since. */
+  private isVerified = false
+  private hasNotedWriters = false
+  private setbacks = 0
+  private mismatches = 0
+
+  constructor(options: ImportOptions) {
+    this.options = options
+  }
+
+  async run(): Promise<Imported> {
+    const { loader, onProgress, onNote } = this.options
+    await loader.begin({ purpose: 'importing', replaces: false }, () => onProgress('clearing'))
+    for (;;) {
+      try {
+        const revision = await this.follow(await this.pass())
+        if (!this.isVerified) continue
+        const { count } = await this.count(revision)
+        const ended = await loader.end({ revision, keys: count })
+        return {
+          revision: ended.revision,
+          keys: count,
+          leases: ended.leases,
+          etcdRevision: revision,
+        }
+      } catch (error) {
+        if (!(error instanceof Setback)) throw error
+        const { message } = error
+        if (++this.setbacks === SETBACKS_MAX)
+          throw new RestoreError(
+            'unavailable',
+            `${message}, and ${SETBACKS_MAX} passes have failed`,
+          )
+        onNote(`${message}; going on at its current revision, with the keys copied so far`)
+        this.revision = null
+        await loader.flush()
+      }
+    }
+  }
+
+  /** Resolves to the revision that the keyspace then equals. */
+  private async pass(): Promise<number> {
+    const { loader, onProgress, onNote } = this.options
+    const isComparison = this.revision !== null
+    const { header, count } = await this.count(this.revision ?? 0)
+    const revision = this.revision ?? header?.revision ?? 0
+    const startedAt = performance.now()
+    // No watch has seen the writes up to this revision.
+    if (!isComparison) this.activeAt = startedAt
+    const speed = ({ bytes }: Tally): string =>
+      `${bytesText(bytes)}, ${bytesText((1000 * bytes) / (performance.now() - startedAt))}/s`
+    const activity = isComparison ? 'comparing' : 'copying'
+    const tally = await loader.match(
+      pagesOf(request => this.readPage(request, revision)),
+      sofar => onProgress(`${activity}: ${sofar.keys} of ${plural(count, 'key')}, ${speed(sofar)}`),
+    )
+    const keys = `${plural(tally.keys, 'key')} at revision ${revision} (${speed(tally)})`
+    const { changed } = tally
+    if (!isComparison) onNote(`copied ${keys}`)
+    else onNote(`compared ${keys}: ${changed === 0 ? 'equal' : `${changed} copied again`}`)
+    if (isComparison && changed > 0 && ++this.mismatches === MISMATCHES_MAX)
+      throw new RestoreError('conflict', "etcd's keys change without events: check its members")
+    this.isVerified = isComparison && changed === 0
+    this.revision = revision
+    return revision
+  }
+
+  private count(revision: number) {
+    return this.options.etcd.call(RANGE, { key: ALL, range_end: ALL, count_only: true, revision })
+  }
+
+  private readPage(request: PageRequest, revision: number) {
+    return this.options.etcd.call(RANGE, { ...request, revision }).catch((error: unknown) => {
+      if (error instanceof TooLarge && request.limit > 1) return null
+      throw error
+    })
+  }
+
+  /** Applies etcd's changes until it is idle, and copies its leases. Resolves to its revision. */
+  private async follow(from: number): Promise<number> {
+    const { etcd, loader } = this.options
+    const changes = new EtcdChanges(etcd, from)
+    try {
+      for (;;) {
+        await this.catchUp(changes)
+        if (this.idleInMs <= 0) {
+          const leases = await this.readLeases()
+          if (this.idleInMs <= 0) await loader.matchLeases(leases)
+          const revision = await this.catchUp(changes)
+          if (this.idleInMs <= 0) return revision
+        }
+        const left = durationText(1e6 * Math.ceil(this.idleInMs / 1000))
+        this.options.onProgress(`level at revision ${this.revision}; waiting ${left} for writes`)
+        await sleep(Math.min(IDLE_POLL_MS, this.idleInMs))
+      }
+    } finally {
+      changes.close()
+    }
+  }
+
+  private get idleInMs(): number {
+    return Math.max(0, this.activeAt + this.options.idleMs - performance.now())
+  }
+
+  /** Resolves to a revision that includes all that etcd had at the call. */
+  private async catchUp(changes: EtcdChanges): Promise<number> {
+    const { etcd, loader, onProgress } = this.options
+    const current = (await etcd.call(RANGE, { key: ALL, count_only: true })).header?.revision ?? 0
+    if (current < (this.revision ?? 0)) throw new Setback("etcd's revision has gone back")
+    for (let heardAt = performance.now(); ; ) {
+      const { keys, revision, isPartial, isWritten } = changes.take()
+      for (const key of keys) await loader.set(key)
+      await loader.flush()
+      this.revision = revision
+      this.isVerified &&= !isWritten
+      if (isWritten) this.onActivity(performance.now(), 'is still being written')
+      if (revision >= current && !isPartial) {
+        if (keys.length > 0) this.setbacks = 0
+        return revision
+      }
+      onProgress(`catching up: revision ${revision} of ${current}`)
+      if (keys.length > 0) heardAt = performance.now()
+      else if (performance.now() - heardAt < etcd.timeoutMs) await sleep(EVENTS_POLL_MS)
+      else throw new Setback(`etcd has sent no event for revision ${revision + 1}`)
+    }
+  }
+
+  /** A renewal changes no revision, but shows in the lease's remaining time. */
+  private async readLeases(): Promise<Leases> {
+    const { etcd } = this.options
+    const { leases: listed } = await etcd.call(LEASES, {})
+    const leases = new Map<bigint, number>()
+    const read = async ({ ID }: { readonly ID: bigint }): Promise<void> => {
+      const { TTL, grantedTTL } = await etcd.call(TIME_TO_LIVE, { ID })
+      if (grantedTTL <= 0) return
+      leases.set(ID, grantedTTL)
+      const renewedAt = performance.now() - 1000 * Math.max(0, grantedTTL - TTL)
+      this.onActivity(renewedAt, 'has a lease that was just granted or renewed')
+    }
+    for (let at = 0; at < listed.length; at += LEASE_CALLS_MAX)
+      await Promise.all(listed.slice(at, at + LEASE_CALLS_MAX).map(read))
+    return leases
+  }
+
+  private onActivity(at: number, what: string): void {
+    const { idleMs, onNote } = this.options
+    if (at <= this.activeAt) return
+    this.activeAt = at
+    if (this.hasNotedWriters || this.idleInMs <= 0) return
+    this.hasNotedWriters = true
+    const idle = durationText(1000 * idleMs)
+    onNote(`etcd ${what}: stop its clients now; the import ends once it has been idle for ${idle}`)
+  }
+}

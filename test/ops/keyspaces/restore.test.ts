@@ -1,0 +1,197 @@
+// `shardctl restore --keyspace` against a cluster in this process.
+
+import assert from 'node:assert/strict'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { suite } from 'uvu'
+import { chainsIn } from '../../../ops/backup/folder.ts'
+import { Loader } from '../../../ops/keyspaces/loader.ts'
+import { SavedKeyspace } from '../../../ops/keyspaces/saved-keyspace.ts'
+import { rowPrefix } from '../../../server/base/keyspace-rows.ts'
+import { txnOf } from '../../../server/shardkv/keyspaces/calls.ts'
+import { EVERYTHING, Rows } from '../../../server/shardkv/keyspaces/rows.ts'
+import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { runShardctl, shardctlSays } from '../../support/cluster/shardctl.ts'
+import { DirectedKeyspace, put, remove } from '../../support/core/directed-keyspace.ts'
+import { startFrontCluster } from '../../support/etcd/front-cluster.ts'
+import { fill } from '../../support/etcd/real-fronts.ts'
+import { fakeS3 } from '../../support/s3/fake.ts'
+import { BUCKET, startFront, useEndpoint } from '../../support/s3/front.ts'
+import { until } from '../../support/until.ts'
+
+const test = suite('shardctl restore --keyspace')
+const folder = mkdtempSync(join(tmpdir(), 'shardglass-keyspace-'))
+const FILE = join(folder, 'one.backup')
+const ALL = { key: '\0', range_end: '\0' }
+let rig: Awaited<ReturnType<typeof startFrontCluster>>
+let env = {}
+
+test.before.each(async () => {
+  rig = await startFrontCluster({ groups: 1, replicas: 1 })
+  const { shardmasters, token } = rig.cluster.access
+  env = { SHARDGLASS_SHARDMASTERS: shardmasters.join(), SHARDGLASS_TOKEN: token }
+})
+test.after.each(async () => {
+  await rig.stop()
+  assert.deepEqual(rig.faults, [])
+})
+test.after(() => rmSync(folder, { recursive: true }))
+
+const json = async (...args: string[]) => JSON.parse(await shardctlSays(['--json', ...args], env))
+const idOf = async (name: string) => (await json('keyspace', 'create', name)).id
+
+async function restore(path: string, line: string): Promise<string> {
+  const { code, out, err } = await runShardctl(['restore', path, ...line.split(' ')], env)
+  return `${err}${out}exit ${code}`
+}
+
+async function keysOf(id: number) {
+  const keys = []
+  const loader = new Loader({ name: '', client: rig.keyspace(id), timeoutMs: 60_000 })
+  for await (const page of loader.keys()) keys.push(...page)
+  return keys
+}
+
+test('in place it brings keys and leases back, ends watches, and leaves the rest alone', async () => {
+  const { etcd, clerk, masters } = rig
+  const other = await idOf('other')
+  await etcd.call('LeaseGrant', { ID: 5n, TTL: 600 })
+  for (const key of ['same', 'changed', 'changed', 'early']) await etcd.put(key, 'old')
+  await etcd.put('\xff\0lost', Buffer.alloc(1_500_000), { lease: 5n })
+  await etcd.call('DeleteRange', { key: 'early' })
+  const saved = await keysOf(1)
+  await shardctlSays(['backup', FILE], env)
+  await etcd.call('LeaseRevoke', { ID: 5n })
+  await etcd.call('LeaseGrant', { ID: 6n, TTL: 600 })
+  await etcd.put('changed', 'new')
+  const { revision } = (await etcd.put('extra', 'new')).header
+  await rig.keyspace(other).call(txnOf(put('neighbour')))
+  await clerk.put('native', 'new')
+  const watch = etcd.stream('Watch')
+  await watch.ask({ create_request: ALL })
+  const config = await masters.query()
+
+  const rows =
+    /missing +1 +create.*changed +1 +overwrite +changed\nextra +1 +delete +extra\nunchanged +1 /s
+  assert.match(await restore(FILE, '--keyspace default --dry-run'), rows)
+  assert.match(await restore(FILE, '--keyspace default'), /not confirmed.*exit 2/s)
+  assert.equal((await etcd.call('Status')).header.revision, revision)
+  assert.match(
+    await restore(FILE, '--keyspace default --yes'),
+    /restored 3 keys and 1 lease;.*exit 0/s,
+  )
+
+  assert.deepEqual(await keysOf(1), saved)
+  assert.deepEqual((await etcd.call('LeaseLeases')).leases, [{ ID: 5n }])
+  await until('the end of the watch', () => watch.responses.length > 1)
+  const [, { canceled, compact_revision: resumed }] = watch.responses
+  assert.deepEqual([canceled, resumed, watch.events()], [true, revision + 2, []])
+  assert.equal((await etcd.put('next', '')).header.revision, revision + 3)
+  assert.equal((await keysOf(other)).length, 1)
+  assert.equal(String((await clerk.get('native')).value), 'new')
+  assert.deepEqual(await masters.query(), config)
+})
+
+test('a moment of a chain in a bucket goes under a new name, or into a deleted keyspace', async () => {
+  const bucket = await startFront(fakeS3())
+  useEndpoint(bucket.url)
+  const chain = `s3://${BUCKET}/chain`
+  const { id } = await json('keyspace', 'create', 'shop', '--quota', '5MB', '--retention', '2h')
+  const follow = new RunningShardctl(['backup', '--follow', chain, '--every', '100ms'], env)
+  const cuts = async () => (await chainsIn(chain).catch(() => []))[0]?.files ?? []
+  try {
+    await until('the first cut', async () => (await cuts()).length > 0)
+    await rig.keyspace(id).call(txnOf(put('a', 'one'), put('b', 'one')))
+    await until('a second cut', async () => (await cuts()).length > 1)
+    const saved = await keysOf(id)
+    const at = `--at ${new Date((await cuts())[1].at).toISOString()} --yes --keyspace shop`
+    await shardctlSays(['keyspace', 'delete', 'shop', '--yes'], env)
+    await follow.kill('SIGTERM')
+    assert.match(await restore(chain, '--keyspace shop'), /after the deletion of.*exit 4/s)
+    assert.match(await restore(chain, `${at} --as copy`), /copy will be created.*exit 0/s)
+    assert.match(await restore(chain, `${at} --as copy`), /copy is not empty.*exit 4/s)
+    assert.match(await restore(chain, at), /exit 0/)
+    const [copy, , shop] = (await json('keyspace', 'list')).keyspaces
+    assert.deepEqual([await keysOf(copy.id), await keysOf(id)], [saved, saved])
+    assert.deepEqual([copy.quota, copy.retentionMs, shop.id], [5 * 2 ** 20, 7_200_000, id])
+    // The copy has not seen the revisions that its source issued after the backup.
+    assert.ok(copy.revision > 1e13 && shop.revision < 100)
+  } finally {
+    await follow.kill('SIGTERM')
+    await bucket.stop()
+  }
+})
+
+test('a wrong or damaged backup, or too small a quota, changes nothing', async () => {
+  const empty = join(folder, 'empty.backup')
+  const damaged = join(folder, 'damaged.backup')
+  await shardctlSays(['backup', empty], env)
+  await idOf('shop')
+  await fill(rig.etcd, 0, 100, 11_000)
+  await shardctlSays(['backup', FILE], env)
+  writeFileSync(damaged, readFileSync(FILE).subarray(0, -1))
+  await shardctlSays(['keyspace', 'set', 'default', '--quota', '1MB'], env)
+  const before = await json('keyspace', 'list')
+  const mistakes = [
+    [damaged, '--keyspace default', /damaged\.backup .*exit 4/s],
+    [empty, '--keyspace default', /has no data of the keyspace default.*exit 4/s],
+    [FILE, '--keyspace shpo', /no keyspace shpo, only default, shop: .*exit 4/s],
+    [FILE, '--keyspace default', /do not fit into the quota of 1.*exit 4/s],
+    [FILE, '--keyspace shop --as default', /default is not empty.*exit 4/s],
+    [FILE, '--keyspace shop --as Shop', /name must be.*exit 2/s],
+    [FILE, '--keyspace shop --prefix a', /cannot be used with.*exit 2/s],
+    [FILE, '--keyspace shop --keyspace default', /--keyspace.*exit 2/s],
+    [FILE, '--as copy', /--as needs --keyspace.*exit 2/s],
+  ]
+  for (const [path, line, message] of mistakes)
+    assert.match(await restore(path, `${line} --yes`), message)
+  assert.deepEqual(await json('keyspace', 'list'), before)
+})
+
+test('an interrupted restore keeps clients out, and the next one finishes it', async () => {
+  const halfway = join(folder, 'halfway.backup')
+  await fill(rig.etcd, 0, 1_000, 200)
+  const saved = await keysOf(1)
+  await shardctlSays(['backup', FILE], env)
+  const args = ['restore', FILE, '--keyspace', 'default', '--yes', '--rate', '100kB']
+  const first = new RunningShardctl(args, env)
+  await until('some keys are loaded', async () => {
+    const { loading, keys } = await rig.keyspace(1).call({ type: 'status' })
+    return loading !== null && keys > 0
+  })
+  assert.equal(await first.kill('SIGINT'), 130)
+  assert.match(first.err, /interrupted; default refuses clients until you run the restore again/)
+  const closed = { code: 14, details: /closed until shardctl restore ends/ }
+  await assert.rejects(rig.etcd.call('Range', ALL), closed)
+  await assert.rejects(rig.etcd.put('a', ''), closed)
+  await shardctlSays(['backup', halfway], env)
+  assert.match(
+    await restore(halfway, '--keyspace default'),
+    /made while restoring default.*exit 4/s,
+  )
+  assert.match(await restore(FILE, '--keyspace default --yes'), /exit 0/)
+  assert.deepEqual(await keysOf(1), saved)
+})
+
+test('a backup within a large delete has all its keys, and one that lacks a row is refused', async () => {
+  const space = new DirectedKeyspace()
+  space.call({ type: 'grant', lease: 1n, seconds: 60 })
+  space.fill(2_000, 1n)
+  const { bytes } = space.status
+  assert.ok(space.write(remove()).isDeleting)
+  const rows = [...new Rows(1, 1, space.shards.life(1).store).range('', EVERYTHING)]
+  const open = async (without: string) => {
+    const lacking = rows.findIndex(([row]) => row[0] === without)
+    const records = rows.map(([row, value]) => ({ type: 'put', key: rowPrefix(1) + row, value }))
+    const saved = new SavedKeyspace()
+    const source = { writes: () => [records.filter((_, at) => at !== lacking)] }
+    await saved.open(source, 'default', () => () => {}).finally(() => saved.close())
+    return saved
+  }
+  const whole = await open('')
+  assert.deepEqual([whole.keys, whole.bytes >= bytes], [2_000, true])
+  for (const kind of ['r', 'l']) await assert.rejects(open(kind), /lacks keys or leases/)
+})
+
+test.run()
