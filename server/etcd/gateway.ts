@@ -118,8 +118,7 @@ async function serve(method: Method, visit: Visit, bindings: HttpBindings): Prom
   const { incoming, outgoing } = bindings
   if (method.type === 'stream') return serveStream(method, visit, bindings)
   const text = await bodyOf(incoming)
-  const response = await runUnary(method, visit, () => requestOf(method, text))
-  countBytes(visit, 'bytesIn', text.length)
+  const response = await runUnary(method, visit, () => requestOf(method, text), text.length)
   const chunks = counted(visit, chunked(encodeJson(method.response, response as never)))
   const first = chunks.next().value ?? Buffer.alloc(0)
   if (first.length < CHUNK_CHARS) {

@@ -137,10 +137,9 @@ function serveUnary(
   respond: sendUnaryData<Buffer>,
 ): void {
   if (visit === null) return respond(statusOf(ERRORS.stopped))
-  runUnary(method, visit, () => requestOf(method, call.request))
+  runUnary(method, visit, () => requestOf(method, call.request), call.request.length)
     .then(response => {
       const bytes = encodeProtobuf(method.response, response as never)
-      countBytes(visit, 'bytesIn', call.request.length)
       countBytes(visit, 'bytesOut', bytes.length)
       respond(null, bytes)
     })

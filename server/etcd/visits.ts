@@ -48,6 +48,7 @@ export async function runUnary(
   method: MethodOf<'unary'>,
   visit: Visit,
   decode: () => unknown,
+  requestBytes = 0,
 ): Promise<object> {
   const { hub, connection } = visit
   const op = opOf(method)
@@ -65,6 +66,7 @@ export async function runUnary(
     hub.usage.onCall(identified(visit), { op, startedAt, request, response: null }, error)
     throw hub.toError(error)
   } finally {
+    countBytes(visit, 'bytesIn', requestBytes)
     connection.open -= 1
   }
 }

@@ -186,12 +186,14 @@ test('a revoked password is refused under its name, and a wrong one as unknown',
 test('a full quota is a failed span, a cause of its client, a metric and a finding', async () => {
   const etcd = clients.full
   await etcd.put('large', Buffer.alloc(2 ** 20))
-  assert.is((await etcd.put('more', '').catch(error => error)).code, 8)
+  assert.is((await etcd.put('more', Buffer.alloc(2 ** 20)).catch(error => error)).code, 8)
   const { attributes, status } = await span(one => one.attributes[ATTR.outcome] === 'noSpace')
   assert.equal([attributes[ATTR.op], attributes[ATTR.keyspace], status], ['etcd Put', 'full', 2])
   assert.is(await metric('keyspace_revision{keyspace="full"}'), 2)
   assert.is(await metric('keyspace_quota_bytes{keyspace="full"}'), 2 ** 20)
   const { findings } = await ctl('health')
+  const { bytesIn, requests } = await client('full', row => row.requests > 0)
+  assert.ok(bytesIn / requests > 0.9 * 2 ** 20, 'the bytes of a failed call count')
   await client('full', ({ lastFailure }) => lastFailure?.cause === 'quota-full')
   const { text, impact } = findings.find(one => one.condition === 'ShardglassKeyspaceFilling')
   assert.equal([text, impact], ['The keyspace full is full, and refuses puts.', 'failing'])
