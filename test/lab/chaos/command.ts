@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { accessSync, constants } from 'node:fs'
-import { delimiter, join } from 'node:path'
+import { delimiter, resolve } from 'node:path'
 
 const TIMEOUT_MS = 20_000
 
@@ -34,7 +34,7 @@ export function hasProgram(name: string): boolean {
   const folders = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin', '/sbin']
   return folders.some(folder => {
     try {
-      accessSync(join(folder, name), constants.X_OK)
+      accessSync(resolve(folder, name), constants.X_OK)
       return true
     } catch {
       return false // not in this folder

@@ -105,6 +105,10 @@ export class Bench {
         return Deployed.start({ groups: 8 })
       case 'deployed-8-other':
         return Deployed.start({ ...other, groups: 8 })
+      case 'keyspace':
+        return Deployed.startKeyspace()
+      case 'keyspace-other':
+        return Deployed.startKeyspace(other)
       case 'redis':
         return startRedis(this.folder)
       case 'bare':

@@ -8,11 +8,13 @@ import { ServedCluster } from '../../support/cluster/served.ts'
 import type { System } from './system.ts'
 
 const MACHINES = [1, 2, 3]
+export const KEYSPACE = 'lab'
 
 export class Deployed implements System {
   readonly cluster: ManagedCluster
+  certDir?: string
   /** Earlier builds have no API port, so their clients use the ports of group 1. */
-  private listener: 'api' | 1 = 1
+  private listener: 'api' | 'front' | 1 = 1
   private readonly gids: readonly number[]
 
   private constructor(cluster: ManagedCluster, groups: number) {
@@ -26,6 +28,25 @@ export class Deployed implements System {
     const system = new Deployed(await ServedCluster.start(options), 1)
     system.listener = 'api'
     return system
+  }
+
+  /** The default deployment with one keyspace, whose clients call the fronts. */
+  static async startKeyspace({ root = ROOT, settings = [] } = {}): Promise<Deployed> {
+    const system = await Deployed.startDefault({ root })
+    const { cluster } = system
+    system.listener = 'front'
+    system.certDir = join(cluster.folder, 'client')
+    try {
+      await cluster.shardctl('keyspace', 'create', KEYSPACE, ...settings)
+      await cluster.shardctl('keyspace', 'credentials', KEYSPACE, '--cert-dir', system.certDir)
+      await cluster.untilFleet('the fronts serve', ({ machines }) =>
+        machines.every(({ last }) => last?.front?.isServing),
+      )
+      return system
+    } catch (error) {
+      await system.stop()
+      throw error
+    }
   }
 
   /** From the folders of `shardglass init`. `root`: the checkout whose build runs. */

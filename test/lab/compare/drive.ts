@@ -18,7 +18,8 @@ import type { System } from './system.ts'
 
 export type Drive = {
   readonly target: LoadTargetName
-  readonly op: LoadPlan['op']
+  /** `swap` repeats a conditional transaction until it commits. Needs `isGo`. */
+  readonly op: LoadPlan['op'] | 'swap'
   readonly clients: number
   readonly batch?: number
   /** Operations a second; absent: as fast as answers come. */
@@ -38,6 +39,8 @@ export type Drive = {
   readonly isImport?: boolean
   /** By load.go: net/http for Shardglass, and etcd's own client for etcd. */
   readonly isGo?: boolean
+  /** So many watch all keys, and an operation is one event. Needs `isGo`. */
+  readonly watchers?: number
   /** Seconds for which the project's own generator runs before it counts. */
   readonly warmup?: number
 }
@@ -174,10 +177,12 @@ async function wrk(
 
 async function go(
   system: System,
-  { target, op, clients, nodes, keys = KEYS, valueBytes = VALUE_BYTES, rate = 0, count = 0 }: Drive,
+  load: Drive,
   url: string,
   { seconds }: { readonly seconds: number },
 ): Promise<Run> {
+  const { target, op, clients, nodes, keys = KEYS, valueBytes = VALUE_BYTES } = load
+  const { rate = 0, count = 0, watchers = 0 } = load
   const urls = nodes === undefined ? url : system.nodeUrls.slice(0, nodes).join()
   const flags = {
     target,
@@ -188,10 +193,15 @@ async function go(
     keys,
     rate,
     count,
+    watchers,
     value: sampleValue(valueBytes),
   }
   const args = Object.entries(flags).map(([name, value]) => `-${name}=${value}`)
-  const env = { SSL_CERT_FILE: system.caFile, SHARDGLASS_TOKEN: system.token ?? '' }
+  const env = {
+    SSL_CERT_FILE: system.caFile,
+    SHARDGLASS_TOKEN: system.token ?? '',
+    CERT_DIR: system.certDir,
+  }
   const { printed, micros } = await output(goLoad(), args, { env })
   const run = JSON.parse(printed)
   if (run.failed > 0) console.error(`${run.failed} requests to ${target} failed: ${run.trouble}`)

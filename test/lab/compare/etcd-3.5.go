@@ -1,8 +1,16 @@
-// The client of etcd 3.5, for load.go. go-load.ts builds with the file whose client is installed.
+// The client of etcd 3.5, for etcd.go. go-load.ts builds with the file whose client is installed.
 package main
 
 import etcd "go.etcd.io/etcd/client/v3"
 
 type etcdConfig = etcd.Config
+type etcdClient = etcd.Client
 
-var newEtcd = etcd.New
+var (
+	etcdNew         = etcd.New
+	etcdCompare     = etcd.Compare
+	etcdModRevision = etcd.ModRevision
+	etcdPut         = etcd.OpPut
+	etcdGet         = etcd.OpGet
+	etcdWithPrefix  = etcd.WithPrefix
+)

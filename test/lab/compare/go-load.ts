@@ -39,7 +39,8 @@ export function goLoad(root = ROOT): string {
     CGO_ENABLED: '0',
     GOPATH: [OWN_GOPATH, ...GOPATH].join(delimiter),
   }
-  const files = ['load.go', 'piped.go', clientFile()].map(file => join(import.meta.dirname, file))
+  const names = ['load.go', 'piped.go', 'etcd.go', clientFile()]
+  const files = names.map(file => join(import.meta.dirname, file))
   execFileSync('go', ['build', '-o', PROGRAM, ...files], { env })
   isBuilt = true
   return PROGRAM

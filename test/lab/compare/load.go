@@ -1,12 +1,11 @@
 // The load generator of the deployed comparison. It calls Shardglass through net/http and etcd
-// through its own client, so both sides pay for the same runtime and TLS library. SSL_CERT_FILE
+// or a front through etcd.go, so both sides pay for the same runtime and TLS library. SSL_CERT_FILE
 // names the CA, and SHARDGLASS_TOKEN the token. Prints one line of JSON, unless
 // its requests come from standard input (piped.go).
 package main
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -29,7 +28,7 @@ import (
 var (
 	target  = flag.String("target", "shardglass", "shardglass, etcd, or package: puts by ops/clients/go")
 	urls    = flag.String("urls", "", "base URLs, separated by commas; requests take them in turn")
-	op      = flag.String("op", "put", "put or get; for Shardglass also mix")
+	op      = flag.String("op", "put", "put or get; for Shardglass also mix, and for etcd swap")
 	clients = flag.Int("clients", 64, "callers, each with one request in flight")
 	seconds = flag.Float64("seconds", 10, "how long to run")
 	rate    = flag.Float64("rate", 0, "requests per second; 0: as fast as responses come")
@@ -37,14 +36,17 @@ var (
 	count   = flag.Int64("count", 0, "take this many keys in order, then stop")
 	value   = flag.String("value", "", "the value to put, and to expect from a get")
 
+	watchers       = flag.Int("watchers", 0, "of all keys, for etcd; each event is then one operation")
 	isPiped        = flag.Bool("piped", false, "send the requests that standard input asks for")
 	connectionsMax = flag.Int("connections", 0, "of net/http, to each URL; 0: no limit")
 	skipsRefused   = flag.Bool("skip-refused", false, "try the next URL if one refuses the connection")
 )
 
 const requestTimeout = 10 * time.Second
+const keyPrefix = "load-"
 
 var errWrongValue = errors.New("a get did not return the value")
+var errNoEvent = errors.New("a watcher did not get the event of a put")
 
 type request func(ctx context.Context, key string) error
 
@@ -94,25 +96,6 @@ func httpRequest(client *http.Client) func(ctx context.Context, url string) erro
 			return fmt.Errorf("%s: %s", response.Status, text)
 		}
 		if err == nil && method == http.MethodGet && string(text) != *value {
-			return errWrongValue
-		}
-		return err
-	}
-}
-
-// All callers share one client, as etcd's documentation advises.
-func etcdRequest(endpoints []string) request {
-	client, err := newEtcd(etcdConfig{Endpoints: endpoints, TLS: &tls.Config{}})
-	if err != nil {
-		log.Fatal(err)
-	}
-	return func(ctx context.Context, key string) error {
-		if *op == "put" {
-			_, err := client.Put(ctx, key, *value)
-			return err
-		}
-		response, err := client.Get(ctx, key)
-		if err == nil && (len(response.Kvs) != 1 || string(response.Kvs[0].Value) != *value) {
 			return errWrongValue
 		}
 		return err
@@ -170,7 +153,7 @@ func runCaller(send request, start time.Time, duration float64, sent *atomic.Int
 			time.Sleep(time.Until(due))
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-		err := send(ctx, fmt.Sprintf("load-%08d", key))
+		err := send(ctx, fmt.Sprintf("%s%08d", keyPrefix, key))
 		cancel()
 		into.record(time.Since(due), err)
 	}
@@ -208,10 +191,14 @@ func main() {
 	// The first second opens the connections, and only its failures count.
 	early, _ := run(send, 1)
 	all, elapsed := run(send, *seconds)
+	each := 1
+	if *watchers > 0 {
+		each = *watchers
+	}
 	json.NewEncoder(os.Stdout).Encode(map[string]any{
-		"operations": len(all.latenciesMs),
-		"early":      len(early.latenciesMs),
-		"perSecond":  float64(len(all.latenciesMs)) / elapsed,
+		"operations": each * len(all.latenciesMs),
+		"early":      each * len(early.latenciesMs),
+		"perSecond":  float64(each*len(all.latenciesMs)) / elapsed,
 		"failed":     early.failed + all.failed,
 		"trouble":    strings.TrimSpace(early.trouble + " " + all.trouble),
 		"p50":        all.quantile(0.5),

@@ -12,6 +12,7 @@ import {
 } from 'node:fs'
 import os from 'node:os'
 import { join } from 'node:path'
+import { ETCD } from '../../support/etcd/real-etcd.ts'
 
 const SYNCS = 200
 const SYNC_BYTES = 4096
@@ -24,7 +25,7 @@ export function describeMachine(folder: string): readonly string[] {
   return [
     `${os.cpus().length} × ${cpu?.model.trim() ?? 'unknown processor'}, ${gib} GiB, ${systemName()}`,
     `fdatasync of 4 KiB: ${syncMs(folder).toFixed(2)} ms`,
-    `Node ${process.versions.node}, ${firstLine('etcd', ['--version']).replace(' Version:', '')}, ${redisVersion()}, ${wrkVersion()}`,
+    `Node ${process.versions.node}, ${firstLine(ETCD, ['--version']).replace(' Version:', '')}, ${redisVersion()}, ${wrkVersion()}`,
   ]
 }
 

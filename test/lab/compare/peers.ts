@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { createCa } from '../../../ops/provision/x509.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
+import { ETCD } from '../../support/etcd/real-etcd.ts'
 import { loopbackCertificate, tlsFiles } from '../../support/network/tls-files.ts'
 import { eventually } from '../chaos/command.ts'
 import { labProgram } from '../launcher.ts'
@@ -77,7 +78,7 @@ export async function startEtcd(parent: string, { hasTls = false } = {}): Promis
     const first = ['--initial-cluster', cluster, '--initial-cluster-state', 'new']
     const own = ['--name', `m${id}`, '--data-dir', join(folder, `m${id}`), '--log-level', 'error']
     const quota = ['--quota-backend-bytes', String(ETCD_QUOTA_BYTES)]
-    return new Program('etcd', [
+    return new Program(ETCD, [
       ...own,
       // The default logger of etcd 3.4 ignores the level.
       ...['--logger', 'zap'],

@@ -9,6 +9,7 @@ export const SYSTEMS = [
   ...(['shardglass-other', 'shardglass-split-other'] as const),
   ...(['deployed', 'deployed-2', 'deployed-8', 'etcd-tls'] as const),
   ...(['deployed-other', 'deployed-2-other', 'deployed-8-other'] as const),
+  ...(['keyspace', 'keyspace-other'] as const),
 ] as const
 export type SystemName = (typeof SYSTEMS)[number]
 
@@ -233,6 +234,26 @@ const DEPLOYED_ROWS: readonly Row[] = [
   ...deployed('http', 64, { put: 1, get: 1.4 }, 'deployed-8'),
 ]
 
+/** etcd's Go client makes the same calls to a deployment's fronts and to etcd. */
+function keyspace(name: string, work: Partial<Drive>, wanted: Wanted): Row {
+  const puts = { target: 'etcd', op: 'put', clients: 64, keys: SPREAD_KEYS } as const
+  const load = { ...puts, nodes: 3, isGo: true, ...work }
+  return {
+    name: `keyspace-${name}-${load.clients}`,
+    clients: load.clients,
+    ours: { system: 'keyspace', load },
+    theirs: { system: 'etcd-tls', load },
+    wanted: [wanted],
+  }
+}
+
+const KEYSPACE_ROWS: readonly Row[] = [
+  keyspace('put', {}, throughput('puts', 0.8)),
+  keyspace('get', { op: 'get' }, throughput('linearizable gets', 1.2)),
+  keyspace('txn', { op: 'swap', keys: 10 }, throughput('commits on 10 contended keys', 1)),
+  keyspace('watch', { watchers: 100 }, throughput('events to 100 watchers', 2)),
+]
+
 /** How much of a ratio Node, its HTTP, the disk and this machine's cores allow: see bare-log.ts. */
 const LIMIT_ROWS: readonly Row[] = [
   ...(['put', 'get'] as const).flatMap(op =>
@@ -394,6 +415,7 @@ const OTHER_ROWS: readonly Row[] = [
 
 export const ROWS: readonly Row[] = [
   ...DEPLOYED_ROWS,
+  ...KEYSPACE_ROWS,
   ...HTTP_ROWS,
   ...SPREAD_ROWS,
   ...LIMIT_ROWS,
@@ -407,6 +429,7 @@ const OTHER_BUILD: Partial<Record<SystemName, SystemName>> = {
   deployed: 'deployed-other',
   'deployed-2': 'deployed-2-other',
   'deployed-8': 'deployed-8-other',
+  keyspace: 'keyspace-other',
   shardglass: 'shardglass-other',
   'shardglass-split': 'shardglass-split-other',
 }

@@ -5,7 +5,8 @@
 // called by its own Go client, one key per request, and also measured alone (alone.ts). Go's
 // net/http calls our three API ports in turn. We trace every instance, and the CPU time of all our
 // processes counts. `deployed` is the default deployment, with one group; `deployed-2` and
-// `deployed-8` have that many groups.
+// `deployed-8` have that many groups. In the `keyspace` rows etcd's client calls both systems. The
+// variable ETCD_BIN names the folder of another etcd than the PATH's.
 //
 // In the rows without TLS, wrk calls the leader of one group, and etcd's JSON gateway, which is
 // slower than its own client. `spread` rows call all three nodes, and `groups` and `six` three or
@@ -14,6 +15,7 @@
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ETCD } from '../../support/etcd/real-etcd.ts'
 import { hasProgram } from '../chaos/command.ts'
 import { flagsOf } from '../usage.ts'
 import { type Alone, aloneTable, measureAlone, type Rates } from './alone.ts'
@@ -31,8 +33,8 @@ import { detailTable, linesOf, type Outcome, textTable } from './table.ts'
 import { WARM_UP_SECONDS, WarmUps, warmUpSeconds } from './warm-up.ts'
 
 const PROGRAMS: Readonly<Record<string, string>> = {
-  etcd: 'etcd',
-  'etcd-tls': 'etcd',
+  etcd: ETCD,
+  'etcd-tls': ETCD,
   redis: 'redis-server',
 }
 const PROBE_SECONDS = 3

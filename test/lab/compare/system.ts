@@ -15,6 +15,8 @@ export interface System {
   readonly token: string | null
   /** With TLS, the path of the CA's certificate. */
   readonly caFile?: string
+  /** The folder of the client certificate that it requires. */
+  readonly certDir?: string
   stop(): Promise<void>
 }
 

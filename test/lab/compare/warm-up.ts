@@ -49,8 +49,8 @@ export class WarmUps {
   /** Does nothing the second time. Who reads finds what was put. */
   async ensure(system: System, load: Drive, options: WarmUp): Promise<void> {
     if (load.op === 'get') await this.ensure(system, { ...load, op: 'put' }, options)
-    const { target, op, batch, isImport, nodes, hasOptions, keys } = load
-    const kind = JSON.stringify([target, op, batch, isImport, nodes, hasOptions, keys])
+    const { target, op, batch, isImport, nodes, hasOptions, keys, watchers } = load
+    const kind = JSON.stringify([target, op, batch, isImport, nodes, hasOptions, keys, watchers])
     const kinds = this.done.get(system) ?? new Set()
     if (kinds.has(kind)) return
     const times = system instanceof Deployed && kinds.size === 0 ? FIRST_OF_DEPLOYMENT : 1
