@@ -14,6 +14,10 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'calls and a paged list as a keyspace grows tenfold',
     '[--keys 500000]',
   ],
+  'keyspace-soak': [
+    'keyspaces/run-keyspace-soak.ts',
+    "overwrite ten times a keyspace's quota; memory and disk must level off",
+  ],
   powercut: [
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',

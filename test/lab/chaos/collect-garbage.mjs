@@ -4,7 +4,7 @@
 
 import { Session } from 'node:inspector'
 
-const EVERY_MS = 10_000
+const EVERY_MS = Number(new URL(import.meta.url).searchParams.get('ms') ?? 10_000)
 
 const session = new Session()
 session.connect()

@@ -37,14 +37,7 @@ export async function sampleAll(
   minute: number,
   forMs = 0,
 ): Promise<readonly Sample[]> {
-  const least = cluster.members.map(memoryOf)
-  for (let left = forMs; left > 0; left -= LOOK_EVERY_MS) {
-    await pause(LOOK_EVERY_MS)
-    for (const [index, member] of cluster.members.entries()) {
-      const now = memoryOf(member)
-      if (now.rssMegabytes < (least[index]?.rssMegabytes ?? 0)) least[index] = now
-    }
-  }
+  const least = await leastMemory(cluster.members, forMs)
   const views = await cluster.views()
   return cluster.members.map((member, index) => {
     const log = views[index]?.status?.log
@@ -63,7 +56,23 @@ export async function sampleAll(
   })
 }
 
-function memoryOf(member: Member): Memory {
+/** The least memory that each process has within `forMs`. */
+export async function leastMemory(
+  processes: readonly Pick<Member, 'pid'>[],
+  forMs: number,
+): Promise<readonly Memory[]> {
+  const least = processes.map(memoryOf)
+  for (let left = forMs; left > 0; left -= LOOK_EVERY_MS) {
+    await pause(LOOK_EVERY_MS)
+    for (const [index, member] of processes.entries()) {
+      const now = memoryOf(member)
+      if (now.rssMegabytes < (least[index]?.rssMegabytes ?? 0)) least[index] = now
+    }
+  }
+  return least
+}
+
+function memoryOf(member: Pick<Member, 'pid'>): Memory {
   const text = readFileSync(`/proc/${member.pid}/status`, 'utf8')
   return {
     rssMegabytes: Number(/VmRSS:\s+(\d+)/.exec(text)?.[1] ?? 0) / 1024,
@@ -72,7 +81,7 @@ function memoryOf(member: Member): Memory {
 }
 
 /** What the files below a folder take on the disk; they come and go meanwhile. */
-function bytesBelow(folder: string): number {
+export function bytesBelow(folder: string): number {
   let bytes = 0
   for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
     if (!entry.isFile()) continue
