@@ -13,6 +13,10 @@ export type LayerEntry = readonly [ByteString, LayerValue]
  * Up to this many consecutive range scans filter the whole map. Beyond that, sorting is cheaper.
  */
 const SCANS_MAX = 8
+/** Sorting a layer costs about as much as filtering it this many times. */
+const FILTERS_PER_SORT = 32
+/** A scan filters the keys that changed since the last sort, until they exceed this share of all. */
+const UNSORTED_SHARE_MAX = 1 / 32
 /** The approximate memory of an entry, without its key and value. */
 const ENTRY_BYTES = 100
 const SMALL_BYTES = 128
@@ -35,6 +39,8 @@ export class Layer {
   private changedSince: ByteString[] = []
   /** The range scans since the last change. */
   private scans = 0
+  /** The entries that scans have filtered. A keyspace's watchers scan between any two changes. */
+  private filtered = 0
 
   constructor(entries: Iterable<LayerEntry> = []) {
     this.changes = new Map(entries)
@@ -69,6 +75,7 @@ export class Layer {
   private forgetOrder(): void {
     this.sorted = null
     this.changedSince = []
+    this.filtered = 0
   }
 
   /**
@@ -101,10 +108,13 @@ export class Layer {
   /** A sorted copy of the changes within the range. */
   within({ from, to }: StoreRange): readonly LayerEntry[] {
     this.scans += 1
-    if (this.sorted !== null || this.scans > SCANS_MAX) this.sort()
+    if (this.isWorthSorting) this.sort()
     if (this.sorted !== null) {
-      return this.sorted.slice(lowerBound(this.sorted, from), lowerBound(this.sorted, to))
+      const older = this.sorted.slice(lowerBound(this.sorted, from), lowerBound(this.sorted, to))
+      const newer = this.changedSince.filter(key => key >= from && key < to)
+      return newer.length === 0 ? older : overlaid(older, this.entriesOf(newer))
     }
+    this.filtered += this.size
     const found: LayerEntry[] = []
     for (const key of this.changes.keys()) {
       if (key >= from && key < to) found.push([key, this.changes.get(key) ?? null])
@@ -112,13 +122,21 @@ export class Layer {
     return found.sort(byKey)
   }
 
+  private get isWorthSorting(): boolean {
+    if (this.sorted !== null) return this.changedSince.length > UNSORTED_SHARE_MAX * this.size
+    return this.scans > SCANS_MAX || this.filtered > FILTERS_PER_SORT * this.size
+  }
+
+  /** The entries of these keys, in order and each once. */
+  private entriesOf(keys: readonly ByteString[]): readonly LayerEntry[] {
+    return [...new Set(keys)].sort().map(key => [key, this.changes.get(key) ?? null])
+  }
+
   /** Builds or updates the sorted copy, which all later range scans use. */
   sort(): this {
     this.sorted ??= [...this.changes].sort(byKey)
     if (this.changedSince.length === 0) return this
-    const keys = [...new Set(this.changedSince)].sort()
-    const changed = keys.map((key): LayerEntry => [key, this.changes.get(key) ?? null])
-    this.sorted = overlaid(this.sorted, changed)
+    this.sorted = overlaid(this.sorted, this.entriesOf(this.changedSince))
     this.changedSince = []
     return this
   }

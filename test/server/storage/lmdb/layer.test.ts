@@ -67,6 +67,21 @@ test('the key order reflects changes made between range scans', () => {
   }
 })
 
+test('scans between single changes see each of them, before and after the layer is sorted', () => {
+  const random = new Random(1, 'follow')
+  const layer = new Layer()
+  const model = new Map<string, LayerValue>()
+  const range = { from: 'key 2', to: 'key 4' }
+  for (let change = 0; change < 1_000; change++) {
+    const value = random.chance(0.2) ? null : Buffer.from(`${change}`)
+    const key = `key ${random.between(0, 500)}`
+    layer.set(key, value)
+    if (key >= range.from && key < range.to) model.set(key, value)
+    const wanted = [...model].sort(([left], [right]) => (left < right ? -1 : 1))
+    assert.equal(layer.within(range), wanted, `change ${change}`)
+  }
+})
+
 test('rolled-back changes add nothing to the size', () => {
   const layer = new Layer()
   layer.set('a', Buffer.alloc(10))
