@@ -40,17 +40,20 @@ export class Hub {
   private readonly clients = new Map<string, KeyspaceClient>()
   private readonly feeds = new Map<number, Feed>()
   private health: Promise<boolean> | null = null
-  private own = { url: '', id: idOf('') }
+  private ownId: bigint | null = null
 
   constructor(options: HubOptions) {
     this.options = options
     this.usage = new Usage(options.environment)
   }
 
+  /** Every response has it, and `members` may look at a file, so it is found only once. */
   get memberId(): bigint {
-    const [url = ''] = this.options.members()
-    if (url !== this.own.url) this.own = { url, id: idOf(url && new URL(url).origin) }
-    return this.own.id
+    if (this.ownId === null) {
+      const [url = ''] = this.options.members()
+      this.ownId = idOf(url && new URL(url).origin)
+    }
+    return this.ownId
   }
 
   /** Completes the header of a response. */

@@ -26,6 +26,9 @@ const VARINT_BYTES_MAX = 10
 
 /** The encodings of shared messages. */
 const encodings = new WeakMap<object, Buffer>()
+/** The encodings of recent ids. Every response has two, and arithmetic on bigints is slow. */
+const longVarints = new Map<bigint, readonly number[]>()
+const LONG_VARINTS_MAX = 1_000
 
 /** Throws a WireError. Values of the kind `bytes` are views of the input. */
 export function decodeProtobuf<T>(descriptor: Descriptor<T>, input: Buffer, bounds: Bounds): T {
@@ -133,9 +136,11 @@ function encoded(descriptor: Descriptor<unknown>, value: Fields): Buffer {
 }
 
 function sharedEncoding(descriptor: Descriptor<unknown>, value: Fields): Buffer {
-  const known = encodings.get(value) ?? encoded(descriptor, value)
-  encodings.set(value, known)
-  return known
+  const known = encodings.get(value)
+  if (known !== undefined) return known
+  const bytes = encoded(descriptor, value)
+  encodings.set(value, bytes)
+  return bytes
 }
 
 /** `lengths` collects those of the delimited values, in the order in which they are written. */
@@ -165,11 +170,22 @@ function sizeOfValue(kind: Kind, value: unknown, lengths: number[]): number {
 
 function varintSize(value: number | bigint | boolean): number {
   if (typeof value === 'boolean') return 1
-  if (value < 0) return VARINT_BYTES_MAX
-  if (typeof value === 'bigint') return Math.ceil(value.toString(2).length / 7)
+  if (typeof value === 'bigint' || value < 0) return longVarint(BigInt(value)).length
   let size = 1
   for (let rest = value; rest >= 128; rest = Math.floor(rest / 128)) size += 1
   return size
+}
+
+function longVarint(value: bigint): readonly number[] {
+  const known = longVarints.get(value)
+  if (known !== undefined) return known
+  const bytes: number[] = []
+  let rest = BigInt.asUintN(64, value)
+  for (; rest >= 128n; rest >>= 7n) bytes.push(Number(rest & 127n) + 128)
+  bytes.push(Number(rest))
+  if (longVarints.size >= LONG_VARINTS_MAX) longVarints.clear()
+  longVarints.set(value, bytes)
+  return bytes
 }
 
 class Writer {
@@ -212,9 +228,7 @@ class Writer {
   private varint(value: number | bigint): void {
     const { output } = this
     if (typeof value === 'bigint' || value < 0) {
-      let rest = BigInt.asUintN(64, BigInt(value))
-      for (; rest >= 128n; rest >>= 7n) output[this.at++] = Number(rest & 127n) + 128
-      output[this.at++] = Number(rest)
+      for (const byte of longVarint(BigInt(value))) output[this.at++] = byte
       return
     }
     let rest = value
