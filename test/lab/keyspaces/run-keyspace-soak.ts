@@ -75,7 +75,13 @@ function judge(all: readonly Series[], minutes: number): boolean {
     return [name, kind, ...figures, growth > GROWTH_MEGABYTES_MAX[kind] ? 'grows' : 'level']
   })
   console.log(columns([['WHAT', 'OF', 'FIRST MB', 'HALFWAY', 'LAST', 'TREND', ''], ...rows]))
-  return rows.every(row => row.at(-1) === 'level')
+  const growing = all.filter((_, index) => rows[index].at(-1) === 'grows')
+  // The whole series tells a leak from a late step.
+  for (const { name, kind, points } of growing)
+    console.log(
+      `${name}, ${kind}: ${points.map(([, megabytes]) => megabytes.toFixed(0)).join(' ')}`,
+    )
+  return growing.length === 0
 }
 
 async function soak(system: Deployed, load: Overwrites): Promise<boolean> {
