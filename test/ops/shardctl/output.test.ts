@@ -70,7 +70,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, imp
   shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass refresh, shardglass secret`
 /** Their output is a log, or that of another program. */
 const OTHERS = `lock, shardglass start, shardglass observe, shardglass run, shardglass supervise, shardglass shardmaster,
-  shardglass shardkv, shardglass archive, shardglass dashboard, shardglass dev, shardglass serve, shardglass help`
+  shardglass shardkv, shardglass archive, shardglass front, shardglass dashboard, shardglass dev, shardglass serve, shardglass help`
 
 const KEY = await age.generateX25519Identity()
 const PUBLIC = await age.identityToRecipient(KEY)
