@@ -181,7 +181,9 @@ export class Clerk {
     const { shardmasters, endpoints = [], refreshMs = REFRESH_MS, ...common } = options
     const given = [...(shardmasters ?? []), ...endpoints]
     const { token, settings: access } = accessOf(options, given)
-    const settings = { ...access, relays: new Relays(given) }
+    const peerProbe = (options as { [KEYS_PROBE]?: KeysProbe })[KEYS_PROBE]
+    // A relay shows no certificate, without which nodes refuse the peer token.
+    const settings = { ...access, relays: new Relays(peerProbe ? [] : given) }
     this.options = { ...common, token }
     this.traceOf = traceFinder(options.traceParent)
     this.connections = new Connections({ perNode: NODE_CONNECTIONS, ...settings })
@@ -199,7 +201,7 @@ export class Clerk {
       // A single address with TLS may be an API port, which serves keys without the shardmasters.
       given.length === 1 && given[0]?.startsWith('https:') ? given : [...endpoints],
       base => this.connections.probe(base),
-      servesKeys(this.connections, token, (options as { [KEYS_PROBE]?: KeysProbe })[KEYS_PROBE]),
+      servesKeys(this.connections, token, peerProbe),
     )
     const { router, connections, numbering } = this
     this.attempts = new Attempts(this.options, { router, connections, numbering })

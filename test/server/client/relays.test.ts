@@ -4,10 +4,13 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Clerk } from '../../../server/client/clerk.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { connectionDefaults, withOwnDefaults } from '../../../server/client/connection/defaults.ts'
+import { AS_PEER } from '../../../server/client/keyspaces/link.ts'
 import { RELAY_HEADER } from '../../../server/client/relay/protocol.ts'
 import { Relays } from '../../../server/client/relay/relays.ts'
+import { ROUTED_ACCESS } from '../../../server/client/routing/routed-access.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('relays')
@@ -114,6 +117,26 @@ test('a read gets past a frozen machine behind the only address; a write is sent
   balancer.close()
   assert.equal([own.status, relayed.status, write.reason], [200, 200, 'timeout'])
   assert.match(write.cause.message, `through ${entry}`)
+})
+
+test('a peer takes no relay, since its certificate would not arrive', async () => {
+  const entry = createServer((_, response) => response.writeHead(200, OFFER).end())
+  const node = createServer((_, response) => response.writeHead(204).end())
+  await Promise.all([entry, node].map(server => once(server.listen(0, '127.0.0.1'), 'listening')))
+  const [entryUrl, nodeUrl] = [entry, node].map(one => `http://127.0.0.1:${one.address().port}`)
+  const statusFor = async (options: object) => {
+    const clerk = new Clerk({ ...options, endpoints: [entryUrl], token: 'token' })
+    const { connections } = clerk[ROUTED_ACCESS]()
+    const read = base =>
+      connections.exchange(base, { method: 'GET', path: '/', headers: {} }, { timeoutMs: 10_000 })
+    await read(entryUrl)
+    const { status } = await read(nodeUrl)
+    await clerk.close()
+    return status
+  }
+  const statuses = [await statusFor({}), await statusFor(AS_PEER)]
+  for (const server of [entry, node]) server.close()
+  assert.equal(statuses, [200, 204])
 })
 
 test.run()
