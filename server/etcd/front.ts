@@ -1,5 +1,5 @@
 // The front: one port that serves keyspaces over etcd's v3 protocol. It stores nothing, so any front
-// serves any client. A connection that speaks HTTP/2 goes to gRPC, and any other to the JSON gateway.
+// serves any client. What is not gRPC goes to the JSON gateway.
 
 import { createHash } from 'node:crypto'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
@@ -14,7 +14,7 @@ import { formatHostPort, type HostPort } from '../process/flag-values.ts'
 import { Refusal } from '../process/lifecycle.ts'
 import { encode } from '../shardkv/keyspaces/form.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
-import type { Connection } from './access.ts'
+import { type Connection, peerOf } from './access.ts'
 import { ERRORS } from './errors.ts'
 import { createGateway } from './gateway.ts'
 import { createGrpcServer } from './grpc.ts'
@@ -30,8 +30,8 @@ export type Front = { readonly port: number; stop(): Promise<void> }
 
 /** How every connection of HTTP/2 begins. */
 const PREFACE = Buffer.from('PRI ')
-/** gRPC clients offer only h2. The others offer both, and so reach the gateway. */
-const PROTOCOLS = ['http/1.1', 'h2']
+/** A proxy that offers both may have gRPC to send. */
+const PROTOCOLS = ['h2', 'http/1.1']
 /** How long a stop waits for the calls in progress. */
 const STOP_GRACE_MS = 1_000
 
@@ -40,10 +40,10 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   if (tokens === 'open' && !['127.0.0.1', '::1'].includes(address.host))
     throw new Refusal('a front without credentials listens only on loopback')
   const hub = new Hub({ ...options, environment: REAL_ENVIRONMENT })
-  const bySocket = new Map<object, Connection>()
+  const sockets = new Set<Socket>()
   const byPeer = new Map<string, Connection>()
-  const grpc = createGrpcServer(hub, peer => byPeer.get(peer))
-  const gateway = createGateway(hub, socket => bySocket.get(socket))
+  const gateway = createGateway(hub, peer => byPeer.get(peer))
+  const grpc = createGrpcServer(hub, peer => byPeer.get(peer), gateway)
   const server = createServer({
     noDelay: true,
     keepAlive: true,
@@ -51,16 +51,15 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   })
   server.maxConnections = CONNECTIONS_MAX
   server.on('connection', socket => {
-    const connection = connectionOf(socket)
-    const peer = `${socket.remoteAddress}:${socket.remotePort}`
+    const peer = peerOf(socket)
     // A client may use one port for two addresses of this machine, which gRPC could not tell apart.
     if (byPeer.has(peer)) return void socket.destroy()
-    bySocket.set(socket, connection)
-    byPeer.set(peer, connection)
+    sockets.add(socket)
+    byPeer.set(peer, connectionOf(socket))
     socket.on('error', () => socket.destroy())
-    socket.once('close', () => bySocket.delete(socket) && byPeer.delete(peer))
-    whenKnown(socket, isGrpc => {
-      if (isGrpc) return grpc.inject(socket)
+    socket.once('close', () => sockets.delete(socket) && byPeer.delete(peer))
+    whenKnown(socket, isHttp2 => {
+      if (isHttp2) return grpc.inject(socket)
       gateway.emit('connection', socket)
       socket.resume()
     })
@@ -83,7 +82,7 @@ export async function startFront(options: FrontOptions): Promise<Front> {
       for (const stream of [...hub.streams]) stream.end(ERRORS.stopped)
       await grpc.stop(STOP_GRACE_MS)
       gateway.close()
-      for (const socket of bySocket.keys()) (socket as Socket).destroy()
+      for (const socket of sockets) socket.destroy()
     },
   }
 }
@@ -115,7 +114,7 @@ function connectionOf(socket: Socket): Connection {
 }
 
 /** Tells the protocol by the TLS handshake, or else by the first bytes, which it puts back. */
-function whenKnown(socket: Socket, proceed: (isGrpc: boolean) => void): void {
+function whenKnown(socket: Socket, proceed: (isHttp2: boolean) => void): void {
   if (socket instanceof TLSSocket) return proceed(socket.alpnProtocol === 'h2')
   const timer = setTimeout(() => socket.destroy(), HEADERS_TIMEOUT_MS)
   let first = Buffer.alloc(0)

@@ -1,7 +1,8 @@
 // Serves the methods as etcd's JSON gateway does, and `/health` and `/version`. A stream's response is
 // lines of `{"result":…}`.
 
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
+import { Http2ServerResponse } from 'node:http2'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
@@ -10,7 +11,7 @@ import { type Context, Hono } from 'hono'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { sampled } from '../client/trace/context.ts'
 import { LOOPBACK } from '../http/exchange.ts'
-import type { Connection } from './access.ts'
+import { type FindConnection, peerOf } from './access.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { ETCD_VERSION, METHODS, type Method, type Visit } from './methods.ts'
@@ -41,8 +42,8 @@ const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
   [CODES.unavailable]: [503, 'Service Unavailable'],
 }
 
-/** The server takes connections by its `connection` event. */
-export function createGateway(hub: Hub, find: (socket: object) => Connection | undefined): Server {
+/** The server takes connections by its `connection` event, and HTTP/2 by `request`. */
+export function createGateway(hub: Hub, find: FindConnection): Server {
   const app = new Hono<Env>()
   app.use(async (context, next) => {
     const refusal = browserRefusal(hub, context.env.incoming)
@@ -75,7 +76,8 @@ export function createGateway(hub: Hub, find: (socket: object) => Connection | u
 
 /** Keeps web pages from a front that needs no credentials, and from a certificate that a browser has. */
 function browserRefusal(hub: Hub, { headers }: IncomingMessage): EtcdError | null {
-  const { host = '', origin, 'sec-fetch-site': site = 'none' } = headers
+  const { origin, 'sec-fetch-site': site = 'none' } = headers
+  const host = authorityOf(headers)
   if (hub.options.tokens === 'open' && !LOOPBACK.test(host))
     return ownError('permissionDenied', 'without credentials, the Host must be a loopback address')
   const isOwn = origin === undefined || origin.replace(/^https?:\/\//, '') === host
@@ -83,21 +85,23 @@ function browserRefusal(hub: Hub, { headers }: IncomingMessage): EtcdError | nul
   return ownError('permissionDenied', 'cross-origin requests are not allowed')
 }
 
-function visitOf(
-  hub: Hub,
-  { req, env }: Context<Env>,
-  find: (socket: object) => Connection | undefined,
-): Visit {
-  const connection = find(env.incoming.socket)
+function authorityOf(headers: IncomingHttpHeaders): string {
+  return String(headers[':authority'] ?? headers.host ?? '')
+}
+
+function visitOf(hub: Hub, { req, env }: Context<Env>, find: FindConnection): Visit {
+  const { incoming, outgoing } = env
+  const carrier = outgoing instanceof Http2ServerResponse ? outgoing.stream : outgoing
+  const connection = carrier.destroyed ? undefined : find(peerOf(incoming.socket))
   if (connection === undefined) throw ERRORS.stopped
   return {
     hub,
     connection,
     password: firstOf(req.header('authorization')) ?? firstOf(req.header('grpc-metadata-token')),
-    authority: req.header('host') ?? '',
+    authority: authorityOf(incoming.headers),
     needsLeader: firstOf(req.header('grpc-metadata-hasleader')) === 'true',
     context: {
-      isCancelled: () => env.outgoing.destroyed,
+      isCancelled: () => carrier.destroyed,
       trace: sampled(
         req.header('traceparent') ?? req.header('grpc-metadata-traceparent'),
         req.header('tracestate'),
@@ -142,7 +146,7 @@ function bodyOf(incoming: IncomingMessage): Promise<string> {
       else chunks.push(chunk)
     })
     incoming.on('end', () => resolve(Buffer.concat(chunks).toString()))
-    incoming.on('error', () => reject(ERRORS.stopped))
+    for (const event of ['error', 'aborted']) incoming.on(event, () => reject(ERRORS.stopped))
   })
 }
 
@@ -151,7 +155,8 @@ function serveStream(
   visit: Visit,
   { incoming, outgoing }: HttpBindings,
 ): Response {
-  outgoing.setHeaders(new Headers({ ...JSON_TYPE, 'x-accel-buffering': 'no' }))
+  outgoing.setHeader('content-type', JSON_TYPE['content-type'])
+  outgoing.setHeader('x-accel-buffering', 'no')
   const stream = new OpenStream(method, visit, {
     writable: outgoing,
     // Some clients take each chunk of the body for one line.

@@ -1,7 +1,13 @@
 // Serves the methods over gRPC. The library carries bytes, and wire/ decodes them, so that a malformed
 // request gets an error that names its fault.
 
-import type { Http2Server, Http2Session, Http2Stream } from 'node:http2'
+import type { EventEmitter } from 'node:events'
+import {
+  type Http2Server,
+  Http2ServerRequest,
+  Http2ServerResponse,
+  type Http2Session,
+} from 'node:http2'
 import type { Duplex } from 'node:stream'
 import {
   type Metadata,
@@ -13,7 +19,7 @@ import {
 } from '@grpc/grpc-js'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { sampled } from '../client/trace/context.ts'
-import type { Connection } from './access.ts'
+import type { Connection, FindConnection } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { METHODS, type Method, type Visit } from './methods.ts'
@@ -23,8 +29,6 @@ import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
 type UnaryCall = ServerUnaryCall<Buffer, Buffer>
 type StreamCall = ServerDuplexStream<Buffer, Buffer>
-/** Finds a connection by `address:port` of its client. */
-type FindConnection = (peer: string) => Connection | undefined
 
 export type GrpcServer = { inject(socket: Duplex): void; stop(graceMs: number): Promise<void> }
 
@@ -38,7 +42,12 @@ export const PING_MS = 60_000
 
 const unchanged = (bytes: Buffer): Buffer => bytes
 
-export function createGrpcServer(hub: Hub, find: FindConnection): GrpcServer {
+/** `gateway` gets a `request` event for each request that is not gRPC. */
+export function createGrpcServer(
+  hub: Hub,
+  find: FindConnection,
+  gateway: EventEmitter,
+): GrpcServer {
   const server = new Server({
     'grpc.enable_channelz': 0,
     'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
@@ -62,7 +71,7 @@ export function createGrpcServer(hub: Hub, find: FindConnection): GrpcServer {
   }
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
   const servers: Map<Http2Server, unknown> = Reflect.get(server, 'http2Servers')
-  for (const http2 of servers.keys()) skipEndedStreams(http2.on('session', endWhenSilent))
+  for (const http2 of servers.keys()) routeStreams(http2.on('session', endWhenSilent), gateway)
   return {
     inject: socket => injector.injectConnection(socket),
     stop: graceMs =>
@@ -73,14 +82,21 @@ export function createGrpcServer(hub: Hub, find: FindConnection): GrpcServer {
   }
 }
 
-/** The library throws, and so ends the process, if it refuses a stream that has ended already. */
-function skipEndedStreams(http2: Http2Server): void {
+function routeStreams(http2: Http2Server, gateway: EventEmitter): void {
   const listeners = http2.listeners('stream')
   http2.removeAllListeners('stream')
-  http2.on('stream', (stream: Http2Stream, ...rest: unknown[]) => {
+  http2.on('stream', (stream, headers, flags, raw: string[] = []) => {
     stream.on('error', () => undefined)
+    // The library throws, and so ends the process, if it refuses a stream that has ended already.
     if (stream.destroyed || stream.closed) return
-    for (const listener of listeners) Reflect.apply(listener, http2, [stream, ...rest])
+    if (headers['content-type']?.startsWith('application/grpc')) {
+      for (const listener of listeners) Reflect.apply(listener, http2, [stream, headers, flags])
+    } else if (headers[':method'] === 'CONNECT') {
+      stream.respond({ ':status': 405 }, { endStream: true })
+    } else {
+      const request = new Http2ServerRequest(stream, headers, {}, raw)
+      gateway.emit('request', request, new Http2ServerResponse(stream))
+    }
   })
 }
 

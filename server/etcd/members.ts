@@ -24,13 +24,16 @@ export function membersFor(
 ): readonly Member[] {
   const { connection, authority } = caller
   const host = hostOf(caller)
-  const port = /:(\d+)$/.exec(authority)?.[1] ?? String(connection.localPort)
+  const namedPort = /:(\d+)$/.exec(authority)?.[1]
+  const port = namedPort ?? String(connection.localPort)
+  // Such is a proxy's own name for its upstream, which no client can resolve.
+  const isUnusable = !isHost(host) || (namedPort === undefined && connection.serverName === null)
   const urls = fronts.map(front => new URL(front))
   const prefixes = ['', host.slice(0, host.indexOf('.') + 1)]
   const prefix = prefixes.find(one =>
     urls.some(url => one + url.hostname === host && url.port === port),
   )
-  if (prefix !== undefined || (urls.length > 0 && (host === '' || !isHost(host)))) {
+  if (prefix !== undefined || (urls.length > 0 && (host === '' || isUnusable))) {
     return urls.map(url => ({
       ID: idOf(url.origin),
       name: url.host,

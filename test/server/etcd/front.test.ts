@@ -1,6 +1,9 @@
 // What the front does where etcd has no counterpart: pages, slow watchers, lost leaders and browsers.
 
+import { once } from 'node:events'
 import { request } from 'node:http'
+import { connect, constants } from 'node:http2'
+import { json } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Counts } from '../../../server/etcd/counts.ts'
@@ -110,6 +113,28 @@ test('the members are URLs that select the same keyspace, or else the one that w
   assert.is(urlsFor('b.test:4379'), 'https://a.test:4379,https://b.test:4379')
   assert.is(urlsFor('events.b.test'), 'https://events.a.test:4379,https://events.b.test:4379')
   assert.is(urlsFor('proxy.test:2379'), 'https://proxy.test:2379')
+  assert.is(urlsFor('upstream'), 'https://a.test:4379,https://b.test:4379')
+})
+
+test('JSON over HTTP/2, as a proxy sends it, is served beside gRPC', async () => {
+  const session = connect(rig.url)
+  const post = (path: string, body: object, headers = {}) =>
+    session.request({ ':method': 'POST', ':path': path, ...headers }).end(JSON.stringify(body))
+  const key = btoa('h2')
+  try {
+    const watch = post('/v3/watch', { create_request: { key } })
+    assert.ok(JSON.parse(await once(watch, 'data')).result.created)
+    const event = once(watch, 'data')
+    const { header } = await json(post('/v3/kv/put', { key, value: btoa('x'.repeat(100_000)) }))
+    assert.match(String(await event), `"revision":"${header.revision}"`)
+    watch.close(constants.NGHTTP2_CANCEL)
+    assert.is(atob((await json(post('/v3/kv/range', { key }))).kvs[0].value).length, 100_000)
+    assert.is((await json(post('/v3/kv/put', {}))).code, 3)
+    assert.is((await json(post('/v3/kv/put', { key }, { ':authority': 'rebound.test' }))).code, 7)
+    assert.is((await json(session.request({ ':path': '/health' }))).health, 'true')
+  } finally {
+    session.destroy()
+  }
 })
 
 test('a write outlasts a failover, and without a majority only a stream that needs a leader ends', async () => {
