@@ -18,7 +18,13 @@ const CALLERS = [
   [TOKENS.admin, 3],
 ] as const
 const PUBLIC = ['/docs', '/healthz', '/openapi.json', '/readyz']
-const FOR_PEERS = ['/v1/machines/report']
+const FOR_PEERS = [
+  '/v1/machines/report',
+  '/v1/keyspace-calls',
+  '/v1/keyspace-usage',
+  '/v1/config',
+  '/v1/config/handoffs',
+]
 
 const newNodes = () => [new KvNode(), new ShardmasterNode()]
 
