@@ -66,7 +66,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   ],
   kubernetes: [
     'kubernetes/run-kubernetes.ts',
-    'drill the image and the chart on a real Kubernetes',
+    'drill the chart on a real Kubernetes, or replace its etcd',
   ],
   incident: ['incidents/run-incident.ts', 'cause an incident, and time its diagnosis'],
   screenshots: ['run-screenshots.ts', 'save every dashboard page, under load and in an incident'],

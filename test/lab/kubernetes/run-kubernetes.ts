@@ -1,5 +1,6 @@
 // Builds the image, and drills the Helm chart on a real Kubernetes under a writing client. Fails if
-// a call does, or if a write is lost. Kubernetes runs in a sandbox that ends with this program.
+// a call does, or if a write is lost. With --replace-etcd, Shardglass is instead that Kubernetes's
+// store. Kubernetes runs in a sandbox that ends with this program.
 //
 // Never start its kubelet by hand: as root it changes kernel settings of the whole machine.
 
@@ -35,6 +36,8 @@ const USAGE = `npm run lab -- kubernetes [flags]
                  The installation always runs. Without certificate, the pods issue their own
   --folder DIR   keeps the programs, images and logs; all users must reach it (${FOLDER})
   --same-image   use the image of the last run
+  --replace-etcd instead, move Kubernetes from etcd to a keyspace, disturb it, and restore it;
+                 needs no debootstrap
 
 Needs Debian 12, root, user namespaces, cgroup v1, 6 GB of disk, and:
 ${PROGRAMS.join(', ')}`
@@ -44,9 +47,11 @@ const { values } = flagsOf(USAGE, {
     steps: { type: 'string', default: NAMES.join() },
     folder: { type: 'string', default: FOLDER },
     'same-image': { type: 'boolean', default: false },
+    'replace-etcd': { type: 'boolean', default: false },
   },
 })
 const chosen = values.steps.split(',')
+const isStore = values['replace-etcd']
 const tools = resolve(values.folder)
 const home = join(tools, 'run')
 
@@ -55,7 +60,8 @@ function obstacle(): string | null {
   if (unknown !== undefined) return `unknown step "${unknown}"`
   if (process.platform !== 'linux' || process.getuid?.() !== 0) return 'not root on Linux'
   if (!ownCgroups().has('memory')) return 'this machine has no cgroup v1'
-  const missing = PROGRAMS.filter(name => spawnSync('which', [name]).status !== 0)
+  const needed = PROGRAMS.filter(name => !isStore || name !== 'debootstrap')
+  const missing = needed.filter(name => spawnSync('which', [name]).status !== 0)
   if (missing.length > 0) return `not installed: ${missing.join(', ')}`
   if (/\s/.test(tools)) return '--folder has a space in its path'
   if (values['same-image'] && !existsSync(join(tools, 'shardglass.tar'))) return 'no earlier image'
@@ -74,20 +80,37 @@ function runScript(name: string, ...args: readonly string[]): void {
 }
 
 /** The sandbox's root may be unable to read the checkout or Node, so it gets copies. */
-async function prepareHome(): Promise<void> {
+async function prepareHome(program: string): Promise<void> {
   rmSync(home, { recursive: true, force: true })
   mkdirSync(home)
   copyFileSync(process.execPath, join(home, 'node'))
-  const chart = join(ROOT, 'ops/helm/shardglass')
-  execFileSync(join(tools, 'conda/bin/helm'), ['package', chart], { cwd: home, stdio: 'pipe' })
-  renameSync(join(home, `shardglass-${version}.tgz`), join(home, 'chart.tgz'))
   await build({
-    entryPoints: [join(import.meta.dirname, 'drill/start.ts')],
+    entryPoints: [join(import.meta.dirname, program)],
     outfile: join(home, 'drill.mjs'),
     bundle: true,
     format: 'esm',
     platform: 'node',
   })
+}
+
+/** Each resolves to the arguments of its program in the sandbox. */
+async function prepareChart(): Promise<readonly string[]> {
+  runScript('install.sh', 'deb', 'conda', 'base')
+  if (!values['same-image']) runScript('images.sh', ROOT, process.execPath)
+  await prepareHome('drill/start.ts')
+  const chart = join(ROOT, 'ops/helm/shardglass')
+  execFileSync(join(tools, 'conda/bin/helm'), ['package', chart], { cwd: home, stdio: 'pipe' })
+  renameSync(join(home, `shardglass-${version}.tgz`), join(home, 'chart.tgz'))
+  return [tools, ...NAMES.filter(name => chosen.includes(name))]
+}
+
+async function prepareStore(): Promise<readonly string[]> {
+  runScript('install.sh', 'deb', 'conda')
+  runScript('images.sh')
+  await prepareHome('store/start.ts')
+  const copy = ['dist/ops/container/write-image-files.js', join(home, 'package')]
+  execFileSync(process.execPath, copy, { cwd: ROOT, stdio: 'inherit' })
+  return [tools]
 }
 
 process.umask(0o022)
@@ -97,10 +120,7 @@ if (problem !== null) {
   process.exit(2)
 }
 writeFileSync(join(tools, MARK), '')
-runScript('install.sh')
-if (!values['same-image']) runScript('images.sh', ROOT, process.execPath)
-await prepareHome()
-const command = ['./node', 'drill.mjs', tools, ...NAMES.filter(name => chosen.includes(name))]
+const command = ['./node', 'drill.mjs', ...(await (isStore ? prepareStore() : prepareChart()))]
 const code = await runInSandbox({ tools, home, command })
 for (const name of readdirSync(home))
   if (name !== 'log') rmSync(join(home, name), { recursive: true })

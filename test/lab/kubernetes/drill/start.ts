@@ -2,17 +2,9 @@
 // Arguments: the folder of the tools, then the steps' names.
 
 import { startKubernetes } from '../rig/kubernetes.ts'
-import { run } from '../rig/programs.ts'
+import { run, timed } from '../rig/programs.ts'
 import { Release } from './release.ts'
 import { checkNothingWasKilled, install, STEPS } from './steps.ts'
-
-async function timed<T>(name: string, work: () => Promise<T>): Promise<T> {
-  console.log(name)
-  const began = performance.now()
-  const result = await work()
-  console.log(`  passed in ${Math.round((performance.now() - began) / 1000)} s`)
-  return result
-}
 
 async function drill(release: Release, steps: readonly string[]): Promise<void> {
   const application = await timed('install', () => install(release, steps.includes('certificate')))
@@ -28,7 +20,7 @@ async function drill(release: Release, steps: readonly string[]): Promise<void> 
 }
 
 const [tools, ...steps] = process.argv.slice(2)
-await timed('kubernetes', () => startKubernetes(tools))
+await timed('kubernetes', () => startKubernetes(tools, ['pause', 'shardglass']))
 const release = new Release()
 try {
   await drill(release, steps)

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { get } from 'node:https'
+import { request } from 'node:https'
 import { json } from 'node:stream/consumers'
 import { run } from './programs.ts'
 
@@ -13,11 +13,17 @@ export const API_TOKEN = randomUUID()
 
 /** The objects at a path such as /api/v1/pods. Cheaper than kubectl, for polling. */
 export async function list(path: string) {
-  const options = { ca: readFileSync('api.crt'), headers: { authorization: `Bearer ${API_TOKEN}` } }
-  const [response] = await once(get(API_URL + path, options), 'response')
+  return (await call('GET', path)).items
+}
+
+/** Rejects unless the status is a success. */
+export async function call(method: string, path: string, object?: object) {
+  const headers = { authorization: `Bearer ${API_TOKEN}`, 'content-type': 'application/json' }
+  const sent = request(API_URL + path, { method, headers, ca: readFileSync('api.crt') })
+  const [response] = await once(sent.end(object && JSON.stringify(object)), 'response')
   const body = await json(response)
-  if (response.statusCode !== 200) throw new Error(`${path}: ${body.message}`)
-  return body.items
+  if (response.statusCode >= 300) throw new Error(`${path}: ${body.message}`)
+  return body
 }
 
 /** Creates or updates an object of the core API. */

@@ -1,20 +1,29 @@
 #!/bin/bash
 # Builds the project's Dockerfile and Kubernetes's pause image into the current folder, without a
 # registry: bash images.sh CHECKOUT NODE. The checkout's node_modules stands in for `npm ci`.
+# Without arguments it builds only the pause image.
 set -euo pipefail
 
-if [ "$1" != --isolated ]; then exec unshare --net --mount bash "$0" --isolated "$@"; fi
-checkout=$2 node=$3
+if [ "${1:-}" != --isolated ]; then exec unshare --net --mount bash "$0" --isolated "$@"; fi
 # buildah keeps state in these folders, whatever its flags say.
 for folder in /run /var/cache /var/lib; do mount -t tmpfs tmpfs $folder; done
 buildah() { command buildah --root "$PWD/layers" --runroot /run/layers --storage-driver overlay "$@"; }
 
-build_bases() {
+save() {
+  rm -f "$1.tar"
+  buildah push --quiet "$1" "docker-archive:$1.tar:localhost/$1:drill"
+  chmod 644 "$1.tar"
+  buildah rmi "$1" >/dev/null
+}
+
+build_pause() {
   buildah from --quiet --name pause scratch
   buildah copy --quiet pause deb/usr/bin/catatonit /catatonit
   buildah config --entrypoint '["/catatonit", "-P"]' pause
   buildah commit --quiet --rm pause pause
+}
 
+build_bases() {
   buildah from --quiet --name base scratch
   buildah copy --quiet base base /
   buildah copy --quiet base "$node" /usr/local/bin/node
@@ -28,6 +37,11 @@ build_bases() {
   buildah commit --quiet --rm dependencies dependencies
 }
 
+build_pause >/dev/null
+save pause
+if [ $# = 1 ]; then exit; fi
+
+checkout=$2 node=$3
 inputs=$(cat "$checkout/package-lock.json" "$node" "$0" | cksum)
 if [ "$inputs" != "$(cat layers/inputs 2>/dev/null)" ]; then
   rm -rf layers
@@ -39,9 +53,4 @@ dockerfile=$checkout/ops/container/Dockerfile
 buildah build --quiet --isolation chroot --pull-never --tag shardglass \
   --file "$dockerfile" --ignorefile "$dockerfile.dockerignore" \
   --build-arg BASE_IMAGE=localhost/base --build-arg DEPENDENCIES=localhost/dependencies "$checkout"
-for image in pause shardglass; do
-  rm -f $image.tar
-  buildah push --quiet $image "docker-archive:$image.tar:localhost/$image:drill"
-  chmod 644 $image.tar
-done
-buildah rmi shardglass >/dev/null
+save shardglass

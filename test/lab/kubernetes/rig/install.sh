@@ -1,6 +1,6 @@
 #!/bin/bash
-# Fetches the rig's programs into the current folder: the only step that uses the network.
-# Each part is marked when it is complete, and is then kept for later runs.
+# Fetches the rig's programs into the current folder: bash install.sh PART… This is the only step that
+# uses the network. Each part is marked when it is complete, and is then kept for later runs.
 set -euo pipefail
 
 # These packages are unpacked and not installed, so that none starts a service.
@@ -25,7 +25,7 @@ fetch_base() {
   rm -rf base/var/cache/apt base/var/lib/apt base/etc/apt base/usr/share/{doc,locale}
 }
 
-for part in deb conda base; do
+for part in "$@"; do
   if [ -e "$part.complete" ]; then continue; fi
   echo "fetching $part"
   rm -rf --one-file-system "$part"

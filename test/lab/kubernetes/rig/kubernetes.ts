@@ -1,5 +1,6 @@
 // Starts a Kubernetes of one node in the sandbox, with its files in the current folder.
 
+import type { ChildProcess } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { runAddOns } from './add-ons.ts'
@@ -11,6 +12,9 @@ import { ownCgroups } from './sandbox.ts'
 /** Long enough for the pods' names to exceed the 64 characters of a certificate's common name. */
 export const NAMESPACE = 'shardglass-drill-with-a-long-namespace'
 export const ZONE = 'zone-a'
+export const ETCD_URL = 'http://127.0.0.1:2379'
+
+export type ControlPlane = { readonly etcd: ChildProcess; readonly apiServer: ChildProcess }
 
 const POD_NETWORK = '10.88.0.0/16'
 const SERVICE_NETWORK = '10.96.0.0/16'
@@ -18,16 +22,33 @@ const RUNTIME_SOCKET = '/run/lab/containerd.sock'
 const KUBECONFIG = '.kube/config'
 
 /** `tools` is the folder of install.sh and images.sh. */
-export async function startKubernetes(tools: string): Promise<void> {
+export async function startKubernetes(
+  tools: string,
+  images: readonly string[],
+): Promise<ControlPlane> {
   requireSandbox()
   await mountFileSystems(tools)
   await createNetwork()
-  await Promise.all([startControlPlane(), startRuntime(tools)])
+  const [controlPlane] = await Promise.all([startControlPlane(), startRuntime(tools, images)])
   await startNode()
   void runAddOns()
   await run(`kubectl create namespace ${NAMESPACE}`)
   await run(`kubectl label namespace ${NAMESPACE} pod-security.kubernetes.io/enforce=restricted`)
   await eventually(() => run('kubectl get serviceaccount default'))
+  return controlPlane
+}
+
+/** `store` holds its flags for etcd. Resolves once it is ready. */
+export async function startApiServer(store: string): Promise<ChildProcess> {
+  const server =
+    start(`kube-apiserver ${store} --bind-address ${NODE_IP} --advertise-address ${NODE_IP}
+    --tls-cert-file api.crt --tls-private-key-file api.key
+    --token-auth-file tokens.csv --authorization-mode RBAC --service-account-issuer ${API_URL}
+    --service-account-key-file api.crt --service-account-signing-key-file api.key
+    --service-cluster-ip-range ${SERVICE_NETWORK} --kubelet-preferred-address-types InternalIP
+    --feature-gates PodTopologyLabelsAdmission=true`)
+  await eventually(() => run('kubectl get --raw /readyz'))
+  return server
 }
 
 async function mountFileSystems(tools: string): Promise<void> {
@@ -65,7 +86,7 @@ async function createNetwork(): Promise<void> {
   writeJson('cni/pods.conflist', { cniVersion: '0.4.0', name: 'pods', plugins })
 }
 
-async function startControlPlane(): Promise<void> {
+async function startControlPlane(): Promise<ControlPlane> {
   await run(`openssl req -x509 -newkey rsa:2048 -noenc -keyout api.key -out api.crt -subj /CN=api
     -addext subjectAltName=IP:${NODE_IP}`)
   writeFileSync('tokens.csv', `${API_TOKEN},lab,lab,system:masters\n`)
@@ -79,22 +100,18 @@ async function startControlPlane(): Promise<void> {
     contexts: [{ name: 'lab', context: { cluster: 'lab', user: 'lab', namespace: NAMESPACE } }],
     'current-context': 'lab',
   })
-  const etcd = 'http://127.0.0.1:2379'
-  start(`etcd --unsafe-no-fsync --listen-client-urls ${etcd} --advertise-client-urls ${etcd}`)
-  start(`kube-apiserver --etcd-servers ${etcd} --bind-address ${NODE_IP} --advertise-address ${NODE_IP}
-    --tls-cert-file api.crt --tls-private-key-file api.key
-    --token-auth-file tokens.csv --authorization-mode RBAC --service-account-issuer ${API_URL}
-    --service-account-key-file api.crt --service-account-signing-key-file api.key
-    --service-cluster-ip-range ${SERVICE_NETWORK} --kubelet-preferred-address-types InternalIP
-    --feature-gates PodTopologyLabelsAdmission=true`)
-  await eventually(() => run('kubectl get --raw /readyz'))
+  const etcd = start(
+    `etcd --unsafe-no-fsync --listen-client-urls ${ETCD_URL} --advertise-client-urls ${ETCD_URL}`,
+  )
+  const apiServer = await startApiServer(`--etcd-servers ${ETCD_URL}`)
   const alone = `--kubeconfig ${KUBECONFIG} --leader-elect=false --secure-port 0`
   start(`kube-scheduler ${alone}`)
   start(`kube-controller-manager ${alone} --root-ca-file api.crt --pvclaimbinder-sync-period 2s
     --service-account-private-key-file api.key --flex-volume-plugin-dir ${resolve('plugins')}`)
+  return { etcd, apiServer }
 }
 
-async function startRuntime(tools: string): Promise<void> {
+async function startRuntime(tools: string, images: readonly string[]): Promise<void> {
   const settings = `version = 2
     disabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.snapshotter.v1.aufs"]
     [plugins."io.containerd.grpc.v1.cri"]
@@ -108,8 +125,7 @@ async function startRuntime(tools: string): Promise<void> {
   start(`containerd --config containerd.toml --state /run/lab --address ${RUNTIME_SOCKET}`)
   const ctr = `ctr --address ${RUNTIME_SOCKET} --namespace k8s.io`
   await eventually(() => run(`${ctr} version`))
-  for (const image of ['pause', 'shardglass'])
-    await run(`${ctr} images import ${tools}/${image}.tar`)
+  for (const image of images) await run(`${ctr} images import ${tools}/${image}.tar`)
 }
 
 async function startNode(): Promise<void> {

@@ -22,14 +22,14 @@ export function run(command: string, input = ''): Promise<string> {
   })
 }
 
-/** Starts a server that ends with the sandbox, and logs to log/PROGRAM.log. */
-export function start(command: string): ChildProcess {
+/** Starts a server that ends with the sandbox, and logs to log/NAME.log, by default its program's. */
+export function start(command: string, name?: string): ChildProcess {
   const [program, ...args] = command.trim().split(/\s+/)
-  const log = openSync(`log/${program}.log`, 'a')
+  const log = openSync(`log/${name ?? program}.log`, 'a')
   const child = spawn(program, args, { stdio: ['ignore', log, log] })
   closeSync(log)
   return child.on('exit', code => {
-    if (code !== null) throw new Error(`${program} exited with ${code}: see its log`)
+    if (code !== null) throw new Error(`${name ?? program} exited with ${code}: see its log`)
   })
 }
 
@@ -44,4 +44,13 @@ export async function eventually<T>(attempt: () => Promise<T>): Promise<T> {
       await sleep(POLL_MS)
     }
   }
+}
+
+/** Announces a step, and prints its duration. */
+export async function timed<T>(name: string, work: () => Promise<T>): Promise<T> {
+  console.log(name)
+  const began = performance.now()
+  const result = await work()
+  console.log(`  passed in ${Math.round((performance.now() - began) / 1000)} s`)
+  return result
 }
