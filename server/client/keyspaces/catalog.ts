@@ -71,16 +71,18 @@ export class Catalog {
     this.options = options
   }
 
-  /** Applies the settings also if the keyspace exists. */
+  /** Leaves an existing keyspace as it is, and rejects with `conflict` if its settings differ. */
   async create(
     name: string,
     settings: Settings,
   ): Promise<{ keyspace: ListedKeyspace; isNew: boolean }> {
     checkName(name)
     const { id } = await this.record(name)
-    const isNew = (await this.statusOf(id)) === null
-    if (isNew || settings.quota !== null || settings.retentionMs !== null)
+    const status = await this.statusOf(id)
+    const isNew = status === null
+    if (isNew)
       expected('done', await this.call(id, { type: 'configure', creates: true, name, ...settings }))
+    else checkSettings(name, status, settings)
     // A concurrent delete may have dropped the keyspace just before, and must not hide the new one.
     if (isNew && id !== DEFAULT_KEYSPACE.id) await this.write({ name, id, isDeleted: false }, null)
     return { keyspace: await this.describe({ name, id }), isNew }
@@ -361,6 +363,16 @@ function checkName(name: string): void {
   if (KEYSPACE_NAME.test(name)) return
   const rule = '1 to 63 characters of a-z 0-9 -, with no - at either end'
   throw new RangeError(`a keyspace's name must be ${rule}, not "${name}"`)
+}
+
+function checkSettings(name: string, status: Status, { quota, retentionMs }: Settings): void {
+  const differing = [
+    ...(quota === null || quota === status.quota ? [] : ['quota']),
+    ...(retentionMs === null || retentionMs === status.retentionMs ? [] : ['retention']),
+  ].join(' and ')
+  if (differing === '') return
+  const advice = `to change that, use shardctl keyspace set ${name}`
+  throw refusal('conflict', 409, `${name} exists already, with another ${differing}: ${advice}`)
 }
 
 function isMissing(result: FinalResult): boolean {
