@@ -1,6 +1,10 @@
 // Sentences about clients and locks, shared by findings, `shardctl` and the dashboard.
 
-import type { ClientRefusal } from '../../server/http/clients/client-report.ts'
+import {
+  type ClientRefusal,
+  type RefusedCall,
+  reasonOf,
+} from '../../server/http/clients/client-report.ts'
 import { ENDINGS, isEnding } from '../../server/http/clients/endings.ts'
 import type { LockRow } from '../../server/telemetry/clients/lock-report.ts'
 import { figureText, topBy } from '../../server/telemetry/keys/key-report.ts'
@@ -16,7 +20,7 @@ export function momentText(ms: number, nowMs: number): string {
 
 /** Why a client is refused, as a clause. */
 export function refusalText(
-  { reason, endedAt }: Pick<ClientRefusal, 'reason' | 'endedAt'>,
+  { endedAt, ...call }: RefusedCall & Pick<ClientRefusal, 'endedAt'>,
   nowMs: number,
 ): string {
   const when = endedAt === null ? '' : ` at ${momentText(endedAt, nowMs)}`
@@ -24,8 +28,10 @@ export function refusalText(
     expired: `its token expired${when}`,
     revoked: `its token was revoked${when}`,
     forbidden: 'the role or prefix of its token does not allow them',
-    unknown: 'their token is unknown or missing',
-  }[reason]
+    'wrong-login': ENDINGS['wrong-login'][1],
+    unknown:
+      call.op === 'Authenticate' ? 'their password is wrong' : 'their token is unknown or missing',
+  }[reasonOf(call)]
 }
 
 /** A cause of failure in words, with the name under which the reference lists it. */

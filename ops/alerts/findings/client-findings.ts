@@ -120,6 +120,7 @@ export function clientFailures(
         classOf(cause) === 'refused' && {
           action: 'Give it a suitable token with shardctl token create, or stop it.',
         }),
+      ...(cause === 'wrong-login' && { action: loginAdvice(token) }),
       ...(cause === 'quota-full' && {
         action: 'Find its keyspace with shardctl keyspace list, and raise the quota.',
       }),
@@ -139,11 +140,16 @@ export function clientRefused({ series: { labels, value }, observation }: Eviden
   const ended = observation.details('tokenEnds').find(one => one.labels.token === token)
   const why = refusalText({ reason, endedAt: ended ? 1000 * ended.value : null }, observation.at)
   const text = `${token}: ${figureText(value)} requests/s refused, ${why}.`
+  if (reason === 'wrong-login') return { text, action: loginAdvice(token) }
   if (reason !== 'forbidden') return { text }
   return {
     text,
     action: `See what it sends with shardctl clients ${token}; correct the application, or give it a wider token.`,
   }
+}
+
+function loginAdvice(token: string | undefined): string {
+  return `It sends the password of ${token}: give it the user and the password that shardctl keyspace credentials printed.`
 }
 
 export function lockStuck(evidence: Evidence): Explanation {

@@ -29,7 +29,9 @@ export const UNKNOWN_CLIENT = '(unknown)'
 /** In metrics, the sum of the clients that have no series of their own. */
 export const OTHER_CLIENTS = '(other)'
 
-export const REFUSAL_REASONS = ['expired', 'revoked', 'forbidden', 'unknown'] as const
+/** Earlier releases decode only these, so `reasonOf` derives the rest. */
+const REPORTED_REASONS = ['expired', 'revoked', 'forbidden', 'unknown'] as const
+export const REFUSAL_REASONS = [...REPORTED_REASONS, 'wrong-login'] as const
 export type RefusalReason = (typeof REFUSAL_REASONS)[number]
 
 /** `requests` includes the `refused` ones, and the `errors`, which the cluster failed to serve. */
@@ -63,13 +65,20 @@ export type ClientFailure = ValueOf<typeof failure>
 
 const refusal = object({
   at: time,
-  reason: oneOf(...REFUSAL_REASONS),
+  reason: oneOf(...REPORTED_REASONS),
   /** When the token expired or was revoked. */
   endedAt: nullable(time),
   op: anyText,
   address: anyText,
 })
 export type ClientRefusal = ValueOf<typeof refusal>
+
+export type RefusedCall = { readonly reason: RefusalReason; readonly op?: string }
+
+/** A front refuses a login with a valid token if that is not the password of the given user. */
+export function reasonOf({ reason, op }: RefusedCall): RefusalReason {
+  return reason === 'forbidden' && op === 'Authenticate' ? 'wrong-login' : reason
+}
 
 const clientRow = object({
   name: anyText,

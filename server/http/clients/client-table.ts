@@ -5,7 +5,7 @@
 import { type TokenEntry, tokenState } from '../../base/tokens.ts'
 import { type Caller, DASHBOARD_GRANT, type Grant, PEER_GRANT } from '../gate/auth.ts'
 import { ClientCounters, type RecentCalls } from './client-counters.ts'
-import { type ClientRefusal, type ClientRow, UNKNOWN_CLIENT } from './client-report.ts'
+import { type ClientRefusal, type ClientRow, reasonOf, UNKNOWN_CLIENT } from './client-report.ts'
 import { classOf, type Ending } from './endings.ts'
 
 /** More than the valid tokens of a cluster and a tokens file. The longest idle name makes room. */
@@ -91,13 +91,10 @@ export class ClientTable {
     client.advance(nowMs)
     client.totals.requests += count
     client.totals.refused += count
+    const denial =
+      reasonOf({ reason: 'forbidden', op }) === 'wrong-login' ? 'wrong-login' : 'forbidden'
     if (entry !== undefined)
-      this.addFailures(
-        client,
-        (isForbidden ?? !hasEnded) ? 'forbidden' : 'unauthorized',
-        count,
-        nowMs,
-      )
+      this.addFailures(client, (isForbidden ?? !hasEnded) ? denial : 'unauthorized', count, nowMs)
     const endedAt = hasEnded ? (entry?.revoked?.at ?? entry?.expiresAt ?? null) : null
     const reason = state === 'valid' ? 'forbidden' : state
     client.lastRefusal = { at, reason, endedAt, op, address }

@@ -24,6 +24,7 @@ export const ENDINGS = {
 
   unauthorized: ['refused', 'its token has expired or was revoked'],
   forbidden: ['refused', 'the role or prefix of its token does not allow them'],
+  'wrong-login': ['refused', 'its user name or password is wrong'],
   'too-many-requests': ['refused', 'too many invalid tokens from its address'],
   'token-ended': ['refused', 'the token ended during a wait or a watch'],
 

@@ -7,6 +7,7 @@ import {
   failuresOf,
   latencyOf,
   OTHER_CLIENTS,
+  reasonOf,
   UNKNOWN_CLIENT,
 } from '../../http/clients/client-report.ts'
 import type { ClientTable } from '../../http/clients/client-table.ts'
@@ -54,7 +55,7 @@ export function clientSources(table: ClientTable): SourcesOf<keyof typeof CLIENT
     client_errors_per_second: () => withRest(row => row.errors),
     client_refusals_per_second: () =>
       top(refused).map(row => ({
-        labels: { token: row.name, reason: row.lastRefusal?.reason ?? 'unknown' },
+        labels: { token: row.name, reason: reasonOf(row.lastRefusal ?? { reason: 'unknown' }) },
         value: row.refused,
       })),
     client_bytes_total: () =>

@@ -2,8 +2,10 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { clientRefused } from '../../../ops/alerts/findings/client-findings.ts'
 import { DevCluster } from '../../../ops/dev/cluster.ts'
 import { openFront } from '../../../ops/dev/front.ts'
+import { refusalText } from '../../../ops/views/client-text.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
@@ -181,6 +183,20 @@ test('a revoked password is refused under its name, and a wrong one as unknown',
   }
   assert.equal(await refusalOf('former'), ['revoked', 'Put', '127.0.0.1'])
   assert.equal(await refusalOf('(unknown)'), ['unknown', 'Authenticate', '127.0.0.1'])
+})
+
+test('a right password with a wrong user name is refused as that', async () => {
+  const login = { name: 'shpo', password: clients.shop.password }
+  await connect('')
+    .call('Authenticate', login)
+    .catch(() => null)
+  const { lastRefusal } = await client('shop', row => row.refused > 0)
+  assert.is(refusalText(lastRefusal, 0), 'its user name or password is wrong')
+  const gauge = 'client_refusals_per_second{token="shop",reason="wrong-login"}'
+  await until('the metric has it', async () => (await metric(gauge)) > 0)
+  const series = { labels: { token: 'shop', reason: 'wrong-login' }, value: 1 }
+  const { text, action } = clientRefused({ series, observation: { details: () => [], at: 0 } })
+  assert.match(`${text} ${action}`, /user name or password is wrong.*password of shop/)
 })
 
 test('a full quota is a failed span, a cause of its client, a metric and a finding', async () => {
