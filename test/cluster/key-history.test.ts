@@ -330,6 +330,8 @@ test("shardctl and the dashboard name the writer of each revision of a keyspace'
     writes.map(one => `${one.op} ${one.token} ${one.revision - revision}`),
     ['delete ops 1', 'put ops 0', 'put ops -1'],
   )
+  assert.match(await ctl('ops', 'key-history', `apps:${key}`), /add --keyspace apps/)
+  assert.ok(!(await ctl('ops', 'key-history', `other:${key}`)).includes('--keyspace'))
   const { version, gid, slot } = writes[1]
   const printed = await ctl('ops', ...args, '--limit', '1', '--before', String(version + 1))
   assert.match(

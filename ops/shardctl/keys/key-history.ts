@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander'
 import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../../server/base/limits.ts'
+import { KEYSPACE_NAME } from '../../../server/base/tokens.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
@@ -61,8 +62,10 @@ async function keyHistory(session: Session, name: string, flags: Flags): Promise
   ])
   const titles = [...HEAD, ...(revisions === null ? [] : ['REVISION']), 'INSTANCE']
   const [head, ...rows] = columns([titles, ...cells]).split('\n')
+  const isUnwritten = client === null && isNewest && writes.length === 0
+  const hint = isUnwritten && !session.isJson ? await keyspaceHint(session, name) : []
   const lines = [
-    ...(isNewest ? [escaped(view.summaryText(history)), ''] : []),
+    ...(isNewest ? [escaped(view.summaryText(history)), ...hint, ''] : []),
     ...(writes.length > 0 ? [head] : []),
     ...history.entries.map(entry =>
       entry.type === 'gap' ? `GAP: ${view.gapText(entry)}` : rows.shift(),
@@ -79,6 +82,17 @@ async function keyHistory(session: Session, name: string, flags: Flags): Promise
   )
   show(session, { ...history, entries }, lines.join('\n'))
   return CODE.ok
+}
+
+/** `top` prints a key of a keyspace as KEYSPACE:KEY. Only an admin can read the names. */
+async function keyspaceHint(session: Session, key: string): Promise<readonly string[]> {
+  const name = key.slice(0, Math.max(0, key.indexOf(':')))
+  if (!KEYSPACE_NAME.test(name) || !session.isKnown.shardmasters) return []
+  const keyspaces = await catalogOf(session)
+    .names()
+    .catch(() => [])
+  if (!keyspaces.some(one => one.name === name)) return []
+  return [`For a key of the keyspace ${name}, leave out "${name}:" and add --keyspace ${name}.`]
 }
 
 async function clientOf(session: Session, name: string): Promise<KeyspaceClient> {
