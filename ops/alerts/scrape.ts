@@ -3,6 +3,7 @@
 import { callNode, type NodeCall } from '../../server/client/connection/call-node.ts'
 import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { FAMILIES_HEADER } from '../../server/client/monitoring.ts'
+import { readProblem } from '../../server/client/problem.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { hostnameOf } from '../views/names.ts'
 
@@ -85,6 +86,8 @@ export async function scrape(
   const { status, body } = answer
   if (status >= 500) return { type: 'down' }
   if (status === 401 || status === 403) return { type: 'denied', reason: 'the token was rejected' }
+  if (status === 404)
+    return { type: 'denied', reason: `HTTP status 404 (${readProblem(status, body).detail})` }
   if (status !== 200) return { type: 'denied', reason: `HTTP status ${status}` }
   const text = body.toString('utf8')
   return isFrom(target, text) ? { type: 'up', text } : { type: 'down' }

@@ -8,7 +8,7 @@ import { createApp, type GateOptions, type HttpApp, type Router } from '../../se
 import { STOPPED } from '../../server/http/entries.ts'
 import type { Exchange } from '../../server/http/exchange.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
-import { percentDecoded, prefixHint, splitTarget } from '../../server/http/gate/target.ts'
+import { etcdHint, percentDecoded, prefixHint, splitTarget } from '../../server/http/gate/target.ts'
 import { refuse } from '../../server/http/node-exchange.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { type Entry, RouteTable } from '../../server/http/route-table.ts'
@@ -228,7 +228,7 @@ function onAgentPort({ agent }: ApiTargets): Problem {
 }
 
 function notHere(path: string, { ownPorts }: ApiTargets): Problem {
-  const hint = prefixHint(path, rest => kindOf(rest) !== null)
+  const hint = prefixHint(path, rest => kindOf(rest) !== null) ?? etcdHint(path)
   if (hint !== null) return problem('not-found', `the API port has no such resource: ${hint}`)
   const ports = ownPorts.join(', ') || 'this machine has no replica, see shardctl members'
   return problem(

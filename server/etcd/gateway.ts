@@ -30,6 +30,8 @@ const JSON_TYPE = { 'content-type': 'application/json' }
 /** Clients choose among these by the server's version. */
 const PREFIXES = ['/v3/', '/v3beta/']
 
+const NO_SUCH_PATH = "no such path: this port serves etcd's v3 API"
+
 const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
   [CODES.invalidArgument]: [400, 'Bad Request'],
   [CODES.failedPrecondition]: [400, 'Bad Request'],
@@ -65,8 +67,8 @@ export function createGateway(hub: Hub, find: FindConnection): Server {
     for (const path of paths)
       app.all(path, context => context.text('use POST\n', 405, { allow: 'POST' }))
   }
-  const unknown = ownError('notFound', "no such path: this port serves etcd's v3 API")
-  app.notFound(context => sendError(context.env.outgoing, unknown))
+  const unknown = ownError('notFound', NO_SUCH_PATH)
+  app.notFound(context => sendError(context.env.outgoing, unknown, NO_SUCH_PATH))
   app.onError((error, context) => sendError(context.env.outgoing, hub.toError(error)))
   // A stream's request lasts as long as the stream does.
   const serverOptions = { requestTimeout: 0, keepAliveTimeout: 0 }
@@ -209,9 +211,10 @@ function statusOf({ code }: EtcdError): readonly [number, string] {
   return STATUSES[code] ?? [500, 'Internal Server Error']
 }
 
-function sendError(outgoing: ServerResponse, error: EtcdError): Response {
+/** shardctl and the client libraries show `detail`, which etcd's errors lack. */
+function sendError(outgoing: ServerResponse, error: EtcdError, detail?: string): Response {
   const { code, message } = error
-  const body = JSON.stringify({ error: message, code, message })
+  const body = JSON.stringify({ error: message, code, message, detail })
   if (outgoing.headersSent) outgoing.destroy()
   else outgoing.writeHead(statusOf(error)[0], JSON_TYPE).end(body)
   return RESPONSE_ALREADY_SENT

@@ -9,7 +9,7 @@ import type { Exchange, ExchangeShared, HttpResponse } from './exchange.ts'
 import { preflightHeaders } from './gate/cors.ts'
 import { gateResult } from './gate/gate.ts'
 import { type Problem, problem } from './gate/problem.ts'
-import { prefixHint, splitTarget, targetProblem } from './gate/target.ts'
+import { etcdHint, prefixHint, splitTarget, targetProblem } from './gate/target.ts'
 import { listenerOf } from './listener.ts'
 import { NodeExchange } from './node-exchange.ts'
 import type { Route } from './route.ts'
@@ -119,7 +119,7 @@ export class RouteTable<Served extends Entry> {
     const hint =
       path.endsWith('/') && isRoute(path.slice(0, -1))
         ? 'leave out the slash at the end'
-        : (prefixHint(path, isRoute) ?? this.notFoundHint)
+        : (prefixHint(path, isRoute) ?? etcdHint(path) ?? this.notFoundHint)
     return problem('not-found', `there is no such resource${hint && `: ${hint}`}`)
   }
 }

@@ -28,7 +28,9 @@ export function readFleet(
   ifTooOld = NO_FLEET_YET,
 ): Promise<FleetView> {
   return session.shardmasters.machines(historyLimit).catch((error: unknown) => {
-    throw error instanceof ShardglassError && error.status === 404 ? conflict(ifTooOld) : error
+    throw error instanceof ShardglassError && error.code === 'not-found'
+      ? conflict(ifTooOld)
+      : error
   })
 }
 

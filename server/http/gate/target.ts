@@ -87,6 +87,12 @@ export function prefixHint(path: string, isRoute: (path: string) => boolean): st
   return 'the path has a prefix before /v1/, so give the client an address without a path'
 }
 
+/** The advice for a path of etcd's API, or null. */
+export function etcdHint(path: string): string | null {
+  if (!/^\/(?:version$|v3(?:alpha|beta)?\/)/.test(path)) return null
+  return "etcd's API is on the front's port, the base port + 279"
+}
+
 /**
  * Whether a query parameter holds a key. The parameters `after`, `from` and `to` are keys on routes
  * that take a `prefix`. Elsewhere they are numbers or times.

@@ -315,6 +315,7 @@ test("the port's own refusals name the cause, and have the CORS headers", async 
     assert.match(detail, 'own port: kv1 on 4201')
   }
   assert.match((await ask('/api/v1/config')).detail, 'an address without a path')
+  assert.match((await ask('/v3/kv/range')).detail, 'the base port + 279')
   const { status, outcome, headers } = await ask('/v1/config/move', 'POST', { origin: ORIGIN })
   assert.equal(
     [status, outcome, headers['access-control-allow-origin']],

@@ -76,6 +76,28 @@ test('a create that was killed after the catalog is listed, and finished by the 
   assert.equal([id, isNew], [1234567, true])
 })
 
+test('create leaves an existing keyspace as it is, and refuses other settings', async () => {
+  const line = 'keyspace create small --quota 1MB --retention 1h'
+  const first = await json(line)
+  for (const flags of ['--retention 1s', '--quota 2MB', '--quota 1MB --retention never']) {
+    const { code, err } = await run(`keyspace create small ${flags}`)
+    assert.equal([code, err.includes('shardctl keyspace set small')], [4, true], err)
+  }
+  assert.equal(await json(line), { ...first, isNew: false })
+})
+
+test("the front's port and a node's name each other", async () => {
+  for (const line of ['status', 'health', 'get key', 'keyspace list', 'machine list']) {
+    const env = { ...envOf(rig), SHARDGLASS_SHARDMASTERS: rig.url }
+    const { out, err } = await runShardctl(['--timeout', '1', ...line.split(' ')], env)
+    assert.ok(`${out}${err}`.includes("this port serves etcd's v3 API"), `${line}: ${out}${err}`)
+  }
+  for (const path of ['/version', '/v3/kv/range', '/v3beta/kv/range']) {
+    const response = await fetch(rig.cluster.access.shardmasters[0] + path)
+    assert.match((await response.json()).detail, "the front's port, the base port + 279")
+  }
+})
+
 test('delete revokes every token that lists the keyspace, and the name keeps its id', async () => {
   const { id } = await json('keyspace create gone')
   const { revision } = await put(id, 'key')
