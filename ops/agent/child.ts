@@ -22,6 +22,8 @@ export type ChildOptions = {
   readonly log: Log
   readonly print: (line: string) => void
   readonly onExit: (exit: Exit) => void
+  /** Such a process is killed sooner when it is stopped or blocked. */
+  readonly isStateless?: boolean
   /** Given for a host process, which has a protocol of its own. */
   readonly onMessage?: (message: HostMessage) => void
 }
@@ -149,7 +151,7 @@ export class Child {
   /** Returns a function that ends the watch. The timers of all children fire in one wake-up. */
   private watch({ pid }: ChildProcess): () => void {
     if (pid === undefined || !isWatchdogOn(this.options.env)) return () => {}
-    this.watchdog = new Watchdog(() => sampleProcess(pid))
+    this.watchdog = new Watchdog(() => sampleProcess(pid), this.options.isStateless)
     return every(WATCHDOG_TICK_MS, () => this.tickWatchdog())
   }
 

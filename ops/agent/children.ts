@@ -65,6 +65,7 @@ export type ChildrenOptions = {
 const HOST_THREADS = 16
 const STATUS_TIMEOUT_MS = 5_000
 const COPIES_POLL_MS = 3_000
+const FRONT_POLL_MS = 3_000
 /** A stop keeps the services up to this long, so that the archive gets the replicas' last spans. */
 const SERVICES_STAY_MS = 2_000
 /** A listener on `::` takes IPv4 too, and a machine with IPv6 disabled has no ::1. */
@@ -86,6 +87,8 @@ export class Children {
   private readonly heaps: ReturnType<typeof heapOptions>
   private shardmaster: Child | null = null
   private front: Child | null = null
+  /** When the front is asked next, in ms of the monotonic clock; never while a question is open. */
+  private frontDueAt = 0
   private polling: Promise<void> | null = null
   private probing: Promise<void> | null = null
   private isStopping = false
@@ -171,6 +174,7 @@ export class Children {
     this.probing ??= this.probeServices().finally(() => {
       this.probing = null
     })
+    void this.probeFront()
     await Promise.all([this.polling, this.hosts.poll()])
   }
 
@@ -189,8 +193,9 @@ export class Children {
 
   /** The front offers its answers once it listens. */
   get frontState(): ReportedFront {
-    const isServing = this.front?.inquiry?.isOffered === true
+    const { isOffered: isServing = false, isOverdue = false } = this.front?.inquiry ?? {}
     const { uncleanExits = 0, obstacle = null } = this.front?.exits ?? {}
+    if (isOverdue) return { isServing: false, isSilent: true, uncleanExits }
     return { isServing, uncleanExits, ...(obstacle && !isServing && { obstacle }) }
   }
 
@@ -304,11 +309,11 @@ export class Children {
     const { surroundings, onExit } = this.options
     const script = join(ROOT, 'ops/shardglass.sh')
     const command = () => ['/bin/sh', script, ...argumentsOf(program(surroundings()))]
-    return this.spawn({ name, command, onExit }, this.heaps.other)
+    return this.spawn({ name, command, onExit, isStateless: name === 'front' }, this.heaps.other)
   }
 
   private spawn(
-    options: Pick<ChildOptions, 'name' | 'command' | 'onExit' | 'onMessage'>,
+    options: Pick<ChildOptions, 'name' | 'command' | 'onExit' | 'onMessage' | 'isStateless'>,
     heapOption: string,
     defaults: NodeJS.ProcessEnv = {},
   ): Child {
@@ -358,6 +363,15 @@ export class Children {
       if (body !== undefined) this.servedAt.set(service, performance.now())
       this.copies.set(service, { at, urls: lenient(copies)(body)?.copiedFrom ?? [] })
     }
+  }
+
+  private async probeFront(): Promise<void> {
+    const inquiry = this.front?.inquiry
+    const at = performance.now()
+    if (!inquiry?.isOffered || at < this.frontDueAt) return
+    this.frontDueAt = Number.POSITIVE_INFINITY
+    await inquiry.ask(STATUS_TIMEOUT_MS)
+    this.frontDueAt = at + FRONT_POLL_MS
   }
 
   private async pollShardmaster(): Promise<void> {

@@ -13,6 +13,8 @@ export const WATCHDOG_TICK_MS = 5_000
 const QUIET_TICKS = 3
 /** A minute. With the quiet ticks and a restart, a process is replaced within two. */
 const HUNG_TICKS = 12
+/** A process without state loses nothing by a restart. One that computes still gets HUNG_TICKS. */
+const STATELESS_IDLE_TICKS = 1
 /**
  * More than any one turn of the event loop needs, since long work is done in slices. An endless
  * loop uses this much within two minutes even on an eighth of a core.
@@ -35,6 +37,7 @@ export function logHang(
 /** Watches one run of a process. */
 export class Watchdog {
   private readonly sample: () => ProcessSample | null
+  private readonly idleTicksMax: number
   /** Until the first one, the process may be loading, or be a program that sends none. */
   private sendsHeartbeats = false
   /** The rest is about the current silence. */
@@ -43,7 +46,8 @@ export class Watchdog {
   private cpuMs: { readonly first: number; readonly last: number } | null = null
 
   /** A tick for which `sample` returns null counts for nothing. */
-  constructor(sample: () => ProcessSample | null) {
+  constructor(sample: () => ProcessSample | null, isStateless = false) {
+    this.idleTicksMax = isStateless ? STATELESS_IDLE_TICKS : HUNG_TICKS
     this.sample = sample
   }
 
@@ -71,7 +75,7 @@ export class Watchdog {
     if (isIdle && cpuMs === this.cpuMs?.last) this.idleTicks += 1
     this.cpuMs = { first: this.cpuMs?.first ?? cpuMs, last: cpuMs }
     const silence = `no sign of life for ${(this.silentTicks * WATCHDOG_TICK_MS) / 1_000} s`
-    if (this.idleTicks >= HUNG_TICKS) {
+    if (this.idleTicks >= this.idleTicksMax) {
       const cause = state === 'stopped' ? 'stopped by a signal or a debugger' : 'blocked'
       return `${silence}: it is ${cause}`
     }

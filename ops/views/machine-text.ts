@@ -75,8 +75,9 @@ export function servicesText(machine: MachineView): string {
 /** Null if the machine should run no front. */
 export function frontText({ state, last }: MachineView): string | null {
   if (last?.front === undefined || state === 'retired') return null
-  const { isServing, obstacle, uncleanExits } = last.front
+  const { isServing, isSilent, obstacle, uncleanExits } = last.front
   if (isServing) return 'front'
+  if (isSilent) return 'front (not responding)'
   if (obstacle === 'port') return 'front (port taken)'
   return uncleanExits === 0 ? 'front (starting)' : 'front (down)'
 }

@@ -1,4 +1,4 @@
-// How an agent asks its shardmaster and its services for their state: over Node's IPC channel, which
+// How an agent asks its shardmaster, services and front for their state: over Node's IPC channel, which
 // costs both sides a fraction of an HTTPS request. The answer has the shape of the route that the
 // agent calls otherwise: while the process starts, or if it is of an earlier release.
 
@@ -30,6 +30,8 @@ export function answerAgent(state: () => object | null): { stop(): void } {
 /** The agent's side, for one run of a child. */
 export class Inquiry {
   isOffered = false
+  /** A question has timed out, and is still without an answer. */
+  isOverdue = false
   private readonly child: ChildProcess
   /** Questions do not pile up at a frozen child. */
   private isAsking = false
@@ -41,6 +43,7 @@ export class Inquiry {
       if (message.type === 'offer') this.isOffered = true
       if (message.type !== 'answer') return
       this.isAsking = false
+      this.isOverdue = false
       this.settle(message.state)
     })
     child.on('close', () => this.settle(null))
@@ -51,7 +54,10 @@ export class Inquiry {
     if (!this.isAsking) this.child.send({ type: 'question' }, () => undefined)
     this.isAsking = true
     return new Promise(resolve => {
-      const timer = setTimeout(resolve, timeoutMs, null)
+      const timer = setTimeout(() => {
+        this.isOverdue = true
+        resolve(null)
+      }, timeoutMs)
       this.settle = state => {
         clearTimeout(timer)
         resolve(state)

@@ -12,6 +12,7 @@ const SILENCE = `max by (${MACHINE}) (shardglass_machine_silence_seconds)`
 const REPAIR_DELAY = `max by (${MACHINE}) (shardglass_machine_repair_delay_seconds)`
 const PAUSED = 'max by (cluster) (shardglass_controller_is_paused) == 1'
 const BLOCKED = 'shardglass_machine_process_is_blocked'
+const FRONT = 'process="front-0-0"'
 const EXITS = 'shardglass_machine_unclean_exits_total'
 const DOWN_PROCESSES = `count by (${MACHINE}) (count by (${MACHINE}, role, group) (${withMachine(`(${REPLICAS_DOWN}) or (up{role="archive"} == 0 unless on (cluster) up{role="archive"} == 1)`)}))`
 /** Machines that have not reported to this leader, whose election has reset their silence. */
@@ -171,6 +172,20 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     summary: 'Machine {{ $labels.machine }} does not serve its API port',
     description: 'Another program has the port, or the process host0 is frozen or cannot start.',
     action: 'Read its log, and stop the program that ss -ltnp shows on the base port + 100.',
+    page,
+    panel: ['overview', 'Unclean exits'],
+  },
+  {
+    name: 'ShardglassFrontDown',
+    expr: `max by (${MACHINE}) (shardglass_machine_process_is_up{${FRONT}}) == 0 unless on (${MACHINE}) ${BLOCKED}{${FRONT}}`,
+    forSeconds: 30,
+    // A start takes a moment.
+    findingSeconds: 4,
+    kind: 'fault',
+    severity: 'warning',
+    summary: 'The front of machine {{ $labels.machine }} does not respond to etcd clients',
+    description: 'It is frozen, overloaded or cannot start. Its agent restarts a frozen one.',
+    action: "If it lasts, read the log of that machine's agent.",
     page,
     panel: ['overview', 'Unclean exits'],
   },

@@ -92,6 +92,7 @@ export const MACHINES: Row = {
           'ShardglassDiskFailed',
           'ShardglassPortTaken',
           'ShardglassApiPortClosed',
+          'ShardglassFrontDown',
           'ShardglassRolloutBlocked',
           'ShardglassReadinessOverridden',
           'ShardglassCredentialsStale',

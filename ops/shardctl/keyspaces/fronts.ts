@@ -29,7 +29,8 @@ export async function awaitFronts(session: Session): Promise<readonly string[]> 
   }
   const isSettled = ({ last }: MachineView): boolean => {
     if (last?.front === undefined) return performance.now() - startedAt > REPORTED_MS
-    return last.front.isServing || last.front.obstacle !== undefined || last.front.uncleanExits > 0
+    const { isServing, isSilent = false, obstacle, uncleanExits } = last.front
+    return isServing || isSilent || obstacle !== undefined || uncleanExits > 0
   }
   const polling = { intervalMs: POLL_MS, timeoutMs: STARTED_MS }
   const responding = await poll(read, all => all.every(isSettled), polling)

@@ -106,7 +106,13 @@ const reportedService = object({
 })
 export type ReportedService = ValueOf<typeof reportedService>
 
-const reportedFront = object({ isServing: flag, uncleanExits: uint, obstacle })
+const reportedFront = object({
+  isServing: flag,
+  /** It has started, but does not answer its agent. */
+  isSilent: optional(flag),
+  uncleanExits: uint,
+  obstacle,
+})
 export type ReportedFront = ValueOf<typeof reportedFront>
 
 /** Where a service tells its agent its `copiedFrom`. */

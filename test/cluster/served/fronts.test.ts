@@ -99,6 +99,20 @@ step('a killed front is restarted, and counted', async () => {
   assert.equal((await call(1, 'kv/range', KEY)).count, '1')
 })
 
+step('a frozen front is named, and serves again once it thaws', async () => {
+  const [pid] = frontPids(2)
+  process.kill(pid, 'SIGSTOP')
+  try {
+    await soon('the list names it', async () =>
+      (await cluster.shardctl('machine', 'list')).includes('front (not responding)'),
+    )
+    assert.ok((await health()).includes(`The front of machine ${cluster.host(2)} does not respond`))
+  } finally {
+    if (frontPids(2).includes(pid)) process.kill(pid, 'SIGCONT')
+  }
+  await soon('it serves', async () => !/front \(/.test(await cluster.shardctl('machine', 'list')))
+})
+
 step('a running front shows a new certificate', async () => {
   const pids = frontPids(2)
   const file = join(cluster.home(2), 'tls/node.crt')

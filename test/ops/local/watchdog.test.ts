@@ -21,9 +21,9 @@ const TWO_MINUTES = 120 / TICK_S
 const HOUR = 3_600 / TICK_S
 
 /** `at(seconds)` gives the process's state, its share of a core, and whether a heartbeat came. */
-function verdict(at, { ticks = HOUR, hasLoaded = true } = {}) {
+function verdict(at, { ticks = HOUR, hasLoaded = true, isStateless = false } = {}) {
   let sample = { cpuMs: 500_000 }
-  const watchdog = new Watchdog(() => sample)
+  const watchdog = new Watchdog(() => sample, isStateless)
   if (hasLoaded) watchdog.onHeartbeat()
   for (let tick = 1; tick <= ticks; tick++) {
     const [state, share, hasBeaten] = at(tick * TICK_S)
@@ -43,6 +43,20 @@ const HUNG = [
   ['loops on an eighth of a core', () => ['working', 1 / 8], /endless loop/],
   ['is stopped during a write', s => [s < 30 ? 'working' : 'stopped', 0], /stopped/],
 ]
+
+test('a process without state is killed sooner if it is idle, but not if it computes', () => {
+  const isStateless = true
+  for (const state of ['stopped', 'sleeping'])
+    assert.match(
+      verdict(() => [state, 0], { isStateless }),
+      /for 25 s/,
+    )
+  for (const share of [0, 1])
+    assert.is(
+      verdict(s => ['working', share, s % 60 === 0], { isStateless }),
+      'left alone',
+    )
+})
 
 for (const [what, at, reason, options] of HUNG) {
   test(`a process that ${what} is killed within two minutes`, () => {

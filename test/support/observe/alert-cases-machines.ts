@@ -9,6 +9,7 @@ const DELAY = leader('machine_repair_delay_seconds', 'machine="m2"')
 const PROCESS = 'machine="m2", process="shardkv-1-2"'
 const EXITS = leader('machine_unclean_exits_total', PROCESS)
 const IS_UP = leader('machine_process_is_up', PROCESS)
+const FRONT = leader('machine_process_is_up', 'machine="m2", process="front-0-0"')
 const COPIES = leader('service_copies', 'service="archive"')
 const ARCHIVE = leader('service_is_running', 'service="archive"')
 const CLOSED = leader('machine_api_port_is_closed', 'machine="m2"')
@@ -165,6 +166,11 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     alert: 'ShardglassApiPortClosed',
     fires: { what: 'another program has it', series: { [CLOSED]: '1x100' }, at: '2m' },
     spares: { what: 'that program has ended', series: { [CLOSED]: '1x15 stale' }, at: '2m' },
+  },
+  {
+    alert: 'ShardglassFrontDown',
+    fires: { what: 'it is frozen', series: { [FRONT]: '0x100' }, at: '2m' },
+    spares: { what: 'it responds', series: { [FRONT]: '1x100', [IS_UP]: '0x100' }, at: '2m' },
   },
   {
     alert: 'ShardglassRolloutBlocked',
