@@ -46,7 +46,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     file: `${WATCH}/watcher.ts`,
     find: 'revision < this.next || ',
     replace: '',
-    by: seeds(1),
+    by: seeds(25, 12),
   },
   {
     name: 'keyspace-slow-watcher-misses-events',
