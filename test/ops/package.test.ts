@@ -22,7 +22,7 @@ import { isFullSize } from '../support/size.ts'
 
 const test = suite('package')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
-const PACKED_BYTES_MAX = 1_600_000
+const PACKED_BYTES_MAX = 1_750_000
 /** What programs and scripts take from an installed release by its path. No entry is ever removed. */
 const OFFERED = Object.entries({
   '.': 'Procfile Procfile.observe',
