@@ -67,7 +67,8 @@ async function untilMembers(asked: number, ...numbers: readonly number[]): Promi
 async function occupy(number: number, listener: Listener): Promise<() => void> {
   const { hostname: host, port } = new URL(cluster.url(number, listener))
   const server = createServer(socket => socket.destroy()).unref()
-  await once(server.listen({ host, port }), 'listening')
+  // The processes of a killed agent hold their ports a moment longer.
+  await soon('the port is free', () => once(server.listen({ host, port }), 'listening'))
   return () => void server.close()
 }
 
