@@ -41,7 +41,7 @@ const PROGRAM_FLAGS = {
   days: [{ 400: 400, '90d': 90, '1y': 365, '48h': 2 }, ['0', '36h', '11y', '3M'], 'days'],
 }
 const PROGRAM_COUNTS =
-  'machines groups replicas shards replica gid port basePort traceSample rotate'
+  'machines groups replicas shards replica gid port etcdPort basePort traceSample rotate'
 
 test('each program takes a unit, keeps the meaning of a bare number, and names its unit', () => {
   const flags = Object.values(PROGRAMS).flatMap(table =>
@@ -78,7 +78,7 @@ test('a reserve above the size of the disk is named, with both sizes and the uni
 /** What a command needs besides the flag, so that it gets as far as reading it. */
 const OPERANDS = {
   ...{ get: 'k', put: 'k v', add: 'k 1', puthash: 'k v', lock: 'k true', backup: '--follow out' },
-  ...{ join: '9 URL', restore: 'file' },
+  ...{ join: '9 URL', restore: 'file', 'keyspace import': 'k --from URL' },
 }
 const SHARDCTL_COUNTS = /^--(limit|shards?|spans|replicas|(if-)?config|(if|known)-version)$/
 /** Points in time, which test/ops/archive/times.test.ts covers. */
@@ -114,11 +114,11 @@ test('each flag and operand of shardctl takes a unit, and its refusal shows one'
   try {
     for (const words of [...shardctlCases(declareCommands(() => () => {})), ...operands]) {
       const args = words.map(word => word.replace('URL', url))
-      const good = words.includes('--rate') ? '20MiB' : '2min'
+      const good = ['--rate', '--quota'].includes(words.at(-1)) ? '20MiB' : '2min'
       const [taken, refused] = [await run([...args, good]), await run([...args, '5 parsecs'])]
       const name = words.at(-1).startsWith('--') ? words.at(-1) : '[A-Z]+'
       assert.not.match(taken.err, 'must be', words.join(' '))
-      assert.match(refused.err, new RegExp(`${name} must be .*such as .*\\d[a-zM].*"5 parsecs"`))
+      assert.match(refused.err, new RegExp(`${name} must be .*such as .*\\d[a-zMG].*"5 parsecs"`))
       assert.is(refused.code, 2, words.join(' '))
     }
   } finally {

@@ -75,6 +75,8 @@ const MASTER_CALLS = {
     watching((signal, onStalled) => client.watch(0, signal, { onStalled }), options),
   'tokens.list': ({ tokens }, options) => tokens.list(options),
   'tokens.create': ({ tokens }, options) => tokens.create({ name: 'n', role: 'reader' }, options),
+  'tokens.createForKeyspaces': ({ tokens }, options) =>
+    tokens.createForKeyspaces({ name: 'n', hash: '0'.repeat(64), keyspaces: [] }, options),
   'tokens.revoke': ({ tokens }, options) => tokens.revoke('n', options),
   'recovery.planRebuild': ({ recovery }, options) => recovery.planRebuild(options),
   'recovery.rebuild': ({ recovery }, options) => recovery.rebuild([], '', options),
