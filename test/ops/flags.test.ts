@@ -12,6 +12,7 @@ import { LOCAL_CLUSTER_FLAGS, START_FLAGS } from '../../ops/local/flags.ts'
 import * as deploy from '../../ops/provision/deploy-flags.ts'
 import { declareCommands } from '../../ops/shardctl/commands.ts'
 import { checkInput } from '../../ops/shardctl/input-check.ts'
+import { FRONT_FLAGS } from '../../server/etcd/front-flags.ts'
 import { checkFlags, readFlags } from '../../server/process/flags.ts'
 import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../server/runtime/options.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
@@ -25,6 +26,7 @@ const TABLES = {
   ARCHIVE_FLAGS,
   LOCAL_CLUSTER_FLAGS,
   START_FLAGS,
+  FRONT_FLAGS,
   SHARDKV_FLAGS,
   SHARDMASTER_FLAGS,
 }
@@ -146,7 +148,9 @@ function* shardctlFlags() {
     for (const option of command.options.filter(one => one.required)) {
       // A flag that a parent has too goes to the parent.
       const value = () => command.optsWithGlobals()[option.attributeName()]
-      const give = (...texts) => call(...words, ...texts.flatMap(text => [option.long, text]))
+      const needed = command.options.filter(one => one.mandatory && one !== option)
+      const start = [...words, ...needed.flatMap(({ long }) => [long, 'x'])]
+      const give = (...texts) => call(...start, ...texts.flatMap(text => [option.long, text]))
       yield { option, words, value, give, label: [...path, option.long].join(' ') }
     }
   }
