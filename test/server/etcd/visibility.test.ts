@@ -206,6 +206,7 @@ test('a full quota is a failed span, a cause of its client, a metric and a findi
   const { attributes, status } = await span(one => one.attributes[ATTR.outcome] === 'noSpace')
   assert.equal([attributes[ATTR.op], attributes[ATTR.keyspace], status], ['etcd Put', 'full', 2])
   assert.is(await metric('keyspace_revision{keyspace="full"}'), 2)
+  assert.ok((await metric('keyspace_bytes{keyspace="full"}')) > 2 ** 19)
   assert.is(await metric('keyspace_quota_bytes{keyspace="full"}'), 2 ** 20)
   const { findings } = await ctl('health')
   const { bytesIn, requests } = await client('full', row => row.requests > 0)
