@@ -40,7 +40,7 @@ export const TIME_TO_LIVE = [
 const WATCH = ['Watch/Watch', wire.WATCH_REQUEST, wire.WATCH_RESPONSE] as const
 const LOGIN = ['Auth/Authenticate', wire.AUTHENTICATE_REQUEST, wire.AUTHENTICATE_RESPONSE] as const
 
-/** What was read can no longer be continued, and a pass at the current revision mends that. */
+/** The copy cannot continue at its revision, and needs another pass at the current one. */
 export class Setback extends Error {
   override readonly name = 'Setback'
 }

@@ -110,7 +110,7 @@ function nestedTxnFor({ compare, success, failure }: TxnRequest, opsMax: number)
   }
 }
 
-/** Of several requests in one operation the last counts, as in any `oneof`. */
+/** An operation with several requests runs only the last, as in any `oneof`. */
 function opFor(op: RequestOp, opsMax: number): Op {
   if (op.request_txn !== null) return nestedTxnFor(op.request_txn, opsMax)
   if (op.request_delete_range !== null) return deleteFor(op.request_delete_range)

@@ -55,6 +55,7 @@ class Reader {
       const tag = Number(this.varint(end))
       if (tag < 8) throw new WireError('a field has no valid number')
       const field = descriptor.byNumber[Math.floor(tag / 8)]
+      // Protobuf ignores unknown fields, which newer clients send.
       if (field === undefined) this.skip(tag % 8, end)
       else this.field(result, field, tag % 8, end, depth)
     }
