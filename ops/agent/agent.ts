@@ -224,7 +224,7 @@ export class Agent {
       isApiServed: children.isApiServed,
       problemOf: entry => children.problemOf(entry),
       isServing: service => children.isServing(service),
-      lacksFront: this.wantsFront && !children.frontState.isServing,
+      front: this.wantsFront ? children.frontState : null,
     }
   }
 

@@ -9,6 +9,7 @@ import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { AgentState } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { groupName } from '../../../server/shardmaster/fleet/controller-survey.ts'
 import type { AssignedReplica, Service } from '../../../server/shardmaster/fleet/registry.ts'
+import type { ReportedFront } from '../../../server/shardmaster/fleet/report.ts'
 
 /** What an override names: a group id, with 0 for the shardmasters, a service or the front. */
 export type Subject = number | Service | 'front'
@@ -33,8 +34,8 @@ export type Facts = {
   /** As `replicaProblem`, for the process of this entry. */
   readonly problemOf: (entry: AssignedReplica) => string | null
   readonly isServing: (service: Service) => boolean
-  /** Whether the machine should run a front, which does not serve. */
-  readonly lacksFront: boolean
+  /** Null unless the machine should run a front. */
+  readonly front: Pick<ReportedFront, 'isServing' | 'isSilent'> | null
 }
 
 export type Decision = {
@@ -106,8 +107,10 @@ function waitsOf(facts: Facts): readonly Wait[] {
   }
   for (const service of assignment.record.services.filter(one => !facts.isServing(one)))
     waits.push({ type: 'service', subject: service, reason: `the ${service} has not started` })
-  if (facts.lacksFront)
-    waits.push({ type: 'service', subject: 'front', reason: 'the front has not started' })
+  if (facts.front?.isServing === false) {
+    const reason = facts.front.isSilent ? 'the front does not respond' : 'the front has not started'
+    waits.push({ type: 'service', subject: 'front', reason })
+  }
   return waits
 }
 

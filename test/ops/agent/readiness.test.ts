@@ -43,6 +43,7 @@ function factsOf({
     },
     problemOf: ({ gid }) => (down.includes(gid) ? 'has no leader' : null),
     isServing: service => !down.includes(service),
+    front: null,
     ...more,
   }
 }
@@ -79,7 +80,7 @@ const CASES = [
   ['a replica that has moved away', { replicas: [entry(1, { order: 'stop' })], down: [1] }, '', ''],
   ['a replica that the orders omit', { unlisted: [entry(3)], down: [3] }, 'replica3', ''],
   ['a setting that the archive rejects', { down: ['archive'] }, 'servicearchive', ''],
-  ['a front that is starting', { lacksFront: true }, 'servicefront', ''],
+  ['a front that is starting', { front: { isServing: false } }, 'servicefront', ''],
   ['no API port', { isApiServed: false }, 'machine', 'machine'],
   ['retired', { refusal: 'retired' }, 'machine', 'machine'],
   ['SIGTERM', { isStopping: true }, 'machine', 'machine'],
@@ -87,6 +88,17 @@ const CASES = [
 
 test('a starting machine waits for all that it has or is to get back', () => {
   for (const [name, facts, waits] of CASES) assert.is(startMachine().sees(facts), waits, name)
+})
+
+test('a front that has started and is silent is named as that', () => {
+  const reasonFor = front => {
+    const { sees, readiness } = startMachine()
+    sees({ front })
+    return readiness.check().blocking[0]?.reason
+  }
+  assert.is(reasonFor({ isServing: true }), undefined)
+  assert.is(reasonFor({ isServing: false }), 'the front has not started')
+  assert.is(reasonFor({ isServing: false, isSilent: true }), 'the front does not respond')
 })
 
 test('a machine that has been ready stays so while it can serve', () => {
