@@ -42,9 +42,14 @@ export type Caller = {
   grant?: Grant
 }
 
-export type Grant = { readonly tokenName: string | null; readonly keyspace: KeyspaceName }
+/** The token's name and hash are null on a front without credentials. */
+export type Grant = {
+  readonly tokenName: string | null
+  readonly hash: string | null
+  readonly keyspace: KeyspaceName
+}
 
-const OPEN: Grant = { tokenName: null, keyspace: DEFAULT_KEYSPACE }
+const OPEN: Grant = { tokenName: null, hash: null, keyspace: DEFAULT_KEYSPACE }
 const UNKNOWN_CERTIFICATE = ownError(
   'permissionDenied',
   'the client certificate is unknown, expired or revoked: see shardctl keyspace credentials',
@@ -68,10 +73,10 @@ export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
   const [first] = token?.keyspaces ?? []
   if (token === undefined || first === undefined)
     throw password === null ? UNKNOWN_CERTIFICATE : ERRORS.invalidToken
-  if (token.keyspaces.length === 1) return { tokenName: token.name, keyspace: first }
+  if (token.keyspaces.length === 1) return { tokenName: token.name, hash, keyspace: first }
   const [label] = hostOf(caller).split('.')
   const keyspace = token.keyspaces.find(({ name }) => name === label) ?? first
-  return { tokenName: token.name, keyspace }
+  return { tokenName: token.name, hash, keyspace }
 }
 
 /**

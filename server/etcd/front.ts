@@ -12,10 +12,10 @@ import { listenOn } from '../process/address-families.ts'
 import { every } from '../process/aligned-timer.ts'
 import { formatHostPort, type HostPort } from '../process/flag-values.ts'
 import { Refusal } from '../process/lifecycle.ts'
+import { poll } from '../process/poll.ts'
 import { encode } from '../shardkv/keyspaces/form.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import { type Connection, peerOf } from './access.ts'
-import { ERRORS } from './errors.ts'
 import { createGateway } from './gateway.ts'
 import { createGrpcServer } from './grpc.ts'
 import { Hub, type HubOptions } from './hub.ts'
@@ -34,6 +34,7 @@ const PREFACE = Buffer.from('PRI ')
 const PROTOCOLS = ['h2', 'http/1.1']
 /** How long a stop waits for the calls in progress. */
 const STOP_GRACE_MS = 1_000
+const STOP_POLLING = { intervalMs: 10, timeoutMs: STOP_GRACE_MS }
 
 export async function startFront(options: FrontOptions): Promise<Front> {
   const { address, tls, tokens } = options
@@ -79,8 +80,10 @@ export async function startFront(options: FrontOptions): Promise<Front> {
     async stop() {
       server.close()
       stopReports()
-      for (const stream of [...hub.streams]) stream.end(ERRORS.stopped)
-      await grpc.stop(STOP_GRACE_MS)
+      hub.close()
+      // The library does not wait for the gateway's calls.
+      const isIdle = (): boolean => [...byPeer.values()].every(({ open }) => open === 0)
+      await Promise.all([grpc.stop(STOP_GRACE_MS), poll(isIdle, Boolean, STOP_POLLING)])
       gateway.close()
       for (const socket of sockets) socket.destroy()
     },

@@ -15,7 +15,7 @@ import { type FindConnection, peerOf } from './access.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { ETCD_VERSION, METHODS, type Method, type Visit } from './methods.ts'
-import { checkSize, countBytes, decoded, firstOf, OpenStream, runUnary } from './visits.ts'
+import { checkSize, countBytes, decoded, endOf, firstOf, OpenStream, runUnary } from './visits.ts'
 import { decodeJson, encodeJson } from './wire/json.ts'
 import { JsonSplitter } from './wire/json-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
@@ -96,14 +96,16 @@ function visitOf(hub: Hub, { req, env }: Context<Env>, find: FindConnection): Vi
   const carrier = outgoing instanceof Http2ServerResponse ? outgoing.stream : outgoing
   const connection = carrier.destroyed ? undefined : find(peerOf(incoming.socket))
   if (connection === undefined) throw ERRORS.stopped
+  const isCancelled = (): boolean => carrier.destroyed
   return {
     hub,
     connection,
     password: firstOf(req.header('authorization')) ?? firstOf(req.header('grpc-metadata-token')),
     authority: authorityOf(incoming.headers),
     needsLeader: firstOf(req.header('grpc-metadata-hasleader')) === 'true',
+    ended: endOf(carrier, 'close', isCancelled),
     context: {
-      isCancelled: () => carrier.destroyed,
+      isCancelled,
       trace: sampled(
         req.header('traceparent') ?? req.header('grpc-metadata-traceparent'),
         req.header('tracestate'),

@@ -23,7 +23,15 @@ import type { Connection, FindConnection } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { METHODS, type Method, type Visit } from './methods.ts'
-import { checkSize, countBytes, firstOf, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
+import {
+  checkSize,
+  countBytes,
+  endOf,
+  firstOf,
+  OPEN_CALLS_MAX,
+  OpenStream,
+  runUnary,
+} from './visits.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
@@ -121,6 +129,7 @@ function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall
   const leftMs = Number(call.getDeadline()) - Date.now()
   const deadline = Number.isFinite(leftMs) && { deadlineAt: performance.now() + leftMs }
   const parent = textOf(metadata, 'traceparent')
+  const isCancelled = (): boolean => call.cancelled
   const trace = parent === null ? null : sampled(parent, textOf(metadata, 'tracestate'))
   return {
     hub,
@@ -128,7 +137,9 @@ function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall
     password: textOf(metadata, 'token') ?? textOf(metadata, 'authorization'),
     authority: call.getHost() ?? '',
     needsLeader: textOf(metadata, 'hasleader') === 'true',
-    context: { isCancelled: () => call.cancelled, trace, ...deadline },
+    context: { isCancelled, trace, ...deadline },
+    // The library reports every end of a call as this event.
+    ended: endOf(call, 'cancelled', isCancelled),
   }
 }
 

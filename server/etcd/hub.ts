@@ -5,9 +5,9 @@ import { type Environment, KeyspaceClient } from '../client/keyspaces/keyspace-c
 import type { Link } from '../client/keyspaces/link.ts'
 import { describe } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
-import type { Grant, Tokens } from './access.ts'
+import type { Grant, KeyspaceName, Tokens } from './access.ts'
 import { Counts } from './counts.ts'
-import { type EtcdError, etcdErrorOf, ownError } from './errors.ts'
+import { ERRORS, type EtcdError, etcdErrorOf, ownError } from './errors.ts'
 import { idOf } from './members.ts'
 import { LEADERLESS_MS, type Outlet } from './stream.ts'
 import { Usage } from './usage.ts'
@@ -24,6 +24,8 @@ export type HubOptions = {
   readonly log: Log
 }
 
+type Granted = { readonly client: KeyspaceClient; readonly hash: Grant['hash'] }
+
 /** Clients of etcd refuse a response of another cluster, and Patroni a term that falls. */
 const CLUSTER_ID = idOf('shardglass')
 export const TERM = 1
@@ -37,14 +39,22 @@ export class Hub {
   readonly watcherRoom = { left: WATCHERS_MAX }
   readonly streams = new Set<Pick<Outlet<never>, 'end'>>()
   /** By keyspace id and token name. */
-  private readonly clients = new Map<string, KeyspaceClient>()
+  private readonly clients = new Map<string, Granted>()
   private readonly feeds = new Map<number, Feed>()
+  private readonly stopForgetting: (() => void) | null
   private health: Promise<boolean> | null = null
   private ownId: bigint | null = null
 
   constructor(options: HubOptions) {
     this.options = options
     this.usage = new Usage(options.environment)
+    const { tokens } = options
+    this.stopForgetting = tokens === 'open' ? null : tokens.onChange(() => this.forgetEnded(tokens))
+  }
+
+  close(): void {
+    this.stopForgetting?.()
+    for (const stream of [...this.streams]) stream.end(ERRORS.stopped)
   }
 
   /** Every response has it, and `members` may look at a file, so it is found only once. */
@@ -62,19 +72,21 @@ export class Hub {
     return { ...response, header: Object.assign(identity, response.header) }
   }
 
-  clientOf({ keyspace, tokenName }: Grant): KeyspaceClient {
-    const name = `${keyspace.id} ${tokenName}`
-    const { link, environment } = this.options
-    const client =
-      this.clients.get(name) ??
-      new KeyspaceClient({ ...keyspace, caller: tokenName, link, environment })
-    this.clients.set(name, client)
+  /**
+   * Streams that need a leader have a client of their own. A queued call waits for the batches in
+   * flight, and those of other callers wait for a lost group far longer than LEADERLESS_MS.
+   */
+  clientOf({ keyspace, tokenName, hash }: Grant, needsLeader = false): KeyspaceClient {
+    const name = `${keyspace.id} ${tokenName}${needsLeader ? ' leader' : ''}`
+    const known = this.clients.get(name)
+    if (known !== undefined) return known.client
+    const client = this.newClient(keyspace, tokenName)
+    this.clients.set(name, { client, hash })
     return client
   }
 
   feedOf({ keyspace }: Grant): Feed {
-    const feed =
-      this.feeds.get(keyspace.id) ?? new Feed(this.clientOf({ keyspace, tokenName: null }))
+    const feed = this.feeds.get(keyspace.id) ?? new Feed(this.newClient(keyspace, null))
     this.feeds.set(keyspace.id, feed)
     return feed
   }
@@ -82,12 +94,9 @@ export class Hub {
   /** Whether any keyspace responds. One group that is down must not take all fronts out of service. */
   isHealthy(): Promise<boolean> {
     const deadlineAt = this.options.environment.nowMs() + LEADERLESS_MS
-    const ids = new Set([DEFAULT_KEYSPACE.id, ...[...this.clients.values()].map(({ id }) => id)])
+    const ids = new Set([DEFAULT_KEYSPACE.id, ...this.usedIds()])
     const probe = (id: number): Promise<unknown> =>
-      this.clientOf({ keyspace: { id, name: '' }, tokenName: null }).call(
-        { type: 'status' },
-        { deadlineAt },
-      )
+      this.newClient({ id, name: '' }, null).call({ type: 'status' }, { deadlineAt })
     this.health ??= Promise.any([...ids].slice(0, HEALTH_KEYSPACES_MAX).map(probe))
       .then(Boolean, () => false)
       .finally(() => {
@@ -101,5 +110,22 @@ export class Hub {
     if (known !== null) return known
     this.options.log('error', 'a call failed unexpectedly', { error: describe(error) })
     return ownError('internal', "a call failed unexpectedly: see the front's log")
+  }
+
+  private newClient(keyspace: KeyspaceName, caller: string | null): KeyspaceClient {
+    const { link, environment } = this.options
+    return new KeyspaceClient({ ...keyspace, caller, link, environment })
+  }
+
+  private usedIds(): ReadonlySet<number> {
+    return new Set([...this.clients.values()].map(({ client }) => client.id))
+  }
+
+  /** Tokens and keyspaces come and go for as long as a front runs. */
+  private forgetEnded(tokens: Tokens): void {
+    for (const [name, { hash }] of this.clients)
+      if (hash !== null && tokens.byHash(hash) === undefined) this.clients.delete(name)
+    const used = this.usedIds()
+    for (const id of this.feeds.keys()) if (!used.has(id)) this.feeds.delete(id)
   }
 }

@@ -2,6 +2,7 @@
 // what serves or refuses them.
 
 import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
+import type { Ending } from '../http/clients/endings.ts'
 import { authenticate, type Caller, type Grant, grantOf } from './access.ts'
 import { ERRORS, ownError } from './errors.ts'
 import { type Hub, TERM } from './hub.ts'
@@ -22,6 +23,7 @@ export type Visit = Caller & {
   readonly hub: Hub
   readonly context: CallContext
   readonly needsLeader: boolean
+  readonly ended: NonNullable<Scope['ended']>
 }
 
 type Message = { readonly header?: object | null }
@@ -88,7 +90,8 @@ export function requiredGrant(visit: Visit): Grant {
 }
 
 function scopeOf(visit: Visit): Scope {
-  return { client: visit.hub.clientOf(requiredGrant(visit)), context: visit.context }
+  const { hub, context, ended } = visit
+  return { client: hub.clientOf(requiredGrant(visit)), context, ended }
 }
 
 function scoped<Request, Response>(
@@ -103,18 +106,19 @@ function openWatch(
 ): StreamHandler<wire.WatchRequest> {
   const { hub, needsLeader } = visit
   const granted = requiredGrant(visit)
-  const keyspace = { client: hub.clientOf(granted), feed: hub.feedOf(granted) }
+  const keyspace = { client: hub.clientOf(granted, needsLeader), feed: hub.feedOf(granted) }
   const shared = { room: hub.watcherRoom, toError: hub.toError }
-  return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader })
+  const onFailure = (cause: Ending): void => hub.usage.onFailure(visit, 'Watch', cause)
+  return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader, onFailure })
 }
 
 function openKeepAlive(
   visit: Visit,
   outlet: Outlet<Sent<MessageOf<typeof wire.LEASE_RESPONSE>>>,
 ): StreamHandler<MessageOf<typeof wire.LEASE_ID>> {
-  const { client } = scopeOf(visit)
-  const { trace } = visit.context
   const { hub, needsLeader } = visit
+  const { trace } = visit.context
+  const client = hub.clientOf(requiredGrant(visit), needsLeader)
   const toError = (error: unknown) => {
     const known = hub.toError(error)
     return needsLeader && known === ERRORS.timeout ? ERRORS.noLeader : known

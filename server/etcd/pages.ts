@@ -11,6 +11,8 @@ export type Collected = { readonly entries: readonly Entry[]; readonly count: nu
 
 /** The memory that the unfinished responses of one process may take. gRPC's own limit is 2 GiB. */
 export const RESPONSES_BYTES_MAX = 1024 ** 3
+/** Beyond that limit, ranges up to this size still get as much again. */
+const SMALL_BYTES = RESPONSES_BYTES_MAX / 100
 /** The memory of an entry beside its key and value. */
 const ENTRY_BYTES = 250
 
@@ -21,7 +23,7 @@ const TOO_LARGE = ownError(
 
 let heldBytes = 0
 
-/** `trim` may drop entries that the response will not need. */
+/** `trim` may drop entries that the response will not need. The others count until the call ends. */
 export async function collect(
   scope: Scope,
   scan: Scan,
@@ -33,6 +35,9 @@ export async function collect(
   let count = 0
   let taken = 0
   let bytes = 0
+  const release = (): void => {
+    heldBytes -= bytes
+  }
   try {
     for (let page = first; ; ) {
       const before = bytes
@@ -41,16 +46,20 @@ export async function collect(
       entries = trim(entries)
       bytes = entries.length < length ? sizeOf(entries) : bytes + sizeOf(page.entries)
       heldBytes += bytes - before
-      if (heldBytes > RESPONSES_BYTES_MAX && bytes > heldBytes / 100) throw TOO_LARGE
+      if (heldBytes > RESPONSES_BYTES_MAX * (bytes > SMALL_BYTES ? 1 : 2)) throw TOO_LARGE
       count += page.count
       taken += page.entries.length
-      if (page.next === null) return { entries, count }
+      if (page.next === null) break
       const rest = { revision: page.revision, cursor: page.next, take: scan.take - taken }
       page = (await readPage(scope, { ...scan, ...rest })).page
     }
-  } finally {
-    heldBytes -= bytes
+  } catch (error) {
+    release()
+    throw error
   }
+  if (scope.ended === undefined) release()
+  else void scope.ended().then(release)
+  return { entries, count }
 }
 
 /** `revision` is the keyspace's current one. */

@@ -6,7 +6,12 @@ import type { Call } from '../shardkv/keyspaces/calls.ts'
 import type { Result, ResultOf, Status } from '../shardkv/keyspaces/results.ts'
 import { ERRORS } from './errors.ts'
 
-export type Scope = { readonly client: KeyspaceClient; readonly context: CallContext }
+export type Scope = {
+  readonly client: KeyspaceClient
+  readonly context: CallContext
+  /** Resolves once the response has left this process, or its client has gone. */
+  readonly ended?: () => Promise<void>
+}
 
 const POLL_MS = 20
 

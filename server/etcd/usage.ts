@@ -183,7 +183,7 @@ function countOutcome(totals: Totals, { op, request, response }: EndedCall): voi
   }
 }
 
-function endingOf(error: unknown): Ending {
+export function endingOf(error: unknown): Ending {
   if (error instanceof EtcdError)
     return ENDINGS_BY_ERROR.get(error) ?? ENDINGS_BY_CODE[error.code] ?? 'bad-request'
   if (!(error instanceof ShardglassError) || !isEnding(error.code)) return 'internal'

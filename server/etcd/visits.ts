@@ -1,6 +1,7 @@
 // Runs calls and streams for both transports: their limits, the decoding of their requests, and the
 // end of a stream whose credentials have ended.
 
+import type { EventEmitter } from 'node:events'
 import type { Writable } from 'node:stream'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { ERRORS, type EtcdError, ownError } from './errors.ts'
@@ -27,6 +28,19 @@ const WRITE_BYTES = 256
 /** A header's first value, as in etcd: python-etcd3 sends its token twice. Node joins them by commas. */
 export function firstOf(header: unknown): string | null {
   return (typeof header === 'string' && header.split(',', 1)[0]) || null
+}
+
+/** A visit's `ended`. It listens only when asked, and only once. */
+export function endOf(
+  emitter: Pick<EventEmitter, 'once'>,
+  event: string,
+  isOver: () => boolean,
+): Visit['ended'] {
+  let ended: Promise<void> | undefined
+  return () => {
+    ended ??= new Promise(resolve => (isOver() ? resolve() : emitter.once(event, () => resolve())))
+    return ended
+  }
 }
 
 export function checkSize(bytes: number): void {

@@ -9,7 +9,6 @@ import type { KeyspaceClient } from '../../client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import type { ChangesCall, Span } from '../../shardkv/keyspaces/calls.ts'
 import type { ResultOf } from '../../shardkv/keyspaces/results.ts'
-import { ERRORS } from '../errors.ts'
 import { LEADERLESS_MS } from '../stream.ts'
 import { SharedChange, type Watcher } from './watcher.ts'
 
@@ -138,24 +137,20 @@ export class Feed {
   }
 
   private async catchUp(watcher: Watcher): Promise<void> {
-    const { owner, span, request, id } = watcher
+    const { owner, span, request } = watcher
     const isBehind = (): boolean => watcher.state === 'behind'
     const query = { ...span, wantsPrevious: request.prev_kv, waitMs: 0 }
+    let wasSlow = false
     while (isBehind()) {
+      wasSlow ||= owner.isCongested
       await owner.drained()
       const read = await this.inTurn(async () =>
         isBehind() && !owner.isCongested ? this.read(query, watcher.next) : null,
       )
       if (read === null || !isBehind()) continue
       if (read.type === 'unavailable') await this.onUnavailable([watcher])
-      else if (read.type === 'failed') {
-        watcher.state = 'ended'
-        const cause =
-          read.failure === 'compacted'
-            ? { compact_revision: read.compacted }
-            : { cancel_reason: ERRORS[read.failure].message }
-        owner.send({ header: {}, watch_id: id, canceled: true, ...cause })
-      } else {
+      else if (read.type === 'failed') owner.end(watcher, read, wasSlow)
+      else {
         watcher.deliver(read.changes.filter(change => watcher.wants(change)))
         watcher.next = Math.max(watcher.next, read.through + 1)
         if (isBehind()) this.join(watcher, read.current)

@@ -2,14 +2,16 @@
 // of progress. A report promises that every event up to its revision has been sent, and none after.
 
 import { ShardglassError } from '../../client/problem.ts'
+import type { Ending } from '../../http/clients/endings.ts'
 import type { Status } from '../../shardkv/keyspaces/results.ts'
 import { ERRORS, type EtcdError } from '../errors.ts'
 import { type Scope, statusOf } from '../scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from '../stream.ts'
+import { endingOf } from '../usage.ts'
 import type { Sent } from '../wire/descriptor.ts'
 import type { WatchCreate, WatchRequest, WatchResponse } from '../wire/messages.ts'
 import type { Feed } from './feed.ts'
-import { type Owner, Watcher } from './watcher.ts'
+import { type Owner, type Unreadable, Watcher } from './watcher.ts'
 
 export type WatchStreamOptions = {
   readonly client: Scope['client']
@@ -20,6 +22,8 @@ export type WatchStreamOptions = {
   /** How many more watchers the process takes. */
   readonly room: { left: number }
   readonly toError: (error: unknown) => EtcdError
+  /** Counts a watcher that was refused, or has ended without being asked to. */
+  readonly onFailure: (cause: Ending) => void
 }
 
 export const WATCHERS_MAX = 100_000
@@ -27,6 +31,7 @@ export const WATCHERS_MAX = 100_000
 export const PROGRESS_MS = 5_000
 /** The id of a response that is about no watcher, or about all. */
 const NO_WATCHER = -1n
+const NO_ROOM = ERRORS.tooManyRequests.message
 const RETRY_MS = 100
 
 export class WatchStream implements StreamHandler<WatchRequest>, Owner {
@@ -58,6 +63,17 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     if (response.events)
       this.highestSent = Math.max(this.highestSent, response.header?.revision ?? 0)
     this.options.outlet.send(response)
+  }
+
+  end(watcher: Watcher, { failure, compacted }: Unreadable, wasSlow: boolean): void {
+    watcher.state = 'ended'
+    const ended = { header: {}, watch_id: watcher.id, canceled: true }
+    if (failure === 'compacted') {
+      this.options.onFailure(wasSlow ? 'watch-too-slow' : 'watch-expired')
+      return this.send({ ...ended, compact_revision: compacted })
+    }
+    this.options.onFailure(endingOf(ERRORS[failure]))
+    this.send({ ...ended, cancel_reason: ERRORS[failure].message })
   }
 
   fail(error: unknown): void {
@@ -116,6 +132,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     const header = { revision }
     const refusal = this.refusalOf(request)
     if (refusal !== null) {
+      this.options.onFailure(refusal === NO_ROOM ? 'overloaded' : 'bad-request')
       const refused = { created: true, canceled: true, cancel_reason: refusal }
       return this.send({ header, watch_id: NO_WATCHER, ...refused })
     }
@@ -125,10 +142,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     this.watchers.set(id, watcher)
     this.options.room.left -= 1
     this.send({ header, watch_id: id, created: true })
-    if (start < compacted) {
-      watcher.state = 'ended'
-      return this.send({ header: {}, watch_id: id, canceled: true, compact_revision: compacted })
-    }
+    if (start < compacted) return this.end(watcher, { failure: 'compacted', compacted }, false)
     this.options.feed.add(watcher, revision)
     if (request.progress_notify && !this.isReporting) void this.reportPeriodically()
   }
@@ -137,7 +151,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     if (end !== '' && end !== '\0' && key >= end) return 'mvcc: watcher range is empty'
     if (id !== 0n && this.watchers.has(id))
       return 'mvcc: duplicate watch ID provided on the WatchStream'
-    return this.options.room.left > 0 ? null : ERRORS.tooManyRequests.message
+    return this.options.room.left > 0 ? null : NO_ROOM
   }
 
   private freeId(): bigint {

@@ -2,7 +2,7 @@
 
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../../base/limits.ts'
 import { isInSpan, type Span } from '../../shardkv/keyspaces/calls.ts'
-import type { Change } from '../../shardkv/keyspaces/results.ts'
+import type { Change, ResultOf } from '../../shardkv/keyspaces/results.ts'
 import { keyValueOf } from '../pages.ts'
 import { spanOf } from '../requests.ts'
 import type { Sent } from '../wire/descriptor.ts'
@@ -41,6 +41,8 @@ export class SharedChange {
   }
 }
 
+export type Unreadable = Pick<ResultOf<'failed'>, 'failure' | 'compacted'>
+
 /** What a watcher needs of its stream. */
 export type Owner = {
   readonly isCongested: boolean
@@ -50,6 +52,8 @@ export type Owner = {
   onAdvanced(): void
   /** The keyspace's group has not responded for LEADERLESS_MS. */
   onLeaderless(): void
+  /** Ends a watcher whose next events cannot be read. `wasSlow`: its client has held it up. */
+  end(watcher: Watcher, cause: Unreadable, wasSlow: boolean): void
   fail(error: unknown): void
 }
 

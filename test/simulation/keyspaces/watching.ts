@@ -76,6 +76,7 @@ export class Watching {
       needsLeader: random.chance(0.3),
       room: { left: subscriptions.length },
       toError: error => etcdErrorOf(error) ?? clients.fail(error),
+      onFailure: () => undefined,
     })
     front.connections.add(close)
     this.isOpen = true

@@ -1,0 +1,205 @@
+// What a front holds, waits for and reports, against a link whose results each test scripts.
+
+import { once } from 'node:events'
+import { type IncomingMessage, request } from 'node:http'
+import { json } from 'node:stream/consumers'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
+import { ShardglassError } from '../../../server/client/problem.ts'
+import { grantOf } from '../../../server/etcd/access.ts'
+import { startFront } from '../../../server/etcd/front.ts'
+import { Hub } from '../../../server/etcd/hub.ts'
+import { LEADERLESS_MS } from '../../../server/etcd/stream.ts'
+import { frontReportForm } from '../../../server/http/clients/front-reports.ts'
+import { hashToken } from '../../../server/http/gate/auth.ts'
+import { decodeCalls } from '../../../server/shardkv/keyspaces/calls.ts'
+import { decode } from '../../../server/shardkv/keyspaces/form.ts'
+import { GrpcClient } from '../../support/etcd/grpc-client.ts'
+import { until } from '../../support/until.ts'
+
+const test = suite('etcd front on a scripted link')
+const MIB = Buffer.alloc(2 ** 20)
+const STATUS = { type: 'status', revision: 10, compacted: 5, loading: null }
+const closing = []
+
+test.after.each(async () => {
+  for (const close of closing.splice(0)) await close()
+})
+
+/** Each token's password is its name. */
+function tokensOf(keyspaceIds: Record<string, number>) {
+  const listeners = new Set<() => void>()
+  const valid = new Map(
+    Object.entries(keyspaceIds).map(([name, id]) => [
+      hashToken(name),
+      { name, keyspaces: [{ name: `space${id}`, id }] },
+    ]),
+  )
+  return {
+    byHash: hash => valid.get(hash),
+    onChange(listener) {
+      listeners.add(listener)
+      return () => listeners.delete(listener)
+    },
+    revoke(name: string) {
+      valid.delete(hashToken(name))
+      for (const listener of listeners) listener()
+    },
+  }
+}
+
+/** `script` gets each call and its batch, and returns the call's result. */
+async function start(script, tokens = tokensOf({ app: 1 })) {
+  const failures = {}
+  const link = batch => Promise.all(decodeCalls(batch.calls).map(call => script(call, batch)))
+  link.report = async body => {
+    for (const { op, cause, count } of decode(frontReportForm, body).clients[0]?.failures ?? [])
+      failures[`${op} ${cause}`] = count + (failures[`${op} ${cause}`] ?? 0)
+  }
+  const address = { host: '127.0.0.1', port: 0 }
+  const log = assert.unreachable
+  const front = await startFront({ address, tls: null, link, tokens, members: () => [], log })
+  const url = `http://127.0.0.1:${front.port}`
+  const etcd = new GrpcClient(url)
+  etcd.metadata.set('token', 'app')
+  closing.push(() => etcd.close(), front.stop)
+  /** Resolves to the response, of which it reads nothing. */
+  const post = async (path: string, body: object): Promise<IncomingMessage> => {
+    const options = { method: 'POST', headers: { authorization: 'app' }, agent: false }
+    const sent = request(`${url}/v3/${path}`, options).end(JSON.stringify(body))
+    closing.unshift(() => sent.on('error', () => {}).destroy())
+    return (await once(sent, 'response'))[0]
+  }
+  return { front, url, etcd, post, failures }
+}
+
+function entryOf(key: string, modRevision = 1) {
+  return { key, value: MIB, createRevision: 1, modRevision, version: 1, lease: 0n }
+}
+
+function done(...pages) {
+  const outcomes = pages.map(page => ({ type: 'op', revision: 10, page, deleted: 0 }))
+  const outcome = { type: 'txn', isMet: true, outcomes }
+  return { type: 'done', revision: 10, isDeleting: false, outcome }
+}
+
+/** Gives every range two pages, with this many MiB in all. The values share their memory. */
+function rangesOf(mib: number) {
+  const entries = Array(mib / 2).fill(entryOf('a'))
+  const next = { key: 'b', hop: null }
+  const pageOf = ({ cursor }) => ({ revision: 10, entries, count: 0, next: cursor ? null : next })
+  return ({ success }) => done(...success.map(pageOf))
+}
+
+/** The front reads the values for their order, and sends none. */
+const BY_VALUE = { key: 'a', range_end: 'z', keys_only: true, sort_target: 4 }
+
+test('the ranges of a transaction count together, until its response is sent', async () => {
+  const { etcd } = await start(rangesOf(400))
+  const codeOf = (ranges: number) =>
+    etcd.call('Txn', { success: Array(ranges).fill({ request_range: BY_VALUE }) }).then(
+      () => 0,
+      ({ code }) => code,
+    )
+  assert.is(await codeOf(3), 8)
+  for (let round = 0; round < 2; round++)
+    await until('the earlier response is released', async () => (await codeOf(2)) === 0)
+})
+
+test('a response counts while its client does not read it, and small ones have a limit too', async () => {
+  let mib = 1_020
+  const { post } = await start(call => rangesOf(mib)(call))
+  const range = { key: btoa('a'), range_end: btoa('z') }
+  const unread = await post('kv/range', range)
+  assert.is(unread.statusCode, 200)
+  assert.is((await post('kv/range', range)).statusCode, 429)
+  mib = 10
+  const success = Array(128).fill({ request_range: range })
+  assert.is((await post('kv/txn', { success })).statusCode, 429)
+  await until('a small range passes', async () => (await post('kv/range', range)).statusCode < 400)
+  mib = 900
+  unread.destroy()
+  await until('it is released', async () => (await post('kv/range', range)).statusCode === 200)
+})
+
+test('a stop waits for a JSON call in progress', async () => {
+  let finish = null
+  const { front, post } = await start(() => new Promise(resolve => (finish = resolve)))
+  const response = post('kv/put', { key: btoa('a') }).then(json, error => error)
+  await until('the call has arrived', () => finish !== null)
+  const stopped = front.stop()
+  // These turns are enough for a stop that does not wait.
+  for (let turn = 0; turn < 20; turn++) await REAL_ENVIRONMENT.sleep(0)
+  finish(done(null))
+  assert.is((await response).header?.revision, '10')
+  await stopped
+})
+
+test('what must notice a lost leader does not queue behind patient calls', async () => {
+  const patient = []
+  const timeout = new ShardglassError({ code: 'timeout', detail: '', outcome: 'not_applied' })
+  const script = (_call, { timeoutMs }) =>
+    new Promise((_, reject) => (timeoutMs > LEADERLESS_MS ? patient.push(reject) : reject(timeout)))
+  const { etcd, url } = await start(script, 'open')
+  closing.unshift(() => patient.map(reject => reject(timeout)))
+  for (const sent of [2, 4]) {
+    etcd.call('Range', { key: 'a' }).catch(() => null)
+    etcd.stream('LeaseKeepAlive').call.write({ ID: 1n })
+    await until('the calls are in flight', () => patient.length === sent)
+  }
+  etcd.metadata.set('hasleader', 'true')
+  const streams = ['Watch', 'LeaseKeepAlive'].map(name => etcd.stream(name))
+  for (const stream of streams) stream.call.write({})
+  await until('the streams end', () => streams.every(({ error }) => error !== null))
+  for (const { error } of streams) assert.is(error.details, 'etcdserver: no leader')
+  assert.is((await fetch(`${url}/health`)).status, 503)
+})
+
+test('each watcher that the front refuses or ends is a failure of its client', async () => {
+  const failed = failure => ({ type: 'failed', failure, compacted: 20 })
+  const many = Array.from({ length: 4 }, () => ({ entry: entryOf('slow', 6), previous: null }))
+  const { etcd, failures } = await start(call => {
+    if (call.type === 'status') return STATUS
+    if (call.from === 'gone') return failed('missing')
+    if (call.from !== 'slow' || call.start.revision > 6) return failed('compacted')
+    return { type: 'changes', revision: 10, changes: many, next: { revision: 7, sub: 0 } }
+  })
+  const requests = [
+    { key: 'old', start_revision: 2 },
+    { key: 'overtaken', start_revision: 6 },
+    { key: 'slow', start_revision: 6 },
+    { key: 'gone', start_revision: 6 },
+    { key: 'z', range_end: 'a' },
+  ]
+  for (const create_request of requests) {
+    const watch = etcd.stream('Watch')
+    watch.call.write({ create_request })
+    await until('the watcher ends', () => watch.responses.some(({ canceled }) => canceled))
+  }
+  const total = () => Object.values(failures).reduce((sum, count) => sum + count, 0)
+  await until('all are reported', () => total() === requests.length)
+  assert.equal(failures, {
+    'Watch watch-expired': 2,
+    'Watch watch-too-slow': 1,
+    'Watch no-keyspace': 1,
+    'Watch bad-request': 1,
+  })
+})
+
+test('a hub forgets the clients of ended tokens, and the feeds that no token is left for', () => {
+  const tokens = tokensOf({ old: 2, current: 2, lone: 3 })
+  const hub = new Hub({ link: null, environment: REAL_ENVIRONMENT, tokens, members: () => [] })
+  const grants = ['old', 'current', 'lone'].map(password =>
+    grantOf(tokens, { connection: { hashed: null }, password }),
+  )
+  const held = () => grants.flatMap(grant => [hub.clientOf(grant), hub.feedOf(grant)])
+  const before = held()
+  for (const name of ['old', 'lone']) tokens.revoke(name)
+  assert.equal(
+    held().map((one, index) => one === before[index]),
+    [false, true, true, true, false, false],
+  )
+})
+
+test.run()
