@@ -1,6 +1,7 @@
 // Serves the methods as etcd's JSON gateway does, and `/health` and `/version`. A stream's response is
 // lines of `{"result":…}`.
 
+import { once } from 'node:events'
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
 import { Http2ServerResponse } from 'node:http2'
 import { Readable } from 'node:stream'
@@ -15,7 +16,16 @@ import { type FindConnection, peerOf } from './access.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { ETCD_VERSION, METHODS, type Method, type Visit } from './methods.ts'
-import { checkSize, countBytes, decoded, endOf, firstOf, OpenStream, runUnary } from './visits.ts'
+import {
+  checkSize,
+  countBytes,
+  decoded,
+  endOf,
+  firstOf,
+  OPEN_CALLS_MAX,
+  OpenStream,
+  runUnary,
+} from './visits.ts'
 import { decodeJson, encodeJson } from './wire/json.ts'
 import { JsonSplitter } from './wire/json-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
@@ -48,6 +58,7 @@ const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
 export function createGateway(hub: Hub, find: FindConnection): Server {
   const app = new Hono<Env>()
   app.use(async (context, next) => {
+    if (context.env.outgoing.socket === null) await turnOf(context.env, find)
     const refusal = browserRefusal(hub, context.env.incoming)
     return refusal === null ? next() : sendError(context.env.outgoing, refusal)
   })
@@ -74,6 +85,19 @@ export function createGateway(hub: Hub, find: FindConnection): Server {
   const serverOptions = { requestTimeout: 0, keepAliveTimeout: 0 }
   const options = { fetch: app.fetch, serverOptions, overrideGlobalObjects: false }
   return createAdaptorServer({ ...options, autoCleanupIncoming: false }) as Server
+}
+
+/**
+ * Waits until the responses before a pipelined request are sent, so that calls run in their order,
+ * as in etcd. Until then Node would not report the end of the connection, and a watch would stay.
+ */
+async function turnOf({ incoming, outgoing }: HttpBindings, find: FindConnection): Promise<void> {
+  const connection = find(peerOf(incoming.socket))
+  if (connection === undefined) throw ERRORS.stopped
+  connection.open += 1
+  if (connection.open > OPEN_CALLS_MAX) incoming.socket.destroy()
+  await once(outgoing, 'socket')
+  connection.open -= 1
 }
 
 /** Keeps web pages from a front that needs no credentials, and from a certificate that a browser has. */

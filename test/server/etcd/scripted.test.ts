@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
+import { connect } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -11,6 +12,7 @@ import { grantOf } from '../../../server/etcd/access.ts'
 import { startFront } from '../../../server/etcd/front.ts'
 import { Hub } from '../../../server/etcd/hub.ts'
 import { LEADERLESS_MS } from '../../../server/etcd/stream.ts'
+import { OPEN_CALLS_MAX } from '../../../server/etcd/visits.ts'
 import { frontReportForm } from '../../../server/http/clients/front-reports.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { decodeCalls } from '../../../server/shardkv/keyspaces/calls.ts'
@@ -52,9 +54,11 @@ function tokensOf(keyspaceIds: Record<string, number>) {
 /** `script` gets each call and its batch, and returns the call's result. */
 async function start(script, tokens = tokensOf({ app: 1 })) {
   const failures = {}
+  const reports = []
   const link = batch => Promise.all(decodeCalls(batch.calls).map(call => script(call, batch)))
   link.report = async body => {
-    for (const { op, cause, count } of decode(frontReportForm, body).clients[0]?.failures ?? [])
+    reports.push(decode(frontReportForm, body))
+    for (const { op, cause, count } of reports.at(-1).clients[0]?.failures ?? [])
       failures[`${op} ${cause}`] = count + (failures[`${op} ${cause}`] ?? 0)
   }
   const address = { host: '127.0.0.1', port: 0 }
@@ -71,7 +75,16 @@ async function start(script, tokens = tokensOf({ app: 1 })) {
     closing.unshift(() => sent.on('error', () => {}).destroy())
     return (await once(sent, 'response'))[0]
   }
-  return { front, url, etcd, post, failures }
+  /** Sends requests on one connection, without waiting for their responses. */
+  const pipeline = (path: string, bodies: readonly object[]) => {
+    const socket = connect(front.port, address.host).on('error', () => {})
+    closing.unshift(() => socket.destroy())
+    const head = `POST /v3/${path} HTTP/1.1\r\nhost: front\r\nauthorization: app\r\n`
+    const texts = bodies.map(body => JSON.stringify(body))
+    socket.write(texts.map(text => `${head}content-length: ${text.length}\r\n\r\n${text}`).join(''))
+    return socket.resume()
+  }
+  return { front, url, etcd, post, pipeline, failures, reports }
 }
 
 function entryOf(key: string, modRevision = 1) {
@@ -134,6 +147,32 @@ test('a stop waits for a JSON call in progress', async () => {
   finish(done(null))
   assert.is((await response).header?.revision, '10')
   await stopped
+})
+
+test('pipelined calls run one after the other', async () => {
+  const steps = []
+  const { pipeline } = await start(async ({ success: [{ key }] }) => {
+    steps.push(key)
+    await REAL_ENVIRONMENT.sleep(0)
+    steps.push('done')
+    return done(null)
+  })
+  pipeline('kv/put', [{ key: btoa('a') }, { key: btoa('b') }])
+  await until('both have run', () => steps.length === 4)
+  assert.equal(steps, ['a', 'done', 'b', 'done'])
+})
+
+test('no pipelined watch outlasts its connection, and too many close it', async () => {
+  const { pipeline, reports } = await start(({ type }) =>
+    type === 'status' ? STATUS : new Promise(() => {}),
+  )
+  const watch = { create_request: { key: btoa('a') } }
+  const socket = pipeline('watch', [watch, watch])
+  await until('a watcher is reported', () => reports.at(-1)?.watchers.length === 1)
+  socket.destroy()
+  await until('none is left', () => reports.at(-1).watchers.length === 0)
+  const flood = pipeline('watch', Array(OPEN_CALLS_MAX + 2).fill({}))
+  await until('the connection is closed', () => flood.destroyed)
 })
 
 test('what must notice a lost leader does not queue behind patient calls', async () => {

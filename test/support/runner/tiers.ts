@@ -157,6 +157,7 @@ export const CI: readonly string[] = [
   'test/server/credentials/roles.test.ts',
   'test/server/etcd/lease-order.test.ts',
   'test/server/etcd/front.test.ts',
+  'test/server/etcd/scripted.test.ts',
   'test/server/etcd/visibility.test.ts',
   'test/server/etcd/repeated-headers.test.ts',
   'test/server/http/fast/plain.test.ts',
