@@ -59,7 +59,14 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     address,
     tls: processTls(),
     link: linkOf(clerk),
-    tokens: { byHash: hash => tokens.keyspaceToken(hash), onChange: tokens.auth.onChange },
+    tokens: {
+      byHash: hash => tokens.keyspaceToken(hash),
+      keyspaceIds: () =>
+        tokens.fromCluster.entries
+          .flatMap(({ hash }) => tokens.keyspaceToken(hash)?.keyspaces ?? [])
+          .map(({ id }) => id),
+      onChange: tokens.auth.onChange,
+    },
     members: () => [...new Set([own, ...(services().fronts ?? options.fronts)])],
     log,
   })

@@ -12,6 +12,8 @@ export type KeyspaceToken = { readonly name: string; readonly keyspaces: readonl
 export type Tokens = {
   /** The valid token with this SHA-256, in hex. */
   byHash(hash: string): KeyspaceToken | undefined
+  /** The keyspaces of the valid tokens, for checks of health. */
+  keyspaceIds?(): readonly number[]
   /** Calls the listener after each change, until the returned function is called. */
   onChange(listener: () => void): () => void
 }

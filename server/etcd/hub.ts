@@ -94,7 +94,10 @@ export class Hub {
   /** Whether any keyspace responds. One group that is down must not take all fronts out of service. */
   isHealthy(): Promise<boolean> {
     const deadlineAt = this.options.environment.nowMs() + LEADERLESS_MS
-    const ids = new Set([DEFAULT_KEYSPACE.id, ...this.usedIds()])
+    const { tokens } = this.options
+    // Behind a load balancer, a front gets no client before it is healthy.
+    const granted = tokens === 'open' ? [] : (tokens.keyspaceIds?.() ?? [])
+    const ids = new Set([DEFAULT_KEYSPACE.id, ...this.usedIds(), ...granted])
     const probe = (id: number): Promise<unknown> =>
       this.newClient({ id, name: '' }, null).call({ type: 'status' }, { deadlineAt })
     this.health ??= Promise.any([...ids].slice(0, HEALTH_KEYSPACES_MAX).map(probe))

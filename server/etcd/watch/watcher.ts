@@ -1,7 +1,8 @@
 // One watch: which changes it wants, how far it has got, and the responses that carry its events.
 
+import type { ByteString } from '../../base/bytes.ts'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../../base/limits.ts'
-import { isInSpan, type Span } from '../../shardkv/keyspaces/calls.ts'
+import { BOUND_BYTES_MAX, isInSpan, type Span } from '../../shardkv/keyspaces/calls.ts'
 import type { Change, ResultOf } from '../../shardkv/keyspaces/results.ts'
 import { keyValueOf } from '../pages.ts'
 import { spanOf } from '../requests.ts'
@@ -79,9 +80,9 @@ export class Watcher {
     { id, next, compacted }: { id: bigint; next: number; compacted: number },
   ) {
     this.owner = owner
-    this.request = request
+    this.request = trimmed(request)
     this.id = id
-    this.span = spanOf(request)
+    this.span = spanOf(this.request)
     this.next = next
     this.compacted = compacted
   }
@@ -115,6 +116,15 @@ export class Watcher {
       this.isQuiet = false
     }
   }
+}
+
+/** A request may have 1.5 MiB, and its watcher may stay for days. */
+function trimmed(request: WatchCreate): WatchCreate {
+  // A slice would keep the whole string in memory.
+  const cut = (key: ByteString): ByteString =>
+    Buffer.from(key, 'latin1').toString('latin1', 0, BOUND_BYTES_MAX)
+  const filters = [PUT, DELETE].filter(type => request.filters.includes(type))
+  return { ...request, key: cut(request.key), range_end: cut(request.range_end), filters }
 }
 
 function sizeOf({ kv, prev_kv: previous }: WatchEvent): number {

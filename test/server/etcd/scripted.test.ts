@@ -13,9 +13,11 @@ import { startFront } from '../../../server/etcd/front.ts'
 import { Hub } from '../../../server/etcd/hub.ts'
 import { LEADERLESS_MS } from '../../../server/etcd/stream.ts'
 import { OPEN_CALLS_MAX } from '../../../server/etcd/visits.ts'
+import { WatchStream } from '../../../server/etcd/watch/watch-stream.ts'
+import { WATCH_CREATE } from '../../../server/etcd/wire/messages.ts'
 import { frontReportForm } from '../../../server/http/clients/front-reports.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
-import { decodeCalls } from '../../../server/shardkv/keyspaces/calls.ts'
+import { BOUND_BYTES_MAX, decodeCalls } from '../../../server/shardkv/keyspaces/calls.ts'
 import { decode } from '../../../server/shardkv/keyspaces/form.ts'
 import { GrpcClient } from '../../support/etcd/grpc-client.ts'
 import { until } from '../../support/until.ts'
@@ -40,6 +42,7 @@ function tokensOf(keyspaceIds: Record<string, number>) {
   )
   return {
     byHash: hash => valid.get(hash),
+    keyspaceIds: () => Object.values(keyspaceIds),
     onChange(listener) {
       listeners.add(listener)
       return () => listeners.delete(listener)
@@ -193,6 +196,29 @@ test('what must notice a lost leader does not queue behind patient calls', async
   await until('the streams end', () => streams.every(({ error }) => error !== null))
   for (const { error } of streams) assert.is(error.details, 'etcdserver: no leader')
   assert.is((await fetch(`${url}/health`)).status, 503)
+})
+
+test('a front that has had no client is healthy while the keyspace of any token responds', async () => {
+  const down = new ShardglassError({ code: 'no-leader', detail: '', outcome: 'not_applied' })
+  const script = (_call, { id }) => (id === 7 ? STATUS : Promise.reject(down))
+  const { url } = await start(script, tokensOf({ other: 2, app: 7 }))
+  assert.is((await fetch(`${url}/health`)).status, 200)
+})
+
+test('a watcher keeps only as much of its request as can matter', async () => {
+  const added = []
+  const stream = new WatchStream({
+    client: { call: async () => STATUS },
+    feed: { add: watcher => added.push(watcher) },
+    outlet: { send: () => {} },
+    room: { left: 1 },
+  })
+  const span = { key: 'a'.repeat(500_000), range_end: 'b'.repeat(500_000) }
+  const filters = Array.from({ length: 40_000 }, (_, index) => index + 1)
+  stream.onRequest({ create_request: { ...WATCH_CREATE.create(), ...span, filters } })
+  await until('the watcher is added', () => added.length === 1)
+  const { key, range_end, filters: kept } = added[0].request
+  assert.equal([key.length, range_end.length, kept.length], [BOUND_BYTES_MAX, BOUND_BYTES_MAX, 1])
 })
 
 test('each watcher that the front refuses or ends is a failure of its client', async () => {
