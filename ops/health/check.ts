@@ -11,9 +11,14 @@ import {
   type Target,
 } from '../alerts/scrape.ts'
 import { isNode, newestTargets, urlOfTarget } from '../membership/target-file.ts'
-import { Names } from '../views/names.ts'
+import { type NamedMachine, Names } from '../views/names.ts'
 import { agentsAmong, agentsAt } from '../views/reach/agent-states.ts'
-import { type Observer, onReachedHosts, outOfReach } from '../views/reach/out-of-reach.ts'
+import {
+  chooseRelay,
+  type Observer,
+  onReachedHosts,
+  outOfReach,
+} from '../views/reach/out-of-reach.ts'
 import { registeredMachines } from '../views/reach/registered-machines.ts'
 import { type WaitingMachine, waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
 import { HealthMonitor } from './monitor.ts'
@@ -30,6 +35,13 @@ export type HealthCheckOptions = Observer & {
   readonly nodes: readonly { readonly name: string; readonly url: string }[]
 }
 
+type Listing = {
+  readonly replicas: readonly Target[]
+  readonly archives: readonly string[]
+  /** No node listed the cluster, so `replicas` are the given shardmasters. */
+  readonly isUnlisted?: true
+}
+
 const SETTLE_INTERVAL_MS = 2_000
 const NODES_QUERIED_MAX = 12
 
@@ -38,11 +50,8 @@ const NODES_QUERIED_MAX = 12
  * until it is confirmed or gone (see conditions.ts).
  */
 export async function checkHealth(options: HealthCheckOptions): Promise<Verdict> {
-  const {
-    replicas,
-    archives = [options.archive ?? []].flat(),
-    isUnlisted,
-  } = await discover(options)
+  const listing = await discover(options)
+  const { replicas, archives, isUnlisted } = listing
   const { entries = [] } = options
   const waiting = isUnlisted || replicas.length === 0 ? await waitingAt(entries) : []
   if (waiting.length > 0 && waiting.length === new Set(entries).size)
@@ -59,7 +68,7 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
     const verdict = await verdictOnEntry(entry, options.token)
     if (verdict !== null) return verdict
   }
-  const found = await verdictOn(replicas, archives, options, waiting)
+  const found = await verdictOn(listing, options, waiting)
   const verdict = isUnlisted && options.nodes.length > 0 ? withSilentNodes(found) : found
   if (archives.length > 0) return verdict
   const note = unknown({
@@ -83,31 +92,30 @@ function withSilentNodes(verdict: Verdict): Verdict {
 
 /** `given` are the entries that are known to wait. */
 async function verdictOn(
-  replicas: readonly Target[],
-  archives: readonly string[],
-  observer: Observer,
+  first: Listing,
+  observer: HealthCheckOptions,
   given: readonly WaitingMachine[],
 ): Promise<Verdict> {
   const { token } = observer
-  if (replicas.length === 0) {
+  if (first.replicas.length === 0) {
     const since = Date.now()
     const action = 'Check the addresses, the token and the CA.'
     const text = 'No node listed the cluster.'
     const finding = unknown({ condition: 'NoGroups', text, action, since })
     return withWaiting(verdictOf(since, [finding]), given)
   }
-  const listed = replicas.concat(archiveTargets(archives))
-  const shardmasters = replicas.filter(({ gid }) => gid === 0).map(({ url }) => url)
+  const shardmasters = first.replicas.filter(({ gid }) => gid === 0).map(({ url }) => url)
   const machines = await registeredMachines(shardmasters, token)
-  const names = new Names(listed, machines)
-  const targets = listed.map(one => ({
-    ...one,
-    name: names.node(one.url),
-    machine: names.machine(one.url),
-  }))
+  let targets = targetsIn(first, machines)
+  // A group that joins during the check would go unseen, and so would the shards that it serves.
+  const listAgain = async (): Promise<void> => {
+    const listing = await discover(observer)
+    if (!listing.isUnlisted && listing.replicas.length > 0) targets = targetsIn(listing, machines)
+  }
   const monitor = new HealthMonitor()
   const headers = selecting(monitor.samples)
   const round = async () => {
+    await chooseRelay(observer, shardmasters)
     const scraped = await Promise.all(
       targets.map(async one => ({ ...one, ...(await scrape(one, { token, headers })) })),
     )
@@ -121,9 +129,10 @@ async function verdictOn(
     const isCutOff = isAllSilent && (await outOfReach(observer, nodes)).length > 0
     return { verdict, scraped, sightings, nodes, isAllSilent, isCutOff }
   }
-  const polling = { intervalMs: SETTLE_INTERVAL_MS }
+  const polling = { intervalMs: SETTLE_INTERVAL_MS, onWait: () => void listAgain() }
   const last = await poll(round, ({ isCutOff }) => isCutOff || monitor.isSettled, polling)
   const { verdict, scraped, sightings, nodes } = last
+  await chooseRelay(observer, shardmasters)
   const responding = nodes.filter(({ isSilent }) => !isSilent).map(({ url }) => url)
   const isLed = verdict.findings.every(({ gid, impact }) => gid !== 0 || impact !== 'failing')
   const asked =
@@ -152,17 +161,23 @@ async function verdictOn(
   const urls = await outOfReach(observer, others)
   // A process that has started since the last scrape is among them too.
   const reached = await onReachedHosts(observer, urls)
-  const unreached = targets.filter(({ url }) => urls.includes(url) && !reached.includes(url))
+  const unreached = scraped.filter(({ url }) => urls.includes(url) && !reached.includes(url))
   return corrected(withoutUnreached(verdict, unreached), witnesses)
 }
 
+function targetsIn(
+  { replicas, archives }: Listing,
+  machines: readonly NamedMachine[],
+): readonly (Target & { readonly machine: string })[] {
+  const listed = replicas.concat(archiveTargets(archives))
+  const names = new Names(listed, machines)
+  return listed.map(one => ({ ...one, name: names.node(one.url), machine: names.machine(one.url) }))
+}
+
 /** Lists the replicas and the archive. If no node responds, returns those that were given. */
-async function discover({ shardmasters, nodes, token }: HealthCheckOptions): Promise<{
-  readonly replicas: readonly Target[]
-  readonly archives?: readonly string[]
-  /** No node listed the cluster, so `replicas` are the given shardmasters. */
-  readonly isUnlisted?: true
-}> {
+async function discover(options: HealthCheckOptions): Promise<Listing> {
+  const { shardmasters, nodes, token } = options
+  const givenArchives = [options.archive ?? []].flat()
   const discoverFrom = (urls: readonly string[]) =>
     newestTargets({ token: () => token, shardmasters: urls.slice(0, NODES_QUERIED_MAX) })
   const targetOf = (url: string, gid: number, replica: number): Target => {
@@ -178,11 +193,12 @@ async function discover({ shardmasters, nodes, token }: HealthCheckOptions): Pro
     // The nodes' groups are unknown, but a handshake can still tell why none lists the cluster.
     const given = nodes.slice(0, NODES_QUERIED_MAX).map(({ url }, id) => targetOf(url, 0, id))
     const results = await Promise.all(given.map(one => scrape(one, { token })))
-    return { replicas: results.some(hasExpired) ? given : [] }
+    return { replicas: results.some(hasExpired) ? given : [], archives: givenArchives }
   }
   if (listed === null)
     return {
       replicas: shardmasters.map((url, id) => targetOf(url, 0, id)),
+      archives: givenArchives,
       isUnlisted: true,
     }
   const archives = listed.filter(({ labels }) => labels.role === 'archive').map(urlOfTarget)
@@ -190,6 +206,6 @@ async function discover({ shardmasters, nodes, token }: HealthCheckOptions): Pro
     replicas: listed
       .filter(isNode)
       .map(one => targetOf(urlOfTarget(one), Number(one.labels.group), Number(one.labels.replica))),
-    ...(archives.length > 0 && { archives }),
+    archives: archives.length > 0 ? archives : givenArchives,
   }
 }

@@ -28,6 +28,21 @@ const CALL_MS = 3_000
 const NEXT_REPORT_MS = 3_000
 const NAMED_MAX = 3
 
+/**
+ * Makes an entry that responds the relay for the next requests to `urls`. After a timeout the relay
+ * is the next entry, unchecked, and one that is frozen would make every process look silent.
+ */
+export function chooseRelay({ entries = [] }: Observer, urls: readonly string[]): Promise<void> {
+  if (entries.length < 2 || urls.some(url => entries.includes(url))) return Promise.resolve()
+  return new Promise(resolve => {
+    const calls = entries.map(async entry => {
+      const { type } = await callNode(entry, { path: '/healthz', timeoutMs: CALL_MS })
+      if (type === 'answer') resolve()
+    })
+    void Promise.allSettled(calls).then(() => resolve())
+  })
+}
+
 /** The silent processes whose silence says nothing about them. */
 export async function outOfReach(
   observer: Observer,
