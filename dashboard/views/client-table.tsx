@@ -6,6 +6,7 @@ import {
   type ClientOrder,
   type ClientQuery,
   failuresOf,
+  reasonOf,
   WATCH_BEHIND_SECONDS,
 } from '../../ops/views/clients.ts'
 import { ago, bytes, short, whole } from './format.ts'
@@ -84,7 +85,7 @@ function Row({ client, nowMs }: { readonly client: Client; readonly nowMs: numbe
         <span class="share dim minor">{percentText(share)}</span>
       </td>
       <td class={refused > 0 ? 'num bad' : 'num dim'}>
-        {refused > 0 && <small>{`${lastRefusal?.reason} `}</small>}
+        {refused > 0 && lastRefusal && <small>{`${reasonOf(lastRefusal)} `}</small>}
         {short(refused)}
       </td>
       <td class={errors > 0 ? 'num bad' : 'num dim'}>

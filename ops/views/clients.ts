@@ -30,6 +30,7 @@ export {
   CLIENT_WINDOW_SECONDS,
   type ClientOrder,
   failuresOf,
+  reasonOf,
   UNKNOWN_CLIENT,
   WATCH_BEHIND_SECONDS,
 } from '../../server/http/clients/client-report.ts'

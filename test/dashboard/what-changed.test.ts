@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { serve } from '@hono/node-server'
 import { suite } from 'uvu'
+import { ClientTable } from '../../dashboard/views/client-table.tsx'
 import { unknown, verdictOf } from '../../ops/alerts/findings/verdict.ts'
 import { readRecorded, withRecorded } from '../../ops/health/recorded.ts'
 import { verdictText } from '../../ops/health/verdict-text.ts'
@@ -165,6 +166,29 @@ for (const [name, clients, more, status, expected] of [
     assert.doesNotMatch((await site.verdict()).text, /Note|Warning/)
   })
 }
+
+for (const [what, clients, more, note] of [
+  ['fails', { fresh: steady(4, { errors: 4, lastFailure }) }, {}, /fresh: 100 % of its requests/],
+  ['sends large requests', { fresh: steady(4, { bytes: 2 ** 25 }) }, {}, /fresh: transfers 32/],
+  ['hangs up', {}, failing('sporadic'), /From 10.0.0.9/],
+]) {
+  story(`the note on a client that ${what} from its start ends when it recovers`, async site => {
+    await site.traffic(50, { ...USUAL, ...clients }, more)
+    assert.match((await site.verdict()).text, note)
+    await site.traffic(20, { ...USUAL, fresh: steady(4) })
+    assert.doesNotMatch((await site.verdict()).text, /Note|Warning/)
+    await site.traffic(50, { ...USUAL, ...clients }, more)
+    assert.match((await site.verdict()).text, note)
+  })
+}
+
+test('a wrong login is listed as such', () => {
+  const lastRefusal = { at: 1, reason: 'forbidden', endedAt: null, op: 'Authenticate', address: '' }
+  const client = { ...clientList({ shop: { refused: 3, lastRefusal } }).clients[0], share: 0 }
+  const query = { sort: 'requests', limit: 25 }
+  const props = { clients: [{ ...client, bytesIn: 0, bytesOut: 0, lastUsedAt: null }], query }
+  assert.match(String(ClientTable({ ...props, nowMs: 1 })), /<small>wrong-login </)
+})
 
 story('the attempts of a call count once, whether it succeeds or fails', async site => {
   const shop = errors => ({ ...USUAL, shop: steady(12, { errors, retries: 11, lastFailure }) })

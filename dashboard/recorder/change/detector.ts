@@ -92,7 +92,7 @@ class Track<Series> {
   private prior: number | undefined
   /** The latest points, while all of them lie on one side of the usual range. */
   private run: { side: number; since: number; calls: number; points: Point[] } | null = null
-  /** What was usual before the change. Null for a new series, to which nothing returns. */
+  /** What was usual before the change. Null for a new series whose fall would be the next change. */
   private former: { readonly usual: Range; readonly past: Point[] } | null = null
 
   constructor(prior: number | undefined) {
@@ -143,7 +143,8 @@ class Track<Series> {
   private begin(run: { since: number; points: Point[] }, usual: Range, reading: Reading<Series>) {
     const { key, series, value, tolerance } = reading
     this.change = { key, series, value, since: run.since, before: usual.middle }
-    if (this.prior === undefined || tolerance.isFault) this.former ??= { usual, past: this.past }
+    if (this.prior === undefined || tolerance.fall === undefined)
+      this.former ??= { usual, past: this.past }
     this.past = tolerance.isFault ? [] : run.points
     this.prior = undefined
     this.range = null
