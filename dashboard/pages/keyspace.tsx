@@ -9,6 +9,7 @@ import {
   writeIfUnchanged,
 } from '../../ops/views/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
+import { DEFAULT_KEYSPACE } from '../../server/base/keyspace-rows.ts'
 import type { NamedKeyspace } from '../../server/base/tokens.ts'
 import { Catalog } from '../../server/client/keyspaces/catalog.ts'
 import { REAL_ENVIRONMENT } from '../../server/client/keyspaces/environment.ts'
@@ -60,6 +61,9 @@ type Revert = {
   readonly target: PastChange | null
   readonly lease: bigint | null
 }
+
+/** `problem` says why some may be missing. */
+type Names = { readonly keyspaces: readonly NamedKeyspace[]; readonly problem: string | null }
 
 const CHANGED = 'The key has changed since it was shown. Nothing was changed.'
 
@@ -114,8 +118,9 @@ async function load(context: PageContext, fields: URLSearchParams): Promise<Mode
   const empty = { name, key: '', prefix: '', folder: null, past: null, problem: null }
   try {
     if (name === '') {
-      const names = (await keyspacesOf(context)).map(one => ({ key: one.name, revision: null }))
-      return { ...empty, folder: { names, next: null } }
+      const { keyspaces, problem } = await keyspacesOf(context)
+      const names = keyspaces.map(one => ({ key: one.name, revision: null }))
+      return { ...empty, folder: { names, next: null }, problem }
     }
     const client = await clientOf(context, fields)
     const key = bytesIn(fields, 'key')
@@ -142,16 +147,27 @@ function problemOf(error: unknown): string {
   throw error
 }
 
-async function keyspacesOf(context: PageContext): Promise<readonly NamedKeyspace[]> {
+/** A name keeps its id for ever, so the tokens can stand in for a catalog whose group is down. */
+async function keyspacesOf(context: PageContext): Promise<Names> {
   const link = linkOver(await keyAccessOf(context), undefined)
   const { shardmasters } = context.services.clients.of(context.session.token)
   const options = { link, shardmasters, environment: REAL_ENVIRONMENT, timeoutMs: TIMEOUT_MS }
-  return new Catalog(options).names()
+  try {
+    return { keyspaces: await new Catalog(options).names(), problem: null }
+  } catch (error) {
+    if (!(error instanceof ShardglassError) || (error.status ?? 503) < 500) throw error
+    const tokens = await shardmasters.tokens.list().catch(() => [])
+    const listed = tokens.flatMap(one => (one.state === 'valid' ? (one.keyspaces ?? []) : []))
+    const byName = new Map([DEFAULT_KEYSPACE, ...listed].map(one => [one.name, one]))
+    const problem = `The list of keyspaces cannot be read, so those without a token are missing. ${sentence(error.detail)}`
+    return { keyspaces: [...byName.values()], problem }
+  }
 }
 
 async function clientOf(context: PageContext, fields: URLSearchParams): Promise<KeyspaceClient> {
-  const keyspace = (await keyspacesOf(context)).find(({ name }) => name === fields.get('name'))
-  if (keyspace === undefined) throw new FormError('There is no keyspace of this name.')
+  const { keyspaces, problem } = await keyspacesOf(context)
+  const keyspace = keyspaces.find(({ name }) => name === fields.get('name'))
+  if (keyspace === undefined) throw new FormError(problem ?? 'There is no keyspace of this name.')
   const link = linkOver(await keyAccessOf(context), context.traceParent)
   return new KeyspaceClient({ ...keyspace, caller: null, link, environment: REAL_ENVIRONMENT })
 }

@@ -17,10 +17,20 @@ const keyspace = keyspaceOf(clerk)
 const logins = {}
 /** Sees each call on a keyspace before it is sent. */
 let intercept = null
+let isCatalogDown = false
 
 test.before(async () => {
   const exchange = connections.exchange.bind(connections)
   connections.exchange = async (...call) => {
+    if (isCatalogDown && call[1].path.endsWith('keyspace-calls?id=0')) {
+      const problem = { type: 'urn:shardglass:no-leader', detail: 'group 1 has no leader' }
+      return {
+        type: 'answer',
+        status: 503,
+        headers: {},
+        body: Buffer.from(JSON.stringify(problem)),
+      }
+    }
     if (call[1].path.endsWith('keyspace-calls?id=1'))
       await intercept?.(decodeCalls(call[1].body)[0])
     return exchange(...call)
@@ -29,6 +39,7 @@ test.before(async () => {
 })
 test.after.each(() => {
   intercept = null
+  isCatalogDown = false
   assert.deepEqual(rig.faults, [])
 })
 test.after(stop)
@@ -117,6 +128,21 @@ test('a mistake in the URL gets a message', async () => {
     ['name=default&key=other&at=2.0', 'No revision is kept'],
   ])
     assert.ok((await get(`${PATH}?${query}`)).includes(message), query)
+})
+
+test('while the catalog is down, the keyspaces of valid tokens are found', async () => {
+  await put('kept', 'value')
+  const { tokens } = rig.dashboard.services.clients.of(TOKEN.admin).shardmasters
+  tokens.list = async () => [
+    { state: 'valid', keyspaces: [{ name: 'shop', id: keyspace.id }] },
+    { state: 'revoked', keyspaces: [{ name: 'gone', id: 7 }] },
+  ]
+  isCatalogDown = true
+  const cause = /those without a token are missing\. Group 1 has no leader\./
+  assert.deepEqual(namesIn(await get(PATH)), ['default', 'shop'])
+  assert.match(await get(PATH), cause)
+  assert.equal(revisionsIn(await get(keyspaceUrl('shop', { key: 'kept' }))).length, 1)
+  assert.match(await get(keyspaceUrl('gone')), cause)
 })
 
 test('a revert needs confirmation, fails if the key has changed, and is audited', async () => {
