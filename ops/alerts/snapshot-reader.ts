@@ -16,6 +16,8 @@ type Named = { readonly name: string; readonly series: Series }
 type Known = { readonly own: Labels; readonly labels: LabelSets; families: readonly Family[] }
 
 const CERTIFICATE_EXPIRY = 'shardglass_tls_expiry_timestamp_seconds'
+/** Per target, several times what one scrape has. Names of tokens and keyspaces come and go. */
+export const LABEL_SETS_MAX = 5_000
 
 export class SnapshotReader {
   private readonly wanted: readonly string[]
@@ -52,6 +54,7 @@ export class SnapshotReader {
       if (hasExpired(target)) metrics.get(CERTIFICATE_EXPIRY)?.push({ labels: own, value: 0 })
       if (target.type !== 'up') continue
       this.byTarget.set(key, known)
+      if (known.labels.size > LABEL_SETS_MAX) known.labels.clear()
       known.families = target.text.split('\n\n').map((text, index) => {
         const last = known.families[index]
         // The new text replaces an equal one, which would keep an older scrape in memory.

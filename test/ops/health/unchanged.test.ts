@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SnapshotReader } from '../../../ops/alerts/snapshot-reader.ts'
+import { LABEL_SETS_MAX, SnapshotReader } from '../../../ops/alerts/snapshot-reader.ts'
 import { Engine } from '../../../ops/promql/engine.ts'
 
 const test = suite('the health check on unchanged input')
@@ -27,6 +27,19 @@ test('only the families that have changed are parsed, and only the rules on them
     evaluate(3, 35).map(({ value }) => value),
     [35, 2, 70, 3],
   )
+})
+
+test('the labels of series that have gone are not kept for ever', () => {
+  const reader = new SnapshotReader(['calls'])
+  const labelsOf = (token: number) => {
+    const snapshot = reader.read(0, [{ ...TARGET, text: `calls{token="${token}"} 1\n` }])
+    return snapshot.metrics.get('calls')[0].labels
+  }
+  const first = labelsOf(0)
+  labelsOf(1)
+  assert.is(labelsOf(0), first)
+  for (let token = 1; token <= LABEL_SETS_MAX; token++) labelsOf(token)
+  assert.is.not(labelsOf(0), first)
 })
 
 test.run()
