@@ -48,9 +48,12 @@ async function du(session: Session, prefix: string | undefined, flags: DuFlags):
 /** The largest first. There are none for a token that is no admin's, or below cluster version 6. */
 async function keyspaceSizes(session: Session): Promise<readonly KeyspaceSize[]> {
   try {
-    const { keyspaces } = await catalogOf(session).list()
-    for (const { name, problem } of keyspaces)
-      if (problem !== null && !session.isJson) say(`The keyspace ${name} is missing: ${problem}`)
+    const { keyspaces, problem } = await catalogOf(session).list()
+    const notes = keyspaces.flatMap(one =>
+      one.problem === null ? [] : `The keyspace ${one.name} is missing: ${one.problem}`,
+    )
+    if (problem !== null) notes.push(`Keyspaces without a token may be missing: ${problem}`)
+    if (!session.isJson) for (const note of notes) say(escaped(note))
     return keyspaces
       .flatMap(({ name, status }) =>
         status?.bytes ? { name, keys: status.keys, bytes: status.bytes } : [],
@@ -59,7 +62,7 @@ async function keyspaceSizes(session: Session): Promise<readonly KeyspaceSize[]>
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
     const isExpected = error.status === 403 || error.status === 409
-    if (!isExpected && !session.isJson) say(`Keyspaces are missing: ${error.detail}`)
+    if (!isExpected && !session.isJson) say(escaped(`Keyspaces are missing: ${error.detail}`))
     return []
   }
 }

@@ -4,13 +4,10 @@ import type { Command } from 'commander'
 import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../../server/base/limits.ts'
 import { KEYSPACE_NAME } from '../../../server/base/tokens.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
-import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
-import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
-import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { columns } from '../../views/cluster-view.ts'
 import { revisionsOf } from '../../views/keyspace-keys.ts'
-import { catalogOf } from '../keyspaces/catalog.ts'
+import { catalogOf, clientOf } from '../keyspaces/catalog.ts'
 import { configOrNull } from '../observe/top.ts'
 import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../session.ts'
 
@@ -44,7 +41,9 @@ async function keyHistory(session: Session, name: string, flags: Flags): Promise
   // Loaded on demand: other commands should not wait for zod.
   const view = await import('../../views/key-history.ts')
   const call = { token: session.token, timeoutMs: session.timeoutMs / 2 }
-  const client = flags.keyspace === undefined ? null : await clientOf(session, flags.keyspace)
+  const named =
+    flags.keyspace === undefined ? null : await catalogOf(session).resolve(flags.keyspace)
+  const client = named && clientOf(session, named)
   const key = client === null ? name : Buffer.from(name).toString('latin1')
   const keyspace = client && String(client.id)
   const found = await view.readKeyHistory(urls, { key, keyspace, limit, before }, call)
@@ -93,10 +92,4 @@ async function keyspaceHint(session: Session, key: string): Promise<readonly str
     .catch(() => [])
   if (!keyspaces.some(one => one.name === name)) return []
   return [`For a key of the keyspace ${name}, leave out "${name}:" and add --keyspace ${name}.`]
-}
-
-async function clientOf(session: Session, name: string): Promise<KeyspaceClient> {
-  const { id } = await catalogOf(session).resolve(name)
-  const link = linkOf(session.clerk)
-  return new KeyspaceClient({ id, caller: null, link, environment: REAL_ENVIRONMENT })
 }

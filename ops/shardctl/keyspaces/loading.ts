@@ -2,15 +2,13 @@
 // a failure or a signal leaves the keyspace closed.
 
 import type { NamedKeyspace } from '../../../server/base/tokens.ts'
-import { REAL_ENVIRONMENT as environment } from '../../../server/client/keyspaces/environment.ts'
-import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
-import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { exitCodeOfSignal, invocation } from '../../../server/process/invocation.ts'
 import { Loader, type LoaderOptions } from '../../keyspaces/loader.ts'
 import { RestoreError } from '../../restore/target.ts'
 import type { Progress } from '../progress.ts'
 import { CODE, codeOf, type Session, sayFailure } from '../session.ts'
+import { clientOf } from './catalog.ts'
 
 type Job = { readonly session: Session; readonly progress: Progress }
 /** `again` names the command that would finish the load, and `unfinished` is the error's code. */
@@ -21,12 +19,12 @@ type Load = {
 }
 
 export function loaderOf(
-  { clerk, timeoutMs }: Session,
-  { name, id }: NamedKeyspace,
+  session: Session,
+  keyspace: NamedKeyspace,
   pace: Pick<LoaderOptions, 'throttle'> = {},
 ): Loader {
-  const client = new KeyspaceClient({ id, caller: null, link: linkOf(clerk), environment })
-  return new Loader({ name, client, timeoutMs, ...pace })
+  const client = clientOf(session, keyspace)
+  return new Loader({ name: keyspace.name, client, timeoutMs: session.timeoutMs, ...pace })
 }
 
 /** Runs a load, and resolves to the exit code. */

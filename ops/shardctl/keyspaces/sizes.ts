@@ -3,13 +3,10 @@
 import { type ByteString, textOf } from '../../../server/base/bytes.ts'
 import { prefixRange } from '../../../server/base/store.ts'
 import type { Size, Sizes } from '../../../server/client/clerk.ts'
-import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
-import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
-import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { readPage } from '../../../server/etcd/pages.ts'
 import { type Scan, scanOf } from '../../../server/shardkv/keyspaces/calls.ts'
 import type { Session } from '../session.ts'
-import { catalogOf } from './catalog.ts'
+import { catalogOf, clientOf } from './catalog.ts'
 
 type Query = { readonly prefix: string; readonly delimiter: string; readonly limit: number }
 type Sum = { keys: number; bytes: number }
@@ -17,9 +14,7 @@ export type FolderSizes = Pick<Sizes, 'folders' | 'others' | 'direct' | 'total'>
 
 /** The current keys and values, at one revision. */
 export async function sizesIn(session: Session, name: string, query: Query): Promise<FolderSizes> {
-  const { id } = await catalogOf(session).find(name)
-  const link = linkOf(session.clerk)
-  const client = new KeyspaceClient({ id, name, caller: null, link, environment: REAL_ENVIRONMENT })
+  const client = clientOf(session, await catalogOf(session).find(name))
   const prefix = Buffer.from(query.prefix).toString('latin1')
   const delimiter = Buffer.from(query.delimiter).toString('latin1')
   // The keys in no folder are under ''.
