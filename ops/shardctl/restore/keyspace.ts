@@ -3,20 +3,19 @@
 
 import { textOf } from '../../../server/base/bytes.ts'
 import { hasCode } from '../../../server/client/problem.ts'
-import { escaped } from '../../../server/process/log.ts'
 import { revisionAt } from '../../../server/shardkv/keyspaces/header.ts'
 import { nextEpoch } from '../../../server/shardmaster/config/epoch.ts'
 import { isoOf } from '../../backup/snapshot.ts'
 import { type Difference, differences, type Pages } from '../../keyspaces/differences.ts'
 import { type Loader, notEmpty, overQuota } from '../../keyspaces/loader.ts'
 import { SavedKeyspace } from '../../keyspaces/saved-keyspace.ts'
-import { columns } from '../../views/cluster-view.ts'
 import { bytesText, plural } from '../../views/format.ts'
 import { backupJson, backupText, meter } from '../backup/source.ts'
 import { catalogOf } from '../keyspaces/catalog.ts'
 import { loaderOf, runLoad } from '../keyspaces/loading.ts'
 import { CODE, type Session, show, UsageError } from '../session.ts'
 import { isConfirmed, type PartFlags, type RestoreJob } from './part.ts'
+import { countKey, type Preview, previewRow, previewTable } from './preview.ts'
 
 export type KeyspaceFlags = Pick<PartFlags, 'yes' | 'dryRun'> & {
   readonly keyspace?: string
@@ -29,13 +28,6 @@ export type Destination = {
   readonly name: string
   readonly live: Loader | null
 }
-
-type Preview = Record<
-  Difference['type'],
-  { readonly action: string; keys: number; readonly examples: string[] }
->
-
-const EXAMPLES = 3
 
 /** Null without --keyspace. Throws what it can before the backup is read. */
 export async function destinationOf(
@@ -132,36 +124,29 @@ async function load(
 }
 
 async function previewOf({ progress }: RestoreJob, saved: SavedKeyspace, live: Pages) {
-  const row = (action: string) => ({ action, keys: 0, examples: [] })
-  const preview: Preview = {
-    missing: row('create'),
-    changed: row('overwrite'),
-    extra: row('delete'),
-    unchanged: row('keep'),
+  const preview: Preview<Difference['type']> = {
+    missing: previewRow('create'),
+    changed: previewRow('overwrite'),
+    extra: previewRow('delete'),
+    unchanged: previewRow('keep'),
   }
   let count = 0
   for await (const { type, entry } of differences(saved.pages(), live)) {
     progress.show(`comparing: ${plural(++count, 'key')}`)
-    if (++preview[type].keys <= EXAMPLES) preview[type].examples.push(textOf(entry.key))
+    countKey(preview[type], textOf(entry.key))
   }
   progress.clear()
   return preview
 }
 
-function previewText({ snapshot }: RestoreJob, { name, live }: Destination, preview: Preview) {
-  const rows = Object.entries(preview)
-    .filter(([, { keys }]) => keys > 0)
-    .map(([type, { keys, action, examples }]) => [
-      type,
-      String(keys),
-      action,
-      escaped(examples.join(', ')),
-    ])
-  const table =
-    rows.length === 0 ? 'no keys' : columns([['STATE', 'KEYS', 'ACTION', 'EXAMPLES'], ...rows])
+function previewText(
+  { snapshot }: RestoreJob,
+  { name, live }: Destination,
+  preview: Preview<string>,
+) {
   const effect =
     live === null ? 'will be created' : 'refuses clients during the restore, and loses its history'
-  return `${backupText(snapshot)}\n${table}\nthe keyspace ${name} ${effect}`
+  return `${backupText(snapshot)}\n${previewTable(preview)}\nthe keyspace ${name} ${effect}`
 }
 
 async function* nothing(): Pages {}

@@ -6,7 +6,6 @@ import { SHARDS_MAX } from '../../../server/base/limits.ts'
 import { BULK_KEYS } from '../../../server/client/bulk/bulk-keys.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { invocation } from '../../../server/process/invocation.ts'
-import { escaped } from '../../../server/process/log.ts'
 import { probe } from '../../../server/shardkv/restore/batch.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../../../server/shardmaster/recovery/restore.ts'
 import { ranges } from '../../../server/telemetry/logs/move-lines.ts'
@@ -17,12 +16,12 @@ import { type Applied, applyDifferences, type Policy } from '../../restore/live-
 import { lostAmong, restoreLostShards } from '../../restore/lost-shards.ts'
 import { checkVersion } from '../../restore/replay.ts'
 import { RestoreError, type Target } from '../../restore/target.ts'
-import { columns } from '../../views/cluster-view.ts'
 import { plural } from '../../views/format.ts'
 import { shardsIn } from '../../views/shard-list.ts'
 import { backupJson, backupText, meter, sayWarning } from '../backup/source.ts'
 import type { Progress } from '../progress.ts'
 import { CODE, type Session, show, UsageError } from '../session.ts'
+import { countKey, type Preview, previewRow, previewTable } from './preview.ts'
 
 export type PartFlags = Policy & {
   readonly prefix?: readonly string[]
@@ -39,12 +38,6 @@ export type RestoreJob = {
   readonly throttle: (bytes: number) => Promise<void>
 }
 
-type Preview = Record<
-  Difference['type'],
-  { readonly action: string; keys: number; readonly examples: string[] }
->
-
-const EXAMPLES = 3
 /** Listing a prefix in one shard takes about as long as reading this much of a backup. */
 const BYTES_PER_LIST = 256 * 1024
 
@@ -175,35 +168,29 @@ async function* counted(
   progress.clear()
 }
 
-async function previewOf(differences: AsyncIterable<Difference>, policy: Policy): Promise<Preview> {
-  const row = (action: string) => ({ action, keys: 0, examples: [] })
-  const preview: Preview = {
-    lost: row('create'),
-    missing: row('create'),
-    changed: row(policy.onlyMissing ? 'keep' : 'overwrite'),
-    extra: row(policy.deleteExtra ? 'delete' : 'keep'),
-    unchanged: row('keep'),
-    expired: row('skip'),
+async function previewOf(
+  differences: AsyncIterable<Difference>,
+  policy: Policy,
+): Promise<Preview<Difference['type']>> {
+  const preview: Preview<Difference['type']> = {
+    lost: previewRow('create'),
+    missing: previewRow('create'),
+    changed: previewRow(policy.onlyMissing ? 'keep' : 'overwrite'),
+    extra: previewRow(policy.deleteExtra ? 'delete' : 'keep'),
+    unchanged: previewRow('keep'),
+    expired: previewRow('skip'),
   }
-  for await (const { type, key } of differences) {
-    if (++preview[type].keys <= EXAMPLES) preview[type].examples.push(key)
-  }
+  for await (const { type, key } of differences) countKey(preview[type], key)
   return preview
 }
 
-function previewText(snapshot: Snapshot, preview: Preview, lost: ReadonlySet<number>): string {
-  const rows = Object.entries(preview)
-    .filter(([, { keys }]) => keys > 0)
-    .map(([type, { keys, action, examples }]) => [
-      type,
-      String(keys),
-      action,
-      escaped(examples.join(', ')),
-    ])
-  const table =
-    rows.length === 0 ? 'no keys' : columns([['STATE', 'KEYS', 'ACTION', 'EXAMPLES'], ...rows])
+function previewText(
+  snapshot: Snapshot,
+  preview: Preview<string>,
+  lost: ReadonlySet<number>,
+): string {
   const reopened = lost.size === 0 ? '' : `\nlost shards to load and reopen: ${ranges([...lost])}`
-  return `${backupText(snapshot)}\n${table}${reopened}`
+  return `${backupText(snapshot)}\n${previewTable(preview)}${reopened}`
 }
 
 function appliedText({ written, deleted, skipped }: Applied): string {
