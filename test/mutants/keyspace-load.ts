@@ -55,4 +55,11 @@ export const KEYSPACE_LOAD_MUTANTS: readonly Mutant[] = [
     replace: 'leases === 0',
     by: { file: CORE, test: 'a load that does not replace' },
   },
+  {
+    name: 'wiped-keys-leave-no-history',
+    file: `${KEYSPACES}/sweep.ts`,
+    find: 'if (isLiveKey)',
+    replace: 'if (false)',
+    by: { file: CORE, test: 'key history gets each key' },
+  },
 ]

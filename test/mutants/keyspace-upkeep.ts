@@ -70,4 +70,18 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
     replace: 'false',
     by: { file: FRONT, test: 'a web page reaches no keyspace' },
   },
+  {
+    name: 'shorter-retention-waits',
+    file: `${KEYSPACES}/header.ts`,
+    find: 'Math.min(one.until, until)',
+    replace: 'one.until',
+    by: { file: CORE, test: 'a shorter retention applies at once' },
+  },
+  {
+    name: 'sweep-frees-without-bound',
+    file: `${KEYSPACES}/sweep.ts`,
+    find: 'freed.isSpent',
+    replace: 'false',
+    by: { file: CORE, test: 'the large values that a read passes' },
+  },
 ]

@@ -6,7 +6,15 @@ import { ByteWriter } from '../../base/bytes.ts'
 import { type Budget, sliceBudget, WRITE_COST } from './budget.ts'
 import { addsData, type Call, scanOf } from './calls.ts'
 import type { Editor, View } from './editor.ts'
-import { failed, type Header, initialHeader, revisionFailure, skipTo, statusOf } from './header.ts'
+import {
+  failed,
+  type Header,
+  initialHeader,
+  revisionFailure,
+  setRetention,
+  skipTo,
+  statusOf,
+} from './header.ts'
 import { changesFrom, pastOf, scanAt } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { runLoad } from './load.ts'
@@ -114,8 +122,7 @@ function write(editor: Editor, call: Call, total: Budget): Result {
       header.exists = true
       header.name = call.name || header.name
       header.quota = call.quota ?? header.quota
-      header.retentionMs = call.retentionMs ?? header.retentionMs
-      if (header.retentionMs === 0) header.marks = []
+      if (call.retentionMs !== null) setRetention(header, call.retentionMs, editor.time)
       return done(header)
     case 'drop':
       drop(editor)

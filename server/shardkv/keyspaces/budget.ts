@@ -20,6 +20,11 @@ export class Budget {
   charge(cost: number, bytes = 0): void {
     this.spent += cost + Math.floor(bytes / BYTES_PER_COST)
   }
+
+  /** For a value that is not sent on, but that the store may have to load to find its row. */
+  chargePassed(cost: number, bytes: number): void {
+    this.charge(cost, bytes / 4)
+  }
 }
 
 /** The budget of a page or a slice. It is a part of a step's, so that clients are served between. */

@@ -173,6 +173,14 @@ export function mark(header: Header, time: number): void {
       : [...marks, { until: time + Math.ceil(retentionMs / MARKS), revision }]
 }
 
+/** A mark may lie a tenth of the former retention ahead, which would delay the new one. */
+export function setRetention(header: Header, retentionMs: number, time: number): void {
+  const until = time + Math.ceil(retentionMs / MARKS)
+  const marks = header.marks.map(one => ({ ...one, until: Math.min(one.until, until) }))
+  header.retentionMs = retentionMs
+  header.marks = retentionMs === 0 ? [] : marks
+}
+
 /** When the oldest history has had its retention, in ms of the shard's clock. */
 export function retainedUntil({ marks: [oldest], retentionMs }: Header): number {
   return oldest === undefined ? Number.POSITIVE_INFINITY : oldest.until + retentionMs

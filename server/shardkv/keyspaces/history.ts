@@ -47,7 +47,7 @@ export function scanAt(rows: Rows, scan: Scan, revision: number, budget: Budget)
     let position: Position | null = (key === cursor?.key && cursor.hop) || index.position
     for (; position !== null && position.revision > revision; budget.charge(1)) {
       if (budget.isSpent) return { revision, entries, count, next: { key, hop: position } }
-      position = rows.previousOf(position)
+      position = rows.previousOf(position, budget)
     }
     if (budget.isSpent && position !== null)
       return { revision, entries, count, next: { key, hop: position } }
@@ -142,7 +142,7 @@ function entryBefore(
   budget: Budget,
 ): Entry | null {
   let position = change.previous
-  while (position?.revision === revision) position = rows.previousOf(position)
+  while (position?.revision === revision) position = rows.previousOf(position, budget)
   const before = position && changeAt(rows, position)
   budget.charge(1, before?.value.length)
   if (position === null || before === null || before.version === 0) return null

@@ -68,17 +68,23 @@ function end(editor: Editor, { highest }: Load, revision: number): void {
 function setKey(editor: Editor, load: Load, loaded: LoadedKey): void {
   const { rows, header } = editor
   const { key, value, modRevision, version, createRevision, lease } = loaded
+  const isRestore = load.purpose === 'restoring'
   const before = indexOf(rows, key)
   if (before !== null) {
     if (isStrict) assert(before.version > 0, 'a loaded key has no history')
     rows.delete(CHANGE + positionKey(before.position))
-    rows.delete(INDEX + key)
+    if (version === 0) rows.removeKey(key, isRestore)
+    else rows.delete(INDEX + key)
     if (before.lease !== 0n) rows.delete(attached(before.lease) + key)
     header.keys -= 1
   }
   if (version === 0) return
   const position = { revision: modRevision, sub: load.sub++ }
-  rows.addChange(position, { previous: null, version, createRevision, lease, key, value })
+  rows.addChange(
+    position,
+    { previous: null, version, createRevision, lease, key, value },
+    isRestore,
+  )
   rows.add(INDEX + key, encode(indexForm, { position, version, createRevision, lease }))
   header.keys += 1
   load.highest = Math.max(load.highest, modRevision)

@@ -16,6 +16,7 @@ import { replace, type WriteTarget } from '../kv/value.ts'
 import type { WriteFeed } from '../kv/write-feed.ts'
 import { dataKey, decodeVersioned, findVersioned, Versioned } from '../layout.ts'
 import type { ShardState } from '../shard.ts'
+import type { Budget } from './budget.ts'
 import { boundForm, type Position, positionForm, type Span } from './calls.ts'
 import * as form from './form.ts'
 import { type Header, headerForm } from './header.ts'
@@ -38,7 +39,7 @@ export type LeaseRow = { readonly seconds: number; readonly floor: number; reado
 const metadata = { version: form.uint, createRevision: form.uint, lease: form.int64 }
 const previous = form.nullable(positionForm)
 export const indexForm = form.struct<IndexRow>({ position: positionForm, ...metadata })
-/** `previous` comes first, so that the store need not load a large value to find it. */
+/** `previous` comes first, so that the store's cache of the heads of large values has it. */
 export const changeForm = form.struct<ChangeRow>({
   previous,
   ...metadata,
@@ -61,6 +62,8 @@ const NUMBER_BYTES = 7
 const SUB_BYTES = 4
 /** Room for a change's fields beside its key and value. */
 const CHANGE_HEAD_BYTES = 64
+const USUAL_KINDS = { set: 'put', gone: 'delete' } as const
+const RESTORE_KINDS = { set: 'restore', gone: 'restore-delete' } as const
 
 export function positionKey({ revision, sub }: Position): ByteString {
   return numberKey(revision, NUMBER_BYTES) + numberKey(sub, SUB_BYTES)
@@ -137,9 +140,10 @@ export class Rows {
     return this.find(row, false)?.version ?? 0
   }
 
-  /** The position of the change before this one; null if there is none, or either is swept. */
-  previousOf(position: Position): Position | null {
+  /** The position of the change before this one; null if there is none, or this one is swept. */
+  previousOf(position: Position, budget: Budget): Position | null {
     const found = this.find(CHANGE + positionKey(position), false)
+    budget.chargePassed(0, found?.size ?? 0)
     return found && previous.read(new ByteReader(found.source.subarray(found.start)), 0)
   }
 
@@ -186,12 +190,26 @@ export class RowWriter extends Rows {
    * Writes a change, and reports it to the history of keys under the name of the key's index row.
    * The report has the version of the change's row, by which a revision leads to its writer.
    */
-  addChange(position: Position, change: ChangeRow): void {
+  addChange(position: Position, change: ChangeRow, isRestore = false): void {
     const { key, value, version } = change
     this.reportRest()
     const size = CHANGE_HEAD_BYTES + key.length + value.length
     this.add(CHANGE + positionKey(position), form.encode(changeForm, change, size))
-    this.feed.add(version === 0 ? 'delete' : 'put', this.target.shard, this.keyPrefix + INDEX + key)
+    this.reportKey(key, version === 0, isRestore)
+  }
+
+  /** Removes a live key's index row without a change, and reports that to the history of keys. */
+  removeKey(key: ByteString, isRestore: boolean): void {
+    this.reportRest()
+    this.delete(INDEX + key)
+    this.reportKey(key, true, isRestore)
+  }
+
+  private reportKey(key: ByteString, isGone: boolean, isRestore: boolean): void {
+    const { shard } = this.target
+    assert(this.record.version === this.reported + 1, "a key's report has one version", shard)
+    const kinds = isRestore ? RESTORE_KINDS : USUAL_KINDS
+    this.feed.add(isGone ? kinds.gone : kinds.set, shard, this.keyPrefix + INDEX + key)
     this.reported = this.record.version
   }
 

@@ -2,12 +2,20 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import type { Budget } from './budget.ts'
+import { type Budget, sliceBudget } from './budget.ts'
 import type { Position } from './calls.ts'
 import type { Editor } from './editor.ts'
 import { decode } from './form.ts'
 import { indexOf } from './history.ts'
-import { CHANGE, type ChangeRow, changeForm, INDEX, positionIn, positionKey } from './rows.ts'
+import {
+  CHANGE,
+  type ChangeRow,
+  changeForm,
+  INDEX,
+  indexForm,
+  positionIn,
+  positionKey,
+} from './rows.ts'
 
 /** The cost of examining a change, and of deleting what it has replaced. */
 const SWEEP_COST = 3
@@ -17,7 +25,7 @@ const SWEEP_COST = 3
  * replaced. The changes of the last revision stay, deletions too, since a watch may begin there. The
  * next sweep therefore examines that revision again.
  */
-export function sweep({ rows, header }: Editor, target: number, budget: Budget): void {
+export function sweep({ rows, header, rules }: Editor, target: number, budget: Budget): void {
   const to = Math.min(target, header.compacted)
   if (header.sweepAt === null && to > header.sweptTo) {
     header.sweepAt = { revision: header.sweptTo, sub: 0 }
@@ -34,31 +42,41 @@ export function sweep({ rows, header }: Editor, target: number, budget: Budget):
       header.sweepAt = positionIn(at)
       break
     }
-    budget.charge(SWEEP_COST, stored.length / 4)
+    budget.chargePassed(SWEEP_COST, stored.length)
     found.push([positionIn(at), decode(changeForm, stored)])
   }
+  // A small change, such as a deletion, may have replaced a large one.
+  const freed = sliceBudget(rules)
   for (const [position, { previous, version, key }] of found) {
+    if (freed.isSpent) {
+      header.sweepAt = position
+      break
+    }
     if (previous !== null && previous.revision < sweptTo)
-      rows.delete(CHANGE + positionKey(previous))
+      freed.chargePassed(0, rows.delete(CHANGE + positionKey(previous)))
     if (version > 0 || position.revision === sweptTo) continue
     rows.delete(CHANGE + positionKey(position))
     const newest = indexOf(rows, key)?.position
     if (newest?.revision === position.revision && newest.sub === position.sub)
       rows.delete(INDEX + key)
   }
+  budget.charge(freed.spent)
 }
 
-/** Deletes the next rows of a dropped keyspace. Its header stays. */
+/** Deletes the next rows of a dropped or replaced keyspace. Its header stays. */
 export function wipe({ rows, header }: Editor, from: ByteString, budget: Budget): void {
-  const found: ByteString[] = []
+  const found: (readonly [row: ByteString, isLiveKey: boolean])[] = []
   header.wipeFrom = null
   for (const [row, stored] of rows.range('', { from, to: '' })) {
     if (budget.isSpent) {
       header.wipeFrom = row
       break
     }
-    budget.charge(SWEEP_COST, stored.length / 4)
-    found.push(row)
+    budget.chargePassed(SWEEP_COST, stored.length)
+    found.push([row, row.startsWith(INDEX) && decode(indexForm, stored).version > 0])
   }
-  for (const row of found) rows.delete(row)
+  for (const [row, isLiveKey] of found) {
+    if (isLiveKey) rows.removeKey(row.slice(INDEX.length), header.load?.purpose === 'restoring')
+    else rows.delete(row)
+  }
 }

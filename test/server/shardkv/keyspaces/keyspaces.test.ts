@@ -93,6 +93,25 @@ test('a read of the past follows the history of a busy key in several steps', ()
   assert.equal([second.entries[0].value.toString(), second.next], ['old', null])
 })
 
+test('the large values that a read passes, or that a sweep deletes, count as work', () => {
+  const space = new DirectedKeyspace()
+  for (let round = 0; round < 12; round++) space.write(put('hot', Buffer.alloc(1_000_000)))
+  const { entries, next } = space.page(spanOfKey('hot'), { revision: 2 })
+  assert.ok(entries.length === 0 && next.hop.revision > 2)
+
+  for (let index = 0; index < 12; index++) space.write(put(keyOf(index), Buffer.alloc(1_000_000)))
+  space.call({ type: 'compact', revision: space.write(put('a')).revision })
+  space.shards.pass(2_500)
+  space.write(remove())
+  const { revision } = space.write(put('a'))
+  space.call({ type: 'compact', revision })
+  const slice = { type: 'keyspaceUpkeep', id: 1, time: 0, servedSince: 0, sweepTo: revision }
+  const { slots } = space
+  space.shards.decide(1, slice)
+  space.shards.pass(100)
+  assert.equal([space.slots - slots, space.rowKinds], [2, 'hir'])
+})
+
 test('a sweep keeps the deletions of its last revision, and the next leaves only live keys', () => {
   const space = new DirectedKeyspace()
   for (const op of [put('a'), put('a'), put('b'), remove(spanOfKey('b'))]) space.write(op)
@@ -133,6 +152,18 @@ test('history is kept for its retention, and an idle keyspace then logs nothing'
   const { slots } = space
   space.shards.pass(30_000)
   assert.is(space.slots, slots)
+})
+
+test('a shorter retention applies at once, also to the history that exists', () => {
+  const space = new DirectedKeyspace()
+  space.call(configure({ retentionMs: 30 * 86_400_000 }))
+  space.write(put('a', 'one'))
+  space.write(put('a', 'two'))
+  space.call(configure({ retentionMs: 10_000 }))
+  space.shards.pass(9_900)
+  assert.is(space.get('a', 2), 'one')
+  space.shards.pass(1_200)
+  assert.is(space.get('a', 2), 'compacted')
 })
 
 test('among 100 keyspaces with a watcher each, an idle one costs no log write', () => {

@@ -162,4 +162,44 @@ test('a full quota refuses loaded keys, and can be raised during the load', () =
   assert.is(space.call(load([key('b', 5)])).type, 'done')
 })
 
+test('key history gets each key that a load or a drop sets or removes, and no gap', () => {
+  const space = new DirectedKeyspace()
+  const reported = []
+  let last = 0
+  space.shards.life(1).machine.observeWrites({
+    tokenOf: () => null,
+    onWrite(kind, row, _shard, version, _origin, span = 1) {
+      assert.is(version - span, last)
+      last = version
+      if (kind !== 'rows') reported.push({ text: `${kind} ${row.slice(6)}`, version })
+    },
+  })
+  const taken = () => reported.splice(0).map(({ text }) => text)
+  space.write(put('a'), put('b'), put('gone'))
+  space.write(remove(spanOfKey('gone')))
+  taken()
+  begin(space)
+  space.call(load([key('a', 2), key('c', 3)]))
+  space.call(load([key('c', 0, { version: 0 })]))
+  space.call(end())
+  const past = space.call({ type: 'past', key: 'a', start: null, take: 9, hasValues: false })
+  assert.equal(
+    past.changes.map(({ shardVersion }) => shardVersion),
+    [reported.find(({ text }) => text === 'restore a')?.version],
+  )
+  assert.is(
+    taken().join(),
+    'restore-delete a,restore-delete b,restore a,restore c,restore-delete c',
+  )
+  space.call({ type: 'drop' })
+  space.shards.pass(200)
+  assert.equal(taken(), ['delete a'])
+  space.call({ type: 'configure', creates: true, quota: null, retentionMs: null })
+  begin(space, { purpose: 'importing', replaces: false })
+  space.call(load([key('a', 2)]))
+  space.call(load([key('a', 3)]))
+  space.call(load([key('a', 0, { version: 0 })]))
+  assert.equal(taken(), ['put a', 'put a', 'delete a'])
+})
+
 test.run()
