@@ -32,7 +32,7 @@ import {
   BackupError,
   CHECKSUM_BYTES,
   checksumOf,
-  FIRST_LINE,
+  FIRST_LINES,
   FORMAT,
   FRAME,
   HEAD_BYTES,
@@ -118,8 +118,7 @@ export async function* readBackup(
 }
 
 async function* plainParts(input: Input, reading: Reading): AsyncGenerator<FilePart> {
-  await readSignature(input)
-  let before: Buffer = FIRST_LINE
+  let before = await readSignature(input)
   let header: Header | null = null
   for (let start = 0; ; start = input.offset) {
     const frame = await readFrame(input, before)
@@ -205,11 +204,14 @@ async function skipTrailingBytes(input: Input, { onWarning }: Reading): Promise<
   onWarning?.(`${input.name} is a complete backup followed by ${bytes} of other data, now ignored`)
 }
 
-async function readSignature(input: Input): Promise<void> {
-  const start = await input.upTo(FIRST_LINE.length)
-  if (start.equals(FIRST_LINE)) return
+/** Resolves to the first line. */
+async function readSignature(input: Input): Promise<Buffer> {
+  const lines = Object.values(FIRST_LINES)
+  const start = await input.upTo(FIRST_LINES.native.length)
+  const known = lines.find(one => one.equals(start))
+  if (known !== undefined) return known
   const line = start.toString('latin1')
-  if (`${FIRST_LINE}`.startsWith(line) || AGE_SIGNATURE.startsWith(line)) throw input.truncated()
+  if ([...lines, AGE_SIGNATURE].some(one => `${one}`.startsWith(line))) throw input.truncated()
   if (!line.startsWith(SIGNATURE)) {
     throw new BackupError('not-a-backup', `${input.name} is not a backup${hintFor(line)}`)
   }
@@ -218,7 +220,7 @@ async function readSignature(input: Input): Promise<void> {
   if (!(format > FORMAT)) throw input.damaged(0, 'the format version is unreadable')
   throw new BackupError(
     'backup-too-new',
-    `${input.name} has backup format ${format}, and this release reads only ${FORMAT}: use a newer shardctl`,
+    `${input.name} has backup format ${format}, and this release reads only up to ${FORMAT}: use a newer shardctl`,
   )
 }
 

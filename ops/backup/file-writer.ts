@@ -7,8 +7,15 @@ import { ByteWriter } from '../../server/base/bytes.ts'
 import { collectAfter } from '../../server/process/young-garbage.ts'
 import { Compressor } from './compression.ts'
 import { Encryption } from './encryption/encrypt.ts'
-import { checksumOf, FIRST_LINE, FRAME, type Header, headOf } from './frames.ts'
-import { type BackupRecord, type Cut, isKeyRecord, type Origin, writeRecord } from './records.ts'
+import { checksumOf, FIRST_LINES, FRAME, type Header, headOf } from './frames.ts'
+import {
+  type BackupRecord,
+  type Cut,
+  isKeyRecord,
+  isOfKeyspaces,
+  type Origin,
+  writeRecord,
+} from './records.ts'
 import { type Sink, streamSink } from './sink.ts'
 import { storageOf } from './storage/location.ts'
 
@@ -35,6 +42,11 @@ export type Writing = {
 }
 
 export class BackupWriter {
+  /**
+   * Selects the format, which the first line states. That line waits for the first block, so set
+   * this before then if later blocks may need it.
+   */
+  hasKeyspaces = false
   private readonly sink: Sink
   private readonly header: Header
   private readonly encryption: Encryption | null
@@ -42,20 +54,18 @@ export class BackupWriter {
   /** Settles when all frames so far are compressed, which runs ahead of their writing. */
   private compressed: Promise<unknown> = Promise.resolve()
   private block = new ByteWriter()
-  private checksum: Buffer = FIRST_LINE
-  private bytes = FIRST_LINE.length
+  private checksum: Buffer = Buffer.alloc(0)
+  private bytes = 0
   private records = 0
   private keyRecords = 0
   /** Settles when all frames so far are written. After a failure no further frame is written. */
-  private written: Promise<void>
+  private written: Promise<void> = Promise.resolve()
 
   constructor(sink: Sink, origin: Origin, { previous = null, recipients = [] }: Writing = {}) {
     const header: Header = { id: randomUUID(), previous, ...origin }
     this.sink = sink
     this.header = header
     this.encryption = recipients.length === 0 ? null : new Encryption(sink, header, recipients)
-    this.written = (this.encryption ?? sink).write(FIRST_LINE)
-    this.enqueue(FRAME.header, Buffer.from(JSON.stringify(header)))
   }
 
   static async toFile(path: string, origin: Origin, writing: Writing = {}): Promise<BackupWriter> {
@@ -74,6 +84,7 @@ export class BackupWriter {
     const earlier = this.written
     for (const record of records) {
       writeRecord(this.block, record)
+      this.hasKeyspaces ||= isOfKeyspaces(record)
       this.records += 1
       if (isKeyRecord(record)) this.keyRecords += 1
       if (this.block.size >= BLOCK_BYTES) this.closeBlock()
@@ -112,7 +123,16 @@ export class BackupWriter {
     this.block = new ByteWriter(BLOCK_BYTES + SPARE_BYTES)
   }
 
+  private begin(): void {
+    const line = this.hasKeyspaces ? FIRST_LINES.withKeyspaces : FIRST_LINES.native
+    this.checksum = line
+    this.bytes = line.length
+    this.written = (this.encryption ?? this.sink).write(line)
+    this.enqueue(FRAME.header, Buffer.from(JSON.stringify(this.header)))
+  }
+
   private enqueue(kind: number, content: Uint8Array): void {
+    if (this.bytes === 0) this.begin()
     const compressing = this.compressed.then(() => this.compressor.payloadOf(content))
     this.compressed = compressing.catch(() => undefined) // `written` reports it
     this.written = this.written.then(async () => {

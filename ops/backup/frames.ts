@@ -5,9 +5,13 @@
 import { createHash } from 'node:crypto'
 import type { Origin } from './records.ts'
 
-export const FORMAT = 1
+/** Format 2 may have rows and tokens of keyspaces. Other backups stay readable by older releases. */
+export const FORMAT = 2
 export const SIGNATURE = 'shardglass backup '
-export const FIRST_LINE = Buffer.from(`${SIGNATURE}${FORMAT}\n`)
+export const FIRST_LINES = {
+  native: Buffer.from(`${SIGNATURE}1\n`),
+  withKeyspaces: Buffer.from(`${SIGNATURE}${FORMAT}\n`),
+} as const
 
 export const FRAME = { header: 1, records: 2, cut: 3 } as const
 /**

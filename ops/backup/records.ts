@@ -9,7 +9,7 @@ import {
   DecodeError,
 } from '../../server/base/bytes.ts'
 import { isRow, limitsOf } from '../../server/base/keyspace-rows.ts'
-import { type TokenList, tokenList } from '../../server/base/tokens.ts'
+import { isNative, type TokenList, tokenList } from '../../server/base/tokens.ts'
 import type { Partitioner } from '../../server/shardmaster/config/config.ts'
 import type { ClusterIdentity } from '../../server/shardmaster/config/identity.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
@@ -66,8 +66,8 @@ export type BackupRecord =
   | { readonly type: 'tokens'; readonly tokens: TokenList }
 
 /**
- * The last two are for the rows of keyspaces. A release without keyspaces refuses these kinds, where
- * it would take a row for a native key.
+ * The last two are for the rows of keyspaces. A file of format 1 has them if the first keyspace came
+ * while it was written. An older release then refuses these kinds, and takes no row for a native key.
  */
 const KINDS = ['put', 'delete', 'rescan', 'tokens', 'put', 'delete'] as const
 
@@ -104,6 +104,11 @@ export function readRecord(reader: ByteReader, shards: number): BackupRecord {
   const value = reader.bytes()
   if (value.length > limits.value) throw new DecodeError('a value that is too large')
   return { type, shard, key, value, dueAt }
+}
+
+export function isOfKeyspaces(record: BackupRecord): boolean {
+  if (record.type === 'tokens') return !record.tokens.entries.every(isNative)
+  return isKeyRecord(record) && isRow(record.key)
 }
 
 export function isKeyRecord(record: BackupRecord): record is KeyRecord {

@@ -1,7 +1,7 @@
 // What a backup reads from the cluster besides keys (identity, configuration, tokens), and the
 // running totals of a chain's files.
 
-import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
+import { isNative, mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import type { CaptureOptions, TakenCut } from './capture/capture.ts'
 import type { BackupWriter, Written } from './file-writer.ts'
 import type { BackupRecord, Origin } from './records.ts'
@@ -42,7 +42,13 @@ export class Contents {
     if (JSON.stringify(merged) !== JSON.stringify(this.tokens)) this.tokens = merged
   }
 
-  write(file: BackupWriter, records: readonly BackupRecord[]): Promise<void> {
+  /** `hasKeyspaces`: the cluster has some, whose rows may follow. */
+  write(
+    file: BackupWriter,
+    records: readonly BackupRecord[],
+    hasKeyspaces: boolean,
+  ): Promise<void> {
+    file.hasKeyspaces ||= hasKeyspaces || !this.tokens.entries.every(isNative)
     for (const { type } of records) if (type === 'put') this.puts += 1
     return file.write(records)
   }

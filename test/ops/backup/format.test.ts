@@ -91,7 +91,8 @@ test('a file without one of its frames is refused', async () => {
 
 test('newer backups and other files are refused with their cause', async () => {
   for (const [text, cause] of [
-    ['shardglass backup 2\n', /format 2.*newer shardctl/],
+    ['shardglass backup 3\n', /format 3.*newer shardctl/],
+    ['shardglass backup 2', { code: 'backup-truncated' }],
     ['shardglass backup 12\n', /format 12/],
     ['shardglass backup 1\r\n', /line endings/],
     ['{"key":"a","value":"1"}\n', /shardctl import/],
