@@ -100,10 +100,11 @@ export function statusesIn(
 }
 
 function notEmpty(gid: number, { hasKeyspaces }: RestoreStatus, isRestored = false): RestoreError {
+  const part = hasKeyspaces ? '--keyspace' : '--prefix or --shard'
   const hint = isRestored
     ? 'this backup has already been restored into it'
-    : 'restore into a new cluster, or restore a part with --prefix or --shard'
-  const data = hasKeyspaces ? 'keyspaces; a deleted one still keeps its name and revision' : 'keys'
+    : `restore into a new cluster, or restore a part with ${part}`
+  const data = hasKeyspaces ? 'keyspaces, or many rows of deleted ones' : 'keys'
   return new RestoreError(
     'not-empty',
     `the cluster is not empty (group ${gid} has ${data}): ${hint}`,

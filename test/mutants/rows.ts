@@ -55,4 +55,18 @@ export const ROWS_MUTANTS: readonly Mutant[] = [
     replace: 'request',
     by: { file: RESTORE, test: 'no row is logged' },
   },
+  {
+    name: 'restore-deletes-live-keyspace',
+    file: 'server/shardkv/restore/remains.ts',
+    find: 'isNext &&',
+    replace: 'false &&',
+    by: { file: RESTORE, test: 'counts as empty once' },
+  },
+  {
+    name: 'restore-keeps-old-catalog',
+    file: 'server/shardkv/restore/loader.ts',
+    find: "=== 'string') return false",
+    replace: "=== 'string') return false\n    return true",
+    by: { file: RESTORE, test: 'counts as empty once' },
+  },
 ]

@@ -84,7 +84,7 @@ export const restoreStatus = object({
   lost: list({ ...lostShard, json: anyObject.json }, SHARDS_MAX),
   /** The group loads the rows of keyspaces. Missing below cluster version 6. */
   takesKeyspaces: optional(flag),
-  /** In response to a probe: the group's first shard with data holds keyspaces alone. */
+  /** In response to a probe: a keyspace is the first thing found in the group (remains.ts). */
   hasKeyspaces: optional(flag),
 })
 export type RestoreStatus = ValueOf<typeof restoreStatus>

@@ -2,6 +2,7 @@
 // being restored, or else lost shards. A group accepts the first batch of a cluster's restore only
 // if the group is empty, so discarding an abandoned restore never deletes what a client wrote.
 
+import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { isRow } from '../../base/keyspace-rows.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
@@ -24,6 +25,7 @@ import {
   type RestoreStatus,
   readEntries,
 } from './batch.ts'
+import { remainsIn } from './remains.ts'
 
 type Context = MachineContext<ShardkvReply>
 type ApplyScope = { readonly applied: Applied; readonly transaction: StoreTransaction }
@@ -96,27 +98,38 @@ export class RestoreLoader {
     }
     const { batch, time } = command
     const entries = readEntries(batch.entries)
-    if (entries !== null && this.accepts(batch, entries)) {
+    if (entries !== null && this.accepts(batch, entries) && this.makeRoom(batch, place)) {
       this.state.time.advance(time, context)
       this.deleteSome(batch.clear, place)
       if (entries.length > 0) this.deletedTo = new WeakMap()
       for (const entry of entries) this.load(entry, batch, place)
       this.state.restored.set(batch.since, batch.upTo, place.transaction)
     }
-    const keyspaces = place.applied.rules.hasKeyspaces && {
-      takesKeyspaces: true,
-      hasKeyspaces: batch.upTo === 0 && this.beginsWithRow(place),
-    }
-    return { type: 'restoreStatus', status: { ...this.status(batch.since, context), ...keyspaces } }
+    const status = { ...this.status(batch.since, context), ...this.keyspaceStatus(batch, place) }
+    return { type: 'restoreStatus', status }
   }
 
-  /** Examines one shard only, since each takes a seek. Rows sort after its native keys. */
-  private beginsWithRow({ transaction }: ApplyScope): boolean {
-    const [shard] = this.wholeShards().find(([, { keys }]) => keys > 0) ?? []
-    if (shard === undefined) return false
-    const start = dataKey(shard, '')
-    const [first] = transaction.range({ ...prefixRange(start), isForKeys: true })
-    return first !== undefined && isRow(first[0].slice(start.length))
+  /** Only a probe looks at the rows, since each shard takes a seek. */
+  private keyspaceStatus({ upTo }: RestoreBatch, place: ApplyScope): Partial<RestoreStatus> {
+    if (!place.applied.rules.hasKeyspaces) return {}
+    if (upTo > 0) return { takesKeyspaces: true }
+    const remains = this.remains(place)
+    const isEmpty = typeof remains !== 'string'
+    return { takesKeyspaces: true, hasKeyspaces: remains === 'keyspaces', isEmpty }
+  }
+
+  /** Empties the group for the first batch of a cluster's restore. False if it has clients' data. */
+  private makeRoom({ since, after }: RestoreBatch, place: ApplyScope): boolean {
+    if (since === 0 || after > 0) return true
+    const remains = this.remains(place)
+    if (typeof remains === 'string') return false
+    for (const key of remains) this.load({ key, value: null, ttlMs: 0 }, NO_BATCH, place)
+    if (isStrict) assert(this.isEmpty(), 'a restore begins in an empty group')
+    return true
+  }
+
+  private remains({ applied, transaction }: ApplyScope): ReturnType<typeof remainsIn> {
+    return remainsIn(this.wholeShards(), transaction, applied.rules)
   }
 
   private accepts(batch: RestoreBatch, entries: readonly RestoreEntry[]): boolean {
@@ -129,7 +142,7 @@ export class RestoreLoader {
     if (since === 0) return !state.isRestoring && records.every(({ isLost }) => isLost)
     const restore = state.config?.restore
     if (restore?.phase !== 'loading' || restore.since !== since) return false
-    return after > 0 || (this.isSettled() && this.isEmpty())
+    return after > 0 || this.isSettled()
   }
 
   private load(entry: RestoreEntry, batch: Origin, at: ApplyScope): void {

@@ -14,7 +14,7 @@ import { ByteWriter } from '../../../server/base/bytes.ts'
 import { ROW_LIMITS, rowPrefix } from '../../../server/base/keyspace-rows.ts'
 import { KEYSPACE_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
 import { ShardmasterClient } from '../../../server/client/clerk.ts'
-import { backupStep } from '../../../server/shardkv/backup/protocol.ts'
+import { BACKUP_PATH, backupStep } from '../../../server/shardkv/backup/protocol.ts'
 import { decode, encode } from '../../../server/shardkv/keyspaces/form.ts'
 import { headerForm } from '../../../server/shardkv/keyspaces/header.ts'
 import { leaseForm, leaseKey } from '../../../server/shardkv/keyspaces/rows.ts'
@@ -30,6 +30,7 @@ import {
   startCluster,
   txnOf,
 } from '../../support/keyspace-calls.ts'
+import { importRelease } from '../../support/releases/releases.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('backup and restore of keyspaces')
@@ -116,12 +117,60 @@ test('a lease starts anew and ends with its keys, and an unfinished delete compl
     ['leased'],
   )
   assert.deepEqual(await entriesIn(after), [])
+})
 
-  await after.call({ type: 'drop' })
-  assert.match(
-    await fresh.ctl(['restore', await writeBackup(file, [put('a', '')])], 4),
-    /has keyspaces; a deleted one/,
-  )
+test('a cluster counts as empty once its keyspaces are deleted, and keeps nothing of them', async () => {
+  const { clerk, ctl } = await start(2, { shards: 4 })
+  const names = async () =>
+    JSON.parse(await ctl(['--json', 'keyspace', 'list'])).keyspaces.map(({ name }) => name)
+  const keyspace = keyspaceOf(clerk)
+  const file = join(folder, 'again.backup')
+  await ctl(['keyspace', 'create', 'saved'])
+  await keyspace.call(txnOf(putOp('a', 'saved')))
+  const saved = [await entriesIn(keyspace), await entriesIn(keyspaceOf(clerk, 0))]
+  await ctl(['backup', file])
+  await ctl(['keyspace', 'create', 'later'])
+  const late = await keyspace.call(txnOf(putOp('b', 'late')))
+  for (const name of ['saved', 'default', 'later']) {
+    assert.match(await ctl(['restore', file], 4), /not empty \(group \d has keyspaces/)
+    await ctl(['keyspace', 'delete', name, '--yes'])
+  }
+  await ctl(['restore', file])
+  assert.deepEqual([await entriesIn(keyspace), await entriesIn(keyspaceOf(clerk, 0))], saved)
+  assert.deepEqual(await names(), ['default', 'saved'])
+  assert.ok((await keyspace.call(STATUS)).revision > late.revision)
+})
+
+test('the last release neither reads nor makes a backup with keyspaces, and says why', async () => {
+  const released = await importRelease('a3bfd334', 'ops/backup/snapshot.js')
+  const { decodeResult } = await importRelease('a3bfd334', 'server/shardkv/backup/protocol.js')
+  const { cluster, clerk, ctl } = await start(1, { shards: 2 })
+  const { groups, token } = cluster.access
+  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+  const track = async () => {
+    const body = JSON.stringify({ gid: 1, step: { op: 'track' } })
+    const response = await fetch(groups[1][0] + BACKUP_PATH, { method: 'POST', headers, body })
+    return decodeResult(Buffer.from(await response.arrayBuffer())).type
+  }
+  const file = join(folder, 'released.backup')
+  // These fill the file's first block, and come before any row.
+  for (const key of 'abcdefgh') await clerk.put(key, 'x'.repeat(300_000))
+  await ctl(['backup', file])
+  assert.deepEqual([(await released.openSnapshot(file)).isEmpty, await track()], [false, 'tracked'])
+
+  const tooNew = { code: 'backup-too-new', message: /format 2.*use a newer shardctl/ }
+  await keyspaceOf(clerk).call(txnOf(putOp('a', '')))
+  await ctl(['backup', file])
+  await assert.rejects(released.openSnapshot(file), tooNew)
+  await assert.rejects(track(), /unknown field/)
+  await assert.rejects(released.openSnapshot(await writeBackup(file, [row('h')])), tooNew)
+  assert.ok((await openSnapshot(file)).hasKeyspaces)
+
+  const other = await start(1, { shards: 2 })
+  await other.clerk.put('a', 'x'.repeat(300_000))
+  await other.ctl(['keyspace', 'credentials', 'default'])
+  await other.ctl(['backup', file])
+  await assert.rejects(released.openSnapshot(file), tooNew)
 })
 
 test('each cut of a continuous backup lies between two commands', async () => {
