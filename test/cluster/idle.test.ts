@@ -9,7 +9,7 @@ import { hasProc } from '../support/cluster/process-cost.ts'
 const test = suite('idle cluster')
 const WINDOW_SECONDS = 5
 
-test('a cluster that nobody uses keeps its thirty processes', async () => {
+test('a cluster that nobody uses keeps its 32 processes', async () => {
   if (!hasProc('the idle cluster')) return
   const cluster = await LocalStart.plan()
   try {
@@ -17,8 +17,8 @@ test('a cluster that nobody uses keeps its thirty processes', async () => {
     const { processes } = await idleCostOf(cluster, WINDOW_SECONDS)
     const nodes = processes.filter(({ isNode }) => isNode)
     assert.is(nodes.length, 12)
-    const others = 'with archive, dashboard, supervisors, foreman and the starter'
-    assert.is(processes.length, 30, others)
+    const others = 'with archive, dashboard, front, supervisors, foreman and the starter'
+    assert.is(processes.length, 32, others)
   } finally {
     await cluster.stop()
   }
