@@ -117,9 +117,10 @@ test('a healthy cluster passes all five checks', async () => {
 })
 
 test('two groups that serve one shard are found', async () => {
+  // The build shortens local names. The last argument of `changeOf` is the new configuration.
   await plant('two-owners', [
-    [/holder===\s*self\d*\?\s*"leave":/, 'after.num < 3 && $&'],
-    [/holder===\s*0\?\s*"begin":/, 'after.num >= 3 || $&'],
+    [/(?<="resume":\s*"none":\s*)[\w$]+===\s*[\w$]+\?\s*"leave":/, 'arguments[3].num < 3 && $&'],
+    [/[\w$]+===\s*0\?\s*"begin":\s*"await"/, 'arguments[3].num >= 3 || $&'],
   ])
   await cluster.shardmasters().move(0, 2)
   const { summary } = await violationOf('ownership')
@@ -127,7 +128,7 @@ test('two groups that serve one shard are found', async () => {
 })
 
 test('a leader that decides on one vote is found', async () => {
-  await plant('one-vote', [[/inFlight\.\s*votes\.\s*length<\s*quorumOf\(\s*state\)/, 'false']])
+  await plant('one-vote', [[/[\w$]+\.\s*votes\.\s*length<\s*quorumOf\(\s*[\w$]+\)/, 'false']])
   const clerk = cluster.clerk()
   let key = 0
   // Both votes may have arrived by the time that the first is counted.
