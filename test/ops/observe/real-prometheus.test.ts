@@ -198,6 +198,9 @@ if (!hasPrometheus) {
     // A token has series of failures only for a minute after one.
     const put = { method: 'PUT', headers: { authorization: `Bearer ${cluster.token}` } }
     assert.is((await fetch(`${cluster.group(1)[0].url}/v1/kv/a?ttl=never`, put)).status, 400)
+    // The same holds for retries.
+    const retry = { ...put, headers: { ...put.headers, 'shardglass-retried': '700; no-leader' } }
+    assert.is((await fetch(`${cluster.group(1)[0].url}/v1/kv/a`, retry)).status, 204)
     const asked = ALERTS.flatMap(({ name, expr }) =>
       parsed(expr).selectors.map(({ metric }) => ({ at: name, expr: metric })),
     ).filter(({ expr }) => !seldom.includes(expr))
