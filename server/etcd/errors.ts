@@ -69,6 +69,11 @@ export const ERRORS = {
     'invalidArgument',
     'the transaction touches too many keys or bytes: split it, or send its large delete alone',
   ),
+  unfinished: ownError('resourceExhausted', 'the request arrives too slowly'),
+  revisionTooLarge: ownError(
+    'resourceExhausted',
+    'the events of one revision are too large: list again, and watch from there',
+  ),
   importing: ownError('unavailable', 'the keyspace is closed until shardctl keyspace import ends'),
   restoring: ownError('unavailable', 'the keyspace is closed until shardctl restore ends'),
   // Only a loader gets these two.

@@ -75,11 +75,13 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   // Starts the checks of `headersTimeout`, which a server begins when it listens.
   gateway.emit('listening')
   const stopReports = startReports(hub)
+  const stopTrimming = every(REPORT_MS, () => hub.bodies.trim())
   return {
     port: (server.address() as AddressInfo).port,
     async stop() {
       server.close()
       stopReports()
+      stopTrimming()
       hub.close()
       // The library does not wait for the gateway's calls.
       const isIdle = (): boolean => [...byPeer.values()].every(({ open }) => open === 0)

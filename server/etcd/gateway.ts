@@ -149,7 +149,7 @@ function requestOf({ request }: Method, text: string): unknown {
 async function serve(method: Method, visit: Visit, bindings: HttpBindings): Promise<Response> {
   const { incoming, outgoing } = bindings
   if (method.type === 'stream') return serveStream(method, visit, bindings)
-  const text = await bodyOf(incoming)
+  const text = await bodyOf(incoming, visit.hub)
   const response = await runUnary(method, visit, () => requestOf(method, text), text.length)
   const chunks = counted(visit, chunked(encodeJson(method.response, response as never)))
   const first = chunks.next().value ?? Buffer.alloc(0)
@@ -164,16 +164,21 @@ async function serve(method: Method, visit: Visit, bindings: HttpBindings): Prom
 }
 
 /** What follows the limit is read and dropped, since a reset could swallow the response. */
-function bodyOf(incoming: IncomingMessage): Promise<string> {
+function bodyOf(incoming: IncomingMessage, { bodies }: Hub): Promise<string> {
   return new Promise((resolve, reject) => {
-    const chunks: Buffer[] = []
+    let chunks: Buffer[] | null = []
     let bytes = 0
+    const refuse = (error: EtcdError): void => {
+      chunks = null
+      reject(error)
+    }
+    bodies.track(incoming, () => refuse(ERRORS.unfinished))
     incoming.on('data', (chunk: Buffer) => {
       bytes += chunk.length
-      if (bytes > BODY_BYTES_MAX) reject(ERRORS.tooLarge)
-      else chunks.push(chunk)
+      if (bytes > BODY_BYTES_MAX) refuse(ERRORS.tooLarge)
+      else chunks?.push(chunk)
     })
-    incoming.on('end', () => resolve(Buffer.concat(chunks).toString()))
+    incoming.on('end', () => resolve(Buffer.concat(chunks ?? []).toString()))
     for (const event of ['error', 'aborted']) incoming.on(event, () => reject(ERRORS.stopped))
   })
 }

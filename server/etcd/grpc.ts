@@ -3,6 +3,7 @@
 
 import type { EventEmitter } from 'node:events'
 import {
+  constants,
   type Http2Server,
   Http2ServerRequest,
   Http2ServerResponse,
@@ -48,6 +49,8 @@ const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 100_000 }
 /** A client has this long to acknowledge a ping. */
 export const PING_MS = 60_000
 
+const UNARY_PATHS = new Set(METHODS.filter(({ type }) => type === 'unary').map(({ path }) => path))
+
 const unchanged = (bytes: Buffer): Buffer => bytes
 
 /** `gateway` gets a `request` event for each request that is not gRPC. */
@@ -79,7 +82,7 @@ export function createGrpcServer(
   }
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
   const servers: Map<Http2Server, unknown> = Reflect.get(server, 'http2Servers')
-  for (const http2 of servers.keys()) routeStreams(http2.on('session', endWhenSilent), gateway)
+  for (const http2 of servers.keys()) routeStreams(http2.on('session', endWhenSilent), gateway, hub)
   return {
     inject: socket => injector.injectConnection(socket),
     stop: graceMs =>
@@ -90,7 +93,7 @@ export function createGrpcServer(
   }
 }
 
-function routeStreams(http2: Http2Server, gateway: EventEmitter): void {
+function routeStreams(http2: Http2Server, gateway: EventEmitter, { bodies }: Hub): void {
   const listeners = http2.listeners('stream')
   http2.removeAllListeners('stream')
   http2.on('stream', (stream, headers, flags, raw: string[] = []) => {
@@ -99,6 +102,12 @@ function routeStreams(http2: Http2Server, gateway: EventEmitter): void {
     if (stream.destroyed || stream.closed) return
     if (headers['content-type']?.startsWith('application/grpc')) {
       for (const listener of listeners) Reflect.apply(listener, http2, [stream, headers, flags])
+      if (!UNARY_PATHS.has(headers[':path'] ?? '')) return
+      bodies.track(stream, () => {
+        // gRPC's clients report this code as ResourceExhausted.
+        stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
+        stream.destroy()
+      })
     } else if (headers[':method'] === 'CONNECT') {
       stream.respond({ ':status': 405 }, { endStream: true })
     } else {

@@ -6,13 +6,14 @@ import type { Link } from '../client/keyspaces/link.ts'
 import { describe } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
 import type { Grant, KeyspaceName, Tokens } from './access.ts'
+import { Bodies } from './bodies.ts'
 import { Counts } from './counts.ts'
 import { ERRORS, type EtcdError, etcdErrorOf, ownError } from './errors.ts'
 import { idOf } from './members.ts'
 import { LEADERLESS_MS, type Outlet } from './stream.ts'
 import { Usage } from './usage.ts'
 import { Feed } from './watch/feed.ts'
-import { WATCHERS_MAX } from './watch/watch-stream.ts'
+import { type Room, TOKEN_WATCHERS_MAX, WATCHERS_MAX } from './watch/watch-stream.ts'
 
 export type HubOptions = {
   readonly link: Link
@@ -36,11 +37,13 @@ export class Hub {
   readonly options: HubOptions
   readonly counts = new Counts()
   readonly usage: Usage
-  readonly watcherRoom = { left: WATCHERS_MAX }
+  readonly bodies: Bodies
   readonly streams = new Set<Pick<Outlet<never>, 'end'>>()
   /** By keyspace id and token name. */
   private readonly clients = new Map<string, Granted>()
   private readonly feeds = new Map<number, Feed>()
+  private readonly watcherRoom = { left: WATCHERS_MAX }
+  private readonly tokenRooms = new Map<Grant['hash'], Room>()
   private readonly stopForgetting: (() => void) | null
   private health: Promise<boolean> | null = null
   private ownId: bigint | null = null
@@ -48,6 +51,7 @@ export class Hub {
   constructor(options: HubOptions) {
     this.options = options
     this.usage = new Usage(options.environment)
+    this.bodies = new Bodies(options.environment)
     const { tokens } = options
     this.stopForgetting = tokens === 'open' ? null : tokens.onChange(() => this.forgetEnded(tokens))
   }
@@ -91,6 +95,12 @@ export class Hub {
     return feed
   }
 
+  watcherRoomsOf({ hash }: Grant): readonly Room[] {
+    const own = this.tokenRooms.get(hash) ?? { left: TOKEN_WATCHERS_MAX }
+    this.tokenRooms.set(hash, own)
+    return [this.watcherRoom, own]
+  }
+
   /** Whether any keyspace responds. One group that is down must not take all fronts out of service. */
   isHealthy(): Promise<boolean> {
     const deadlineAt = this.options.environment.nowMs() + LEADERLESS_MS
@@ -128,6 +138,8 @@ export class Hub {
   private forgetEnded(tokens: Tokens): void {
     for (const [name, { hash }] of this.clients)
       if (hash !== null && tokens.byHash(hash) === undefined) this.clients.delete(name)
+    for (const hash of this.tokenRooms.keys())
+      if (hash !== null && tokens.byHash(hash) === undefined) this.tokenRooms.delete(hash)
     const used = this.usedIds()
     for (const id of this.feeds.keys()) if (!used.has(id)) this.feeds.delete(id)
   }

@@ -91,7 +91,8 @@ export function requiredGrant(visit: Visit): Grant {
 
 function scopeOf(visit: Visit): Scope {
   const { hub, context, ended } = visit
-  return { client: hub.clientOf(requiredGrant(visit)), context, ended }
+  const granted = requiredGrant(visit)
+  return { client: hub.clientOf(granted), context, ended, token: granted.hash }
 }
 
 function scoped<Request, Response>(
@@ -107,7 +108,7 @@ function openWatch(
   const { hub, needsLeader } = visit
   const granted = requiredGrant(visit)
   const keyspace = { client: hub.clientOf(granted, needsLeader), feed: hub.feedOf(granted) }
-  const shared = { room: hub.watcherRoom, toError: hub.toError }
+  const shared = { rooms: hub.watcherRoomsOf(granted), toError: hub.toError }
   const onFailure = (cause: Ending): void => hub.usage.onFailure(visit, 'Watch', cause)
   return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader, onFailure })
 }

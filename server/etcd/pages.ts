@@ -9,19 +9,43 @@ import type { KeyValue } from './wire/messages.ts'
 
 export type Collected = { readonly entries: readonly Entry[]; readonly count: number }
 
-/** The memory that the unfinished responses of one process may take. gRPC's own limit is 2 GiB. */
-export const RESPONSES_BYTES_MAX = 1024 ** 3
-/** Beyond that limit, ranges up to this size still get as much again. */
-const SMALL_BYTES = RESPONSES_BYTES_MAX / 100
+/** The memory that the unfinished responses of one process may take. */
+const RESPONSES_BYTES_MAX = 2 * 1024 ** 3
+/** The part of it that one token or feed may take. gRPC's own limit on a response is 2 GiB. */
+const HOLDER_BYTES_MAX = 1024 ** 3
+/** Beyond that part, ranges up to this size still get a quarter more. */
+export const SMALL_BYTES = HOLDER_BYTES_MAX / 100
 /** The memory of an entry beside its key and value. */
 const ENTRY_BYTES = 250
 
 const TOO_LARGE = ownError(
   'resourceExhausted',
-  'the responses in progress exceed 1 GiB: read the range in pages, with a limit',
+  'the responses in progress take too much memory: read the range in pages, with a limit',
 )
 
 let heldBytes = 0
+const heldBy = new Map<unknown, number>()
+
+/** The memory of one response, which counts for its holder: a token or a feed. */
+export class Holding {
+  bytes = 0
+  private readonly holder: unknown
+
+  constructor(holder: unknown) {
+    this.holder = holder
+  }
+
+  /** Returns whether the limits allow the new size. It counts in either case; 0 releases it. */
+  resize(bytes: number): boolean {
+    const own = (heldBy.get(this.holder) ?? 0) + bytes - this.bytes
+    heldBytes += bytes - this.bytes
+    this.bytes = bytes
+    if (own === 0) heldBy.delete(this.holder)
+    else heldBy.set(this.holder, own)
+    const ownMax = HOLDER_BYTES_MAX * (bytes > SMALL_BYTES ? 1 : 1.25)
+    return own <= ownMax && heldBytes <= RESPONSES_BYTES_MAX
+  }
+}
 
 /** `trim` may drop entries that the response will not need. The others count until the call ends. */
 export async function collect(
@@ -34,19 +58,15 @@ export async function collect(
   let entries: Entry[] = []
   let count = 0
   let taken = 0
-  let bytes = 0
-  const release = (): void => {
-    heldBytes -= bytes
-  }
+  const held = new Holding(scope.token)
+  const release = (): void => void held.resize(0)
   try {
     for (let page = first; ; ) {
-      const before = bytes
       for (const entry of page.entries) entries.push(entry)
       const { length } = entries
       entries = trim(entries)
-      bytes = entries.length < length ? sizeOf(entries) : bytes + sizeOf(page.entries)
-      heldBytes += bytes - before
-      if (heldBytes > RESPONSES_BYTES_MAX * (bytes > SMALL_BYTES ? 1 : 2)) throw TOO_LARGE
+      const bytes = entries.length < length ? sizeOf(entries) : held.bytes + sizeOf(page.entries)
+      if (!held.resize(bytes)) throw TOO_LARGE
       count += page.count
       taken += page.entries.length
       if (page.next === null) break

@@ -11,6 +11,8 @@ export type Scope = {
   readonly context: CallContext
   /** Resolves once the response has left this process, or its client has gone. */
   readonly ended?: () => Promise<void>
+  /** The hash of the token against whose limit the response counts. */
+  readonly token?: string | null
 }
 
 const POLL_MS = 20

@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const CORE = 'test/server/shardkv/keyspaces/keyspaces.test.ts'
 const FRONT = 'test/server/etcd/front.test.ts'
+const SCRIPTED = 'test/server/etcd/scripted.test.ts'
 const KEYSPACES = 'server/shardkv/keyspaces'
 
 export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
@@ -83,5 +84,12 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
     find: 'freed.isSpent',
     replace: 'false',
     by: { file: CORE, test: 'the large values that a read passes' },
+  },
+  {
+    name: 'feed-reads-any-revision-whole',
+    file: 'server/etcd/watch/feed.ts',
+    find: 'held.bytes > SMALL_BYTES',
+    replace: 'false',
+    by: { file: SCRIPTED, test: 'a revision beyond the limit on responses' },
   },
 ]

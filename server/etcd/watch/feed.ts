@@ -8,9 +8,9 @@ import { Fifo } from '../../base/fifo.ts'
 import type { KeyspaceClient } from '../../client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import type { ChangesCall, Span } from '../../shardkv/keyspaces/calls.ts'
-import type { ResultOf } from '../../shardkv/keyspaces/results.ts'
+import { Holding, SMALL_BYTES, sizeOf } from '../pages.ts'
 import { LEADERLESS_MS } from '../stream.ts'
-import { SharedChange, type Watcher } from './watcher.ts'
+import { SharedChange, type Unreadable, type Watcher } from './watcher.ts'
 
 /** The changes of whole revisions, up to `through`. `current` is the keyspace's revision. */
 type Revisions = {
@@ -19,7 +19,10 @@ type Revisions = {
   readonly through: number
   readonly current: number
 }
-type Read = Revisions | ResultOf<'failed'> | { readonly type: 'unavailable' }
+type Read =
+  | Revisions
+  | (Unreadable & { readonly type: 'failed' })
+  | { readonly type: 'unavailable' }
 type Query = Span & Pick<ChangesCall, 'wantsPrevious' | 'waitMs'>
 
 const POLL_WAIT_MS = 5_000
@@ -96,7 +99,12 @@ export class Feed {
       // After a failure the poll does not wait, so that it shows whether the group is there.
       for (let waitMs = POLL_WAIT_MS; this.live.size > 0; ) {
         const query = { from: '', to: '', wantsPrevious: this.wantingPrevious > 0, waitMs }
-        const read = await this.read(query, this.revision + 1)
+        let read = await this.read(query, this.revision + 1)
+        if (read.type === 'failed' && read.failure === 'revisionTooLarge' && query.wantsPrevious) {
+          // The watchers that want some of these previous values then read their own.
+          query.wantsPrevious = false
+          read = await this.read(query, this.revision + 1)
+        }
         if (read.type === 'revisions') this.dispatch(read, query.wantsPrevious)
         // Each watcher finds out for itself whether the failure ends it.
         else if (read.type === 'failed') for (const one of [...this.live]) this.fallBehind(one)
@@ -175,8 +183,13 @@ export class Feed {
     }
   }
 
+  private read(query: Query, from: number): Promise<Read> {
+    const held = new Holding(this)
+    return this.readPages(query, from, held).finally(() => held.resize(0))
+  }
+
   /** Reads pages from revision `from` on, until they hold a whole revision or reach the end. */
-  private async read(query: Query, from: number): Promise<Read> {
+  private async readPages(query: Query, from: number, held: Holding): Promise<Read> {
     const { client } = this
     const changes: SharedChange[] = []
     for (let start = { revision: from, sub: 0 }; ; ) {
@@ -195,6 +208,11 @@ export class Feed {
       // A deposed leader may not have the revision that another has begun to return.
       if (through < from && !isPartial) return { type: 'revisions', changes: [], through, current }
       if (!isPartial) return { type: 'revisions', changes, through, current }
+      const entries = result.changes.flatMap(({ entry, previous }) =>
+        previous ? [entry, previous] : [entry],
+      )
+      if (!held.resize(held.bytes + sizeOf(entries)) && held.bytes > SMALL_BYTES)
+        return { type: 'failed', failure: 'revisionTooLarge', compacted: from + 1 }
       start = next
     }
   }

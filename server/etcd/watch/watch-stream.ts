@@ -13,20 +13,24 @@ import type { WatchCreate, WatchRequest, WatchResponse } from '../wire/messages.
 import type { Feed } from './feed.ts'
 import { type Owner, type Unreadable, Watcher } from './watcher.ts'
 
+export type Room = { left: number }
+
 export type WatchStreamOptions = {
   readonly client: Scope['client']
   readonly feed: Feed
   readonly outlet: Outlet<Sent<WatchResponse>>
   /** The client wants the stream ended if the group cannot be reached. */
   readonly needsLeader: boolean
-  /** How many more watchers the process takes. */
-  readonly room: { left: number }
+  /** How many more watchers the process takes, and how many of the client's token. */
+  readonly rooms: readonly Room[]
   readonly toError: (error: unknown) => EtcdError
   /** Counts a watcher that was refused, or has ended without being asked to. */
   readonly onFailure: (cause: Ending) => void
 }
 
 export const WATCHERS_MAX = 100_000
+/** One token leaves room for the others. */
+export const TOKEN_WATCHERS_MAX = WATCHERS_MAX / 2
 /** How often a quiet watcher that asked for it is told the revision. */
 export const PROGRESS_MS = 5_000
 /** The id of a response that is about no watcher, or about all. */
@@ -73,7 +77,9 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
       return this.send({ ...ended, compact_revision: compacted })
     }
     this.options.onFailure(endingOf(ERRORS[failure]))
-    this.send({ ...ended, cancel_reason: ERRORS[failure].message })
+    // Only a compaction makes clients list again. Otherwise they would ask for the same revision.
+    const skip = failure === 'revisionTooLarge' && { compact_revision: compacted }
+    this.send({ ...ended, ...skip, cancel_reason: ERRORS[failure].message })
   }
 
   fail(error: unknown): void {
@@ -140,7 +146,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     const start = request.start_revision || revision + 1
     const watcher = new Watcher(this, request, { id, next: Math.max(0, start), compacted })
     this.watchers.set(id, watcher)
-    this.options.room.left -= 1
+    for (const room of this.options.rooms) room.left -= 1
     this.send({ header, watch_id: id, created: true })
     if (start < compacted) return this.end(watcher, { failure: 'compacted', compacted }, false)
     this.options.feed.add(watcher, revision)
@@ -151,7 +157,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     if (end !== '' && end !== '\0' && key >= end) return 'mvcc: watcher range is empty'
     if (id !== 0n && this.watchers.has(id))
       return 'mvcc: duplicate watch ID provided on the WatchStream'
-    return this.options.room.left > 0 ? null : NO_ROOM
+    return this.options.rooms.every(({ left }) => left > 0) ? null : NO_ROOM
   }
 
   private freeId(): bigint {
@@ -170,7 +176,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   private drop(watcher: Watcher): void {
     this.options.feed.remove(watcher)
     this.watchers.delete(watcher.id)
-    this.options.room.left += 1
+    for (const room of this.options.rooms) room.left += 1
   }
 
   private wantProgress({ revision }: Status): void {

@@ -3,7 +3,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../../base/limits.ts'
 import { BOUND_BYTES_MAX, isInSpan, type Span } from '../../shardkv/keyspaces/calls.ts'
-import type { Change, ResultOf } from '../../shardkv/keyspaces/results.ts'
+import type { Change, Failure } from '../../shardkv/keyspaces/results.ts'
 import { keyValueOf } from '../pages.ts'
 import { spanOf } from '../requests.ts'
 import type { Sent } from '../wire/descriptor.ts'
@@ -42,7 +42,11 @@ export class SharedChange {
   }
 }
 
-export type Unreadable = Pick<ResultOf<'failed'>, 'failure' | 'compacted'>
+export type Unreadable = {
+  readonly failure: Failure | 'revisionTooLarge'
+  /** The first revision from which a watch can go on. */
+  readonly compacted: number
+}
 
 /** What a watcher needs of its stream. */
 export type Owner = {

@@ -2,21 +2,25 @@
 
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
+import { connect as connectHttp2, constants } from 'node:http2'
 import { connect } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { BODY_TIMEOUT_MS } from '../../../server/base/limits.ts'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { grantOf } from '../../../server/etcd/access.ts'
 import { startFront } from '../../../server/etcd/front.ts'
 import { Hub } from '../../../server/etcd/hub.ts'
+import { METHODS } from '../../../server/etcd/methods.ts'
 import { LEADERLESS_MS } from '../../../server/etcd/stream.ts'
 import { OPEN_CALLS_MAX } from '../../../server/etcd/visits.ts'
 import { WatchStream } from '../../../server/etcd/watch/watch-stream.ts'
 import { WATCH_CREATE } from '../../../server/etcd/wire/messages.ts'
 import { frontReportForm } from '../../../server/http/clients/front-reports.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
+import { BODIES_BYTES_MAX } from '../../../server/http/gate/bounds.ts'
 import { BOUND_BYTES_MAX, decodeCalls } from '../../../server/shardkv/keyspaces/calls.ts'
 import { decode } from '../../../server/shardkv/keyspaces/form.ts'
 import { GrpcClient } from '../../support/etcd/grpc-client.ts'
@@ -72,8 +76,8 @@ async function start(script, tokens = tokensOf({ app: 1 })) {
   etcd.metadata.set('token', 'app')
   closing.push(() => etcd.close(), front.stop)
   /** Resolves to the response, of which it reads nothing. */
-  const post = async (path: string, body: object): Promise<IncomingMessage> => {
-    const options = { method: 'POST', headers: { authorization: 'app' }, agent: false }
+  const post = async (path: string, body: object, token = 'app'): Promise<IncomingMessage> => {
+    const options = { method: 'POST', headers: { authorization: token }, agent: false }
     const sent = request(`${url}/v3/${path}`, options).end(JSON.stringify(body))
     closing.unshift(() => sent.on('error', () => {}).destroy())
     return (await once(sent, 'response'))[0]
@@ -137,6 +141,138 @@ test('a response counts while its client does not read it, and small ones have a
   mib = 900
   unread.destroy()
   await until('it is released', async () => (await post('kv/range', range)).statusCode === 200)
+})
+
+test('a token whose clients do not read leaves room for the responses of others', async () => {
+  let mib = 10
+  const { post } = await start(call => rangesOf(mib)(call), tokensOf({ app: 1, b: 2, c: 3 }))
+  const range = { key: btoa('a'), range_end: btoa('z') }
+  const success = Array(100).fill({ request_range: range })
+  assert.is((await post('kv/txn', { success })).statusCode, 200)
+  assert.is((await post('kv/txn', { success })).statusCode, 429)
+  mib = 700
+  assert.is((await post('kv/range', range, 'b')).statusCode, 200)
+  assert.is((await post('kv/range', range, 'c')).statusCode, 429)
+})
+
+test('a token gets half of the watchers of a front', async () => {
+  const link = ({ calls, isLongPoll }) =>
+    isLongPoll ? new Promise(() => {}) : decodeCalls(calls).map(() => STATUS)
+  const tokens = tokensOf({ app: 1, b: 2, c: 3 })
+  const hub = new Hub({ link, environment: REAL_ENVIRONMENT, tokens, members: () => [] })
+  const { open } = METHODS.find(({ path }) => path.endsWith('/Watch'))
+  const create_request = { ...WATCH_CREATE.create(), key: 'a' }
+  const watch = async (password: string, count: number) => {
+    const responses = []
+    const outlet = { send: response => responses.push(response) }
+    const stream = open({ hub, connection: { hashed: null }, password }, outlet)
+    for (let left = count; left > 0; left--) stream.onRequest({ create_request })
+    await until('the responses', () => responses.length === count)
+    return { stream, created: responses.filter(({ canceled }) => !canceled).length }
+  }
+  const fill = async (password: string) => {
+    for (let round = 0; round < 4; round++) await watch(password, 10_000)
+    const last = await watch(password, 10_000)
+    assert.equal([last.created, (await watch(password, 1)).created], [10_000, 0])
+    return last.stream
+  }
+  const stream = await fill('app')
+  await fill('b')
+  assert.is((await watch('c', 1)).created, 0)
+  stream.close()
+  for (const password of ['c', 'app']) assert.is((await watch(password, 1)).created, 1)
+})
+
+test('a revision beyond the limit on responses ends only the watchers that need all of it', async () => {
+  const keys = 1_500
+  let loadedMax = 0
+  let commit = null
+  const committed = new Promise(resolve => (commit = resolve))
+  const { etcd } = await start(async ({ type, start, from, to, wantsPrevious }) => {
+    if (type === 'status') return STATUS
+    await (start.revision === 11 ? committed : new Promise(() => {}))
+    const changes = Array.from({ length: 100 }, (_, at) => `k${start.sub + at}`)
+      .filter(key => key >= from && (to === '' || key < to))
+      .map(key => ({
+        entry: { ...entryOf(key, 11), value: Buffer.alloc(0), version: 0 },
+        previous: wantsPrevious ? entryOf(key) : null,
+      }))
+    const sub = start.sub + 100
+    if (wantsPrevious && to === '') loadedMax = Math.max(loadedMax, sub)
+    const next = sub < keys ? { revision: 11, sub } : { revision: 12, sub: 0 }
+    return { type: 'changes', revision: 11, changes, next }
+  })
+  const all = { key: 'k', range_end: 'l' }
+  const [one, plain, whole] = [0, 1, 2].map(() => etcd.stream('Watch'))
+  // The first watcher decides whether the first poll asks for previous values.
+  await one.ask({ create_request: { key: 'k7', prev_kv: true } })
+  await plain.ask({ create_request: all })
+  commit()
+  await until('the events', () => plain.events().length === keys && one.events().length === 1)
+  assert.is(one.events()[0].prev_kv.value.length, MIB.length)
+  assert.ok(loadedMax > 0 && loadedMax < keys, `the feed has loaded ${loadedMax} MiB`)
+  await whole.ask({ create_request: { ...all, prev_kv: true, start_revision: 11 } })
+  await until('the watcher ends', () => whole.responses.length === 2)
+  assert.is(whole.responses[1].compact_revision, 12)
+  assert.match(whole.responses[1].cancel_reason, 'too large')
+})
+
+/** Begins a put in each form, without credentials, and ends none. Returns what has become of them. */
+async function stuckPuts(url: string) {
+  const ends = []
+  const session = connectHttp2(url)
+  const plain = request(`${url}/v3/kv/put`, { method: 'POST', agent: false }).on('error', () => {})
+  closing.unshift(() => [session, plain].map(one => one.destroy()))
+  plain.on('response', ({ statusCode }) => (ends[0] = statusCode))
+  await new Promise(resolve => plain.write('{"key":', resolve))
+  const overHttp2 = session.request({ ':method': 'POST', ':path': '/v3/kv/put' })
+  overHttp2.on('response', headers => (ends[1] = headers[':status'])).write('{"key":')
+  const grpc = { ':path': '/etcdserverpb.KV/Put', 'content-type': 'application/grpc' }
+  // No message, a part of one, and a whole one.
+  for (const [index, hex] of ['', '00000000030a', '00000000030a0161'].entries()) {
+    const call = session.request({ ':method': 'POST', ...grpc })
+    call.on('error', () => (ends[2 + index] = call.rstCode)).write(Buffer.from(hex, 'hex'))
+  }
+  await json(session.request({ ':path': '/version' }))
+  return ends
+}
+
+const REFUSED = [429, 429, ...Array(3).fill(constants.NGHTTP2_ENHANCE_YOUR_CALM)]
+
+test('a call whose request stays unfinished is refused in time, and a stream is not', async () => {
+  const calls = []
+  const { url, etcd } = await start(({ type }) => {
+    calls.push(type)
+    return { type: 'lease', revision: 10, seconds: 5 }
+  }, 'open')
+  const renewals = etcd.stream('LeaseKeepAlive')
+  await renewals.ask({ ID: 1n })
+  const ends = await stuckPuts(url)
+  const { nowMs } = REAL_ENVIRONMENT
+  closing.push(() => Object.assign(REAL_ENVIRONMENT, { nowMs }))
+  REAL_ENVIRONMENT.nowMs = () => nowMs() + BODY_TIMEOUT_MS
+  await until('all are refused', () => ends.filter(Boolean).length === REFUSED.length)
+  assert.equal(ends, REFUSED)
+  assert.is((await renewals.ask({ ID: 1n })).TTL, 5)
+  assert.equal(calls, ['renew', 'renew'])
+})
+
+test('beyond their total size the oldest unfinished requests are refused, and new calls run', async () => {
+  const { url, etcd } = await start(() => done(null))
+  const ends = await stuckPuts(url)
+  const body = Buffer.alloc(2 * MIB.length)
+  const refused = []
+  for (let index = 0; index < BODIES_BYTES_MAX / body.length; index++) {
+    const sent = request(`${url}/v3/kv/put`, { method: 'POST', agent: false })
+    closing.unshift(() => sent.on('error', () => {}).destroy())
+    sent.on('response', () => refused.push(index))
+    await new Promise(resolve => sent.write(body, resolve))
+  }
+  await until('the oldest are refused', () => ends.filter(Boolean).length === REFUSED.length)
+  assert.equal(ends, REFUSED)
+  assert.is((await etcd.put('a', MIB)).header.revision, 10)
+  await until('one more is refused', () => refused.length > 0)
+  assert.equal(refused, [0])
 })
 
 test('a stop waits for a JSON call in progress', async () => {
@@ -211,7 +347,7 @@ test('a watcher keeps only as much of its request as can matter', async () => {
     client: { call: async () => STATUS },
     feed: { add: watcher => added.push(watcher) },
     outlet: { send: () => {} },
-    room: { left: 1 },
+    rooms: [{ left: 1 }],
   })
   const span = { key: 'a'.repeat(500_000), range_end: 'b'.repeat(500_000) }
   const filters = Array.from({ length: 40_000 }, (_, index) => index + 1)

@@ -74,7 +74,7 @@ export class Watching {
       ...front.of(this.id),
       outlet,
       needsLeader: random.chance(0.3),
-      room: { left: subscriptions.length },
+      rooms: [{ left: subscriptions.length }],
       toError: error => etcdErrorOf(error) ?? clients.fail(error),
       onFailure: () => undefined,
     })
