@@ -240,8 +240,7 @@ class Chains {
     const write: CaptureOptions['write'] = async records => {
       if (!run.hasCut) onScan(capture)
       this.hasProgress ||= capture.counts.scannedKeys > 0
-      const written = contents.write(file, records, capture.hasKeyspaces)
-      await Promise.all([written, confirm(capture.restarts)])
+      await Promise.all([contents.write(file, records), confirm(capture.restarts)])
     }
     const capture: Capture = new Capture({ ...this.options, config, port, write })
     const refreshTokens = this.tokenReader(run)

@@ -66,8 +66,8 @@ export type BackupRecord =
   | { readonly type: 'tokens'; readonly tokens: TokenList }
 
 /**
- * The last two are for the rows of keyspaces. A file of format 1 has them if the first keyspace came
- * while it was written. An older release then refuses these kinds, and takes no row for a native key.
+ * The last two are for the rows of keyspaces. A release without keyspaces refuses these kinds, where
+ * it would take a row for a native key.
  */
 const KINDS = ['put', 'delete', 'rescan', 'tokens', 'put', 'delete'] as const
 

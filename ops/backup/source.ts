@@ -42,13 +42,8 @@ export class Contents {
     if (JSON.stringify(merged) !== JSON.stringify(this.tokens)) this.tokens = merged
   }
 
-  /** `hasKeyspaces`: the cluster has some, whose rows may follow. */
-  write(
-    file: BackupWriter,
-    records: readonly BackupRecord[],
-    hasKeyspaces: boolean,
-  ): Promise<void> {
-    file.hasKeyspaces ||= hasKeyspaces || !this.tokens.entries.every(isNative)
+  write(file: BackupWriter, records: readonly BackupRecord[]): Promise<void> {
+    file.hasKeyspaces ||= !this.tokens.entries.every(isNative)
     for (const { type } of records) if (type === 'put') this.puts += 1
     return file.write(records)
   }

@@ -62,8 +62,6 @@ export class Capture {
    * group's log is not the one that it was reading.
    */
   restarts = 0
-  /** Whether any group has reported keyspaces. */
-  hasKeyspaces = false
   private readonly options: CaptureOptions
   private readonly surveyor: Surveyor
   private readonly copies = new ShardCopies()
@@ -180,7 +178,6 @@ export class Capture {
     if (survey.obstacle !== null) this.recordsAtCut = -1
     for (const [group, report] of survey.reports) {
       group.reportedSlot = report.slot
-      this.hasKeyspaces ||= report.hasKeyspaces === true
       if (group.epoch === report.epoch) continue
       this.copies.dropAllOf(group.gid)
       this.recordsAtCut = -1

@@ -49,7 +49,7 @@ async function writeFile(job: BackupJob, path: string): Promise<number> {
     port: source.portWith(signal),
     write: records => {
       source.onScan(capture)
-      return contents.write(file, records, capture.hasKeyspaces)
+      return contents.write(file, records)
     },
   })
   try {

@@ -4,12 +4,9 @@
 // an instant at which all groups had the state that their releases report.
 
 import { assert } from '../../base/assert.ts'
-import { CATALOG_ID, DEFAULT_KEYSPACE, rowPrefix } from '../../base/keyspace-rows.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import type { StoreReader } from '../../base/store.ts'
 import type { ConfigTracker } from '../config/tracker.ts'
-import { HEADER } from '../keyspaces/rows.ts'
-import { dataKey } from '../layout.ts'
 import type { PacedRequests } from '../paced-requests.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -111,15 +108,15 @@ export class Backups {
     context: Context,
   ): BackupResult {
     assert(this.changedAt <= this.state.slot, 'a cut knows only applied changes', this.changedAt)
-    if (op === 'track') return { type: 'tracked', report: this.report(store, context) }
+    if (op === 'track') return { type: 'tracked', report: this.report(context) }
     if (op === 'fence') return { type: 'fenced', slot: this.state.slot }
     if (this.changedAt > fenceSlot) return refused('resumed writes before the cut was complete')
     const open = openTransactions(this.state, store, context.now.micros)
     if (open === null) return refused(`has over ${LOCKED_BYTES_MAX >> 20} MiB of locked writes`)
-    return { type: 'released', report: this.report(store, context), ...open }
+    return { type: 'released', report: this.report(context), ...open }
   }
 
-  private report(store: StoreReader, context: Context): GroupReport {
+  private report(context: Context): GroupReport {
     const { state } = this
     const gids = new Set([state.gid, ...[...state.moving].map(shard => state.shard(shard).gid)])
     return {
@@ -129,15 +126,7 @@ export class Backups {
       shardCount: state.config?.shards.length ?? 0,
       shards: encodeShardTable(state, context.now.micros),
       peers: [...state.servers].filter(([gid]) => gids.has(gid)),
-      ...(this.hasKeyspaces(store) && { hasKeyspaces: true }),
     }
-  }
-
-  private hasKeyspaces(store: StoreReader): boolean {
-    return [CATALOG_ID, DEFAULT_KEYSPACE.id].some(id => {
-      const row = rowPrefix(id) + HEADER
-      return store.get(dataKey(this.state.shardOfKey(row) ?? 0, row)) !== undefined
-    })
   }
 
   private epoch({ life }: Context): string {

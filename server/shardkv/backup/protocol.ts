@@ -7,12 +7,10 @@ import { MESSAGE_TEXT_MAX } from '../../base/limits.ts'
 import {
   byteString,
   bytes,
-  flag,
   integer,
   list,
   nullable,
   object,
-  optional,
   pair,
   type Schema,
   text,
@@ -91,11 +89,6 @@ export type GroupReport = {
   readonly shards: Uint8Array
   /** gid and URLs of this group, and of those that it exchanges shards with. */
   readonly peers: readonly (readonly [number, readonly string[]])[]
-  /**
-   * Set if the group has rows of the catalog or of `default`, as one does once any keyspace is used.
-   * An older shardctl refuses this field, and so makes no backup in which rows pass for native keys.
-   */
-  readonly hasKeyspaces?: boolean
 }
 
 /** What a key becomes if the transaction that has locked it commits. A null value deletes it. */
@@ -187,7 +180,6 @@ const report = object<GroupReport>({
   shardCount: uint,
   shards: bytes,
   peers: many(pair(uint, many(words))),
-  hasKeyspaces: optional(flag),
 })
 
 const lockedWrite = object<LockedWrite>({

@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { generateIdentity, identityToRecipient } from 'age-encryption'
 import { suite } from 'uvu'
 import { chainsIn } from '../../../ops/backup/folder.ts'
@@ -14,7 +16,7 @@ import { ByteWriter } from '../../../server/base/bytes.ts'
 import { ROW_LIMITS, rowPrefix } from '../../../server/base/keyspace-rows.ts'
 import { KEYSPACE_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
 import { ShardmasterClient } from '../../../server/client/clerk.ts'
-import { BACKUP_PATH, backupStep } from '../../../server/shardkv/backup/protocol.ts'
+import { backupStep } from '../../../server/shardkv/backup/protocol.ts'
 import { decode, encode } from '../../../server/shardkv/keyspaces/form.ts'
 import { headerForm } from '../../../server/shardkv/keyspaces/header.ts'
 import { leaseForm, leaseKey } from '../../../server/shardkv/keyspaces/rows.ts'
@@ -30,7 +32,7 @@ import {
   startCluster,
   txnOf,
 } from '../../support/keyspace-calls.ts'
-import { importRelease } from '../../support/releases/releases.ts'
+import { importRelease, releaseRoot } from '../../support/releases/releases.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('backup and restore of keyspaces')
@@ -141,29 +143,34 @@ test('a cluster counts as empty once its keyspaces are deleted, and keeps nothin
   assert.ok((await keyspace.call(STATUS)).revision > late.revision)
 })
 
-test('the last release neither reads nor makes a backup with keyspaces, and says why', async () => {
+test('the last release backs up a cluster with keyspaces, and this one restores them', async () => {
+  const old = await start(1, { shards: 2 })
+  const keyspace = keyspaceOf(old.clerk)
+  await old.clerk.put('native', 'v')
+  await old.ctl(['keyspace', 'credentials', 'default'])
+  await keyspace.call(txnOf(putOp('\xff', 'x')))
+  await keyspace.call(txnOf(putOp('\xfe'.repeat(1024), randomBytes(KEYSPACE_REQUEST_BYTES_MAX))))
+  const file = join(folder, 'by-release.backup')
+  const shardctl = join(releaseRoot('a3bfd334'), 'dist/ops/shardctl.js')
+  await promisify(execFile)(process.execPath, [shardctl, 'backup', file], { env: old.env })
+  const fresh = await start(1, { shards: 3 })
+  await fresh.ctl(['restore', file])
+  assert.deepEqual(await entriesIn(keyspaceOf(fresh.clerk)), await entriesIn(keyspace))
+  assert.equal(await fresh.ctl(['get', 'native']), 'v')
+})
+
+test('the last release asks for a newer one to read a backup with keyspaces', async () => {
   const released = await importRelease('a3bfd334', 'ops/backup/snapshot.js')
-  const { decodeResult } = await importRelease('a3bfd334', 'server/shardkv/backup/protocol.js')
-  const { cluster, clerk, ctl } = await start(1, { shards: 2 })
-  const { groups, token } = cluster.access
-  const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
-  const track = async () => {
-    const body = JSON.stringify({ gid: 1, step: { op: 'track' } })
-    const response = await fetch(groups[1][0] + BACKUP_PATH, { method: 'POST', headers, body })
-    return decodeResult(Buffer.from(await response.arrayBuffer())).type
-  }
+  const { clerk, ctl } = await start(1, { shards: 2 })
   const file = join(folder, 'released.backup')
-  // These fill the file's first block, and come before any row.
-  for (const key of 'abcdefgh') await clerk.put(key, 'x'.repeat(300_000))
+  await clerk.put('a', 'x')
   await ctl(['backup', file])
-  assert.deepEqual([(await released.openSnapshot(file)).isEmpty, await track()], [false, 'tracked'])
+  assert.equal((await released.openSnapshot(file)).isEmpty, false)
 
   const tooNew = { code: 'backup-too-new', message: /format 2.*use a newer shardctl/ }
   await keyspaceOf(clerk).call(txnOf(putOp('a', '')))
   await ctl(['backup', file])
   await assert.rejects(released.openSnapshot(file), tooNew)
-  await assert.rejects(track(), /unknown field/)
-  await assert.rejects(released.openSnapshot(await writeBackup(file, [row('h')])), tooNew)
   assert.ok((await openSnapshot(file)).hasKeyspaces)
 
   const other = await start(1, { shards: 2 })
