@@ -10,6 +10,8 @@ import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { Writers } from '../../support/cluster/writers.ts'
+import { GrpcClient } from '../../support/etcd/grpc-client.ts'
+import { hasEtcd, startRealEtcd } from '../../support/etcd/real-etcd.ts'
 import { isInstalled, PROXIES } from '../../support/http/web-proxies.ts'
 import { HIDINGS, HiddenAddresses } from '../../support/network/hidden-addresses.ts'
 import { type LoadBalancer, loadBalancer } from '../../support/network/load-balancer.ts'
@@ -94,6 +96,19 @@ test('keys, streams and large bodies pass, however the nodes are hidden', async 
   }
 })
 
+test('a keyspace is imported', async () => {
+  if (!hasEtcd('an import through one address')) return void used.add('keyspace import')
+  const { url, stop } = await startRealEtcd()
+  const etcd = new GrpcClient(url)
+  try {
+    await etcd.call('Put', { key: 'k', value: Buffer.from('1') })
+    await check([[`keyspace import moved --from ${url} --idle-for 0`, /^imported 1 key/]])
+  } finally {
+    etcd.close()
+    await stop()
+  }
+})
+
 test('every command works', async () => {
   const [machine, spare] = [cluster.host(1), cluster.url(1, 9)]
   await check([
@@ -106,6 +121,8 @@ test('every command works', async () => {
     ...['machines', 'repair status', 'repair pause', 'repair resume', 'repair after 10min'],
     ...['balancer on', 'balancer status', 'balancer off', 'top', 'clients', 'network'],
     ...['token create t --role reader', 'token list', 'token revoke t', 'targets t.json'],
+    ...['keyspace create s', 'keyspace set s --quota 8MB', 'keyspace credentials s'],
+    ...['keyspace list', 'keyspace delete s --yes'],
     ...['leader 1 --to 1/1', 'drain 1/1', 'drain 1/1 --undo', 'defrag 1/0', 'completion bash'],
     ...[`machine drain ${machine}`, `machine drain ${machine} --undo`, 'group add 2 --wait'],
     ...['plan move 0 2', 'move 0 2 --wait', 'plan leave 2'],
