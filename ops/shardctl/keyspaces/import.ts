@@ -31,7 +31,7 @@ export async function importEtcd(
 ): Promise<number> {
   const idleMs = microsOf(flags.idleFor, SECOND, '--idle-for must be seconds') / 1e3
   const etcd = new EtcdConnection(accessOf(withVariables(flags), session.timeoutMs))
-  const progress = new Progress(session)
+  const progress = new Progress(session, text => onNote(text))
   const onProgress = (text: string): void => progress.show(text)
   const onNote = (detail: string): void => {
     progress.clear()
