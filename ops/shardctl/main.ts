@@ -137,6 +137,8 @@ function usageMessage({ code, message }: CommanderError, args: readonly string[]
   if (code === 'commander.unknownOption' && command === 'lock')
     return `${words}; put -- before the command to run`
   if (code === 'commander.missingArgument' && command === 'lock') return `${words}; ${LOCK_USAGE}`
+  if (code === 'commander.missingMandatoryOptionValue')
+    return `${words}; see shardctl ${args.slice(0, 2).join(' ')} --help`
   const isValue = code === 'commander.unknownOption' && !command.startsWith('-')
   return `${words}; ${isValue ? DASH_HINT : 'see shardctl --help for usage'}`
 }
