@@ -1135,9 +1135,21 @@ groups:
         annotations:
           summary: "The keyspace {{ $labels.keyspace }} uses {{ $value | humanizePercentage }} of its quota"
           description: "It is over 90 % full, or will be full within an hour. A full keyspace refuses puts and new leases."
-          action: "Run shardctl keyspace set {{ $labels.keyspace }} with a higher --quota or a shorter --retention, or delete keys."
+          action: "Run shardctl keyspace set {{ $labels.keyspace }} with a higher --quota or a shorter --retention, or delete keys and then run etcdctl compact."
           panel: "shards-and-handoff: Keyspace quota in use"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasskeyspacefilling"
+      - alert: ShardglassKeyspaceClosed
+        expr: |
+          max by (cluster, keyspace) ((shardglass_keyspace_closed unless on (cluster, role, group, replica, instance) up == 0)) == 1
+        for: 1800s
+        labels:
+          severity: warning
+        annotations:
+          summary: "The keyspace {{ $labels.keyspace }} refuses clients, since its import or restore has not finished"
+          description: "It began over 30 minutes ago. Other keyspaces are not affected."
+          action: "Wait if it is running; otherwise run it again. shardctl keyspace list shows which of the two it is."
+          panel: "shards-and-handoff: Closed keyspaces"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglasskeyspaceclosed"
   - name: shardglass-checks
     rules:
       - alert: ShardglassAuditViolation

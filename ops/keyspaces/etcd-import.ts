@@ -57,7 +57,8 @@ export class EtcdImport {
 
   async run(): Promise<Imported> {
     const { loader, onProgress, onNote } = this.options
-    await loader.begin({ purpose: 'importing', replaces: false }, () => onProgress('clearing'))
+    const load = { purpose: 'importing', replaces: false, asOf: 0 } as const
+    await loader.begin(load, () => onProgress('clearing'))
     for (;;) {
       try {
         const revision = await this.follow(await this.pass())

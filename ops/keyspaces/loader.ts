@@ -63,7 +63,7 @@ export class Loader {
 
   /** Closes the keyspace, and waits until its rows are deleted. An earlier load's keys stay. */
   async begin(
-    load: { readonly purpose: LoadPurpose; readonly replaces: boolean },
+    load: { readonly purpose: LoadPurpose; readonly replaces: boolean; readonly asOf: number },
     onWait: (status: Status) => void,
   ): Promise<void> {
     const isWiped = ({ loading, isSweeping }: Status): boolean => loading === null || !isSweeping

@@ -16,7 +16,7 @@ import {
   positionIn,
 } from '../../server/shardkv/keyspaces/rows.ts'
 import { BackupError } from '../backup/frames.ts'
-import type { Snapshot } from '../backup/snapshot.ts'
+import { isoOf, type Snapshot } from '../backup/snapshot.ts'
 import { SortedEntries } from '../restore/sorted-entries.ts'
 import { RestoreError } from '../restore/target.ts'
 import type { Pages } from './differences.ts'
@@ -53,11 +53,11 @@ export class SavedKeyspace {
       const state = header === null ? 'has no data of' : 'is from after the deletion of'
       throw new RestoreError('conflict', `the backup ${state} the keyspace ${name}: ${EARLIER}`)
     }
-    if (header.load !== null)
-      throw new RestoreError(
-        'conflict',
-        `the backup was made while ${header.load.purpose} ${name}: ${EARLIER}`,
-      )
+    if (header.load !== null) {
+      const { purpose, asOf } = header.load
+      const advice = asOf === 0 ? EARLIER : `give --at ${isoOf(asOf)} to repeat that restore`
+      throw new RestoreError('conflict', `the backup was made while ${purpose} ${name}: ${advice}`)
+    }
     let lacksLease = false
     for await (const page of this.pages()) {
       for (const { key, value, lease } of page) {

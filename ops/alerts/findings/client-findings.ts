@@ -121,6 +121,9 @@ export function clientFailures(
           action: 'Give it a suitable token with shardctl token create, or stop it.',
         }),
       ...(cause === 'wrong-login' && { action: loginAdvice(token) }),
+      ...(cause === 'restoring' && {
+        action: 'Wait if the restore or import is running; otherwise run it again.',
+      }),
       ...(cause === 'quota-full' && {
         action: 'Find its keyspace with shardctl keyspace list, and raise the quota.',
       }),

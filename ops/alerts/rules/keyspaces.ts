@@ -1,4 +1,4 @@
-// The alert on a keyspace's quota.
+// The alerts on a keyspace that refuses its clients, or soon will.
 
 import type { Alert } from '../alert.ts'
 
@@ -20,12 +20,28 @@ export const KEYSPACE_ALERTS: readonly Alert[] = [
     description:
       'It is over 90 % full, or will be full within an hour. A full keyspace refuses puts and new leases.',
     action:
-      'Run shardctl keyspace set {{ $labels.keyspace }} with a higher --quota or a shorter --retention, or delete keys.',
+      'Run shardctl keyspace set {{ $labels.keyspace }} with a higher --quota or a shorter --retention, or delete keys and then run etcdctl compact.',
     explain: ({ series: { labels, value } }) =>
       value < 1
         ? {}
         : { text: `The keyspace ${labels.keyspace} is full, and refuses puts.`, impact: 'failing' },
     page: '/clients',
     panel: ['shards-and-handoff', 'Keyspace quota in use'],
+  },
+  {
+    name: 'ShardglassKeyspaceClosed',
+    expr: 'max by (cluster, keyspace) (shardglass_keyspace_closed) == 1',
+    forSeconds: 1_800,
+    findingSeconds: 0,
+    impact: 'failing',
+    kind: 'outage',
+    severity: 'warning',
+    summary:
+      'The keyspace {{ $labels.keyspace }} refuses clients, since its import or restore has not finished',
+    description: 'It began over 30 minutes ago. Other keyspaces are not affected.',
+    action:
+      'Wait if it is running; otherwise run it again. shardctl keyspace list shows which of the two it is.',
+    page: '/clients',
+    panel: ['shards-and-handoff', 'Closed keyspaces'],
   },
 ]

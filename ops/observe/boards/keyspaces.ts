@@ -43,6 +43,15 @@ export const KEYSPACES: Row = {
     },
     {
       ...PANEL,
+      title: 'Closed keyspaces',
+      question: 'Does an import or a restore keep clients out?',
+      description: 'At 1 until the command has finished, also if it was interrupted.',
+      unit: 'count',
+      alerts: ['ShardglassKeyspaceClosed'],
+      queries: [{ ...WRITTEN, expr: highest(selected('keyspace_closed')) }],
+    },
+    {
+      ...PANEL,
       title: 'Keyspace watch lag',
       question: 'Do etcd watchers keep up?',
       description: 'How long the slowest watcher has been behind. A compaction may end it.',

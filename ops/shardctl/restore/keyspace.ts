@@ -107,12 +107,12 @@ async function prepared(
  * than either has. It then goes on from the clock, as after a restore of the whole cluster.
  */
 async function load(
-  { progress, target }: RestoreJob,
+  { progress, target, snapshot }: RestoreJob,
   loader: Loader,
   saved: SavedKeyspace,
   { replaces, hasSeenAll }: { readonly replaces: boolean; readonly hasSeenAll: boolean },
 ): ReturnType<Loader['end']> {
-  await loader.begin({ purpose: 'restoring', replaces }, ({ bytes }) =>
+  await loader.begin({ purpose: 'restoring', replaces, asOf: snapshot.cut.at }, ({ bytes }) =>
     progress.show(`clearing: ${bytesText(bytes)} left`),
   )
   await loader.match(saved.pages(), ({ keys }) =>

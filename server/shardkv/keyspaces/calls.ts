@@ -109,7 +109,13 @@ export type LoadPurpose = (typeof LOAD_PURPOSES)[number]
 
 /** The steps of an import or a restore (load.ts). `loader` is a random number, and never 0. */
 export type LoadCall = { readonly loader: number } & (
-  | { readonly type: 'beginLoad'; readonly purpose: LoadPurpose; readonly replaces: boolean }
+  | {
+      readonly type: 'beginLoad'
+      readonly purpose: LoadPurpose
+      readonly replaces: boolean
+      /** The time of a restore's backup, in ms; 0 for an import. */
+      readonly asOf: number
+    }
   | {
       readonly type: 'load'
       readonly keys: readonly LoadedKey[]
@@ -282,7 +288,12 @@ export const callForm = form.union<Call>({
     take: form.uint,
     hasValues: form.flag,
   },
-  beginLoad: { loader, purpose: form.oneOf(...LOAD_PURPOSES), replaces: form.flag },
+  beginLoad: {
+    loader,
+    purpose: form.oneOf(...LOAD_PURPOSES),
+    replaces: form.flag,
+    asOf: form.uint,
+  },
   load: { loader, keys: loadedList(loadedKey), leases: loadedList(loadedLease) },
   endLoad: { loader, revision: loadedNumber },
   allKeys: { cursor: form.nullable(cursorForm) },

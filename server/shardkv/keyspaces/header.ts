@@ -27,9 +27,15 @@ type Mark = { readonly until: number; readonly revision: number }
 
 /**
  * An unfinished load (load.ts). `loader` is 0 if none may write. `sub` keys have been written, of
- * which none has a revision above `highest`.
+ * which none has a revision above `highest`. `asOf` is that of its last `beginLoad`.
  */
-export type Load = { readonly purpose: LoadPurpose; loader: number; sub: number; highest: number }
+export type Load = {
+  readonly purpose: LoadPurpose
+  readonly asOf: number
+  loader: number
+  sub: number
+  highest: number
+}
 
 export type Header = {
   revision: number
@@ -77,6 +83,7 @@ export const headerForm = form.struct<Header>({
   load: nullable(
     form.struct<Load>({
       purpose: form.oneOf(...LOAD_PURPOSES),
+      asOf: uint,
       loader: uint,
       sub: uint,
       highest: uint,

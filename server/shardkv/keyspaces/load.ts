@@ -45,13 +45,13 @@ function mayBegin({ load, keys, leases }: Header, call: CallOf<'beginLoad'>): bo
 }
 
 /** The revision stays until the end, so that watchers wait and are then ended once. */
-function begin(header: Header, { loader, purpose }: CallOf<'beginLoad'>): void {
+function begin(header: Header, { loader, purpose, asOf }: CallOf<'beginLoad'>): void {
   if (header.load === null) {
     const { revision } = header
     const history = { compacted: revision, sweptTo: revision, sweepAt: null, marks: [] }
     Object.assign(header, history, { keys: 0, leases: 0, wipeFrom: '' })
   }
-  header.load = { sub: 0, highest: 0, ...header.load, loader, purpose }
+  header.load = { sub: 0, highest: 0, ...header.load, loader, purpose, asOf }
 }
 
 /** Opens the keyspace at a revision that has no change, and before which all is compacted. */

@@ -27,7 +27,9 @@ type Plan = {
   header: Header | null
 }
 
-export type KeyspaceFigures = Readonly<Pick<Header, 'name' | 'revision' | 'bytes' | 'quota'>>
+export type KeyspaceFigures = Readonly<Pick<Header, 'name' | 'revision' | 'bytes' | 'quota'>> & {
+  readonly isClosed: boolean
+}
 
 const NEVER = Number.POSITIVE_INFINITY
 const NOW = Number.NEGATIVE_INFINITY
@@ -77,7 +79,7 @@ export class Upkeep {
       const isHere = shard !== null && isServed(state.shard(shard))
       if (!isHere || !header?.exists || id === CATALOG_ID) return []
       const { revision, bytes, quota } = header
-      return { name: nameOf(id, header), revision, bytes, quota }
+      return { name: nameOf(id, header), revision, bytes, quota, isClosed: header.load !== null }
     })
   }
 

@@ -6,7 +6,7 @@ import { GROUPS, gauge } from './metric-family.ts'
 export const KEYSPACE_SERIES_MAX = 32
 
 const keyspace = { bound: 'name of a keyspace', max: KEYSPACE_SERIES_MAX }
-const FULLEST = `for the ${KEYSPACE_SERIES_MAX} keyspaces nearest to their quota`
+const FULLEST = `for the ${KEYSPACE_SERIES_MAX} keyspaces that are closed or nearest to their quota`
 
 export const KEYSPACE_FAMILIES = {
   keyspace_revision: gauge(GROUPS, `On the leader: the revision, ${FULLEST}`, { keyspace }),
@@ -14,6 +14,11 @@ export const KEYSPACE_FAMILIES = {
     keyspace,
   }),
   keyspace_quota_bytes: gauge(GROUPS, 'On the leader: the quota of those keyspaces', { keyspace }),
+  keyspace_closed: gauge(
+    GROUPS,
+    'On the leader: 1 while an import or a restore keeps clients out of one of those keyspaces',
+    { keyspace },
+  ),
   keyspace_watchers: gauge(
     GROUPS,
     `Watchers at the fronts that report to this node, for the ${KEYSPACE_SERIES_MAX} keyspaces that lag or have the most`,

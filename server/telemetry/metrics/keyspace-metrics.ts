@@ -18,13 +18,16 @@ export function keyspaceSources(
   const fullest = cachedFor(READING_MS, () => {
     // A series must not come twice, whatever names the headers have.
     const byName = new Map(served().map(one => [one.name, one]))
-    return topBy([...byName.values()], one => (1 + one.bytes) / one.quota, KEYSPACE_SERIES_MAX)
+    const rank = ({ isClosed, bytes, quota }: KeyspaceFigures): number =>
+      Number(isClosed) + (1 + bytes) / quota
+    return topBy([...byName.values()], rank, KEYSPACE_SERIES_MAX)
   })
   const watched = cachedFor(READING_MS, () => watchedIn(fronts))
   return {
     keyspace_revision: sourceOf(fullest, one => one.revision),
     keyspace_bytes: sourceOf(fullest, one => one.bytes),
     keyspace_quota_bytes: sourceOf(fullest, one => one.quota),
+    keyspace_closed: sourceOf(fullest, one => Number(one.isClosed)),
     keyspace_watchers: sourceOf(watched, one => one.count),
     keyspace_watch_lag_seconds: sourceOf(watched, one => one.behindMs / 1000),
   }

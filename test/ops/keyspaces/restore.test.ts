@@ -165,12 +165,14 @@ test('an interrupted restore keeps clients out, and the next one finishes it', a
   const closed = { code: 14, details: /closed until shardctl restore ends/ }
   await assert.rejects(rig.etcd.call('Range', ALL), closed)
   await assert.rejects(rig.etcd.put('a', ''), closed)
+  const health = async () => String((await runShardctl(['health'], env)).out)
+  assert.match(await health(), /The keyspace default refuses clients.*run it again/s)
   await shardctlSays(['backup', halfway], env)
-  assert.match(
-    await restore(halfway, '--keyspace default'),
-    /made while restoring default.*exit 4/s,
-  )
-  assert.match(await restore(FILE, '--keyspace default --yes'), /exit 0/)
+  const refusal = await restore(halfway, '--keyspace default')
+  const [, at] = /\((--at \S+)\)/.exec(first.err)
+  assert.match(refusal, new RegExp(`made while restoring default: give ${at} .*exit 4`, 's'))
+  assert.match(await restore(FILE, `--keyspace default --yes ${at}`), /exit 0/)
+  assert.doesNotMatch(await health(), /refuses clients/)
   assert.deepEqual(await keysOf(1), saved)
 })
 

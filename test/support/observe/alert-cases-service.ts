@@ -111,6 +111,20 @@ export const SERVICE_CASES: readonly AlertCase[] = [
     },
   },
   {
+    alert: 'ShardglassKeyspaceClosed',
+    stepSeconds: 60,
+    fires: {
+      what: 'an interrupted restore',
+      series: { [of('keyspace_closed', {}, 'keyspace="a"')]: '1x60' },
+      at: '40m',
+    },
+    spares: {
+      what: 'an import of 20 minutes',
+      series: { [of('keyspace_closed', {}, 'keyspace="a"')]: '0x20 1x20 0x20' },
+      at: '40m',
+    },
+  },
+  {
     alert: 'ShardglassHotKey',
     fires: {
       what: 'nine tenths of the load',

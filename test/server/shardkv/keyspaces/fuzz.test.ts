@@ -87,7 +87,16 @@ function callDrawer(random: Random, latest: { revision: number }, hasLoads: bool
   const loadedLease = () => ({ lease: lease() || 1n, seconds: seconds() })
   const purpose = () => random.pick(LOAD_PURPOSES)
   const loads = [
-    [12, () => ({ type: 'beginLoad', loader: loader(), purpose: purpose(), replaces: flag() })],
+    [
+      12,
+      () => ({
+        type: 'beginLoad',
+        loader: loader(),
+        purpose: purpose(),
+        replaces: flag(),
+        asOf: 1,
+      }),
+    ],
     [
       30,
       () => ({

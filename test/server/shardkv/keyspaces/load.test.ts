@@ -21,7 +21,14 @@ const load = (keys, leases = [], loader = 1) => ({ type: 'load', loader, keys, l
 const end = (revision = 0, loader = 1) => ({ type: 'endLoad', loader, revision })
 
 function begin(space: DirectedKeyspace, more = {}) {
-  const call = { type: 'beginLoad', loader: 1, purpose: 'restoring', replaces: true, ...more }
+  const call = {
+    type: 'beginLoad',
+    loader: 1,
+    purpose: 'restoring',
+    replaces: true,
+    asOf: 1,
+    ...more,
+  }
   const result = space.call(call)
   space.shards.pass(200)
   return result
@@ -49,7 +56,7 @@ test('loaded keys keep their revisions, and new ones continue above all of them'
 test('clients are refused until the load ends, also after an election and a move', () => {
   const space = new DirectedKeyspace()
   space.fill(2_000)
-  space.call({ type: 'beginLoad', loader: 1, purpose: 'restoring', replaces: true })
+  space.call({ type: 'beginLoad', loader: 1, purpose: 'restoring', replaces: true, asOf: 1 })
   const calls = [
     txnOf(put('a')),
     txnOf(scanOf(spanOfKey('a'))),

@@ -69,9 +69,10 @@ test('with many shards none has a series of its own, and their sums stay', () =>
   assert.is(phases.find(({ labels }) => labels.phase === 'serving')?.value, 257)
 })
 
-test('of many keyspaces, the fullest and those whose watchers lag have series', () => {
+test('of many keyspaces, the closed, the fullest and those whose watchers lag have series', () => {
   const names = Array.from({ length: 1_000 }, (_, index) => `k${index}`)
   const served = names.map((name, at) => ({ name, revision: 1, bytes: 10, quota: 2_000 - at }))
+  for (const one of served) one.isClosed = one.name === 'k7'
   const watchers = names.map(keyspace => {
     const behindMs = keyspace === 'k500' ? 1_000 : 0
     return { token: null, keyspace, count: 1, behindMs }
@@ -81,7 +82,8 @@ test('of many keyspaces, the fullest and those whose watchers lag have series', 
   const sources = keyspaceSources(() => served, fronts)
   for (const source of Object.values(sources))
     assert.is(samples(source).length, KEYSPACE_SERIES_MAX)
-  assert.is(samples(sources.keyspace_bytes)[0].labels.keyspace, 'k999')
+  assert.equal(samples(sources.keyspace_closed)[0], { labels: { keyspace: 'k7' }, value: 1 })
+  assert.is(samples(sources.keyspace_bytes)[1].labels.keyspace, 'k999')
   assert.equal(samples(sources.keyspace_watchers)[0], { labels: { keyspace: 'k500' }, value: 2 })
 })
 
