@@ -480,8 +480,8 @@ export { until }
 export async function freeBase(): Promise<number> {
   for (;;) {
     const base = 12_000 + randomInt(7_000)
-    const { nodes, ports } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
-    const all = [...nodes.map(({ port }) => port), ...Object.values(ports)]
+    const { nodes, front, ports } = localCluster({ SHARDGLASS_BASE_PORT: String(base) })
+    const all = [...[...nodes, front].map(({ port }) => port), ...Object.values(ports)]
     const free = await Promise.all(all.map(port => reservePort(port)))
     if (free.every(Boolean)) return base
   }
