@@ -60,7 +60,14 @@ type Waiting = {
   reject(error: unknown): void
 }
 type Session = { readonly client: string; number: number }
-type Lane = { readonly queue: Fifo<Waiting>; bytes: number; senders: number; isStarting: boolean }
+type Lane = {
+  readonly queue: Fifo<Waiting>
+  readonly inFlight: Set<readonly Waiting[]>
+  bytes: number
+  senders: number
+  isStarting: boolean
+  isTimed: boolean
+}
 
 /** Outlasts a failover and the pause of a move. */
 export const CALL_TIMEOUT_MS = 15_000
@@ -73,6 +80,8 @@ const QUEUED_CALLS_MAX = 50_000
 const QUEUED_BYTES_MAX = 256 * 1024 * 1024
 /** The pause after a batch of which no call has run. */
 const AGAIN_MS = 5
+/** How often a busy lane looks for overdue calls. */
+const OVERDUE_MS = 500
 
 export class KeyspaceClient {
   readonly id: number
@@ -112,11 +121,14 @@ export class KeyspaceClient {
   private async drain(lane: Lane, kind: CallKind): Promise<void> {
     lane.senders += 1
     lane.isStarting = true
+    if (kind !== 'poll' && !lane.isTimed) void this.rejectOverdue(lane, kind)
     if (kind !== 'poll') await this.environment.sleep(0)
     lane.isStarting = false
     const session = isLogged(kind) ? (this.idleSessions.pop() ?? this.newSession()) : null
     for (let batch = this.take(lane); batch.length > 0; batch = this.take(lane)) {
+      lane.inFlight.add(batch)
       const left = await this.send(batch, session)
+      lane.inFlight.delete(batch)
       if (left.length === batch.length) await this.environment.sleep(AGAIN_MS)
       for (const waiting of left.toReversed()) {
         lane.queue.unshift(waiting)
@@ -125,6 +137,23 @@ export class KeyspaceClient {
     }
     if (session !== null) this.idleSessions.push(session)
     lane.senders -= 1
+  }
+
+  /** A batch lasts until the latest deadline in it, which its other calls and the queue must not await. */
+  private async rejectOverdue(lane: Lane, kind: CallKind): Promise<void> {
+    const outcome = isLogged(kind) ? 'unknown' : 'not_applied'
+    for (lane.isTimed = true; lane.isTimed; lane.isTimed = lane.senders > 0) {
+      // A batch that ends at its deadline has this pause to report its own error, which says more.
+      const before = this.environment.nowMs()
+      await this.environment.idle(OVERDUE_MS)
+      const isOverdue = ({ deadlineAt }: Waiting): boolean => deadlineAt <= before
+      for (const waiting of lane.queue.extract(isOverdue)) {
+        lane.bytes -= waiting.encoded.length
+        waiting.reject(unsent('timeout', 'deadline exceeded in a queue'))
+      }
+      for (const { reject } of [...lane.inFlight].flat().filter(isOverdue))
+        reject(new ShardglassError({ code: 'timeout', detail: 'deadline exceeded', outcome }))
+    }
   }
 
   private take(lane: Lane): readonly Waiting[] {
@@ -197,7 +226,14 @@ export class KeyspaceClient {
 }
 
 function newLane(): Lane {
-  return { queue: new Fifo(), bytes: 0, senders: 0, isStarting: false }
+  return {
+    queue: new Fifo(),
+    inFlight: new Set(),
+    bytes: 0,
+    senders: 0,
+    isStarting: false,
+    isTimed: false,
+  }
 }
 
 function unsent(code: string, detail: string): ShardglassError {

@@ -9,6 +9,10 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BODY_TIMEOUT_MS } from '../../../server/base/limits.ts'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
+import {
+  CALL_TIMEOUT_MS,
+  KeyspaceClient,
+} from '../../../server/client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { grantOf } from '../../../server/etcd/access.ts'
 import { startFront } from '../../../server/etcd/front.ts'
@@ -215,6 +219,32 @@ test('a revision beyond the limit on responses ends only the watchers that need 
   await until('the watcher ends', () => whole.responses.length === 2)
   assert.is(whole.responses[1].compact_revision, 12)
   assert.match(whole.responses[1].cancel_reason, 'too large')
+})
+
+test('a call ends at its own deadline, in a queue or in a batch with a later one', async () => {
+  let now = 0
+  let batches = 0
+  const environment = { ...REAL_ENVIRONMENT, nowMs: () => now }
+  const link = () => new Promise(() => batches++)
+  const client = new KeyspaceClient({ id: 1, caller: null, link, environment })
+  const outcomes = {}
+  const write = (name: string, context = {}) =>
+    client.call({ type: 'compact', revision: 1 }, context).catch(({ code, outcome }) => {
+      outcomes[name] = `${code} ${outcome}`
+    })
+  for (const sent of [1, 2]) {
+    write(`sent ${sent}`)
+    write('patient', { deadlineAt: 4 * CALL_TIMEOUT_MS })
+    await until('the batch is in flight', () => batches === sent)
+  }
+  write('queued')
+  now = CALL_TIMEOUT_MS + 1_000
+  await until('the calls end', () => 'queued' in outcomes)
+  assert.equal(outcomes, {
+    'sent 1': 'timeout unknown',
+    'sent 2': 'timeout unknown',
+    queued: 'timeout not_applied',
+  })
 })
 
 /** Begins a put in each form, without credentials, and ends none. Returns what has become of them. */
