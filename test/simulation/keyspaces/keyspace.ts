@@ -58,6 +58,8 @@ export function storedIn(cluster: Cluster, node: AnyNode, id: number) {
   if (record === undefined || !isWhole(record) || record.isLost || state.isRestoring) return null
   // A recovery revives commands on copies that it may then drop, without ever serving them.
   if (record.isSuspended || node.beforeStart !== null) return null
+  // A new replica replays those commands: they lie between the recovery's prelude and its `begin`.
+  if (state.recovery.epoch > (state.config?.epoch ?? 0) && !state.isReplaying) return null
   const rows = new Rows(shard, id, node.store)
   const header = rows.header() ?? initialHeader(id, RULES.at(-1)!)
   // A copy that is not served may be stale, and no read raises its revision.
