@@ -21,6 +21,7 @@ import { ChangeForm, Changes } from '../views/change-editor.tsx'
 import { ChangeList } from '../views/change-list.tsx'
 import { Findings } from '../views/findings.tsx'
 import { bytes, micros, plural, ranges, time, whole } from '../views/format.ts'
+import { KEYS_COLUMN } from '../views/group-table.tsx'
 import { visible } from '../views/html.ts'
 import { InstanceTable } from '../views/instance-table.tsx'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
@@ -219,13 +220,7 @@ function ShardTable({ group }: { readonly group: GroupView }) {
       ) : (
         <Table
           label="Shards"
-          head={[
-            'Shard',
-            'Phase',
-            ['Keys', 'num'],
-            ['Size', 'num'],
-            ['Since configuration', 'num'],
-          ]}
+          head={['Shard', 'Phase', KEYS_COLUMN, ['Size', 'num'], ['Since configuration', 'num']]}
         >
           {shown.slice(0, SHARDS_SHOWN).map(({ shard, phase, peer, keys, bytes: size, config }) => (
             <tr>

@@ -11,6 +11,12 @@ import { stateText, toneOf } from './node-state.ts'
 
 type GroupProps = { readonly group: GroupView; readonly at: number }
 
+export const KEYS_COLUMN = [
+  'Keys',
+  'num',
+  'A keyspace counts as its rows: one for each key, and one for each revision of it that is kept',
+] as const
+
 const headOf = (load: string) =>
   [
     'Group',
@@ -23,7 +29,7 @@ const headOf = (load: string) =>
       'Of the requests that its nodes receive, including those that they forward',
     ],
     ['Shards', 'num'],
-    ['Keys', 'num'],
+    KEYS_COLUMN,
     ['Size', 'num'],
   ] as const
 

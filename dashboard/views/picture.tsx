@@ -21,6 +21,9 @@ type Props = {
   readonly canRead: boolean
 }
 
+/** About this many fit into the head of a machine's column. */
+const LANE_CHARACTERS = 8
+
 /** The frame around the live parts `machines`, `map` and `config`. */
 export function PicturePanel(props: {
   readonly picture: Picture
@@ -111,6 +114,7 @@ function MoveDialog() {
 
 export function PictureMachines({ picture }: Pick<Props, 'picture'>) {
   const { machines, hasLanes, machineLoads } = picture
+  const names = machines.map(({ name }) => name)
   const heading = (
     <div class="row-name">
       <b>Machines</b> <a href="/machines">{healthyText(machines)}</a>
@@ -128,7 +132,11 @@ export function PictureMachines({ picture }: Pick<Props, 'picture'>) {
       {heading}
       <div class="machine-lanes">
         {machines.map(machine => (
-          <LaneHead machine={machine} load={machineLoads.get(machine.name)} />
+          <LaneHead
+            machine={machine}
+            label={laneLabel(machine.name, names)}
+            load={machineLoads.get(machine.name)}
+          />
         ))}
       </div>
       <ShardsHeading picture={picture} />
@@ -136,12 +144,28 @@ export function PictureMachines({ picture }: Pick<Props, 'picture'>) {
   )
 }
 
-function LaneHead(props: { readonly machine: MachineSummary; readonly load: number | undefined }) {
+/** The style cuts a long name at its end, where addresses and numbered names differ. */
+function laneLabel(name: string, names: readonly string[]): string {
+  if (names.length === 1 || name.length <= LANE_CHARACTERS) return name
+  let start = 0
+  for (const { index } of name.matchAll(/[._-](?=.)/g)) {
+    if (!names.every(other => other.startsWith(name.slice(0, index + 1)))) break
+    start = index + 1
+    if (name.length - start < LANE_CHARACTERS) break
+  }
+  return start === 0 ? name : `…${name.slice(start)}`
+}
+
+function LaneHead(props: {
+  readonly machine: MachineSummary
+  readonly label: string
+  readonly load: number | undefined
+}) {
   const { name, zone, level, state } = props.machine
   return (
     <div class={`machine-lane is-${level}`}>
       <a href={machineHref(name)} title={visible(name)}>
-        {visible(name)}
+        {visible(props.label)}
       </a>
       {zone ? <small class="zone">{visible(zone)}</small> : null}
       <span>{visible(state)}</span>

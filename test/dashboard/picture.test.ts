@@ -45,6 +45,24 @@ test('a shard is as wide as its data and as full as its load, or the reverse', a
   assert.match(textOf(await get('/reconfigure')), / 0 g1 39.1 KiB 20\/s 1 g2 9.8 KiB 0\/s /)
 })
 
+test("machines' columns show the part of their names that differs", async () => {
+  const site = new SimulatedDeployment({ machines: 3, groups: 1 })
+  const get = await visit(site.rig)
+  for (const [names, labels] of [
+    ['127.77.0.1 127.77.0.2 127.77.0.3', '…77.0.1 …77.0.2 …77.0.3'],
+    ['shardglass-0 shardglass-1 shardglass-2', '…0 …1 …2'],
+    ['db1.example.com db2.example.com db3', 'db1.example.com db2.example.com db3'],
+    ['db-1 db-2 db-3', 'db-1 db-2 db-3'],
+  ]) {
+    for (const [at, name] of names.split(' ').entries())
+      site.rig.cluster.fleet.machines[at].name = name
+    await site.run(3, {})
+    const heads = (await get('/overview/-/machines')).matchAll(/<a [^>]*title=".*?">(.*?)</g)
+    assert.equal([...heads].map(([, label]) => label).join(' '), labels)
+  }
+  assert.match(await get('/'), /title="A keyspace counts as its rows[^>]*>Keys/)
+})
+
 test('above 256 shards, the leaders are asked for the busiest, once for all viewers', () =>
   withDashboard([busyNode(), busyNode()], async ({ get, rig: { dashboard } }) => {
     const { connections } = dashboard.services

@@ -101,7 +101,12 @@ export const MEASURES = {
   traffic: { factor: 5, rise: 2 ** 20, clause: level(bytes, size => `transfers ${size}/s`) },
   // A load balancer's checks and the callers of a slow node do this too, so it is no fault.
   unused: { factor: 3, rise: 0.5, clause: handshakes },
-  keys: { factor: 1.25, rise: 10_000, fall: 50, clause: level(whole, count => `${count} keys`) },
+  keys: {
+    factor: 1.25,
+    rise: 10_000,
+    fall: 50,
+    clause: level(whole, count => `${count} keys and keyspace rows`),
+  },
   bytes: {
     factor: 1.5,
     rise: 2 ** 26,
