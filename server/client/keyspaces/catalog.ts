@@ -111,12 +111,7 @@ export class Catalog {
   async list(): Promise<Listing> {
     const { shards } = await this.options.shardmasters.query()
     const timeoutMs = Math.min(LIST_MS, this.options.timeoutMs)
-    let problem: string | null = null
-    const { entries } = await this.read(timeoutMs).catch((error: unknown) => {
-      if (!isUnavailable(error)) throw error
-      problem = error.detail
-      return { entries: [DEFAULT_ENTRY] }
-    })
+    const { entries, problem } = await this.readIfUp()
     const live = (await this.withThoseOfTokens(entries)).filter(({ isDeleted }) => !isDeleted)
     const placed = live.map(keyspace => placeOf(keyspace, shards))
     const groups = [...new Set(placed.map(({ gid }) => gid))].map(gid =>
@@ -135,12 +130,22 @@ export class Catalog {
     return entries.flatMap(({ name, id, isDeleted }) => (isDeleted ? [] : { name, id }))
   }
 
-  /** Finds also a keyspace whose creation or deletion was interrupted. */
+  /**
+   * Finds also a keyspace whose creation or deletion was interrupted. A name keeps its id for ever,
+   * so the tokens can stand in for a catalog whose group is down.
+   */
   async resolve(name: string): Promise<NamedKeyspace> {
     checkName(name)
     if (name === DEFAULT_KEYSPACE.name) return DEFAULT_KEYSPACE
-    const entries = await this.withThoseOfTokens((await this.read()).entries)
-    const entry = entries.find(one => one.name === name)
+    const isNamed = (one: Entry): boolean => one.name === name
+    const { entries, problem } = await this.readIfUp()
+    let entry = entries.find(isNamed) ?? (await this.withThoseOfTokens(entries)).find(isNamed)
+    if (entry === undefined && problem !== null) {
+      const waited = await this.readIfUp(this.options.timeoutMs)
+      const cause = `no token names ${name}, and the list of keyspaces cannot be read`
+      if (waited.problem !== null) throw refusal('not-ready', 503, `${cause}: ${waited.problem}`)
+      entry = waited.entries.find(isNamed)
+    }
     if (entry === undefined || (entry.isDeleted && (await this.statusOf(entry.id)) === null))
       throw notFound(name)
     return { name, id: entry.id }
@@ -229,6 +234,18 @@ export class Catalog {
 
   private async validTokens(): Promise<readonly ListedToken[]> {
     return (await this.options.shardmasters.tokens.list()).filter(({ state }) => state === 'valid')
+  }
+
+  /** With a `problem`, the only entry is `default`. */
+  private async readIfUp(
+    timeoutMs = Math.min(LIST_MS, this.options.timeoutMs),
+  ): Promise<{ readonly entries: readonly Entry[]; readonly problem: string | null }> {
+    try {
+      return { entries: (await this.read(timeoutMs)).entries, problem: null }
+    } catch (error) {
+      if (!isUnavailable(error)) throw error
+      return { entries: [DEFAULT_ENTRY], problem: error.detail }
+    }
   }
 
   private async read(timeoutMs?: number): Promise<Contents> {

@@ -160,7 +160,7 @@ test('a backup brings keyspace tokens and their revocations to another cluster',
   }
 })
 
-test("list shows the other keyspaces while the catalog's group is down", async () => {
+test("list, du and key-history reach other keyspaces while the catalog's group is down", async () => {
   const { shards, groups } = await rig.masters.query()
   await json('keyspace credentials a b c')
   await rig.cluster.stopNode(groups[shards[0]][0])
@@ -170,6 +170,12 @@ test("list shows the other keyspaces while the catalog's group is down", async (
   assert.is(new Set(keyspaces.map(({ gid }) => gid)).size, 2)
   for (const { name, gid, keys } of keyspaces)
     assert.is(keys === undefined, gid === shards[0], name)
+  const { name } = keyspaces.find(one => one.gid !== shards[0] && one.name !== 'default')
+  assert.ok((await json(`--timeout 1 du --keyspace ${name}`)).total)
+  // This cluster has no archive, which only a node that was asked for the history can say.
+  assert.match((await run(`--timeout 1 key-history k --keyspace ${name}`)).err, 'archive')
+  const unknown = await run('--timeout 1 du --keyspace other-name')
+  assert.equal([unknown.code, unknown.err.includes('no token names other-name')], [3, true])
 })
 
 test.run()
