@@ -1,21 +1,15 @@
 // Passes a keyspace's keys, which have any bytes, through URLs and forms, which carry only text.
 
-import { isUtf8 } from 'node:buffer'
 import { percentEncoded } from '../../ops/views/key-history.ts'
 import type { Position } from '../../ops/views/keyspace-keys.ts'
-import { type ByteString, textOf } from '../../server/base/bytes.ts'
+import type { ByteString } from '../../server/base/bytes.ts'
 import { type Fields, KEY_BYTES_MAX } from './key-form.ts'
 import { wholeParam } from './params.ts'
-import { escapedBytes } from './value-diff.ts'
 
 export const KEYSPACE_PAGE = '/keys/keyspace'
 
 /** A mistake in a form or URL, worded for the viewer. */
 export class FormError extends Error {}
-
-export function keyText(key: ByteString): string {
-  return isUtf8(Buffer.from(key, 'latin1')) ? textOf(key) : escapedBytes(key)
-}
 
 /** The fields that name a keyspace, and keys or prefixes in it. */
 export function placeFields(name: string, keys: Readonly<Record<string, ByteString>>): Fields {

@@ -16,12 +16,12 @@ import { KEYSPACE_PATH, type Link } from '../../server/client/keyspaces/link.ts'
 import { errorOf, readProblem, ShardglassError } from '../../server/client/problem.ts'
 import type { HistoryWrite } from '../../server/telemetry/history/history-model.ts'
 import { type KeyAccess, NODE_TIMEOUT_MS, nodesFor, TIMEOUT_MS } from './key-client.ts'
-import { type DiffLine, diffOf } from './value-diff.ts'
+import { type DiffLine, diffOf, unmarked } from './value-diff.ts'
 
 export type Revision = PastChange & {
   /** Null if the key history has no record of it. */
   readonly write: HistoryWrite | null
-  /** Whether the value before it is compacted, so that `diff` has the whole value. */
+  /** Whether the value before it is compacted or was not loaded, so that `diff` has the whole value. */
   readonly isOldest: boolean
   readonly diff: readonly DiffLine[] | null
 }
@@ -87,12 +87,17 @@ export async function readKeyPast(
     { connections: access.connections, token: access.token, timeoutMs: TIMEOUT_MS },
   )
   const writes = 'problem' in history ? [] : history.entries.filter(one => one.type === 'write')
-  const revisions = changes.slice(0, PAGE_REVISIONS).map((change, at) => ({
-    ...change,
-    write: writes.find(({ version }) => version === change.shardVersion) ?? null,
-    isOldest: at === changes.length - 1 && change.entry.version !== 1,
-    diff: diffOf(liveValue(changes[at + 1]), liveValue(change)),
-  }))
+  const revisions = changes.slice(0, PAGE_REVISIONS).map((change, at) => {
+    const isCreation = change.entry.version === 1 && change.load === null
+    const isOldest = at === changes.length - 1 && !isCreation
+    const value = liveValue(change)
+    return {
+      ...change,
+      write: writes.find(({ version }) => version === change.shardVersion) ?? null,
+      isOldest,
+      diff: isOldest ? unmarked(value) : diffOf(liveValue(changes[at + 1]), value),
+    }
+  })
   const older = changes[PAGE_REVISIONS]
   const next = older === undefined ? null : positionOf(older)
   return { current, revisions, next, problem: 'problem' in history ? history.problem.detail : null }

@@ -2,7 +2,7 @@
 // after each readable run, which in protobuf is a field.
 
 import { isUtf8 } from 'node:buffer'
-import type { ByteString } from '../../server/base/bytes.ts'
+import { escapedBytes } from '../../server/telemetry/keys/key-text.ts'
 import { formatJson } from './json-format.ts'
 
 /** The mark `…` stands for lines that are left out. */
@@ -34,9 +34,10 @@ export function diffOf(
   return shown.some(({ mark }) => mark !== '…') ? shown : []
 }
 
-/** Printable ASCII stays, and every other byte and the backslash become `\xNN`. */
-export function escapedBytes(bytes: ByteString): string {
-  return bytes.replace(/[^ -[\]-~]/g, byte => `\\x${Buffer.from(byte, 'latin1').toString('hex')}`)
+/** A value whose predecessor is not known. No line is marked, since none need be new. */
+export function unmarked(value: Uint8Array | null): readonly DiffLine[] | null {
+  const lines = diffOf(null, value)
+  return lines?.map(line => (line.mark === '+' ? { ...line, mark: ' ' } : line)) ?? null
 }
 
 function linesOf(value: Uint8Array | null): readonly string[] {

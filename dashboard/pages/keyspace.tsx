@@ -6,15 +6,17 @@ import {
   type Folder,
   type PastChange,
   readFolder,
+  readSums,
+  type Sum,
   writeIfUnchanged,
 } from '../../ops/views/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
-import { DEFAULT_KEYSPACE } from '../../server/base/keyspace-rows.ts'
-import type { NamedKeyspace } from '../../server/base/tokens.ts'
+import { KEYSPACE_NAME } from '../../server/base/tokens.ts'
 import { Catalog } from '../../server/client/keyspaces/catalog.ts'
 import { REAL_ENVIRONMENT } from '../../server/client/keyspaces/environment.ts'
 import { KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
+import { keyText } from '../../server/telemetry/keys/key-text.ts'
 import { sentence, TIMEOUT_MS } from '../model/key-client.ts'
 import { DELIMITER, folderOf, PAGE_KEYS } from '../model/key-listing.ts'
 import {
@@ -22,7 +24,6 @@ import {
   FormError,
   KEYSPACE_PAGE,
   keyspaceUrl,
-  keyText,
   positionIn,
 } from '../model/keyspace-form.ts'
 import {
@@ -35,20 +36,29 @@ import {
 import { diffOf } from '../model/value-diff.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
-import { bytes } from '../views/format.ts'
+import { bytes, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { KeyName } from '../views/key-path.tsx'
 import { Diff, KeyspaceKey } from '../views/keyspace-key.tsx'
-import { KeyspaceList, KeyspaceLookUp, KeyspacePath } from '../views/keyspace-list.tsx'
+import {
+  KeyspaceList,
+  KeyspaceLookUp,
+  KeyspacePath,
+  type KeyspaceRow,
+  KeyspaceTable,
+  type Sums,
+} from '../views/keyspace-list.tsx'
 import { Notice } from '../views/layout.tsx'
 import { keyAccessOf } from './keys.tsx'
 
-/** `name` and `key` are '' unless one is chosen. Without a name, the folder has the keyspaces. */
+/** `name` and `key` are '' unless one is chosen. */
 type Model = {
   readonly name: string
   readonly key: ByteString
   readonly prefix: ByteString
+  readonly keyspaces: readonly KeyspaceRow[] | null
   readonly folder: Folder | null
+  readonly sums: Sums | null
   readonly past: KeyPast | null
   readonly problem: string | null
 }
@@ -62,9 +72,16 @@ type Revert = {
   readonly lease: bigint | null
 }
 
-/** `problem` says why some may be missing. */
-type Names = { readonly keyspaces: readonly NamedKeyspace[]; readonly problem: string | null }
-
+const NOTHING = {
+  key: '',
+  prefix: '',
+  keyspaces: null,
+  folder: null,
+  sums: null,
+  past: null,
+  problem: null,
+}
+const MEASURED_MAX: Sum = { keys: 200_000, bytes: 128 * 1024 ** 2 }
 const CHANGED = 'The key has changed since it was shown. Nothing was changed.'
 
 export const keyspacePage = page<Model>({
@@ -73,13 +90,19 @@ export const keyspacePage = page<Model>({
   section: 'keys',
   title: ({ name }) => (name === '' ? 'Keyspaces' : `Keyspace ${visible(cut(name, 63))}`),
   load: context => load(context, context.query),
-  json: ({ name, key, folder, past, problem }) => ({
+  json: ({ name, key, keyspaces, folder, sums, past, problem }) => ({
     name,
     key: percentEncoded(key),
-    names: folder?.names.map(one => ({ ...one, key: percentEncoded(one.key) })),
-    revisions: past?.revisions.map(({ entry, write, diff }) => ({
+    keyspaces: keyspaces ?? undefined,
+    names: folder?.names.map(one => ({
+      ...one,
+      ...sums?.get(one.key),
+      key: percentEncoded(one.key),
+    })),
+    revisions: past?.revisions.map(({ entry, load, write, diff }) => ({
       revision: entry.modRevision,
       isDeleted: entry.version === 0,
+      load,
       write,
       diff,
     })),
@@ -115,13 +138,9 @@ export const revertAction: Action = {
 
 async function load(context: PageContext, fields: URLSearchParams): Promise<Model> {
   const name = fields.get('name') ?? ''
-  const empty = { name, key: '', prefix: '', folder: null, past: null, problem: null }
+  const empty = { ...NOTHING, name }
   try {
-    if (name === '') {
-      const { keyspaces, problem } = await keyspacesOf(context)
-      const names = keyspaces.map(one => ({ key: one.name, revision: null }))
-      return { ...empty, folder: { names, next: null }, problem }
-    }
+    if (name === '') return { ...empty, ...(await listOf(await catalogOf(context))) }
     const client = await clientOf(context, fields)
     const key = bytesIn(fields, 'key')
     if (key === '' || fields.has('list')) {
@@ -131,7 +150,12 @@ async function load(context: PageContext, fields: URLSearchParams): Promise<Mode
         from: bytesIn(fields, 'from'),
         limit: PAGE_KEYS,
       })
-      return { ...empty, prefix, folder }
+      const listed = { ...empty, prefix, folder }
+      if (!fields.has('sizes')) return listed
+      return await sumsOf(client, prefix).then(
+        sums => ({ ...listed, sums }),
+        (error: unknown) => ({ ...listed, problem: problemOf(error) }),
+      )
     }
     const start = positionIn(fields, 'at')
     const past = await readKeyPast(await keyAccessOf(context), client, { key, start })
@@ -147,27 +171,37 @@ function problemOf(error: unknown): string {
   throw error
 }
 
-/** A name keeps its id for ever, so the tokens can stand in for a catalog whose group is down. */
-async function keyspacesOf(context: PageContext): Promise<Names> {
+async function catalogOf(context: PageContext): Promise<Catalog> {
   const link = linkOver(await keyAccessOf(context), undefined)
   const { shardmasters } = context.services.clients.of(context.session.token)
-  const options = { link, shardmasters, environment: REAL_ENVIRONMENT, timeoutMs: TIMEOUT_MS }
+  return new Catalog({ link, shardmasters, environment: REAL_ENVIRONMENT, timeoutMs: TIMEOUT_MS })
+}
+
+async function listOf(catalog: Catalog): Promise<Pick<Model, 'keyspaces' | 'problem'>> {
   try {
-    return { keyspaces: await new Catalog(options).names(), problem: null }
+    const { keyspaces, problem } = await catalog.list()
+    const missing = 'The list of keyspaces cannot be read, so those without a token are missing.'
+    return { keyspaces, problem: problem && `${missing} ${sentence(problem)}` }
   } catch (error) {
-    if (!(error instanceof ShardglassError) || (error.status ?? 503) < 500) throw error
-    const tokens = await shardmasters.tokens.list().catch(() => [])
-    const listed = tokens.flatMap(one => (one.state === 'valid' ? (one.keyspaces ?? []) : []))
-    const byName = new Map([DEFAULT_KEYSPACE, ...listed].map(one => [one.name, one]))
-    const problem = `The list of keyspaces cannot be read, so those without a token are missing. ${sentence(error.detail)}`
-    return { keyspaces: [...byName.values()], problem }
+    // The names alone need no shardmaster.
+    const problem = `The figures cannot be read. ${problemOf(error)}`
+    return { keyspaces: await catalog.names(), problem }
   }
 }
 
+async function sumsOf(client: KeyspaceClient, prefix: ByteString): Promise<Sums> {
+  const onMore = (total: Sum): void => {
+    if (total.keys < MEASURED_MAX.keys && total.bytes < MEASURED_MAX.bytes) return
+    const limit = `${whole(MEASURED_MAX.keys)} keys or ${bytes(MEASURED_MAX.bytes)}`
+    throw new FormError(`This page measures up to ${limit}. For more, use shardctl du --keyspace.`)
+  }
+  return readSums(client, { prefix, delimiter: DELIMITER, timeoutMs: TIMEOUT_MS, onMore })
+}
+
 async function clientOf(context: PageContext, fields: URLSearchParams): Promise<KeyspaceClient> {
-  const { keyspaces, problem } = await keyspacesOf(context)
-  const keyspace = keyspaces.find(({ name }) => name === fields.get('name'))
-  if (keyspace === undefined) throw new FormError(problem ?? 'There is no keyspace of this name.')
+  const name = fields.get('name') ?? ''
+  if (!KEYSPACE_NAME.test(name)) throw new FormError('There is no keyspace of this name.')
+  const keyspace = await (await catalogOf(context)).resolve(name)
   const link = linkOver(await keyAccessOf(context), context.traceParent)
   return new KeyspaceClient({ ...keyspace, caller: null, link, environment: REAL_ENVIRONMENT })
 }
@@ -225,7 +259,7 @@ function leaseText({ current, target, lease }: Revert): string {
 }
 
 function Keyspace({ model, context }: { readonly model: Model; readonly context: PageContext }) {
-  const { name, key, prefix, folder, past, problem } = model
+  const { name, key, prefix, keyspaces, folder, sums, past, problem } = model
   const { query, session } = context
   return (
     <>
@@ -234,11 +268,11 @@ function Keyspace({ model, context }: { readonly model: Model; readonly context:
       </div>
       {query.has('did') ? <Notice level="ok">Reverted.</Notice> : null}
       {problem === null ? null : <Notice level="bad">{visible(problem)}</Notice>}
-      {folder === null ? (
-        <KeyspacePath name={name} prefix={prefix} />
-      ) : (
-        <KeyspaceList name={name} prefix={prefix} folder={folder} />
+      {keyspaces === null ? null : <KeyspaceTable keyspaces={keyspaces} />}
+      {folder === null ? null : (
+        <KeyspaceList name={name} prefix={prefix} folder={folder} sums={sums} query={query} />
       )}
+      {keyspaces === null && folder === null ? <KeyspacePath name={name} prefix={prefix} /> : null}
       {past === null ? null : (
         <KeyspaceKey place={{ name, key }} past={past} query={query} session={session} />
       )}

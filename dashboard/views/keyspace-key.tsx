@@ -2,14 +2,9 @@
 
 import { millisecondText, percentEncoded } from '../../ops/views/key-history.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
+import { keyText } from '../../server/telemetry/keys/key-text.ts'
 import type { Session } from '../auth/session.ts'
-import {
-  KEYSPACE_PAGE,
-  keyspaceUrl,
-  keyText,
-  placeFields,
-  positionText,
-} from '../model/keyspace-form.ts'
+import { KEYSPACE_PAGE, keyspaceUrl, placeFields, positionText } from '../model/keyspace-form.ts'
 import { type KeyPast, liveValue, positionOf, type Revision } from '../model/keyspace-reader.ts'
 import { DIFF_BYTES_MAX, type DiffLine } from '../model/value-diff.ts'
 import { bytes } from './format.ts'
@@ -24,6 +19,17 @@ type KeyProps = {
   readonly query: URLSearchParams
   readonly session: Session
 }
+
+const LOADS = {
+  importing: {
+    verb: 'Imported from etcd',
+    before: 'The key had this value in etcd. An import brings no earlier values or writers.',
+  },
+  restoring: {
+    verb: 'Restored from a backup',
+    before: 'The key had this value in the backup. A restore keeps no other values.',
+  },
+} as const
 
 export function KeyspaceKey(props: KeyProps) {
   const { place, past, query } = props
@@ -65,11 +71,7 @@ export function KeyspaceKey(props: KeyProps) {
         {oldest === undefined ? null : (
           <div class="revision">
             <div class="title-row">
-              <p class="dim">
-                {oldest.isOldest
-                  ? 'Earlier values are compacted.'
-                  : 'Before, the key did not exist.'}
-              </p>
+              <p class="dim">{beforeText(oldest)}</p>
               {oldest.isOldest ? null : <RevertButton {...props} revision={null} />}
             </div>
           </div>
@@ -83,9 +85,14 @@ export function KeyspaceKey(props: KeyProps) {
   )
 }
 
+function beforeText({ load, isOldest }: Revision): string {
+  if (load !== null) return LOADS[load].before
+  return isOldest ? 'Earlier values are compacted.' : 'Before, the key did not exist.'
+}
+
 function RevisionView(props: KeyProps & { readonly revision: Revision }) {
-  const { entry, write, diff } = props.revision
-  const verb = ['Deleted', 'Created'][entry.version] ?? 'Written'
+  const { entry, write, diff, load } = props.revision
+  const verb = load ? LOADS[load].verb : (['Deleted', 'Created'][entry.version] ?? 'Written')
   const unknown =
     entry.version === 0 ? 'the end of a lease, or an unknown token' : 'an unknown token'
   return (

@@ -85,6 +85,7 @@ export function joinRecoveries(entries: KeyHistory['entries']): KeyHistory['entr
 const VERBS: Readonly<Record<string, string>> = {
   delete: 'Deleted',
   expire: 'Expired',
+  import: 'Imported from etcd',
   restore: 'Restored from a backup',
   'restore-delete': 'Deleted in a restore',
 }

@@ -1,9 +1,8 @@
-// The calls on a keyspace's keys that shardctl and the dashboard make: a folder, a key's past, and
-// a revert.
+// The calls on a keyspace's keys that shardctl and the dashboard make: a folder, its sizes, a key's
+// past, and a revert.
 
 import type { ByteString } from '../../server/base/bytes.ts'
-import { prefixRange } from '../../server/base/store.ts'
-import type { KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'
+import type { CallContext, KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
 import {
   type Call,
@@ -12,6 +11,7 @@ import {
   type Put,
   scanOf,
   spanOfKey,
+  spanOfPrefix,
   txnOf,
 } from '../../server/shardkv/keyspaces/calls.ts'
 import { decode } from '../../server/shardkv/keyspaces/form.ts'
@@ -24,11 +24,16 @@ import {
 
 export type { PastChange, Position }
 
-export type Folder = {
-  /** A folder has no revision. */
-  readonly names: readonly { readonly key: ByteString; readonly revision: number | null }[]
-  /** Where the next page begins; null at the end. */
-  readonly next: ByteString | null
+export type Folder = Omit<ResultOf<'folder'>, 'type'>
+export type Sum = { readonly keys: number; readonly bytes: number }
+
+type SumQuery = {
+  readonly prefix: ByteString
+  readonly delimiter: ByteString
+  /** For each call. */
+  readonly timeoutMs: number
+  /** Sees the total before each further page, and may throw to end the reading. */
+  readonly onMore?: (total: Sum) => void
 }
 
 /** Bounds the search for old revisions. A call reads up to 1,500 changes. */
@@ -38,17 +43,19 @@ const FAILURE_TEXTS: Readonly<Record<string, string>> = {
   importing: 'the keyspace is closed until its import ends',
   restoring: 'the keyspace is closed until its restore ends',
   missing: 'the keyspace does not exist',
+  compacted: 'the keyspace was compacted meanwhile: try again',
   noSpace: 'the keyspace is over its quota',
   leaseNotFound: 'the lease has ended',
 }
 
 /** Rejects with a ShardglassError unless the result has this type. */
-export async function callFor<Type extends 'done' | 'past' | 'lease'>(
+export async function callFor<Type extends 'done' | 'past' | 'folder' | 'lease'>(
   type: Type,
   client: KeyspaceClient,
   call: Call,
+  context: CallContext = {},
 ): Promise<ResultOf<Type>> {
-  const result = await client.call(call)
+  const result = await client.call(call, context)
   if (result.type === type) return result as ResultOf<Type>
   const cause = result.type === 'failed' ? result.failure : result.type
   const detail = FAILURE_TEXTS[cause] ?? `the call on the keyspace failed: ${cause}`
@@ -89,36 +96,55 @@ export async function revisionsOf(
   return new Map(changes.map(({ shardVersion, entry }) => [shardVersion, entry.modRevision]))
 }
 
-/** A scan that ends within a folder is followed by one that begins behind that folder. */
+/** A page ends early after a long run of deleted keys. */
 export async function readFolder(
   client: KeyspaceClient,
   place: { readonly prefix: ByteString; readonly from: ByteString; readonly limit: number },
 ): Promise<Folder> {
   const { prefix, limit } = place
-  const to = /^\xff*$/.test(prefix) ? '' : prefixRange(prefix).to
   const names: Folder['names'][number][] = []
-  const options = { take: limit + 1, hasValues: false, counts: false }
-  let from = place.from > prefix ? place.from : prefix
-  for (let calls = 0; calls <= limit; calls++) {
-    const { outcome } = await callFor(
-      'done',
-      client,
-      txnOf({ ...scanOf({ from, to }), ...options }),
-    )
+  let next: ByteString | null = place.from
+  for (let calls = 0; calls <= limit && next !== null && names.length < limit; calls++) {
+    const take = limit - names.length
+    const page: Folder = await callFor('folder', client, {
+      type: 'folder',
+      prefix,
+      from: next,
+      take,
+    })
+    names.push(...page.names)
+    next = page.next
+  }
+  return { names, next }
+}
+
+/**
+ * The size of each folder below the prefix at one revision; under '', that of the keys in no folder.
+ * No index has these, so every key is read.
+ */
+export async function readSums(
+  client: KeyspaceClient,
+  { prefix, delimiter, timeoutMs, onMore }: SumQuery,
+): Promise<ReadonlyMap<ByteString, Sum>> {
+  const sums = new Map<ByteString, Sum>()
+  const total = { keys: 0, bytes: 0 }
+  for (let scan = scanOf(spanOfPrefix(prefix)); ; onMore?.(total)) {
+    const deadlineAt = client.environment.nowMs() + timeoutMs
+    const { outcome } = await callFor('done', client, txnOf(scan), { deadlineAt })
     const [only] = outcome?.type === 'txn' ? outcome.outcomes : []
     if (only?.type !== 'op' || only.page === null) throw new Error('a scan returned no page')
-    const { entries, next } = only.page
-    for (const { key, modRevision } of entries) {
-      if (key < from) continue
-      const folder = key.slice(0, key.indexOf('/', prefix.length) + 1)
-      if (names.length === limit) return { names, next: folder || key }
-      names.push({ key: folder || key, revision: folder === '' ? modRevision : null })
-      from = folder === '' ? `${key}\0` : prefixRange(folder).to
+    const { entries, revision, next } = only.page
+    for (const { key, value } of entries) {
+      const end = key.indexOf(delimiter, prefix.length)
+      const folder = end < 0 ? '' : key.slice(0, end + delimiter.length)
+      const { keys = 0, bytes = 0 } = sums.get(folder) ?? {}
+      sums.set(folder, { keys: keys + 1, bytes: bytes + key.length + value.length })
+      total.bytes += key.length + value.length
     }
-    if (next === null && entries.length < options.take) return { names, next: null }
-    if (next !== null && next.key > from) from = next.key
+    total.keys += entries.length
+    if (next === null) return sums
+    scan = { ...scan, revision, cursor: next }
   }
-  return { names, next: from }
 }
 
 /** Writes the value, or with null deletes the key. Resolves to false if it has changed since. */

@@ -24,7 +24,7 @@ import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
 import { simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 import { ApiContract } from '../support/http/api-contract.ts'
-import { keyspaceOf, putOp, txnOf } from '../support/keyspace-calls.ts'
+import { keyspaceOf, loadKeys, putOp, txnOf } from '../support/keyspace-calls.ts'
 
 const test = suite('history of a key')
 const PEER = 'peer-token-0123456789'
@@ -331,12 +331,13 @@ test("shardctl and the dashboard name the writer of each revision of a keyspace'
     ['delete ops 1', 'put ops 0', 'put ops -1'],
   )
   assert.match(await ctl('ops', 'key-history', `apps:${key}`), /add --keyspace apps/)
-  assert.ok(!(await ctl('ops', 'key-history', `other:${key}`)).includes('--keyspace'))
+  assert.match(await ctl('ops', 'key-history', `other:${key}`), /add --keyspace: apps\b/)
+  assert.not.match(await ctl('billing', 'key-history', key), '--keyspace')
   const { version, gid, slot } = writes[1]
   const printed = await ctl('ops', ...args, '--limit', '1', '--before', String(version + 1))
   assert.match(
     printed,
-    new RegExp(`REVISION +INSTANCE\n.* put +ops +${version} +${revision} +${gid}/${slot}\n`),
+    new RegExp(`TOKEN +REVISION +INSTANCE\n.* put +ops +${revision} +${gid}/${slot}\n`),
   )
   assert.match(await ctl('billing', ...args).catch(String), 'role admin')
   assert.is((await send('billing', `GET /v1/history?keyspace=${id}&key=a`)).status, 403)
@@ -359,6 +360,27 @@ test("shardctl and the dashboard name the writer of each revision of a keyspace'
   await until('the lease has ended', async () =>
     /delete +\(unknown\)/.test(await ctl('ops', 'key-history', 'leased', '--keyspace', 'apps')),
   )
+})
+
+test('an import, a restore and the deletion of a keyspace are on record as such', async () => {
+  const clerk = new Clerk({ shardmasters: cluster.access.shardmasters, token: TOKENS.ops })
+  const { id } = JSON.parse(await ctl('ops', 'keyspace', 'create', 'moved', '--json'))
+  const keyspace = keyspaceOf(clerk, id)
+  await loadKeys(keyspace, 'importing', { kept: 1, lost: 3 })
+  await loadKeys(keyspace, 'restoring', { kept: 1 })
+  await keyspace.call({ type: 'drop' })
+  await clerk.close()
+  const history = (key, ...more) => ctl('ops', 'key-history', key, '--keyspace', 'moved', ...more)
+  const opsOf = async key =>
+    JSON.parse(await history(key, '--json'))
+      .entries.map(({ op, reason }) => op ?? reason)
+      .filter(op => op !== 'recovery')
+  // A create waits for the old rows to be deleted.
+  await ctl('ops', 'keyspace', 'create', 'moved')
+  await until('the archive has caught up', async () => !(await opsOf('kept')).includes('pending'))
+  assert.equal(await opsOf('kept'), ['delete', 'restore', 'restore-delete', 'import'])
+  assert.equal(await opsOf('lost'), ['restore-delete', 'import'])
+  assert.match(await history('lost'), /^Deleted in a restore/)
 })
 
 test('with one group down, the list says so, and its keys still have a history', async () => {

@@ -3,23 +3,29 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { keyspaceUrl } from '../../dashboard/model/keyspace-form.ts'
+import { ShardglassError } from '../../server/client/problem.ts'
 import { decodeCalls, kindOf, spanOfKey } from '../../server/shardkv/keyspaces/calls.ts'
+import { encode } from '../../server/shardkv/keyspaces/form.ts'
+import { resultsForm } from '../../server/shardkv/keyspaces/results.ts'
 import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { startKeyRig } from '../support/dashboard/key-rig.ts'
 import { checkPages, inBrowser } from '../support/dashboard/rig-browser.ts'
-import { entriesIn, keyspaceOf, putOp, txnOf } from '../support/keyspace-calls.ts'
+import { entriesIn, keyspaceOf, loadKeys, putOp, txnOf } from '../support/keyspace-calls.ts'
 
 const test = suite('keyspaces on the Keys page')
 const PATH = '/keys/keyspace'
 const { rig, clerk, stop } = await startKeyRig()
 const { connections, audit } = rig.dashboard.services
 const keyspace = keyspaceOf(clerk)
+const { shardmasters } = rig.dashboard.services.clients.of(TOKEN.admin)
 const logins = {}
 /** Sees each call on a keyspace before it is sent. */
 let intercept = null
 let isCatalogDown = false
 
 test.before(async () => {
+  shardmasters.query = async () => rig.cluster.config
+  shardmasters.tokens.list = async () => []
   const exchange = connections.exchange.bind(connections)
   connections.exchange = async (...call) => {
     if (isCatalogDown && call[1].path.endsWith('keyspace-calls?id=0')) {
@@ -56,6 +62,7 @@ const post = (fields, role = 'admin') =>
 const pageOf = key => get(keyspaceUrl('default', { key }))
 const allIn = (html, pattern) => [...html.matchAll(pattern)].map(([, found]) => found)
 const namesIn = html => allIn(html, /class="entry.*?"key">(.*?)</g)
+const cellsIn = html => allIn(html, /<td.*?>(.*?)<\/td>/g).map(cell => cell.replace(/<.*?>/g, ''))
 const revisionsIn = html => allIn(html, /<h3>Revision (\d+)/g).map(Number)
 const linkIn = (html, label) =>
   new RegExp(`href="([^"]+)">${label}`).exec(html)?.[1].replaceAll('&amp;', '&')
@@ -88,20 +95,54 @@ test('a folder is listed in pages, and the keys of its folders are skipped', asy
   const keys = [...numbered('/r/a/', 300), ...numbered('/r/k', 49), '/r/z/1', '/r/z/2', '/s']
   for (let at = 0; at < keys.length; at += 100)
     await keyspace.call(txnOf(...keys.slice(at, at + 100).map(key => putOp(key, 'v'))))
-  const scans = []
-  intercept = ({ success: [scan] }) => void scans.push([scan.from, scan.counts, scan.hasValues])
+  let calls = 0
+  intercept = () => void calls++
   const first = await get(keyspaceUrl('default', { prefix: '/r/' }))
   assert.deepEqual(namesIn(first), ['a/', ...numbered('k', 49)])
-  assert.deepEqual(scans, [
-    ['/r/', false, false],
-    ['/r/a0', false, false],
-  ])
+  assert.equal(calls, 1)
   const second = await get(linkIn(first, 'Next page'))
   assert.deepEqual([namesIn(second), linkIn(second, 'Next page')], [['z/'], undefined])
   assert.deepEqual(
     namesIn(await get(`${PATH}?name=default&key=/r/k14&list=true`)),
     numbered('k', 49).slice(40),
   )
+})
+
+test('the keyspaces are listed with their figures, and folders are measured on request', async () => {
+  const { keys, revision } = await keyspace.call({ type: 'status' })
+  const figures = new RegExp(`^default,1,${keys},[\\d.]+ KiB,2 GiB,${revision}$`)
+  assert.match(cellsIn(await get(PATH)).join(), figures)
+  const list = await get(keyspaceUrl('default', { prefix: '/r/' }))
+  const sizes = linkIn(list, 'Measure the folders')
+  assert.deepEqual(cellsIn(await get(sizes)).slice(0, 3), ['a/', '300', '2.6 KiB'])
+  await checkPages(rig, [PATH, sizes])
+})
+
+test('a folder that is too large to measure is listed without sizes', async () => {
+  const { exchange } = connections
+  const entries = [{ ...(await stored('/s')), value: Buffer.alloc(2 ** 22) }]
+  const page = { revision: 2, entries, count: 1, next: { key: '/s', hop: null } }
+  const outcome = {
+    type: 'txn',
+    isMet: true,
+    outcomes: [{ type: 'op', revision: 2, page, deleted: 0 }],
+  }
+  const body = encode(resultsForm, [{ type: 'done', revision: 2, isDeleting: false, outcome }])
+  connections.exchange = async (...call) =>
+    call[1].path.endsWith('id=1') && decodeCalls(call[1].body)[0].type === 'txn'
+      ? { type: 'answer', status: 200, headers: {}, body }
+      : exchange(...call)
+  const html = await get(`${PATH}?name=default&prefix=/&sizes=true`)
+  connections.exchange = exchange
+  assert.match(html, /up to 200,000 keys or 128 MiB.*shardctl du/)
+  assert.deepEqual(namesIn(html), ['r/', 's'])
+})
+
+test('a byte and the text of its escape look different', async () => {
+  for (const name of ['\xff', '\\xff', '\n', '\\u{a}', 'a\\b']) await put(`/odd/${name}`, '')
+  assert.deepEqual(namesIn(await get(keyspaceUrl('default', { prefix: '/odd/' }))), [
+    ...['\\u{a}', '\\x5cu{a}', '\\x5cxff', 'a\\b', '\\xff'],
+  ])
 })
 
 test('keys and values of any bytes stay text, and are reverted byte for byte', async () => {
@@ -121,7 +162,8 @@ test('keys and values of any bytes stay text, and are reverted byte for byte', a
 
 test('a mistake in the URL gets a message', async () => {
   for (const [query, message] of [
-    ['name=other', 'no keyspace of this name'],
+    ['name=other', 'no keyspace named other'],
+    ['name=Other', 'no keyspace of this name'],
     ['name=default&key=%25&keyAs=url', 'not percent-encoded'],
     [`name=default&key=${'k'.repeat(1025)}`, 'this one has 1025'],
     ['name=default&key=secret&at=x', 'not a revision'],
@@ -131,10 +173,11 @@ test('a mistake in the URL gets a message', async () => {
 })
 
 test('while the catalog is down, the keyspaces of valid tokens are found', async () => {
-  await put('kept', 'value')
-  const { tokens } = rig.dashboard.services.clients.of(TOKEN.admin).shardmasters
-  tokens.list = async () => [
-    { state: 'valid', keyspaces: [{ name: 'shop', id: keyspace.id }] },
+  const shop = keyspaceOf(clerk, 2)
+  await shop.call({ type: 'configure', creates: true, quota: null, retentionMs: null })
+  await shop.call(txnOf(putOp('kept', 'value')))
+  shardmasters.tokens.list = async () => [
+    { state: 'valid', keyspaces: [{ name: 'shop', id: shop.id }] },
     { state: 'revoked', keyspaces: [{ name: 'gone', id: 7 }] },
   ]
   isCatalogDown = true
@@ -142,7 +185,17 @@ test('while the catalog is down, the keyspaces of valid tokens are found', async
   assert.deepEqual(namesIn(await get(PATH)), ['default', 'shop'])
   assert.match(await get(PATH), cause)
   assert.equal(revisionsIn(await get(keyspaceUrl('shop', { key: 'kept' }))).length, 1)
-  assert.match(await get(keyspaceUrl('gone')), cause)
+  assert.match(await get(keyspaceUrl('gone')), /No token names gone.*group 1 has no leader/)
+})
+
+test('while the shardmasters are down, the keyspaces are listed without figures', async () => {
+  const { query } = shardmasters
+  shardmasters.query = async () => {
+    throw new ShardglassError({ code: 'timeout', detail: 'no response', outcome: 'not_applied' })
+  }
+  const html = await get(PATH)
+  shardmasters.query = query
+  assert.deepEqual([namesIn(html), html.includes('figures cannot be read')], [['default'], true])
 })
 
 test('a revert needs confirmation, fails if the key has changed, and is audited', async () => {
@@ -223,6 +276,25 @@ test('in a browser, a key is found and reverted', async () => {
   })
   assert.equal(String((await stored(key)).value), config(30))
   await checkPages(rig, [keyspaceUrl('default', { key }), keyspaceUrl('default')])
+})
+
+test('an imported or restored key is not shown as new, and no revert deletes it', async () => {
+  const verbs = { importing: 'Imported from etcd', restoring: 'Restored from a backup' }
+  for (const [purpose, verb] of Object.entries(verbs)) {
+    await loadKeys(keyspace, purpose, { once: 1, often: 5 })
+    for (const key of ['once', 'often']) {
+      const html = await pageOf(key)
+      assert.ok(html.includes(`${verb}. The writer`), `${purpose} ${key}`)
+      assert.doesNotMatch(html, /did not exist|are compacted|Revert|<ins>/)
+    }
+    await put('once', 'changed')
+    const html = await pageOf('once')
+    assert.match(html, new RegExp(`Written\\..*${verb}\\.`))
+    assert.deepEqual(allIn(html, /name="op" value="(\w+)"/g), ['put'])
+    await put('new', 'value')
+    assert.match(await pageOf('new'), /Created\..*did not exist.*Revert: delete the key/)
+  }
+  await checkPages(rig, [keyspaceUrl('default', { key: 'once' })])
 })
 
 test.run()

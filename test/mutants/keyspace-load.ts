@@ -28,6 +28,13 @@ export const KEYSPACE_LOAD_MUTANTS: readonly Mutant[] = [
     by: { file: CORE, test: 'loaded keys keep their revisions' },
   },
   {
+    name: 'loaded-key-looks-new',
+    file: `${KEYSPACES}/load.ts`,
+    find: 'header.loaded = { purpose, revision: header.revision }',
+    replace: '',
+    by: { file: CORE, test: "a key's past tells the loaded change" },
+  },
+  {
     name: 'any-loader-writes',
     file: `${KEYSPACES}/load.ts`,
     find: 'load?.loader !== call.loader',

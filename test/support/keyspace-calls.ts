@@ -40,6 +40,27 @@ export async function entriesIn(keyspace: KeyspaceClient, revision = 0) {
   return entries
 }
 
+/** Replaces all keys with these, given by their versions, as an import or a restore does. */
+export async function loadKeys(
+  keyspace: KeyspaceClient,
+  purpose,
+  versions: Record<string, number>,
+) {
+  const common = { value: Buffer.from('loaded'), createRevision: 2, lease: 0n }
+  const keys = Object.entries(versions).map(([key, version]) => ({
+    ...common,
+    key,
+    version,
+    modRevision: 1 + version,
+  }))
+  for (const call of [
+    { type: 'beginLoad', purpose, replaces: true, asOf: 0 },
+    { type: 'load', keys, leases: [] },
+    { type: 'endLoad', revision: 0 },
+  ])
+    assert.equal((await keyspace.call({ ...call, loader: 1 })).type, 'done')
+}
+
 export async function startCluster(groups: number, flags: object) {
   const cluster = await DevCluster.start({ groups }, undefined, flags)
   const { shardmasters, token } = cluster.access

@@ -1,8 +1,8 @@
 // `shardctl key-history`: who wrote or deleted a key, and when.
 
 import type { Command } from 'commander'
+import { DEFAULT_KEYSPACE } from '../../../server/base/keyspace-rows.ts'
 import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../../server/base/limits.ts'
-import { KEYSPACE_NAME } from '../../../server/base/tokens.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { columns } from '../../views/cluster-view.ts'
@@ -13,7 +13,9 @@ import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../
 
 type Flags = { readonly limit: string; readonly before?: string; readonly keyspace?: string }
 
-const HEAD = ['TIME (UTC)', 'OPERATION', 'TOKEN', 'VERSION']
+/** The most keyspaces that a hint names. */
+const HINTED_MAX = 5
+const HEAD = ['TIME (UTC)', 'OPERATION', 'TOKEN']
 
 export function addKeyHistoryCommand(program: Command, run: Run): void {
   program
@@ -24,7 +26,7 @@ export function addKeyHistoryCommand(program: Command, run: Run): void {
       `writes to show, up to ${KEY_HISTORY_LIMIT_MAX}`,
       String(KEY_HISTORY_LIMIT),
     )
-    .option('--before <version>', 'only writes below this version')
+    .option('--before <version>', "only writes below this version of the key's shard")
     .option('--keyspace <name>', "the key's keyspace; needs the role admin")
     .action(run(keyHistory))
 }
@@ -55,11 +57,11 @@ async function keyHistory(session: Session, name: string, flags: Flags): Promise
     view.millisecondText(write.atMs),
     view.operationText(write),
     escaped(view.tokenText(write)),
-    String(write.version ?? '-'),
-    ...(revisions === null ? [] : [String(revisions.get(write.version) ?? '-')]),
+    // The shard's version would be mistaken for etcd's version of the key.
+    String((revisions === null ? write.version : revisions.get(write.version)) ?? '-'),
     `${write.gid}/${write.slot}`,
   ])
-  const titles = [...HEAD, ...(revisions === null ? [] : ['REVISION']), 'INSTANCE']
+  const titles = [...HEAD, revisions === null ? 'VERSION' : 'REVISION', 'INSTANCE']
   const [head, ...rows] = columns([titles, ...cells]).split('\n')
   const isUnwritten = client === null && isNewest && writes.length === 0
   const hint = isUnwritten && !session.isJson ? await keyspaceHint(session, name) : []
@@ -85,11 +87,21 @@ async function keyHistory(session: Session, name: string, flags: Flags): Promise
 
 /** `top` prints a key of a keyspace as KEYSPACE:KEY. Only an admin can read the names. */
 async function keyspaceHint(session: Session, key: string): Promise<readonly string[]> {
-  const name = key.slice(0, Math.max(0, key.indexOf(':')))
-  if (!KEYSPACE_NAME.test(name) || !session.isKnown.shardmasters) return []
-  const keyspaces = await catalogOf(session)
-    .names()
-    .catch(() => [])
-  if (!keyspaces.some(one => one.name === name)) return []
-  return [`For a key of the keyspace ${name}, leave out "${name}:" and add --keyspace ${name}.`]
+  if (!session.isKnown.shardmasters) return []
+  const { keyspaces } = await catalogOf(session)
+    .list()
+    .catch(() => ({ keyspaces: [] }))
+  const name = keyspaces.find(one => key.startsWith(`${one.name}:`))?.name
+  if (name !== undefined)
+    return [`For a key of the keyspace ${name}, leave out "${name}:" and add --keyspace ${name}.`]
+  // Every cluster has `default`, so that one counts only once it is written.
+  const used = keyspaces.filter(
+    ({ id, status }) => id !== DEFAULT_KEYSPACE.id || (status?.bytes ?? 0) > 0,
+  )
+  if (used.length === 0) return []
+  const names = used.slice(0, HINTED_MAX).map(one => one.name)
+  const more = used.length > HINTED_MAX ? ', or another of shardctl keyspace list' : ''
+  return [
+    `Keyspaces were not searched. For a key in one, add --keyspace: ${names.join(', ')}${more}.`,
+  ]
 }

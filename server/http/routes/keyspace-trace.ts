@@ -30,6 +30,7 @@ const METHODS: Readonly<Record<Exclude<Call['type'], 'txn'>, string>> = {
   configure: 'configure',
   drop: 'drop',
   past: 'past',
+  folder: 'folder',
   beginLoad: 'beginLoad',
   load: 'load',
   endLoad: 'endLoad',

@@ -15,7 +15,7 @@ import {
   skipTo,
   statusOf,
 } from './header.ts'
-import { changesFrom, pastOf, scanAt } from './history.ts'
+import { changesFrom, folderOf, pastOf, scanAt } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { runLoad } from './load.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
@@ -68,6 +68,8 @@ function readPage(view: View, call: Call, servedSince: number, budget: Budget): 
       return changesFrom(view.rows, view.header, call, budget)
     case 'past':
       return pastOf(view.rows, view.header, call, budget)
+    case 'folder':
+      return folderOf(view.rows, view.header, call, budget)
     case 'lease':
       return readLease(view, call, servedSince, budget)
     case 'leases':
@@ -135,6 +137,7 @@ function write(editor: Editor, call: Call, total: Budget): Result {
     case 'changes':
     case 'lease':
     case 'leases':
+    case 'folder':
     case 'past':
     case 'allKeys':
     case 'allLeases':

@@ -11,6 +11,7 @@ import {
   TTL_MS_MAX,
   TXN_OPS_MAX,
 } from '../../base/limits.ts'
+import { prefixRange } from '../../base/store.ts'
 import { KEYSPACE_NAME } from '../../base/tokens.ts'
 import type { RequestId } from '../../replica/session.ts'
 import * as form from './form.ts'
@@ -92,6 +93,14 @@ export type PastCall = {
   readonly hasValues: boolean
 }
 
+/** Reads up to `take` of the keys and subfolders directly below `prefix`, from `from` on. */
+export type FolderCall = {
+  readonly type: 'folder'
+  readonly prefix: ByteString
+  readonly from: ByteString
+  readonly take: number
+}
+
 /** A key with the revisions that it has elsewhere. Version 0 deletes it. */
 export type LoadedKey = {
   readonly key: ByteString
@@ -129,6 +138,7 @@ export type Call =
   | Txn
   | ChangesCall
   | PastCall
+  | FolderCall
   | LoadCall
   /** These two read a page of all keys or leases, also during a load. */
   | { readonly type: 'allKeys'; readonly cursor: Cursor | null }
@@ -298,6 +308,7 @@ export const callForm = form.union<Call>({
   endLoad: { loader, revision: loadedNumber },
   allKeys: { cursor: form.nullable(cursorForm) },
   allLeases: { from: form.nullable(lease) },
+  folder: { prefix: boundForm, from: boundForm, take: form.uint },
 })
 
 export const callsForm = form.list(callForm)
@@ -330,6 +341,7 @@ export function kindOf(call: Call): CallKind {
     case 'lease':
     case 'leases':
     case 'past':
+    case 'folder':
     case 'allKeys':
     case 'allLeases':
       return 'read'
@@ -376,6 +388,10 @@ export function scanOf({ from, to }: Span): Scan & { readonly type: 'scan' } {
   const take = Number.MAX_SAFE_INTEGER
   const options = { hasValues: true, counts: true, filter: null, cursor: null }
   return { type: 'scan', from, to, revision: 0, take, ...options }
+}
+
+export function spanOfPrefix(prefix: ByteString): Span {
+  return /^\xff*$/.test(prefix) ? { from: prefix, to: '' } : prefixRange(prefix)
 }
 
 export function spanOfKey(key: ByteString): Span {

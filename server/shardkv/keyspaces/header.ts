@@ -37,6 +37,8 @@ export type Load = {
   highest: number
 }
 
+type Loaded = { readonly purpose: LoadPurpose; readonly revision: number }
+
 export type Header = {
   revision: number
   exists: boolean
@@ -55,6 +57,8 @@ export type Header = {
   /** The next row of a dropped or replaced keyspace to delete; null if none is left. */
   wipeFrom: ByteString | null
   load: Load | null
+  /** The last finished load. It wrote all changes below its `revision`. */
+  loaded: Loaded | null
   marks: readonly Mark[]
   keys: number
   leases: number
@@ -89,6 +93,7 @@ export const headerForm = form.struct<Header>({
       highest: uint,
     }),
   ),
+  loaded: nullable(form.struct<Loaded>({ purpose: form.oneOf(...LOAD_PURPOSES), revision: uint })),
   marks: form.list(form.struct<Mark>({ until: uint, revision: uint })),
   keys: uint,
   leases: uint,
@@ -117,6 +122,7 @@ export function initialHeader(id: number, rules: Rules): Header {
     deletion: null,
     wipeFrom: null,
     load: null,
+    loaded: null,
     marks: [],
     keys: 0,
     leases: 0,

@@ -6,14 +6,17 @@ import type { Budget } from './budget.ts'
 import {
   type ChangesCall,
   type Filter,
+  type FolderCall,
   isInSpan,
   type PastCall,
   type Position,
   type Scan,
+  scanOf,
+  spanOfPrefix,
 } from './calls.ts'
 import { decode } from './form.ts'
 import { failed, type Header } from './header.ts'
-import type { Change, Entry, Page, PastChange, Result } from './results.ts'
+import type { Change, Entry, FolderEntry, Page, PastChange, Result } from './results.ts'
 import {
   CHANGE,
   type ChangeRow,
@@ -27,6 +30,7 @@ import {
 } from './rows.ts'
 
 export const NO_VALUE = new Uint8Array(0)
+const SEEK_COST = 4
 
 /** A key's newest change, which may be a deletion; null if the key has no history. */
 export function indexOf(rows: Rows, key: ByteString): IndexRow | null {
@@ -118,6 +122,7 @@ export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budge
 
 export function pastOf(rows: Rows, header: Header, call: PastCall, budget: Budget): Result {
   const { key, take, hasValues } = call
+  const { loaded } = header
   const changes: PastChange[] = []
   let next = call.start ?? indexOf(rows, key)?.position ?? null
   while (next !== null && changes.length < take && !budget.isSpent) {
@@ -127,11 +132,30 @@ export function pastOf(rows: Rows, header: Header, call: PastCall, budget: Budge
     if (change?.key !== key) return { type: 'past', changes, next: null }
     const entry = entryOf(key, hasValues ? change.value : NO_VALUE, change, revision)
     const shardVersion = rows.versionOf(CHANGE + positionKey(next))
+    const load = loaded !== null && revision < loaded.revision ? loaded.purpose : null
     // The slices of an unfinished delete lie beyond the header's revision.
-    if (revision <= header.revision) changes.push({ entry, sub, shardVersion })
+    if (revision <= header.revision) changes.push({ entry, sub, shardVersion, load })
     next = revision > header.compacted ? change.previous : null
   }
   return { type: 'past', changes, next }
+}
+
+/** Seeks past each subfolder, so the cost depends on the names and not on the keys below them. */
+export function folderOf(rows: Rows, header: Header, call: FolderCall, budget: Budget): Result {
+  const { prefix, take } = call
+  const span = spanOfPrefix(prefix)
+  const names: FolderEntry[] = []
+  for (let from = call.from > prefix ? call.from : prefix; ; ) {
+    const scan = { ...scanOf({ ...span, from }), take: 1, hasValues: false, counts: false }
+    const { entries, next } = scanAt(rows, scan, header.revision, budget)
+    const [first] = entries
+    if (first === undefined) return { type: 'folder', names, next: next?.key ?? null }
+    const folder = first.key.slice(0, first.key.indexOf('/', prefix.length) + 1)
+    if (names.length === take) return { type: 'folder', names, next: folder || first.key }
+    names.push({ key: folder || first.key, revision: folder === '' ? first.modRevision : null })
+    from = folder === '' ? `${first.key}\0` : spanOfPrefix(folder).to
+    budget.charge(SEEK_COST)
+  }
 }
 
 /** The key as it was before the revision, in which it may have changed more than once. */

@@ -55,25 +55,25 @@ function begin(header: Header, { loader, purpose, asOf }: CallOf<'beginLoad'>): 
 }
 
 /** Opens the keyspace at a revision that has no change, and before which all is compacted. */
-function end(editor: Editor, { highest }: Load, revision: number): void {
+function end(editor: Editor, { purpose, highest }: Load, revision: number): void {
   const { header } = editor
   skipTo(header, Math.max(highest, revision) + 1)
   assert(header.revision > highest, 'new revisions are above all loaded ones')
   header.compacted = header.revision
   header.sweptTo = header.revision
   header.load = null
+  header.loaded = { purpose, revision: header.revision }
   editor.dueAt = UNSTARTED
 }
 
 function setKey(editor: Editor, load: Load, loaded: LoadedKey): void {
   const { rows, header } = editor
   const { key, value, modRevision, version, createRevision, lease } = loaded
-  const isRestore = load.purpose === 'restoring'
   const before = indexOf(rows, key)
   if (before !== null) {
     if (isStrict) assert(before.version > 0, 'a loaded key has no history')
     rows.delete(CHANGE + positionKey(before.position))
-    if (version === 0) rows.removeKey(key, isRestore)
+    if (version === 0) rows.removeKey(key, load.purpose)
     else rows.delete(INDEX + key)
     if (before.lease !== 0n) rows.delete(attached(before.lease) + key)
     header.keys -= 1
@@ -83,7 +83,7 @@ function setKey(editor: Editor, load: Load, loaded: LoadedKey): void {
   rows.addChange(
     position,
     { previous: null, version, createRevision, lease, key, value },
-    isRestore,
+    load.purpose,
   )
   rows.add(INDEX + key, encode(indexForm, { position, version, createRevision, lease }))
   header.keys += 1

@@ -51,7 +51,12 @@ export type PastChange = {
   readonly entry: Entry
   readonly sub: number
   readonly shardVersion: number
+  /** Set if a load wrote it. The key then has a past elsewhere, whatever its version. */
+  readonly load: LoadPurpose | null
 }
+
+/** A key, or with a null `revision` a folder of keys. */
+export type FolderEntry = { readonly key: ByteString; readonly revision: number | null }
 
 export const FAILURES = [
   'missing',
@@ -133,11 +138,18 @@ export type Result =
       readonly changes: readonly PastChange[]
       readonly next: Position | null
     }
+  /** `next` is where the next page begins; null at the end. */
+  | {
+      readonly type: 'folder'
+      readonly names: readonly FolderEntry[]
+      readonly next: ByteString | null
+    }
 
 export type ResultOf<Type extends Result['type']> = Extract<Result, { type: Type }>
 
 const { uint, flag, int64, list, nullable } = form
 
+const purpose = nullable(form.oneOf(...LOAD_PURPOSES))
 const entry = form.struct<Entry>({
   key: boundForm,
   value: form.bytes,
@@ -179,7 +191,7 @@ export const resultForm = form.union<Result>({
     retentionMs: uint,
     isDeleting: flag,
     isSweeping: flag,
-    loading: nullable(form.oneOf(...LOAD_PURPOSES)),
+    loading: purpose,
   },
   changes: {
     revision: uint,
@@ -187,8 +199,12 @@ export const resultForm = form.union<Result>({
     next: positionForm,
   },
   past: {
-    changes: list(form.struct<PastChange>({ entry, sub: uint, shardVersion: uint })),
+    changes: list(form.struct<PastChange>({ entry, sub: uint, shardVersion: uint, load: purpose })),
     next: nullable(positionForm),
+  },
+  folder: {
+    names: list(form.struct<FolderEntry>({ key: boundForm, revision: nullable(uint) })),
+    next: nullable(boundForm),
   },
 })
 

@@ -17,7 +17,7 @@ import type { WriteFeed } from '../kv/write-feed.ts'
 import { dataKey, decodeVersioned, findVersioned, Versioned } from '../layout.ts'
 import type { ShardState } from '../shard.ts'
 import type { Budget } from './budget.ts'
-import { boundForm, type Position, positionForm, type Span } from './calls.ts'
+import { boundForm, type LoadPurpose, type Position, positionForm, type Span } from './calls.ts'
 import * as form from './form.ts'
 import { type Header, headerForm } from './header.ts'
 
@@ -63,7 +63,10 @@ const SUB_BYTES = 4
 /** Room for a change's fields beside its key and value. */
 const CHANGE_HEAD_BYTES = 64
 const USUAL_KINDS = { set: 'put', gone: 'delete' } as const
-const RESTORE_KINDS = { set: 'restore', gone: 'restore-delete' } as const
+const LOAD_KINDS = {
+  importing: { set: 'import', gone: 'delete' },
+  restoring: { set: 'restore', gone: 'restore-delete' },
+} as const
 
 export function positionKey({ revision, sub }: Position): ByteString {
   return numberKey(revision, NUMBER_BYTES) + numberKey(sub, SUB_BYTES)
@@ -190,25 +193,25 @@ export class RowWriter extends Rows {
    * Writes a change, and reports it to the history of keys under the name of the key's index row.
    * The report has the version of the change's row, by which a revision leads to its writer.
    */
-  addChange(position: Position, change: ChangeRow, isRestore = false): void {
+  addChange(position: Position, change: ChangeRow, load: LoadPurpose | null = null): void {
     const { key, value, version } = change
     this.reportRest()
     const size = CHANGE_HEAD_BYTES + key.length + value.length
     this.add(CHANGE + positionKey(position), form.encode(changeForm, change, size))
-    this.reportKey(key, version === 0, isRestore)
+    this.reportKey(key, version === 0, load)
   }
 
   /** Removes a live key's index row without a change, and reports that to the history of keys. */
-  removeKey(key: ByteString, isRestore: boolean): void {
+  removeKey(key: ByteString, load: LoadPurpose | null): void {
     this.reportRest()
     this.delete(INDEX + key)
-    this.reportKey(key, true, isRestore)
+    this.reportKey(key, true, load)
   }
 
-  private reportKey(key: ByteString, isGone: boolean, isRestore: boolean): void {
+  private reportKey(key: ByteString, isGone: boolean, load: LoadPurpose | null): void {
     const { shard } = this.target
     assert(this.record.version === this.reported + 1, "a key's report has one version", shard)
-    const kinds = isRestore ? RESTORE_KINDS : USUAL_KINDS
+    const kinds = load === null ? USUAL_KINDS : LOAD_KINDS[load]
     this.feed.add(isGone ? kinds.gone : kinds.set, shard, this.keyPrefix + INDEX + key)
     this.reported = this.record.version
   }

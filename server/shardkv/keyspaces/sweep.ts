@@ -76,7 +76,7 @@ export function wipe({ rows, header }: Editor, from: ByteString, budget: Budget)
     found.push([row, row.startsWith(INDEX) && decode(indexForm, stored).version > 0])
   }
   for (const [row, isLiveKey] of found) {
-    if (isLiveKey) rows.removeKey(row.slice(INDEX.length), header.load?.purpose === 'restoring')
+    if (isLiveKey) rows.removeKey(row.slice(INDEX.length), header.load?.purpose ?? null)
     else rows.delete(row)
   }
 }

@@ -11,10 +11,11 @@ import type { WriteName } from '../../base/operations.ts'
 import type { AnyTask, Txn } from '../atomic/task.ts'
 
 /**
- * `restore` loads a key from a backup, and `restore-delete` removes one during a restore. `rows` has
- * no key: it accounts for the versions that a keyspace takes beside those of its changes.
+ * `restore` loads a key from a backup, and `restore-delete` removes one during a restore. `import`
+ * loads one from etcd. `rows` has no key: it accounts for the versions that a keyspace takes beside
+ * those of its changes.
  */
-export type WriteKind = WriteName | 'expire' | 'restore' | 'restore-delete' | 'rows'
+export type WriteKind = WriteName | 'expire' | 'restore' | 'restore-delete' | 'import' | 'rows'
 
 /** The command that is being applied. The object is reused, so an observer must not keep it. */
 export type WriteOrigin = {

@@ -19,7 +19,9 @@ const whole = z.int().min(0)
 const write = z.object({
   type: z.literal('write'),
   atMs: whole.describe('ms since 1970'),
-  op: z.string().describe('put, delete, puthash, add, touch, expire, restore or restore-delete'),
+  op: z
+    .string()
+    .describe('put, delete, puthash, add, touch, expire, import, restore or restore-delete'),
   isTransaction: z.boolean(),
   token: z.string().nullable().describe("the token's name; null if unknown, and for expire"),
   version: whole.nullable().describe('null for a touch, which keeps the version'),

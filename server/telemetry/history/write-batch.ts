@@ -28,6 +28,7 @@ export const KIND_CODES: Readonly<Record<WriteKind, number>> = {
   restore: 6,
   'restore-delete': 7,
   rows: 8,
+  import: 9,
 }
 /** Added to the code of a transaction's write. */
 export const IN_TRANSACTION = 16

@@ -1,7 +1,6 @@
 // `GET /v1/top`: the hottest and the most contended keys that this node has served. A token sees
 // only the names of keys that it may read.
 
-import { isUtf8 } from 'node:buffer'
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import { isRow } from '../../base/keyspace-rows.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
@@ -18,6 +17,7 @@ import {
   TOP_LIMIT,
   TOP_LIMIT_MAX,
 } from './key-report.ts'
+import { keyText } from './key-text.ts'
 
 export type TopOptions = {
   readonly report: (query: KeyQuery) => KeyReport
@@ -86,14 +86,10 @@ function handleTop(
   })
 }
 
-/** A key of a keyspace may be any bytes. Unless they are UTF-8, those beyond ASCII read \xNN. */
 function nameOf(stored: ByteString): Pick<KeyStats, 'key' | 'keyspace'> {
   if (!isRow(stored)) return { key: textOf(stored) }
   const bytes = stored.slice(1)
-  const key = isUtf8(Buffer.from(bytes, 'latin1'))
-    ? textOf(bytes)
-    : bytes.replace(/[\x80-\xff]/g, byte => `\\x${byte.charCodeAt(0).toString(16)}`)
-  return { key, keyspace: bytes.slice(0, bytes.indexOf(':')) }
+  return { key: keyText(bytes), keyspace: bytes.slice(0, bytes.indexOf(':')) }
 }
 
 /** Parses a query parameter. Returns −1 if it is not a whole number. */

@@ -222,10 +222,10 @@ test('top and du show keyspaces, but only to an admin', async () => {
   const hot = async (token?: string) =>
     (await ctl('top --limit 100', token)).hottest.filter(row => row.keyspace !== undefined)
   await until('the keys are sampled', async () => {
-    for (const key of ['\xff\0', '\xc3\xa9'])
+    for (const key of ['\xff\0', '\xc3\xa9', '\\xff'])
       await Promise.all(Array.from({ length: 20 }, () => etcd.call('Range', { key })))
     const keys = (await hot()).map(({ key }) => key)
-    return keys.includes('sized:\\xff\0') && keys.includes('sized:é')
+    return ['\\xff\\x00', 'é', '\\x5cxff'].every(key => keys.includes(`sized:${key}`))
   })
   assert.equal(await hot(reader), [])
   assert.is((await ctl('du')).keyspaces.find(({ name }) => name === 'sized').keys, 4)
@@ -234,6 +234,9 @@ test('top and du show keyspaces, but only to an admin', async () => {
   const rows = folders.map(({ prefix, keys, bytes }) => `${prefix} ${keys} ${bytes}`)
   assert.equal([rows, direct.keys, total.bytes], [['pods/ 2 20', 'nodes/ 1 11'], 1, 39])
   assert.is((await ctl('du --keyspace sized pods/')).direct.keys, 2)
+  await Promise.all(['odd/\xfe/a', 'odd/\xff/ab'].map(key => etcd.put(key, '')))
+  const odd = (await ctl('du --keyspace sized odd/')).folders.map(({ prefix }) => prefix)
+  assert.equal(odd, ['odd/\\xff/', 'odd/\\xfe/'])
 })
 
 test("watchers and their lag are reported, and the front's poll is no load", async () => {

@@ -303,4 +303,26 @@ test('a long poll waits for a change, and ends when its shard leaves', () => {
   assert.ok(['shardMoving', 'wrongGroup'].includes(space.resultsOf(second)))
 })
 
+test('a folder is read in bounded pages, also across a long run of deleted keys', () => {
+  const space = new DirectedKeyspace()
+  for (const key of ['a/1', 'a/2', 'b', '\xff/1', '\xff\xff']) space.write(put(key))
+  for (let round = 0; round < 31; round++)
+    space.call(txnOf(...Array.from({ length: 100 }, (_, at) => put(`gone${round}-${at}`))))
+  space.write(remove({ from: 'g', to: 'h' }))
+  space.shards.pass(1_000)
+  const pagesOf = (prefix: string, take: number) => {
+    const pages = []
+    for (let from = ''; from !== null; ) {
+      const { names, next } = space.call({ type: 'folder', prefix, from, take })
+      pages.push(names.map(({ key }) => key))
+      from = next
+    }
+    return pages
+  }
+  for (const take of [1, 50])
+    assert.equal(pagesOf('', take).flat(), ['a/', 'b', '\xff/', '\xff\xff'])
+  assert.equal(pagesOf('', 50)[0], ['a/', 'b'])
+  assert.equal(pagesOf('\xff', 1), [['\xff/'], ['\xff\xff']])
+})
+
 test.run()

@@ -67,6 +67,7 @@ test('clients are refused until the load ends, also after an election and a move
     { type: 'lease', lease: 1n, keysFrom: null },
     { type: 'leases', from: null },
     { type: 'past', key: 'a', start: null, take: 1, hasValues: true },
+    { type: 'folder', prefix: '', from: '', take: 1 },
   ]
   const failures = () => new Set(calls.map(call => space.call(call).failure))
   assert.equal([...failures()], ['restoring'])
@@ -206,7 +207,22 @@ test('key history gets each key that a load or a drop sets or removes, and no ga
   space.call(load([key('a', 2)]))
   space.call(load([key('a', 3)]))
   space.call(load([key('a', 0, { version: 0 })]))
-  assert.equal(taken(), ['put a', 'put a', 'delete a'])
+  assert.equal(taken(), ['import a', 'import a', 'delete a'])
+})
+
+test("a key's past tells the loaded change from later ones", () => {
+  const space = new DirectedKeyspace()
+  for (const purpose of ['importing', 'restoring']) {
+    begin(space, { purpose })
+    space.call(load([key('a', 2, { version: 1 })]))
+    space.call(end())
+    space.write(put('a'))
+    const past = space.call({ type: 'past', key: 'a', start: null, take: 9, hasValues: false })
+    assert.equal(
+      past.changes.map(change => change.load),
+      [null, purpose],
+    )
+  }
 })
 
 test.run()
