@@ -160,7 +160,14 @@ test('every family is exported where the catalog says, with its type, and has a 
   // No group has changed its members: bounds.test.ts has that.
   seen.add(`${PREFIX}master_group_members`)
   // There is no keyspace: etcd/visibility.test.ts and bounds.test.ts have these.
-  for (const name of ['revision', 'bytes', 'quota_bytes', 'closed', 'watchers', 'watch_lag_seconds'])
+  for (const name of [
+    'revision',
+    'bytes',
+    'quota_bytes',
+    'closed',
+    'watchers',
+    'watch_lag_seconds',
+  ])
     seen.add(`${PREFIX}keyspace_${name}`)
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name) && !transient.test(name)),
