@@ -1,7 +1,6 @@
 // Drives the load of one keyspace (shardkv/keyspaces/load.ts), for an import or a restore. It writes
 // only what differs, so the same pass copies, resumes and compares.
 
-import { textOf } from '../../server/base/bytes.ts'
 import { KEY_BYTES_MAX, KEYSPACE_REQUEST_BYTES_MAX } from '../../server/base/limits.ts'
 import type { KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'
 import { poll } from '../../server/process/poll.ts'
@@ -15,6 +14,7 @@ import {
   type LoadPurpose,
 } from '../../server/shardkv/keyspaces/calls.ts'
 import type { Result, ResultOf, Status } from '../../server/shardkv/keyspaces/results.ts'
+import { keyText } from '../../server/telemetry/keys/key-text.ts'
 import { RestoreError } from '../restore/target.ts'
 import { bytesText } from '../views/format.ts'
 import { deletionOf, differences, type Pages } from './differences.ts'
@@ -194,7 +194,7 @@ export function notEmpty(name: string, { loading, keys, leases }: Status): Resto
 
 function checkSize({ key, value, version }: LoadedKey): void {
   const refuse = (what: string, bytes: number, max: number): never => {
-    const text = textOf(key)
+    const text = keyText(key)
     const shown = JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text)
     const size = `${what} ${shown} has ${bytes} bytes, and the limit is ${max}`
     throw new RestoreError('conflict', `${size}: delete or shorten it at the source`)

@@ -1,10 +1,10 @@
 // `shardctl restore --keyspace`: previews what would change in one keyspace of a live cluster, asks
 // for confirmation, and replaces its keys and leases.
 
-import { textOf } from '../../../server/base/bytes.ts'
 import { hasCode } from '../../../server/client/problem.ts'
 import { revisionAt } from '../../../server/shardkv/keyspaces/header.ts'
 import { nextEpoch } from '../../../server/shardmaster/config/epoch.ts'
+import { keyText } from '../../../server/telemetry/keys/key-text.ts'
 import { isoOf } from '../../backup/snapshot.ts'
 import { type Difference, differences, type Pages } from '../../keyspaces/differences.ts'
 import { type Loader, notEmpty, overQuota } from '../../keyspaces/loader.ts'
@@ -133,7 +133,7 @@ async function previewOf({ progress }: RestoreJob, saved: SavedKeyspace, live: P
   let count = 0
   for await (const { type, entry } of differences(saved.pages(), live)) {
     progress.show(`comparing: ${plural(++count, 'key')}`)
-    countKey(preview[type], textOf(entry.key))
+    countKey(preview[type], keyText(entry.key))
   }
   progress.clear()
   return preview

@@ -73,7 +73,7 @@ test('in place it brings keys and leases back, ends watches, and leaves the rest
   const config = await masters.query()
 
   const rows =
-    /missing +1 +create.*changed +1 +overwrite +changed\nextra +1 +delete +extra\nunchanged +1 /s
+    /missing +1 +create +\S*\\xff.*changed +1 +overwrite +changed\nextra +1 +delete +extra\nunchanged +1 /s
   assert.match(await restore(FILE, '--keyspace default --dry-run'), rows)
   assert.match(await restore(FILE, '--keyspace default'), /not confirmed.*exit 2/s)
   assert.equal((await etcd.call('Status')).header.revision, revision)
