@@ -95,6 +95,21 @@ test('deletes of unknown outcome are not tried in every order, and each counts o
   assert.is(verdict(19), 'illegal')
 })
 
+test('a delete of unknown outcome may make room for a put of unknown outcome', () => {
+  const base = { client: 'a', key: 'k' }
+  const unknown = { ...base, calledAt: 2, returnedAt: Number.POSITIVE_INFINITY, outcome: null }
+  const put = (value: string, type: string) => ({ op: 'put', value, condition: { type } })
+  const ok = (value: string, version: number) => ({ type: 'ok', value, version })
+  const history = [
+    { ...base, action: put('1', 'none'), outcome: ok('', 1), calledAt: 0, returnedAt: 1 },
+    { ...unknown, action: put('2', 'ifAbsent') },
+    { ...base, action: { op: 'get' }, outcome: ok('2', 3), calledAt: 3, returnedAt: 4 },
+  ]
+  const deletion = { ...unknown, action: { op: 'delete', condition: { type: 'none' } } }
+  assert.is(checkHistory([...history, deletion]).type, 'linearizable')
+  assert.is(checkHistory(history).type, 'illegal')
+})
+
 test('a search that is cut short is undecided, not legal', () => {
   const random = new Random(1, 'cut')
   const history = randomHistory(random, { operations: 200, clients: 8, keys: 1, unknown: 0 })

@@ -87,6 +87,8 @@ class Search {
   private returnsLeft = 0
   /** Puthashes of unknown outcome that are not placed: they may use a value nobody else sees. */
   private hashesLeft = 0
+  /** Likewise the writes that need an absent key: they may use a delete that nobody else sees. */
+  private creationsLeft = 0
   private readonly witnesses: Witnesses
   private deepest: Entry | null = null
   private deepestCount = -1
@@ -206,7 +208,8 @@ class Search {
     const { unknownRun: unknownRunMax } = this.bounds
     const isSeen = this.state.value === null || this.witnesses.canSee(next.value)
     if (unknownRun <= unknownRunMax && isSeen) return true
-    const others = this.hashesLeft - (entry.operation.action.op === 'puthash' ? 1 : 0)
+    const hashes = this.hashesLeft - (entry.operation.action.op === 'puthash' ? 1 : 0)
+    const others = hashes + (next.value === null ? this.creationsLeft : 0)
     if (unknownRun < unknownRunMax && others > 0) return true
     if (others > 0 || isSeen) this.wasCut = true
     return false
@@ -217,6 +220,7 @@ class Search {
     this.witnesses.count(entry.operation, by)
     if (outcome !== null) this.returnsLeft += by
     else if (action.op === 'puthash') this.hashesLeft += by
+    else if (action.op === 'put' && action.condition.type === 'ifAbsent') this.creationsLeft += by
   }
 
   private unplace(): Entry | null {
