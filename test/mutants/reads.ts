@@ -282,9 +282,16 @@ export const READS_MUTANTS: readonly Mutant[] = [
   {
     name: 'recent-changes-with-a-gap',
     file: 'server/shardkv/watch/recent.ts',
-    find: 'run.first += kept',
-    replace: 'run.first += kept - 1',
-    by: { file: RECENT_CHANGES, test: 'the oldest changes of any' },
+    find: '(versions[last] ?? 0) + 1',
+    replace: 'versions[last] ?? 0',
+    by: { file: RECENT_CHANGES, test: 'rows do not hide an evicted change' },
+  },
+  {
+    name: 'recent-changes-store-rows',
+    file: 'server/shardkv/watch/recent.ts',
+    find: 'if (isRow(key)) return\n',
+    replace: '',
+    by: { file: RECENT_CHANGES, test: 'rows take no memory' },
   },
   {
     name: 'watch-told-from-a-forgotten-piece',

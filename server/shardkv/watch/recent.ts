@@ -4,6 +4,8 @@
 //
 // Changes are stored as bytes in a few large chunks. As long-lived objects, their garbage
 // collection would take a fifth of a put's CPU time.
+//
+// A keyspace's row takes a version, but is not stored. It is read back as an empty change.
 
 import { type ByteString, writeByteString, writeSlice, writeU32 } from '../../base/bytes.ts'
 import { isRow, ROW_MARK } from '../../base/keyspace-rows.ts'
@@ -32,10 +34,10 @@ type AppliedChange = {
 }
 
 /**
- * The positions of one shard's consecutive changes, from version `first` on. The oldest may already
- * be forgotten.
+ * One shard's consecutive changes, from version `first` up to `end`, with the version and position
+ * of each that is stored. The oldest of those may already be forgotten.
  */
-type Run = { first: number; positions: number[] }
+type Run = { first: number; end: number; versions: number[]; positions: number[] }
 
 /** The size of a chunk. A larger change gets a chunk of its own. */
 const CHUNK_BYTES = 256 * 1024
@@ -46,6 +48,8 @@ const CHUNK_BYTES = 256 * 1024
 const HEAD_BYTES = 7
 const DELETED = 0xffffffff
 const NONE: readonly Change[] = []
+/** Bounds the empty changes that a reader must pass. No more stored ones fit into the chunks. */
+export const VERSIONS_MAX = RECENT_BYTES / (HEAD_BYTES + 1)
 
 /** A row's empty change weighs as much as a small native one, or a reply could hold a million. */
 const ROW_WEIGHT = 64
@@ -80,13 +84,34 @@ export class RecentChanges {
   add(change: AppliedChange): void {
     const { shard, version, key, next, isExpired } = change
     this.journal?.onWrite(shard, key, version, next)
-    // A keyspace's row leaves an empty change, since watches need consecutive versions.
-    if (isRow(key)) return this.append({ shard, version, key: ROW_MARK, next: null, isExpired })
+    this.hasNews = true
+    const run = this.extend(shard, version)
+    if (isRow(key)) return
     this.views?.onChange(key, isExpired)
-    this.append(change)
+    const position = this.store(change)
+    run.versions.push(version)
+    run.positions.push(position)
   }
 
-  private append({ shard, version, key, next, isExpired }: AppliedChange): void {
+  /** Returns the run that now ends with `version`. */
+  private extend(shard: number, version: number): Run {
+    const runs = this.runs.get(shard) ?? []
+    const last = runs.at(-1)
+    if (last?.end === version) {
+      last.end += 1
+      return last
+    }
+    // The shard has returned, and another group has the changes in between. If its version has
+    // gone backwards, the earlier runs are invalid.
+    const valid = last !== undefined && last.end < version ? runs : []
+    const earlier = valid.filter(({ end }) => version - end < VERSIONS_MAX)
+    const run: Run = { first: version, end: version + 1, versions: [], positions: [] }
+    this.runs.set(shard, [...earlier, run])
+    return run
+  }
+
+  /** Returns the change's position. */
+  private store({ key, next, isExpired }: AppliedChange): number {
     const size = next?.size ?? 0
     const position = this.allocate(HEAD_BYTES + key.length + size)
     const chunk = this.chunks.at(-1) ?? Buffer.alloc(0)
@@ -97,36 +122,36 @@ export class RecentChanges {
     chunk[at++] = isExpired ? 1 : 0
     at = writeByteString(chunk, at, key)
     if (next !== null) writeSlice(chunk, at, next)
-    const runs = this.runs.get(shard) ?? []
-    const run = runs.at(-1)
-    if (run !== undefined && endOf(run) === version) run.positions.push(position)
-    else {
-      // The shard has returned, and another group has the changes in between. If its version has
-      // gone backwards, the earlier runs are invalid.
-      const earlier = run !== undefined && endOf(run) < version ? runs : []
-      this.runs.set(shard, [...earlier, { first: version, positions: [position] }])
-    }
-    this.hasNews = true
+    return position
   }
 
   /** The changes after `version`, up to the first gap; null: the next one is not known here. */
   after(shard: number, version: number): Iterable<Change> | null {
     const runs = this.runs.get(shard)
     if (runs === undefined) return null
-    const run = runs.find(one => version + 1 < endOf(one))
+    const begin = version + 1
+    const run = runs.find(({ end }) => begin < end)
     if (run === undefined) return NONE
-    if (version + 1 < run.first) return null
-    const isForgotten = this.isForgotten(run.positions[version + 1 - run.first])
-    return isForgotten ? null : this.from(shard, run, version + 1)
+    if (begin < Math.max(run.first, run.end - VERSIONS_MAX)) return null
+    // Most readers are near the end.
+    const index = run.versions.findLastIndex(stored => stored < begin) + 1
+    const isForgotten = this.isForgotten(run.positions[index])
+    return isForgotten ? null : this.from(shard, run, { begin, index })
   }
 
   private isForgotten(position: number | undefined): boolean {
     return position !== undefined && position < this.firstChunk * CHUNK_BYTES
   }
 
-  private *from(shard: number, { first, positions }: Run, begin: number): Generator<Change> {
-    for (let version = begin; version < first + positions.length; version++) {
-      yield this.read(shard, version, positions[version - first] ?? 0)
+  /** `index` is that of the first stored change from version `begin` on. */
+  private *from(
+    shard: number,
+    { end, versions, positions }: Run,
+    { begin, index }: { readonly begin: number; readonly index: number },
+  ): Generator<Change> {
+    for (let version = begin, next = index; version < end; version++) {
+      if (versions[next] === version) yield this.read(shard, version, positions[next++] ?? 0)
+      else yield { shard, version, key: ROW_MARK, value: null }
     }
   }
 
@@ -168,21 +193,20 @@ export class RecentChanges {
     this.bytes -= oldest.length
     this.firstChunk += 1
     for (const [shard, runs] of this.runs) {
-      while (runs[0] !== undefined && this.isForgotten(runs[0].positions.at(-1))) runs.shift()
-      const [run] = runs
-      if (run === undefined) this.runs.delete(shard)
-      // Trim only when a quarter is forgotten, since trimming copies the rest.
-      else if (this.isForgotten(run.positions[run.positions.length >> 2])) {
-        const kept = run.positions.findIndex(position => !this.isForgotten(position))
-        run.positions = run.positions.slice(kept)
-        run.first += kept
-      }
+      for (const run of runs) this.trim(run)
+      while (runs[0] !== undefined && runs[0].first === runs[0].end) runs.shift()
+      if (runs.length === 0) this.runs.delete(shard)
     }
     return oldest
   }
-}
 
-/** The version after the run's last. */
-function endOf({ first, positions }: Run): number {
-  return first + positions.length
+  /** Trims only when a quarter is forgotten, since trimming copies the rest. */
+  private trim(run: Run): void {
+    const { versions, positions } = run
+    if (!this.isForgotten(positions[positions.length >> 2])) return
+    const last = positions.findLastIndex(position => this.isForgotten(position))
+    run.first = (versions[last] ?? 0) + 1
+    run.versions = versions.slice(last + 1)
+    run.positions = positions.slice(last + 1)
+  }
 }

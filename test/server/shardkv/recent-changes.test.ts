@@ -2,15 +2,17 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { ROW_MARK } from '../../../server/base/keyspace-rows.ts'
 import { RECENT_BYTES } from '../../../server/base/limits.ts'
 import { Versioned } from '../../../server/shardkv/layout.ts'
-import { RecentChanges } from '../../../server/shardkv/watch/recent.ts'
+import { RecentChanges, VERSIONS_MAX } from '../../../server/shardkv/watch/recent.ts'
 
 const test = suite('recent changes')
 const value = (version: number, size = 1) => new Versioned(version, Buffer.alloc(size), 0, size)
 const change = (shard: number, version: number, next: Versioned | null) => {
   return { shard, key: 'a', version, next, isExpired: false }
 }
+const row = (version: number) => ({ ...change(1, version, value(version)), key: `${ROW_MARK}row` })
 const versions = (of: RecentChanges, shard: number, after: number) => {
   const known = of.after(shard, after)
   return known === null ? null : Array.from(known, ({ version }) => version)
@@ -84,6 +86,38 @@ test('no change is returned from an evicted buffer, though most of its shard is 
     recent.add(change(1, version, value(version, RECENT_BYTES / 64)))
   assert.is(versions(recent, 1, 1), null)
   assert.is(versions(recent, 1, 6)?.length, 60)
+})
+
+test("a keyspace's rows come back as empty changes, in their places among the others", () => {
+  const recent = new RecentChanges()
+  const keys = [ROW_MARK, 'a', ROW_MARK, ROW_MARK, 'a', 'a', ROW_MARK]
+  for (const [index, key] of keys.entries())
+    recent.add(key === ROW_MARK ? row(index + 1) : change(1, index + 1, value(index + 1)))
+  const all = keys.map((key, index) => [index + 1, key, key === ROW_MARK])
+  for (let after = 0; after <= keys.length; after++) {
+    const known = Array.from(recent.after(1, after), one => [one.version, one.key, !one.value])
+    assert.equal(known, all.slice(after))
+  }
+})
+
+test('rows take no memory, and so evict nothing', () => {
+  const recent = new RecentChanges()
+  for (let version = 1; version <= 60; version++)
+    recent.add(change(2, version, value(version, RECENT_BYTES / 64 - 64)))
+  for (let version = 1; version <= VERSIONS_MAX + 1; version++) recent.add(row(version))
+  assert.is(versions(recent, 2, 0)?.length, 60)
+  assert.is(recent.after(1, 0), null, 'a watcher would have to read too many')
+  assert.is.not(recent.after(1, 1), null)
+})
+
+test('rows do not hide an evicted change, and outlast it', () => {
+  const recent = new RecentChanges()
+  for (const one of [row(1), change(1, 2, value(2)), row(3), row(4)]) recent.add(one)
+  for (let version = 1; version <= 70; version++) recent.add(change(2, version, value(1, 250_000)))
+  assert.equal(
+    [0, 1, 2].map(after => versions(recent, 1, after)),
+    [null, null, [3, 4]],
+  )
 })
 
 test.run()
