@@ -89,9 +89,13 @@ export function waitingLines(
   return [...lines, `if the unreachable replicas are permanently lost: ${command}`]
 }
 
-/** Whether the replica runs this release, although the shardmasters may not have learned that yet. */
-export function isUpgraded(name: string, newest: number, views: readonly NodeView[]): boolean {
-  return reasonOf(addressOf(name), newest, views) === 'new'
+/** What the replica itself shows, which the shardmasters may not have learned yet. */
+export function waitReason(
+  name: string,
+  newest: number,
+  views: readonly NodeView[],
+): keyof typeof REASONS {
+  return reasonOf(addressOf(name), newest, views)
 }
 
 function addressOf(name: string): Address {

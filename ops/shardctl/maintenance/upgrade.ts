@@ -1,5 +1,6 @@
 // `shardctl upgrade`: shows the progress of a rolling upgrade, and finishes it.
 
+import { RULES_ASK_MS } from '../../../server/base/limits.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../../server/client/shardmaster/upgrade-state.ts'
 import { splitList } from '../../../server/process/arguments.ts'
@@ -7,7 +8,6 @@ import { invocation } from '../../../server/process/invocation.ts'
 import { type Polling, poll } from '../../../server/process/poll.ts'
 import type { NodeView } from '../../views/cluster-view.ts'
 import {
-  isUpgraded,
   type NamesById,
   NO_ROLLBACK,
   nextLines,
@@ -15,6 +15,7 @@ import {
   progressText,
   upgradeText,
   waitingLines,
+  waitReason,
 } from '../../views/upgrade-text.ts'
 import { allReplicas, idOf, replicaId } from '../members/replicas.ts'
 import { CODE, microsOf, type Session, say, sayFailure, show } from '../session.ts'
@@ -25,6 +26,8 @@ export type FinishFlags = { readonly without?: readonly string[]; readonly waitS
 type Reading = { readonly state: UpgradeState; readonly views: readonly NodeView[] }
 
 const POLL_MS = 500
+/** A leader may reach a replica that this command cannot, as after a move. This covers its next poll. */
+const SILENT_MS_MAX = RULES_ASK_MS + 2 * POLL_MS
 
 export async function upgrade(session: Session): Promise<number> {
   const { state, views } = await readUpgrade(session)
@@ -60,15 +63,18 @@ export async function finish(session: Session, flags: FinishFlags): Promise<numb
   return untilFinished(session, await session.shardmasters.finishUpgrade(without), polling)
 }
 
-/** Waits while only upgraded replicas block the upgrade, as after a restart or an election. */
+/** Waits while the replicas that block the upgrade may be upgraded, as after a restart or an election. */
 function untilDetected(
   session: Session,
   without: readonly string[],
   polling: Polling<unknown>,
 ): Promise<Reading> {
+  const silentUntil = performance.now() + SILENT_MS_MAX
   const isDetected = ({ state: { rules, newest, waitsFor }, views }: Reading): boolean => {
     const missing = rules < newest ? waitsFor.filter(name => !without.includes(name)) : []
-    return missing.length === 0 || !missing.every(name => isUpgraded(name, newest, views))
+    const reasons = missing.map(name => waitReason(name, newest, views))
+    if (reasons.length === 0 || reasons.includes('older')) return true
+    return reasons.includes('silent') && performance.now() >= silentUntil
   }
   return poll(() => readUpgrade(session), isDetected, polling)
 }
