@@ -61,9 +61,7 @@ async function measure(running: ShardctlProcess, keys: number): Promise<number> 
   assert.match(running.out, new RegExp(`^imported ${keys} keys`))
   const seconds = (performance.now() - startedAt) / 1000
   const speed = ((keys * VALUE_BYTES) / 1e6 / seconds).toFixed(1)
-  console.log(
-    `\n${running.err}in all ${seconds.toFixed(1)} s, ${speed} MB/s; peak memory ${peak} MB`,
-  )
+  console.log(`\nMEASURED: ${keys} keys in ${seconds.toFixed(1)} s, ${speed} MB/s, peak ${peak} MB`)
   return peak
 }
 
