@@ -11,6 +11,7 @@ import {
   type ShardglassError,
 } from '../problem.ts'
 import { ENTRY_ATTEMPTS_MAX } from '../relay/relays.ts'
+import { HandshakeTimeout } from './connect.ts'
 import {
   type Answer,
   Connections,
@@ -105,10 +106,13 @@ function failed(fault: Fault, error: ShardglassError, reason = error.detail): Ca
 }
 
 /** Resolves to the node's response, or to the failure to get one. Never rejects. */
-export function callNode(url: string, call: NodeCall): Promise<Answer> {
+export async function callNode(url: string, call: NodeCall): Promise<Answer> {
   const mayRepeat = (call.method ?? 'GET') === 'GET' && call.isCostly !== true
   const isBalanced = mayRepeat && connectionDefaults().relays?.mayBeBalanced(url)
-  return isBalanced ? callHedged(url, call) : callOnce(url, call)
+  const answer = await (isBalanced ? callHedged(url, call) : callOnce(url, call))
+  // A routed request goes on to another node at this point. This one reports on its node.
+  const isLate = answer.type === 'failed' && answer.cause instanceof HandshakeTimeout
+  return isLate ? { ...answer, reason: 'timeout' } : answer
 }
 
 /**

@@ -109,6 +109,9 @@ export function createAgent(
   return Object.assign(isHttps ? new HttpsAgent(options) : new Agent(options), { createConnection })
 }
 
+/** The machine has accepted the connection, so the process is probably frozen or overloaded. */
+export class HandshakeTimeout extends Error {}
+
 /**
  * Calls `done` once a new socket can carry requests, or with an error if the connect or the
  * handshake is too slow. Does not call it if the socket closes first.
@@ -119,10 +122,10 @@ export function whenConnected(socket: Socket, url: URL, done: (late: Error | nul
     clearTimeout(timer)
     timer = undefined
   }
-  const allow = (ms: number): void => {
+  const allow = (ms: number, Late: new (message: string) => Error = Error): void => {
     stop()
     if (socket.destroyed) return
-    const late = () => timer === own && done(new Error('the connection attempt timed out'))
+    const late = () => timer === own && done(new Late('the connection attempt timed out'))
     // Read the sockets first: this process may have been too busy to notice the progress.
     const own: NodeJS.Timeout = setTimeout(() => setImmediate(late), ms).unref()
     timer = own
@@ -135,7 +138,7 @@ export function whenConnected(socket: Socket, url: URL, done: (late: Error | nul
   const isTls = 'encrypted' in socket
   // A handshake gets a whole deadline: it costs the server milliseconds of CPU, and callers that gave
   // up early would keep an overloaded one busy with abandoned handshakes.
-  if (isTls) socket.once('connect', () => allow(REQUEST_TIMEOUT_MS))
+  if (isTls) socket.once('connect', () => allow(REQUEST_TIMEOUT_MS, HandshakeTimeout))
   socket.once('close', stop).once(isTls ? 'secureConnect' : 'connect', () => {
     stop()
     done(null)
