@@ -125,7 +125,7 @@ test('without agents, nodes are grouped by host', async () => {
   site.kill('m3')
   site.rig.cluster.fleet = fleetOf(0)
   await site.run(3)
-  assert.match(await machines(), /127\.9\.0\.2 up 127\.9\.0\.3 unreachable/)
+  assert.match(await machines(), /…9\.0\.2 up …9\.0\.3 unreachable/)
 })
 
 test('the status is in the title and the header, except for a token with a prefix', async () => {
