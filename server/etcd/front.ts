@@ -7,7 +7,7 @@ import { TLSSocket } from 'node:tls'
 import { CONNECTIONS_MAX, HEADERS_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
 import { REAL_ENVIRONMENT } from '../client/keyspaces/environment.ts'
 import { frontReportForm } from '../http/clients/front-reports.ts'
-import { serveTls } from '../http/tls-listener.ts'
+import { parseThroughStream, serveTls } from '../http/tls-listener.ts'
 import { listenOn } from '../process/address-families.ts'
 import { every } from '../process/aligned-timer.ts'
 import { formatHostPort, type HostPort } from '../process/flag-values.ts'
@@ -62,6 +62,7 @@ export async function startFront(options: FrontOptions): Promise<Front> {
     whenKnown(socket, isHttp2 => {
       if (isHttp2) return grpc.inject(socket)
       gateway.emit('connection', socket)
+      parseThroughStream(socket)
       socket.resume()
     })
   })

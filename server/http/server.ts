@@ -41,7 +41,7 @@ import {
   servePeerUpgrade,
 } from './peer-endpoint.ts'
 import { Port } from './port.ts'
-import { serveTls } from './tls-listener.ts'
+import { parseThroughStream, serveTls } from './tls-listener.ts'
 import type { Traffic } from './traffic.ts'
 
 type ListenerOptions = {
@@ -239,6 +239,7 @@ function nodeListener(server: Server): (socket: Socket) => void {
   const listeners = server.listeners('connection')
   return socket => {
     for (const listener of listeners) listener.call(server, socket)
+    parseThroughStream(socket)
   }
 }
 

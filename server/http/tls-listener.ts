@@ -3,7 +3,7 @@
 // says so.
 
 import type { Server, Socket } from 'node:net'
-import { createServer, type TLSSocket } from 'node:tls'
+import { createServer, TLSSocket } from 'node:tls'
 import { certificateFault, TLS_PREFIX, TLS_REQUIRED } from '../client/connection/tls-error.ts'
 import { SESSION_MS } from '../client/connection/tls-sessions.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
@@ -37,6 +37,17 @@ export function peerCertificateProblem(connection: object | null): Problem | nul
   const fault = connection === null ? undefined : uncertified.get(connection)
   if (fault === undefined) return null
   return problem('forbidden', `${TLS_PREFIX}the connecting peer's certificate ${fault}`)
+}
+
+/**
+ * Call it once Node's HTTP server has the connection. Its parser reads the socket's handle directly,
+ * and pauses while a response is unsent. TLS goes on delivering the records that it has read, and
+ * the paused parser fails on them (HPE_PAUSED). The socket's stream holds them back instead.
+ */
+export function parseThroughStream(socket: Socket): void {
+  const listener = (): void => {}
+  // The first further `data` listener detaches the parser from the handle for good.
+  if (socket instanceof TLSSocket) socket.on('data', listener).off('data', listener)
 }
 
 /** Takes over the server's `connection` listeners, unless there is no certificate. */
