@@ -16,7 +16,7 @@ export async function issueCertificate(): Promise<string> {
   if (!existsSync(ISSUER_CA))
     await run(`${NEW_CERTIFICATE} -subj /CN=issuer -keyout ca.key -out ${ISSUER_CA}`)
   const request = await run(`helm template kv chart.tgz --show-only templates/certificate.yaml
-    --set image.repository=any,secret.value=any,tls.issuerRef.name=any`)
+    --set image.repository=any,secret.secretName=any,tls.issuerRef.name=any`)
   const names: string[] = JSON.parse(/dnsNames: (.*)/.exec(request)![1])
   await run(`${NEW_CERTIFICATE} -subj /CN=kv -CA ${ISSUER_CA} -CAkey ca.key -keyout tls.key -out tls.crt
     -addext basicConstraints=CA:FALSE -addext keyUsage=digitalSignature
