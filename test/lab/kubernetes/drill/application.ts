@@ -5,6 +5,8 @@ import { deepEqual, equal, ok } from 'node:assert/strict'
 import { createHash, randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Clerk } from '../../../../server/client/clerk.ts'
+import { eventually } from '../rig/programs.ts'
+import type { EtcdClient } from './etcd-client.ts'
 import { SERVICE_URL } from './release.ts'
 
 export type Access = { readonly token: string; readonly ca: string }
@@ -13,6 +15,7 @@ export type Access = { readonly token: string; readonly ca: string }
 const MODES = ['endpoints', 'shardmasters'] as const
 const PAUSE_MS = 100
 const BULK_VALUE_BYTES = 100_000
+const GREETING = 'hello'
 
 export class Application {
   private readonly access: Access
@@ -21,6 +24,7 @@ export class Application {
   private readonly counters = { endpoints: 0, shardmasters: 0 }
   private readonly failures: string[] = []
   private writers: readonly Promise<void>[] = []
+  private etcd: EtcdClient | null = null
   private isWriting = false
   private calls = 0
   private slowestMs = 0
@@ -46,8 +50,17 @@ export class Application {
     await clerk.close()
   }
 
+  async useKeyspace(etcd: EtcdClient): Promise<void> {
+    equal(await etcd.get(), null)
+    await etcd.put(GREETING)
+    this.etcd = etcd
+  }
+
   /** Throws if a call has failed or a write is missing. Describes the calls since the last check. */
   async check(): Promise<string> {
+    // After a restore, the fronts start again only once they have the token.
+    const { etcd } = this
+    if (etcd !== null) equal(await eventually(() => etcd.get()), GREETING)
     const missing = new Map(this.written)
     const clerk = this.clerk('endpoints')
     for await (const { key, value } of clerk.list({ prefix: 'keys/', values: true }))

@@ -9,6 +9,7 @@ import { NAMESPACE, ZONE } from '../rig/kubernetes.ts'
 import { eventually, run, start } from '../rig/programs.ts'
 import { Application } from './application.ts'
 import { BACKUP_URL, BUCKET_ENV, startBucket } from './bucket.ts'
+import { EtcdClient, KEYSPACE } from './etcd-client.ts'
 import { issueCertificate } from './issuer.ts'
 import { machineName, type Release } from './release.ts'
 
@@ -17,6 +18,7 @@ type Step = (release: Release, application: Application) => Promise<void>
 
 export const STEPS: Readonly<Record<string, Step>> = {
   access,
+  keyspace,
   memory,
   restart,
   volume,
@@ -66,6 +68,13 @@ async function access(release: Release): Promise<void> {
   const forward = start(`kubectl port-forward ${pod} 4400`)
   match((await eventually(() => visit('https://localhost:4400/login', release.ca))).body, /<form/)
   forward.kill()
+}
+
+/** The fronts start with the first credentials. Each later step must keep this key. */
+async function keyspace(release: Release, application: Application): Promise<void> {
+  await release.shardctl(`keyspace create ${KEYSPACE}`)
+  const { password } = JSON.parse(await release.shardctl(`keyspace credentials ${KEYSPACE} --json`))
+  await application.useKeyspace(new EtcdClient(password, release.ca))
 }
 
 /** The limit holds in every step. This one adds the data that later steps copy. */
