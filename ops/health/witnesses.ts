@@ -54,11 +54,12 @@ export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
   return withDoubt(verdict, scraped, [...named, ...closed, ...fullCpus.map(one => one.machine)])
 }
 
-/** The machines that run, and to whose running replicas several others cannot connect. */
+/** The machines that have run for a while, and to whose running replicas several others cannot connect. */
 export function closedMachines(fleet: readonly MachineView[]): readonly string[] {
   const reporting = fleet.filter(one => one.state !== 'retired' && !isSilent(one))
   const failures = reporting.flatMap(({ last }) => last?.unreached ?? [])
-  const closed = reporting.flatMap(machine => {
+  const steady = reporting.filter(({ last }) => !last?.hasJustReturned)
+  const closed = steady.flatMap(machine => {
     const running = machine.replicas
       .filter(({ gid }) => machine.last?.replicas.some(one => one.gid === gid && one.observed))
       .map(entry => urlAt(machine, portIndexOf(entry)))

@@ -168,6 +168,8 @@ test('a machine that accepts no new connections is named, once two others have t
     assert.match(headline, /^Machine m2 accepts no new connections/)
   }
   const { machines } = it.cluster.fleet
+  const returned = machines.map(one => ({ ...one, last: { ...one.last, hasJustReturned: true } }))
+  assert.deepEqual([closedMachines(machines), closedMachines(returned)], [['m2'], []])
   const everywhere = MACHINES.flatMap(name => it.urlsOn(name))
   assert.deepEqual(
     closedMachines(machines.map(one => ({ ...one, last: { ...one.last, unreached: everywhere } }))),

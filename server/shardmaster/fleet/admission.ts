@@ -22,7 +22,13 @@ import { isNewer, needsMerge, wasRetired } from './merge.ts'
 import { endpointOf, urlAt } from './ports.ts'
 import type { MachineRecord } from './registry.ts'
 import { possibleMoves } from './relocation.ts'
-import { type Contact, type MachineReport, REPORT_EVERY_MS, type Verification } from './report.ts'
+import {
+  type Contact,
+  type MachineReport,
+  REPORT_EVERY_MS,
+  UNREACHED_STALE_MS,
+  type Verification,
+} from './report.ts'
 import { actionOnReturn } from './returned-volume.ts'
 import type { FleetState } from './state.ts'
 import { type Applicant, MACHINE_SILENT_MS } from './view.ts'
@@ -52,12 +58,15 @@ type Application = Applicant & {
   readonly at: number
 }
 
+/** `returnedAt`: when the machine, or one of its replicas, last began to respond. */
+type TimedContact = Contact & { readonly returnedAt: number }
+
 /** A report of the original may be under way for this long after it has stopped, µs. */
 const LAST_REPORT_MICROS = 2 * REPORT_EVERY_MS * 1000
 
 export class Admission {
   /** Machine id → its last report. Only verified agents have one. */
-  readonly contacts = new Map<string, Contact>()
+  readonly contacts = new Map<string, TimedContact>()
   /** Machine id → a recent, verified report from an address that its record did not have yet. */
   readonly arrivals = new Map<string, Contact>()
   /** Id and boot → an agent that is not admitted. Ordered by their last reports. */
@@ -98,7 +107,7 @@ export class Admission {
       const record = this.fleet.live(id)
       const isKnown =
         record === undefined ? verdict.type === 'accepted' : isSamePlace(record, report)
-      if (isKnown) this.contacts.set(id, { report, at: micros })
+      if (isKnown) this.contacts.set(id, contactAfter(this.contacts.get(id), report, micros))
       if (isKnown) this.moves.delete(id)
       else if (record !== undefined) this.arrivals.set(id, { report, at: micros })
     }
@@ -114,6 +123,10 @@ export class Admission {
   /** The ms since the machine's last report, or since the election if there was none. */
   silentMs(id: string, micros: number): number {
     return Math.floor((micros - (this.contacts.get(id)?.at ?? this.leadsSince)) / 1000)
+  }
+
+  hasJustReturned(id: string, micros: number): boolean {
+    return micros - (this.contacts.get(id)?.returnedAt ?? micros) < UNREACHED_STALE_MS * 1000
   }
 
   /** The applicants that are reporting now. */
@@ -322,4 +335,16 @@ function refused(reason: string): Rejection {
 
 function accepted(command: FleetCommand | null): Verdict {
   return { type: 'accepted', command }
+}
+
+function contactAfter(
+  before: TimedContact | undefined,
+  report: MachineReport,
+  at: number,
+): TimedContact {
+  if (before?.report.boot !== report.boot || at - before.at >= MACHINE_SILENT_MS * 1000)
+    return { report, at, returnedAt: at }
+  const responded = new Set(before.report.replicas.filter(one => one.observed).map(one => one.gid))
+  const isSteady = report.replicas.every(one => !one.observed || responded.has(one.gid))
+  return { report, at, returnedAt: isSteady ? before.returnedAt : at }
 }

@@ -333,6 +333,7 @@ export class Fleet {
       ...(hasStaleCredentials && { hasStaleCredentials }),
       ...(relayed && { relayed }),
       ...(unreached && { unreached }),
+      ...(this.admission.hasJustReturned(record.id, now.micros) && { hasJustReturned: true }),
     }
     return { ...record, silentMs, last: { ...last, ...more, ...readiness, ...signals } }
   }

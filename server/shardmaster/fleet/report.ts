@@ -40,6 +40,8 @@ import {
 export const REPORT_EVERY_MS = 1_000
 /** How many other machines an agent connects to, in turn. */
 export const PROBED_MACHINES = 3
+/** An agent may list a replica as `unreached` for this long after it has come back. */
+export const UNREACHED_STALE_MS = 25_000
 
 const member = object<ReplicaStatus['members'][number]>({
   replica: uint,

@@ -2,6 +2,7 @@
 
 import {
   described,
+  flag,
   list,
   measured,
   nullable,
@@ -27,6 +28,8 @@ const lastReport = {
   ...conditionFields,
   /** How far its clock is ahead of the leader's. */
   clockOffsetMs: measured,
+  /** It or one of its replicas has responded only briefly, so others' `unreached` may be stale. */
+  hasJustReturned: optional(flag),
 }
 
 const machineView = object({

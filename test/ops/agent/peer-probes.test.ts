@@ -17,7 +17,10 @@ test('each machine is probed by three others, or by all if there are fewer', () 
 test('one connection is opened in 10 s, and a peer is reported while two in a row fail', async () => {
   const tried: string[] = []
   const failures = { a: 1, b: 4, c: 0 }
-  const probes = new PeerProbes(async url => tried.push(url) > 0 && failures[url]-- <= 0)
+  const probes = new PeerProbes(
+    async url => tried.push(url) > 0 && failures[url]-- <= 0,
+    async () => {},
+  )
   const reported: string[] = []
   for (let second = 0; second <= 50; second++) {
     await probes.tick(second * 1000, () => ['a', 'b', 'c'])
@@ -25,6 +28,18 @@ test('one connection is opened in 10 s, and a peer is reported while two in a ro
   }
   assert.deepEqual(reported, ['', '', 'b', 'b', '', ''])
   assert.equal(tried.join(''), 'aabbbcbabb')
+})
+
+test('a restart that ends between the two attempts is not reported', async () => {
+  let isUp = false
+  const probes = new PeerProbes(
+    async () => isUp,
+    async () => {
+      isUp = true
+    },
+  )
+  for (const nowMs of [0, 10_000]) await probes.tick(nowMs, () => ['a'])
+  assert.deepEqual([isUp, probes.unreached], [true, []])
 })
 
 test.run()

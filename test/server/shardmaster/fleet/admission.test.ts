@@ -94,6 +94,35 @@ test("the view has a report's stale credentials and relay counts", () => {
   assert.equal({ hasStaleCredentials, unreached, relayed }, signals)
 })
 
+const running = observed => ({
+  replicas: [{ gid: 1, replica: 0, since: 1, state: 'running', uncleanExits: 0, observed }],
+})
+const OBSERVED = { incarnation: 'a', role: 'follower', members: [] }
+/** What makes other machines fail to connect for a while, and ends. */
+const OUTAGES = {
+  'its agent restarts': (_, agent) => Object.assign(agent.sent, { boot: 'second' }),
+  'it is frozen or cut off': masters => masters.pass(4_000),
+  'a replica restarts or hangs': (masters, agent) => {
+    Object.assign(agent.sent, running(null))
+    masters.run(1, [agent])
+    Object.assign(agent.sent, running(OBSERVED))
+  },
+  'a new leader does not know its past': masters => masters.elect(0),
+}
+
+for (const [name, outage] of Object.entries(OUTAGES))
+  test(`a machine has just returned for 25 s after ${name}`, () => {
+    const masters = new Shardmasters()
+    const [agent] = masters.admit(1, running(OBSERVED))
+    const after = seconds => {
+      masters.run(seconds, [agent])
+      return masters.view().machines[0].last.hasJustReturned
+    }
+    assert.is(after(25), undefined)
+    outage(masters, agent)
+    assert.equal([after(1), after(24), after(1)], [true, true, undefined])
+  })
+
 test('only a machine that reports a front is told the fronts of all', () => {
   const masters = new Shardmasters()
   const [first, second] = masters.admit(2)
