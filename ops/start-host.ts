@@ -10,12 +10,14 @@ import { urlAt } from '../server/shardmaster/fleet/ports.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { TLS_FLAGS } from '../server/tls/tls-flags.ts'
 import { FILES, readMachineFile } from './agent/folder.ts'
-import { HOST_PROTOCOL, type HostMessage, type HostOrder } from './agent/host-protocol.ts'
+import {
+  API_DRAIN,
+  HOST_PROTOCOL,
+  type HostMessage,
+  type HostOrder,
+} from './agent/host-protocol.ts'
 import { MachineApi } from './host/api-start.ts'
 import { ReplicaHost } from './host/replica-host.ts'
-
-/** With the replicas' own time to stop, this stays below the 5 s after which the agent kills. */
-const DRAIN_MS = 1_000
 
 /** The agent may have gone, which the `disconnect` event handles. */
 function send(message: HostMessage): void {
@@ -44,12 +46,12 @@ async function start(run: NodeRun): Promise<Running> {
   })
   send({ type: 'hello', protocol: HOST_PROTOCOL })
   const stop = async (): Promise<void> => {
-    if (process.connected) await api.drain(DRAIN_MS)
+    if (process.connected) await api.drain(API_DRAIN)
     await Promise.all([api.stop(), host.stop()])
   }
   return { stop }
 }
 
 await runProcess(nameOf(process.argv, 'host'), lifecycle => new NodeRun(lifecycle).start(start), {
-  stopMsMax: DRAIN_MS + STOP_MS_MAX,
+  stopMsMax: API_DRAIN.maxMs + STOP_MS_MAX,
 })

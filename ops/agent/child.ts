@@ -6,12 +6,12 @@ import { createInterface } from 'node:readline'
 import { every } from '../../server/process/aligned-timer.ts'
 import { HEARTBEAT_VARIABLE, lifeSignIn } from '../../server/process/heartbeat.ts'
 import { Inquiry } from '../../server/process/inquiry.ts'
-import { describe, EXIT } from '../../server/process/lifecycle.ts'
+import { describe, EXIT, STOP_MS_MAX } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { sampleProcess } from '../local/process-sample.ts'
 import { isWatchdogOn, logHang, WATCHDOG_TICK_MS, Watchdog } from '../local/watchdog.ts'
 import { type Exit, Exits, obstacleIn } from './exits.ts'
-import type { HostMessage, HostOrder } from './host-protocol.ts'
+import { API_DRAIN, type HostMessage, type HostOrder } from './host-protocol.ts'
 
 export type ChildOptions = {
   readonly name: string
@@ -34,8 +34,10 @@ const RESTART_MS_BY_CODE = new Map<number | null, readonly number[]>([
   [EXIT.transient, [2_000, 5_000, 10_000]],
   [EXIT.refused, [2_000, 5_000, 15_000, 60_000]],
 ])
-/** A process ends by itself within 4 s of SIGTERM, unless it is stuck. */
+/** A process ends by itself within 3 s of SIGTERM, unless it is stuck. */
 const KILL_AFTER_MS = 5_000
+/** A host first drains its API port. */
+const KILL_HOST_AFTER_MS = API_DRAIN.maxMs + STOP_MS_MAX + 1_000
 /** Log lines, as text or JSON, already have a time and the process's name. */
 const LOG_LINE = /^(?:\d{4}-\S+Z \S+ (?:error|warn|info|debug) |\{"time":)/
 
@@ -90,7 +92,8 @@ export class Child {
     if (!this.isStopping) this.process?.kill('SIGTERM')
     this.isStopping = true
     clearTimeout(this.restartTimer)
-    const killer = setTimeout(() => this.kill(), KILL_AFTER_MS)
+    const patienceMs = this.options.onMessage === undefined ? KILL_AFTER_MS : KILL_HOST_AFTER_MS
+    const killer = setTimeout(() => this.kill(), patienceMs)
     await this.ended
     clearTimeout(killer)
   }

@@ -13,6 +13,9 @@ import type { Surroundings } from './programs.ts'
  */
 export const HOST_PROTOCOL = 1
 
+/** How long a host serves its API port's open connections after SIGTERM, before it stops replicas. */
+export const API_DRAIN = { quietMs: 1_000, maxMs: 5_000 }
+
 export type HostedPlan = {
   readonly gid: number
   /** As for `shardglass shardkv`. A change takes effect at the replica's next start. */

@@ -2,7 +2,6 @@
 // in this process (http/entries.ts). Without one, and for the shardmasters' routes, it is forwarded.
 // A request that names its process is relayed there (api-relay.ts).
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { RELAY_HEADER, RELAY_PATH } from '../../server/client/relay/protocol.ts'
 import { createApp, type GateOptions, type HttpApp, type Router } from '../../server/http/app.ts'
 import { STOPPED } from '../../server/http/entries.ts'
@@ -10,6 +9,7 @@ import type { Exchange } from '../../server/http/exchange.ts'
 import { type Problem, problem } from '../../server/http/gate/problem.ts'
 import { etcdHint, percentDecoded, prefixHint, splitTarget } from '../../server/http/gate/target.ts'
 import { refuse } from '../../server/http/node-exchange.ts'
+import type { DrainLimits } from '../../server/http/port.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { type Entry, RouteTable } from '../../server/http/route-table.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
@@ -98,10 +98,10 @@ export class ApiPort {
     return (await this.opening)?.port ?? this.lastError
   }
 
-  /** Lets the clients finish and leave while the replicas still serve, for `ms` at most. */
-  async drain(ms: number): Promise<void> {
+  /** Lets the clients finish and leave while the replicas still serve. */
+  async drain(limits: DrainLimits): Promise<void> {
     const server = await this.opening
-    await Promise.race([server?.drain(), sleep(ms, null, { ref: false })])
+    await server?.drain(limits)
   }
 
   async stop(): Promise<void> {

@@ -2,6 +2,7 @@
 
 import { assert } from '../../server/base/assert.ts'
 import { createAuth, dashboardToken } from '../../server/http/gate/auth.ts'
+import type { DrainLimits } from '../../server/http/port.ts'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import { parseFlags } from '../../server/process/flags.ts'
 import type { ShardkvHost } from '../../server/runtime/shardkv-host.ts'
@@ -64,8 +65,8 @@ export class MachineApi {
     this.port ??= this.open(plan)
   }
 
-  async drain(ms: number): Promise<void> {
-    await this.port?.drain(ms)
+  async drain(limits: DrainLimits): Promise<void> {
+    await this.port?.drain(limits)
   }
 
   async stop(): Promise<void> {

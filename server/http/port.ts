@@ -2,6 +2,7 @@
 // came through it, which end with it.
 
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { assert } from '../base/assert.ts'
 import { TCP_IDLE_MS } from '../base/limits.ts'
 import { listenOn } from '../process/address-families.ts'
@@ -15,6 +16,12 @@ export type PortOptions = {
   readonly onConnection: (socket: Socket) => void
   /** Whether a response is due on the connection. */
   readonly isBusy: (socket: Socket) => boolean
+}
+
+export type DrainLimits = {
+  /** The drain ends when no connection has ended for this long. Stalls of the process do not count. */
+  readonly quietMs: number
+  readonly maxMs: number
 }
 
 const IDLE_CHECK_MS = 25
@@ -64,11 +71,18 @@ export class Port {
 
   /**
    * Stops accepting connections, and ends each open one with its next response. Unlike `close`, it
-   * leaves idle connections open, on which a request may be under way. Resolves when all have ended.
+   * leaves idle connections open, on which a request may be under way. A client uses up its pool at
+   * one connection per request, so the drain goes on while connections keep ending.
    */
-  drain(): Promise<void> {
-    this.options.app.shared.isClosing = true
-    return new Promise(resolve => this.server.close(() => resolve()))
+  async drain({ quietMs, maxMs }: DrainLimits): Promise<void> {
+    const deadline = performance.now() + maxMs
+    this.stopAccepting()
+    let idleMs = 0
+    while (this.sockets.size > 0 && idleMs < quietMs && performance.now() < deadline) {
+      const open = this.sockets.size
+      await sleep(IDLE_CHECK_MS)
+      idleMs = this.sockets.size < open ? 0 : idleMs + IDLE_CHECK_MS
+    }
   }
 
   /**
@@ -78,7 +92,7 @@ export class Port {
   async close({ graceMs }: { readonly graceMs: number }): Promise<void> {
     const { app, isBusy } = this.options
     const deadline = performance.now() + graceMs
-    void this.drain()
+    this.stopAccepting()
     if (graceMs > 0) app.endStreams()
     // The requests of clients may need the channels, which therefore close last.
     while (performance.now() < deadline) {
@@ -89,6 +103,11 @@ export class Port {
     }
     for (const socket of this.sockets.values()) socket.destroy()
     app.endStreams()
+  }
+
+  private stopAccepting(): void {
+    this.options.app.shared.isClosing = true
+    this.server.close()
   }
 }
 

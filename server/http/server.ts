@@ -172,7 +172,7 @@ export class Listener {
       clearInterval(this.timer)
       this.server.close()
     }
-    return { port: port.port, drain: () => port.drain(), close }
+    return { port: port.port, drain: limits => port.drain(limits), close }
   }
 
   private startTimers(): void {

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { VIA } from '../../../ops/agent/proxy-targets.ts'
@@ -230,13 +231,45 @@ test('a draining port answers on busy and idle connections, and says that each o
   const open = ask('/v1/kv/1held')
   await until('it has arrived', () => replica.held.length === 1)
   await ask('/v1/kv/1a')
-  const drained = api.drain(PATIENCE_MS)
+  const drained = api.drain({ quietMs: PATIENCE_MS, maxMs: PATIENCE_MS })
   const late = await ask('/v1/kv/1a')
   replica.held[0].respond(jsonResponse({ by: 1 }))
   for (const { by, headers } of [late, await open])
     assert.equal([by, headers?.connection], [1, 'close'])
   await drained
   assert.ok((await ask('/v1/kv/1a')).isDefinite)
+})
+
+/** A port with a client that has this many idle connections. */
+async function pooled(count: number) {
+  const it = await machine()
+  const { held } = it.add(1)
+  const answers = Array.from({ length: count }, () => it.ask('/v1/kv/1held'))
+  await until('all have arrived', () => held.length === count)
+  for (const exchange of held) exchange.respond(jsonResponse({ by: 1 }))
+  await Promise.all(answers)
+  return it
+}
+
+test('a drain lasts while a client uses up its pool of connections', async () => {
+  const { api, ask } = await pooled(8)
+  const stopped = api.drain({ quietMs: 500, maxMs: PATIENCE_MS }).then(() => api.stop())
+  for (let left = 8; left > 0; left--) {
+    await sleep(100)
+    assert.is((await ask('/v1/kv/1a')).by, 1, `with ${left} connections left`)
+  }
+  await stopped
+})
+
+test('either limit ends the drain of a connection that stays unused', async () => {
+  const NEVER = Number.POSITIVE_INFINITY
+  for (const limit of [{ quietMs: 50 }, { maxMs: 50 }]) {
+    const { api, ask } = await pooled(1)
+    let isDrained = false
+    void api.drain({ quietMs: NEVER, maxMs: NEVER, ...limit }).then(() => (isDrained = true))
+    await until('the drain has ended', () => isDrained)
+    assert.is((await ask('/v1/kv/1a')).by, 1)
+  }
 })
 
 test('an unready replica serves as the last resort, and its clients return to the fast path', async () => {
