@@ -5,7 +5,6 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { VIA } from '../../../ops/agent/proxy-targets.ts'
@@ -253,9 +252,11 @@ async function pooled(count: number) {
 
 test('a drain lasts while a client uses up its pool of connections', async () => {
   const { api, ask } = await pooled(8)
+  // Its drains count the same idle checks, so a stall cannot stretch the gaps between requests.
+  const unused = await pooled(1)
   const stopped = api.drain({ quietMs: 500, maxMs: PATIENCE_MS }).then(() => api.stop())
   for (let left = 8; left > 0; left--) {
-    await sleep(100)
+    await unused.api.drain({ quietMs: 100, maxMs: PATIENCE_MS })
     assert.is((await ask('/v1/kv/1a')).by, 1, `with ${left} connections left`)
   }
   await stopped
