@@ -1,4 +1,4 @@
-# From the project's root: docker build -f ops/container/Dockerfile -t shardglass:0.6.0 .
+# From the project's root: docker build -f ops/container/Dockerfile -t shardglass:0.7.0 .
 
 # Both images need the same major version of Node, and glibc. The first also needs a C++ compiler.
 ARG BUILD_IMAGE=node:24-bookworm

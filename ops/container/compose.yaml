@@ -5,7 +5,7 @@
 name: shardglass
 
 x-container: &container
-  image: ${SHARDGLASS_IMAGE:-shardglass:0.6.0}
+  image: ${SHARDGLASS_IMAGE:-shardglass:0.7.0}
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]

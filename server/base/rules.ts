@@ -305,10 +305,15 @@ const VERSION_6 = {
   hasKeyspaces: true,
 } as const
 
+const VERSION_7 = {
+  ...VERSION_6,
+  number: 7,
+} as const
+
 /**
  * The rules of each cluster version, indexed by version. Version 0 was released with commit
- * 5bd4582, 1 and 2 with fa4d86b, 3 with 78150234, 4 with 5b299278, and 5 with a3bfd334. Version 6
- * may still change.
+ * 5bd4582, 1 and 2 with fa4d86b, 3 with 78150234, 4 with 5b299278, 5 with a3bfd334, and 6 with
+ * 4c12b669. Version 7 may still change.
  */
 export const RULES = [
   VERSION_0,
@@ -318,4 +323,5 @@ export const RULES = [
   VERSION_4,
   VERSION_5,
   VERSION_6,
+  VERSION_7,
 ] as const satisfies readonly Rules[]

@@ -86,9 +86,22 @@ const VERSION_5 = {
   namesLostReplicas: true,
   serviceCopies: 2,
 }
+const VERSION_6 = {
+  ...VERSION_5,
+  number: 6,
+  ordersBatches: true,
+  recordsHousekeeping: true,
+  movesMachines: true,
+  namesOperators: true,
+  hasKeyspaces: true,
+  keyspaceWork: 12_000,
+  keyspaceQuota: 2 * 1024 ** 3,
+  keyspaceRetentionMs: 3_600_000,
+  leaseGraceMs: 60_000,
+}
 
 /** Only a new release adds a row. */
-const RELEASED = [VERSION_0, VERSION_1, VERSION_2, VERSION_3, VERSION_4, VERSION_5]
+const RELEASED = [VERSION_0, VERSION_1, VERSION_2, VERSION_3, VERSION_4, VERSION_5, VERSION_6]
 
 test('a released row is never changed', () => {
   for (const row of RELEASED) assert.equal(RULES[row.number], { ...RULES[row.number], ...row })

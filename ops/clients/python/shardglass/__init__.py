@@ -8,7 +8,7 @@ from ._retry import request
 from ._traces import trace_context
 from ._watches import discover, watch
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 __all__ = [
     "Entry",
     "Error",
