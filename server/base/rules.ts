@@ -160,8 +160,10 @@ export type Rules = {
   /** A new keyspace's quota in bytes, and how long it keeps its history. */
   readonly keyspaceQuota: number
   readonly keyspaceRetentionMs: number
-  /** After an election or a move, a lease has its TTL to be renewed, but at most this long. */
+  /** After an election, a lease has its TTL to be renewed, but at most this long. */
   readonly leaseGraceMs: number
+  /** A move delays a lease's end by its pause, and begins no grace period (handoff/grace-periods.ts). */
+  readonly movesAddOnlyPause: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -229,6 +231,7 @@ const VERSION_0 = {
   keyspaceQuota: 2 * 1024 ** 3,
   keyspaceRetentionMs: 3_600_000,
   leaseGraceMs: 60_000,
+  movesAddOnlyPause: false,
 } as const
 
 const VERSION_1 = {
@@ -308,6 +311,7 @@ const VERSION_6 = {
 const VERSION_7 = {
   ...VERSION_6,
   number: 7,
+  movesAddOnlyPause: true,
 } as const
 
 /**

@@ -12,6 +12,7 @@ import { type Config, shardOf } from '../shardmaster/config/config.ts'
 import { decodeConfig, encodeConfig } from '../shardmaster/config/decode.ts'
 import { isRestoring } from '../shardmaster/recovery/restore.ts'
 import { Journal } from './backup/journal.ts'
+import { GracePeriods } from './handoff/grace-periods.ts'
 import { PreviousOwners } from './handoff/previous-owners.ts'
 import { Rebase } from './handoff/rebase.ts'
 import { assertRecord, assertTransition } from './invariants.ts'
@@ -68,6 +69,7 @@ export class GroupState {
   readonly previousOwners = new PreviousOwners()
   readonly outcomes = new OutcomeChecksum()
   readonly time = new GroupTime()
+  readonly gracePeriods = new GracePeriods()
   readonly restored = new RestorePosition()
   /** The changes for a running backup. Not replicated. */
   readonly journal: Journal

@@ -37,6 +37,27 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
     by: { file: CORE, test: 'a lease has its TTL to be renewed' },
   },
   {
+    name: 'move-begins-a-grace-period',
+    file: 'server/shardkv/handoff/grace-periods.ts',
+    find: 'this.arriving.get(shard) ?? time',
+    replace: 'time',
+    by: { file: CORE, test: 'an abandoned lease ends on time' },
+  },
+  {
+    name: 'move-ends-a-grace-period',
+    file: 'server/shardkv/handoff/source.ts',
+    find: 'this.state.gracePeriods.beganAt(shard) ?? frozenTime',
+    replace: '0',
+    by: { file: CORE, test: 'a lease has its TTL to be renewed' },
+  },
+  {
+    name: 'frozen-shard-keeps-its-clock-running',
+    file: 'server/shardkv/handoff/source.ts',
+    find: '{ time: frozenTime, graceBeganAt }',
+    replace: '{ time, graceBeganAt }',
+    by: { file: CORE, test: 'a move adds its pause' },
+  },
+  {
     name: 'dropped-keyspace-forgets-revision',
     file: `${KEYSPACES}/batch.ts`,
     find: '  skipTo(header, 0)\n',

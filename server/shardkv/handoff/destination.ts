@@ -28,7 +28,6 @@ import {
   type CopyPosition,
   type ReceiveResult,
   type ShardkvMessage,
-  type ShardTotal,
 } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import type { ArrivalChecksums } from './arrivals.ts'
@@ -117,7 +116,7 @@ export class HandoffDestination {
       )
     }
     if (after !== cursor) return respond(from, chunk, { type: 'progress', cursor }, context)
-    const total = this.withTime(chunk.total, context)
+    const total = this.withTime(chunk, context)
     const command = { type: 'storeChunk', config, shard, after, entries, total } as const
     this.proposeAndRespond(from, chunk, command, context)
   }
@@ -147,7 +146,7 @@ export class HandoffDestination {
     }
     // Ignore a deposed leader's chunk: it would undo changes that no later chunk would resend.
     if (chunk.next.upTo < chunk.at.upTo) return
-    const total = this.withTime(chunk.total, context)
+    const total = this.withTime(chunk, context)
     this.proposeAndRespond(from, chunk, { ...chunk, type: 'storeCopyChunk', total }, context)
     const following = this.early.takeAfter(chunk)
     if (following !== null) this.onCopyChunk(following.from, following.chunk, context)
@@ -160,8 +159,13 @@ export class HandoffDestination {
   }
 
   /** Stamps the last chunk with this group's time, from which the shard's TTL clock resumes. */
-  private withTime(total: ShardTotal | null, { now }: Context): LoggedTotal | null {
+  private withTime(
+    { shard, total }: Chunk | CopyChunk,
+    { now, rules }: Context,
+  ): LoggedTotal | null {
     if (total?.time === undefined) return total
+    if (rules.current.movesAddOnlyPause)
+      this.state.gracePeriods.onLastChunk(shard, total.graceBeganAt ?? total.time)
     return { ...total, now: this.state.time.at(now.micros) }
   }
 

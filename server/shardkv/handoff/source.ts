@@ -208,7 +208,9 @@ export class HandoffSource {
     const { micros } = context.now
     if (micros >= transfer.timeoutAt(context)) transfer.onTimeout(this.replicasOf(transfer.to))
     // Clients wait for a frozen shard, so it is sent without pauses.
-    const isLive = this.state.shard(shard).phase === 'copying'
+    const { phase } = this.state.shard(shard)
+    const isLive = phase === 'copying'
+    if (phase === 'leaving') transfer.frozenTime ??= this.state.timeAt(shard, micros)
     while (transfer.hasRoom(COPY_WINDOW_BYTES / this.transfers.size)) {
       const dueAt = isLive ? transfer.liveChunkAt : transfer.nextAt
       if (micros < dueAt) {
@@ -270,7 +272,7 @@ export class HandoffSource {
       size += key.length + value.length
     }
     this.noteSent(shard, transfer, { keys: keysIn(entries), bytes: size }, context)
-    const total = isLast ? this.totalOf(shard, context) : null
+    const total = isLast ? this.totalOf(shard, transfer, context) : null
     return { type: 'receiveShard', config, shard, after: cursor, entries, total }
   }
 
@@ -303,12 +305,12 @@ export class HandoffSource {
     // The window drains before the freeze, so that the last changes wait behind nothing.
     const hasMore = !isWhole && (phase === 'leaving' || !transfer.hasStoppedGaining)
     transfer.window.add({ next, cost, sentAt: micros, hasMore })
-    const total = phase === 'leaving' && isWhole ? this.totalOf(shard, context) : null
+    const total = phase === 'leaving' && isWhole ? this.totalOf(shard, transfer, context) : null
     const served = phase === 'copying' && context.rules.current.movesInBulk && { isServed: true }
     return { type: 'copyPart', config, shard, copy, at, next, entries, deleted, total, ...served }
   }
 
-  private totalOf(shard: number, { rules, now }: Context): ShardTotal {
+  private totalOf(shard: number, transfer: Transfer, context: Context): ShardTotal {
     if (isStrict)
       assert(
         this.state.shard(shard).phase === 'leaving',
@@ -317,10 +319,26 @@ export class HandoffSource {
       )
     const { keys, bytes, version, counting, sample, isLost } = this.state.shard(shard)
     const total = { keys, bytes, version, sample: counting === 'sample' ? sample : 1 }
-    if (!rules.current.keysExpire) return total
-    const epoch = rules.current.hasKeyspaces ? this.state.epochOf(shard) : 0
+    const rules = context.rules.current
+    if (!rules.keysExpire) return total
+    const epoch = rules.hasKeyspaces ? this.state.epochOf(shard) : 0
+    const clock = this.clockOf(shard, transfer, context)
+    return { ...total, ...clock, ...(isLost && { isLost }), ...(epoch > 0 && { epoch }) }
+  }
+
+  /** Nobody can renew a lease or a TTL in a frozen shard, so its clock resumes from the freeze. */
+  private clockOf(
+    shard: number,
+    { freezeAt, frozenTime }: Transfer,
+    { rules, now }: Context,
+  ): Pick<ShardTotal, 'time' | 'graceBeganAt'> {
     const time = this.state.timeAt(shard, now.micros)
-    return { ...total, time, ...(isLost && { isLost }), ...(epoch > 0 && { epoch }) }
+    // If another leader froze the shard, its clock has run on, and its leases need a grace period.
+    if (!rules.current.movesAddOnlyPause || freezeAt === null || frozenTime === null)
+      return { time }
+    if (isStrict) assert(frozenTime <= time, "a move never sets a shard's clock ahead", shard)
+    const graceBeganAt = this.state.gracePeriods.beganAt(shard) ?? frozenTime
+    return { time: frozenTime, graceBeganAt }
   }
 
   private noteSent(

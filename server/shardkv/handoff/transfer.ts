@@ -50,6 +50,8 @@ export class Transfer {
   sentBytes = 0
   /** When the freeze was proposed, µs; null until then. */
   freezeAt: number | null = null
+  /** The shard's clock when its freeze was applied, ms; null until then. */
+  frozenTime: number | null = null
   /** What the destination allows; null until it has responded to the latest try. */
   private credit: CopyCredit | null = null
   /** When the chunks so far are paid at the destination's rate, µs. */
@@ -213,6 +215,7 @@ export class Transfer {
   /** Notes that the freeze is proposed. Ends any pause, since clients now wait for the rest. */
   onFreeze(micros: number): void {
     this.freezeAt = micros
+    this.frozenTime = null
     this.nextAt = micros
   }
 

@@ -20,13 +20,26 @@ export type KeyspaceCommand =
       readonly type: 'keyspaceUpkeep'
       readonly id: number
       readonly time: number
-      /** Since when the leader has served the keyspace. */
+      /** When the leases' grace period began. It is negative if that was before the group's time. */
       readonly servedSince: number
       /** The revision up to which a new sweep may go. */
       readonly sweepTo: number
     }
 
 const { uint } = form
+
+/** Only from cluster version 7 on is a time negative. It then follows a number that no time reaches. */
+const NEGATIVE = Number.MAX_SAFE_INTEGER
+const signedTime: form.Form<number> = {
+  write(writer, time) {
+    if (time < 0) writer.uint(NEGATIVE)
+    writer.uint(Math.abs(time))
+  },
+  read(reader) {
+    const time = reader.uint()
+    return time === NEGATIVE ? -reader.uint() : time
+  },
+}
 
 export const keyspaceCommandForm = form.union<KeyspaceCommand>({
   keyspaceCalls: {
@@ -38,5 +51,5 @@ export const keyspaceCommandForm = form.union<KeyspaceCommand>({
     fingerprint: uint,
     calls: form.bytes,
   },
-  keyspaceUpkeep: { id: uint, time: uint, servedSince: uint, sweepTo: uint },
+  keyspaceUpkeep: { id: uint, time: uint, servedSince: signedTime, sweepTo: uint },
 })

@@ -1,8 +1,9 @@
 // The leases of a keyspace. A lease ends by the shard's clock (kv/group-time.ts), which never runs
 // faster than real time, and only when a logged command finds it due.
 //
-// That clock also counts time in which no client could renew. So a leader states since when it has
-// served the shard, and a lease that falls due within its grace from then is extended instead.
+// That clock also counts time in which no client could renew. So a leader states when the last
+// outage ended (handoff/grace-periods.ts), and a lease that falls due within its grace from then is
+// extended instead.
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'

@@ -2,6 +2,7 @@
 // delete, for leases and history that expire, and for sweeps. A group has one such command in flight,
 // and an idle keyspace needs none. Nothing here is replicated.
 
+import { assert } from '../../base/assert.ts'
 import { CATALOG_ID, keyspaceOfRow, ROW_MARK, rowPrefix } from '../../base/keyspace-rows.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { prefixRange, type StoreReader } from '../../base/store.ts'
@@ -19,7 +20,6 @@ type Context = MachineContext<never>
 type Plan = {
   /** A lower bound on when the keyspace next needs a command. */
   at: number
-  servedSince: number
   /** The revision that the next sweep goes to, and when it may begin. */
   sweepTo: number
   sweepAt: number
@@ -60,15 +60,19 @@ export class Upkeep {
 
   clear(): void {
     this.plans.clear()
+    this.state.gracePeriods.clear()
     this.earliest = NEVER
     this.wakeAt = NEVER
     this.isProposed = false
     this.epoch = -1
   }
 
-  /** Since when this leader has served the keyspace, in ms of the group's time. */
+  /** When the grace period of the keyspace's leases began, in ms of the group's time. */
   servedSince(id: number): number {
-    return this.plans.get(id)?.servedSince ?? 0
+    const { state } = this
+    const shard = state.shardOfKey(rowPrefix(id))
+    const beganAt = shard === null ? undefined : state.gracePeriods.beganAt(shard)
+    return shard === null || beganAt === undefined ? 0 : beganAt - state.shard(shard).timeOffset
   }
 
   /** The keyspaces that this replica serves as the leader. */
@@ -127,13 +131,11 @@ export class Upkeep {
       if (left === 0) return false
       unsearched.delete(shard)
       const record = state.shard(shard)
-      if (!isServed(record) || record.keys === 0) continue
+      if (!isServed(record)) continue
+      state.gracePeriods.onServed(shard, state.timeAt(shard, now.micros))
+      if (record.keys === 0) continue
       left -= 1
-      for (const id of keyspacesIn(shard, store)) {
-        const plan = this.planOf(id)
-        plan.servedSince = state.time.at(now.micros)
-        this.schedule(plan, NOW)
-      }
+      for (const id of keyspacesIn(shard, store)) this.schedule(this.planOf(id), NOW)
     }
     return true
   }
@@ -144,8 +146,12 @@ export class Upkeep {
       if (plan.at > time) continue
       plan.at = this.examine(id, plan, time, context)
       if (plan.at > time) continue
-      const { servedSince, sweepAt } = plan
-      const sweepTo = sweepAt <= time ? plan.sweepTo : 0
+      const servedSince = this.servedSince(id)
+      assert(
+        servedSince >= 0 || context.rules.current.movesAddOnlyPause,
+        'a negative time is logged only from cluster version 7 on',
+      )
+      const sweepTo = plan.sweepAt <= time ? plan.sweepTo : 0
       const command = { type: 'keyspaceUpkeep', id, time, servedSince, sweepTo } as const
       this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
       this.pausedUntil = context.now.micros + PAUSE_MICROS
@@ -189,7 +195,6 @@ export class Upkeep {
   private planOf(id: number): Plan {
     const plan = this.plans.get(id) ?? {
       at: NEVER,
-      servedSince: 0,
       sweepTo: 0,
       sweepAt: NEVER,
       header: null,

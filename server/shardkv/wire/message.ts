@@ -58,6 +58,8 @@ export type ShardTotal = {
   readonly isLost?: boolean
   /** The shard's epoch, for its keyspaces; missing below cluster version 6, or if it is 0. */
   readonly epoch?: number
+  /** When the grace period of its leases began, by its clock; missing if one begins on arrival. */
+  readonly graceBeganAt?: number
 }
 
 /**
@@ -126,6 +128,7 @@ const total = object<ShardTotal>({
   time: optional(uint),
   isLost: optional(flag),
   epoch: optional(uint),
+  graceBeganAt: optional(uint),
 })
 const place = object<CopyPosition>({ cursor: storeKey, upTo: uint })
 const credit = object<CopyCredit>({ rate: uint, window: uint, waitMicros: uint })

@@ -207,9 +207,63 @@ test('a lease lasts its TTL from its last renewal, and takes all its keys in one
   )
 })
 
+/** Begins a move, and stops once the source has frozen the shard. */
+function freeze(space, gid: number): void {
+  const { shards } = space
+  shards.configure(1, gid, 1, 1)
+  while (shards.phases(space.gid)[1] !== 'leaving') {
+    shards.skip(1)
+    shards.deliver()
+    for (const one of shards.gids) shards.tell(one)
+    for (const one of shards.gids) shards.sync(one)
+  }
+  shards.drop()
+  space.gid = gid
+}
+
+test('an abandoned lease ends on time while its shard keeps moving, also to a younger group', () => {
+  const space = new DirectedKeyspace()
+  space.shards.pass(20_000)
+  space.shards.restart(2)
+  space.call({ type: 'grant', lease: 1n, seconds: 10 })
+  space.write(put('a', 'v', 1n))
+  for (const gid of [2, 1, 2]) {
+    space.shards.pass(2_000)
+    space.move(gid)
+  }
+  space.shards.pass(900)
+  assert.is(space.get('a'), 'v')
+  space.shards.pass(500)
+  assert.is(space.get('a'), null)
+})
+
+test('a move adds its pause to a lease', () => {
+  const space = new DirectedKeyspace()
+  space.shards.pass(20_000)
+  space.call({ type: 'grant', lease: 1n, seconds: 10 })
+  space.write(put('a', 'v', 1n))
+  space.shards.pass(6_000)
+  freeze(space, 2)
+  space.shards.pass(30_000, [1])
+  space.shards.drop()
+  while (space.shards.phases(2)[1] !== 'serving') space.shards.pass(50)
+  space.shards.pass(3_500)
+  assert.is(space.get('a'), 'v')
+  space.shards.pass(1_000)
+  assert.is(space.get('a'), null)
+})
+
 for (const [outage, interrupt] of Object.entries({
   'an election': space => space.shards.restart(1),
-  'a move': space => space.move(2),
+  'an election and a move': space => {
+    space.shards.restart(1)
+    space.move(2)
+  },
+  'an election that interrupts a move': space => {
+    freeze(space, 2)
+    space.shards.restart(1)
+    space.shards.pass(1_000)
+  },
 })) {
   test(`after ${outage}, a lease has its TTL to be renewed`, () => {
     const space = new DirectedKeyspace()
