@@ -28,6 +28,7 @@ const FINAL = new Map([
   ['abandon', RECOVERY],
   ['reopen', RECOVERY],
   ['rebuild', RECOVERY],
+  ['rollback', 'Versions have jumped above those of the lost writes, and never fall.'],
   ['restore', 'A restore has loaded data, which no configuration takes back.'],
 ])
 

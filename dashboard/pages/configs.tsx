@@ -279,6 +279,7 @@ function changeSummary({ cause, num }: ConfigView): string {
   if (cause.op === 'rebuild') return 'shardmasters rebuilt'
   if (cause.op === 'recover' || cause.op === 'abandon')
     return `group ${text(cause.gid)} ${cause.op}ed`
+  if (cause.op === 'rollback') return `group ${text(cause.gid)} was rolled back`
   if (cause.op === 'reopen') return 'lost shards begin empty'
   if (cause.op === 'address') return `replicas of group ${text(cause.gid)}`
   return num === 0 ? 'initial configuration' : (cancellationText(cause) ?? text(cause.op))

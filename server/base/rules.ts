@@ -164,6 +164,8 @@ export type Rules = {
   readonly leaseGraceMs: number
   /** A move delays a lease's end by its pause, and begins no grace period (handoff/grace-periods.ts). */
   readonly movesAddOnlyPause: boolean
+  /** A loss of writes by a rollback raises the epoch (shardmaster/recovery/rollback.ts). */
+  readonly recordsRollbacks: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -232,6 +234,7 @@ const VERSION_0 = {
   keyspaceRetentionMs: 3_600_000,
   leaseGraceMs: 60_000,
   movesAddOnlyPause: false,
+  recordsRollbacks: false,
 } as const
 
 const VERSION_1 = {
@@ -312,6 +315,7 @@ const VERSION_7 = {
   ...VERSION_6,
   number: 7,
   movesAddOnlyPause: true,
+  recordsRollbacks: true,
 } as const
 
 /**

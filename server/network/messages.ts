@@ -23,6 +23,7 @@ import { COPY_MESSAGES, SHARDKV_MESSAGES } from '../shardkv/wire/message.ts'
 import { BALANCER_MESSAGES } from '../shardmaster/balancer/messages.ts'
 import { UPGRADE_MESSAGES } from '../shardmaster/message.ts'
 import { REBUILD_MESSAGES } from '../shardmaster/rebuild/messages.ts'
+import { ROLLBACK_MESSAGES } from '../shardmaster/recovery/rollback.ts'
 import type { CallFrame } from './call-frame.ts'
 import { decodeFrameOf, encodeFrameOf } from './frame.ts'
 import type { Outgoing, Pong } from './link.ts'
@@ -42,6 +43,7 @@ const SINCE_4 = {
   ...COPY_MESSAGES,
   ...ATOMIC_MESSAGES,
   ...RECOVERY_MESSAGES,
+  ...ROLLBACK_MESSAGES,
 }
 const MESSAGES = { ...PAXOS_MESSAGES, ...SHARDKV_MESSAGES, ...SINCE_4 }
 

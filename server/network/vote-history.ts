@@ -74,15 +74,22 @@ export function latestCount({ starts }: VoteHistory): number {
   return starts.at(-1)?.count ?? 0
 }
 
-/**
- * The first start in `reported` that contradicts the known history. An outdated report contradicts
- * nothing.
- */
-export function rolledBackStart(known: VoteHistory, reported: VoteHistory): Start | null {
+export type Rollback = Pick<VoteHistory, 'replica' | 'incarnation'> & {
+  /** The first start that contradicts the known history. */
+  readonly start: Start
+  /** Whether the replica has voted since that start. */
+  readonly hasVoted: boolean
+}
+
+/** The rollback that `reported` shows; null if none. An outdated report contradicts nothing. */
+export function rollbackOf(known: VoteHistory, reported: VoteHistory): Rollback | null {
   if (known.incarnation !== reported.incarnation) return null
   const isRolledBack = ({ count, id, records }: Start): boolean =>
     count > latestCount(known)
       ? records < known.records
       : known.starts.some(start => start.count === count && start.id !== id)
-  return reported.starts.find(isRolledBack) ?? null
+  const { replica, incarnation, starts, votedIn } = reported
+  const start = starts.find(isRolledBack)
+  if (start === undefined) return null
+  return { replica, incarnation, start, hasVoted: votedIn >= start.count }
 }

@@ -26,8 +26,7 @@ export class VoteFile {
 
   /** Returns the content, or undefined if it is missing or torn. Call once, before any write. */
   read(): string | undefined {
-    const [checksum, text = ''] = fs.readFileSync(this.fd, 'latin1').split('\n')
-    return checksum === String(fnv1a(text)) ? text : undefined
+    return contentOf(this.fd)
   }
 
   write(text: string): void {
@@ -43,4 +42,15 @@ export class VoteFile {
   close(): void {
     fs.closeSync(this.fd)
   }
+}
+
+/** Reads the file of a directory that no replica uses. Undefined if it is missing or torn. */
+export function readVotes(dir: string): string | undefined {
+  const path = join(dir, VOTES_FILE)
+  return fs.existsSync(path) ? contentOf(path) : undefined
+}
+
+function contentOf(file: fs.PathOrFileDescriptor): string | undefined {
+  const [checksum, text = ''] = fs.readFileSync(file, 'latin1').split('\n')
+  return checksum === String(fnv1a(text)) ? text : undefined
 }

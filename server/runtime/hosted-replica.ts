@@ -242,7 +242,11 @@ export class HostedReplica<Request, Reply> {
           message,
         )
       },
-      onLostWrites: peer => {
+      sendToShardmasters: message => {
+        const all = idsIn(this.parts.addresses.of(0)).map(id => ({ gid: 0, replica: id }))
+        this.transport.send(all, message)
+      },
+      onLostWrites: ({ replica: peer }) => {
         const why = `the group continued with replica ${gid}/${peer}, which was rolled back`
         this.quarantine('peerRolledBack', why)
       },
@@ -266,7 +270,11 @@ export class HostedReplica<Request, Reply> {
     })
     const report = (): void => void this.process.run.guard(() => reporter.report())
     if (defrag !== undefined) defrag.onEnd = report
-    this.process.run.defer(every(DISK_REPORT_EVERY_MS, report))
+    const reportAll = (): void => {
+      report()
+      this.process.run.guard(() => this.disk?.losses.report())
+    }
+    this.process.run.defer(every(DISK_REPORT_EVERY_MS, reportAll))
     return reporter
   }
 

@@ -563,7 +563,10 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       case 'groupReport':
       case 'groupRules':
       case 'movesCancelled':
+      case 'writesLost':
         return // meant for the shardmasters
+      case 'lossRecorded':
+        return // meant for runtime/disk/loss-reporter.ts
       default:
         message satisfies LowerLayerMessage
     }

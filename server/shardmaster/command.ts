@@ -14,6 +14,7 @@ import { cancelledHandoffs, fromJson, partitioner } from './config/schema.ts'
 import { type FleetCommand, fleetCommand } from './fleet/command.ts'
 import { type JobReport, readExtent, writeExtent } from './last-backup.ts'
 import type { AnyChange } from './operation.ts'
+import type { GroupLoss } from './recovery/rollback.ts'
 import { type TokenAction, tokenAction } from './tokens.ts'
 
 export type Command =
@@ -62,6 +63,8 @@ export type Command =
       readonly life: string
     }
   | ({ readonly type: 'cancelled' } & CancelReport)
+  /** Raises the epoch, unless that was done for this loss. See recovery/rollback.ts. */
+  | ({ readonly type: 'rollback' } & GroupLoss)
   /**
    * Lets a group that lost its data start empty as incarnation `life`, provided that the recorded
    * one is still `before`. If the two are equal, the command only marks the group's `--begin-empty`
@@ -111,6 +114,7 @@ const KINDS = [
   'beginEmpty',
   'backupJob',
   'fleet',
+  'rollback',
 ] as const
 const OUTCOMES = ['config', 'refused', 'conditionFailed'] as const
 const REFUSALS = ['unknown-group', 'conflict', 'bad-request'] as const
@@ -152,6 +156,9 @@ export function encodeCommand(command: Command): Uint8Array {
     case 'beginEmpty':
       writer.uint(command.gid).text(command.before).text(command.life)
       return writer.u8(Number(command.hasFlag)).done()
+    case 'rollback':
+      writer.uint(command.gid).text(command.id)
+      return writer.uint(command.replica).text(command.formation).done()
     case 'meet':
       return writer.uint(command.gid).text(command.before).text(command.life).done()
     default:
@@ -279,6 +286,10 @@ function readCommand(reader: ByteReader, type: Command['type']): Command {
     case 'beginEmpty': {
       const lives = { gid: reader.uint(), before: reader.text(), life: reader.text() }
       return { type, ...lives, hasFlag: reader.u8() === 1 }
+    }
+    case 'rollback': {
+      const loss = { gid: reader.uint(), id: reader.text() }
+      return { type, ...loss, replica: reader.uint(), formation: reader.text() }
     }
     case 'meet':
       return { type, gid: reader.uint(), before: reader.text(), life: reader.text() }

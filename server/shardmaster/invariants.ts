@@ -15,6 +15,8 @@ export function assertSuccessor(before: Config, after: Config): void {
   assert(after.partitioner === before.partitioner, 'a key stays in its shard', num)
   assert(after.at >= before.at, 'the times of configurations never fall', num)
   assert((after.epoch ?? 0) >= (before.epoch ?? 0), 'the floor for versions never falls', num)
+  const isRaised = (after.epoch ?? 0) > (before.epoch ?? 0)
+  assert(isRaised || after.cause.op !== 'rollback', 'a loss raises the floor for versions', num)
   assert(!before.identity || after.identity !== undefined, 'a cluster keeps its identity', num)
 }
 

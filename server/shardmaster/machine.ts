@@ -38,6 +38,7 @@ import { Rebuild } from './rebuild/rebuild.ts'
 import { EmptyStarts } from './recovery/empty-start.ts'
 import { RecoveryGuard } from './recovery/guard.ts'
 import { isOtherIncarnation, LastContacts } from './recovery/incarnations.ts'
+import { onWritesLost } from './recovery/rollback.ts'
 import { refuseAsFollower, refuseUnlessTaken } from './refusals.ts'
 import { ShardmasterState } from './state.ts'
 import { type TokenAction, versionRefusal } from './tokens.ts'
@@ -182,7 +183,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const takesNumber =
       decoded.type === 'fleet'
         ? decoded.command.op === 'steps'
-        : ['change', 'cancelled', 'rebuild', 'beginEmpty'].includes(decoded.type)
+        : ['change', 'cancelled', 'rebuild', 'beginEmpty', 'rollback'].includes(decoded.type)
     return takesNumber && RULES[version]?.rebuildsHistory === true
   }
 
@@ -214,6 +215,8 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
         return this.upgrade.onReport(from, message, context)
       case 'movesCancelled':
         return this.onCancelled({ ...message, gid: from.gid }, context)
+      case 'writesLost':
+        return onWritesLost(from, message, () => this.isHistoryWhole(context), context)
       case 'groupReport':
         return this.rebuild.onReport(from, message, context)
       case 'survey':
@@ -221,6 +224,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
       case 'clusterRules':
       case 'configs':
       case 'copyPart':
+      case 'lossRecorded':
       case 'moveRate':
       case 'dataMissing':
       case 'locateShards':
@@ -276,6 +280,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     // Ignore moves from before the last rebuild of the history, which has already voided them.
     if (report.handoffs.some(({ config }) => config < first)) return
     context.propose(encodeCommand({ ...report, type: 'cancelled' }), null)
+  }
+
+  /** A history that is empty or behind must be rebuilt before it gets another configuration. */
+  private isHistoryWhole(context: Context): boolean {
+    return this.state.history.latestNum > 0 && this.rebuild.refusal(context) === null
   }
 
   private pending({ now }: Context): readonly PendingHandoff[] {

@@ -41,6 +41,7 @@ import {
   replaceIncarnation,
   restoreIncarnation,
 } from './recovery/incarnations.ts'
+import { applyRollback, type GroupLoss } from './recovery/rollback.ts'
 import { countSessions, expireSessions, readSession, writeSession } from './sessions.ts'
 import { type TokenAction, TokenTable } from './tokens.ts'
 
@@ -106,6 +107,9 @@ export class ShardmasterState {
       case 'beginEmpty':
         this.beginEmpty(command, context)
         return null
+      case 'rollback':
+        this.rollback(command, context)
+        return null
       case 'meet':
         applyMeet(context.transaction, command, this.history.latestNum)
         return null
@@ -150,6 +154,14 @@ export class ShardmasterState {
     const inputs = { actor: `group-${gid}`, reason, lastLeaveKeys: null, isSettled: false }
     const result = this.applyTo(latest, { change, ...inputs }, context)
     if (result.type === 'config') this.append(result.config, context)
+  }
+
+  private rollback(loss: GroupLoss, context: ApplyContext): void {
+    const { transaction, applied } = context
+    const { latest } = this.history
+    if (latest === null || !applied.rules.recordsRollbacks) return
+    const next = applyRollback(transaction, loss, latest, applied.wallMs)
+    if (next !== null) this.append(next, context)
   }
 
   private rebuild(

@@ -15,6 +15,7 @@ import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
 import { READS_MUTANTS } from './reads.ts'
 import { RELOCATION_MUTANTS } from './relocations.ts'
+import { ROLLBACK_MUTANTS } from './rollbacks.ts'
 import { ROWS_MUTANTS } from './rows.ts'
 import { SHARDS_MUTANTS } from './shards.ts'
 import { TIMEOUT_MUTANTS } from './timeouts.ts'
@@ -33,6 +34,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...KEYSPACE_LOAD_MUTANTS,
   ...MACHINES_MUTANTS,
   ...RELOCATION_MUTANTS,
+  ...ROLLBACK_MUTANTS,
   ...FOUNDING_MUTANTS,
   ...BALANCER_MUTANTS,
   ...DETERMINISM_MUTANTS,

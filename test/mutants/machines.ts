@@ -112,14 +112,14 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
   {
     name: 'members-from-a-late-command',
     file: 'server/shardkv/config/members-config.ts',
-    find: ' && num > membersConfig.num',
-    replace: ' && num !== membersConfig.num',
+    find: ' && config.num > membersConfig.num',
+    replace: ' && config.num !== membersConfig.num',
     by: { file: MEMBERS, test: 'a late or repeated command' },
   },
   {
     name: 'members-logged-at-version-4',
     file: 'server/shardkv/config/members-config.ts',
-    find: '!separatesMembers || ',
+    find: '!rules.separatesMembers || ',
     replace: '',
     by: { file: MEMBERS, test: 'version 4 logs no members' },
   },

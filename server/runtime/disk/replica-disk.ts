@@ -1,18 +1,22 @@
 // Combines what a running replica does about its disk: it watches the free space, defragments the
-// store, and records its group's votes to detect peers whose disk was rolled back.
+// store, records its group's votes to detect peers whose disk was rolled back, and reports the
+// writes that were lost that way.
 
 import { existsSync } from 'node:fs'
 import type { Event, Message, Sender } from '../../base/contract.ts'
 import type { DiskStatus, ReplicaStatus } from '../../base/status.ts'
 import { VoteFile } from '../../node/vote-file.ts'
+import { describe } from '../../process/lifecycle.ts'
 import type { Wal } from '../../storage/log/log-writer.ts'
 import { lostWritesIn } from '../quarantine.ts'
 import { Defrag } from './defrag.ts'
 import { DiskMonitor, type DiskMonitorOptions } from './disk-monitor.ts'
+import { LossReporter, type LossReporterOptions } from './loss-reporter.ts'
 import { VoteWitness, type VoteWitnessOptions } from './vote-witness.ts'
 
 type Options = Omit<DiskMonitorOptions, 'flushedSlot'> &
-  Pick<VoteWitnessOptions, 'self' | 'count' | 'send' | 'onLostWrites'> & {
+  Pick<VoteWitnessOptions, 'self' | 'count' | 'send' | 'onLostWrites'> &
+  Pick<LossReporterOptions, 'sendToShardmasters'> & {
     readonly status: () => ReplicaStatus
   }
 
@@ -20,6 +24,7 @@ export class ReplicaDisk {
   readonly monitor: DiskMonitor
   readonly defrag: Defrag
   readonly witness: VoteWitness
+  readonly losses: LossReporter
   private readonly file: VoteFile
   private readonly wal: Wal
   private readonly lostWrites: readonly string[]
@@ -35,6 +40,15 @@ export class ReplicaDisk {
       file: this.file,
       records: wal.recordCount,
       isReady: () => status().isReady,
+      onLostWrites: rollback => {
+        this.losses.onLostWrites(rollback)
+        options.onLostWrites(rollback)
+      },
+    })
+    this.losses = new LossReporter({
+      ...options,
+      historyOf: replica => this.witness.historyOf(replica),
+      onUnsaved: error => log('error', 'cannot note a loss of writes', { error: describe(error) }),
     })
     this.lostWrites = lostWritesIn(dir)
     for (const path of this.lostWrites) {
@@ -44,12 +58,13 @@ export class ReplicaDisk {
   }
 
   /**
-   * Handles `voted` messages, and drops those that a full disk cannot store. Returns true if the
-   * message must not reach the core.
+   * Handles the messages about rollbacks, and drops those that a full disk cannot store. Returns
+   * true if the message must not reach the core.
    */
   intercepts(from: Sender, message: Message): boolean {
-    if (message.type !== 'voted') return this.monitor.drops(message)
-    this.witness.onMessage(from, message)
+    if (message.type === 'voted') this.witness.onMessage(from, message)
+    else if (message.type === 'lossRecorded') this.losses.onRecorded(from, message.id)
+    else return this.monitor.drops(message)
     return true
   }
 

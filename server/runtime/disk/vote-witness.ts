@@ -12,7 +12,8 @@ import type { Sender } from '../../base/contract.ts'
 import {
   latestCount,
   parseHistories,
-  rolledBackStart,
+  type Rollback,
+  rollbackOf,
   STARTS_KEPT,
   type VotedMessage,
   type VoteHistory,
@@ -40,7 +41,7 @@ export type VoteWitnessOptions = {
    * The group has continued with the given rolled-back replica. The local replica must not take
    * another step.
    */
-  readonly onLostWrites: (replica: number) => void
+  readonly onLostWrites: (rollback: Rollback) => void
   /** Replaces the random id of this start, in the simulation. */
   readonly start?: number
   /** Replaces the timer, which runs `work` within one period, in the simulation. */
@@ -82,20 +83,25 @@ export class VoteWitness {
     return JSON.stringify([this.own, ...this.peers.values()])
   }
 
+  historyOf(replica: number): VoteHistory | undefined {
+    return this.peers.get(replica)
+  }
+
   /** Checks the histories in a peer's handshake. Returns false to reject it as rolled back. */
   admits(from: Sender, histories: string | undefined): boolean {
     const { isReady, onLostWrites } = this.options
     const all = parseHistories(histories)
     for (const reported of all) {
       const known = this.peers.get(reported.replica)
-      const start = known === undefined ? null : rolledBackStart(known, reported)
-      if (known === undefined || start === null) continue
+      const rollback = known === undefined ? null : rollbackOf(known, reported)
+      if (known === undefined || rollback === null) continue
+      const { start, hasVoted } = rollback
       // If two histories disagree about the same start, only the replica that they describe can
       // show which is current. Ignore a third party's report.
       if (reported.replica !== from.replica && start.count <= latestCount(known)) continue
       if (isReady()) this.harmless.add(start.id)
-      if (reported.votedIn >= start.count && !this.harmless.has(start.id)) {
-        onLostWrites(reported.replica)
+      if (hasVoted && !this.harmless.has(start.id)) {
+        onLostWrites(rollback)
         return true
       }
       if (reported.replica === from.replica) return false

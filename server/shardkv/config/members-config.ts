@@ -55,11 +55,16 @@ export function applyMembersCommand(
 /** A group's first configuration waits for no move, so a group without one takes no members. */
 function canTakeMembers(
   { membersConfig, recovery }: GroupState,
-  { num }: Config,
-  { separatesMembers }: Rules,
+  config: Config,
+  rules: Rules,
 ): boolean {
-  if (!separatesMembers || recovery.isFenced) return false
-  return membersConfig !== null && num > membersConfig.num
+  if (!rules.separatesMembers || recovery.isFenced || !canLogCause(config, rules)) return false
+  return membersConfig !== null && config.num > membersConfig.num
+}
+
+/** A replica of an earlier release could not decode the configuration's cause. */
+export function canLogCause({ cause }: Config, { recordsRollbacks }: Rules): boolean {
+  return recordsRollbacks || cause.op !== 'rollback'
 }
 
 /** Null for a delta from another configuration than `base`. */

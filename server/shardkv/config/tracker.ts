@@ -27,7 +27,7 @@ import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvMessage, ShardSize } from '../wire/message.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import { adoptionOf } from './adoption.ts'
-import { membersCommandOf } from './members-config.ts'
+import { canLogCause, membersCommandOf } from './members-config.ts'
 import { MissingData } from './missing-data.ts'
 import { possibleReplicas } from './possible-replicas.ts'
 import { ShardmasterRotation } from './shardmaster-rotation.ts'
@@ -376,6 +376,7 @@ export function canAdopt(
   if (isCancellation && !rules.cancelsMoves) return false
   // A replica of an older release would ignore the epoch, and would not store identity or seats.
   if (next.epoch !== undefined && !rules.recovers) return false
+  if (!canLogCause(next, rules)) return false
   if (next.identity !== undefined && !rules.hasIdentity) return false
   if (next.seats !== undefined && rules.machinesMax === 0) return false
   if (state.recovery.isFenced || (config !== null && isNewRecovery(state, next))) return false

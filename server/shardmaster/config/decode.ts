@@ -111,6 +111,9 @@ function cause(value: unknown): Cause {
       reason: text(json.reason),
     }
   }
+  if (json.op === 'rollback') {
+    return { op: json.op, gid: whole(json.gid), actor: text(json.actor), reason: text(json.reason) }
+  }
   if (json.op === 'cancelled') {
     const cancelled = { gid: whole(json.gid), handoffs: fromJson(cancelledHandoffs, json.handoffs) }
     return { op: json.op, ...cancelled, actor: text(json.actor), reason: text(json.reason) }

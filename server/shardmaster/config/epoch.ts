@@ -1,6 +1,6 @@
 // The epoch of a configuration is a floor for key versions: a group that adopts the configuration
-// issues only higher ones. The epoch rises with every recovery and restore, so versions that were
-// issued and then lost are never issued again.
+// issues only higher ones. The epoch rises with every recovery, restore and detected rollback, so
+// versions that were issued and then lost are not issued again.
 
 /**
  * Scales the clock to an epoch. A shard gets far fewer writes per ms than this, so its versions

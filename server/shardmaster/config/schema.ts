@@ -76,6 +76,8 @@ const cause = union('op', {
   recover: variant({ ...RECOVERY_FIELDS.recover, actor: words, reason: words }),
   reopen: variant({ ...RECOVERY_FIELDS.reopen, actor: words, reason: words }),
   abandon: variant({ ...RECOVERY_FIELDS.abandon, actor: words, reason: words }),
+  /** Group `gid` has continued with a rolled-back replica. From cluster version 7. */
+  rollback: variant({ gid, actor: words, reason: words }),
   join: variant({ gid, servers, actor: words, reason: words }),
   leave: variant({ gid, actor: words, reason: words }),
   move: variant({ shard: uint, gid, actor: words, reason: words }),

@@ -125,6 +125,8 @@ function onDecided(event: Extract<ShardmasterEvent, { type: 'configDecided' }>):
         formation: cause.formation,
         ...by,
       })
+    case 'rollback':
+      return byLeader(event, 'raised the epoch after a loss of writes', { gid: cause.gid, ...by })
     case 'reopen':
       return byLeader(event, 'lost shards reopened', { shards: ranges([...cause.shards]), ...by })
     case 'abandon':

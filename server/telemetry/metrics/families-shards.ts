@@ -144,7 +144,10 @@ export const SHARD_FAMILIES = {
     '1 for each replica of a group whose members have changed; omitted above 320 such replicas',
     { member: { bound: 'GROUP/REPLICA', max: MEMBER_SERIES_MAX } },
   ),
-  master_epoch: gauge(MASTERS, 'The floor of key versions; 0 until a forced recovery or a restore'),
+  master_epoch: gauge(
+    MASTERS,
+    'The floor of key versions; 0 until a recovery, rollback or restore',
+  ),
   master_shard_spread: gauge(MASTERS, 'Most shards of a group minus fewest; 0 or 1 when balanced'),
   master_changes_total: counter(MASTERS, 'Configuration changes, by outcome', {
     op: [
@@ -160,6 +163,7 @@ export const SHARD_FAMILIES = {
       'reopen',
       'abandon',
       'restore',
+      'rollback',
     ],
     result: ['decided', 'unknown-group', 'conflict', 'bad-request', 'condition-failed'],
   }),

@@ -179,6 +179,7 @@ function ofCause(cause: Cause): Record<string, AttributeValue> {
   const by = { [ATTR.op]: cause.op, [ATTR.actor]: cause.actor, [ATTR.reason]: cause.reason }
   switch (cause.op) {
     case 'abandon':
+    case 'rollback':
     case 'leave':
     case 'cancelled':
       return { ...by, [ATTR.from]: cause.gid }

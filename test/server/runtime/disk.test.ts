@@ -150,7 +150,7 @@ function group() {
         for (const peer of node.listeners ?? []) peer.witness.onMessage(self, message)
       },
       isReady: () => node.isReady,
-      onLostWrites: replica => node.lost.push(replica),
+      onLostWrites: ({ replica }) => node.lost.push(replica),
     })
   }
   const admits = (node, peer) => node.witness.admits(peer.self, peer.witness.histories())

@@ -1,0 +1,59 @@
+// Planted bugs in what follows when an older directory comes back.
+
+import type { Mutant } from './mutant.ts'
+
+const file = 'test/server/shardmaster/rollback.test.ts'
+const ROLLBACK = 'server/shardmaster/recovery/rollback.ts'
+const REPORTER = 'server/runtime/disk/loss-reporter.ts'
+
+export const ROLLBACK_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'rollback-keeps-the-epoch',
+    file: ROLLBACK,
+    find: 'at, epoch, cause }',
+    replace: 'at, cause }',
+    by: { file, test: 'versions and revisions jump' },
+  },
+  {
+    name: 'rollback-recorded-for-each-witness',
+    file: ROLLBACK,
+    find: 'if (isRecorded(transaction, loss)) return null',
+    replace: '',
+    by: { file, test: 'two witnesses' },
+  },
+  {
+    name: 'rollback-recorded-after-a-recovery',
+    file: ROLLBACK,
+    find: 'isSupersededBy(loss.formation, readIncarnation(store, loss.gid).id)',
+    replace: 'false',
+    by: { file, test: 'a forced recovery has raised' },
+  },
+  {
+    name: 'rollback-recorded-in-a-history-that-is-behind',
+    file: ROLLBACK,
+    find: ' && mayChange()',
+    replace: '',
+    by: { file, test: 'a history that is behind' },
+  },
+  {
+    name: 'rollback-taken-for-an-earlier-one',
+    file: REPORTER,
+    find: '{ replica, incarnation, start }: Rollback, witness: string): void {',
+    replace: '{ replica, incarnation }: Rollback, witness: string, start = {}): void {',
+    by: { file, test: 'a second time' },
+  },
+  {
+    name: 'rollback-forgotten-with-the-quarantined-data',
+    file: REPORTER,
+    find: 'this.add(rollback, this.options.status().incarnation)',
+    replace: '',
+    by: { file, test: 'is removed before' },
+  },
+  {
+    name: 'rollback-logged-at-version-6',
+    file: 'server/shardkv/config/members-config.ts',
+    find: "recordsRollbacks || cause.op !== 'rollback'",
+    replace: 'true',
+    by: { file, test: 'a group below cluster version 7' },
+  },
+]
