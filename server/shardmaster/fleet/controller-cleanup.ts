@@ -96,6 +96,11 @@ function stopDeparted(round: Round, gid: number, entries: readonly Entry[]): voi
     for (const entry of running) take(round, 'stop', entry, `belongs to a group that ${why}`)
     return
   }
+  const isLeaderless = leader === null && !isAbandoned
+  if (isLeaderless && round.heldFor(`leaderless ${gid}`) >= round.repairAfter) {
+    const reason = `group ${gid} has left, but has no leader to confirm that it holds nothing: if its machines are lost, run shardctl abandon ${gid}`
+    return round.report('blocked', 'clean-up', gid, reason)
+  }
   const reason = `group ${gid} has left, and is stopped once it has held no shard for ${round.repairAfter / 1e6} s`
   round.report('waiting', 'clean-up', gid, reason)
 }

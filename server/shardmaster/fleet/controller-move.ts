@@ -36,7 +36,7 @@ export function move(round: Round, { group, seat, target, purpose, cause, ...giv
   const isInPlace = seat.machine?.address === target.address
   const replica = given.replica ?? (isInPlace ? seat.replica : freeId(round, group))
   if (replica === undefined) {
-    const reason = `${nodeName(gid, seat)} cannot move, as its group has no free replica id: remove a replica`
+    const reason = `${nodeName(gid, seat)} cannot move, as its group has no free replica id: run shardctl members remove on one`
     return round.report('blocked', purpose, gid, reason)
   }
   const edited = (list: readonly string[], added: string): readonly string[] =>

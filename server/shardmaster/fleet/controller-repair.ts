@@ -31,7 +31,7 @@ export function repair(round: Round, group: Group, losses: readonly Loss[]): voi
     (stateOf(seat) === 'down' && hasOtherDisk(round, seat))
   const gone = seats.filter(isGone)
   if (leader === null) {
-    const reason = `${groupName(gid)} has no leader with a majority, and is left alone: start its machines, or see shardctl recover`
+    const reason = `${groupName(gid)} has no leader with a majority, and is left alone: if its disks are lost, run shardctl recover ${gid}`
     if (gone.length > 0) round.report('blocked', 'repair', gid, reason)
     else round.report('waiting', 'repair', gid, `${groupName(gid)} reports no leader`)
     return

@@ -1,6 +1,9 @@
 // Keeps the archive and the dashboard on machines that respond: from cluster version 5 on two each,
 // in different zones where possible. People and programs name their addresses, so they move only
 // when they must. A copy that leaves keeps running until those that stay have its history.
+//
+// While no copy responds, a stand-in starts beside them, also in a standstill: that is when an
+// operator needs the dashboard most. It is surplus, and leaves again, if the others return.
 
 import { assert } from '../../base/assert.ts'
 import { heirsOf } from './controller-repair.ts'
@@ -11,6 +14,7 @@ import { urlAt } from './ports.ts'
 import { SERVICES, type Service } from './registry.ts'
 import type { ReportedService } from './report.ts'
 import type { Purpose } from './step.ts'
+import { MACHINE_SILENT_MS } from './view.ts'
 
 /** The machines that have a service, by their fate. */
 type Copies = {
@@ -25,12 +29,19 @@ type Cause = { readonly purpose: Purpose; readonly text: string }
 
 /** How long a second copy waits for all shardmasters' machines, so that it need not move again. */
 const FOUNDING_MICROS = 30_000_000
+/** How long all copies may be silent before a stand-in starts. A restart of their agents is shorter. */
+const STAND_IN_MICROS = 20_000_000
 
 export function keepServices(round: Round): void {
   for (const service of SERVICES) {
     const copies = copiesOf(round, service)
-    if (!addCopy(round, copies)) removeCopy(round, copies)
+    if (!addCopy(round, copies) && !addStandIn(round, copies)) removeCopy(round, copies)
   }
+}
+
+/** All that is done for the services in a standstill. No copy is removed. */
+export function addStandIns(round: Round): void {
+  for (const service of SERVICES) addStandIn(round, copiesOf(round, service))
 }
 
 function copiesOf(round: Round, service: Service): Copies {
@@ -67,10 +78,31 @@ function addCopy(round: Round, copies: Copies): boolean {
     const reason = `${cause.text}, so the ${service} starts on ${target.record.name}`
     serve(round, service, [target, ...staying, ...leaving], { ...cause, text: reason })
   } else if (staying.length === 0) {
-    const reason = `${cause.text}, but no machine can take the ${service}: add a machine`
+    const reason = `${cause.text}, but no machine can take the ${service}: add a machine with shardglass serve`
     round.report('blocked', cause.purpose, null, reason)
   }
   return target !== undefined
+}
+
+/** Returns whether it took a step. */
+function addStandIn(round: Round, copies: Copies): boolean {
+  const { service, staying, leaving, lost } = copies
+  const { serviceCopies, isRebuilt, electedAt } = round.inputs
+  const hosts = [...staying, ...leaving, ...lost]
+  // Below cluster version 5 a new copy ends the old one. A rebuild forgets the hosts that are lost.
+  if (serviceCopies === 1 || (hosts.length === 0 && !isRebuilt)) return false
+  if (hosts.some(({ report }) => report !== null)) return false
+  const silentSince =
+    hosts.length === 0
+      ? round.first(`no host of the ${service}`, round.now)
+      : Math.max(electedAt, ...hosts.map(({ heardAt }) => heardAt))
+  const patience = Math.max(Math.min(STAND_IN_MICROS, round.repairAfter), MACHINE_SILENT_MS * 1000)
+  if (round.now - silentSince < patience) return false
+  const [target] = candidatesFor(round, copies)
+  if (target === undefined) return false
+  const text = `no machine with the ${service} responds, so it also starts on ${target.record.name}`
+  serve(round, service, [target, ...hosts], { purpose: 'repair', text })
+  return true
 }
 
 function whyShort(round: Round, { service, staying, leaving, lost }: Copies): Cause | null {

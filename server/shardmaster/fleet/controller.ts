@@ -9,7 +9,8 @@
 //   3. spreading over zones, then evening out      controller-balance.ts
 //   4. stopping, deleting and retiring             controller-cleanup.ts
 //
-// When none of these has work, the driver gives the round to ../balancer/.
+// When none of these has work, the driver gives the round to ../balancer/. In a standstill (a pause,
+// a restore, or controller-silence.ts) no replica moves and nothing is deleted.
 //
 // The controller acts only through membership changes, one per group at a time, so Paxos guards
 // each quorum. It never forces a recovery, and never moves a replica of a group that has no leader.
@@ -23,10 +24,11 @@ import { lossOf } from './controller-losses.ts'
 import { decommission, failuresOf, repair } from './controller-repair.ts'
 import { isAtRest } from './controller-rest.ts'
 import { type Memory, Round } from './controller-round.ts'
-import { keepServices } from './controller-services.ts'
+import { addStandIns, keepServices } from './controller-services.ts'
+import { massSilence } from './controller-silence.ts'
 import type { ControllerInputs } from './controller-survey.ts'
 import { followMoves } from './relocation.ts'
-import type { Purpose, ReasonedStep } from './step.ts'
+import type { Purpose, ReasonedStep, Step } from './step.ts'
 import { type ControllerStatus, MACHINE_SILENT_MS } from './view.ts'
 
 export type { ControllerInputs }
@@ -46,8 +48,7 @@ export class Controller {
     const round = new Round(inputs, this.memory)
     const standstill = decide(round)
     assert(
-      standstill === null ||
-        !round.steps.some(({ step }) => step.op === 'delete' || step.op === 'retire'),
+      standstill === null || !round.steps.some(({ step }) => isDestructive(step, inputs)),
       'a controller that stands still deletes and retires nothing',
     )
     for (const { state, purpose, reason } of round.work) {
@@ -83,7 +84,10 @@ function decide(round: Round): string | null {
   if (inputs.obstacle !== null) return inputs.obstacle
   // Nothing else can go on while replicas look for each other at former addresses.
   for (const [gid, entries] of survey.entries) followMoves(round, gid, entries)
-  if (isRestoring(inputs.config)) return 'a restore is in progress'
+  if (isRestoring(inputs.config)) {
+    addStandIns(round)
+    return 'a restore is in progress'
+  }
   const groups = [...survey.groups.values()]
   // Timers run on while the controller stands still.
   const losses = groups.map(group => {
@@ -105,7 +109,9 @@ function decide(round: Round): string | null {
     )
     return paused
   }
-  const standstill = paused ?? massSilence(round)
+  const silence = paused === null ? massSilence(round.survey) : null
+  if (silence !== null) note(round, 'repair', silence)
+  const standstill = paused ?? silence
   if (standstill === null) {
     for (const [index, group] of groups.entries()) {
       if (group.isManaged && !round.changed.has(group.gid))
@@ -115,7 +121,7 @@ function decide(round: Round): string | null {
     keepServices(round)
     // An upgrade may be waiting for a repair, but needs neither of these.
     if (!inputs.isUpgrading) balance(round)
-  }
+  } else addStandIns(round)
   cleanUp(round, standstill === null)
   return standstill
 }
@@ -125,19 +131,10 @@ function isListening({ inputs, survey, now }: Round): boolean {
   return isNew && [...survey.machines.values()].some(({ report }) => report === null)
 }
 
-/** So much silence is more likely a network's or the leader's fault than that of the machines. */
-function massSilence(round: Round): string | null {
-  const { groups, machinesAt } = round.survey
-  const present = [...groups.values()].filter(({ hasLeft }) => !hasLeft)
-  const voters = present.flatMap(({ seats }) => seats.filter(seat => seat.isVoter))
-  const addresses = new Set(voters.flatMap(({ machine }) => machine?.address ?? []))
-  const silent = [...addresses].filter(address =>
-    machinesAt.get(address)?.every(({ report }) => report === null),
-  )
-  if (silent.length === 0 || silent.length * 2 < addresses.size) return null
-  const reason = `${silent.length} of the ${addresses.size} machines that hold voters are unreachable: start them, or replace their replicas with shardctl members`
-  note(round, 'repair', reason)
-  return reason
+/** Whether the step gives up a directory, a machine, or the copy of a service. */
+function isDestructive(step: Step, { hostsOf }: ControllerInputs): boolean {
+  if (step.op !== 'serve') return step.op === 'delete' || step.op === 'retire'
+  return hostsOf(step.service).some(({ id }) => id !== step.machine && !step.keeps?.includes(id))
 }
 
 /** Records a refusal in the history, once for as long as it lasts. */

@@ -91,6 +91,6 @@ export function whyNoMachine(placement: Placement, need: Need): string {
     machine => !runs(machine.record, need.gid) && !hasRoom(machine, need.bytes),
   )
   return isSpace
-    ? 'no machine has room: free some space, or add a machine'
-    : 'no other machine can take a replica: add a machine'
+    ? 'no machine has room: free some space, or add a machine with shardglass serve'
+    : 'no other machine can take a replica: add a machine with shardglass serve'
 }

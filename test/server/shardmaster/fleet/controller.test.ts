@@ -188,6 +188,23 @@ test('it stands still when half of the machines with voters are silent, or when 
   assert.is(fleet.run(1).taken('place').length, 2)
 })
 
+test('a silent machine stops counting once it is decommissioned, and no other does', () => {
+  const fleet = new ModelFleet('a b c d e f g h', 'a b e', 'b c f', 'c d g', 'd a h').run(5)
+  fleet.kill('e f g h').run(LONG)
+  assert.match(fleet.decision.standstill, '4 of the 8 machines')
+  fleet.decommission('a').run(LONG)
+  assert.match(fleet.decision.standstill, '4 of the 8 machines')
+  fleet.machine('a').state = 'active'
+  fleet.kill('d').run(6).decommission('e').run(LONG)
+  assert.match(fleet.decision.standstill, '4 of the 7 machines that hold voters')
+  fleet.decommission('f').run(LONG)
+  assert.match(fleet.decision.standstill, '3 of the 6 machines that hold voters')
+  assert.match(fleet.decision.standstill, '(d, g, h)')
+  assert.equal(fleet.taken('place'), [])
+  fleet.decommission('g').run(LONG)
+  assert.equal([fleet.decision.standstill, fleet.voters(0)], [null, 'a b c'])
+})
+
 test('a decommissioned machine is emptied, cleaned and retired', () => {
   const fleet = four()
   fleet.machine('a').state = 'decommissioning'

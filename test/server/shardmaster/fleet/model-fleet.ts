@@ -3,7 +3,9 @@
 
 import { initialConfig } from '../../../../server/shardmaster/config/config.ts'
 import { Controller } from '../../../../server/shardmaster/fleet/controller.ts'
+import { PAUSED_BY_RECOVERY } from '../../../../server/shardmaster/fleet/merge.ts'
 import { urlAt } from '../../../../server/shardmaster/fleet/ports.ts'
+import { previewDecommission } from '../../../../server/shardmaster/fleet/previews.ts'
 
 export const REPAIR_AFTER = 60
 const GIB = 2 ** 30
@@ -15,6 +17,7 @@ export class ModelFleet {
   pausedBy = null
   isUpgrading = false
   isRebuilt = false
+  obstacle = null
   serviceCopies = 1
   isHandingOver = false
   config = { ...initialConfig(4, 'hash'), addresses: {}, seats: {} }
@@ -71,6 +74,51 @@ export class ModelFleet {
     return this.steps.filter(({ step }) => step.op === op)
   }
 
+  kill(names) {
+    for (const name of names.split(' ')) this.machine(name).isUp = false
+    return this
+  }
+
+  /** Continues the group from one of its voters that are up, as `shardctl recover` does. */
+  recover(gid) {
+    const group = this.groups.get(gid)
+    group.voters = [group.voters.find(({ machine }) => machine.isUp)]
+    group.formation += '+9.0'
+    if (gid !== 0) return Object.assign(this.config, { epoch: 1 })
+    Object.assign(this, { isRebuilt: true, pausedBy: PAUSED_BY_RECOVERY })
+    this.elect()
+  }
+
+  /** Starts the group on empty directories, on the machines with these ids. */
+  beginEmpty(gid, seats) {
+    const machines = seats.map(id => this.machines.find(one => one.id === id))
+    for (const entry of this.machines.flatMap(({ replicas }) => replicas))
+      if (entry.gid === gid && entry.order === 'run') entry.order = 'stop'
+    this.place({ gid, servers: machines.map(one => urlAt(one, gid)), seats })
+    const voters = machines.map((machine, replica) => ({ replica, machine }))
+    Object.assign(this.groups.get(gid), { voters, formation: 'empty' })
+    this.config.epoch = 1
+  }
+
+  /** Throws the shardmasters' refusal. */
+  decommission(name) {
+    const preview = previewDecommission(this.inputs(), name)
+    if (preview.type === 'refused') throw new Error(preview.reason)
+    this.machine(name).state = 'decommissioning'
+    return this
+  }
+
+  /** As `GET /v1/machines` shows the fleet. */
+  view() {
+    const { standstill, work } = this.decision
+    const machines = this.machines.map(machine => {
+      const contact = this.contacts.get(machine.id)
+      const silentMs = this.seconds * 1000 - (contact?.at ?? this.electedAt * 1e6) / 1000
+      return { ...machine, silentMs, last: contact?.report ?? null }
+    })
+    return { ...this.inputs().registry, standstill, work, machines, applicants: [], history: [] }
+  }
+
   elect() {
     this.controller = new Controller()
     this.electedAt = this.seconds
@@ -81,7 +129,14 @@ export class ModelFleet {
     const { revision, pausedBy, machines, config, contacts, isUpgrading, isHandingOver } = this
     return {
       registry: { revision, machines, repairAfterMs: REPAIR_AFTER * 1000, pausedBy, lastGid: 0 },
-      ...{ config, contacts, isUpgrading, isHandingOver, shardmasters: [], obstacle: null },
+      ...{
+        config,
+        contacts,
+        isUpgrading,
+        isHandingOver,
+        shardmasters: [],
+        obstacle: this.obstacle,
+      },
       formerServers: () => null,
       hostsOf: service => machines.filter(({ services }) => services.includes(service)),
       serviceCopies: this.serviceCopies,

@@ -65,6 +65,56 @@ test('copies in one zone spread to a new zone, through a third copy', () => {
   assert.is(fleet.run(100).taken('serve').length, 6)
 })
 
+/** Both copies are on d and e, which are half of the machines with voters. */
+function apart() {
+  const fleet = new ModelFleet('d e a b', 'a b d', 'a b e')
+  fleet.serviceCopies = 2
+  fleet.machine('e').services = ['archive', 'dashboard']
+  return fleet.run(2)
+}
+
+const STANDSTILLS = {
+  'half of the machines are silent': () => {},
+  'it is paused': fleet => Object.assign(fleet, { pausedBy: 'ann' }),
+  'a restore is unfinished': fleet =>
+    Object.assign(fleet.config, { restore: { phase: 'loading' } }),
+}
+
+for (const [when, begin] of Object.entries(STANDSTILLS)) {
+  test(`a survivor stands in for two lost copies, and none is removed, while ${when}`, () => {
+    const fleet = apart().kill('d e')
+    begin(fleet)
+    assert.is(hosts(fleet.run(19)), 'd e')
+    assert.is(hosts(fleet.run(1)), 'd e a')
+    assert.is(hosts(fleet.run(5 * REPAIR_AFTER)), 'd e a')
+    assert.ok(fleet.decision.standstill)
+  })
+}
+
+test('a stand-in does not wait for `repair after`, and leaves once the others have its history', () => {
+  const fleet = doubled().kill('a d')
+  assert.is(hosts(fleet.run(20)), 'a d e')
+  assert.is(fleet.decision.standstill, null)
+  for (const name of ['a', 'd']) Object.assign(fleet.machine(name), { isUp: true, isFilling: true })
+  assert.is(hosts(fleet.run(5 * REPAIR_AFTER)), 'a d e')
+  for (const name of ['a', 'd']) fleet.machine(name).isFilling = false
+  assert.is(hosts(fleet.run(2)), 'a d')
+})
+
+test('a stand-in starts if rebuilt shardmasters know of no copy', () => {
+  const fleet = apart().kill('d e')
+  for (const machine of fleet.machines) machine.services = []
+  fleet.recover(0)
+  assert.is(hosts(fleet.run(30)), 'a')
+})
+
+test('no stand-in starts while a copy responds, or where it would end the only copy', () => {
+  const paused = Object.assign(apart().kill('d'), { pausedBy: 'ann' })
+  assert.is(hosts(paused.run(5 * REPAIR_AFTER)), 'd e')
+  const old = new ModelFleet('d e a b', 'a b d', 'a b e').run(2).kill('d e')
+  assert.is(hosts(old.run(5 * REPAIR_AFTER)), 'd')
+})
+
 test('the preview of a decommission says that only a silent archive loses traces', () => {
   const fleet = doubled()
   const effects = () => previewDecommission(fleet.inputs(), 'a').effects.join('\n')
