@@ -463,8 +463,8 @@ groups:
           severity: warning
         annotations:
           summary: "The controller stands still, so nothing is repaired"
-          description: "Half or more of the machines with voters are unreachable, or a restore is unfinished."
-          action: "Run shardctl repair status for the reason."
+          description: "Half or more of the machines with voters are unreachable, a restore is unfinished, or the shardmasters have lost data."
+          action: "Run shardctl repair status for the reason, and the command that ends it."
           panel: "overview: State of the controller"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscontrollerstandstill"
   - name: shardglass-placement

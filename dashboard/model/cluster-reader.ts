@@ -305,11 +305,13 @@ export class ClusterReader {
   }
 
   private async askMachines({ nodes }: ClusterView, token: string): Promise<MachineWitnesses> {
-    const fleet = (this.fleet.error === null && this.fleet.view?.machines) || []
+    const controller = this.fleet.error === null ? this.fleet.view : null
+    const fleet = controller?.machines ?? []
     const responding = nodes.filter(isResponding)
     const known = this.fleet.view?.machines.filter(({ state }) => state !== 'retired')
     const isWhole = responding.length === nodes.length && !known?.some(isSilent)
-    if (isWhole || this.source.waiting === undefined) return { fleet, agents: [], waiting: [] }
+    if (isWhole || this.source.waiting === undefined)
+      return { fleet, controller, agents: [], waiting: [] }
     const masters = responding.filter(({ status }) => status?.gid === 0).map(({ url }) => url)
     const urls = responding.map(({ url }) => url)
     const machines = known ?? (await registeredMachines(masters, token))
@@ -317,7 +319,7 @@ export class ClusterReader {
       this.source.waiting(machines, urls),
       this.source.agents?.(machines, urls),
     ])
-    return { fleet, agents, waiting }
+    return { fleet, controller, agents, waiting }
   }
 
   private namesOf(nodes: readonly NodeView[], config: ConfigView | null): Names {

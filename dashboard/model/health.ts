@@ -27,7 +27,7 @@ import { groupsOf } from './groups.ts'
 /** The severity of a notice or an event, which sets its colour. */
 export type Level = 'ok' | 'note' | 'warn' | 'bad'
 
-export type MachineWitnesses = Pick<Witnesses, 'fleet' | 'agents' | 'waiting'>
+export type MachineWitnesses = Pick<Witnesses, 'fleet' | 'controller' | 'agents' | 'waiting'>
 
 export type ClusterHealthOptions = {
   readonly shardmasters: () => readonly string[]

@@ -19,7 +19,7 @@ import {
   onReachedHosts,
   outOfReach,
 } from '../views/reach/out-of-reach.ts'
-import { registeredMachines } from '../views/reach/registered-machines.ts'
+import { firstFleet, registeredMachines } from '../views/reach/registered-machines.ts'
 import { type WaitingMachine, waitingAmong, waitingAt } from '../views/reach/waiting-machines.ts'
 import { HealthMonitor } from './monitor.ts'
 import { verdictOnEntry, verdictOnSilentReplicas, withoutUnreached } from './reach.ts'
@@ -85,7 +85,8 @@ export async function checkHealth(options: HealthCheckOptions): Promise<Verdict>
 function withSilentNodes(verdict: Verdict): Verdict {
   const text =
     'None of the nodes that were tried lists the groups either: the whole cluster may be down for clients.'
-  const action = 'Check the network from here, and start the machines.'
+  const action =
+    'Check the network from here, and start the machines, except any that a recovery has given up.'
   const reworded = verdict.findings.map(one => (one.isUnlisted ? { ...one, text, action } : one))
   return { ...verdict, findings: reworded }
 }
@@ -137,13 +138,21 @@ async function verdictOn(
   const isLed = verdict.findings.every(({ gid, impact }) => gid !== 0 || impact !== 'failing')
   const asked =
     isLed && machines.length > 0 ? shardmasters.filter(url => responding.includes(url)) : []
-  const [fleet, agents, waiting] = await Promise.all([
-    registeredMachines(asked, token, { isStale: false }),
+  const [controller, agents, waiting] = await Promise.all([
+    firstFleet(asked, token),
     verdict.status === 'good' ? [] : agentsAmong(machines, responding),
     verdict.status === 'good' ? [] : waitingAmong(machines, responding),
   ])
   const { fullCpus } = monitor
-  const witnesses = { scraped, fullCpus, fleet, agents, waiting: [...waiting, ...given] }
+  const fleet = controller?.machines ?? []
+  const witnesses = {
+    scraped,
+    fullCpus,
+    fleet,
+    controller,
+    agents,
+    waiting: [...waiting, ...given],
+  }
   if (last.isAllSilent) {
     const silent = nodes.map(({ url }) => url)
     const { entries = [] } = observer

@@ -4,7 +4,11 @@
 // both end with `corrected`, so they agree.
 
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
-import { isSilent, type MachineView } from '../../server/shardmaster/fleet/view.ts'
+import {
+  type ControllerStatus,
+  isSilent,
+  type MachineView,
+} from '../../server/shardmaster/fleet/view.ts'
 import { namesText } from '../alerts/findings/explanations.ts'
 import {
   type Finding,
@@ -16,6 +20,7 @@ import {
 import { machineOf, roleOf, type Scraped } from '../alerts/scrape.ts'
 import type { AgentState } from '../views/reach/agent-states.ts'
 import type { WaitingMachine } from '../views/reach/waiting-machines.ts'
+import { withControllerReasons } from './controller.ts'
 import { type FullCpu, isDueToCpu, processorFinding } from './full-cpus.ts'
 import { worstImpact } from './ranking.ts'
 import { withoutUnreached } from './reach.ts'
@@ -27,6 +32,8 @@ export type Witnesses = {
   readonly fullCpus: readonly FullCpu[]
   /** As the shardmasters' leader has just listed them; empty without a leader. */
   readonly fleet: readonly MachineView[]
+  /** From the same response. */
+  readonly controller: ControllerStatus | null
   readonly agents: readonly AgentState[]
   readonly waiting: readonly WaitingMachine[]
 }
@@ -38,9 +45,10 @@ const WITNESSES_MIN = 2
 const NO_QUORUM = ['ShardglassQuorumLost', 'ShardglassNoLeader', 'ShardglassDataMissing']
 
 export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
-  const { scraped, fullCpus, fleet, agents, waiting } = witnesses
+  const { scraped, fullCpus, fleet, controller, agents, waiting } = witnesses
   const closed = closedMachines(fleet).filter(one => fullCpus.every(cpu => cpu.machine !== one))
-  let verdict = withClosed(observed, closed, scraped)
+  const advised = controller ? withControllerReasons(observed, controller) : observed
+  let verdict = withClosed(advised, closed, scraped)
   if (observed.status === 'good') return verdict
   verdict = withWaiting(verdict, waiting)
   if (fullCpus.length > 0) {

@@ -81,6 +81,7 @@ export async function startShardmaster(
       ownMetrics: ({ events: { shards: events }, nowMicros }) =>
         shardmasterSources({
           config,
+          isRebuilt: () => machine.isRebuilt(),
           sessions: () => machine.status().sessions,
           lastBackup: () => machine.status().lastBackup,
           balancer: () => machine.balancerView(systemClock.now()),

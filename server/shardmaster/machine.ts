@@ -348,6 +348,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     return this.state.history.latest
   }
 
+  /** Whether the shardmasters have lost data at some time, and were rebuilt from the groups. */
+  isRebuilt(): boolean {
+    return this.state.history.first > 0
+  }
+
   /** The fleet as the leader sees it, without asking a quorum; null on a follower. */
   fleetView(now: Now, historyLimit = 0): FleetView | null {
     return this.fleet.isLeading ? this.fleet.view(now, historyLimit) : null

@@ -38,7 +38,7 @@ export const DETAIL_QUERIES = {
   recentStart:
     'max by (cluster) (time() - process_start_time_seconds{role=~"shardmaster|shardkv"}) < 60 > -60',
   ledSinceStart: 'shardglass_paxos_leader_changes_total > 0',
-  recovered: 'shardglass_master_epoch > 0',
+  recovered: 'shardglass_master_epoch > 0 or shardglass_master_is_rebuilt == 1',
   ioErrors: 'shardglass_machine_process_is_blocked{obstacle="io"}',
   coresIfFull: `${CORES} and rate(shardglass_system_cpu_used_seconds_total[1m]) > 0.9 * ${CORES}`,
   /** A frozen process lags too, but does not wait for a CPU. */
@@ -49,6 +49,7 @@ export const DETAIL_QUERIES = {
   blockedRepairs: 'shardglass_controller_work{purpose="repair", state="blocked"} > 0',
   strandedReplicas: 'shardglass_machine_stranded_replicas > 0',
   drainedMachines: 'shardglass_machine_is_drained == 1',
+  leavingMachines: 'shardglass_machine_is_leaving == 1',
   standstill: 'shardglass_controller_is_at_standstill == 1',
   paused: 'shardglass_controller_is_paused == 1',
   clientRequests: 'sum by (token) (shardglass_client_requests_per_second)',

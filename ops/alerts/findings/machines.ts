@@ -102,28 +102,42 @@ function groupsText(gids: readonly number[]): string {
 }
 
 export function unusedMachineSilent(evidence: Evidence): Explanation {
-  const { machine } = evidence.series.labels
-  const advice = `Start it again, or run shardctl machine decommission ${machine}.`
+  if (holdsForMachine(evidence, 'leavingMachines')) return { action: leavingAdvice(evidence) }
+  const advice = `Start it again, or ${decommissionOf(evidence)}.`
   return { action: unlessGivenUp(evidence, advice) }
 }
 
 /** No record says which machines a recovery gave up, and they stay given up after their repair. */
-function unlessGivenUp({ observation }: Evidence, advice: string): string {
-  if (observation.details('recovered').length === 0) return advice
-  return `If a recovery has given it up, keep it switched off. Otherwise: ${advice}`
+function unlessGivenUp(evidence: Evidence, advice: string): string {
+  if (evidence.observation.details('recovered').length === 0) return advice
+  return `${givenUpAdvice(evidence)} Otherwise: ${advice}`
+}
+
+function givenUpAdvice(evidence: Evidence): string {
+  const isPaused = evidence.observation.details('paused').length > 0
+  const resume = isPaused ? ', run shardctl repair resume,' : ''
+  const next = evidence.isManaged
+    ? `add a machine${resume} and ${decommissionOf(evidence)}`
+    : 'replace its replicas with empty ones'
+  return `If a recovery has given it up, keep it switched off: ${next}.`
+}
+
+function leavingAdvice({ observation }: Evidence): string {
+  return observation.details('paused').length > 0
+    ? 'It is being decommissioned, which goes on after shardctl repair resume.'
+    : 'It is being decommissioned; shardctl machine list shows what is left to do.'
+}
+
+function decommissionOf({ series }: Evidence): string {
+  return `run shardctl machine decommission ${series.labels.machine}`
 }
 
 function remedy(evidence: Evidence): string {
-  const { observation, isManaged } = evidence
-  const holds = (detail: Detail): boolean => observation.details(detail).length > 0
+  const { observation } = evidence
+  if (holdsForMachine(evidence, 'leavingMachines')) return leavingAdvice(evidence)
   // The learner of a running repair also has no vote, and is down until it has started.
-  if (!holds('runningRepairs') && mayHaveRecovered(observation)) {
-    const resume = holds('paused') ? ', run shardctl repair resume,' : ''
-    const next = isManaged
-      ? `add a machine${resume} and decommission this one`
-      : 'replace its replicas with empty ones'
-    return `If a recovery has given it up, keep it switched off: ${next}.`
-  }
+  const isRepairRunning = observation.details('runningRepairs').length > 0
+  if (!isRepairRunning && mayHaveRecovered(observation)) return givenUpAdvice(evidence)
   return unlessGivenUp(evidence, restartAdvice(evidence))
 }
 
@@ -133,9 +147,9 @@ function restartAdvice(evidence: Evidence): string {
   if (!isManaged) return 'Check its power and network, start it again, and stop no other machine.'
   if (holds('paused'))
     return 'The controller is paused: start the machine, or run shardctl repair resume.'
+  const decommission = decommissionOf(evidence)
   if (holds('standstill'))
-    return 'The controller stands still, and repairs nothing: start the machine.'
-  const decommission = `run shardctl machine decommission ${series.labels.machine}`
+    return `The controller stands still, and repairs nothing: start the machine, or add one and ${decommission}.`
   const ifLost = `If it is lost for good, ${decommission}.`
   if (series.value < 0)
     return `Start the machine; shardctl machine list shows whether and when repair begins. ${ifLost}`

@@ -288,6 +288,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
       'It needs an operator, usually because no machine has room. A group that awaits repair stays a replica short.',
     action: 'Run shardctl machine list for the reason; usually, add a machine.',
     explain: controllerBlocked,
+    isMerged: true,
     page,
     panel: ['overview', 'Work of the controller'],
   },
@@ -315,8 +316,8 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     severity: 'warning',
     summary: 'The controller stands still, so nothing is repaired',
     description:
-      'Half or more of the machines with voters are unreachable, or a restore is unfinished.',
-    action: 'Run shardctl repair status for the reason.',
+      'Half or more of the machines with voters are unreachable, a restore is unfinished, or the shardmasters have lost data.',
+    action: 'Run shardctl repair status for the reason, and the command that ends it.',
     page,
     panel: ['overview', 'State of the controller'],
   },

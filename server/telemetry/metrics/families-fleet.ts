@@ -58,6 +58,7 @@ export const FLEET_FAMILIES = {
     { risk: PLACEMENT_RISKS, zone: { bound: 'name of a zone', max: MACHINE_SERIES_MAX } },
   ),
   machine_is_drained: gauge(MASTERS, '1 for a machine that is drained', { machine }),
+  machine_is_leaving: gauge(MASTERS, '1 for a machine that is being decommissioned', { machine }),
   machine_applicants: gauge(
     MASTERS,
     'Agents that report and are not admitted; refused: a copy of a folder in another place',

@@ -148,6 +148,7 @@ export const SHARD_FAMILIES = {
     MASTERS,
     'The floor of key versions; 0 until a recovery, rollback or restore',
   ),
+  master_is_rebuilt: gauge(MASTERS, '1 once the shardmasters have been recovered'),
   master_shard_spread: gauge(MASTERS, 'Most shards of a group minus fewest; 0 or 1 when balanced'),
   master_changes_total: counter(MASTERS, 'Configuration changes, by outcome', {
     op: [

@@ -76,6 +76,7 @@ export function fleetSources(
       return latest === null ? [] : placementRisks(latest, machines).slice(0, MACHINE_SERIES_MAX)
     }),
     machine_is_drained: byMachine(({ drainedUntil }) => (drainedUntil > Date.now() ? 1 : null)),
+    machine_is_leaving: byMachine(({ state }) => (state === 'decommissioning' ? 1 : null)),
     machine_applicants: of(applicantsOf),
     machine_free_bytes: byMachine(({ last }) => last?.freeBytes ?? null),
     machine_kept_directories: byMachine(({ last }) => last?.keptDirectories || null),

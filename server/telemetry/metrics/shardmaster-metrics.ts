@@ -18,6 +18,7 @@ import type { ShardMetrics } from './shard-metrics.ts'
 export type ShardmasterNumbers = {
   /** Returns the latest configuration, or null before the first. */
   readonly config: () => Config | null
+  readonly isRebuilt?: () => boolean
   readonly sessions: () => number
   readonly lastBackup?: () => LastBackup | undefined
   /** Returns null unless this replica leads. */
@@ -57,6 +58,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
         changedMembers(config()).map(member => [member, 1] as const),
       ),
     master_epoch: () => config()?.epoch ?? 0,
+    master_is_rebuilt: () => Number(numbers.isRebuilt?.() === true),
     master_shard_spread: () => spreadOf(config()),
     master_changes_total: () => named(events.changes, ['op', 'result']),
     master_shards_moved_total: () => events.movedShards,

@@ -412,13 +412,22 @@ test('after a recovery, no stage of a repair simply advises to start the machine
     ['m2', { pausedBy: 'a recovery' }],
     ['m2', running],
     ['m4', {}],
+    ['m2', { standstill: 'silence' }],
   ] as const) {
-    const it = deployment(3)
-    it.fail(new RegExp(name))
-    const fleet = fleetOf(4, fields, { [name]: { silentMs: 60_000 } })
-    it.set(/shardmaster-m1/, { ...fleetGauges(fleet), master_epoch: 1 })
-    const { findings, notes } = it.watch().at(-1)!
-    assert.match([...findings, ...notes][0].action, /^If a recovery has given it up, keep it/)
+    // The recovery of the shardmasters alone raises no epoch.
+    for (const trace of [{ master_epoch: 1 }, { master_is_rebuilt: 1 }]) {
+      const actionIn = (state: string): string => {
+        const it = deployment(3)
+        it.fail(new RegExp(name))
+        const fleet = fleetOf(4, fields, { [name]: { silentMs: 60_000, state } })
+        it.set(/shardmaster-m1/, { ...fleetGauges(fleet), ...trace })
+        const { findings, notes } = it.watch().at(-1)!
+        return [...findings, ...notes][0].action
+      }
+      const keptOff = `^If a recovery has given it up, keep it [^.]* decommission ${name}\\.`
+      assert.match(actionIn('active'), new RegExp(keptOff))
+      assert.match(actionIn('decommissioning'), /^It is being decommissioned[^.]*\.$/)
+    }
   }
 })
 
