@@ -7,11 +7,12 @@ import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import { type ClusterPreview, clusterPreview } from './cluster-preview.ts'
 import { type ClusterAccess, readCluster } from './cluster-state.ts'
 import { clusterLines, clusterTable } from './cluster-text.ts'
+import { readStrengthSteps } from './full-strength.ts'
 import { confirmGroupRecovery, lostShards, previewGroupRecovery } from './group-recovery.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
-import { lostLines, notLeadingText, strengthLines } from './recovery-text.ts'
-import { isRepairPaused, previewShardmasters, runShardmasters } from './shardmaster-recovery.ts'
+import { byHandLines, lostLines, notLeadingText } from './recovery-text.ts'
+import { previewShardmasters, runShardmasters } from './shardmaster-recovery.ts'
 
 const TOO_OLD =
   'a shardmaster runs a release before 0.3.0: recover one group at a time, starting with group 0'
@@ -63,10 +64,11 @@ async function run(
     if (problem !== null) problems.push(`group ${gid} is not available yet: ${problem}`)
   }
   const lost = lostLines(await lostShards(access))
-  if (problems.length > 0) return { type: 'decided', lines: [...problems, ...lost, REPEAT] }
   const recovered = [masters?.survivor ?? [], preview.groups].flat()
-  const isPaused = masters !== null && (await isRepairPaused(access))
-  const strength = strengthLines(recovered, { isPaused })
+  // What is left may need the new machines, as a group does that begins empty.
+  const strength = [...byHandLines(recovered), ...(await readStrengthSteps(access))]
+  if (problems.length > 0)
+    return { type: 'decided', lines: [...problems, ...lost, REPEAT, ...strength] }
   return { type: 'done', lines: ['the cluster is available again', ...lost, ...strength] }
 }
 

@@ -7,7 +7,7 @@ import type { ShardmasterClient } from '../../server/client/shardmaster/client.t
 import type { ConfigView } from '../../server/client/shardmaster/config-decode.ts'
 import { placesOf } from '../../server/shardmaster/config/config.ts'
 import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
-import type { MachineRecord } from '../../server/shardmaster/fleet/registry.ts'
+import type { FleetView, MachineView } from '../../server/shardmaster/fleet/view.ts'
 import { type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
 import { leaderOf } from '../views/model/leader.ts'
 import {
@@ -27,7 +27,9 @@ export type ClusterState = {
   /** Newest first. */
   readonly configs: readonly ConfigView[]
   /** The registered machines that are not retired. */
-  readonly machines: readonly MachineRecord[]
+  readonly machines: readonly MachineView[]
+  /** The controller is paused. */
+  readonly isPaused: boolean
   /** The replicas in `groups`, and all other replicas of groups that agents run. */
   readonly views: readonly NodeView[]
 }
@@ -47,7 +49,9 @@ export async function readCluster(
   await requireReach(access, first)
   const masters = first.filter(({ status }) => status?.gid === 0)
   const configs = hasHistory ? await historyAt(shardmasters, masters) : []
-  const machines = await machinesAt(shardmasters, masters)
+  const fleet = await fleetAt(shardmasters, masters)
+  const machines = fleet?.machines.filter(({ state }) => state !== 'retired') ?? []
+  const isPaused = fleet !== null && fleet.pausedBy !== null
   const groups = { ...everyGroupIn(configs), ...members }
   const running = machines.flatMap(machine =>
     machine.replicas
@@ -57,7 +61,7 @@ export async function readCluster(
   const all = new Set([...Object.values(groups).flat(), ...running])
   const others = [...all].filter(url => url !== '' && !listed.includes(url))
   const views = [...first, ...(await nodeViews(others, token))]
-  return { groups, present: Object.keys(members).map(Number), configs, machines, views }
+  return { groups, present: Object.keys(members).map(Number), configs, machines, isPaused, views }
 }
 
 /** Rejects if a preview would give up replicas only because this process cannot reach them. */
@@ -102,13 +106,12 @@ async function historyAt(
   return configs
 }
 
-async function machinesAt(
+async function fleetAt(
   shardmasters: ShardmasterClient,
   masters: readonly NodeView[],
-): Promise<readonly MachineRecord[]> {
-  if (!masters.some(({ status }) => (status?.rules?.current ?? 0) >= FLEET_VERSION)) return []
-  const { machines } = await shardmasters.machines(0, { isStale: true })
-  return machines.filter(({ state }) => state !== 'retired')
+): Promise<FleetView | null> {
+  if (!masters.some(({ status }) => (status?.rules?.current ?? 0) >= FLEET_VERSION)) return null
+  return shardmasters.machines(0, { isStale: true })
 }
 
 /** Each group's latest addresses in `configs`. A group that has left may still hold shards. */

@@ -3,7 +3,7 @@
 import type { ClusterPreview } from './cluster-preview.ts'
 import { type Paragraph, plainText } from './procedure.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
-import { effectLines, shardLines, switchOffLines } from './recovery-text.ts'
+import { effectLines, START_INSTEAD, shardLines, switchOffLines } from './recovery-text.ts'
 import { rebuildLines } from './shardmaster-recovery.ts'
 
 /** One row per survivor, in the order of their recovery. */
@@ -31,7 +31,7 @@ export function clusterLines(preview: ClusterPreview): readonly Paragraph[] {
     ? 'Each survivor exits, and its agent starts it again.'
     : 'Each survivor exits in its turn, and must be started again.'
   const forced = [
-    'If the disks of the unreachable replicas exist, start them instead: nothing is lost then.',
+    `If the disks of the unreachable replicas exist, ${START_INSTEAD}`,
     'Each group continues from its survivor, with everything that it has accepted. Later ' +
       `acknowledged writes are lost. ${restart}`,
   ]

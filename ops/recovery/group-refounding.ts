@@ -10,6 +10,7 @@ import type { ClusterAccess } from './cluster-state.ts'
 import { acceptanceProcedure, emptyLines, emptyOutcomes, leadersIn } from './data-acceptance.ts'
 import type { Procedure, ProcedureResult, RunOptions } from './procedure.ts'
 import type { RecoveryRefusal } from './recovery-preview.ts'
+import { START_INSTEAD } from './recovery-text.ts'
 
 const START_MS = 120_000
 
@@ -28,7 +29,7 @@ export async function refoundingProcedure(
     title: `Let group ${gid} begin empty`,
     table: [],
     lines: [
-      `No replica of group ${gid} is reachable with its data. If its disks exist, start them instead: nothing is lost then.`,
+      `No replica of group ${gid} is reachable with its data. If its disks exist, ${START_INSTEAD}`,
       ...[...plan.effects, ...plan.warnings].map(asSentence),
       ...emptyLines(shards),
       'Versions jump above all that were issued, and watchers get a reset.',
@@ -52,9 +53,7 @@ async function run(
     timeoutMs: START_MS,
   })
   const accepted = acceptance?.type === 'procedure' ? await acceptance.run(options) : acceptance
-  if (accepted !== null && accepted.type !== 'refused') {
-    return { ...accepted, lines: [...accepted.lines, ...result.warnings.map(asSentence)] }
-  }
+  if (accepted !== null && accepted.type !== 'refused') return accepted
   const why = accepted?.detail ?? 'it has not elected a leader, see shardctl machine list'
   return {
     type: 'decided',

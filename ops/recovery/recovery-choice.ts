@@ -2,6 +2,7 @@
 
 import type { ClusterAccess } from './cluster-state.ts'
 import { acceptanceProcedure } from './data-acceptance.ts'
+import { withStrengthSteps } from './full-strength.ts'
 import { confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'
 import { refoundingProcedure } from './group-refounding.ts'
 import type { Procedure } from './procedure.ts'
@@ -17,6 +18,15 @@ export async function chooseRecovery(
   access: ClusterAccess,
   gid: number,
   from?: string,
+): Promise<Procedure | RecoveryRefusal> {
+  const found = await procedureFor(access, gid, from)
+  return found.type === 'procedure' ? withStrengthSteps(found, access) : found
+}
+
+async function procedureFor(
+  access: ClusterAccess,
+  gid: number,
+  from: string | undefined,
 ): Promise<Procedure | RecoveryRefusal> {
   const rebuild = gid === 0 ? await shardmasterProcedure(access, from) : null
   if (rebuild !== null) return rebuild

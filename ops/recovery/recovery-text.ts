@@ -2,10 +2,13 @@
 
 import { ranges } from '../../server/telemetry/logs/move-lines.ts'
 import type { NodeView } from '../views/cluster-view.ts'
-import { plural } from '../views/format.ts'
 import { lostIn, type RecoveryResult } from './group-recovery.ts'
 import { lossOf, type Paragraph, switchOffFirst } from './procedure.ts'
 import type { RecoveryPreview } from './recovery-preview.ts'
+
+/** What every preview advises first. */
+export const START_INSTEAD =
+  'start them instead, except any that an earlier recovery has given up: nothing is lost then.'
 
 /** Returns the paragraphs of the preview. */
 export function previewLines(preview: RecoveryPreview): readonly Paragraph[] {
@@ -14,7 +17,7 @@ export function previewLines(preview: RecoveryPreview): readonly Paragraph[] {
   return [
     missing > 0 &&
       `${missing} of ${chosen.voters} replicas of group ${gid} are unreachable or empty. If their ` +
-        'disks exist, start them instead: nothing is lost then.',
+        `disks exist, ${START_INSTEAD}`,
     lossOf(
       'Later acknowledged writes are lost, and the data of the other replicas is quarantined if they return.',
       {
@@ -53,32 +56,12 @@ function lostMachines(previews: readonly RecoveryPreview[]): readonly string[] {
   return [...new Set(names)].sort()
 }
 
-/** How the recovered groups get their other replicas back. `isPaused`: repair has been paused. */
-export function strengthLines(
-  previews: readonly RecoveryPreview[],
-  { isPaused }: { readonly isPaused: boolean },
-): readonly string[] {
-  if (!isPaused && !previews.some(({ isManaged }) => isManaged)) {
-    return previews.length === 0 ? [] : [`Each recovered group has one voter: ${BY_HAND}.`]
-  }
-  const lost = lostMachines(previews)
-  const steps = [
-    ...(lost.length > 0
-      ? [
-          `start ${plural(lost.length, 'new machine')} with shardglass serve, or for folders from shardglass add --machines HOSTS --spare`,
-        ]
-      : []),
-    ...(isPaused ? ['shardctl repair resume, as the recovery has paused repair'] : []),
-    ...lost.map(name => `shardctl machine decommission ${name}, which also locks it out`),
-  ]
-  if (steps.length === 0)
-    return ['Repair brings the other replicas back: see shardctl machine list.']
-  const numbered = steps.map((step, at) => `  ${at + 1}. ${step}`)
-  return ['To get back to full strength:', ...numbered, ...(lost.length > 0 ? [EMPTIED] : [])]
+/** How groups without agents get their other replicas back. full-strength.ts has the rest. */
+export function byHandLines(previews: readonly RecoveryPreview[]): readonly string[] {
+  const isByHand = previews.some(({ isManaged }) => !isManaged)
+  return isByHand ? [`Each recovered group has one voter: ${BY_HAND}.`] : []
 }
 
-const EMPTIED =
-  'A machine that runs shardglass serve on an empty volume joins again by itself: neither replace nor decommission it.'
 const BY_HAND = 'start its other replicas with empty directories'
 
 export function shardLines({ shards, waitsFor }: RecoveryPreview): readonly Paragraph[] {
@@ -124,7 +107,6 @@ export function resultLines(preview: RecoveryPreview, result: RecoveryResult): r
     `group ${gid} is available again${isManaged ? '' : `: ${BY_HAND}`}`,
     ...lostLines(result.lost),
     ...line('Still being reconciled', result.pending, 'See shardctl status.'),
-    ...(isManaged ? strengthLines([preview], { isPaused: gid === 0 }) : []),
   ]
 }
 

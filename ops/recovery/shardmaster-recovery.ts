@@ -16,7 +16,7 @@ import {
   switchOffFirst,
 } from './procedure.ts'
 import { previewRecovery, type RecoveryPreview, type RecoveryRefusal } from './recovery-preview.ts'
-import { previewLines, resultLines, strengthLines } from './recovery-text.ts'
+import { previewLines, resultLines } from './recovery-text.ts'
 
 const SURVEY_MS = 30_000
 const ALL_LOST =
@@ -90,11 +90,6 @@ function heldWithoutLeader(plan: RebuildPlan, views: readonly NodeView[]): reado
   return plan.unlocated.filter(shard => held.has(shard))
 }
 
-/** Ask after the rebuild: empty shardmasters know no machines before it. */
-export async function isRepairPaused(access: ClusterAccess): Promise<boolean> {
-  return (await readCluster(access, { hasHistory: false })).machines.length > 0
-}
-
 /** `following`: the groups that are recovered right after the shardmasters. */
 export async function runShardmasters(
   access: ClusterAccess,
@@ -112,10 +107,7 @@ export async function runShardmasters(
     options.onDecided?.()
     return {
       type: 'done',
-      lines: [
-        `the shardmasters are available again, at configuration ${num}`,
-        ...strengthLines([], { isPaused: await isRepairPaused(access) }),
-      ],
+      lines: [`the shardmasters are available again, at configuration ${num}`],
     }
   }
   const result = await confirmGroupRecovery(access, survivor, { ...options, onLeading: rebuild })

@@ -7,6 +7,8 @@ const MEMBERS = 'test/server/shardkv/config/members-config.test.ts'
 const ADMISSION = 'test/server/shardmaster/fleet/admission.test.ts'
 const READINESS = 'test/ops/agent/readiness.test.ts'
 const PORTS = 'test/server/shardmaster/fleet/ports.test.ts'
+const CONTROLLER = 'test/server/shardmaster/fleet/controller.test.ts'
+const SERVICES = 'test/server/shardmaster/fleet/services.test.ts'
 const MACHINES = 'test/simulation/machines/machines.test.ts'
 const AGENT_PLAN = 'test/server/shardmaster/fleet/agent-plan.test.ts'
 const COMPARED_SHARDS = 'test/server/shardkv/handoff/compared-shards.test.ts'
@@ -327,5 +329,41 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     find: 'sharing(zone, staying) > shared',
     replace: 'sharing(zone, staying) >= shared',
     by: { file: 'test/server/shardmaster/fleet/controller.test.ts', test: 'a spare is filled' },
+  },
+  // A standstill ends only for machines that an operator has given up, and deletes nothing.
+  {
+    name: 'standstill-counts-machines-given-up',
+    file: 'server/shardmaster/fleet/controller-silence.ts',
+    find: '!disks.every(isGivenUp)',
+    replace: 'disks.length > 0',
+    by: { file: 'test/ops/recovery/full-strength.test.ts', test: 'after every loss' },
+  },
+  {
+    name: 'standstill-ended-by-any-decommission',
+    file: 'server/shardmaster/fleet/controller-silence.ts',
+    find: 'silent.length === 0 ||',
+    replace: 'silent.length === 0 || counted.length < addresses.size ||',
+    by: { file: CONTROLLER, test: 'stops counting once it is decommissioned' },
+  },
+  {
+    name: 'standstill-without-a-stand-in',
+    file: 'server/shardmaster/fleet/controller.ts',
+    find: '} else addStandIns(round)',
+    replace: '}',
+    by: { file: SERVICES, test: 'stands in for two lost copies' },
+  },
+  {
+    name: 'standstill-removes-lost-copies',
+    file: 'server/shardmaster/fleet/controller-services.ts',
+    find: '[target, ...hosts]',
+    replace: '[target]',
+    by: { file: SERVICES, test: 'stands in for two lost copies' },
+  },
+  {
+    name: 'departed-group-waits-in-silence',
+    file: 'server/shardmaster/fleet/controller-cleanup.ts',
+    find: 'leader === null && !isAbandoned',
+    replace: 'false',
+    by: { file: 'test/ops/health/controller.test.ts', test: 'has left, and then lost' },
   },
 ]

@@ -175,8 +175,7 @@ test('under agents the preview names a machine only if none of its replicas resp
     /first: machine m3, 1\/1 .* must stay switched off/,
   )
   const result = resultLines(preview, { isLeading: true, lost: [], pending: [] }).join('\n')
-  assert.match(result, /1 new machine .*shardctl machine decommission m3/s)
-  assert.not.match(result, /empty directories|repair resume/)
+  assert.is(result, 'group 1 is available again')
 })
 
 test('a readmitted directory can be the survivor, and never counts towards a majority', () => {
