@@ -90,6 +90,10 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassRestoreUnfinished"']
     target_matchers: ['alertname =~ "ShardglassControllerStandstill"']
     equal: [cluster]
+  # Both are about the same groups, and only one knows that machines are there.
+  - source_matchers: ['alertname =~ "ShardglassGroupNotGrown"']
+    target_matchers: ['alertname =~ "ShardglassGroupTooSmall"']
+    equal: [cluster]
   # The controller never touches a group without quorum.
   - source_matchers: ['alertname =~ "ShardglassQuorumLost"']
     target_matchers: ['alertname =~ "ShardglassControllerBlocked"']

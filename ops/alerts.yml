@@ -505,6 +505,18 @@ groups:
           action: "Add that machine, or move the replica with shardctl members replace."
           panel: "overview: Groups at risk"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassgroupunmanaged"
+      - alert: ShardglassGroupNotGrown
+        expr: |
+          (max by (cluster, zone) ((shardglass_groups_at_risk{risk="not-grown"} unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster) cluster:shardglass_starting:max) and on (cluster) (shardglass_rules_current{role="shardmaster"} unless on (cluster, role, group, replica, instance) up == 0) >= 7
+        for: 900s
+        labels:
+          severity: warning
+        annotations:
+          summary: "There are machines for 3 replicas, but {{ $value }} of the groups have fewer"
+          description: "Such a group tolerates no failure. The cluster has no record of whether its size was chosen."
+          action: "Run shardctl group grow, or shardctl group grow --undo to keep these sizes."
+          panel: "overview: Groups at risk"
+          runbook_url: "http://127.0.0.1:4400/runbook#shardglassgroupnotgrown"
       - alert: ShardglassGroupTooSmall
         expr: |
           count by (cluster) (max by (cluster, role, group) ((shardglass_paxos_members unless on (cluster, role, group, replica, instance) up == 0) > 0) < 3 and group:shardglass_replicas:count < 3)
@@ -514,7 +526,7 @@ groups:
         annotations:
           summary: "With fewer than 3 replicas, {{ $value }} of the groups can tolerate no failure"
           description: "Such a group stops whenever one of its replicas does."
-          action: "Add replicas with shardctl members add."
+          action: "Add replicas with shardctl members add. With agents: Add machines until there are 3; if the group then stays small, run shardctl group grow."
           panel: "overview: Fault tolerance of the weakest group"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassgrouptoosmall"
   - name: shardglass-releases

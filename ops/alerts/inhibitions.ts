@@ -202,6 +202,12 @@ const DECLARED: readonly Inhibition[] = [
     equal: CLUSTER,
   },
   {
+    why: 'Both are about the same groups, and only one knows that machines are there.',
+    causes: ['ShardglassGroupNotGrown'],
+    effects: ['ShardglassGroupTooSmall'],
+    equal: CLUSTER,
+  },
+  {
     why: 'The controller never touches a group without quorum.',
     causes: ['ShardglassQuorumLost'],
     effects: ['ShardglassControllerBlocked'],

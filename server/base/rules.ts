@@ -162,6 +162,8 @@ export type Rules = {
   readonly keyspaceRetentionMs: number
   /** After an election, a lease has its TTL to be renewed, but at most this long. */
   readonly leaseGraceMs: number
+  /** The registry records which groups grow to three replicas (shardmaster/fleet/growth.ts). */
+  readonly growsGroups: boolean
   /** A move delays a lease's end by its pause, and begins no grace period (handoff/grace-periods.ts). */
   readonly movesAddOnlyPause: boolean
   /** A loss of writes by a rollback raises the epoch (shardmaster/recovery/rollback.ts). */
@@ -233,6 +235,7 @@ const VERSION_0 = {
   keyspaceQuota: 2 * 1024 ** 3,
   keyspaceRetentionMs: 3_600_000,
   leaseGraceMs: 60_000,
+  growsGroups: false,
   movesAddOnlyPause: false,
   recordsRollbacks: false,
 } as const
@@ -314,6 +317,7 @@ const VERSION_6 = {
 const VERSION_7 = {
   ...VERSION_6,
   number: 7,
+  growsGroups: true,
   movesAddOnlyPause: true,
   recordsRollbacks: true,
 } as const

@@ -19,7 +19,7 @@ import type { RequestId } from '../replica/session.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
 import { NO_BALANCER_YET } from './balancer/settings.ts'
 import { config, gid, pendingHandoffs, servers, words } from './config/schema.ts'
-import { NO_FLEET_YET } from './fleet/limits.ts'
+import { NO_FLEET_YET, NO_GROWTH_YET } from './fleet/limits.ts'
 import { machineReport, orders, verification } from './fleet/report.ts'
 import { actionResult, fleetAction } from './fleet/step.ts'
 import { fleetView } from './fleet/view.ts'
@@ -73,7 +73,10 @@ export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> 
     const since5 = version < 5 && isBalancer ? NO_BALANCER_YET : undefined
     const isHousekeeping = request.type === 'backupJob' && request.isHousekeepingFailing
     const since6 = version < 6 && isHousekeeping ? NO_HOUSEKEEPING_YET : undefined
-    const detail = since6 ?? since5 ?? (version < 4 ? SINCE_VERSION_4[request.type] : undefined)
+    const isGrowth = request.type === 'fleetAction' && request.action.op === 'grow'
+    const since7 = version < 7 && isGrowth ? NO_GROWTH_YET : undefined
+    const detail =
+      since7 ?? since6 ?? since5 ?? (version < 4 ? SINCE_VERSION_4[request.type] : undefined)
     return detail === undefined ? null : { type: 'refused', kind: 'conflict', detail, latest: 0 }
   },
   request: union<ShardmasterRequest, 'type'>('type', {

@@ -22,7 +22,7 @@ import { type Config, initialConfig } from './config/config.ts'
 import { digestOf } from './config/digest.ts'
 import { ConfigHistory } from './config/history.ts'
 import type { ShardmasterEvent } from './event.ts'
-import { applyFleetCommand, applyRebuild } from './fleet/apply.ts'
+import { applyChosenSize, applyFleetCommand, applyRebuild } from './fleet/apply.ts'
 import { FleetState } from './fleet/state.ts'
 import { assertSuccessor } from './invariants.ts'
 import {
@@ -220,8 +220,10 @@ export class ShardmasterState {
         latest.num,
       )
     const identity = latest.identity ?? command.identity
-    if (result.type === 'config')
+    if (result.type === 'config') {
       this.append({ ...result.config, ...(identity && { identity }) }, context)
+      applyChosenSize(latest, result.config, this.forFleet(context))
+    }
     return { type: 'config', num: result.config.num, isNew: result.type === 'config' }
   }
 

@@ -7,6 +7,7 @@ import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
+import { GROWTH_MUTANTS } from './growth.ts'
 import { HISTORY_MUTANTS } from './history.ts'
 import { KEYSPACE_LOAD_MUTANTS } from './keyspace-load.ts'
 import { KEYSPACE_UPKEEP_MUTANTS } from './keyspace-upkeep.ts'
@@ -33,6 +34,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...KEYSPACE_MUTANTS,
   ...KEYSPACE_LOAD_MUTANTS,
   ...MACHINES_MUTANTS,
+  ...GROWTH_MUTANTS,
   ...RELOCATION_MUTANTS,
   ...ROLLBACK_MUTANTS,
   ...FOUNDING_MUTANTS,

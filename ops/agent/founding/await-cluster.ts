@@ -22,7 +22,7 @@ import { listenAddress } from '../programs.ts'
 import { ListedMachines } from './listed-machines.ts'
 import { OldVolumeCheck } from './old-volume.ts'
 import { Participant, type ParticipantOptions } from './participant.ts'
-import { type Reply, standingsIn } from './round.ts'
+import { REPLICAS, type Reply, standingsIn } from './round.ts'
 import { clusterOf, type Volume, withLiveCluster } from './volume.ts'
 import { VolumeFile } from './volume-file.ts'
 import { openWaitingPort } from './waiting-ports.ts'
@@ -125,6 +125,9 @@ function adviceOn(replies: readonly Reply[]): string {
   const admitted = standings.find(({ isAdmitted }) => isAdmitted)
   if (admitted !== undefined)
     return `it joins that of ${admitted.address.name} once its shardmasters have a majority. Check the mount of the data folder`
+  const seeker = standings.find(one => one.seeker !== null)?.seeker
+  if (seeker)
+    return `machine ${seeker} has data of one, and is not in --join. Check the mount of the data folder; if the disk is lost, add that machine to --join`
   const silent = replies.find(({ standing }) => typeof standing === 'string')
   if (silent !== undefined) return `it cannot ask ${silent.url} (${silent.standing})`
   return standings.some(({ volume }) => volume.stage !== 'blank')
@@ -162,11 +165,15 @@ function attach(
   })
   const check = new OldVolumeCheck({ volume: parts.file.volume, file, log })
   const seeker = listed.urls.includes(urlAt(self, 'agent')) ? null : self.name
+  // Such a cluster outlives the disks of all listed machines, which must then not found another.
+  const hasOutgrownList = seeker !== null && listed.urls.length < REPLICAS
   let isStopped = false
   const watch = async (): Promise<void> => {
     for (; !isStopped; await sleep(ASK_EVERY_MS, null, { ref: false })) {
-      if (agent.standing.isHeard && file.state.move === undefined) continue
+      const isSettled = agent.standing.isHeard && file.state.move === undefined
+      if (isSettled && !hasOutgrownList) continue
       const others = standingsIn(await listed.ask(seeker))
+      if (isSettled) continue
       agent.listedShardmasters = others
         .filter(({ volume }) => volume.founding?.id === parts.file.volume.founding?.id)
         .flatMap(({ shardmaster }) => shardmaster ?? [])

@@ -143,8 +143,10 @@ export const MACHINES: Row = {
           'ShardglassMajorityInOneZone',
           'ShardglassTooFewZones',
           'ShardglassGroupUnmanaged',
+          'ShardglassGroupNotGrown',
         ],
-        description: 'Groups that depend on one zone, or that have a replica without an agent.',
+        description:
+          'Groups that depend on one zone, have a replica without an agent, or could grow.',
         unit: 'count',
       },
       [maxBy('risk, zone', inCluster('groups_at_risk')), '{{risk}} {{zone}}'],

@@ -6,6 +6,7 @@ import { create } from './create.ts'
 import { decommission, readmitMachine } from './decommission.ts'
 import { drainMachine } from './drain.ts'
 import { addGroup } from './group-add.ts'
+import { growGroups } from './group-grow.ts'
 import { machines } from './machines.ts'
 import { overrideMachine } from './override.ts'
 import { repairAfter, repairStatus, steer } from './repair.ts'
@@ -15,6 +16,10 @@ export function addMachineCommands(program: Command, run: Run): void {
     .command('create')
     .description('found a cluster on empty machines that run shardglass serve; safe to repeat')
     .option('--shards <n>', 'the number of shards, which never changes (default: 64)')
+    .option(
+      '--replicas <n>',
+      'how many replicas each group keeps (default: 3, as soon as there are 3 machines)',
+    )
     .option(
       '--wait-seconds <n>',
       'how long to wait (default: 30 s for the machines, then until there is no progress for 300 s)',
@@ -79,11 +84,16 @@ export function addMachineCommands(program: Command, run: Run): void {
 
   const group = program
     .command('group')
-    .description('add a group on machines that the cluster chooses')
+    .description('add or grow groups, on machines that the cluster chooses')
   withWait(group.command('add [gid]'), 'the group has joined and its shards have arrived')
     .description('choose machines for a new group, start it, and join it')
     .option('--replicas <n>', 'how many replicas; default: as many as the other groups have')
     .action(run(addGroup))
+  group
+    .command('grow [gids...]')
+    .description('let groups of one or two replicas grow to three; by default all, with group 0')
+    .option('--undo', 'let them keep their sizes')
+    .action(run(growGroups))
 }
 
 function withWait(command: Command, until: string): Command {

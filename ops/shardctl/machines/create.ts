@@ -2,6 +2,8 @@
 // is called starts the shardmasters (agent/founding/round.ts), and this command adds the groups.
 // Each step follows from what the cluster shows, so runs may overlap, and one resumes another.
 
+import { GROUP_SERVERS_MAX } from '../../../server/base/limits.ts'
+import { RULES } from '../../../server/base/rules.ts'
 import { callJson } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
@@ -24,7 +26,11 @@ import { waitUntilSettled } from '../shards/config.ts'
 import { WaitTimeout } from '../wait-timeout.ts'
 import { conflict, readFleet } from './fleet.ts'
 
-export type CreateFlags = { readonly shards?: string; readonly waitSeconds?: string }
+export type CreateFlags = {
+  readonly shards?: string
+  readonly replicas?: string
+  readonly waitSeconds?: string
+}
 
 const POLL_MS = 300
 /** Longer than a coordinator waits for a silent machine, so that the response can name it. */
@@ -39,17 +45,26 @@ export async function create(session: Session, flags: CreateFlags): Promise<numb
   const shards = flags.shards === undefined ? null : wholeNumber(flags.shards, '--shards', 1)
   if (shards !== null && shards > BALANCED_SHARDS_MAX)
     throw new UsageError(`--shards must be at most ${BALANCED_SHARDS_MAX}, the balancer's limit`)
+  const size = flags.replicas === undefined ? null : wholeNumber(flags.replicas, '--replicas', 1)
+  if (size !== null && size > GROUP_SERVERS_MAX)
+    throw new UsageError(`--replicas must be at most ${GROUP_SERVERS_MAX}`)
   const timeout = new WaitTimeout(flags.waitSeconds)
   const connections = new Connections({ perNode: 1 })
   const round = (cluster: string | null, isDone = false): Promise<Progress | string> =>
     runRound(session, connections, { shards, cluster, isDone })
   try {
     const firstTimeout = new WaitTimeout(flags.waitSeconds ?? `${FIRST_ROUND_SECONDS}`)
-    const { cluster } = await repeat(session, firstTimeout, () => round(null))
+    const { cluster, machines } = await repeat(session, firstTimeout, () => round(null))
+    if (size !== null && size > machines.length)
+      throw conflict(
+        `--replicas ${size} needs ${size} machines, and --join names ${machines.length}: run shardctl create again with fewer`,
+      )
     if (!session.isJson) say(escaped(`starting cluster ${cluster}`))
     const fleet = await repeat(session, timeout, async () => {
       const progress = await round(cluster)
-      return typeof progress === 'string' ? progress : addGroups(session, progress).catch(detailOf)
+      return typeof progress === 'string'
+        ? progress
+        : addGroups(session, progress, size).catch(detailOf)
     })
     const config = await session.shardmasters.query()
     if (!(await waitUntilSettled(session, { before: config, config, timeout })))
@@ -106,7 +121,11 @@ async function runRound(
 }
 
 /** Takes the next step. Resolves to the fleet once all groups have joined. */
-async function addGroups(session: Session, { machines }: Progress): Promise<FleetView | string> {
+async function addGroups(
+  session: Session,
+  { machines }: Progress,
+  chosenSize: number | null,
+): Promise<FleetView | string> {
   const { shardmasters } = session
   const absent = machines.flatMap(({ name, isLive }) => (isLive ? [] : name))
   if (absent.length > 0) return `the shardmasters have sent no orders to ${absent.join(', ')}`
@@ -116,7 +135,10 @@ async function addGroups(session: Session, { machines }: Progress): Promise<Flee
   const gids = gidsIn(fleet).filter(gid => gid > 0)
   if (gids.length < Math.max(1, Math.floor(machines.length / REPLICAS))) {
     // Concurrent runs name the same id, and so add one group.
-    const [gid, size] = [fleet.lastGid + 1, Math.min(REPLICAS, machines.length)]
+    const gid = fleet.lastGid + 1
+    // A size in the request counts as chosen, but shardmasters that grow no groups need one.
+    const grows = RULES[(await shardmasters.upgrade()).rules]?.growsGroups !== false
+    const size = chosenSize ?? (grows ? null : Math.min(REPLICAS, machines.length))
     await shardmasters.changeMachines({ op: 'addGroup', gid, size })
     return `group ${gid} is starting`
   }

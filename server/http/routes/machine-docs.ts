@@ -48,7 +48,7 @@ export function actionDoc(schema: object): OperationDoc {
   return {
     operationId: 'change-machines',
     summary:
-      'Steer the controller and its balancer, drain, decommission or admit a machine, or add a group',
+      'Steer the controller and its balancer, drain, decommission or admit a machine, or add or grow a group',
     description: 'Safe to retry. `addGroup` needs a `gid`, which a preview chooses.',
     parameters: [
       {

@@ -3,6 +3,7 @@
 
 import * as z from 'zod'
 import { DecodeError } from '../../base/bytes.ts'
+import { GID_MAX } from '../../base/limits.ts'
 import { fromJson } from '../../shardmaster/config/schema.ts'
 import {
   FLEET_HISTORY_DEFAULT,
@@ -57,6 +58,11 @@ const ACTION = z.discriminatedUnion('op', [
   z.strictObject({ op: z.literal('drain'), name, forMs: count }),
   z.strictObject({ op: z.enum(['decommission', 'recommission', 'readmit', 'admit']), name }),
   z.strictObject({ op: z.literal('addGroup'), gid: chosen, size: chosen }),
+  z.strictObject({
+    op: z.literal('grow'),
+    gids: z.array(count.max(GID_MAX)).default([]),
+    isOn: z.boolean(),
+  }),
   z.strictObject({ op: z.literal('refoundGroup'), gid: z.int().min(1) }),
 ])
 

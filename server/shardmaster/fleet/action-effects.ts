@@ -4,6 +4,7 @@ import { unreachable } from '../../base/assert.ts'
 import type { Applied } from '../../base/machine.ts'
 import { withBars } from './bars.ts'
 import type { FleetCommandOf } from './command.ts'
+import { choicesOfNewGroup, withGrowth } from './growth.ts'
 import { portIndexOf } from './ports.ts'
 import { refound } from './refound-group.ts'
 import type { AssignedReplica, Bar, MachineRecord } from './registry.ts'
@@ -59,7 +60,16 @@ export function effectOfAction(
     case 'addGroup': {
       const gid = action.gid ?? 0
       const isRepeated = machines.length === 0 || isFoundedOn(gid, machines, fleet)
-      return isRepeated ? null : found(gid, machines, scene)
+      const edit = isRepeated ? null : found(gid, machines, scene)
+      if (edit === null || typeof edit === 'string') return edit
+      const group = { gid, size: machines.length, isSizeGiven: action.size !== null }
+      const chosen = withGrowth(fleet, choicesOfNewGroup(fleet, scene.latest, group), rules)
+      return { ...edit, settings: { ...edit.settings, ...chosen } }
+    }
+    case 'grow': {
+      const choices = Object.fromEntries(action.gids.map(gid => [gid, action.isOn]))
+      const settings = withGrowth(fleet, choices, rules)
+      return settings && { settings }
     }
     case 'refoundGroup':
       return refound(action.gid, machines, scene)

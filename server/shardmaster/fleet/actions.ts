@@ -2,12 +2,14 @@
 
 import { unreachable } from '../../base/assert.ts'
 import { periodText } from '../../base/duration.ts'
-import { GROUP_SERVERS_MAX } from '../../base/limits.ts'
+import { GROUP_SERVERS_MAX, REASON_LENGTH_MAX } from '../../base/limits.ts'
 import { BALANCED_SHARDS_MAX, TOO_MANY_SHARDS } from '../balancer/balancer.ts'
 import { type BalancerSettings, HOLD_MS_MAX } from '../balancer/settings.ts'
-import type { Refusal } from '../changes/change.ts'
+import { gidsOf, type Refusal } from '../changes/change.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../recovery/restore.ts'
 import type { ControllerInputs } from './controller.ts'
+import { groupName } from './controller-survey.ts'
+import { countActive, GROUP_SIZE, isSmall, sizeIn } from './growth.ts'
 import { DRAIN_MS_MAX, REPAIR_AFTER_MS_MAX, REPAIR_AFTER_MS_MIN } from './limits.ts'
 import { type Preview, planGroup, previewDecommission, previewDrain } from './previews.ts'
 import { planRefounding } from './refound-group.ts'
@@ -57,6 +59,8 @@ export function planAction(
       return setBalancer(action, inputs)
     case 'addGroup':
       return addGroup(action, isPreview, inputs)
+    case 'grow':
+      return setGrowth(action, inputs)
     case 'refoundGroup':
       return refoundGroup(action, inputs)
     default:
@@ -74,6 +78,26 @@ function setBalancer(action: ActionOf<'balancer'>, inputs: ActionInputs): Action
     action,
     `the balancer is on; a shard stays while it is pinned, and for ${periodText(holdMs)} after a move by hand`,
   )
+}
+
+function setGrowth(action: ActionOf<'grow'>, inputs: ActionInputs): ActionPlan | Refusal {
+  const { config, registry } = inputs
+  if (registry.machines.length === 0) return refuse('conflict', NO_MACHINES)
+  const present = [0, ...gidsOf(config.groups)]
+  const unknown = action.gids.find(gid => !present.includes(gid))
+  if (unknown !== undefined) return refuse('unknown-group', `there is no group ${unknown}`)
+  const wanted = action.gids.length === 0 ? present : [...new Set(action.gids)]
+  const gids = wanted.filter(gid => isSmall(sizeIn(config, gid)))
+  if (gids.length === 0) {
+    const subject = action.gids.length === 0 ? 'every group' : 'each of these groups'
+    return planned({ ...action, gids }, `${subject} has ${GROUP_SIZE} replicas or more`)
+  }
+  const when =
+    countActive(registry.machines) < GROUP_SIZE ? ` once there are ${GROUP_SIZE} machines` : ''
+  const fate = action.isOn ? `grows to ${GROUP_SIZE} replicas${when}` : 'keeps its size'
+  const effects = gids.map(gid => `${groupName(gid)} ${fate}`)
+  const plan = planned({ ...action, gids }, effects.join(', ').slice(0, REASON_LENGTH_MAX))
+  return { ...plan, result: { ...plan.result, effects } }
 }
 
 function onMachine(action: OnMachine, inputs: ActionInputs): ActionPlan | Refusal {

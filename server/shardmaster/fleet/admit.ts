@@ -3,6 +3,7 @@
 import type { Rules } from '../../base/rules.ts'
 import { placesOf } from '../config/config.ts'
 import type { Application, FleetCommandOf } from './command.ts'
+import { choicesOfFolder, withGrowth } from './growth.ts'
 import { type AssignedReplica, type MachineRecord, SERVICES } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
 import { isAt, runningOf, type Scene } from './step-effects.ts'
@@ -37,7 +38,8 @@ export function effectOfAdmit(
     .filter(old => old.name === firstStart?.replaces)
     .map((old): MachineRecord => ({ ...old, state: 'decommissioning', successor: id }))
   const lastGid = Math.max(fleet.settings.lastGid, ...replicas.map(({ gid }) => gid))
-  const edit = { records: [record, ...replaced], settings: { lastGid }, confirms: id }
+  const settings = { lastGid, ...withGrowth(fleet, choicesOfFolder(fleet, record), rules) }
+  const edit = { records: [record, ...replaced], settings, confirms: id }
   return { edit, reason: `machine ${name} is admitted${circumstances(machine, predecessors)}` }
 }
 

@@ -12,6 +12,7 @@ import type { Change } from '../operation.ts'
 import { effectOfAction } from './action-effects.ts'
 import { type Explained, effectOfAdmit } from './admit.ts'
 import type { FleetCommand, FleetCommandOf } from './command.ts'
+import { choicesOfChange, withGrowth } from './growth.ts'
 import { NO_FLEET_YET } from './limits.ts'
 import { effectOfMerge, effectOfRebuild, lossShownBy } from './merge.ts'
 import { effectOfRelocate } from './relocation.ts'
@@ -80,6 +81,13 @@ export function applyRebuild(context: Context): void {
   const { applied, transaction } = context
   const scene = applied.rules.machinesMax === 0 ? null : sceneOf(context, transaction)
   explain(scene && effectOfRebuild(scene, applied), 'merge', 'shardmasters', context)
+}
+
+/** Called once an operator's change has made the configuration `after`. */
+export function applyChosenSize(before: Config, after: Config, context: Context): void {
+  const { fleet, applied } = context
+  const settings = withGrowth(fleet, choicesOfChange(before, after), applied.rules)
+  if (settings !== null && !fleet.isEmpty) commit({ settings }, null, null, context)
 }
 
 /** Null before the first configuration. */

@@ -21,8 +21,7 @@ const COPIES_MAX = 4
 export function balance(round: Round): void {
   const { placement, survey } = round
   const filled = placement.machines.filter(one => one.record.isFilled && hasRoom(one, 0))
-  const steadyFor = Math.min(STEADY_MICROS, round.repairAfter)
-  const steady = new Set(filled.filter(one => round.heldFor(`up ${one.record.id}`) >= steadyFor))
+  const steady = new Set(filled.filter(machine => isSteady(round, machine)))
   // Repairs and decommissioning go first, unless they are blocked.
   const isBusy = round.work.some(one => one.state === 'waiting' && one.purpose !== 'clean-up')
   if (isBusy) return
@@ -45,6 +44,11 @@ export function balance(round: Round): void {
     }
     if (round.work.some(({ purpose }) => purpose === 'spread')) return
   }
+}
+
+/** Must be asked in every round in which the machine responds, since it keeps the timer. */
+export function isSteady(round: Round, { record }: Machine): boolean {
+  return round.heldFor(`up ${record.id}`) >= Math.min(STEADY_MICROS, round.repairAfter)
 }
 
 type Candidates = {

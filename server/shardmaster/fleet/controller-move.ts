@@ -78,7 +78,7 @@ export function machineIdsOf({ servers, seats }: Group): readonly string[] {
  * An id without a seat or a vote. Prefers one that no directory has, since a machine that returns
  * starts its old replicas until it hears from the shardmasters.
  */
-function freeId({ survey }: Round, { gid, servers, leader }: Group): number | undefined {
+export function freeId({ survey }: Round, { gid, servers, leader }: Group): number | undefined {
   const free = IDS.filter(id => !servers[id] && !leader?.members.some(one => one.replica === id))
   const entries = survey.entries.get(gid) ?? []
   return free.find(id => !entries.some(({ replica }) => replica === id)) ?? free[0]

@@ -4,6 +4,7 @@
 import type { Now } from '../../base/contract.ts'
 import { parseBaseUrl } from '../config/base-url.ts'
 import { type Config, placesOf } from '../config/config.ts'
+import type { Growth } from './growth.ts'
 import { findPortIndex, portIndexOf, portOf, urlAt } from './ports.ts'
 import type { AssignedReplica, MachineRecord, Registry, Service } from './registry.ts'
 import type { Contact, MachineReport, ReplicaObservation } from './report.ts'
@@ -20,6 +21,8 @@ export type ControllerInputs = {
   /** The machines that run a service, the longest-serving first, and how many it should have. */
   readonly hostsOf: (service: Service) => readonly MachineRecord[]
   readonly serviceCopies: number
+  /** Null below cluster version 7. */
+  readonly growth: Growth | null
   /** Machine id → its last verified report to this leader. */
   readonly contacts: ReadonlyMap<string, Contact>
   /** Machine id → a recent report from the address to which it is moving. */

@@ -6,8 +6,9 @@
 //
 //   1. what operators have ordered                 relocation.ts, controller-groups.ts
 //   2. repair, then decommissioning                controller-repair.ts, controller-services.ts
-//   3. spreading over zones, then evening out      controller-balance.ts
-//   4. stopping, deleting and retiring             controller-cleanup.ts
+//   3. growing small groups                        controller-growth.ts
+//   4. spreading over zones, then evening out      controller-balance.ts
+//   5. stopping, deleting and retiring             controller-cleanup.ts
 //
 // When none of these has work, the driver gives the round to ../balancer/. In a standstill (a pause,
 // a restore, or controller-silence.ts) no replica moves and nothing is deleted.
@@ -20,6 +21,7 @@ import { isRestoring } from '../recovery/restore.ts'
 import { balance } from './controller-balance.ts'
 import { cleanUp } from './controller-cleanup.ts'
 import { follow, join } from './controller-groups.ts'
+import { grow } from './controller-growth.ts'
 import { lossOf } from './controller-losses.ts'
 import { decommission, failuresOf, repair } from './controller-repair.ts'
 import { isAtRest } from './controller-rest.ts'
@@ -119,6 +121,7 @@ function decide(round: Round): string | null {
     }
     for (const group of groups) decommission(round, group)
     keepServices(round)
+    grow(round)
     // An upgrade may be waiting for a repair, but needs neither of these.
     if (!inputs.isUpgrading) balance(round)
   } else addStandIns(round)

@@ -23,7 +23,13 @@ import type { FleetCommand } from './command.ts'
 import type { ControllerInputs } from './controller.ts'
 import { hasNews } from './controller-rest.ts'
 import { Driver } from './driver.ts'
-import { FLEET_HISTORY_MAX, NO_BARS_YET, NO_FLEET_YET, NO_HIGH_GIDS_YET } from './limits.ts'
+import {
+  FLEET_HISTORY_MAX,
+  NO_BARS_YET,
+  NO_FLEET_YET,
+  NO_GROWTH_YET,
+  NO_HIGH_GIDS_YET,
+} from './limits.ts'
 import { GROUP_PORTS } from './ports.ts'
 import type { Bar, MachineRecord } from './registry.ts'
 import { type Orders, REPORT_EVERY_MS } from './report.ts'
@@ -151,6 +157,7 @@ export class Fleet {
       machines: machines.map(record => this.viewOf(record, now)).sort(byName),
       applicants: this.admission.applicants(now.micros),
       history: fleet.newestFirst(Math.min(historyLimit, FLEET_HISTORY_MAX)),
+      ...(fleet.settings.growth && { growth: fleet.settings.growth }),
     }
   }
 
@@ -249,6 +256,10 @@ export class Fleet {
       const detail = NO_BALANCER_YET
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
+    if (wanted.op === 'grow' && !rules.current.growsGroups) {
+      const detail = NO_GROWTH_YET
+      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
+    }
     // Replicas of earlier releases cannot decode `admit`.
     if (machinesMax === 0 || (wanted.op === 'admit' && barredMachinesKept === 0)) {
       const detail = machinesMax === 0 ? NO_FLEET_YET : NO_BARS_YET
@@ -299,6 +310,7 @@ export class Fleet {
           : null,
       hostsOf: service => this.state.fleet.hostsOf(service),
       serviceCopies: context.rules.current.serviceCopies,
+      growth: context.rules.current.growsGroups ? (this.state.fleet.settings.growth ?? {}) : null,
       contacts: this.admission.contacts,
       arrivals: this.admission.arrivals,
       isHandingOver: holdings.pending(config, {}, now.micros).length > 0,

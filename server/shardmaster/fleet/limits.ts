@@ -7,6 +7,8 @@ export const NO_HIGH_GIDS_YET =
   'on machines, a group id above 99 needs cluster version 5: see shardctl upgrade'
 export const NO_MOVES_YET =
   'a change of address needs cluster version 6: see shardctl upgrade, or restore the former address'
+export const NO_GROWTH_YET =
+  'groups grow by themselves from cluster version 7 on: see shardctl upgrade, or use shardctl members add'
 export const NO_FREE_PORT =
   'all 99 ports for groups are taken: let a group leave, and wait until its replicas are deleted'
 

@@ -13,6 +13,7 @@ import {
   type Survey,
   survey,
 } from './controller-survey.ts'
+import { countActive, GROUP_SIZE, inheritedGrowth } from './growth.ts'
 import { NO_FREE_PORT } from './limits.ts'
 import { fits, type Need, Placement, sharing, whyNoMachine } from './placement.ts'
 import { freePortIndex, GROUP_PORTS, portOf } from './ports.ts'
@@ -25,7 +26,6 @@ export type Preview =
 /** `seats`: the machine ids for the step `found`. */
 export type GroupPlan = Preview & { readonly seats?: readonly string[] }
 
-const GROUP_SIZE = 3
 const LOST_TRACES = ', except for the ordinary traces on the silent machine'
 
 export function previewDecommission(inputs: ControllerInputs, name: string): Preview {
@@ -100,7 +100,7 @@ export function previewDrain(inputs: ControllerInputs, name: string): Preview {
   return { type: 'allowed', effects, warnings, gid: null }
 }
 
-/** Picks an unused id and the machines for a new group, by default as large as the newest one. */
+/** Picks an unused id and the machines for a new group. */
 export function planGroup(
   inputs: ControllerInputs,
   wanted: { readonly gid: number | null; readonly size: number | null },
@@ -123,8 +123,7 @@ export function planGroup(
   }
   const portIndex = freePortIndex(gid, registry.machines, config.groups)
   if (portIndex === null) return { type: 'refused', reason: NO_FREE_PORT }
-  const newest = [...surveyed.groups.values()].findLast(group => group.gid > 0 && !group.hasLeft)
-  const size = wanted.size ?? newest?.seats.length ?? GROUP_SIZE
+  const size = wanted.size ?? defaultSize(inputs, surveyed)
   const placement = new Placement(surveyed)
   const staying: Machine[] = []
   while (staying.length < size) {
@@ -145,6 +144,15 @@ export function planGroup(
   const warnings =
     size < GROUP_SIZE ? ['a group of fewer than 3 replicas tolerates no failure'] : []
   return { type: 'allowed', effects, warnings, gid, seats: staying.map(({ record }) => record.id) }
+}
+
+/** As large as the newest group, or as large as that one is about to be. */
+function defaultSize({ growth, config, registry }: ControllerInputs, { groups }: Survey): number {
+  const newest = [...groups.values()].findLast(group => group.gid > 0 && !group.hasLeft)
+  const size = newest?.seats.length
+  if (growth === null || inheritedGrowth(growth, config) !== true) return size ?? GROUP_SIZE
+  const machines = countActive(registry.machines)
+  return machines < GROUP_SIZE ? (size ?? Math.max(1, machines)) : Math.max(size ?? 0, GROUP_SIZE)
 }
 
 function named({ machines }: Survey, name: string): readonly Machine[] {

@@ -23,6 +23,7 @@ import { BALANCER_OFF, type BalancerSettings, type OrderedDefrag } from '../bala
 import type { Config } from '../config/config.ts'
 import { fromJson, words } from '../config/schema.ts'
 import { barOn, withBars } from './bars.ts'
+import { type Growth, growth } from './growth.ts'
 import { endpointOf, type Place } from './ports.ts'
 import {
   type Bar,
@@ -54,6 +55,8 @@ export type Settings = Omit<Registry, 'machines'> & {
   readonly defrags?: readonly OrderedDefrag[]
   /** Service → the ids of its machines after the first, in order. Absent below cluster version 5. */
   readonly juniors?: Readonly<Record<string, readonly string[]>>
+  /** Absent below cluster version 7. */
+  readonly growth?: Growth
 }
 
 /** One change of the registry. */
@@ -104,6 +107,7 @@ const settingsSchema = object<Settings>({
   readmitted: ids,
   bars: optional(bars),
   juniors: optional(mapping(/^[a-z]+$/, ids)),
+  growth: optional(growth),
   balancer: optional(object<BalancerSettings>({ isOn: flag, holdMs: uint })),
   defrags: optional(
     list(object<OrderedDefrag>({ gid: uint, replica: uint, at: uint }), Number.POSITIVE_INFINITY),

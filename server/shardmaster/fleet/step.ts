@@ -107,6 +107,8 @@ export const fleetAction = union('op', {
   admit: variant({ name: words }),
   /** A preview chooses `gid` if it is null. The change itself needs it, to be safe to repeat. */
   addGroup: variant({ gid: nullable(uint), size: nullable(uint) }),
+  /** Lets groups grow to three replicas, or keep their sizes. Without `gids`: all smaller ones. */
+  grow: variant({ gids: list(gid, LISTED_MAX), isOn: flag }),
   /** Starts a group that has lost all its disks on empty directories. Refused once it has a log. */
   refoundGroup: variant({ gid: uint }),
 })

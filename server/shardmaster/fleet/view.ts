@@ -15,6 +15,7 @@ import {
 } from '../../base/schema.ts'
 import { balancerView } from '../balancer/settings.ts'
 import { gid, words } from '../config/schema.ts'
+import { growth } from './growth.ts'
 import { APPLICANTS_MAX, FLEET_HISTORY_MAX, LISTED_MAX } from './limits.ts'
 import { GROUP_PORTS } from './ports.ts'
 import { bars, machineId, machineName, recordFields } from './registry.ts'
@@ -79,6 +80,7 @@ export const fleetView = object({
   history: described(list(historyEntry, FLEET_HISTORY_MAX), 'newest first'),
   /** The machines that join again only after `admit`. Absent if there are none. */
   barred: optional(bars),
+  growth: optional(described(growth, 'by gid: whether a small group grows to three replicas')),
   /** Also absent in the view of a shardmaster that does not lead. */
   balancer: optional(described(balancerView, 'from cluster version 5 on')),
 })

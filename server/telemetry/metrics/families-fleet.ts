@@ -12,7 +12,7 @@ export const MACHINE_SERIES_MAX = 256
 
 export const MACHINE_STATES = ['active', 'decommissioning', 'retired'] as const
 export const WORK_STATES = ['running', 'waiting', 'blocked'] as const
-export const PLACEMENT_RISKS = ['one-zone', 'few-zones', 'no-agent'] as const
+export const PLACEMENT_RISKS = ['one-zone', 'few-zones', 'no-agent', 'not-grown'] as const
 const STEP_OPS = [
   'place',
   'found',
@@ -54,7 +54,7 @@ export const FLEET_FAMILIES = {
   ),
   groups_at_risk: gauge(
     MASTERS,
-    'Groups that would not survive the zone (few-zones: no placement would), or that lack an agent',
+    'Groups that would not survive the zone (few-zones: no placement would), lack an agent, or are small without a known reason',
     { risk: PLACEMENT_RISKS, zone: { bound: 'name of a zone', max: MACHINE_SERIES_MAX } },
   ),
   machine_is_drained: gauge(MASTERS, '1 for a machine that is drained', { machine }),

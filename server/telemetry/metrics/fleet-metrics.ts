@@ -71,9 +71,9 @@ export function fleetSources(
     machine_stranded_replicas: byMachine((machine, fleet) =>
       isSilent(machine) ? strandedReplicas(machine, fleet, Date.now()) || null : null,
     ),
-    groups_at_risk: of(({ machines }) => {
+    groups_at_risk: of(fleet => {
       const latest = config()
-      return latest === null ? [] : placementRisks(latest, machines).slice(0, MACHINE_SERIES_MAX)
+      return latest === null ? [] : placementRisks(latest, fleet).slice(0, MACHINE_SERIES_MAX)
     }),
     machine_is_drained: byMachine(({ drainedUntil }) => (drainedUntil > Date.now() ? 1 : null)),
     machine_is_leaving: byMachine(({ state }) => (state === 'decommissioning' ? 1 : null)),

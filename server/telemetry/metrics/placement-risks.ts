@@ -3,7 +3,8 @@
 
 import { type Config, placesOf } from '../../shardmaster/config/config.ts'
 import { groupBy } from '../../shardmaster/fleet/controller-survey.ts'
-import type { MachineRecord } from '../../shardmaster/fleet/registry.ts'
+import { countActive, GROUP_SIZE, isSmall } from '../../shardmaster/fleet/growth.ts'
+import type { FleetView } from '../../shardmaster/fleet/view.ts'
 import { criticalZones, spareOf } from '../../shardmaster/members/survival.ts'
 import type { PLACEMENT_RISKS } from './families-fleet.ts'
 import type { Sample } from './metric-sources.ts'
@@ -11,8 +12,9 @@ import type { Sample } from './metric-sources.ts'
 type Risk = { readonly risk: (typeof PLACEMENT_RISKS)[number]; readonly zone: string }
 
 /** The number of groups with each risk. */
-export function placementRisks(config: Config, all: readonly MachineRecord[]): readonly Sample[] {
-  const machines = all.filter(({ state }) => state !== 'retired')
+export function placementRisks(config: Config, fleet: FleetView): readonly Sample[] {
+  const machines = fleet.machines.filter(({ state }) => state !== 'retired')
+  const couldGrow = countActive(machines) >= GROUP_SIZE
   // A machine with a new disk has two records.
   const zones = [...new Map(machines.map(({ name, zone }) => [name, zone])).values()]
   const entries = machines.flatMap(({ id, zone, replicas }) =>
@@ -30,6 +32,8 @@ export function placementRisks(config: Config, all: readonly MachineRecord[]): r
       return entry?.zone ?? (seat ? '' : [])
     })
     if (used.length < ids.length) return [{ risk: 'no-agent', zone: '' }]
+    const isUnexplained = isSmall(ids.length) && fleet.growth?.[gid] === undefined
+    if (couldGrow && isUnexplained) return [{ risk: 'not-grown', zone: '' }]
     return criticalZones(used).map(zone => {
       return { risk: canSpread(ids.length, zones) ? 'one-zone' : 'few-zones', zone }
     })

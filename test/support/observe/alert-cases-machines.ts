@@ -26,6 +26,10 @@ const applicant = (state: string, values = '1x100') => ({
 const blocked = (obstacle: string) => ({
   [leader('machine_process_is_blocked', `${PROCESS}, obstacle="${obstacle}"`)]: '1x100',
 })
+const notGrown = (version: number) => ({
+  [leader('groups_at_risk', 'risk="not-grown"')]: '2x20',
+  [leader('rules_current')]: `${version}x20`,
+})
 const work = (state: string) => ({
   [leader('controller_work', `purpose="repair", state="${state}"`)]: '2x100',
 })
@@ -127,6 +131,12 @@ export const MACHINE_CASES: readonly AlertCase[] = [
     fires: { what: 'it lasts', series: { [series]: '2x20' }, at: '17m' },
     spares: { what: 'replicas have moved', series: { [series]: '2x5 stale' }, at: '17m' },
   })),
+  {
+    alert: 'ShardglassGroupNotGrown',
+    stepSeconds: 60,
+    fires: { what: 'it was upgraded', series: notGrown(7), at: '17m' },
+    spares: { what: 'the upgrade is not finished', series: notGrown(6), at: '17m' },
+  },
   {
     alert: 'ShardglassGroupTooSmall',
     stepSeconds: 60,

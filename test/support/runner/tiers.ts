@@ -264,6 +264,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/served/boot.test.ts',
     'test/cluster/served/founding.test.ts',
     'test/cluster/served/fronts.test.ts',
+    'test/cluster/served/growing.test.ts',
     'test/cluster/served/moving.test.ts',
     'test/cluster/served/scaling.test.ts',
     'test/cluster/served/stolen-machine.test.ts',

@@ -19,6 +19,7 @@ export class ModelFleet {
   isRebuilt = false
   obstacle = null
   serviceCopies = 1
+  growth = {}
   isHandingOver = false
   config = { ...initialConfig(4, 'hash'), addresses: {}, seats: {} }
   machines = []
@@ -140,6 +141,7 @@ export class ModelFleet {
       formerServers: () => null,
       hostsOf: service => machines.filter(({ services }) => services.includes(service)),
       serviceCopies: this.serviceCopies,
+      growth: this.growth,
       isRebuilt: this.isRebuilt,
       arrivals: new Map(),
       electedAt: this.electedAt * 1e6,

@@ -91,6 +91,20 @@ test('the gauges count machines, applicants and work', () => {
   for (const [name, value] of Object.entries(expected)) assert.equal(gauges[name], value, name)
 })
 
+test('a small group is at risk on three machines, unless the registry knows why it is small', () => {
+  const risks = (count, growth) => {
+    const fleet = { ...fleetOf(count), growth }
+    for (const [at, machine] of fleet.machines.entries())
+      machine.replicas = at === 0 ? [0, 1].map(gid => ({ gid, replica: 0, order: 'run' })) : []
+    const gauges = fleetGauges(fleet, { groups: { 1: ['https://m1:4201'] } })
+    return gauges['groups_at_risk{risk="not-grown",zone=""}'] ?? 0
+  }
+  assert.deepEqual(
+    [risks(2), risks(3), risks(3, { 0: true }), risks(3, { 0: true, 1: false })],
+    [0, 2, 1, 0],
+  )
+})
+
 test('a drain puts off the repair', () => {
   const m2 = { silentMs: 10_000, drainedUntil: Date.now() + 86_400_000 }
   const delay = fleetGauges(fleetOf(3, {}, { m2 }))['machine_repair_delay_seconds{machine="m2"}']
