@@ -23,7 +23,7 @@ export async function drainNodes(
   const machine = machineNamed(await shardmasters.machines(0), action.name)
   const { all, own } = await replicasFor(access, machine)
   if (action.forMs === 0) return undrainReplicas(access, own)
-  const reasons = await drainReplicas(access, all, own)
+  const reasons = await drainReplicas(access, all, own, action.forMs)
   if (reasons.length === 0) return
   const detail = `${machine.name} must not stop: ${reasons.join('; ')}`
   throw new ShardglassError({ code: 'conflict', status: 409, outcome: 'not_applied', detail })

@@ -15,6 +15,7 @@ export type HostedReplica = {
   readonly url: string
   readonly gid: number
   readonly state: 'leader' | 'up' | 'down'
+  readonly isDraining?: true
 }
 
 export type MachineSummary = {
@@ -74,7 +75,8 @@ function replicasByMachine(
       const state = node === leader ? 'leader' : isResponding(node) ? 'up' : 'down'
       const machine = names.machine(node.url)
       if (!hosted.has(machine)) hosted.set(machine, [])
-      hosted.get(machine)?.push({ name: node.name, url: node.url, gid, state })
+      const drain = node.status?.isDraining === true && { isDraining: true as const }
+      hosted.get(machine)?.push({ name: node.name, url: node.url, gid, state, ...drain })
     }
   }
   return hosted

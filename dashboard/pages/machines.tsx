@@ -330,9 +330,13 @@ function detailsText({ host, basePort, last }: MachineView): string {
   return `${host}, base port ${basePort}${reported}`
 }
 
-function MachineControls({ name, records, at }: MachineModel) {
+function MachineControls({ name, records, summaries, at }: MachineModel) {
   const present = records.filter(({ state }) => state !== 'retired')
   if (present.length === 0) return null
+  // `shardctl drain` marks replicas without telling the registry.
+  const isDrained =
+    present.some(({ drainedUntil }) => drainedUntil > at) ||
+    summaries.some(({ replicas }) => replicas.some(({ isDraining }) => isDraining))
   return (
     <div class="halves">
       <Panel title="Reboot it">
@@ -346,9 +350,7 @@ function MachineControls({ name, records, at }: MachineModel) {
             <input name="for" required size={8} value="30min" />
           </label>
         </FleetForm>
-        {present.some(({ drainedUntil }) => drainedUntil > at) && (
-          <FleetForm op="drain" button="End the drain" fields={{ name, for: '0' }} />
-        )}
+        {isDrained && <FleetForm op="drain" button="End the drain" fields={{ name, for: '0' }} />}
       </Panel>
       <Panel title="Remove it">
         <p class="dim">

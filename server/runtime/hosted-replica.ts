@@ -257,7 +257,7 @@ export class HostedReplica<Request, Reply> {
     const defrag = this.disk?.defrag
     const reporter = new DiskReporter({
       status: () => this.driver.status(),
-      isDraining: () => this.placement.isDraining,
+      isDraining: () => this.placement.isDraining(performance.now()),
       usage: () => defrag?.usage() ?? null,
       defragment: () => defrag?.start(),
       shardmasters: () => idsIn(this.parts.addresses.of(0)),
@@ -416,10 +416,10 @@ export class HostedReplica<Request, Reply> {
         name: options.name,
         peers: transport.peers(),
         links: transport.links.groupStates(),
-        ...(this.placement.isDraining && { isDraining: true }),
+        ...(this.placement.isDraining(performance.now()) && { isDraining: true }),
       }),
       handOver: to => driver.handOver(to),
-      setDraining: isOn => this.placement.setDraining(isOn),
+      drain: forMs => this.placement.drain(forMs, performance.now()),
       traffic,
       registry,
       addresses,

@@ -28,9 +28,9 @@ const HEALTHY_MS = 30_000
 const AFTER_LEADING_MS = 600_000
 
 export class LeaderPlacement {
-  /** Whether the replica avoids leading, until an operator undoes it or the process restarts. */
-  isDraining = false
   private readonly options: PlacementOptions
+  /** The replica avoids leading until then, unless an operator undoes it or the process restarts. */
+  private drainEndsAt = 0
   /** The earliest time at which this replica may request leadership. */
   private claimAt: number
   /**
@@ -44,15 +44,20 @@ export class LeaderPlacement {
     this.claimAt = nowMs + HEALTHY_MS
   }
 
-  setDraining(isDraining: boolean): void {
-    this.isDraining = isDraining
-    if (isDraining) this.transferIfLeading(this.options.status())
+  /** Replaces any earlier drain. 0 ends it. */
+  drain(forMs: number, nowMs: number): void {
+    this.drainEndsAt = nowMs + forMs
+    if (forMs > 0) this.transferIfLeading(this.options.status())
+  }
+
+  isDraining(nowMs: number): boolean {
+    return nowMs < this.drainEndsAt
   }
 
   check(nowMs: number): void {
     const status = this.options.status()
     const { role, isReady, leader, gid, replica, rules } = status
-    if (this.isDraining) {
+    if (this.isDraining(nowMs)) {
       this.claimAt = nowMs + HEALTHY_MS
       this.transferIfLeading(status)
     } else if (role === 'leader') {

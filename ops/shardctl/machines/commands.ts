@@ -41,7 +41,7 @@ export function addMachineCommands(program: Command, run: Run): void {
     .description(
       'prepare a reboot; holds off repair, moves leadership away, and exits with 0 if it may reboot',
     )
-    .option('--for <duration>', 'how long repair leaves the machine alone', '30min')
+    .option('--for <duration>', 'how long it leads no group, and repair leaves it alone', '30min')
     .option('--undo', 'let it lead, and let repair act on it, again')
     .action(run(drainMachine))
   machine

@@ -46,7 +46,7 @@ export async function drainMachine(
     showResult(session, await shardmasters.changeMachines(action))
     return CODE.ok
   }
-  const reasons = await drainReplicas(session, all, own)
+  const reasons = await drainReplicas(session, all, own, forMs)
   const verdict = { name, replicas: own.map(idOf), mayStop: reasons.length === 0, reasons }
   if (!verdict.mayStop) {
     show(session, verdict, [`${escaped(name)} must not stop`, ...reasons].join('\n  '))

@@ -2,6 +2,7 @@
 // replicas are marked as drained before the final quorum check, so of two concurrent drains at
 // least one sees the other.
 
+import { DRAIN_MS_HEADER } from '../../../server/http/routes/leader-routes.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { poll } from '../../../server/process/poll.ts'
@@ -18,6 +19,8 @@ import {
 } from './replicas.ts'
 
 const POLL_MS = 200
+/** `shardctl drain` lasts until it is undone, or the replica restarts. */
+const UNLIMITED = Number.POSITIVE_INFINITY
 
 export async function drain(
   session: Session,
@@ -34,7 +37,7 @@ export async function drain(
     show(session, { replicas: ids }, `${names.join(', ')} may lead again`)
     return CODE.ok
   }
-  const reasons = await drainReplicas(session, all, draining)
+  const reasons = await drainReplicas(session, all, draining, UNLIMITED)
   const mayStop = reasons.length === 0
   const verdict = `${names.join(', ')} ${mayStop ? 'may stop' : 'must not stop'}`
   show(session, { replicas: ids, mayStop, reasons }, [verdict, ...reasons].join('\n  '))
@@ -51,52 +54,64 @@ function sayRepairGoesOn(draining: readonly Replica[]): void {
     )
 }
 
-/** Drains some of `all`. Returns why they must not stop, in which case they are left unmarked. */
+/**
+ * Drains some of `all` for `forMs`, which each of them times itself. Returns why they must not stop,
+ * in which case they are left as they were.
+ */
 export async function drainReplicas(
   session: ReplicaAccess,
   all: readonly Replica[],
   draining: readonly Replica[],
+  forMs: number,
 ): Promise<readonly string[]> {
   const ids = draining.map(idOf)
   const affected = all.filter(({ gid }) => draining.some(other => other.gid === gid))
   const reasons = await waitForNoBlockers(session, affected, now => quorumReasons(now, ids))
-  return reasons.length > 0 ? reasons : handOver(session, affected, ids)
+  return reasons.length > 0 ? reasons : handOver(session, affected, ids, forMs)
 }
 
 export function undrainReplicas(
   session: ReplicaAccess,
   replicas: readonly Replica[],
 ): Promise<void> {
-  return mark(session, replicas, '/v1/drain/undo')
+  return mark(session, replicas, 0)
 }
 
 async function handOver(
   session: ReplicaAccess,
   affected: readonly Replica[],
   ids: readonly string[],
+  forMs: number,
 ): Promise<readonly string[]> {
-  const draining = affected.filter(one => ids.includes(idOf(one)))
-  const unmarked = (await withStatus(session, draining)).filter(({ status }) => !status?.isDraining)
-  await mark(session, unmarked, '/v1/drain')
+  const own = affected.filter(one => ids.includes(idOf(one)))
+  const draining = await withStatus(session, own)
+  const unmarked = draining.filter(({ status }) => !status?.isDraining)
+  // The marks must outlast the check, and end even if this command is killed.
+  await mark(session, unmarked, forMs + session.timeoutMs)
   const reasons = await waitForNoBlockers(session, affected, now => [
     ...quorumReasons(now, ids),
     ...leaderReasons(now, ids),
   ])
-  if (reasons.length > 0) await mark(session, unmarked, '/v1/drain/undo')
+  if (reasons.length > 0) await mark(session, unmarked, 0)
+  else await mark(session, draining, forMs)
   return reasons
 }
 
+/** 0 removes the marks. */
 async function mark(
   session: ReplicaAccess,
   replicas: readonly Replica[],
-  path: string,
+  forMs: number,
 ): Promise<void> {
+  const path = forMs === 0 ? '/v1/drain/undo' : '/v1/drain'
+  const isTimed = forMs > 0 && forMs !== UNLIMITED
+  const headers = isTimed ? { [DRAIN_MS_HEADER]: String(Math.ceil(forMs)) } : {}
   for (const replica of replicas.filter(({ status }) => status !== null)) {
-    const error = await postTo(session, replica, path)
+    const error = await postTo(session, replica, path, headers)
     if (error === null) continue
     if (error.status !== 404) throw error
     // Earlier releases cannot be marked as drained, but can step down.
-    if (path === '/v1/drain') await postTo(session, replica, '/v1/leader/step-down')
+    if (forMs > 0) await postTo(session, replica, '/v1/leader/step-down')
   }
 }
 

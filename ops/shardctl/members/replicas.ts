@@ -133,6 +133,7 @@ export async function postTo(
   { token, timeoutMs }: ReplicaAccess,
   { url }: Replica,
   path: string,
+  headers: Readonly<Record<string, string>> = {},
 ): Promise<ShardglassError | null> {
-  return (await callJson(url, { method: 'POST', path, token, timeoutMs })).error
+  return (await callJson(url, { method: 'POST', path, headers, token, timeoutMs })).error
 }

@@ -12,9 +12,12 @@ export type LeaderRoutesOptions = {
   readonly status: () => NodeStatus
   /** Transfers leadership to replica `to`, or by default to a follower of the leader's choice. */
   readonly handOver: (to?: number) => void
-  /** A draining replica gives leadership away whenever it wins an election. */
-  readonly setDraining: (isDraining: boolean) => void
+  /** A draining replica gives leadership away whenever it wins an election. 0 ends that. */
+  readonly drain: (forMs: number) => void
 }
+
+/** A header, which nodes of earlier releases ignore. They would reject a query parameter. */
+export const DRAIN_MS_HEADER = 'shardglass-drain-ms'
 
 /** The first cluster version at which all followers understand a transfer to a named replica. */
 export const TRANSFER_VERSION = 3
@@ -54,8 +57,8 @@ export function leaderRoutes(): readonly Route<LeaderRoutesOptions>[] {
       },
     },
     transferRoute(),
-    drainRoute(true),
-    drainRoute(false),
+    drainRoute(),
+    undoDrainRoute(),
   ]
 }
 
@@ -95,19 +98,43 @@ function transferRoute(): Route<LeaderRoutesOptions> {
   }
 }
 
-function drainRoute(isDraining: boolean): Route<LeaderRoutesOptions> {
-  const response = jsonWith({ isDraining: flag })
+const NEW_STATE = { 200: { description: 'the new state', ...jsonWith({ isDraining: flag }) } }
+
+function drainRoute(): Route<LeaderRoutesOptions> {
   return {
     ...BY_ADMIN,
-    path: isDraining ? '/v1/drain' : '/v1/drain/undo',
+    path: '/v1/drain',
     doc: {
-      operationId: isDraining ? 'drain' : 'undoDrain',
-      summary: isDraining ? 'Avoid leadership until the next restart' : 'Accept leadership again',
-      responses: { 200: { description: 'the new state', ...response } },
+      operationId: 'drain',
+      summary: 'Avoid leadership for a time, or until the next restart',
+      parameters: [
+        {
+          name: 'Shardglass-Drain-Ms',
+          in: 'header',
+          description: 'when the drain ends by itself',
+          schema: { type: 'integer', minimum: 1 },
+        },
+      ],
+      responses: NEW_STATE,
     },
-    handle: (_, { setDraining }) => {
-      setDraining(isDraining)
-      return jsonResponse({ isDraining })
+    handle: (exchange, { drain }) => {
+      const period = exchange.header(DRAIN_MS_HEADER)
+      if (period !== undefined && !/^[1-9]\d{0,14}$/.test(period))
+        return problem('bad-request', 'Shardglass-Drain-Ms must be a whole number above 0')
+      drain(period === undefined ? Number.POSITIVE_INFINITY : Number(period))
+      return jsonResponse({ isDraining: true })
+    },
+  }
+}
+
+function undoDrainRoute(): Route<LeaderRoutesOptions> {
+  return {
+    ...BY_ADMIN,
+    path: '/v1/drain/undo',
+    doc: { operationId: 'undoDrain', summary: 'Accept leadership again', responses: NEW_STATE },
+    handle: (_, { drain }) => {
+      drain(0)
+      return jsonResponse({ isDraining: false })
     },
   }
 }

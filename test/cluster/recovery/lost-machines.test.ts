@@ -51,7 +51,11 @@ test('a drained machine may reboot, and a second one may not', async () => {
   assert.match(await shardctl(0, 'machines'), 'active, drained for')
   const second = await shardctl(1, 'machine', 'drain', cluster.host(2), '--timeout', '3')
   assert.match(second, 'must not stop')
-  await shardctl(0, 'machine', 'drain', cluster.host(1), '--undo')
+  // The newer period replaces the older, and once it has expired the next machine may go.
+  await shardctl(0, 'machine', 'drain', cluster.host(1), '--for', '1s')
+  assert.match(await shardctl(0, 'machine', 'drain', cluster.host(2)), 'is safe to reboot')
+  for (const gid of [0, 1]) assert.not.ok((await statusAt(1, gid)).isDraining)
+  await shardctl(0, 'machine', 'drain', cluster.host(2), '--undo')
   assert.match(await shardctl(4, 'machine', 'decommission', cluster.host(1)), 'add a machine')
 })
 

@@ -47,10 +47,19 @@ test('a replica that lost leadership does not take it back at once', () => {
 
 test('a drained replica never claims, and passes leadership on if another can lead', () => {
   const { run, placement } = replica(1)
-  placement.setDraining(true)
+  placement.drain(Number.POSITIVE_INFINITY, 0)
   assert.equal(run(100), [])
   assert.equal(run(1, { role: 'leader' }), ['pass at 101'])
   assert.equal(run(9, { members: [{ lagSlots: 0, silentMicros: 9e6 }] }), [])
+})
+
+test('a replica keeps and claims leadership again once its drain has expired', () => {
+  const leading = replica(1)
+  leading.placement.drain(3_000, 0)
+  assert.equal(leading.run(9, { role: 'leader' }), ['pass at 1', 'pass at 2'])
+  const following = replica(1)
+  following.placement.drain(100_000, 0)
+  assert.equal(following.run(130), ['claim at 129'])
 })
 
 test.run()
