@@ -6,6 +6,7 @@ import { guardOutput } from '../server/process/standard-output.ts'
 import { isTransient } from '../server/process/transient.ts'
 import { serve } from './agent/served/serve.ts'
 import { refound } from './deploy/refound.ts'
+import { checkScale } from './deploy/scale-check.ts'
 import { secret } from './deploy/secret.ts'
 import { add, refoundingSource, refresh, remove, replace } from './legacy-init/commands.ts'
 import { convert } from './legacy-init/convert.ts'
@@ -41,7 +42,11 @@ try {
   if (name === 'run') process.exitCode = await run(argv)
   else if (name === 'serve') await serve(argv)
   else if (name === 'env') console.log(exportLines(process.cwd()).join('\n'))
-  else if (command === undefined) throw new Refusal('there is no such command')
+  else if (name === 'check-scale') {
+    const { code, text } = await checkScale(argv)
+    console.log(text)
+    process.exitCode = code
+  } else if (command === undefined) throw new Refusal('there is no such command')
   else console.log((await command(argv)).join('\n'))
 } catch (error) {
   console.error(`shardglass ${name}: ${describe(error)}`)

@@ -11,6 +11,8 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass serve --join A,B,C --data DIR --secret-file FILE
                                        run a machine, the same on each; then run shardctl create
        shardglass refound --join A,B,C start empty shardmasters after all have lost their data
+       shardglass check-scale --keep A,B,C --secret-file FILE
+                                       fail unless all other machines are retired; the Helm chart runs it
        shardglass shardmaster|shardkv|archive|dashboard|front FLAGS…
                                        run one process of a multi-host cluster; --help lists its flags
 For deployments from init, which get no new features:
@@ -59,7 +61,7 @@ case $command in
     unset NODE_EXTRA_CA_CERTS
     exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@"
     ;;
-  secret | serve | init | run | add | replace | remove | refresh | convert | renew | evict | refound | rebuild-admin)
+  secret | serve | check-scale | init | run | add | replace | remove | refresh | convert | renew | evict | refound | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   supervise) # for the Procfiles that init writes

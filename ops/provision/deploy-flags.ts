@@ -24,6 +24,7 @@ import {
   host,
   isFolderName,
   joinNames,
+  machineList,
   parseHost,
 } from './flag-kinds.ts'
 import { CA_DAYS } from './x509.ts'
@@ -157,6 +158,20 @@ export const REFOUND_FLAGS = {
     hasVariable: false,
   }),
   yes: { ...toggle('do it; without it, only print the plan'), hasVariable: false },
+}
+
+export const SCALE_CHECK_FLAGS = {
+  keep: repeated(
+    'all',
+    flag('<list>', 'the machines that stay, each as HOST or HOST:BASE_PORT', machineList),
+  ),
+  within: flag(
+    '<suffix>',
+    'consider only the machines whose host ends with this',
+    valueKind('the end of a host name', text => text.toLowerCase()).default(''),
+  ),
+  secretFile: flag('<path>', 'the cluster.secret of shardglass secret', path),
+  tlsDir: flag('<dir>', "the machines' --tls-dir, if they have one", path.optional()),
 }
 
 export const REBUILD_ADMIN_FLAGS = {

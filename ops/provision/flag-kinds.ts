@@ -29,6 +29,11 @@ export const joinNames = listKind(
   names => names.length <= JOIN_NAMES_MAX,
 )
 
+export const machineList = listKind(
+  'a list of host names or IP addresses, each with an optional :BASE_PORT',
+  parseJoinName,
+)
+
 /** Returns the canonical spelling of a host, without brackets; null if no replica may be there. */
 export function parseHost(text: string): string | null {
   const bare = text.replace(/^\[(.*)\]$/, '$1')

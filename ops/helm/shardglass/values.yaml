@@ -4,7 +4,7 @@
 # Set it where this chart is a dependency, whose `condition` may name a value `enabled` here.
 fullnameOverride: ''
 
-# The number of machines. Decommission the highest pods before you lower it.
+# The number of machines. A lower one is refused until the highest pods are decommissioned.
 replicas: 3
 
 image:
@@ -89,6 +89,11 @@ backup:
   serviceAccountName: ''
   resources:
     requests: { cpu: 100m, memory: 256Mi }
+
+# The Job that checks `replicas` before each upgrade and rollback.
+scaleCheck:
+  resources:
+    requests: { cpu: 10m, memory: 128Mi }
 
 monitoring:
   # A ScrapeConfig and a PrometheusRule, for the Prometheus Operator.

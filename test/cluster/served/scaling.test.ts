@@ -1,5 +1,16 @@
 // Served machines under a writing client: a lost volume, and 3 → 5 → 3 → 5 machines.
 
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { copyFileSync, mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { FILES } from '../../../ops/agent/folder.ts'
+import { tlsDirFiles } from '../../../ops/agent/served/certificate-source.ts'
+import { WOULD_STOP_MACHINES } from '../../../ops/deploy/scale-check.ts'
+import { EXIT } from '../../../server/process/lifecycle.ts'
+import { isSilent } from '../../../server/shardmaster/fleet/view.ts'
+import { ROOT } from '../../support/cluster/child.ts'
+import { numbersTo } from '../../support/cluster/managed.ts'
 import { stepsUnderLoad } from '../../support/cluster/managed-steps.ts'
 import { ServedCluster } from '../../support/cluster/served.ts'
 
@@ -24,6 +35,19 @@ const decommission = (number: number): Promise<string> =>
 const readmit = (number: number): Promise<string> =>
   cluster.shardctl('machine', 'readmit', cluster.host(number))
 
+/** Runs the chart's check for this many machines. Resolves to its exit code, and those that it names. */
+function checkScale(count: number, more: NodeJS.ProcessEnv = {}): Promise<readonly unknown[]> {
+  const keep = numbersTo(count).map(number => `${cluster.host(number)}:${cluster.basePort}`)
+  const settings = { SHARDGLASS_KEEP: keep.join(), SHARDGLASS_SECRET_FILE: cluster.secretFile }
+  const env = { ...process.env, NODE: process.execPath, ...settings, ...more }
+  return new Promise(resolve => {
+    execFile('sh', [join(ROOT, 'ops/shardglass.sh'), 'check-scale'], { env }, (error, ...texts) => {
+      const isNamed = (one: number) => texts.join().includes(`decommission ${cluster.host(one)} `)
+      resolve([error?.code ?? 0, ...numbersTo(5).filter(isNamed)])
+    })
+  })
+}
+
 steps.add('a lost volume gets its replicas back before a repair is due', async () => {
   await cluster.shardctl('repair', 'after', '1d')
   const { machines } = await cluster.fullStrength()
@@ -41,9 +65,28 @@ steps.add('further machines join by themselves, and get replicas', async () => {
   await untilFilled(5)
 })
 
+steps.add('the check of a lower count names the machines that are still in service', async () => {
+  assert.deepEqual(await checkScale(5), [0])
+  assert.deepEqual(await checkScale(3), [WOULD_STOP_MACHINES, 4, 5])
+  assert.deepEqual(await checkScale(3, { SHARDGLASS_WITHIN: '.5' }), [WOULD_STOP_MACHINES, 5])
+  const folder = join(cluster.admin, 'tls-dir')
+  mkdirSync(folder)
+  for (const [at, file] of [FILES.tlsCert, FILES.tlsKey, FILES.tlsCa].entries())
+    copyFileSync(join(cluster.home(1), file), tlsDirFiles(folder)[at])
+  assert.deepEqual(await checkScale(4, { SHARDGLASS_TLS_DIR: folder }), [WOULD_STOP_MACHINES, 5])
+  await cluster.kill(5)
+  await cluster.untilFleet('machine 5 is silent', ({ machines }) =>
+    machines.some(one => one.name === cluster.host(5) && isSilent(one)),
+  )
+  assert.deepEqual(await checkScale(4), [EXIT.refused, 5])
+  cluster.start(5)
+  await untilFilled(5)
+})
+
 steps.add('a retired machine names the command that readmits it, with either volume', async () => {
   await Promise.all([4, 5].map(decommission))
   await untilFilled(3)
+  assert.deepEqual(await checkScale(3), [0])
   await cluster.reboot(4)
   await cluster.wipe(5)
   cluster.start(5)

@@ -29,6 +29,7 @@ const COMMANDS: Readonly<Record<string, FlagTable | string>> = {
   secret: deploy.SECRET_FLAGS,
   serve: SERVE_FLAGS,
   refound: deploy.REFOUND_FLAGS,
+  'check-scale': deploy.SCALE_CHECK_FLAGS,
   shardmaster: SHARDMASTER_FLAGS,
   shardkv: SHARDKV_FLAGS,
   archive: ARCHIVE_FLAGS,

@@ -7,8 +7,11 @@ import * as assert from 'uvu/assert'
 import { parse, parseAllDocuments, stringify } from 'yaml'
 import { tlsDirFiles } from '../../../ops/agent/served/certificate-source.ts'
 import { SERVE_FLAGS } from '../../../ops/agent/served/serve-flags.ts'
+import { WOULD_STOP_MACHINES } from '../../../ops/deploy/scale-check.ts'
 import { DASHBOARD_URL } from '../../../ops/observe/dashboard-url.ts'
+import { SCALE_CHECK_FLAGS } from '../../../ops/provision/deploy-flags.ts'
 import { variableNames } from '../../../server/process/flags.ts'
+import { EXIT } from '../../../server/process/lifecycle.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 
 const test = suite('the Helm chart')
@@ -47,16 +50,20 @@ function render(...settings: readonly string[]) {
   return objectsIn(helm(['template', 'kv', CHART, '--namespace', 'prod', ...flags]))
 }
 
-withHelm('it has no hook, and runs only serve and the backup, without privileges', () => {
+withHelm('it runs only serve, the backup and the check of replicas, without privileges', () => {
   const objects = render(...OPTIONS)
-  assert.not.match(JSON.stringify(objects), 'helm.sh/hook')
   const pods = objects.flatMap(one => one.spec?.template?.spec ?? [])
   const containers = pods.flatMap(pod => [...(pod.initContainers ?? []), ...pod.containers])
-  assert.equal(containers.map(({ args }) => args.join(' ')).sort(), [
+  assert.equal(containers.map(({ args }) => args.join(' ').split('\n')[0]).sort(), [
     'backup --follow s3://bucket/prod',
     'serve',
+    'shardglass check-scale',
   ])
-  for (const pod of pods) assert.ok(pod.securityContext.runAsNonRoot)
+  for (const pod of pods)
+    assert.equal(
+      [pod.securityContext.runAsNonRoot, pod.automountServiceAccountToken],
+      [true, false],
+    )
   for (const { securityContext } of containers)
     assert.equal(securityContext, {
       allowPrivilegeEscalation: false,
@@ -71,6 +78,59 @@ withHelm('scaling changes neither the pods nor their certificate', () => {
   assert.equal(specOf(five, 'Certificate'), specOf(three, 'Certificate'))
   assert.equal(specOf(five, 'Certificate').ipAddresses, ['192.0.2.1'])
   assert.is(five.find(one => one.kind === 'ConfigMap').data.join.split(',').length, 5)
+})
+
+withHelm('one hook runs before upgrades and rollbacks, and names the pods that stay', () => {
+  for (const tls of ['', ',tls.secretName=own', ',tls.secretName=own,tls.caConfigMapName=cas']) {
+    const objects = render(`replicas=4${tls}`)
+    const hooks = objects.flatMap(({ metadata }) => metadata.annotations?.['helm.sh/hook'] ?? [])
+    assert.equal(hooks, ['pre-upgrade,pre-rollback'])
+    const [job, machines] = ['Job', 'StatefulSet'].map(kind => specOf(objects, kind).template.spec)
+    const [present, ...settings] = job.containers[0].env
+    const list = objects.find(one => one.metadata.name === present.valueFrom.configMapKeyRef.name)
+    const given = Object.fromEntries(settings.map(({ name, value }) => [name, value]))
+    assert.is(given.SHARDGLASS_KEEP, list.data[present.valueFrom.configMapKeyRef.key])
+    assert.ok(given.SHARDGLASS_KEEP.endsWith(`kv-3${given.SHARDGLASS_WITHIN}`))
+    assert.equal(
+      Object.keys(given),
+      variableNames(SCALE_CHECK_FLAGS).filter(name => name in given),
+    )
+    assert.is('SHARDGLASS_TLS_DIR' in given, tls !== '')
+    // It has the machines' credentials, and does not wait for any that this upgrade creates.
+    const text = JSON.stringify(job.volumes)
+    assert.is(text.match(/"optional":true/g).length, text.match(/"(secret|configMap)":/g).length)
+    assert.equal(JSON.parse(text.replaceAll(',"optional":true', '')), machines.volumes.slice(1))
+    assert.not.match(JSON.stringify(machines), 'optional')
+  }
+})
+
+withHelm('the hook refuses to stop a machine, and without a verdict any lower count', () => {
+  const [{ command, args }] = specOf(render('replicas=4'), 'Job').template.spec.containers
+  const noCommand = 2
+  const noVerdict = EXIT.refused
+  /** The check's exit code, the present number of pods, and whether Helm may go on. */
+  const cases = [
+    [0, 5, true],
+    [WOULD_STOP_MACHINES, 5, false],
+    [WOULD_STOP_MACHINES, 4, false], // after kubectl scale
+    [noVerdict, 5, false],
+    [noVerdict, 4, true],
+    [noVerdict, 3, true],
+    [noVerdict, 0, true], // a tool that runs the hook before the first installation
+    [noCommand, 5, false],
+    [noCommand, 4, true],
+  ] as const
+  // Kubernetes would replace these in the arguments.
+  assert.not.match(args.join(), /\$[($]/)
+  inFolder(folder => {
+    writeFileSync(join(folder, 'shardglass'), '#!/bin/sh\nexit $CODE', { mode: 0o755 })
+    for (const [code, count, passes] of cases) {
+      const PRESENT_MACHINES = Array.from({ length: count }, (_, at) => `kv-${at}`).join()
+      const env = { PATH: `${folder}:${process.env.PATH}`, CODE: `${code}`, PRESENT_MACHINES }
+      const { status } = spawnSync(command[0], [...command.slice(1), ...args], { env })
+      assert.is(status, passes ? 0 : 1, `code ${code} with ${count} pods`)
+    }
+  })
 })
 
 withHelm('a pod gets settings of serve, whole numbers, and no ids that were unset', () => {

@@ -191,7 +191,10 @@ export class Invariants {
     // The controller names the operator whose order it carries out. Only the controller gives reasons.
     const isByHand = cause.actor !== 'controller' && cause.reason === ''
     if (!isNext || cause.op !== 'address' || isByHand) return
-    if (cause.servers.filter(Boolean).length !== before.filter(Boolean).length) {
+    const sizeBefore = before.filter(Boolean).length
+    const size = cause.servers.filter(Boolean).length
+    const isOrderedGrowth = site.growing.has(cause.gid) && sizeBefore < 3 && size === 3
+    if (size !== sizeBefore && !isOrderedGrowth) {
       throw new Violation(`strength: the controller changes the size of group ${cause.gid}`)
     }
     for (const [id, url] of cause.servers.entries()) {

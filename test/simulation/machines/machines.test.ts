@@ -128,6 +128,33 @@ test('a new group that loses a machine before it has the cluster version is repa
   })
 })
 
+test('groups of one grow to three although a learner dies, and then outlive their first machine', async () => {
+  await play(SLOW_COPY, async run => {
+    const { site, terminal } = run
+    const { groups } = site
+    const haveVoters = (count: number) => [0, 1].every(gid => groups.voters(gid).length === count)
+    const first = site.machines[0]
+    for (const gid of [0, 1]) {
+      const own = urlAt(first.address, gid)
+      const servers = groups.places(gid).map(url => (url === own ? url : ''))
+      assert.ok(await terminal.change({ op: 'address', gid, servers }))
+    }
+    await until(run, 'both groups have shrunk', () => haveVoters(1))
+    await site.time.sleep(20_000)
+    assert.ok(haveVoters(1), 'a chosen size stays')
+    site.growing = new Set([0, 1])
+    await terminal.act({ op: 'grow', gids: [], isOn: true })
+    await until(run, 'the learners are seated', () => groups.places(0).filter(Boolean).length === 3)
+    const isLearner = one => one !== first && groups.places(0).includes(urlAt(one.address, 0))
+    const dead = site.machines.find(isLearner)
+    dead.switchOff()
+    await until(run, 'both groups have grown', () => haveVoters(3))
+    dead.switchOn()
+    await run.settle()
+    first.switchOff()
+  })
+})
+
 async function addGroup(run: MachinesRun, gid: number) {
   await run.terminal.act({ op: 'addGroup', gid, size: null })
   await until(run, `group ${gid} joins`, () => run.site.groups.isPresent(gid))

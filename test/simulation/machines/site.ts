@@ -36,6 +36,8 @@ export class Site {
   readonly invariants = new Invariants(this)
   /** The newest that any shardmaster has applied. */
   config: Config | null = null
+  /** The small groups that an operator has let grow. */
+  growing: ReadonlySet<number> = new Set()
   /** When a machine last went down, µs. */
   failedAt = 0
   onReport: ((report: MachineReport, orders: Orders | null) => void) | null = null

@@ -82,3 +82,45 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 {{- end }}
+
+{{- define "shardglass.credentialMounts" -}}
+- { name: secret, mountPath: /secret, readOnly: true }
+{{- if include "shardglass.tlsSecret" . }}
+- { name: tls, mountPath: /tls, readOnly: true }
+{{- end }}
+{{- end }}
+
+{{/* The cluster's secret and certificates. With isOptional, a pod starts while they do not exist. */}}
+{{- define "shardglass.credentialVolumes" -}}
+{{- $values := .root.Values -}}
+{{- $tlsSecret := include "shardglass.tlsSecret" .root -}}
+{{- $optional := .isOptional | ternary "optional: true" "" -}}
+- name: secret
+  secret:
+    secretName: {{ $values.secret.secretName | default (print (include "shardglass.name" .root) "-secret") | quote }}
+    # Only this key, in case the Secret was made from the folder with the admin's token.
+    items: [{ key: cluster.secret, path: cluster.secret }]
+    defaultMode: 0440
+    {{ $optional }}
+{{- if $tlsSecret }}
+- name: tls
+  {{- with $values.tls.caConfigMapName }}
+  projected:
+    defaultMode: 0440
+    sources:
+      - secret:
+          name: {{ quote $tlsSecret }}
+          items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
+          {{ $optional }}
+      - configMap:
+          name: {{ quote . }}
+          items: [{ key: ca.crt, path: ca.crt }]
+          {{ $optional }}
+  {{- else }}
+  secret:
+    secretName: {{ quote $tlsSecret }}
+    defaultMode: 0440
+    {{ $optional }}
+  {{- end }}
+{{- end }}
+{{- end }}

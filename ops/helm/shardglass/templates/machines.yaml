@@ -122,34 +122,10 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /data }
             - { name: tmp, mountPath: /tmp }
-            - { name: secret, mountPath: /secret, readOnly: true }
-            {{- if $tlsSecret }}
-            - { name: tls, mountPath: /tls, readOnly: true }
-            {{- end }}
+            {{- include "shardglass.credentialMounts" . | nindent 12 }}
       volumes:
         - { name: tmp, emptyDir: {} }
-        - name: secret
-          secret:
-            secretName: {{ .Values.secret.secretName | default (print $name "-secret") | quote }}
-            # Only this key, in case the Secret was made from the folder with the admin's token.
-            items: [{ key: cluster.secret, path: cluster.secret }]
-            defaultMode: 0440
-        {{- if $tlsSecret }}
-        - name: tls
-          {{- with .Values.tls.caConfigMapName }}
-          projected:
-            defaultMode: 0440
-            sources:
-              - secret:
-                  name: {{ quote $tlsSecret }}
-                  items: [{ key: tls.crt, path: tls.crt }, { key: tls.key, path: tls.key }]
-              - configMap:
-                  name: {{ quote . }}
-                  items: [{ key: ca.crt, path: ca.crt }]
-          {{- else }}
-          secret: { secretName: {{ quote $tlsSecret }}, defaultMode: 0440 }
-          {{- end }}
-        {{- end }}
+        {{- include "shardglass.credentialVolumes" (dict "root" . "isOptional" false) | nindent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

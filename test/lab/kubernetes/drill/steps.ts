@@ -154,6 +154,10 @@ async function scale(release: Release): Promise<void> {
   }
   await release.apply({ replicas: 5 })
   await untilUsed()
+  // The revision before this one has three pods.
+  await rejects(run('helm rollback kv'), /kv-scale/)
+  await rejects(release.apply({ replicas: 3 }), /kv-scale/)
+  equal((await release.pods()).filter(({ isRunning }) => isRunning).length, 5)
   for (const name of added) await release.shardctl(`machine decommission ${name} --wait --yes`)
   await release.apply({ replicas: 3 })
   await release.untilSettled()
