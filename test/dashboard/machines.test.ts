@@ -197,6 +197,12 @@ test('only an admin is offered the buttons that fit the state', async () => {
   assert.deepEqual(await buttons('/machines'), ['Pause', 'Change', 'Add a group'])
   assert.deepEqual(await buttons('/reconfigure'), ['Add a group'])
   assert.deepEqual(await buttons('/machines/m2'), ['Drain', 'Decommission'])
+  rig.cluster.statuses.get(urlsOf(1)[1]).isDraining = true
+  await rig.poll()
+  const host = rig.dashboard.services.reader.names.machine(urlsOf(1)[1])
+  show(fleetOf(4, {}, { m3: { name: host } }))
+  await rig.poll()
+  assert.deepEqual(await buttons(`/machines/${host}`), ['Drain', 'End the drain', 'Decommission'])
   const m2 = { state: 'decommissioning', drainedUntil: FLEET_NOW + 600_000 }
   show(fleetOf(4, { pausedBy: 'ann' }, { m2, m4: { state: 'retired' } }))
   await rig.poll()

@@ -1,10 +1,14 @@
-// One served machine grows to three under a writing client, and then loses its disk.
+// One served machine grows to three under a writing client, and then loses its disk. A size
+// that was chosen, or may have been, waits for the operator.
 
 import assert from 'node:assert/strict'
+import { suite } from 'uvu'
+import { ROOT } from '../../support/cluster/child.ts'
 import { PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { stepsUnderLoad } from '../../support/cluster/managed-steps.ts'
 import { ServedCluster } from '../../support/cluster/served.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../../support/releases/releases.ts'
 import { until } from '../../support/until.ts'
 
 const KEYS = Array.from({ length: 20 }, (_, index) => `early-${index}`)
@@ -74,3 +78,32 @@ steps.add('with all three in --join it gets its replicas back', async () => {
 })
 
 steps.run()
+
+const test = suite('sizes that the cluster does not change by itself')
+test.after.each(() => cluster.stop())
+
+test('create --replicas chooses the size of the groups', async () => {
+  const createFlags = ['--shards', '6', '--replicas', '1']
+  cluster = await ServedCluster.start({ machines: 1, createFlags })
+  assert.deepEqual((await cluster.shardmasters.machines(0)).growth, { 0: true, 1: false })
+})
+
+test('a cluster of release 0.6.0 or earlier gets a finding, whose command grows it', async () => {
+  const release = RELEASES.findLast(one => CLUSTER_VERSION[one] < 7)
+  cluster = await ServedCluster.start({ machines: 1, root: releaseRoot(release) })
+  await cluster.kill(1)
+  cluster.root = ROOT
+  for (const number of [1, 2, 3]) cluster.start(number)
+  await cluster.fullStrength([1], 1)
+  await cluster.shardctl('upgrade', 'finish')
+  const isAsked = async () => {
+    const { code, out } = await runShardctl([...cluster.access, 'health'])
+    return code !== 0 && `${out}`.includes('shardctl group grow --undo')
+  }
+  await until('health names the command', isAsked, PATIENCE_MS)
+  assert.match(await cluster.shardctl('group', 'grow'), /group 1 grows to 3 replicas$/m)
+  await cluster.settled([1], 3)
+  assert.equal(await isAsked(), false)
+})
+
+test.run()
