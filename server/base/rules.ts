@@ -168,6 +168,8 @@ export type Rules = {
   readonly movesAddOnlyPause: boolean
   /** A loss of writes by a rollback raises the epoch (shardmaster/recovery/rollback.ts). */
   readonly recordsRollbacks: boolean
+  /** Agents keep `repair after` and the balancer's settings (shardmaster/fleet/preferences.ts). */
+  readonly keepsPreferences: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -238,6 +240,7 @@ const VERSION_0 = {
   growsGroups: false,
   movesAddOnlyPause: false,
   recordsRollbacks: false,
+  keepsPreferences: false,
 } as const
 
 const VERSION_1 = {
@@ -320,6 +323,7 @@ const VERSION_7 = {
   growsGroups: true,
   movesAddOnlyPause: true,
   recordsRollbacks: true,
+  keepsPreferences: true,
 } as const
 
 /**

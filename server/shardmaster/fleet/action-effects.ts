@@ -6,6 +6,7 @@ import { withBars } from './bars.ts'
 import type { FleetCommandOf } from './command.ts'
 import { choicesOfNewGroup, withGrowth } from './growth.ts'
 import { portIndexOf } from './ports.ts'
+import { dated } from './preferences.ts'
 import { refound } from './refound-group.ts'
 import type { AssignedReplica, Bar, MachineRecord } from './registry.ts'
 import type { Edit, FleetState } from './state.ts'
@@ -31,13 +32,15 @@ export function effectOfAction(
     case 'resume':
       return pausedBy === null ? null : { settings: { pausedBy: null } }
     case 'repairAfter':
-      return repairAfterMs === action.ms ? null : { settings: { repairAfterMs: action.ms } }
+      return repairAfterMs === action.ms
+        ? null
+        : { settings: dated({ repairAfterMs: action.ms }, fleet, rules) }
     case 'balancer': {
       const { isOn, holdMs } = fleet.balancer
       const balancer = { isOn: action.isOn, holdMs: action.holdMs ?? holdMs }
       return balancer.isOn === isOn && balancer.holdMs === holdMs
         ? null
-        : { settings: { balancer } }
+        : { settings: dated({ balancer }, fleet, rules) }
     }
     case 'drain':
       return setAll(live, { drainedUntil: action.forMs === 0 ? 0 : wallMs + action.forMs })

@@ -217,7 +217,11 @@ export class Admission {
         `the cluster has ${at.rules.machinesMax} machines, which is the limit: decommission one`,
       )
     }
-    if (needsMerge(report, fleet)) return accepted({ op: 'merge', id, record, retired, firstStart })
+    if (needsMerge(report, fleet)) {
+      const preferences = at.rules.keepsPreferences && report.preferences
+      const merge = { op: 'merge', id, record, retired, firstStart } as const
+      return accepted({ ...merge, ...(preferences && { preferences }) })
+    }
     if (known !== undefined && !isSamePlace(known, report)) {
       // A copy stays refused while its original is down.
       if (before?.state === 'refused') return refused(before.reason)

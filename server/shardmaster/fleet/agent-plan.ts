@@ -182,7 +182,7 @@ export type ReplicaProcess = Omit<ReportedReplica, 'state'> & { readonly isRunni
 
 export type ReportInputs = Omit<
   MachineReport,
-  'id' | 'firstStart' | 'record' | 'retired' | 'replicas' | 'movedFrom'
+  'id' | 'firstStart' | 'record' | 'retired' | 'preferences' | 'replicas' | 'movedFrom'
 > & {
   readonly directories: readonly Directory[]
   readonly processes: readonly ReplicaProcess[]
@@ -218,6 +218,7 @@ export function buildReport(
     },
     record: assignment?.record ?? null,
     retired: assignment?.retired ?? [],
+    ...(assignment?.preferences && { preferences: assignment.preferences }),
     ...(state.move && { movedFrom: state.move.from }),
     replicas: [...withProcess, ...withoutProcess],
   }

@@ -4,6 +4,7 @@ import type { Rules } from '../../base/rules.ts'
 import { placesOf } from '../config/config.ts'
 import { FRONTS_LISTED_MAX, RETIRED_IDS_MAX } from './limits.ts'
 import { urlAt } from './ports.ts'
+import { preferencesOf } from './preferences.ts'
 import type { MachineRecord, Service } from './registry.ts'
 import type { Assignment } from './report.ts'
 import type { FleetState } from './state.ts'
@@ -14,7 +15,7 @@ export function assignmentOf(
   record: MachineRecord,
   { fleet, latest, formerServers }: Scene,
   shardmasters: readonly string[],
-  { namesLostReplicas }: Rules,
+  rules: Rules,
 ): Assignment {
   const groups: Record<string, readonly string[]> = { 0: placesOf(latest, 0) ?? shardmasters }
   for (const { gid, founders } of record.replicas) {
@@ -31,8 +32,16 @@ export function assignmentOf(
     ...(dashboards.length > 1 && { dashboards }),
   }
   const retired = fleet.settings.retired.slice(-RETIRED_IDS_MAX)
-  const awaited = namesLostReplicas ? awaitedBy(record, fleet) : []
-  return { record, groups, services, retired, ...(awaited.length > 0 && { awaited }) }
+  const awaited = rules.namesLostReplicas ? awaitedBy(record, fleet) : []
+  const preferences = preferencesOf(fleet, rules)
+  return {
+    record,
+    groups,
+    services,
+    retired,
+    ...(preferences && { preferences }),
+    ...(awaited.length > 0 && { awaited }),
+  }
 }
 
 /** Like etcd's members, they include those that are down. A machine with a new disk has two records. */

@@ -17,6 +17,7 @@ import {
 import { type ClusterIdentity, identitySchema } from '../config/identity.ts'
 import { gid, servers, shardMoves, words } from '../config/schema.ts'
 import { LISTED_MAX } from './limits.ts'
+import { preferences } from './preferences.ts'
 import {
   type MachineAddress,
   machineId,
@@ -75,7 +76,10 @@ export type FleetCommand =
   /** Gives machines new addresses, all at once. `id` is the one whose report gets the reply. */
   | { readonly op: 'relocate'; readonly id: string; readonly moves: readonly Relocation[] }
   /** What an agent knows, for shardmasters that have lost data. */
-  | ({ readonly op: 'merge' } & Pick<MachineReport, 'id' | 'record' | 'retired' | 'firstStart'>)
+  | ({ readonly op: 'merge' } & Pick<
+      MachineReport,
+      'id' | 'record' | 'retired' | 'firstStart' | 'preferences'
+    >)
   /** A decision of the controller. Void unless the registry and configuration are as it saw them. */
   | {
       readonly op: 'steps'
@@ -110,6 +114,7 @@ export const fleetCommand = union<FleetCommand, 'op'>('op', {
     record: nullable(machineRecord),
     retired: retiredIds,
     firstStart: nullable(firstStart),
+    preferences: optional(preferences),
   }),
   steps: variant({
     revision: uint,

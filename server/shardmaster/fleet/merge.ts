@@ -1,5 +1,5 @@
 // Learns the registry back from the agents, after the shardmasters have lost data. Each agent
-// reports the record and the retired ids of its last orders.
+// reports the record, the retired ids and the preferences of its last orders.
 //
 // 1. A loss shows in a rebuild of the shardmasters, or in a report that is ahead of the registry.
 //    The controller is paused, and the revision leaps over all that the lost history may have used.
@@ -12,6 +12,7 @@ import type { Rules } from '../../base/rules.ts'
 import { type Explained, firstEntries } from './admit.ts'
 import type { FleetCommandOf } from './command.ts'
 import { GROUP_PORTS } from './ports.ts'
+import { learnedFrom } from './preferences.ts'
 import type { MachineRecord } from './registry.ts'
 import { seatedStrangers } from './seated-strangers.ts'
 import type { FleetState, Settings } from './state.ts'
@@ -55,6 +56,7 @@ export function effectOfMerge(known: Knowledge, scene: Scene, rules: Rules): Exp
   const merged = withFirstStart(served, known, scene)
   const unknown = known.retired.filter(other => !fleet.get(other) && !fleet.isRetired(other))
   const settings = {
+    ...learnedFrom(known.preferences, fleet, rules),
     retired: [...new Set(unknown.filter(other => other !== id)), ...fleet.settings.retired],
     lastGid: Math.max(fleet.settings.lastGid, ...merged.replicas.map(({ gid }) => gid)),
   }

@@ -23,6 +23,7 @@ import type { ReplicaStatus } from '../../base/status.ts'
 import { servers, words } from '../config/schema.ts'
 import { FRONTS_LISTED_MAX, LISTED_MAX, MACHINE_REPLICAS_MAX, RETIRED_IDS_MAX } from './limits.ts'
 import { GROUP_PORTS } from './ports.ts'
+import { preferences } from './preferences.ts'
 import {
   addressFields,
   anyGid,
@@ -202,6 +203,8 @@ export const machineReport = object({
   record: nullable(machineRecord),
   /** The retired ids in its last orders, for the same purpose. */
   retired: retiredIds,
+  /** Those in its last orders, likewise. */
+  preferences: optional(preferences),
   /** Its former addresses, until its orders have the new one (agent-move.ts). */
   movedFrom: optional(list(object(placeFields), LISTED_MAX)),
   wallMs: measured,
@@ -216,6 +219,8 @@ export const assignment = object({
   services: locatedServices,
   /** The most recently retired ids. */
   retired: retiredIds,
+  /** Absent while they have their defaults, and below cluster version 7. */
+  preferences: optional(preferences),
   /** The groups that have yet to replace a replica of its former disk. Absent if there are none. */
   awaited: optional(list(anyGid, LISTED_MAX)),
   /** The base URLs of the machines' fronts. Only for a machine that has reported one. */

@@ -51,6 +51,8 @@ export type Settings = Omit<Registry, 'machines'> & {
   readonly bars?: readonly Bar[]
   /** Absent until an operator first changes it. */
   readonly balancer?: BalancerSettings
+  /** The revision of the last change of `balancer` or `repairAfterMs` at cluster version 7. */
+  readonly preferredAt?: number
   /** Oldest first. Absent until the balancer orders the first. */
   readonly defrags?: readonly OrderedDefrag[]
   /** Service → the ids of its machines after the first, in order. Absent below cluster version 5. */
@@ -109,6 +111,7 @@ const settingsSchema = object<Settings>({
   juniors: optional(mapping(/^[a-z]+$/, ids)),
   growth: optional(growth),
   balancer: optional(object<BalancerSettings>({ isOn: flag, holdMs: uint })),
+  preferredAt: optional(uint),
   defrags: optional(
     list(object<OrderedDefrag>({ gid: uint, replica: uint, at: uint }), Number.POSITIVE_INFINITY),
   ),

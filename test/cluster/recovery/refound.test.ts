@@ -1,6 +1,6 @@
 // Under agents, the shardmasters and then a group lose all their disks, and at last every machine.
 
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -12,12 +12,17 @@ import { prepare } from '../../support/prepare.ts'
 
 const test = suite('founding again under agents')
 const KEYS = Array.from({ length: 20 }, (_, at) => `key/${at}`)
+const REPAIR_AFTER_MS = 15_000
 let cluster: ManagedCluster
 
 prepare(test, async () => {
   cluster = await ManagedCluster.start()
+  await cluster.repairAfter(REPAIR_AFTER_MS)
   const clerk = cluster.clerk()
   for (const key of KEYS) await clerk.put(key, key)
+  const hasOrders = (number: number): boolean =>
+    readFileSync(join(cluster.home(number), 'data/agent.json'), 'utf8').includes('preferences')
+  await until('the agents know the setting', () => [1, 2, 3].every(hasOrders), PATIENCE_MS)
 })
 test.after(() => cluster?.stop())
 
@@ -77,7 +82,7 @@ async function rebuild(): Promise<void> {
   await cluster.untilFleet('every running machine is listed', ({ machines }) =>
     running.every(number => machines.some(one => one.name === cluster.host(number) && one.last)),
   )
-  await cluster.repairAfter(15_000)
+  assert.is((await cluster.shardmasters.machines(0)).repairAfterMs, REPAIR_AFTER_MS)
   await shardctl(0, 'repair', 'resume')
   await fullStrength()
   const clerk = cluster.clerk()

@@ -184,6 +184,13 @@ test("the report lists each process and directory once, but no other machine's",
   assert.equal(Object.keys(report.firstStart), ['replicas', 'services', 'replaces'])
 })
 
+test('the report gives back the preferences of the last orders', () => {
+  const orders = assigned([])
+  const preferences = { revision: 4, repairAfterMs: 9_000, balancer: { isOn: true, holdMs: 1 } }
+  const state = after({ ...orders, assignment: { ...orders.assignment, preferences } })
+  assert.equal(buildReport(state, { directories: [], processes: [] }).preferences, preferences)
+})
+
 test('a status shows whether a replica is empty, needs recovery, and has followed an epoch', () => {
   const recovery = { epoch: 7, isFenced: false }
   const cases = [

@@ -37,8 +37,8 @@ export class Agent {
     let orders = ask(null)
     if (orders.type === 'unverified') orders = ask(found)
     if (orders.type === 'assigned') {
-      const { record, retired } = structuredClone(orders.assignment)
-      Object.assign(this.sent, { record, retired, firstStart: null })
+      const { record, retired, preferences } = structuredClone(orders.assignment)
+      Object.assign(this.sent, { record, retired, preferences, firstStart: null })
     }
     return orders
   }

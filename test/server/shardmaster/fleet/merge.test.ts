@@ -68,6 +68,41 @@ test('every agent gets its own record back, from any part of the log and in any 
   }
 })
 
+const preferencesOf = masters => {
+  const { repairAfterMs, balancer } = masters.view()
+  return [repairAfterMs, balancer.isOn, balancer.holdMs]
+}
+
+test('`repair after` and the balancer come back as they were last set, whoever reports first', () => {
+  for (const isEmpty of [true, false]) {
+    for (const isStaleFirst of [true, false]) {
+      const { lost, agents, kept } = history()
+      const [, stale, current, late] = agents
+      lost.act({ op: 'repairAfter', ms: 7_000 })
+      stale.report(lost)
+      lost.act({ op: 'repairAfter', ms: 3_600_000 })
+      lost.act({ op: 'balancer', isOn: true, holdMs: 9_000 })
+      for (const agent of [current, late]) agent.report(lost)
+      const masters = rebuilt(survivorsOf(lost, isEmpty ? 1 : kept), lost)
+      for (const agent of isStaleFirst ? [stale, current] : [current, stale]) agent.report(masters)
+      assert.equal(preferencesOf(masters), [3_600_000, true, 9_000])
+      masters.act({ op: 'balancer', isOn: false, holdMs: null })
+      late.report(masters)
+      assert.equal(preferencesOf(masters), [3_600_000, false, 9_000], 'a later change stays')
+      assert.equal(masters.replicas[1].dump(), masters.first.dump())
+    }
+  }
+})
+
+test('orders have no preferences below cluster version 7, and then those that were set before', () => {
+  const masters = new Shardmasters({ keepsPreferences: false })
+  const [agent] = masters.admit(1)
+  masters.act({ op: 'repairAfter', ms: 7_000 })
+  assert.is(agent.report(masters).assignment.preferences, undefined)
+  masters.rules = new Shardmasters().rules
+  assert.is(agent.report(masters).assignment.preferences.repairAfterMs, 7_000)
+})
+
 test('a rebuild pauses the controller, and agents without news do not pause it again', () => {
   const { lost, agents } = history()
   const masters = rebuilt(survivorsOf(lost, lost.log.length), lost)
