@@ -113,8 +113,8 @@ export function emptyLines({ lost, fetched }: ShardOutcomes): readonly Paragraph
     lost.length > 0 &&
       lossOf(`LOST: all keys of shards ${ranges(lost)}.`, { after: 'They begin empty.' }),
     'Start every other group first, also one that has left and still holds shards. Shards from a ' +
-      'silent group wait until it responds or is abandoned; one that left over an hour ago counts ' +
-      'as drained, so switch it off.',
+      'silent group wait until it responds or is abandoned. Without agents, one that left over an ' +
+      'hour ago counts as drained, so switch it off.',
     fetched.length > 0 && `Fetched: shards ${ranges(fetched)}, from their previous group.`,
   ].filter(line => line !== false)
 }

@@ -1,7 +1,8 @@
 // Chooses the recovery procedure that fits a group's current state.
 
-import type { ClusterAccess } from './cluster-state.ts'
+import { type ClusterAccess, readCluster } from './cluster-state.ts'
 import { acceptanceProcedure } from './data-acceptance.ts'
+import { whyFormerGroupsMatter } from './former-groups.ts'
 import { withStrengthSteps } from './full-strength.ts'
 import { confirmGroupRecovery, previewGroupRecovery } from './group-recovery.ts'
 import { refoundingProcedure } from './group-refounding.ts'
@@ -33,9 +34,12 @@ async function procedureFor(
   const preview = await previewGroupRecovery(access, gid, from)
   if (preview.type === 'preview') return forcedProcedure(access, preview)
   if (preview.isBlocked || gid === 0) return preview
-  const acceptance = await acceptanceProcedure(access, gid)
-  if (acceptance !== null || !preview.isEmpty) return acceptance ?? preview
-  return (await refoundingProcedure(access, gid)) ?? preview
+  const found =
+    (await acceptanceProcedure(access, gid)) ??
+    (preview.isEmpty ? await refoundingProcedure(access, gid) : null)
+  if (found?.type !== 'procedure') return found ?? preview
+  const detail = whyFormerGroupsMatter(await readCluster(access))
+  return detail === null ? found : { type: 'refused', detail }
 }
 
 function forcedProcedure(access: ClusterAccess, preview: RecoveryPreview): Procedure {

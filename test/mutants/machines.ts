@@ -366,4 +366,19 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     replace: 'false',
     by: { file: 'test/ops/health/controller.test.ts', test: 'has left, and then lost' },
   },
+  // A recovery loses no more than it must.
+  {
+    name: 'merge-takes-older-preferences',
+    file: 'server/shardmaster/fleet/preferences.ts',
+    find: 'revision > (fleet.settings.preferredAt ?? 0)',
+    replace: 'true',
+    by: { file: 'test/server/shardmaster/fleet/merge.test.ts', test: 'as they were last set' },
+  },
+  {
+    name: 'silent-former-group-taken-for-empty',
+    file: 'ops/recovery/former-groups.ts',
+    find: 'silent.length === 0',
+    replace: 'true',
+    by: { file: 'test/ops/recovery/cluster-recovery.test.ts', test: 'a silent former group' },
+  },
 ]

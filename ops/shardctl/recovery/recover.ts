@@ -2,19 +2,19 @@
 // its plan, and carries it out only with --yes.
 
 import type { Command } from 'commander'
-import { HISTORY_MAX, SHARDS_MAX } from '../../../server/base/limits.ts'
+import { SHARDS_MAX } from '../../../server/base/limits.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { ranges } from '../../../server/telemetry/logs/move-lines.ts'
 import { clusterProcedure } from '../../recovery/cluster-recovery.ts'
-import { requireReach } from '../../recovery/cluster-state.ts'
+import { readCluster } from '../../recovery/cluster-state.ts'
+import { leaderlessFormerGroups, whyFormerGroupsMatter } from '../../recovery/former-groups.ts'
 import { lostShards, reopenShards } from '../../recovery/group-recovery.ts'
 import { plainText } from '../../recovery/procedure.ts'
 import { chooseRecovery } from '../../recovery/recovery-choice.ts'
-import { columns, nodeViews } from '../../views/cluster-view.ts'
-import { leaderOf, leadersIn } from '../../views/model/leader.ts'
+import { columns } from '../../views/cluster-view.ts'
+import { leadersIn } from '../../views/model/leader.ts'
 import { shardsIn } from '../../views/shard-list.ts'
 import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
-import { allNodes } from '../shards/config.ts'
 import { readmit } from './readmit.ts'
 
 export type RecoverFlags = {
@@ -44,7 +44,7 @@ export function addRecoveryCommands(program: Command, run: Run): void {
   command('reopen [shards]', 'let lost shards, such as 3,8-11, begin empty; default: all').action(
     run(reopen),
   )
-  command('abandon <gid>', 'stop waiting for shards from a group that left and is gone').action(
+  command('abandon <gids...>', 'stop waiting for shards from a group that left and is gone').action(
     run(abandon),
   )
 }
@@ -120,45 +120,41 @@ async function reopen(
   return left.length === 0 ? CODE.ok : CODE.unavailable
 }
 
-async function abandon(session: Session, name: string, flags: RecoverFlags): Promise<number> {
-  const change = { op: 'abandon', gid: wholeNumber(name, 'gid', 1) } as const
-  await session.shardmasters.plan(change)
-  const { views } = await allNodes(session)
-  await requireReach(session, views)
-  const held = leadersIn(views).flatMap(({ machine }) => machine.shards)
-  const shards = held
-    .filter(({ phase, peer }) => phase === 'awaited' && peer === change.gid)
-    .map(({ shard }) => shard)
-  const plan = [
-    `Shards that only group ${change.gid} has become LOST. Awaited from it now: ${ranges(shards) || 'none'}.`,
-    `If one of its disks exists, run shardctl recover ${change.gid} instead.`,
-    `Switch off first: all replicas of group ${change.gid}.`,
-    ...(await leaderlessFormerGroups(session, change.gid)).map(
-      gid =>
-        `Start first, unless it has handed over all its shards: group ${gid}. It has left and has no leader, so any shard it still holds may be declared LOST.`,
-    ),
-  ]
-  if (!isConfirmed(session, flags, { gid: change.gid, shards }, plan)) return CODE.usage
-  const { num } = await session.shardmasters.change(change, { reason: flags.reason ?? '' })
-  if (!session.isJson)
-    say(`configuration ${num}: shardctl status shows the lost shards in a few seconds`)
-  return CODE.ok
-}
-
-/**
- * The departed groups without a leader. When a group is abandoned, the search for its shards
- * assumes that these groups hold nothing.
- */
-async function leaderlessFormerGroups(
+export async function abandon(
   session: Session,
-  except: number,
-): Promise<readonly string[]> {
-  const history = await session.shardmasters.history(HISTORY_MAX)
-  const addresses = new Map(history.toReversed().flatMap(({ groups }) => Object.entries(groups)))
-  for (const gid of [String(except), ...Object.keys(history[0]?.groups ?? {})])
-    addresses.delete(gid)
-  const views = await nodeViews([...addresses.values()].flat().filter(Boolean), session.token)
-  return [...addresses.keys()].filter(gid => leaderOf(gid, views) === undefined)
+  names: readonly string[],
+  flags: RecoverFlags,
+): Promise<number> {
+  const gids = [...new Set(names.map(name => wholeNumber(name, 'gid', 1)))]
+  for (const gid of gids) await session.shardmasters.plan({ op: 'abandon', gid })
+  const cluster = await readCluster(session)
+  const objection = whyFormerGroupsMatter(cluster, gids)
+  if (objection !== null) throw new UsageError(objection)
+  const shards = leadersIn(cluster.views)
+    .flatMap(({ machine }) => machine.shards)
+    .filter(({ phase, peer }) => phase === 'awaited' && gids.includes(peer))
+    .map(({ shard }) => shard)
+  const group = `group ${gids.join(', ')}`
+  const plan = [
+    `Shards that only ${group} has become LOST. Awaited from it now: ${ranges(shards) || 'none'}.`,
+    `If one of its disks exists, run shardctl recover ${gids.length === 1 ? gids[0] : 'GID'} instead.`,
+    `Switch off first: all replicas of ${group}.`,
+    ...leaderlessFormerGroups(cluster)
+      .filter(gid => !gids.includes(gid))
+      .map(
+        gid =>
+          `Start first, unless it has handed over all its shards: group ${gid}. It has left and has no leader, so any shard it still holds may be declared LOST.`,
+      ),
+  ]
+  if (!isConfirmed(session, flags, { gid: gids[0], gids, shards }, plan)) return CODE.usage
+  for (const gid of gids) {
+    const reason = flags.reason ?? ''
+    const { num } = await session.shardmasters.change({ op: 'abandon', gid }, { reason })
+    session.hasChanged = true
+    if (!session.isJson)
+      say(`configuration ${num}: shardctl status shows the lost shards in a few seconds`)
+  }
+  return CODE.ok
 }
 
 /** Prints the plan, and returns whether --yes was given. */

@@ -4,11 +4,11 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { previewRecovery } from '../../../ops/recovery/recovery-preview.ts'
 import { previewLines, resultLines } from '../../../ops/recovery/recovery-text.ts'
-import { recover } from '../../../ops/shardctl/recovery/recover.ts'
+import { abandon, recover } from '../../../ops/shardctl/recovery/recover.ts'
 import { CODE } from '../../../ops/shardctl/session.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { refusal, scriptedNode } from '../../server/client/scripted-node.ts'
-import { machineView } from '../../support/core/fleet-views.ts'
+import { fleetOf, machineView } from '../../support/core/fleet-views.ts'
 import { statusJson, statusWith } from '../../support/dashboard/node-views.ts'
 import { printed } from '../../support/printed.ts'
 
@@ -176,6 +176,42 @@ test('under agents the preview names a machine only if none of its replicas resp
   )
   const result = resultLines(preview, { isLeading: true, lost: [], pending: [] }).join('\n')
   assert.is(result, 'group 1 is available again')
+})
+
+/** Group 1 has lost its data. Groups 3 and 4 have left, and are assigned to a lost machine. */
+function withFormerGroups(orderOf4 = 'run') {
+  const lost = machineView('lost', 0, [3, 4], { host: '127.0.0.1', last: null })
+  lost.replicas[1].order = orderOf4
+  // Both replicas have the address of the node that resets every connection.
+  const port = Number(new URL(nodes[3].url).port)
+  lost.replicas = lost.replicas.map(one => ({ ...one, portIndex: 1 }))
+  lost.basePort = port - 101
+  statuses = [0, 1, 2].map(gid => ({ ...survivor(gid), role: 'leader', members: [{ replica: 0 }] }))
+  statuses[0].rules = { current: 4, newest: 4 }
+  statuses[1].machine = { config: 0, shards: [], isDataMissing: true }
+  Object.assign(session.shardmasters, {
+    machines: async () => fleetOf([lost]),
+    plan: async () => ({}),
+    change: async ({ op, gid }) => ({ num: steps.push(`${op} ${gid}`) }),
+  })
+}
+
+const runAbandon = (...gids) => printed(() => abandon(session, gids, { yes: true }))
+
+test('no shard is declared lost while a silent former group may hold it, unless that is named', async () => {
+  withFormerGroups()
+  assert.match((await runAbandon('3')).error.message, /^group 4 has left.*shardctl abandon 3 4$/)
+  assert.match((await run('1', { yes: true })).error.message, /shardctl abandon 3 4$/)
+  assert.equal(steps, [])
+  assert.is((await runAbandon('3', '4')).code, CODE.ok)
+  assert.equal(steps, ['abandon 3', 'abandon 4'])
+})
+
+test('a former group that the controller has stopped, or that is abandoned, is no obstacle', async () => {
+  withFormerGroups('stop')
+  assert.is((await runAbandon('3')).code, CODE.ok)
+  Object.assign(await session.shardmasters.query(), { abandoned: { 3: 1 } })
+  assert.match((await run('1')).out, 'Group 1 started with empty directories')
 })
 
 test('a readmitted directory can be the survivor, and never counts towards a majority', () => {
