@@ -136,8 +136,9 @@ function remedy(evidence: Evidence): string {
   const { observation } = evidence
   if (holdsForMachine(evidence, 'leavingMachines')) return leavingAdvice(evidence)
   // The learner of a running repair also has no vote, and is down until it has started.
-  const isRepairRunning = observation.details('runningRepairs').length > 0
-  if (!isRepairRunning && mayHaveRecovered(observation)) return givenUpAdvice(evidence)
+  const holds = (detail: Detail): boolean => observation.details(detail).length > 0
+  const isOrdinaryRepair = holds('runningRepairs') && !holds('recovered')
+  if (!isOrdinaryRepair && mayHaveRecovered(observation)) return givenUpAdvice(evidence)
   return unlessGivenUp(evidence, restartAdvice(evidence))
 }
 
