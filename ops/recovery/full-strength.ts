@@ -4,6 +4,7 @@
 
 import { ShardglassError } from '../../server/client/problem.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
+import { GROUP_SIZE, isSmall } from '../../server/shardmaster/fleet/growth.ts'
 import { endpointOf, portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { REPORT_EVERY_MS } from '../../server/shardmaster/fleet/report.ts'
 import type { MachineView } from '../../server/shardmaster/fleet/view.ts'
@@ -11,7 +12,7 @@ import { plural } from '../views/format.ts'
 import { type ClusterAccess, type ClusterState, readCluster } from './cluster-state.ts'
 import type { Procedure } from './procedure.ts'
 
-type State = Pick<ClusterState, 'machines' | 'views' | 'isPaused'>
+type State = Pick<ClusterState, 'groups' | 'machines' | 'views' | 'isPaused'>
 
 /** A recovery can be over before the machines that it gave up count as silent. */
 const LATE_MS = 2 * REPORT_EVERY_MS
@@ -65,6 +66,7 @@ export function strengthSteps(state: State): readonly string[] {
     successors > 0 && `${serveCommand(running)}  # on ${plural(successors, 'new machine')}`,
     'shardctl machine list  # until it shows every machine that runs',
     isPaused && 'shardctl repair resume  # repair is paused',
+    isPaused && hasFewShardmasters(state) && 'shardctl group grow 0  # to three shardmasters',
     ...names.map(name => `shardctl machine decommission ${name}  # also locks it out`),
     'shardctl health  # until it is good',
   ].filter(step => step !== false)
@@ -81,6 +83,12 @@ function isRunning(machine: MachineView, { views }: State): boolean {
   if (machine.last !== null && machine.silentMs < LATE_MS) return true
   const urls = machine.replicas.map(entry => urlAt(machine, portIndexOf(entry)))
   return views.some(({ url, status }) => status !== null && urls.includes(url))
+}
+
+/** `refound` starts fewer than before if too few machines are left. */
+function hasFewShardmasters({ groups }: State): boolean {
+  const sizeOf = (places: readonly string[] = []): number => places.filter(Boolean).length
+  return isSmall(sizeOf(groups[0])) && Object.values(groups).some(one => sizeOf(one) >= GROUP_SIZE)
 }
 
 /** The machines of the first --join may all be lost, so it names some that run. */

@@ -90,6 +90,15 @@ const STATES = {
     advice: /blocked.* free some space, or add a machine with shardglass serve/,
     end: fleet => fleet.add('e'),
   },
+  'growth without room': {
+    enter: () => {
+      const fleet = Object.assign(new ModelFleet('a b c', 'a b c', 'a'), { growth: { 1: true } })
+      fleet.machine('c').freeBytes = 0
+      return fleet
+    },
+    advice: /blocked.* free some space, or add a machine with shardglass serve/,
+    end: fleet => fleet.add('d'),
+  },
   'a service without a machine': {
     enter: () => {
       const fleet = new ModelFleet('d a b c', 'a b c').run(5).kill('d')

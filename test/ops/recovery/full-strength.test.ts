@@ -26,7 +26,8 @@ function stepsOf(fleet: ModelFleet): string {
     .filter(({ isUp }) => isUp)
     .flatMap(one => one.replicas.map(({ gid }) => ({ url: urlAt(one, gid), status: {} })))
   const machines = fleet.view().machines.filter(({ state }) => state !== 'retired')
-  return strengthSteps({ machines, views, isPaused: fleet.pausedBy !== null }).join('\n')
+  const groups = fleet.config.addresses
+  return strengthSteps({ groups, machines, views, isPaused: fleet.pausedBy !== null }).join('\n')
 }
 
 function addMachine(fleet: ModelFleet): void {
@@ -43,6 +44,7 @@ function follow(fleet: ModelFleet, output: string): void {
       for (let left = times; left > 0; left--) addMachine(fleet)
     } else if (name !== undefined) fleet.decommission(name)
     else if (command === 'shardctl repair resume') fleet.pausedBy = null
+    else if (command === 'shardctl group grow 0') fleet.growth[0] = true
     else assert.match(command, /^shardctl (machine list|health)$/)
     fleet.run(1)
   }
@@ -55,12 +57,13 @@ function rescue(fleet: ModelFleet, gid: number): string {
     fleet.recover(gid)
     return gid === 0 ? 'recover the shardmasters' : 'recover a group'
   }
-  // Both commands refuse, and ask for machines, while too few run.
-  while (fleet.machines.filter(({ isUp }) => isUp).length < voters.length) addMachine(fleet)
   if (gid !== 0) {
+    // The command refuses, and asks for machines, while too few run.
+    while (fleet.machines.filter(({ isUp }) => isUp).length < voters.length) addMachine(fleet)
     fleet.beginEmpty(gid, planRefounding(fleet.run(1).inputs(), gid).seats)
     return 'begin empty'
   }
+  // Under `serve` no machine can be added without shardmasters, so there may be fewer.
   const founders = fleet.machines.filter(({ isUp }) => isUp).slice(0, voters.length)
   const seats = founders.map(({ id }) => id)
   fleet.beginEmpty(0, seats)
