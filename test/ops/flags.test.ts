@@ -31,6 +31,7 @@ const TABLES = {
   SHARDMASTER_FLAGS,
 }
 const ADDING_UP = [
+  '--keep <list>',
   '--machines <list>',
   '--extend <gids>',
   '--keep-tokens <list>',
