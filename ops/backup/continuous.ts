@@ -12,11 +12,13 @@ import { isCode, isSystemError } from '../../server/credentials/secrets.ts'
 import { Capture, type CaptureOptions, type TakenCut } from './capture/capture.ts'
 import { CaptureError, ClusterReplaced, type Port } from './capture/port.ts'
 import { ChainWriter, chainsIn } from './folder.ts'
+import type { SavedJob } from './frames.ts'
 import { Housekeeping, type HousekeepingOptions, pauseMsAfter } from './housekeeping.ts'
 import { inspectChains } from './inspection.ts'
 import { clusterText, isStill } from './origin.ts'
 import type { Origin } from './records.ts'
 import { BucketError } from './s3/bucket-error.ts'
+import { type Settings, storedKeep } from './settings.ts'
 import type { Retry } from './sink.ts'
 import { Contents, type Description, type FinishedFile, type SourceCluster } from './source.ts'
 import { BackupVolume } from './storage/backup-volume.ts'
@@ -39,8 +41,11 @@ const LAST_TOKENS_MS = 2_000
 const AHEAD_MS = 60_000
 
 export type ContinuousOptions = Omit<CaptureOptions, 'port' | 'write' | 'config'> &
-  HousekeepingOptions & {
+  HousekeepingOptions &
+  Settings & {
     readonly cluster: SourceCluster
+    /** The jobs with a deadline, among them this one. Never rejects. */
+    readonly savedJobs: (signal: AbortSignal) => Promise<readonly SavedJob[]>
     readonly cutEveryMs: number
     readonly fullEveryMs: number
     /** When aborted, the backup makes one more cut and then ends. */
@@ -222,7 +227,8 @@ class Chains {
 
   private async writeChain(run: Run): Promise<void> {
     const { origin, config, port, signal, contents } = run
-    const { folder, recipients, fullEveryMs, finishing, onScan, onFile } = this.options
+    const { folder, recipients, keepMs, savedJobs, fullEveryMs, finishing, onScan, onFile } =
+      this.options
     contents.addTokens(this.lastCutOf(origin)?.tokens ?? NO_TOKENS)
     const retry = this.retrier(run)
     // Each cut is dated after those before it, whatever the clocks do, or a restore would prefer an
@@ -232,7 +238,9 @@ class Chains {
     )
     signal.throwIfAborted()
     let floor = Math.max(inFolder ?? 0, this.lastCutOf(origin)?.at ?? 0)
-    const chain = new ChainWriter(folder, origin, { recipients, at: port.wallMs(), retry })
+    const details = { recipients, keepMs: storedKeep(keepMs), jobs: await savedJobs(signal) }
+    signal.throwIfAborted()
+    const chain = new ChainWriter(folder, origin, { ...details, at: port.wallMs(), retry })
     const successorAt = port.now() + fullEveryMs
     let file = await chain.next()
     await this.volume?.remember(chain.path)

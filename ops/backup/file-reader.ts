@@ -4,6 +4,7 @@
 import { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
+import { anyList, anyText } from '../../server/base/lenient-schema.ts'
 import { MESSAGE_TEXT_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import {
   integer,
@@ -78,6 +79,9 @@ const HEADER = object<Header>({
   partitioner: oneOf('hash', 'first-byte'),
   identity: optional(identitySchema),
   restoredFrom: optional(text(MESSAGE_TEXT_MAX)),
+  keepMs: optional(nullable(uint)),
+  recipients: optional(anyList(anyText)),
+  jobs: optional(anyList(object({ name: anyText, alertAfterMs: uint }))),
 })
 const shardTime = integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
 const CUT = object<Cut>({

@@ -23,6 +23,8 @@ import { storageOf } from './storage/location.ts'
 const BLOCK_BYTES = 256 * 1024
 /** The room that a block has for its last record, before its buffer must grow. */
 const SPARE_BYTES = 32 * 1024
+/** Longer keys, over 25 post-quantum ones, are not recorded: readers limit an age header's size. */
+const RECIPIENTS_BYTES_MAX = 48 * 1024
 
 export type Written = {
   readonly bytes: number
@@ -32,11 +34,15 @@ export type Written = {
   readonly checksum: string
 }
 
-export type Writing = {
+/** What the header records of the job that writes the file. */
+export type JobDetails = Pick<Header, 'keepMs' | 'jobs'> & {
+  /** Public age keys. With none, the file is not encrypted. */
+  readonly recipients?: readonly string[] | undefined
+}
+
+export type Writing = JobDetails & {
   /** The checksum of the file that this one continues. */
   readonly previous?: string | null
-  /** Public age keys. With none, the file is not encrypted. */
-  readonly recipients?: readonly string[]
   /** Aborts the wait for a pipe that nobody reads. */
   readonly signal?: AbortSignal
 }
@@ -61,11 +67,19 @@ export class BackupWriter {
   /** Settles when all frames so far are written. After a failure no further frame is written. */
   private written: Promise<void> = Promise.resolve()
 
-  constructor(sink: Sink, origin: Origin, { previous = null, recipients = [] }: Writing = {}) {
-    const header: Header = { id: randomUUID(), previous, ...origin }
+  constructor(sink: Sink, origin: Origin, writing: Writing = {}) {
+    const { previous = null, recipients, keepMs, jobs = [] } = writing
+    const header: Header = {
+      id: randomUUID(),
+      previous,
+      ...origin,
+      ...(keepMs !== undefined && { keepMs }),
+      ...(recipients && recipients.join().length <= RECIPIENTS_BYTES_MAX && { recipients }),
+      ...(jobs.length > 0 && { jobs }),
+    }
     this.sink = sink
     this.header = header
-    this.encryption = recipients.length === 0 ? null : new Encryption(sink, header, recipients)
+    this.encryption = recipients?.length ? new Encryption(sink, header, recipients) : null
   }
 
   static async toFile(path: string, origin: Origin, writing: Writing = {}): Promise<BackupWriter> {

@@ -3,7 +3,7 @@
 // copies files can carry the folder.
 
 import { randomBytes } from 'node:crypto'
-import { BackupWriter } from './file-writer.ts'
+import { BackupWriter, type JobDetails } from './file-writer.ts'
 import type { Cut, Origin } from './records.ts'
 import { NO_RETRY, type Retry } from './sink.ts'
 import { cutNamed, stampOf } from './storage/chain-names.ts'
@@ -23,9 +23,7 @@ export type Chain = { readonly path: string; readonly files: readonly ChainFile[
 
 const CHAIN_NAME = /^\d{8}T\d{6}\.\d{3}Z-[\da-f]{8}$/
 
-type ChainOptions = {
-  /** Public age keys to encrypt to. */
-  readonly recipients?: readonly string[] | undefined
+type ChainOptions = JobDetails & {
   /** The time in the directory's name, which is only informative. */
   readonly at?: number
   readonly retry?: Retry
@@ -35,14 +33,14 @@ export class ChainWriter {
   readonly path: string
   private readonly files: OpenChain
   private readonly origin: Origin
-  private readonly recipients: readonly string[]
+  private readonly details: JobDetails
   private sequence = 0
   private previous: string | null = null
   private fullPath: string | null = null
 
   constructor(folder: string, origin: Origin, options: ChainOptions = {}) {
-    const { recipients = [], at = Date.now(), retry = NO_RETRY } = options
-    this.recipients = recipients
+    const { at = Date.now(), retry = NO_RETRY, ...details } = options
+    this.details = details
     this.origin = origin
     this.path = storageOf(folder).join(folder, `${stampOf(at)}-${randomBytes(4).toString('hex')}`)
     this.files = storageOf(folder).openChain(this.path, retry)
@@ -62,8 +60,8 @@ export class ChainWriter {
       this.sequence += 1
       this.previous = checksum
     }
-    const { previous, recipients } = this
-    return new BackupWriter({ ...file, commit }, this.origin, { previous, recipients })
+    const { previous, details } = this
+    return new BackupWriter({ ...file, commit }, this.origin, { ...details, previous })
   }
 
   /** Call it after the last file is finished or aborted. Never rejects. */

@@ -26,11 +26,20 @@ export const CHECKSUM_BYTES = 32
  */
 export const PAYLOAD_BYTES_MAX = 32 * 1024 * 1024
 
+/** A job that the cluster expects a backup from, at least every `alertAfterMs`. */
+export type SavedJob = { readonly name: string; readonly alertAfterMs: number }
+
 export type Header = Origin & {
   /** A random id, so that no two files have the same checksums. */
   readonly id: string
   /** The last checksum of the file that this one continues, in hex; null in a full backup. */
   readonly previous: string | null
+  /** A chain's `--keep` (settings.ts). 0: forever; null: none was chosen. Missing before 0.7.0. */
+  readonly keepMs?: number | null
+  /** The public age keys; empty for `--no-encrypt`. Missing before 0.7.0, or if none were chosen. */
+  readonly recipients?: readonly string[]
+  /** The jobs with a deadline when the full backup began. Missing if there were none. */
+  readonly jobs?: readonly SavedJob[]
 }
 
 /** A backup that cannot be used, with the cause. */

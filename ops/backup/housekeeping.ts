@@ -5,9 +5,10 @@
 import { isCode } from '../../server/credentials/secrets.ts'
 import type { Port } from './capture/port.ts'
 import { chainsIn } from './folder.ts'
-import { isEncrypted, type KnownChain } from './inspection.ts'
+import { inspectChains, type KnownChain } from './inspection.ts'
 import { isBeingWritten, pruneFolder, removeAbandonedFiles } from './pruning.ts'
 import type { Origin } from './records.ts'
+import { DEFAULT_KEEP_MS, keepMsOf, type Settings } from './settings.ts'
 import { storageOf } from './storage/location.ts'
 import type { Storage } from './storage/storage.ts'
 
@@ -15,12 +16,8 @@ import type { Storage } from './storage/storage.ts'
 const AGAIN_MS_MIN = 60_000
 const AGAIN_MS_MAX = 86_400_000
 
-export type HousekeepingOptions = {
+export type HousekeepingOptions = Pick<Settings, 'keepMs'> & {
   readonly folder: string
-  /** Public age keys to encrypt to. */
-  readonly recipients?: readonly string[]
-  /** Infinite to delete no chain. */
-  readonly keepMs: number
   /** Ends the backup at once. */
   readonly signal: AbortSignal
   readonly onWarning: (text: string) => void
@@ -39,6 +36,8 @@ export class Housekeeping {
   private readonly damaged = new Set<string>()
   /** The consequences of the tasks whose last attempt has failed. */
   private readonly failing = new Set<string>()
+  /** Chain → its number of files when this process started. */
+  private readonly filesAtStart = new Map<string, number>()
   private pruneAt = 0
   private pruneFailures = 0
   private pruning: Promise<void> | null = null
@@ -103,32 +102,55 @@ export class Housekeeping {
 
   /** A second writer causes only a warning: after a reboot, its pid may be another process's. */
   private async inspectChains(): Promise<void> {
-    const { folder, recipients, onWarning } = this.options
+    const { folder, keepMs, onWarning } = this.options
     const chains = await chainsIn(folder)
-    const newest = chains.flatMap(({ files }) => files.slice(-1)).at(-1)
-    if (!recipients?.length && newest !== undefined && (await isEncrypted(newest.path)))
-      onWarning(`the earlier backups in ${folder} are encrypted, and the new ones are not`)
+    for (const { path, files } of chains) this.filesAtStart.set(path, files.length)
     for (const chain of chains) {
-      if (!(await isBeingWritten(chain))) continue
-      onWarning(
-        `another process may be writing ${chain.path}: give each --follow its own folder, or the shortest --keep applies`,
-      )
+      if (await isBeingWritten(chain))
+        onWarning(`another process may be writing ${chain.path}: the longer --keep applies`)
     }
+    if (keepMs !== undefined) return
+    if ((await inspectChains(chains)).some(({ origin }) => origin && origin.keepMs === undefined))
+      onWarning(`the chains of earlier releases stay in ${folder} until you give --keep`)
+  }
+
+  /**
+   * The longest `--keep` of the jobs that share the folder. A job that has written since this one
+   * started still counts when it is gone, since it may only be restarting.
+   */
+  private async longestKeepMs(chains: readonly KnownChain[]): Promise<number> {
+    let longest = this.options.keepMs ?? DEFAULT_KEEP_MS
+    for (const chain of chains) {
+      const keepMs = keepMsOf(chain.origin) ?? DEFAULT_KEEP_MS
+      if (keepMs <= longest) continue
+      const hasGrown = chain.files.length > (this.filesAtStart.get(chain.path) ?? 0)
+      if (hasGrown || (await isBeingWritten(chain))) longest = keepMs
+    }
+    return longest
   }
 
   private async deleteOutdated(origin: Origin, port: Port): Promise<void> {
     const { folder, keepMs, onChainDeleted: onDeleted, onWarning } = this.options
     const { storage, damaged } = this
-    if (!Number.isFinite(keepMs) || !(await storage.isFolder(folder))) return
-    // A chain must be outdated by the clocks of the cluster, this machine and the storage: any of
-    // them may be ahead.
-    const keepFromMs = Math.min(port.wallMs(), Date.now(), storage.now()) - keepMs
+    if (keepMs === Number.POSITIVE_INFINITY || !(await storage.isFolder(folder))) return
     const onDamaged = ({ path }: KnownChain, { message }: Error): void => {
       damaged.add(path)
       onWarning(`${message}; older chains stay until a later one can replace them`)
     }
     try {
-      await pruneFolder(folder, { origin, keepFromMs, onDeleted, onDamaged, damaged })
+      const chains = await inspectChains(await chainsIn(folder))
+      // A chain must be outdated by the clocks of the cluster, this machine and the storage: any of
+      // them may be ahead.
+      const nowMs = Math.min(port.wallMs(), Date.now(), storage.now())
+      await pruneFolder(folder, {
+        origin,
+        chains,
+        keepFromMs: nowMs - (await this.longestKeepMs(chains)),
+        sparesUnrecorded: keepMs === undefined,
+        onDeleted,
+        onDamaged,
+        damaged,
+      })
     } catch (error) {
       if (!isCode(error, 'ENOENT') || !(error instanceof Error)) throw error
       // Another program is deleting files in the folder, and needs no operator.

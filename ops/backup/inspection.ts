@@ -78,7 +78,7 @@ export async function hasKeys({ files }: Chain): Promise<boolean | null> {
 
 /** What `read` gives for the first file that is neither damaged nor deleted; null if none is. */
 export async function firstReadable<T>(
-  files: Chain['files'],
+  files: readonly { readonly path: string }[],
   read: (path: string) => Promise<T>,
 ): Promise<T | null> {
   for (const { path } of files) {

@@ -17,6 +17,10 @@ export type Pruning = {
   readonly origin: Origin
   /** Every moment from this time on must stay restorable; ms since 1970. */
   readonly keepFromMs: number
+  /** The folder's chains, if the caller has just inspected them. */
+  readonly chains?: readonly KnownChain[]
+  /** Spares the chains of releases before 0.7.0, whose `--keep` is unknown. */
+  readonly sparesUnrecorded?: boolean
   readonly onDeleted?: (chain: KnownChain) => void
   /** Called if the chain that would replace the outdated ones is damaged, so they are kept. */
   readonly onDamaged?: (chain: KnownChain, error: BackupError) => void
@@ -32,8 +36,8 @@ const ABANDONED_MS = 3_600_000
  * A chain that cannot be removed does not keep the others: its error is thrown at the end.
  */
 export async function pruneFolder(folder: string, pruning: Pruning): Promise<number> {
-  const { origin: own, keepFromMs, onDeleted } = pruning
-  const chains = (await inspectChains(await chainsIn(folder))).filter(
+  const { origin: own, keepFromMs, sparesUnrecorded, onDeleted } = pruning
+  const chains = (pruning.chains ?? (await inspectChains(await chainsIn(folder)))).filter(
     ({ origin, at }) => origin !== null && isBackupOf({ origin, at }, own),
   )
   const oldestNeeded = chains.findLast(
@@ -43,6 +47,7 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   const outdated = chains
     .slice(0, chains.indexOf(oldestNeeded))
     .filter(({ files }) => files.every(({ at }) => at <= keepFromMs))
+    .filter(({ origin }) => !sparesUnrecorded || origin?.keepMs !== undefined)
   if (outdated.length === 0 || !(await isRestorable(oldestNeeded, pruning))) return 0
   const isCovered = (await hasKeys(oldestNeeded)) === true
   let count = 0

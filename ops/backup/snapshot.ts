@@ -5,7 +5,7 @@ import { isRow } from '../../server/base/keyspace-rows.ts'
 import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
 import { type Reading, readBackup } from './file-reader.ts'
 import { type Chain, chainAt, chainsIn } from './folder.ts'
-import { BackupError, type Header } from './frames.ts'
+import { BackupError, type Header, type SavedJob } from './frames.ts'
 import { cutOf, firstReadable, hasKeys, inspectChains, type KnownChain } from './inspection.ts'
 import { chooseCluster, type Wanted } from './lineage.ts'
 import { type Cut, isKeyRecord, type KeyRecord, type Origin } from './records.ts'
@@ -41,6 +41,8 @@ export type Snapshot = {
   readonly hasKeyspaces: boolean
   /** If the wanted time lies between two chains: the time of the later one's first cut. */
   readonly resumedAt?: number | undefined
+  /** The backup jobs that had a deadline. */
+  readonly jobs: readonly SavedJob[]
   /** The tokens as of the cut. */
   readonly tokens: TokenList
   /** Reads the tokens of the folder's newest cut, if that is later than this one. */
@@ -184,6 +186,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   let hasUnreadPuts = false
   let keyRecords: number | null = 0
   let tokens = NO_TOKENS
+  let jobs: readonly SavedJob[] = []
   let origin: Origin | null = null
   let last: { readonly id: string; readonly cut: Cut } | null = null
   try {
@@ -197,6 +200,7 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
         if (part.type === 'header') {
           origin = originOf(file, part.header, last?.id ?? null)
           index.ids.push(part.header.id)
+          jobs = part.header.jobs ?? []
         } else if (part.type === 'cut') {
           last = { id: part.checksum, cut: asNamed(file, part.cut) }
           if (filledShards.size > 0) filledAt = part.cut.at
@@ -226,14 +230,21 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   const isEmpty = filledShards.size === 0 && !hasUnreadPuts
   const contents = { keyRecords, isEmpty, hasKeyspaces: shardsWithRows.size > 0, tokens }
   return {
-    snapshot: { ...last, ...totals, ...contents, origin, laterTokens, writes },
+    snapshot: { ...last, ...totals, ...contents, origin, jobs, laterTokens, writes },
     filledAt,
   }
 }
 
 function originOf({ name }: BackupFile, header: Header, previous: string | null): Origin {
-  const { id: _id, previous: _previous, ...origin } = header
-  if (header.previous === previous) return origin
+  const {
+    id: _id,
+    previous: follows,
+    keepMs: _ms,
+    recipients: _keys,
+    jobs: _jobs,
+    ...origin
+  } = header
+  if (follows === previous) return origin
   const cause =
     previous === null
       ? `${name} holds only changes: it needs its folder, with the full backup 00000000-….backup`

@@ -87,6 +87,13 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: TOKENS, test: 'the last admin' },
   },
   {
+    name: 'plain-backup-follows-encrypted',
+    file: 'ops/backup/settings.ts',
+    find: '!isPlainSince && (await isEncrypted(path))',
+    replace: 'false',
+    by: { file: 'test/ops/backup/guards.test.ts', test: 'nothing from encrypted backups' },
+  },
+  {
     name: 'restore-revives-token',
     file: 'ops/backup/lineage.ts',
     find: '[chosen, ...successors]',

@@ -28,6 +28,14 @@ export async function recipientsOf(values: readonly string[]): Promise<readonly 
   throw new RangeError(`--encrypt-to takes at most ${RECIPIENTS_MAX} keys`)
 }
 
+/** Checks the keys that the backup at `path` names. Throws a RangeError. */
+export function checkedRecipients(
+  keys: readonly string[],
+  path: string,
+): Promise<readonly string[]> {
+  return Promise.all(keys.map(text => checkedRecipient({ text, where: `a key in ${path}` })))
+}
+
 /** Each key opens a backup alone, so one classic key undoes the protection of post-quantum ones. */
 export function mixedKeysWarning(recipients: readonly string[]): string | null {
   const classic = recipients.filter(key => !POST_QUANTUM_KEY.test(key))

@@ -11,9 +11,11 @@ import { PAGES_MAX } from '../../backup/capture/page-reader.ts'
 import { CaptureError } from '../../backup/capture/port.ts'
 import { ClusterClock } from '../../backup/cluster-clock.ts'
 import { mixedKeysWarning, recipientsOf } from '../../backup/encryption/keys.ts'
+import { BackupError } from '../../backup/frames.ts'
 import { rateOf } from '../../backup/rate-limit.ts'
 import { addressOf, isBucketUrl } from '../../backup/s3/address.ts'
 import { BucketError } from '../../backup/s3/bucket-error.ts'
+import type { Settings } from '../../backup/settings.ts'
 import { givenLocation } from '../../backup/storage/location.ts'
 import { plural } from '../../views/format.ts'
 import { refuseRemote } from '../local-path.ts'
@@ -30,6 +32,8 @@ export type BackupFlags = JobFlags & {
   readonly rate?: string
   readonly allowLost?: boolean
   readonly encryptTo?: readonly string[]
+  /** False with `--no-encrypt`. */
+  readonly encrypt?: boolean
   readonly every?: string
   readonly fullEvery?: string
   readonly keep?: string
@@ -57,8 +61,8 @@ export async function backup(
   const scanBytesPerSecond =
     flags.rate === undefined ? Number.POSITIVE_INFINITY : rateOf(flags.rate)
   const reporter = new BackupReporter(session, flags)
-  const recipients = await recipientsOf(flags.encryptTo ?? [])
-  const keysWarning = mixedKeysWarning(recipients)
+  const recipients = await givenRecipients(flags)
+  const keysWarning = mixedKeysWarning(recipients ?? [])
   if (keysWarning !== null) sayWarning(session, keysWarning)
   const { shardmasters, token, timeoutMs } = session
   const connections = new Connections({ perNode: PAGES_MAX })
@@ -76,6 +80,7 @@ export async function backup(
     ...interruptions(),
     source: {
       cluster,
+      savedJobs: signal => reporter.savedJobs(signal),
       recipients,
       scanBytesPerSecond,
       allowsLost: flags.allowLost === true,
@@ -99,7 +104,8 @@ export async function backup(
   } catch (error) {
     progress.clear()
     if (typeof target !== 'string' || !job.interrupted.aborted) {
-      if (error instanceof BucketError) return refuseBackup(error, session)
+      if (error instanceof BucketError || error instanceof BackupError)
+        return refuseBackup(error, session)
       if (isOutOfRoom(error) && error instanceof Error && target !== '-') {
         const path = typeof target === 'string' ? target : target.folder
         error.message = `cannot write ${path} on this machine: ${error.message}`
@@ -128,6 +134,13 @@ function interruptions(): Pick<BackupJob, 'interrupted' | 'interruptedAgain'> {
   }
   for (const name of SIGNALS) invocation().signals.on(name, onSignal)
   return { interrupted: first.signal, interruptedAgain: second.signal }
+}
+
+async function givenRecipients(flags: BackupFlags): Promise<Settings['recipients']> {
+  const { encryptTo, encrypt = true } = flags
+  if (encryptTo === undefined) return encrypt ? undefined : []
+  if (!encrypt) throw new UsageError('--encrypt-to and --no-encrypt exclude each other')
+  return recipientsOf(encryptTo)
 }
 
 function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlags): string {
@@ -180,7 +193,7 @@ function differsByOneLetter(word: string, name: string): boolean {
 }
 
 function folderOf(file: string | undefined, flags: BackupFlags): Folder {
-  const { follow: folder = '', every = '5s', fullEvery = '24h', keep = '7d' } = flags
+  const { follow: folder = '', every = '5s', fullEvery = '24h', keep } = flags
   if (file !== undefined) throw new UsageError('give either a file or --follow DIR')
   if (folder === '' || folder.startsWith('-') || isDirectory(givenPath(folder)) === false) {
     throw new UsageError(`--follow needs a directory, not "${folder}"`)
@@ -190,8 +203,12 @@ function folderOf(file: string | undefined, flags: BackupFlags): Folder {
     folder: givenLocation(folder),
     cutEveryMs: msOf(every, '--every'),
     fullEveryMs: msOf(fullEvery, '--full-every'),
-    keepMs: keep === 'forever' ? Number.POSITIVE_INFINITY : msOf(keep, '--keep', ', or be forever'),
+    keepMs: keep === undefined ? undefined : keepMsIn(keep),
   }
+}
+
+function keepMsIn(text: string): number {
+  return text === 'forever' ? Number.POSITIVE_INFINITY : msOf(text, '--keep', ', or be forever')
 }
 
 /** Whether the path is a directory; undefined if it does not exist. */

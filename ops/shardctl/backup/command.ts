@@ -16,9 +16,10 @@ export function addBackupCommand(program: Command, run: Run): Command {
     .option('--allow-lost', 'back up shards that a recovery has lost as empty')
     .option(
       '--encrypt-to <key>',
-      'encrypt to an age public key, or to those in a file; may be repeated',
+      'encrypt to an age public key, or to those in a file; may be repeated (default: the keys of the last backup there)',
       (key, earlier: string[] = []) => [...earlier, key],
     )
+    .option('--no-encrypt', 'write a plain backup where the last one is encrypted')
     .option(
       '--follow <dir>',
       'back up continuously into a folder or s3://BUCKET/FOLDER, until stopped',
@@ -27,7 +28,7 @@ export function addBackupCommand(program: Command, run: Run): Command {
     .option('--full-every <duration>', 'with --follow: time between full backups (default: 24h)')
     .option(
       '--keep <duration>',
-      'with --follow: how far back restores can go, or forever (default: 7d)',
+      'with --follow: how far back restores can go, or forever (default: as before in that folder, or 7d)',
     )
     .option('--no-record', 'do not tell the cluster; run backup record after the upload')
     .action(

@@ -10,6 +10,7 @@ import { clusterText, isStill } from '../../backup/origin.ts'
 import type { Origin } from '../../backup/records.ts'
 import { isOtherFile, keepIfIrreplaceable } from '../../backup/replacement.ts'
 import { BucketError, isUploadLost } from '../../backup/s3/bucket-error.ts'
+import { notPlain, recipientsOfFile } from '../../backup/settings.ts'
 import { Contents } from '../../backup/source.ts'
 import { storageOf } from '../../backup/storage/location.ts'
 import { plural } from '../../views/format.ts'
@@ -36,10 +37,11 @@ async function writeFile(job: BackupJob, path: string): Promise<number> {
   const { session, source, interrupted: signal } = job
   const isPiped = path === '-'
   if (!isPiped) await checkDestination(job, path)
+  const recipients = source.recipients ?? (isPiped ? undefined : await recipientsOfFile(path))
   const { origin, config } = await source.cluster.describe(signal)
   const contents = new Contents()
   contents.addTokens(await source.cluster.tokens(origin, signal))
-  const writing = { ...source, signal }
+  const writing = { recipients, jobs: await source.savedJobs(signal), signal }
   const file = isPiped
     ? BackupWriter.toStream(invocation().stdout, origin, writing)
     : await BackupWriter.toFile(path, origin, writing)
@@ -55,12 +57,12 @@ async function writeFile(job: BackupJob, path: string): Promise<number> {
   try {
     const cut = await capture.cut()
     await recheckCluster(job, origin, contents)
+    if (!isPiped && recipients === undefined && (await isEncrypted(path)))
+      throw notPlain(path, 'since another job has just written it')
     const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, puts: contents.puts })
     if (kept !== null)
       source.onWarning(`the earlier ${path} ${kept.reason}: it is kept as ${kept.path}`)
-    const keys = source.recipients?.length ?? 0
-    if (!isPiped && kept === null && keys === 0 && (await isEncrypted(path)))
-      source.onWarning(`the earlier ${path} was encrypted, and this backup is not`)
+    const keys = recipients?.length ?? 0
     const finished = { origin, cut, written: await contents.finish(file, cut), isFull: true }
     job.onFinished(async () => extentOfFile(finished))
     const result = {

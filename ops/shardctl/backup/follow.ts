@@ -3,6 +3,7 @@
 import { exitCodeOfSignal } from '../../../server/process/invocation.ts'
 import { backUpContinuously, type ContinuousOptions } from '../../backup/continuous.ts'
 import { FolderExtent } from '../../backup/extent.ts'
+import { DEFAULT_KEEP_MS, settingsForFolder } from '../../backup/settings.ts'
 import { isoOf } from '../../backup/snapshot.ts'
 import { storageOf } from '../../backup/storage/location.ts'
 import { durationText, plural } from '../../views/format.ts'
@@ -27,17 +28,24 @@ export async function toFolder(job: BackupJob, folder: Folder): Promise<number> 
     signal,
     onWarning: source.onWarning,
   })
-  const { keepMs } = folder
+  const given = { keepMs: folder.keepMs, recipients: source.recipients }
+  const settings = await settingsForFolder(folder.folder, given)
+  const { keepMs = DEFAULT_KEEP_MS, recipients = [] } = settings
   const retention = Number.isFinite(keepMs)
     ? `restores can go back ${durationText(1000 * keepMs)}: older chains of this cluster are deleted from ${folder.folder}`
     : `no chain is deleted from ${folder.folder}`
   note({ type: 'retention', keepMs }, retention)
+  if (given.recipients === undefined && recipients.length > 0) {
+    const keys = plural(recipients.length, 'key')
+    note({ type: 'encryption', recipients }, `encrypting to the ${keys} of the earlier backups`)
+  }
   const extent = new FolderExtent(folder.folder)
   let obstacle: string | null = null
   let lastAt: string | null = null
   const hasFinalCut = await backUpContinuously({
     ...source,
     ...folder,
+    ...settings,
     finishing: interrupted,
     signal,
     onFile(finished, isHousekeepingFailing) {

@@ -15,6 +15,7 @@ export type BackupJob = {
   readonly source: Pick<
     ContinuousOptions,
     | 'cluster'
+    | 'savedJobs'
     | 'recipients'
     | 'scanBytesPerSecond'
     | 'allowsLost'

@@ -4,14 +4,20 @@
 import { isoOf } from '../../backup/snapshot.ts'
 import { AdminCalls } from '../../restore/admin-calls.ts'
 import { retireJob } from '../../restore/job-retirement.ts'
-import { columns, nodeViews } from '../../views/cluster-view.ts'
+import { columns } from '../../views/cluster-view.ts'
 import { bytesText, durationText } from '../../views/format.ts'
-import { lastBackupOf } from '../../views/last-backup.ts'
 import { CODE, type Session, show } from '../session.ts'
-import { type JobFlags, jobName, jobOf, recordBackup } from './report.ts'
+import {
+  type JobFlags,
+  jobName,
+  jobOf,
+  recordBackup,
+  recordedJobs,
+  withEarlierDeadline,
+} from './report.ts'
 
 export async function record(session: Session, flags: JobFlags): Promise<number> {
-  const job = jobOf(flags)
+  const job = withEarlierDeadline(jobOf(flags), flags, await recordedJobs(session))
   const calls = new AdminCalls(session)
   const isNamed = await recordBackup(session, calls, job).finally(() => calls.close())
   const alertAfterMs = isNamed ? job.alertAfterMs : job.unnamedAfterMs
@@ -34,11 +40,9 @@ export async function retire(session: Session, name: string): Promise<number> {
 }
 
 export async function list(session: Session): Promise<number> {
-  const { 0: urls = [] } = await session.shardmasters.members()
-  const views = await nodeViews(urls.filter(Boolean), session.token)
-  if (views.every(({ status }) => status === null)) throw new Error('no shardmaster responds')
+  const recorded = await recordedJobs(session)
   const nowMs = Date.now()
-  const jobs = (lastBackupOf(views)?.jobs ?? []).map(
+  const jobs = recorded.map(
     ({ name, at, alertAfterMs, extent, isHousekeepingFailing = false }) => ({
       name,
       at: isoOf(at),

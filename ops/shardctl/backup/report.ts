@@ -6,10 +6,14 @@ import { ShardglassError } from '../../../server/client/clerk.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import {
   type BackupExtent,
+  type BackupJob,
   JOB_NAME,
   JOB_NAME_RULE,
 } from '../../../server/shardmaster/last-backup.ts'
+import type { SavedJob } from '../../backup/frames.ts'
 import { AdminCalls, jsonPost } from '../../restore/admin-calls.ts'
+import { nodeViews } from '../../views/cluster-view.ts'
+import { lastBackupOf } from '../../views/last-backup.ts'
 import { type Session, sayFailure, UsageError } from '../session.ts'
 
 export type JobFlags = {
@@ -43,7 +47,9 @@ export type MeasureExtent = () => Promise<BackupExtent | null>
 
 export class BackupReporter {
   private readonly session: Session
-  private readonly job: Job | null
+  private readonly flags: JobFlags
+  private job: Job | null
+  private recorded: readonly BackupJob[] = []
   private readonly calls: AdminCalls
   private pending: Promise<void> | null = null
   /** A backup that finished while a report was in flight. */
@@ -58,8 +64,23 @@ export class BackupReporter {
       )
     }
     this.session = session
+    this.flags = flags
     this.job = flags.record === false ? null : jobOf(flags)
     this.calls = new AdminCalls(session)
+  }
+
+  /**
+   * The deadlines that a restore brings back, with this job's. Call it before a backup. If no
+   * shardmaster responds, they are the last ones known.
+   */
+  async savedJobs(signal: AbortSignal): Promise<readonly SavedJob[]> {
+    this.recorded = await recordedJobs(this.session, signal).catch(() => this.recorded)
+    this.job &&= withEarlierDeadline(this.job, this.flags, this.recorded)
+    const deadlines = new Map(this.recorded.map(({ name, alertAfterMs }) => [name, alertAfterMs]))
+    if (this.job !== null) deadlines.set(this.job.job, this.job.alertAfterMs)
+    return [...deadlines]
+      .map(([name, alertAfterMs]) => ({ name, alertAfterMs }))
+      .filter(({ alertAfterMs }) => alertAfterMs > 0)
   }
 
   report(measure: MeasureExtent, isHousekeepingFailing: boolean): void {
@@ -109,10 +130,33 @@ export function jobOf(flags: JobFlags, isAtTerminal = invocation().stdin.isTTY =
   return { job: jobName(job), alertAfterMs: hasDeadline ? unnamedAfterMs : 0, unnamedAfterMs }
 }
 
-/** The default deadline. With `--follow`, it allows two missed cuts, however far apart they are. */
-function defaultDeadlineMs({ follow, every = '0s' }: JobFlags): number {
-  if (follow === undefined) return SCHEDULED_DEADLINE_MS
-  return Math.max(FOLLOW_DEADLINE_MS, 3 * Math.round((durationOf(every) ?? 0) / 1000))
+/** Only `--alert-after` makes a job's deadline later, or `--every` if the job could not meet it. */
+export function withEarlierDeadline(job: Job, flags: JobFlags, recorded: readonly SavedJob[]): Job {
+  const earlierMs = recorded.find(({ name }) => name === job.job)?.alertAfterMs ?? 0
+  if (flags.alertAfter !== undefined || earlierMs === 0) return job
+  const keptMs = Math.max(earlierMs, threeCutsMs(flags))
+  return job.alertAfterMs > 0 && job.alertAfterMs < keptMs ? job : { ...job, alertAfterMs: keptMs }
+}
+
+function defaultDeadlineMs(flags: JobFlags): number {
+  if (flags.follow === undefined) return SCHEDULED_DEADLINE_MS
+  return Math.max(FOLLOW_DEADLINE_MS, threeCutsMs(flags))
+}
+
+/** A deadline allows two missed cuts, however far apart they are. 0 without `--every`. */
+function threeCutsMs({ every = '0s' }: JobFlags): number {
+  return 3 * Math.round((durationOf(every) ?? 0) / 1000)
+}
+
+/** The jobs that the shardmasters know. */
+export async function recordedJobs(
+  { shardmasters, token }: Pick<Session, 'shardmasters' | 'token'>,
+  signal?: AbortSignal,
+): Promise<readonly BackupJob[]> {
+  const { 0: urls = [] } = await shardmasters.members(signal && { signal })
+  const views = await nodeViews(urls.filter(Boolean), token)
+  if (views.every(({ status }) => status === null)) throw new Error('no shardmaster responds')
+  return lastBackupOf(views)?.jobs ?? []
 }
 
 export function jobName(text: string): string {

@@ -35,6 +35,7 @@ import {
 } from '../backup/source.ts'
 import { Progress } from '../progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from '../session.ts'
+import { jobsText, restoreJobs } from './jobs.ts'
 import { destinationOf, type KeyspaceFlags, restoreKeyspace } from './keyspace.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './part.ts'
 import { importTokens, tokenPlanOf, tokensJson, tokensText } from './tokens.ts'
@@ -55,8 +56,6 @@ export type RestoreFlags = PartFlags &
  * minute even if nothing changes, so such a gap means that it was not running.
  */
 const GAP_MS = 120_000
-const JOBS_NOTE =
-  'backup jobs are not restored, and no alert fires for one until it has run here: check shardctl backup jobs'
 
 export async function restore(
   session: Session,
@@ -212,6 +211,7 @@ async function restoreAll(
     throw hasBegun ? await explained(error, target, snapshot) : error
   })
   session.hasChanged = true
+  const jobs = await restoreJobs(session, snapshot.jobs)
   // Revoke this command's own token last, even if a group is slow to open: a second run of the
   // restore would be refused, and could not do it.
   const { size: groups } = await statusesIn(target, config).finally(() =>
@@ -226,12 +226,13 @@ async function restoreAll(
     config: config.num,
     ...counts,
     ...tokensJson(tokens),
+    jobs,
     backup: backupJson(snapshot),
   }
   show(
     session,
     result,
-    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}\n${JOBS_NOTE}`,
+    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}${jobsText(jobs)}`,
   )
   return CODE.ok
 }

@@ -75,7 +75,8 @@ export const SHARDCTL_MEANINGS = {
   'bucket-refused': 'The S3 server rejected a request, or cannot be trusted with backups.',
   'bucket-unavailable':
     'The S3 server kept failing or did not respond. A last write may be stored.',
-  'backup-encrypted': 'The backup is encrypted, and no `--identity` opens it.',
+  'backup-encrypted':
+    'The backup is encrypted, and no `--identity` opens it; or a plain backup would follow it without `--no-encrypt`.',
   warning: 'A warning; the command continues.',
   retrying: 'A command with `--follow` met a failure and retries.',
   'not-reloaded':

@@ -14,13 +14,15 @@ import {
 import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
-import { generateIdentity, identityToRecipient } from 'age-encryption'
+import { Encrypter, generateIdentity, identityToRecipient } from 'age-encryption'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { chainsIn } from '../../../ops/backup/folder.ts'
+import { ChainWriter, chainsIn } from '../../../ops/backup/folder.ts'
+import { headerOf, isEncrypted } from '../../../ops/backup/inspection.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
+import { BACKUP_UNIT } from '../../../ops/legacy-init/backup-job.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
-import { stateOf } from '../../support/backup-files.ts'
+import { fill, put, stateOf } from '../../support/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
@@ -158,7 +160,7 @@ test('--follow makes cuts through a move, starts new chains and removes outdated
     assert.is(readdirSync(path).length, files.length)
 })
 
-test('--follow begins a new chain when its full backup is deleted, and warns when encryption stops', async () => {
+test('--follow begins a new chain when its full backup is deleted', async () => {
   const recipient = await identityToRecipient(await generateIdentity())
   const fullBackups = () =>
     readdirSync(folder, { recursive: true }).filter(name => /00000000-.*\.backup$/.test(name))
@@ -172,11 +174,159 @@ test('--follow begins a new chain when its full backup is deleted, and warns whe
     await encrypted.kill('SIGTERM')
   }
   assert.match(encrypted.err, 'is gone: a new chain begins')
-  const plain = start('--follow', folder)
-  await until('the warning', () => plain.err.includes('the new ones are not')).finally(() =>
-    plain.kill('SIGTERM'),
-  )
 })
+
+const DAY = 86_400_000
+const KEY = await identityToRecipient(await generateIdentity())
+
+/** Runs `--follow` up to its first cut. It has pruned when this resolves. */
+async function followOnce(path, ...flags) {
+  const follow = start('--follow', path, ...flags)
+  await until('the first cut', () => follow.results.length > 0)
+  assert.is(await follow.kill('SIGTERM'), 0, follow.err)
+  return follow
+}
+
+/** Adds this cluster's chains of 40, 20 and 10 days ago. Resolves to a count of those that are left. */
+async function oldChains(path, details = { keepMs: null }) {
+  await backup(join(folder, 'origin'), '--no-record')
+  const { origin } = await openSnapshot(join(folder, 'origin'))
+  const paths = []
+  for (const days of [40, 20, 10]) {
+    const at = Date.now() - days * DAY
+    const chain = new ChainWriter(path, { ...origin, shards: 5 }, { ...details, at })
+    await fill(await chain.next(), [put('k', 'old')], at)
+    paths.push(chain.path)
+  }
+  return () => paths.filter(existsSync).length
+}
+
+const newestFile = async path => (await chainsIn(path)).at(-1).files[0].path
+const deadlineOf = async name =>
+  JSON.parse(`${(await backup('jobs', '--json')).out}`).jobs.find(job => job.name === name)
+    .alertAfterMs
+
+/** Flag → why a command line without it weakens nothing, or the cases that show it. */
+const WITHOUT_FLAG = {
+  '--rate': 'changes only the pace',
+  '--allow-lost': 'without it, a backup of lost shards fails',
+  '--no-encrypt': 'is the explicit weakening',
+  '--follow': 'without it, a folder is refused',
+  '--every': 'changes only how close new restore points are',
+  '--full-every': 'chains are deleted by --keep alone',
+  '--no-record': 'changes no backup',
+  '--job': 'the job that is no longer named raises its alert',
+  '--keep': {
+    async 'a folder keeps its chains, until a shorter --keep is given'(path) {
+      const left = await oldChains(path)
+      await followOnce(path, '--keep', 'forever')
+      for (const _ of [1, 2]) assert.match((await followOnce(path)).err, '"keepMs":null')
+      assert.is(left(), 3)
+      await followOnce(path, '--keep', '15d')
+      assert.is(left(), 2)
+      assert.match((await followOnce(path)).err, `"keepMs":${15 * DAY}`)
+      assert.is(left(), 2)
+    },
+    async 'a folder that never had it keeps 7 days'(path) {
+      const left = await oldChains(path)
+      await followOnce(path)
+      assert.is(left(), 1)
+    },
+    async 'the chains of 0.6.0 stay, until it is given'(path) {
+      const left = await oldChains(path, {})
+      for (const _ of [1, 2]) assert.match((await followOnce(path)).err, 'until you give --keep')
+      assert.is(left(), 3)
+      await followOnce(path, '--keep', '7d')
+      assert.is(left(), 1)
+    },
+    async 'of two jobs on one folder, the longer applies'(path) {
+      const left = await oldChains(path)
+      const args = ['backup', '--json', '--follow', path, '--keep', '15d']
+      const longer = new ShardctlProcess(args, env())
+      started.push(longer)
+      await until('the first cut', () => longer.results.length > 0)
+      assert.match((await followOnce(path, '--keep', '1d')).err, 'the longer --keep applies')
+      assert.is(left(), 2)
+    },
+  },
+  '--encrypt-to': {
+    async 'a folder stays encrypted, until --no-encrypt'(path) {
+      await followOnce(path, '--encrypt-to', KEY)
+      await followOnce(path)
+      assert.ok(await isEncrypted(await newestFile(path)))
+      assert.equal((await headerOf(await newestFile(path))).recipients, [KEY])
+      await followOnce(path, '--no-encrypt')
+      await followOnce(path)
+      assert.not.ok(await isEncrypted(await newestFile(path)))
+    },
+    async 'a file stays encrypted, until --no-encrypt'(path) {
+      await backup(path, '--encrypt-to', KEY)
+      assert.match(`${(await backup(path)).out}`, 'encrypted to 1 key')
+      assert.ok(await isEncrypted(path))
+      await backup(path, '--no-encrypt')
+      assert.not.ok(await isEncrypted(path))
+    },
+    async 'encrypted backups that name no keys, as those of 0.6.0, get no plain successor'(path) {
+      const encrypter = new Encrypter()
+      encrypter.addRecipient(KEY)
+      const bytes = await encrypter.encrypt('a backup')
+      await oldChains(path, {})
+      writeFileSync(await newestFile(path), bytes)
+      for (const target of [['--follow', path], [await newestFile(path)]]) {
+        const { code, err } = await backup(...target)
+        assert.is(code, 4, err)
+        assert.match(err, 'names no keys: give --encrypt-to, or --no-encrypt')
+      }
+      assert.ok(readFileSync(await newestFile(path)).equals(bytes))
+    },
+    async 'a plain backup does not replace a file that was encrypted meanwhile'(path) {
+      const other = join(folder, 'other')
+      await backup(other, '--encrypt-to', KEY)
+      const { open } = promises
+      promises.open = (target, ...rest) => {
+        if (`${target}`.startsWith(path)) renameSync(other, path)
+        return open(target, ...rest)
+      }
+      syncBuiltinESMExports()
+      const { err } = await backup(path).finally(() => {
+        promises.open = open
+        syncBuiltinESMExports()
+      })
+      assert.match(err, 'another job has just written it')
+      assert.ok(await isEncrypted(path))
+    },
+  },
+  '--alert-after': {
+    async 'a job keeps an earlier deadline, until a later one is given'(path) {
+      await backup(path, '--job', 'hourly', '--alert-after', '2h')
+      await backup(path, '--job', 'hourly')
+      await backup('record', '--job', 'hourly')
+      assert.is(await deadlineOf('hourly'), 7_200_000)
+      await backup(path, '--job', 'hourly', '--alert-after', '2d')
+      assert.is(await deadlineOf('hourly'), 2 * DAY)
+    },
+  },
+}
+
+test('each flag of backup is listed with what a command line without it does', async () => {
+  const { out } = await backup('--help')
+  const own = `${out}`.split('Options:')[1].split('\n\n')[0]
+  const flags = [...own.matchAll(/^ {2}(--[\w-]+)/gm)].map(([, flag]) => flag)
+  assert.equal(flags.sort(), Object.keys(WITHOUT_FLAG).sort())
+})
+
+test("the chart's and systemd's command lines pass no setting of their own", () => {
+  const chart = ['templates/backup.yaml', 'values.yaml']
+    .map(name => readFileSync(`ops/helm/shardglass/${name}`, 'utf8'))
+    .join('')
+  for (const text of [chart, BACKUP_UNIT])
+    assert.not.match(text.replace(/#.*/g, ''), /--(keep|no-encrypt|encrypt-to|alert-after)\b/)
+})
+
+for (const [flag, cases] of Object.entries(WITHOUT_FLAG)) {
+  for (const [what, run] of typeof cases === 'string' ? [] : Object.entries(cases))
+    test(`without ${flag}, ${what}`, () => run(join(folder, 'place')))
+}
 
 for (const [what, name, code, warning, flags, fullBackups] of [
   [
@@ -326,8 +476,7 @@ test('a backup says whether it is encrypted, and so does a check with a key', as
   const encrypted = await backup(file, '--encrypt-to', await identityToRecipient(key))
   assert.match(String(encrypted.out), `wrote ${file}, encrypted to 1 key`)
   assert.match(await check(), /^ok: [^\n]*\n$/)
-  const plain = await backup(file)
-  assert.match(plain.err, 'was encrypted, and this backup is not')
+  assert.match(String((await backup(file, '--no-encrypt')).out), `wrote ${file}, not encrypted`)
   assert.match(await check(), /^ok: .*\nnot encrypted: --identity was not used/)
 })
 

@@ -4,13 +4,14 @@ import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
-import { generateIdentity, identityToRecipient } from 'age-encryption'
+import { generateHybridIdentity, generateIdentity, identityToRecipient } from 'age-encryption'
 import { suite } from 'uvu'
 import { BackupWriter } from '../../../ops/backup/file-writer.ts'
 import { ChainWriter } from '../../../ops/backup/folder.ts'
 import { inspectChains } from '../../../ops/backup/inspection.ts'
 import { pruneFolder, removeAbandonedFiles } from '../../../ops/backup/pruning.ts'
 import { keepIfIrreplaceable, keptFilesOf } from '../../../ops/backup/replacement.ts'
+import { settingsForFolder } from '../../../ops/backup/settings.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { Contents } from '../../../ops/backup/source.ts'
 import { planTokens } from '../../../ops/restore/tokens.ts'
@@ -185,6 +186,29 @@ inBothForms('pruning keeps an outdated chain while its successor is damaged', as
   await chain(OLD, { 7000: keyed('newest') })
   assert.equal(await pruneFolder(dir, { origin: OLD, keepFromMs: 9000 }), 2)
 })
+
+const CHOSEN = { keepMs: 0, recipients: [PUBLIC] }
+const INHERITED = { keepMs: Number.POSITIVE_INFINITY, recipients: [PUBLIC] }
+const NOT_CHOSEN = { keepMs: undefined, recipients: undefined }
+/** Too many keys for a header, which then looks like one of 0.6.0. */
+const UNNAMED = {
+  recipients: new Array(26).fill(await identityToRecipient(await generateHybridIdentity())),
+}
+for (const [what, chains, expected] of [
+  ["another cluster's settings", [CHOSEN], INHERITED],
+  ['the latest choices', [CHOSEN, { keepMs: 5, recipients: [] }], { keepMs: 5, recipients: [] }],
+  ['the choices from before a run of 0.6.0', [CHOSEN, {}], INHERITED],
+  ['the choices from before a job that had none', [CHOSEN, { keepMs: null }], INHERITED],
+  ['no keys after 0.6.0 has stopped encrypting', [UNNAMED, {}], NOT_CHOSEN],
+  ['nothing from encrypted backups that name no keys', [CHOSEN, UNNAMED], /names no keys/],
+]) {
+  test(`--follow inherits ${what}`, async () => {
+    for (const [index, details] of chains.entries())
+      await fill(await new ChainWriter(dir, OLD, details).next(), keyed('v'), 1000 + index)
+    if (expected instanceof RegExp) await assert.rejects(settingsForFolder(dir, {}), expected)
+    else assert.deepEqual(await settingsForFolder(dir, {}), expected)
+  })
+}
 
 test('an empty backup is recognized, and the files kept beside it are found', async () => {
   await chain(OLD, { 1000: RESCANS })

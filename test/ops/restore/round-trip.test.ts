@@ -46,6 +46,8 @@ test('a new cluster continues above all tokens of the old one, and resets its cu
   await before.put('a', 'saved')
   const held = await before.lock('held', { ttlMs: 3_600_000 })
   assert.equal(await metric('backup_age_seconds'), -1)
+  await ctl(old, ['backup', 'record', '--job', 'weekly', '--alert-after', '8d'])
+  await ctl(old, ['backup', 'record', '--job', 'manual'])
   await ctl(old, ['backup', file, '--alert-after', '2h'])
   await before.put('a', 'too late')
   const later = await before.lock('later')
@@ -57,6 +59,16 @@ test('a new cluster continues above all tokens of the old one, and resets its cu
   await Promise.all([held.release(), later.release()])
 
   await ctl(fresh, ['restore', file])
+  const { jobs } = JSON.parse(
+    `${(await runShardctl(['backup', 'jobs', '--json'], envOf(fresh))).out}`,
+  )
+  assert.deepEqual(
+    jobs.map(({ name, alertAfterMs }) => [name, alertAfterMs]),
+    [
+      ['scheduled', 7_200_000],
+      ['weekly', 8 * 86_400_000],
+    ],
+  )
   assert.equal(`${(await after.get('a')).value}`, 'saved')
   const lock = await after.lock('later')
   assert.ok(lock.version > later.version + 1e12)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { jobOf, recordBackup } from '../../../ops/shardctl/backup/report.ts'
+import { jobOf, recordBackup, withEarlierDeadline } from '../../../ops/shardctl/backup/report.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'
@@ -91,6 +91,21 @@ test('a job is named by how it runs, and a manual one has no deadline unless it 
   }
   for (const job of ['', 'two words', 'x'.repeat(65)])
     assert.throws(() => jobOf({ job }), /name of a job/)
+})
+
+test("without --alert-after, a job's deadline gets no later than it must", () => {
+  for (const [flags, earlier, expected] of [
+    [{ job: 'a' }, HOUR, HOUR],
+    [{ job: 'a' }, 192 * HOUR, 26 * HOUR],
+    [{ job: 'a' }, 0, 26 * HOUR],
+    [{ job: 'manual' }, HOUR, HOUR],
+    [{ job: 'a', alertAfter: 'never' }, HOUR, 0],
+    [{ job: 'a', follow: 'dir' }, MINUTE, MINUTE],
+    [{ job: 'a', follow: 'dir', every: '1h' }, 15 * MINUTE, 3 * HOUR],
+  ]) {
+    const recorded = [{ name: flags.job, alertAfterMs: earlier }]
+    assert.equal(withEarlierDeadline(jobOf(flags), flags, recorded).alertAfterMs, expected)
+  }
 })
 
 test('an older cluster gets the report without the job, and a manual one keeps its alert on', async () => {
