@@ -5,7 +5,10 @@ import { createHash } from 'node:crypto'
 import { TOKEN_BATCH_MAX, type TokenEntry, type TokenList } from '../../server/base/tokens.ts'
 
 export type TokenPlan = {
-  /** All entries but `own`. Applied before the data is loaded, so no revoked token can read it. */
+  /**
+   * All entries but `own`. The revocations are applied first, so that no revoked token can read the
+   * data, and the rest once that is loaded, so that an abandoned restore lets nobody in.
+   */
   readonly others: readonly TokenEntry[]
   /**
    * The revocation or expiry of the token that runs the restore. It is applied last, or the restore

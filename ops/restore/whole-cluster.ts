@@ -12,10 +12,16 @@ import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
 
 export type Restored = { readonly config: ConfigView; readonly isResumed: boolean }
 
+type Hooks = {
+  readonly onBegin?: () => void
+  /** Runs when all data is loaded. If it fails, the restore can be resumed. */
+  readonly beforeFinish?: () => Promise<void>
+}
+
 export async function restoreCluster(
   target: Target,
   source: Source,
-  { onBegin, ...pace }: Pace & { readonly onBegin?: () => void } = {},
+  { onBegin, beforeFinish, ...pace }: Pace & Hooks = {},
 ): Promise<Restored> {
   const step = (step: RestoreChange['step'], { num, identity }: ConfigView): Promise<ConfigView> =>
     target.change(
@@ -46,6 +52,7 @@ export async function restoreCluster(
   const latest = await confirmed(target, since, loaded)
   if (latest.restore?.since !== since)
     throw new RestoreError('conflict', 'the restore was abandoned')
+  await beforeFinish?.()
   return { config: await step('finish', latest), isResumed }
 }
 

@@ -186,9 +186,11 @@ async function restoreAll(
   { session, target, snapshot, progress, throttle }: RestoreJob,
   tokens: TokenPlan,
 ): Promise<number> {
-  if (tokens.others.length > 0) {
+  const revocations = tokens.others.filter(({ revoked }) => revoked !== undefined)
+  const granted = tokens.others.filter(({ revoked }) => revoked === undefined)
+  if (revocations.length > 0) {
     await checkTarget(target, snapshot)
-    await importTokens(target, tokens.others)
+    await importTokens(target, revocations)
   }
   const onSignal = (signal: NodeJS.Signals): void => {
     progress.clear()
@@ -206,7 +208,9 @@ async function restoreAll(
   const onBegin = (): void => {
     hasBegun = true
   }
-  const restoring = restoreCluster(target, snapshot, { onRead, throttle, onRecord, onBegin })
+  const beforeFinish = (): Promise<void> => importTokens(target, granted)
+  const hooks = { onRead, throttle, onRecord, onBegin, beforeFinish }
+  const restoring = restoreCluster(target, snapshot, hooks)
   const { config, isResumed } = await restoring.catch(async error => {
     throw hasBegun ? await explained(error, target, snapshot) : error
   })

@@ -22,6 +22,10 @@ const RECORDS = [
   put('empty', ''),
   put('session', 's', 3_600_000),
 ]
+const SIGNED = { at: 1, by: 'ada' }
+const APP = { name: 'app', role: 'writer', hash: '1'.repeat(64), created: SIGNED }
+const LEAKED = { ...APP, name: 'leaked', hash: '2'.repeat(64), revoked: SIGNED }
+const TOKENS = { type: 'tokens', tokens: { entries: [APP, LEAKED], forgottenUpTo: 0 } }
 let cluster: TestCluster
 let clerk: ReturnType<TestCluster['clerk']>
 let env = {}
@@ -32,10 +36,18 @@ test.before(async () => {
   cluster = await TestCluster.start({ groups: [3, 1], shardmasters: 1, shardmasterFlags })
   clerk = cluster.clerk()
   env = { ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60' }
-  file = await writeBackup(join(cluster.folder, 'all.backup'), RECORDS, Date.now() - 600_000)
+  file = await writeBackup(
+    join(cluster.folder, 'all.backup'),
+    [...RECORDS, TOKENS],
+    Date.now() - 600_000,
+  )
 })
 test.after(() => cluster?.stop())
 
+const restoredTokens = async () =>
+  (await cluster.shardmasters().tokens.list())
+    .filter(({ source }) => source === 'cluster')
+    .map(({ name, state }) => `${name} ${state}`)
 const latest = () => cluster.shardmasters().query()
 
 async function ctl(args, code = 0, input = null) {
@@ -105,6 +117,7 @@ test('an interrupted restore leaves every node closed until it is abandoned', as
   assert.match(await ctl(['status']), /restore is in progress/)
   await ctl(['restore', '--abandon'])
   assert.deepEqual(await contents(), {})
+  assert.deepEqual(await restoredTokens(), ['leaked revoked'])
 })
 
 test('a restore resumes from a pipe under a new leader; waiting clients and a new group then go on', async () => {
@@ -131,6 +144,7 @@ test('a restore resumes from a pipe under a new leader; waiting clients and a ne
     if (event.type === 'current' && seen.size > 0) break
   }
   assert.equal(seen.size, 4500)
+  assert.deepEqual(await restoredTokens(), ['app valid', 'leaked revoked'])
   await until('group 3 has joined', async () => '3' in (await latest()).groups)
   assert.deepEqual(await contents(), expected)
   assert.ok((await clerk.get('session')).ttlMs <= 3_000_000)
