@@ -6,6 +6,8 @@ import { STATUS_CODES } from 'node:http'
 import { REQUEST_TIMEOUT_MS_MAX } from '../base/limits.ts'
 import { parseRetried, RETRIED_HEADER, retriesIn } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
+import type { Fields } from '../process/log.ts'
+import type { Act, OnAct } from './acts.ts'
 import type { Outcomes } from './clients/client-report.ts'
 import type { Ending } from './clients/endings.ts'
 import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'
@@ -181,6 +183,12 @@ export abstract class Exchange implements Caller {
   /** Counts, for the request's client, an ending that no response reports. */
   note(ending: Ending): void {
     if (this.op !== 'other') this.shared.traffic.clients.note(this, ending)
+  }
+
+  /** Logs that the request's client has done this. */
+  record(act: Act, fields: Fields = {}): void {
+    const actor = this.grant?.name ?? ''
+    this.shared.onAct?.(act, { actor, address: this.remoteAddress, ...fields })
   }
 
   /** Sends the response, adding CORS headers. Must be called exactly once. */
@@ -373,6 +381,7 @@ export type ExchangeShared = {
   readonly auth: Auth
   /** Receives errors that no handler expected. Must end the process on a broken invariant. */
   readonly onFault: (error: unknown) => void
+  readonly onAct: OnAct | undefined
   readonly cors: Cors
   /** Undefined if requests are not traced. */
   readonly trace: RequestTrace | undefined
@@ -392,6 +401,7 @@ export type SharedOptions = Pick<ExchangeShared, 'auth' | 'onFault'> & {
   /** Origins allowed by CORS, such as `https://app.example.org`; `*` for any. Default: none. */
   readonly corsOrigins?: readonly string[]
   readonly trace?: RequestTrace | undefined
+  readonly onAct?: OnAct
   /** The counters to update. Default: new ones that nothing reads. */
   readonly traffic?: Traffic
   readonly bodies?: ExchangeShared['bodies']
@@ -412,6 +422,7 @@ export function newShared(options: SharedOptions): ExchangeShared {
   return {
     auth,
     onFault,
+    onAct: options.onAct,
     trace,
     traffic,
     responseTimeoutMs,

@@ -81,7 +81,10 @@ export class Catalog {
     const status = await this.statusOf(id)
     const isNew = status === null
     if (isNew)
-      expected('done', await this.call(id, { type: 'configure', creates: true, name, ...settings }))
+      expected(
+        'done',
+        await this.call({ id, name }, { type: 'configure', creates: true, name, ...settings }),
+      )
     else checkSettings(name, status, settings)
     // A concurrent delete may have dropped the keyspace just before, and must not hide the new one.
     if (isNew && id !== DEFAULT_KEYSPACE.id) await this.write({ name, id, isDeleted: false }, null)
@@ -97,7 +100,7 @@ export class Catalog {
 
   async configure(name: string, settings: Settings): Promise<ListedKeyspace> {
     const keyspace = await this.resolve(name)
-    const result = await this.call(keyspace.id, {
+    const result = await this.call(keyspace, {
       type: 'configure',
       creates: false,
       name,
@@ -162,7 +165,7 @@ export class Catalog {
     // An id that only the tokens know would be lost with them.
     const since = isStored ? (await this.record(keyspace.name)).revision : 0
     const before = await this.revokeTokens(keyspace, onChange)
-    const result = await this.call(keyspace.id, { type: 'drop' })
+    const result = await this.call(keyspace, { type: 'drop' })
     if (!isMissing(result)) expected('done', result)
     onChange()
     const meanwhile = await this.revokeTokens(keyspace, onChange)
@@ -256,7 +259,7 @@ export class Catalog {
       const scan: Call = txnOf({ ...scanOf({ from: '\0', to: GUARD }), revision, cursor })
       const { outcome }: ResultOf<'done'> = expected(
         'done',
-        await this.call(CATALOG_ID, scan, timeoutMs),
+        await this.call({ id: CATALOG_ID }, scan, timeoutMs),
       )
       const first = outcome?.type === 'txn' ? outcome.outcomes[0] : undefined
       if (first?.type !== 'op' || first.page === null)
@@ -287,7 +290,7 @@ export class Catalog {
     const puts = txnOf(putOf(name, `${id}${isDeleted ? DELETED : ''}`), putOf(GUARD, ''))
     const { outcome, revision } = expected(
       'done',
-      await this.call(CATALOG_ID, { ...puts, compares }),
+      await this.call({ id: CATALOG_ID }, { ...puts, compares }),
     )
     return outcome?.type === 'txn' && outcome.isMet ? revision : null
   }
@@ -325,17 +328,17 @@ export class Catalog {
 
   /** Null if the keyspace does not exist. */
   private async statusOf(id: number, timeoutMs?: number): Promise<Status | null> {
-    const result = await this.call(id, { type: 'status' }, timeoutMs)
+    const result = await this.call({ id }, { type: 'status' }, timeoutMs)
     return isMissing(result) ? null : expected('status', result)
   }
 
   private async call(
-    id: number,
+    keyspace: { readonly id: number; readonly name?: string },
     call: Call,
     timeoutMs = this.options.timeoutMs,
   ): Promise<FinalResult> {
     const { link, environment } = this.options
-    const client = new KeyspaceClient({ id, caller: null, link, environment })
+    const client = new KeyspaceClient({ ...keyspace, caller: null, link, environment })
     try {
       return await client.call(call, { deadlineAt: environment.nowMs() + timeoutMs })
     } catch (error) {

@@ -53,7 +53,12 @@ export function backupReportRoutes<Served>(execute: Execute<Served>): readonly R
     <Body extends object>(schema: z.ZodType<Body>, requestOf: (body: Body) => ShardmasterRequest) =>
     async (exchange: Exchange, entry: Served) => {
       const body = await readJson(exchange, schema, CHANGE_BYTES_MAX)
-      return isProblem(body) ? body : execute(entry, exchange, requestOf(body))
+      if (isProblem(body)) return body
+      const request = requestOf(body)
+      const response = await execute(entry, exchange, request)
+      if (request.type === 'backupJob' && request.alertAfterMs === null && !isProblem(response))
+        exchange.record('retireJob', { job: request.job })
+      return response
     }
   return [
     {

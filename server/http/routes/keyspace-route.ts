@@ -35,6 +35,7 @@ import type { RequestSummary } from '../request-trace.ts'
 import { Body, CHUNK_BYTES } from '../responses/body.ts'
 import { contentHeaders, header, type OperationDoc, type Route } from '../route.ts'
 import { batchCallersOf } from '../spans/sampled-calls.ts'
+import { recordActs } from './keyspace-acts.ts'
 import { summaryOf } from './keyspace-trace.ts'
 import { isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
@@ -155,6 +156,8 @@ async function run(options: KvRoutesOptions, exchange: Exchange): Promise<HttpRe
   const { shard, config, group } = location
   const { isDirect } = routing
   const verdicts = reply?.type === 'ok' ? verdictsIn(reply.value, count) : null
+  if (kind === 'write' && (verdicts !== null || !outcome.isDefinite))
+    recordActs(exchange, { id, name: keyspaceOf(exchange), calls, verdicts })
   const hasFailed = verdicts?.includes('noSpace') ?? isFailed(reply, isDirect)
   const summarize = (): RequestSummary => {
     const common = {

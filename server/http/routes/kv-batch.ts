@@ -79,7 +79,10 @@ async function handleBatch(
   const assigned = hasWrites ? assignId(options.numbering, given, ops.length) : null
   const session = assigned === null ? null : boundTo(assigned.session, ops)
   const now = performance.now()
-  const batch = new BatchRun(paced(options, pacedKindOf(exchange), routing.deadlineMs), {
+  const pacedAs = pacedKindOf(exchange)
+  if (hasWrites && pacedAs !== undefined)
+    exchange.record(pacedAs === 'restore' ? 'restoreKeys' : 'deletePrefix')
+  const batch = new BatchRun(paced(options, pacedAs, routing.deadlineMs), {
     isDirect: routing.isDirect,
     tokenName: routing.tokenName,
     deadlineAt: now + routing.deadlineMs,

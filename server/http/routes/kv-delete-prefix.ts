@@ -50,6 +50,7 @@ async function handleDelete(
   if (isProblem(request)) return request
   const routing = routingOf(exchange)
   if (isProblem(routing)) return routing
+  exchange.record('deletePrefix')
   const response = await new Deletion(options, routing).run(request)
   const outcome = isProblem(response) ? response.code : 'ok'
   const headers = exchange.traced(outcome !== 'ok', () => {

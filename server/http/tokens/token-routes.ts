@@ -158,7 +158,9 @@ const importSome: Handler = async (options, exchange) => {
   if (isProblem(body)) return body
   if (!body.entries.every(isNative) && !hasKeyspaces(options))
     return problem('conflict', KEYSPACES_REFUSAL)
-  return change(options, exchange, { op: 'merge', entries: body.entries })
+  const response = await change(options, exchange, { op: 'merge', entries: body.entries })
+  if (!isProblem(response)) exchange.record('importTokens', { count: body.entries.length })
+  return response
 }
 
 const sync: Handler = async (options, exchange) => {

@@ -91,6 +91,13 @@ for (const [release, path] of Object.entries(RELEASES)) {
     assert.equal(await running.code, 0, running.err)
     assert.match(running.err, /copying: 1 of 10\d\d keys.*compared .*: equal\n/s)
     assert.match(running.out, /^imported \d+ keys and 2 leases as of etcd's revision/)
+    assert.deepEqual(
+      rig.acts
+        .filter(({ keyspace }) => keyspace === 'default')
+        .map(({ act }) => act)
+        .slice(-2),
+      ['beginImport', 'endLoad'],
+    )
     await assertEqual(etcd)
     const lease = await rig.etcd.call('LeaseTimeToLive', { ID: 2n ** 62n + 1n, keys: true })
     assert.deepEqual([lease.grantedTTL, lease.TTL > 500, lease.keys], [600, true, ['\0\xff']])

@@ -160,6 +160,77 @@ test('a backup brings keyspace tokens and their revocations to another cluster',
   }
 })
 
+const SAVED = join(folder, 'acts.backup')
+/** Each command that changes keyspaces or many keys, in an order that works, with its log lines. */
+const ACTS = [
+  ['keyspace create shop --quota 2MB', ['created a keyspace shop']],
+  ['keyspace set shop --retention 2h', ["changed a keyspace's settings shop"]],
+  ['keyspace credentials shop', ['created a token']],
+  ['keyspace list', []],
+  [`backup ${SAVED} --job nightly`, []],
+  [`backup check ${SAVED}`, []],
+  ['backup record --job nightly', []],
+  ['backup jobs', []],
+  ['backup retire nightly', ['retired a backup job']],
+  [
+    `restore ${SAVED} --keyspace shop --yes`,
+    ['began a restore of a keyspace shop', 'finished the import or restore of a keyspace shop'],
+  ],
+  [
+    `restore ${SAVED} --keyspace shop --as copy --yes`,
+    [
+      'created a keyspace copy',
+      'began a restore of a keyspace copy',
+      'finished the import or restore of a keyspace copy',
+    ],
+  ],
+  ['del --prefix secret/ --yes', ['deleting the keys of a prefix']],
+  [`restore ${SAVED} --prefix secret/ --yes`, ['restoring keys']],
+  ['keyspace delete shop --yes', ['revoked a token', 'deleted a keyspace shop']],
+]
+/** Its lines are checked in keyspaces/import.test.ts, which has an etcd. */
+const ELSEWHERE = ['keyspace import']
+
+test('each administrative act on data is logged with its token, and with no key', async () => {
+  const own = await startFrontCluster({ groups: 1, replicas: 1 })
+  const empty = await startFrontCluster({ groups: 1, replicas: 1 })
+  const linesOf = async (line: string, on = own) => {
+    const { token } = await on.masters.tokens.create({ name: `ada${++count}`, role: 'admin' })
+    on.acts.length = 0
+    const { code, err } = await runShardctl(line.split(' '), {
+      ...envOf(on),
+      SHARDGLASS_TOKEN: token,
+    })
+    assert.is(code, 0, `${line}: ${err}`)
+    assert.not.match(JSON.stringify(on.acts), 'secret/')
+    return on.acts
+      .filter(({ actor }) => actor === `ada${count}`)
+      .map(({ text, keyspace = '' }) => `${text} ${keyspace}`.trim())
+  }
+  let count = 0
+  try {
+    await own.clerk.put('secret/key', 'value')
+    for (const [line, expected] of ACTS) assert.equal(await linesOf(line), expected, line)
+    count = 100
+    assert.equal(await linesOf(`restore ${SAVED}`, empty), [
+      'restore step decided',
+      "imported a backup's tokens",
+      'restore step decided',
+    ])
+  } finally {
+    await Promise.all([own.stop(), empty.stop()])
+  }
+  const listed = [...ACTS.map(([line]) => line), ...ELSEWHERE]
+  for (const group of ['keyspace', 'backup']) {
+    const help = `${(await run(`${group} --help`)).out}`.split('Commands:')[1].split('\n\n')[0]
+    for (const [, name] of help.matchAll(/^ {2}(?!help)(\w+)/gm))
+      assert.ok(
+        listed.some(line => line.startsWith(`${group} ${name}`)),
+        `${group} ${name}`,
+      )
+  }
+})
+
 test("list, du and key-history reach other keyspaces while the catalog's group is down", async () => {
   const { shards, groups } = await rig.masters.query()
   await json('keyspace credentials a b c')

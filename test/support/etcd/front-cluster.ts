@@ -10,7 +10,16 @@ import { GrpcClient } from './grpc-client.ts'
 
 /** `tokens` and `tls` are the front's options, and the others the cluster's. */
 export async function startFrontCluster({ tokens, tls, ...options } = {}) {
-  const cluster = await DevCluster.start(options)
+  /** The nodes' log lines that name who has done something. */
+  const acts = []
+  const cluster = await DevCluster.start(options, {
+    log(level, text, fields) {
+      if (level === 'info' && fields?.actor) acts.push({ text, ...fields })
+    },
+    onFatal(error) {
+      throw error
+    },
+  })
   /** What the fronts have logged, which is only their faults. */
   const faults = []
   const log = (_level, text, fields) => void faults.push({ text, ...fields })
@@ -35,6 +44,7 @@ export async function startFrontCluster({ tokens, tls, ...options } = {}) {
     clerk,
     masters,
     faults,
+    acts,
     front,
     url: front.url,
     etcd: connect(front.url),
