@@ -843,7 +843,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has quarantined acknowledged writes that its group may have lost"
-          description: "While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes."
+          description: "While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot; or its copy of a shard differed from the one that came back. This replica has quarantined its data, which may hold the only copy of those writes."
           action: "Read the directory that shardctl status names with shardctl export --dir, then remove it."
           panel: "storage: Possibly lost writes"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasswritesmaybelost"
@@ -984,8 +984,8 @@ groups:
           severity: critical
         annotations:
           summary: "Group {{ $labels.group }} handed off shards whose copies differ at the destination"
-          description: "The destination serves its copy. The source keeps its own copy of {{ $value }} shards until they are moved back."
-          action: "Copy the data directories of that group before you move those shards again."
+          description: "The destination serves its copy. The source keeps its own copy of {{ $value }} shards, and saves it as a directory before a shard moves back."
+          action: "Move those shards back, and compare the saved copy with the live data."
           panel: "shards-and-handoff: Shards by phase"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassmovedsharddiffers"
       - alert: ShardglassShardsLost

@@ -14,7 +14,7 @@ export function diskFindings(status: NodeStatus | null): readonly DiskFinding[] 
   const { gid, disk, isGroupFull } = status
   const replica = ownName(status)
   const found: DiskFinding[] = disk.lostWrites.map(path => {
-    const cause = `Group ${gid} continued with a recovered or rolled-back replica: acknowledged writes may be lost.`
+    const cause = `Group ${gid} continued from other data than this replica had: acknowledged writes may be lost.`
     const remedy = gid === 0 ? 'Check shardctl history' : 'Read it with shardctl export --dir'
     return {
       level: 'bad',

@@ -181,6 +181,7 @@ export class HostedReplica<Request, Reply> {
     this.stopPlacement()
     this.reporter.stop()
     this.disk?.monitor.stop()
+    void this.disk?.saver?.stop()
   }
 
   private silence(): void {
@@ -196,6 +197,7 @@ export class HostedReplica<Request, Reply> {
     this.deadlines.expireAll()
     this.deadlines.close()
     this.disk?.close()
+    await this.disk?.saver?.stop()
     await this.catchUp?.close()
     await this.donor?.close()
   }
@@ -234,6 +236,7 @@ export class HostedReplica<Request, Reply> {
       ...{ dir, store, wal, retained, reserveMib, log: this.process.run.log },
       self: { replica, incarnation },
       count: startCounts.count,
+      copies: this.parts.guardKeptCopies?.(),
       status: () => this.driver.status(),
       onChange: level => this.driver.setDiskLevel(level),
       send: (ids, message) => {
@@ -273,7 +276,7 @@ export class HostedReplica<Request, Reply> {
     if (defrag !== undefined) defrag.onEnd = report
     const reportAll = (): void => {
       report()
-      this.process.run.guard(() => this.disk?.losses.report())
+      this.process.run.guard(() => this.disk?.tick())
     }
     this.process.run.defer(every(DISK_REPORT_EVERY_MS, reportAll))
     return reporter

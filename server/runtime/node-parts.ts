@@ -7,6 +7,7 @@ import type { HttpApp } from '../http/app.ts'
 import type { GatewayOptions } from '../http/gateway/context.ts'
 import type { AdmissionPolicy } from '../node/admission/admission.ts'
 import type { RequestObserver } from '../node/driver-options.ts'
+import type { KeptCopies } from '../shardkv/handoff/kept-copies.ts'
 import type { WriteObserver } from '../shardkv/kv/write-feed.ts'
 import type { OwnSources } from '../telemetry/metrics/node-metrics.ts'
 import type { Counted } from '../telemetry/node-telemetry.ts'
@@ -48,6 +49,8 @@ export type NodeParts<Request, Reply> = {
   readonly flagConflict?: () => string | null
   /** Connects the recorder of key history, if the node has one, to the state machine. */
   readonly observeWrites?: (observer: WriteObserver) => void
+  /** Called if the node has a disk on which to save the kept copies of shards. */
+  readonly guardKeptCopies?: () => KeptCopies
   /** An additional receiver of the core's events. */
   readonly onEvents?: EventSink
 }

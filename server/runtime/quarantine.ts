@@ -64,6 +64,14 @@ export async function pruneQuarantine(storeDir: string): Promise<void> {
   }
 }
 
+/** Where the copy of a shard that left in configuration `config` is saved (disk/kept-copy-saver.ts). */
+export function keptCopyPath(
+  dir: string,
+  { shard, config }: { readonly shard: number; readonly config: number },
+): string {
+  return resolve(dir, `${LOST_WRITES_PREFIX}shard-${shard}-config-${config}`)
+}
+
 export function lostWritesIn(dir: string): readonly string[] {
   const names = readdirSync(dir).filter(name => name.startsWith(LOST_WRITES_PREFIX))
   return names.map(name => resolve(dir, name))

@@ -77,6 +77,7 @@ export async function startShardkv(
       overloaded: { type: 'overloaded' },
       admission: SHARDKV_ADMISSION,
       observeWrites: observer => machine.observeWrites(observer),
+      guardKeptCopies: () => machine.guardKeptCopies(),
       createObserver: spans => observerOf(locks, spans),
       onEvents: events => locks.onEvents(events),
       ownMetrics: ({ traffic, events, nowMicros }) =>

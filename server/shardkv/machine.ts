@@ -27,6 +27,7 @@ import { ConfigTracker } from './config/tracker.ts'
 import { ArrivalChecksums } from './handoff/arrivals.ts'
 import { ChangeTracker } from './handoff/changes.ts'
 import { HandoffDestination } from './handoff/destination.ts'
+import { KeptCopies } from './handoff/kept-copies.ts'
 import { Moves } from './handoff/moves.ts'
 import { HandoffSource } from './handoff/source.ts'
 import { assertContents } from './invariants.ts'
@@ -583,6 +584,12 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   wakeAt(): number {
     return this.components.wakeAt()
+  }
+
+  /** From this call on, no kept copy of a shard is deleted before the caller has saved it. */
+  guardKeptCopies(): KeptCopies {
+    this.configs.keptCopies ??= new KeptCopies(this.state)
+    return this.configs.keptCopies
   }
 
   replicas(): readonly number[] | null {

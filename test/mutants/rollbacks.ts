@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const file = 'test/server/shardmaster/rollback.test.ts'
+const SAVER = 'test/server/runtime/kept-copy-saver.test.ts'
 const ROLLBACK = 'server/shardmaster/recovery/rollback.ts'
 const REPORTER = 'server/runtime/disk/loss-reporter.ts'
 
@@ -55,5 +56,19 @@ export const ROLLBACK_MUTANTS: readonly Mutant[] = [
     find: "recordsRollbacks || cause.op !== 'rollback'",
     replace: 'true',
     by: { file, test: 'a group below cluster version 7' },
+  },
+  {
+    name: 'kept-copy-deleted-unsaved',
+    file: 'server/shardkv/config/tracker.ts',
+    find: 'this.keptCopies?.holdsBack(config, skipped)',
+    replace: 'false',
+    by: { file: SAVER, test: 'only once its kept copy is saved' },
+  },
+  {
+    name: 'kept-copy-taken-for-an-earlier-one',
+    file: 'server/shardkv/handoff/kept-copies.ts',
+    find: 'this.saved.get(shard) !== config',
+    replace: '!this.saved.has(shard)',
+    by: { file: SAVER, test: 'only once its kept copy is saved' },
   },
 ]

@@ -260,7 +260,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     severity: 'critical',
     summary: `${WHO} has quarantined acknowledged writes that its group may have lost`,
     description:
-      'While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot. This replica has quarantined its data, which may hold the only copy of those writes.',
+      'While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot; or its copy of a shard differed from the one that came back. This replica has quarantined its data, which may hold the only copy of those writes.',
     action:
       'Read the directory that shardctl status names with shardctl export --dir, then remove it.',
     panel: ['storage', 'Possibly lost writes'],

@@ -98,8 +98,8 @@ export const SHARD_ALERTS: readonly Alert[] = [
     severity: 'critical',
     summary: 'Group {{ $labels.group }} handed off shards whose copies differ at the destination',
     description:
-      'The destination serves its copy. The source keeps its own copy of {{ $value }} shards until they are moved back.',
-    action: 'Copy the data directories of that group before you move those shards again.',
+      'The destination serves its copy. The source keeps its own copy of {{ $value }} shards, and saves it as a directory before a shard moves back.',
+    action: 'Move those shards back, and compare the saved copy with the live data.',
     panel: ['shards-and-handoff', 'Shards by phase'],
   },
   {

@@ -1,16 +1,18 @@
 // Combines what a running replica does about its disk: it watches the free space, defragments the
-// store, records its group's votes to detect peers whose disk was rolled back, and reports the
-// writes that were lost that way.
+// store, records its group's votes to detect peers whose disk was rolled back, reports the writes
+// that were lost that way, and saves the kept copies of shards.
 
 import { existsSync } from 'node:fs'
 import type { Event, Message, Sender } from '../../base/contract.ts'
 import type { DiskStatus, ReplicaStatus } from '../../base/status.ts'
 import { VoteFile } from '../../node/vote-file.ts'
 import { describe } from '../../process/lifecycle.ts'
+import type { KeptCopies } from '../../shardkv/handoff/kept-copies.ts'
 import type { Wal } from '../../storage/log/log-writer.ts'
 import { lostWritesIn } from '../quarantine.ts'
 import { Defrag } from './defrag.ts'
 import { DiskMonitor, type DiskMonitorOptions } from './disk-monitor.ts'
+import { KeptCopySaver } from './kept-copy-saver.ts'
 import { LossReporter, type LossReporterOptions } from './loss-reporter.ts'
 import { VoteWitness, type VoteWitnessOptions } from './vote-witness.ts'
 
@@ -18,19 +20,22 @@ type Options = Omit<DiskMonitorOptions, 'flushedSlot'> &
   Pick<VoteWitnessOptions, 'self' | 'count' | 'send' | 'onLostWrites'> &
   Pick<LossReporterOptions, 'sendToShardmasters'> & {
     readonly status: () => ReplicaStatus
+    /** Undefined on a shardmaster. */
+    readonly copies: KeptCopies | undefined
   }
 
 export class ReplicaDisk {
   readonly monitor: DiskMonitor
   readonly defrag: Defrag
   readonly witness: VoteWitness
-  readonly losses: LossReporter
+  readonly saver: KeptCopySaver | undefined
+  private readonly losses: LossReporter
   private readonly file: VoteFile
   private readonly wal: Wal
-  private readonly lostWrites: readonly string[]
+  private readonly lostWrites = new Set<string>()
 
   constructor(options: Options) {
-    const { dir, store, wal, log, status } = options
+    const { dir, store, wal, log, status, copies } = options
     this.wal = wal
     this.monitor = new DiskMonitor({ ...options, flushedSlot: () => status().slots.durable })
     this.defrag = new Defrag({ dir, store, log, monitor: this.monitor })
@@ -50,11 +55,21 @@ export class ReplicaDisk {
       historyOf: replica => this.witness.historyOf(replica),
       onUnsaved: error => log('error', 'cannot note a loss of writes', { error: describe(error) }),
     })
-    this.lostWrites = lostWritesIn(dir)
-    for (const path of this.lostWrites) {
+    const noteLostWrites = (path: string): void => {
+      this.lostWrites.add(path)
       const text = 'acknowledged writes may be lost: read them with shardctl export --dir'
       log('error', text, { event: 'lostWrites', path })
     }
+    for (const path of lostWritesIn(dir)) noteLostWrites(path)
+    const spareBytes = (): number => this.monitor.status().availableBytes
+    this.saver =
+      copies && new KeptCopySaver({ dir, store, log, copies, spareBytes, onSaved: noteLostWrites })
+  }
+
+  /** Call it periodically. */
+  tick(): void {
+    this.losses.report()
+    void this.saver?.tick()
   }
 
   /**
@@ -79,7 +94,7 @@ export class ReplicaDisk {
   }
 
   status(): DiskStatus {
-    const lostWrites = this.lostWrites.filter(path => existsSync(path))
+    const lostWrites = [...this.lostWrites].filter(path => existsSync(path))
     return { ...this.monitor.status(), defrag: this.defrag.status(), lostWrites }
   }
 

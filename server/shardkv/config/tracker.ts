@@ -17,6 +17,7 @@ import { isPresent } from '../../shardmaster/changes/change.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
 import { applyDeltas, canBeBase } from '../../shardmaster/config/delta.ts'
 import { Cancellations } from '../handoff/cancellations.ts'
+import type { KeptCopies } from '../handoff/kept-copies.ts'
 import type { RateEstimator } from '../handoff/rate-estimator.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
 import type { Loads } from '../load/loads.ts'
@@ -78,6 +79,8 @@ export class ConfigTracker {
   /** A recovery has replaced this group's log by another. */
   isSuperseded = false
   readonly missing: MissingData
+  /** Null unless the replica has a disk to save them on. */
+  keptCopies: KeptCopies | null = null
   /** Whether the group may start without its earlier data; `once` is set by `--begin-empty`. */
   private readonly mayBeginEmpty: boolean | 'once'
   /**
@@ -107,6 +110,7 @@ export class ConfigTracker {
     this.versionReporter.reportSoon()
     this.received.clear()
     this.cancellations.clear()
+    this.keptCopies?.clear()
     this.openPoll = null
     this.proposed = -1
     this.areMembersProposed = false
@@ -202,7 +206,11 @@ export class ConfigTracker {
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
     // Until the shardmasters have named their version, the identity holds a new group back.
     const config = !this.isNew && cannotStoreIdentity(context) ? belowVersion4(next) : next
-    if (!canAdopt(this.state, config, rules, skipped)) return this.proposeMembers(context)
+    if (
+      !canAdopt(this.state, config, rules, skipped) ||
+      this.keptCopies?.holdsBack(config, skipped)
+    )
+      return this.proposeMembers(context)
     assert(
       !this.isNew || (rules.number >= this.clusterVersion && config === next),
       'a new group begins at the cluster version',

@@ -253,7 +253,7 @@ export class Moves {
     this.rebase(shard, applied, context)
   }
 
-  /** Applies `retain`: the data stays until a configuration brings the shard back. */
+  /** Applies `retain`: the data stays until the shard comes back, and is saved then (kept-copies.ts). */
   retain({ config, shard }: CommandOf<'retain'>): void {
     const state = this.state.shard(shard)
     if (state.phase !== 'releasing' || state.config !== config) return
