@@ -45,6 +45,7 @@ import { Children, isSameReplica } from './children.ts'
 import { Directories, type DirectoryOnDisk, replicaName } from './directories.ts'
 import { FILES, type MachineFile } from './folder.ts'
 import { Forwarder } from './forwarder.ts'
+import { holdsLostWrites } from './last-witness.ts'
 import { PeerProbes, probedPeers } from './peer-probes.ts'
 import { listenAddress } from './programs.ts'
 import type { Facts } from './readiness/decision.ts'
@@ -403,6 +404,11 @@ export class Agent {
       log('info', 'took a directory back', { path: await directories.bringBack(directory) })
     })
     await each(plan.remove, async directory => {
+      const urls = this.groups[directory.gid] ?? []
+      if (await holdsLostWrites(directory.path, urls, this.options.peerToken())) {
+        const text = 'kept a directory with writes that its group has lost in a rollback'
+        return log('error', text, { event: 'lostWrites', path: await directories.keep(directory) })
+      }
       for (const path of await directories.discard(directory))
         log('warn', 'kept quarantined data: delete it when you no longer need it', { path })
       log('info', 'deleting a directory', { path: directory.path })

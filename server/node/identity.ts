@@ -64,8 +64,16 @@ const FORMAT = 1
 const FILE = 'identity.json'
 const OWNER_FIELDS = ['cluster', 'kind', 'gid', 'replica'] as const
 const FOLDERS = ['log', 'store'] as const
+/** Requests a forced recovery (runtime/forced-recovery.ts). */
+export const RECOVERY_FILE = 'goes-on-alone'
 /** The files and folders that belong to one incarnation. */
-export const INCARNATION_FILES: readonly string[] = [FILE, STARTS_FILE, VOTES_FILE, ...FOLDERS]
+export const INCARNATION_FILES: readonly string[] = [
+  RECOVERY_FILE,
+  FILE,
+  STARTS_FILE,
+  VOTES_FILE,
+  ...FOLDERS,
+]
 
 /**
  * Opens the data directory. Creates it (mode 0700) if it is missing, and gives an empty one an

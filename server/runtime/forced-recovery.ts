@@ -12,6 +12,7 @@ import type { NodeStatus } from '../base/status.ts'
 import type { Exchange, HttpResponse } from '../http/exchange.ts'
 import { type Problem, problem } from '../http/gate/problem.ts'
 import { jsonResponse, jsonWith, type Route } from '../http/route.ts'
+import { RECOVERY_FILE } from '../node/identity.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { replaceDataFile } from '../storage/atomic-file.ts'
 import { checkPinned } from '../storage/pinned-folder.ts'
@@ -19,19 +20,20 @@ import { callLeader, type ShardmasterTransport } from './discovery/shardmaster-c
 import { requestRecovery } from './recovery-request.ts'
 
 /**
- * The marker file of a pending recovery, kept in the data directory until the replica wins an
+ * The marker file of a pending recovery is kept in the data directory until the replica wins an
  * election. Its first line is the formation (the id of the group's log). If the shardmasters
  * decided the recovery, four more lines hold the fields of their decision, the `RecoveryTicket`.
  */
-const FILE = 'goes-on-alone'
-
 export function isRecoveryPending(dir: string): boolean {
-  return existsSync(join(dir, FILE))
+  return existsSync(join(dir, RECOVERY_FILE))
 }
 
 export function storedTicket(dir: string): RecoveryTicket | null {
   if (!isRecoveryPending(dir)) return null
-  const [, formation, rules, prelude, command] = readFileSync(join(dir, FILE), 'utf8').split('\n')
+  const [, formation, rules, prelude, command] = readFileSync(
+    join(dir, RECOVERY_FILE),
+    'utf8',
+  ).split('\n')
   if (!formation || !prelude || !command) return null
   return {
     formation,
@@ -47,12 +49,12 @@ function writeMarkerFile(dir: string, formation: string, ticket: RecoveryTicket 
     ticket === null
       ? []
       : [ticket.formation, ticket.rules, base64(ticket.prelude), base64(ticket.command)]
-  replaceDataFile(dir, FILE, `${[formation, ...more].join('\n')}\n`)
+  replaceDataFile(dir, RECOVERY_FILE, `${[formation, ...more].join('\n')}\n`)
 }
 
 export function clearPendingRecovery(dir: string): void {
   checkPinned(dir)
-  rmSync(join(dir, FILE), { force: true })
+  rmSync(join(dir, RECOVERY_FILE), { force: true })
 }
 
 export type RecoveryOptions = {

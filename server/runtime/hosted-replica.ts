@@ -139,7 +139,9 @@ export class HostedReplica<Request, Reply> {
       registry,
       app: this.createApp(registry),
       onPeerPost: (type, headers, body) =>
-        donor?.respond(type, body) ?? transport.handlePost(type, headers, body),
+        donor?.respond(type, body) ??
+        this.disk?.losses.respond(type, body) ??
+        transport.handlePost(type, headers, body),
       onUpgrade: (...upgrade) => transport.handleUpgrade(...upgrade),
     }
   }

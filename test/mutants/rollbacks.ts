@@ -4,6 +4,7 @@ import type { Mutant } from './mutant.ts'
 
 const file = 'test/server/shardmaster/rollback.test.ts'
 const SAVER = 'test/server/runtime/kept-copy-saver.test.ts'
+const VOLUMES = 'test/server/runtime/older-volumes.test.ts'
 const ROLLBACK = 'server/shardmaster/recovery/rollback.ts'
 const REPORTER = 'server/runtime/disk/loss-reporter.ts'
 
@@ -70,5 +71,19 @@ export const ROLLBACK_MUTANTS: readonly Mutant[] = [
     find: 'this.saved.get(shard) !== config',
     replace: '!this.saved.has(shard)',
     by: { file: SAVER, test: 'only once its kept copy is saved' },
+  },
+  {
+    name: 'rollback-unknown-to-a-replaced-witness',
+    file: 'ops/agent/last-witness.ts',
+    find: 'responses.some(',
+    replace: 'responses.every(',
+    by: { file: VOLUMES, test: 'whose witness was replaced' },
+  },
+  {
+    name: 'forced-recovery-outlasts-a-quarantine',
+    file: 'server/node/identity.ts',
+    find: '  RECOVERY_FILE,\n',
+    replace: '',
+    by: { file: VOLUMES, test: 'an unfinished forced recovery' },
   },
 ]

@@ -13,6 +13,7 @@ import { RULES } from '../../base/rules.ts'
 import { flag, list, object, text, uint, type ValueOf } from '../../base/schema.ts'
 import type { ReplicaStatus } from '../../base/status.ts'
 import { decodeOrNull } from '../../client/shardmaster/config-decode.ts'
+import type { PeerResponse } from '../../http/peer-endpoint.ts'
 import {
   parseHistories,
   type Rollback,
@@ -24,13 +25,16 @@ import { lossFields } from '../../shardmaster/recovery/rollback.ts'
 import { replaceDataFile } from '../../storage/atomic-file.ts'
 import { lostWritesIn } from '../quarantine.ts'
 
+/** The peer request whose body is the vote histories of a replaced replica's directory. */
+export const FORMER_VOTES = 'formerVotes'
+
 const LOSSES_FILE = 'losses.json'
 /** Older notes are dropped. The epoch that a later loss raises covers their writes too. */
 const NOTES_MAX = 16
 
 const note = object({
   ...lossFields,
-  /** The incarnation of this replica that held the writes. */
+  /** The incarnation that held the writes. */
   witness: text(64),
   /** The cluster version at the time. An emptied replica knows none until it has caught up. */
   rules: uint,
@@ -42,7 +46,7 @@ const notes = list(note, NOTES_MAX)
 export type LossReporterOptions = {
   readonly dir: string
   readonly status: () => Pick<ReplicaStatus, 'gid' | 'incarnation' | 'formation' | 'rules'>
-  /** A peer's vote history, as the peer last told it. */
+  /** This replica's vote history, or a peer's as the peer last told it. */
   readonly historyOf: (replica: number) => VoteHistory | undefined
   readonly sendToShardmasters: (message: Message) => void
   /** The notes could not be saved. They are still reported until the replica stops. */
@@ -70,7 +74,7 @@ export class LossReporter {
   /** Call it periodically. */
   report(): void {
     const { status, sendToShardmasters } = this.options
-    for (const histories of this.quarantined) this.addIfUnnoted(histories)
+    for (const histories of this.quarantined) this.examine(histories)
     for (const { id, replica, formation, rules, isRecorded } of this.notes) {
       // Shardmasters of an earlier release would reject the message.
       if (isRecorded || !RULES[Math.max(rules, status().rules.current)]?.recordsRollbacks) continue
@@ -83,17 +87,28 @@ export class LossReporter {
     this.save(this.notes.map(one => (one.id === id ? { ...one, isRecorded: true } : one)))
   }
 
+  /** Responds to an agent that is about to delete a directory. Null for another request. */
+  respond(type: string, body: Buffer): Promise<PeerResponse> | null {
+    if (type !== FORMER_VOTES) return null
+    const hasLostWrites = this.examine(parseHistories(body.toString()))
+    return Promise.resolve({ status: 200, body: JSON.stringify({ hasLostWrites }) })
+  }
+
   /**
-   * Detects the rollback again for a directory without a note, which an earlier release has
-   * quarantined, or a replica that could not save one.
+   * Whether the directory with these histories has witnessed a loss, which is then noted. A
+   * quarantined one lacks its note if an earlier release wrote it, or if the note was not saved.
    */
-  private addIfUnnoted([own, ...peers]: readonly VoteHistory[]): void {
-    if (own === undefined || this.notes.some(({ witness }) => witness === own.incarnation)) return
+  private examine([own, ...peers]: readonly VoteHistory[]): boolean {
+    if (own === undefined) return false
+    if (this.notes.some(({ witness }) => witness === own.incarnation)) return true
     for (const known of peers) {
       const current = this.options.historyOf(known.replica)
       const rollback = current === undefined ? null : rollbackOf(known, current)
-      if (rollback?.hasVoted) return this.add(rollback, own.incarnation)
+      if (!rollback?.hasVoted) continue
+      this.add(rollback, own.incarnation)
+      return true
     }
+    return false
   }
 
   private add({ replica, incarnation, start }: Rollback, witness: string): void {

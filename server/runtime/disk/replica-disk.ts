@@ -29,7 +29,7 @@ export class ReplicaDisk {
   readonly defrag: Defrag
   readonly witness: VoteWitness
   readonly saver: KeptCopySaver | undefined
-  private readonly losses: LossReporter
+  readonly losses: LossReporter
   private readonly file: VoteFile
   private readonly wal: Wal
   private readonly lostWrites = new Set<string>()

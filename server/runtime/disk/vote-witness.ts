@@ -84,7 +84,7 @@ export class VoteWitness {
   }
 
   historyOf(replica: number): VoteHistory | undefined {
-    return this.peers.get(replica)
+    return replica === this.own.replica ? this.own : this.peers.get(replica)
   }
 
   /** Checks the histories in a peer's handshake. Returns false to reject it as rolled back. */
