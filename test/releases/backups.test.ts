@@ -10,6 +10,7 @@ import { shardctlSays } from '../support/cluster/shardctl.ts'
 import { backupPaths, contentsOf, makeBackupsInBucket } from '../support/releases/kept-backups.ts'
 import { IN_BUCKET, startBucket } from '../support/releases/kept-bucket.ts'
 import { setClock, unpackData } from '../support/releases/kept-data.ts'
+import { keyspaceFacts } from '../support/releases/kept-keyspaces.ts'
 import {
   CLUSTER_VERSION,
   RELEASES,
@@ -31,6 +32,14 @@ for (const release of sized(RELEASES.slice(-1), releasesSince(3))) {
   const deleteAll = async () => {
     const clerk = cluster.clerk(60_000)
     await Promise.all(Object.keys(await contentsOf(cluster)).map(key => clerk.delete(key)))
+    for (const name of Object.keys(facts.keyspaces ?? {}))
+      await shardctl('keyspace', 'delete', name, '--yes')
+  }
+
+  /** Every backup of a release has the same keyspaces. */
+  const assertRestored = async contents => {
+    assert.equal(await contentsOf(cluster), contents)
+    if (facts.keyspaces) assert.equal(await keyspaceFacts(cluster), facts.keyspaces)
   }
 
   test(`${release}: an empty cluster of this release starts`, async () => {
@@ -47,21 +56,21 @@ for (const release of sized(RELEASES.slice(-1), releasesSince(3))) {
     assert.ok(Object.keys(facts.backups.first).length > 60)
     await shardctl('backup', 'check', file)
     await shardctl('restore', file)
-    assert.equal(await contentsOf(cluster), facts.backups.first)
+    await assertRestored(facts.backups.first)
   })
 
   test(`${release}: a prefix of a folder restores into a live cluster`, async () => {
     const part = ['--prefix', 'backed-up/', '--delete-extra', '--yes']
     assert.not.equal(facts.backups.last, facts.backups.first)
     await shardctl('restore', followed, ...part)
-    assert.equal(await contentsOf(cluster), facts.backups.last)
+    await assertRestored(facts.backups.last)
   })
 
   test(`${release}: a whole folder restores to its last cut`, async () => {
     await deleteAll()
     await shardctl('backup', 'check', followed)
     await shardctl('restore', followed)
-    assert.equal(await contentsOf(cluster), facts.backups.last)
+    await assertRestored(facts.backups.last)
   })
 
   if (CLUSTER_VERSION[release] >= 4) {
@@ -81,7 +90,7 @@ for (const release of sized(RELEASES.slice(-1), releasesSince(3))) {
         await deleteAll()
         assert.match(await shardctl('backup', 'check', path, '--json'), '"recordsVerified":false')
         await shardctl('restore', path, '--identity', encrypted.identity)
-        assert.equal(await contentsOf(cluster), contents)
+        await assertRestored(contents)
       }
     })
   }
@@ -97,7 +106,7 @@ for (const release of sized(RELEASES.slice(-1), releasesSince(3))) {
       await deleteAll()
       await shardctl('backup', 'check', path)
       await shardctl('restore', path)
-      assert.equal(await contentsOf(cluster), contents)
+      await assertRestored(contents)
     }
   }
 

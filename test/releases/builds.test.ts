@@ -8,13 +8,14 @@ import * as assert from 'uvu/assert'
 import { RELEASES, releaseFile, releaseRoot } from '../support/releases/releases.ts'
 
 const test = suite('builds of earlier releases')
-const BYTES_MAX = 1_000_000
+const BYTES_MAX = 1_200_000
 const VERSIONS = {
   '5bd4582': '0.1.0',
   fa4d86b: '0.1.0',
   '78150234': '0.3.0',
   '5b299278': '0.4.0',
   a3bfd334: '0.5.0',
+  '4c12b669': '0.6.0',
 }
 const SERVERS = [
   'ops/start-shardmaster',

@@ -17,6 +17,7 @@ import {
   lockRequest,
   writesOf,
 } from '../support/releases/kept-facts.ts'
+import { keyspaceFacts } from '../support/releases/kept-keyspaces.ts'
 import { CLUSTER_VERSION, RELEASES, releaseRoot } from '../support/releases/releases.ts'
 import { isFullSize, sized } from '../support/size.ts'
 import { differences } from './programs/differences.ts'
@@ -140,6 +141,18 @@ for (const release of sized([...RELEASES.slice(0, 2), RELEASES.at(-1)], RELEASES
     })
   }
 
+  async function assertKeyspaces(): Promise<void> {
+    if (CLUSTER_VERSION[release] < 6) return
+    assert.equal(await keyspaceFacts(kept.cluster), before.keyspaces)
+  }
+
+  if (CLUSTER_VERSION[release] >= 6) {
+    test(`${release}: keyspaces keep their names, settings, keys, history and leases`, async () => {
+      await assertKeyspaces()
+      assert.equal(Object.keys(before.keyspaces), ['default', 'orders'])
+    })
+  }
+
   if (isRolledBack) {
     test(`${release}: the old release goes on with what was written since`, async () => {
       const [clerk, shardmasters] = [kept.cluster.clerk(60_000), kept.cluster.shardmasters(60_000)]
@@ -152,6 +165,7 @@ for (const release of sized([...RELEASES.slice(0, 2), RELEASES.at(-1)], RELEASES
       const then = await factsNow()
       await kept.changeBuild(releaseRoot(release))
       includes(await factsNow(), then)
+      await assertKeyspaces()
     })
   }
 
@@ -161,6 +175,7 @@ for (const release of sized([...RELEASES.slice(0, 2), RELEASES.at(-1)], RELEASES
     await reachVersion(kept.cluster, RULES.length - 1)
     if (hasTransactions) assert.is(await addToSums(kept), 200)
     includes(await factsNow(), then)
+    await assertKeyspaces()
     if (isRolledBack)
       await featuresProgram(library, { shardmasters: kept.cluster.shardmasterUrls, token: TOKEN })
   })

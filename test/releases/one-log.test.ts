@@ -60,6 +60,12 @@ const CASES = [
     expected: [...DELTA_KINDS, 'membersDelta'],
     masters: FLEET_KINDS,
   },
+  {
+    release: '4c12b669',
+    rules: RULES[6],
+    expected: [...DELTA_KINDS, 'membersDelta', 'keyspaceCalls', 'keyspaceUpkeep'],
+    masters: FLEET_KINDS,
+  },
 ] as const
 
 for (const { release, rules, expected, masters } of CASES) {

@@ -16,6 +16,7 @@ import { makeBackups, makeBackupsInBucket } from '../support/releases/kept-backu
 import { startBucket } from '../support/releases/kept-bucket.ts'
 import { KeptCluster } from '../support/releases/kept-cluster.ts'
 import { addToSums, factsOf, lockRequest, SUMS, writesOf } from '../support/releases/kept-facts.ts'
+import { keyspaceFacts, writeKeyspaces } from '../support/releases/kept-keyspaces.ts'
 import { pack } from '../support/releases/packed.ts'
 import {
   CLUSTER_VERSION,
@@ -49,6 +50,7 @@ const hasTransactions = CLUSTER_VERSION[release] >= 2
 const hasVersion3 = CLUSTER_VERSION[release] >= 3
 const hasVersion4 = CLUSTER_VERSION[release] >= 4
 const hasVersion5 = CLUSTER_VERSION[release] >= 5
+const hasVersion6 = CLUSTER_VERSION[release] >= 6
 const folder = mkdtempSync(join(tmpdir(), 'kept-'))
 const kept = await KeptCluster.start(folder, releaseRoot(release))
 try {
@@ -66,6 +68,7 @@ try {
   const tokens = hasVersion3 ? await makeTokens() : undefined
   if (hasVersion3) await keepTtls(clerk)
   const jobTokens = hasVersion4 ? await makeJobTokens() : undefined
+  if (hasVersion6) await writeKeyspaces(cluster, shardctl)
   const { shards } = await shardmasters.query()
   for (const [shard, gid] of shards.entries()) {
     if (shard % 3 === 0) await shardmasters.move(shard, 3 - gid, { reason: 'there' })
@@ -96,12 +99,13 @@ try {
     ...{ jobTokens, encrypted, writes: await writesOf(kept) },
     jobs: JSON.parse(await shardctl('backup', 'jobs', '--json')),
   }
+  const keyspaces = hasVersion6 ? await keyspaceFacts(cluster) : undefined
   const locked = hasTransactions ? await leaveUnfinished(clerk) : []
   await clerk.close()
   await kept.end()
   writeFileSync(
     join(folder, 'facts.json'),
-    JSON.stringify({ ...facts, ...ofVersion4, ...ofVersion5, locked, tokens, backups }),
+    JSON.stringify({ ...facts, ...ofVersion4, ...ofVersion5, locked, tokens, backups, keyspaces }),
   )
   mkdirSync(join(folder, 'dashboard'), { recursive: true })
   // Random bytes that do not compress, and that a node writes again.

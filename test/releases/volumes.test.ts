@@ -1,32 +1,40 @@
-// The secret and the volumes of an earlier release's `shardglass serve` are taken over by this one.
-// They are written anew each time, because certificates expire. machines.test.ts rolls three machines.
+// The secret and the volume of an earlier release's `shardglass serve` are taken over by this one.
+// The small form takes only the last release. machines.test.ts rolls three machines.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ROOT } from '../support/cluster/child.ts'
 import { ServedCluster } from '../support/cluster/served.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
-import { releaseRoot, releasesSince } from '../support/releases/releases.ts'
+import { fillVolume, identitiesOf, unpackVolume } from '../support/releases/kept-volume.ts'
+import {
+  CLUSTER_VERSION,
+  RELEASES,
+  type Release,
+  releaseRoot,
+  releasesSince,
+} from '../support/releases/releases.ts'
+import { sized } from '../support/size.ts'
 
 const test = suite('volumes of earlier releases')
 
-for (const release of releasesSince(5)) {
+/** No volume of 0.5.0 is kept, so that release writes one. */
+async function crashedMachine(release: Release) {
+  if (CLUSTER_VERSION[release] >= 6) return unpackVolume(release)
+  const cluster = await ServedCluster.start({ machines: 1, root: releaseRoot(release) })
+  const facts = await fillVolume(cluster, false).finally(() => cluster.kill(1))
+  cluster.root = ROOT
+  return { cluster, facts }
+}
+
+for (const release of sized(RELEASES.slice(-1), releasesSince(5))) {
   test(`a volume of ${release} starts after a crash with its cluster, keys and tokens, and serves etcd clients`, async () => {
-    const cluster = await ServedCluster.start({ machines: 1, root: releaseRoot(release) })
-    const identities = async () => {
-      const [{ id, last }] = (await cluster.fullStrength([1], 1)).machines
-      const { identity } = await cluster.shardmasters.query()
-      return [identity, id, last.replicas.map(({ observed }) => observed.incarnation).sort()]
-    }
+    const { cluster, facts } = await crashedMachine(release)
     try {
-      const { token } = await cluster.shardmasters.tokens.create({ name: 'app', role: 'reader' })
-      await cluster.clerk().put('greeting', 'hello')
-      const before = await identities()
-      await cluster.kill(1)
-      cluster.root = ROOT
       await cluster.startAll()
+      const { token, identities } = facts
       assert.is(String((await cluster.clerk({ token }).get('greeting')).value), 'hello')
-      assert.equal(await identities(), before)
+      assert.equal(await identitiesOf(cluster), identities)
       const { code, err } = await runShardctl([
         ...cluster.access,
         'create',
@@ -38,6 +46,9 @@ for (const release of releasesSince(5)) {
       const access = await cluster.credentials('default')
       assert.equal(access.endpoints, [cluster.url(1, 'front')])
       assert.is((await cluster.etcd(access, 'kv/put', { key: btoa('key') })).header.revision, '2')
+      if (facts.access === null) return
+      const { kvs } = await cluster.etcd(facts.access, 'kv/range', { key: btoa('order') })
+      assert.equal([atob(kvs[0].value), kvs[0].mod_revision], ['open', '2'])
     } catch (cause) {
       throw new Error(`${cause}\n${cluster.report()}`, { cause })
     } finally {

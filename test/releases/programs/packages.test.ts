@@ -1,4 +1,5 @@
 // The Python and Go packages of earlier releases pass their own tests against today's servers.
+// The small form takes only the last release.
 
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -8,10 +9,11 @@ import * as assert from 'uvu/assert'
 import { SHARDGLASS } from '../../support/cluster/managed.ts'
 import { GO_MODULE, isInstalled, PYTHON_PACKAGE, shell } from '../../support/languages.ts'
 import { unpack } from '../../support/releases/packed.ts'
-import { releaseFile, releasesSince } from '../../support/releases/releases.ts'
+import { RELEASES, releaseFile, releasesSince } from '../../support/releases/releases.ts'
+import { sized } from '../../support/size.ts'
 
 const test = suite('packages of earlier releases')
-const TEST_COUNTS = { a3bfd334: { python: 23, go: 17 } }
+const TEST_COUNTS = { a3bfd334: { python: 23, go: 17 }, '4c12b669': { python: 24, go: 20 } }
 
 /** Prints one line for each public name, and for each parameter of a function with its position. */
 const PYTHON_API = `python3 -c '
@@ -24,7 +26,7 @@ for name in shardglass.__all__:
 /** Prints the exported functions, types and fields, without comments and alignment. */
 const GO_API = String.raw`go doc -all . | grep -E '^(func|type|var|const) |^\s[A-Z]' | sed -E 's|\s*//.*||; s/\s+/ /g'`
 
-for (const release of releasesSince(5)) {
+for (const release of sized(RELEASES.slice(-1), releasesSince(5))) {
   const folder = mkdtempSync(join(tmpdir(), 'packages-'))
   const [python, go] = ['python', 'go'].map(name => join(folder, name))
   unpack(releaseFile(release, 'packages'), folder)

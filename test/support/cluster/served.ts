@@ -25,6 +25,8 @@ export type ServedOptions = {
   /** The flags of `shardctl create`. Default: few shards. */
   readonly createFlags?: readonly string[]
   readonly sharesSession?: Hosting['sharesSession']
+  /** Default: free addresses. */
+  readonly hosting?: Hosting
 }
 
 export class ServedCluster extends ManagedCluster {
@@ -35,8 +37,9 @@ export class ServedCluster extends ManagedCluster {
   address: string | null = null
 
   /** Writes the secret, and starts nothing. */
-  static async init({ machines = 3, flags = [], root = ROOT, sharesSession }: ServedOptions = {}) {
-    const cluster = new ServedCluster(await loopbackHosting(sharesSession))
+  static async init(options: ServedOptions = {}) {
+    const { machines = 3, flags = [], root = ROOT, sharesSession, hosting } = options
+    const cluster = new ServedCluster(hosting ?? (await loopbackHosting(sharesSession)))
     cluster.founders = numbersTo(machines)
     cluster.flags = flags
     cluster.root = root

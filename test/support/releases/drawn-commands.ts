@@ -2,6 +2,7 @@
 // logs, with repeats, refusals and conditions, and shards of more keys and sessions than one step handles.
 
 import { ByteWriter } from '../../../server/base/bytes.ts'
+import { rowPrefix } from '../../../server/base/keyspace-rows.ts'
 import type { RequestId } from '../../../server/replica/session.ts'
 import type { Condition, NumberedWrite, Write } from '../../../server/shardkv/kv/operation.ts'
 import { probe, writeEntry } from '../../../server/shardkv/restore/batch.ts'
@@ -11,6 +12,7 @@ import { type Config, shardOf } from '../../../server/shardmaster/config/config.
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import type { Random } from '../random.ts'
 import { drawFleetCommand } from './drawn-fleet.ts'
+import { drawKeyspaceRequest } from './drawn-keyspaces.ts'
 import type { TwinCluster } from './twin-cluster.ts'
 
 const HOUR_MS = 3_600_000
@@ -55,6 +57,7 @@ export class DrawnCommands {
     const drawn = random.next()
     if (cluster.rules.machinesMax > 0 && random.chance(0.2)) drawFleetCommand(cluster, random)
     else if (cluster.rules.recovers && random.chance(0.08)) this.administer()
+    else if (cluster.rules.hasKeyspaces && random.chance(0.25)) this.callKeyspace()
     else if (drawn < 0.15 && cluster.rules.keysExpire) this.transaction()
     else if (drawn < 0.5) this.write()
     else if (drawn < 0.7) this.writes(random.between(1, BATCH_MOST))
@@ -184,6 +187,14 @@ export class DrawnCommands {
       acked: client.acked,
       ...this.label(),
     })
+  }
+
+  private callKeyspace(): void {
+    const client = this.random.pick(this.clients)
+    const session = { client: client.name, number: this.numberOf(client), acked: client.acked }
+    const request = drawKeyspaceRequest(this.random)
+    this.owner(rowPrefix(request.id))?.ask({ ...request, session })
+    this.cluster.settle()
   }
 
   private label(): { label?: string } {

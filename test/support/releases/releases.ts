@@ -8,6 +8,7 @@
 //   mkdir test/releases/COMMIT
 //   node --import tsx test/releases/pack-build.ts COMMIT
 //   node --import tsx test/releases/pack-data.ts COMMIT
+//   node --import tsx test/releases/pack-volume.ts COMMIT
 //   UPDATE_COMMANDS=1 npm test -- releases/programs/side-by-side
 
 import { execFileSync } from 'node:child_process'
@@ -25,7 +26,14 @@ import { join, resolve } from 'node:path'
 import { unpack } from './packed.ts'
 
 /** By commit, oldest first. */
-export const RELEASES = ['5bd4582', 'fa4d86b', '78150234', '5b299278', 'a3bfd334'] as const
+export const RELEASES = [
+  '5bd4582',
+  'fa4d86b',
+  '78150234',
+  '5b299278',
+  'a3bfd334',
+  '4c12b669',
+] as const
 export type Release = (typeof RELEASES)[number]
 
 /** The highest cluster version that each release supports. */
@@ -35,6 +43,7 @@ export const CLUSTER_VERSION: Record<Release, number> = {
   '78150234': 3,
   '5b299278': 4,
   a3bfd334: 5,
+  '4c12b669': 6,
 }
 
 /** The releases that support this cluster version. */
@@ -49,8 +58,11 @@ const ROOT = resolve(import.meta.dirname, '../../..')
 const CACHE = join(ROOT, 'node_modules/.cache/releases')
 const BUNDLERS = ['ops/build/bundle.js', 'ops/bundle.js']
 
-/** The packed build of a release, its Python and Go packages, or the data directories that it wrote. */
-export function releaseFile(release: Release, content: 'build' | 'packages' | 'data'): string {
+/** The packed build of a release, its Python and Go packages, or the data or volume that it wrote. */
+export function releaseFile(
+  release: Release,
+  content: 'build' | 'packages' | 'data' | 'volume',
+): string {
   return join(ROOT, 'test/releases', release, `${content}.tar.br`)
 }
 
