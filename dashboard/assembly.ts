@@ -171,7 +171,7 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
       await recording.close()
       await Promise.all([reader.close(), services.clients.close(), services.connections.close()])
       await services.bulkConnections.close()
-      services.audit.close()
+      await services.audit.close()
     },
   }
 }

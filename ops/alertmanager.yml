@@ -42,7 +42,7 @@ inhibit_rules:
   - source_matchers: ['alertname =~ "ShardglassPortTaken"']
     target_matchers: ['alertname =~ "ShardglassReplicaDown|ShardglassArchiveDown"']
     equal: [cluster, role, group, replica]
-  # Every process on a failed disk exits, again and again.
+  # Every process on a failed disk waits for it, or exits again and again.
   - source_matchers: ['alertname =~ "ShardglassDiskFailed"']
     target_matchers: ['alertname =~ "ShardglassProcessCrashing|ShardglassReplicaDown|ShardglassArchiveDown"']
     equal: [cluster, machine]

@@ -318,8 +318,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The data disk of machine {{ $labels.machine }} fails or has turned read-only"
-          description: "Its processes exit with such errors, and restarts do not help. Their groups serve while a majority is up."
+          summary: "The data disk of machine {{ $labels.machine }} fails, stalls or has turned read-only"
+          description: "Its processes exit with errors or wait for it, and restarts do not help. Their groups serve while a majority is up."
           action: "Read dmesg there, then repair and remount the disk, or run shardctl machine decommission {{ $labels.machine }}."
           panel: "overview: Unclean exits"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdiskfailed"
@@ -390,9 +390,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Machine {{ $labels.machine }} has failed to update its secret or certificate"
-          description: "It keeps the previous ones, and would not start again with these files."
-          action: "Correct the file that its log names, and do not restart it until then."
+          summary: "Machine {{ $labels.machine }} does not use its secret or certificate, which is faulty or older than the cluster's"
+          description: "It keeps its credentials. It restarts with older files, but not with faulty ones."
+          action: "Give it the newest secret, or correct the file that its log names."
           panel: "overview: Unclean exits"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscredentialsstale"
       - alert: ShardglassProcessCrashing

@@ -4,18 +4,13 @@
 // the changes of tokens that other clients made.
 
 import { randomBytes } from 'node:crypto'
-import {
-  closeSync,
-  fstatSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readSync,
-  writeFileSync,
-} from 'node:fs'
+import { closeSync, fstatSync, fsync, mkdirSync, openSync, readSync, writeFile } from 'node:fs'
 import { dirname } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { promisify } from 'node:util'
 import * as z from 'zod'
 import { ShardglassError } from '../../server/client/clerk.ts'
+import { withPath } from '../../server/storage/atomic-file.ts'
 import { isDiskFull } from '../recorder/journal.ts'
 import { Feed } from '../standby/feed.ts'
 
@@ -36,18 +31,25 @@ export type AuditEntry = Readonly<z.infer<typeof AUDIT_ENTRY>>
 const READ_BYTES = 16 * 2 ** 20
 /** The newest lines, which are shown and which another dashboard copies. */
 const LINES_MAX = 50_000
+/** How long a login or logout waits for its line. */
+const SESSION_WAIT_MS = 3_000
 
 export class Audit {
   readonly lines = new Feed<AuditEntry>(LINES_MAX, ({ at }) => at)
   /** Resolves when the other dashboard has the lines and the logins, or has failed to respond. */
   share: (() => Promise<void>) | null = null
+  private readonly path: string
   private readonly file: number
   private readonly nowMs: () => number
   /** Whether the file may end in a partial line. */
   private mayBeTorn: boolean
+  private isClosed = false
+  /** Writes take turns in the background, so that pages are served while the disk stalls. */
+  private turn: Promise<unknown> = Promise.resolve()
 
   constructor(path: string, nowMs: () => number) {
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
+    this.path = path
     this.nowMs = nowMs
     this.file = openSync(path, 'a+', 0o600)
     const { size } = fstatSync(this.file)
@@ -78,20 +80,22 @@ export class Audit {
   }
 
   /**
-   * Logs a login or logout. Ignores a full disk, so that an operator can still log in to
+   * Logs a login or logout. Ignores a full or stalled disk, so that an operator can still log in to
    * investigate. Changes, in contrast, fail if they cannot be logged.
    */
   async noteSession(who: string, what: 'log in' | 'log out'): Promise<void> {
     const id = randomBytes(8).toString('hex')
-    this.writeIfRoom([{ id, at: this.nowMs(), who, what, result: 'done' }])
+    const line = { id, at: this.nowMs(), who, what, result: 'done' }
+    const written = this.inTurn(() => this.writeIfRoom([line]))
+    await Promise.race([written, sleep(SESSION_WAIT_MS, null, { ref: false })])
     await this.share?.()
   }
 
-  /** Adds those of the lines that are missing. Returns false if the disk is full. */
-  merge(copies: readonly AuditEntry[]): boolean {
+  /** Adds those of the lines that are missing. Resolves to false if the disk is full. */
+  async merge(copies: readonly AuditEntry[]): Promise<boolean> {
     const { lines } = this
-    const missing = copies.filter(line => !lines.get(keyOf(line)) && !lines.isTooOld(line))
-    return missing.length === 0 || this.writeIfRoom(missing)
+    const missing = () => copies.filter(line => !lines.get(keyOf(line)) && !lines.isTooOld(line))
+    return missing().length === 0 || (await this.inTurn(() => this.writeIfRoom(missing())))
   }
 
   /** The latest entries, newest first, each with its start time and final result. */
@@ -108,18 +112,27 @@ export class Audit {
       .reverse()
   }
 
-  close(): void {
-    closeSync(this.file)
+  close(): Promise<void> {
+    return this.inTurn(async () => {
+      this.isClosed = true
+      closeSync(this.file)
+    })
+  }
+
+  private inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.turn.then(work)
+    this.turn = done.catch(() => undefined)
+    return done
   }
 
   private async log(line: AuditEntry): Promise<void> {
-    this.write([line])
+    await this.inTurn(() => this.write([line]))
     await this.share?.()
   }
 
-  private writeIfRoom(lines: readonly AuditEntry[]): boolean {
+  private async writeIfRoom(lines: readonly AuditEntry[]): Promise<boolean> {
     try {
-      this.write(lines)
+      await this.write(lines)
       return true
     } catch (error) {
       if (!isDiskFull(error)) throw error
@@ -127,11 +140,17 @@ export class Audit {
     }
   }
 
-  private write(lines: readonly AuditEntry[]): void {
+  private async write(lines: readonly AuditEntry[]): Promise<void> {
+    if (this.isClosed) throw new Error(`${this.path} is closed`)
     const start = this.mayBeTorn ? '\n' : ''
     this.mayBeTorn = true
-    writeFileSync(this.file, start + lines.map(line => `${JSON.stringify(line)}\n`).join(''))
-    fsyncSync(this.file)
+    const text = start + lines.map(line => `${JSON.stringify(line)}\n`).join('')
+    try {
+      await promisify(writeFile)(this.file, text)
+      await promisify(fsync)(this.file)
+    } catch (error) {
+      throw withPath(error, this.path)
+    }
     this.mayBeTorn = false
     for (const line of lines) this.lines.set(keyOf(line), line)
   }

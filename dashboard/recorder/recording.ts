@@ -70,12 +70,17 @@ export function createRecording(options: RecordingOptions): Recording {
 }
 
 /** Returns the step of a poll that records changes of tokens and the agents' log lines. */
-function collector({ reader, tokens, audit, nowMs }: RecordingOptions) {
+function collector({ reader, tokens, audit, nowMs, onFault }: RecordingOptions) {
   let noted: readonly TokenEntry[] = []
   return async ({ eventLog: log, logs }: Recorder, token: string): Promise<void> => {
     const all = tokens()
-    if (all.length > 0 && all !== noted && noteTokens(all, { log, audit, now: nowMs() }))
+    if (all.length > 0 && all !== noted) {
       noted = all
+      const saving = noteTokens(all, { log, audit, now: nowMs() }).catch(onFault)
+      void saving.then(isSaved => {
+        if (!isSaved) noted = []
+      })
+    }
     const machines = reader.fleet.view?.machines ?? []
     await logs.poll(machines, (url, cursor) => reader.logged(url, cursor, token))
   }

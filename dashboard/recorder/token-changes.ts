@@ -18,11 +18,11 @@ export function revocationText(name: string): string {
   return `revoke the token ${name}`
 }
 
-/** Returns false if the audit log's disk is full. Repeating it adds nothing. */
+/** Resolves to false if the audit log's disk is full. Repeating it adds nothing. */
 export function noteTokens(
   tokens: readonly TokenEntry[],
   { log, audit, now }: { readonly log: EventLog; readonly audit: Audit; readonly now: number },
-): boolean {
+): Promise<boolean> {
   const texts = new Set(tokens.flatMap(token => [creationText(token), revocationText(token.name)]))
   const own = audit.lines
     .values()

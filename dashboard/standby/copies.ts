@@ -86,7 +86,7 @@ export class Copies {
   async merge(copy: Copy): Promise<boolean> {
     const { sessions, audit, recorder } = this.stores
     sessions.merge(copy.logins)
-    const isLogged = audit.merge(copy.audit)
+    const isLogged = await audit.merge(copy.audit)
     return (await recorder.merge(copy)) && isLogged
   }
 }

@@ -43,6 +43,7 @@ import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { AddedGroups } from './added-groups.ts'
 import { Children, isSameReplica } from './children.ts'
 import { Directories, type DirectoryOnDisk, replicaName } from './directories.ts'
+import { DiskProbe } from './disk-probe.ts'
 import { FILES, type MachineFile } from './folder.ts'
 import { Forwarder } from './forwarder.ts'
 import { holdsLostWrites } from './last-witness.ts'
@@ -61,6 +62,8 @@ export type AgentOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   readonly peerToken: () => string
   /** Base URLs by gid, as any node of the cluster last gave them. */
   readonly groups: () => Readonly<Record<string, readonly string[]>>
+  /** Whether a change of the tokens is not on disk yet. */
+  readonly hasUnsavedTokens?: () => boolean
   readonly hasStaleCredentials?: (() => boolean) | undefined
   /** Whether somebody may use a keyspace. Absent on a machine from `init`, which runs no front. */
   readonly needsFront?: (() => boolean) | undefined
@@ -97,6 +100,7 @@ export class Agent {
   private readonly reporter: Reporter
   private readonly addedGroups = new AddedGroups()
   private readonly probes = new PeerProbes()
+  private readonly diskProbe: DiskProbe
   private readonly forwarders = new Map<Listener, Forwarder>()
   /** The tasks that are failing, so that each is logged once. */
   private readonly failures = new Set<string>()
@@ -123,6 +127,7 @@ export class Agent {
     this.options = options
     this.identity = { name: machine.name, id, boot: randomBytes(8).toString('hex') }
     this.directories = new Directories(join(folder, FILES.data))
+    this.diskProbe = new DiskProbe(join(folder, FILES.data), options.log)
     this.listed = this.directories.list()
     this.children = new Children({
       ...options,
@@ -190,7 +195,9 @@ export class Agent {
         this.reportSoon = resolve
       })
       await Promise.race([this.children.poll(), sleep(STATUS_WAIT_MS)])
-      const outcome = await this.reporter.send(await this.report(), limitMs)
+      const report = await this.report()
+      if (this.mayWaitForDisk(report)) void this.diskProbe.run()
+      const outcome = await this.reporter.send(report, limitMs)
       if (this.isStopping) return
       this.accept(outcome)
       void this.checkReach()
@@ -207,6 +214,12 @@ export class Agent {
       clearTimeout(timer)
       if (performance.now() < earliestAt) await sleep(earliestAt - performance.now())
     }
+  }
+
+  /** A machine on which nothing is late writes no probes. */
+  private mayWaitForDisk({ replicas }: MachineReport): boolean {
+    if (this.acting !== null || this.options.hasUnsavedTokens?.()) return true
+    return replicas.some(({ state, observed }) => state === 'running' && observed === null)
   }
 
   private async checkReach(): Promise<void> {
@@ -249,6 +262,7 @@ export class Agent {
       ...(this.wantsFront && { front: this.children.frontState }),
       ...this.readiness.report(),
       ...(this.options.hasStaleCredentials?.() && { hasStaleCredentials: true }),
+      ...(this.diskProbe.isStalled && { isDiskStalled: true }),
       ...(this.options.hiddenId !== undefined && { hiddenId: this.options.hiddenId }),
       ...(this.probes.unreached.length > 0 && { unreached: this.probes.unreached }),
       directories: this.listed,

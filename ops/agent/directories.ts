@@ -12,7 +12,7 @@ import { jsonOf } from '../../server/base/json.ts'
 import { isCode } from '../../server/credentials/secrets.ts'
 import { quarantinedIn } from '../../server/runtime/quarantine.ts'
 import type { Directory } from '../../server/shardmaster/fleet/agent-plan.ts'
-import { replaceDataFile } from '../../server/storage/atomic-file.ts'
+import { replaceInBackground } from '../../server/storage/atomic-file.ts'
 import { syncDirectory } from '../../server/storage/log/files.ts'
 import { checkPinned } from '../../server/storage/pinned-folder.ts'
 
@@ -55,13 +55,14 @@ export class Directories {
   async create(gid: number, marker: Marker): Promise<void> {
     const path = join(this.data, replicaName(gid))
     checkPinned(path)
-    fs.mkdirSync(path, { recursive: true, mode: 0o700 })
-    this.mark(path, marker)
+    await fs.promises.mkdir(path, { recursive: true, mode: 0o700 })
+    await this.mark(path, marker)
     await syncDirectory(this.data)
   }
 
-  mark(path: string, { owner, replica, since, epoch }: Marker): void {
-    replaceDataFile(path, MARKER_FILE, `${JSON.stringify({ owner, replica, since, epoch })}\n`)
+  mark(path: string, { owner, replica, since, epoch }: Marker): Promise<void> {
+    const text = `${JSON.stringify({ owner, replica, since, epoch })}\n`
+    return replaceInBackground({ [join(path, MARKER_FILE)]: text }, { reserveIn: path })
   }
 
   /** Resolves to the new path, as do the other moves. */
@@ -134,8 +135,9 @@ function readIfPresent(file: string): Buffer | null {
 
 async function move(from: string, to: string): Promise<string> {
   checkPinned(from)
-  fs.mkdirSync(dirname(to), { recursive: true, mode: 0o700 })
-  fs.renameSync(from, to)
-  await Promise.all([syncDirectory(dirname(from)), syncDirectory(dirname(to))])
+  await fs.promises.mkdir(dirname(to), { recursive: true, mode: 0o700 })
+  checkPinned(from)
+  await fs.promises.rename(from, to)
+  for (const path of [to, from]) await syncDirectory(dirname(path))
   return to
 }

@@ -17,6 +17,7 @@ export const FILES = {
   env: '.env',
   tokens: 'tokens.json',
   peerToken: 'peer.token',
+  secretRecord: 'secret-record.json',
   tlsCert: 'tls/node.crt',
   tlsKey: 'tls/node.key',
   tlsCa: 'tls/ca.crt',

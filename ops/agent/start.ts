@@ -65,7 +65,7 @@ export type AgentSetup = Pick<AgentOptions, 'memoryMib'> & {
   readonly attach: (
     agent: Agent,
     options: AgentOptions,
-  ) => { readonly routes: readonly Route[]; readonly stop?: () => void }
+  ) => Promise<{ readonly routes: readonly Route[]; readonly stop?: () => void }>
 }
 
 /**
@@ -150,7 +150,7 @@ async function startInFolder(
     ...{ folder, machine, isSupervised, step },
     // A deployment of release 0.4.0 may have a process that needs more than its share.
     memoryMib: Number.POSITIVE_INFINITY,
-    attach: (agent, options) => ({ routes: credentialRoutes(options, () => agent.reload()) }),
+    attach: async (agent, options) => ({ routes: credentialRoutes(options, () => agent.reload()) }),
   })
 }
 
@@ -194,13 +194,14 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
     memoryMib: setup.memoryMib,
     auth: tokens.auth,
     groups: following.groups,
+    hasUnsavedTokens: () => !tokens.isSaved,
     hasStaleCredentials: setup.hasStaleCredentials,
     needsFront: setup.mayRunFront ? followFrontNeed(tokens) : undefined,
     hiddenId: run.hiddenId,
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
   const agent = await step(() => new Agent(options))
-  const attached = setup.attach(agent, options)
+  const attached = await setup.attach(agent, options)
   run.defer(() => attached.stop?.())
   const routes = [...routesOf(agent), ...refoundingRoutes(options, agent), ...attached.routes]
   const server = await step(() => listen(options, routes, isSupervised))

@@ -12,7 +12,7 @@ import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import { type AgentState, initialState } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { assignment } from '../../server/shardmaster/fleet/report.ts'
-import { moveFile, replaceDataFile } from '../../server/storage/atomic-file.ts'
+import { moveFile, replaceDataFile, replaceInBackground } from '../../server/storage/atomic-file.ts'
 import { hasLeftPin } from '../../server/storage/pinned-folder.ts'
 import {
   FILES,
@@ -78,7 +78,7 @@ export class StateFile {
         `ignoring ${FILES.firstStart}: this machine is part of a cluster already. ${RISK}`,
       )
     try {
-      this.write(FILES.state, stateText(this.state))
+      this.saveAtStart()
     } catch (error) {
       const cause = accessProblem(join(folder, FILES.data)) ?? describe(error)
       throw new Refusal(`cannot write ${file}: ${cause}`)
@@ -106,21 +106,32 @@ export class StateFile {
     this.checkOwn()
   }
 
-  /** Writes what has changed. After an error, the next call tries again. */
-  save(services: ServicesFile): void {
-    this.saveState()
-    this.write(FILES.services, `${JSON.stringify(services)}\n`)
+  /** Writes what has changed, one call at a time. After an error, the next call tries again. */
+  async save(services: ServicesFile): Promise<void> {
+    await this.saveState()
+    await this.write(FILES.services, `${JSON.stringify(services)}\n`)
   }
 
-  saveState(): void {
+  async saveState(): Promise<void> {
     this.checkPresent()
-    this.write(FILES.state, stateText(this.state))
+    await this.write(FILES.state, stateText(this.state))
   }
 
-  private write(path: string, text: string): void {
-    if (this.written.get(path) === text) return
+  private saveAtStart(): void {
+    const text = stateText(this.state)
+    if (this.written.get(FILES.state) === text) return
     this.checkOwn()
-    replaceDataFile(join(this.folder, FILES.data), basename(path), text)
+    replaceDataFile(join(this.folder, FILES.data), basename(FILES.state), text)
+    this.written.set(FILES.state, text)
+  }
+
+  /** In the background, so that the agent goes on reporting while its disk stalls. */
+  private async write(path: string, text: string): Promise<void> {
+    if (this.written.get(path) === text) return
+    await replaceInBackground(
+      { [join(this.folder, path)]: text },
+      { reserveIn: join(this.folder, FILES.data), check: () => this.checkOwn() },
+    )
     this.written.set(path, text)
   }
 

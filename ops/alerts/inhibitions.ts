@@ -109,7 +109,7 @@ const DECLARED: readonly Inhibition[] = [
     equal: REPLICA,
   },
   {
-    why: 'Every process on a failed disk exits, again and again.',
+    why: 'Every process on a failed disk waits for it, or exits again and again.',
     causes: ['ShardglassDiskFailed'],
     effects: ['ShardglassProcessCrashing', 'ShardglassReplicaDown', 'ShardglassArchiveDown'],
     equal: ['cluster', 'machine'],

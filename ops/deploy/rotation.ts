@@ -5,13 +5,15 @@
 // begins until every machine has finished the one before. Each step is safe to repeat.
 
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
+import type { Phase } from '../agent/served/cluster-secret.ts'
 import type { Lines } from './agents.ts'
 
-const PHASES = ['add', 'switch', 'drop'] as const
+const PHASES: readonly Phase[] = ['add', 'switch', 'drop']
 /** A stolen admin token can create tokens until it is revoked, so one sweep may miss some. */
 const SWEEPS_MAX = 5
 
-export type Phase = (typeof PHASES)[number]
+export type { Phase }
+
 type Named = { readonly name: string }
 type Failure = Named & { readonly reason: string }
 

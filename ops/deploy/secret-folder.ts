@@ -11,9 +11,15 @@ import { createOnce, readSecret } from '../../server/credentials/secrets.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import { moveFile, replaceFile } from '../../server/storage/atomic-file.ts'
-import { bundleOf, type ClusterSecret, readClusterSecret } from '../agent/served/cluster-secret.ts'
+import {
+  bundleOf,
+  type ClusterSecret,
+  readClusterSecret,
+  SCHEDULE,
+  stepOf,
+} from '../agent/served/cluster-secret.ts'
 import { createCa } from '../provision/x509.ts'
-import { heldAfter, type Phase } from './rotation.ts'
+import { heldAfter } from './rotation.ts'
 
 type Key = ClusterSecret['keys'][0]
 
@@ -24,21 +30,7 @@ const NAMES = {
   ca: 'ca.crt',
 } as const
 
-/** The steps that change the secret. */
-const SCHEDULE: readonly { readonly ca?: Phase; readonly key?: Phase }[] = [
-  { ca: 'add' },
-  { ca: 'switch' },
-  { ca: 'drop', key: 'add' },
-  { key: 'switch' },
-  { key: 'drop' },
-]
-export const STEPS = SCHEDULE.length
 const NEW_KEY_STEP = 3
-
-/** The last step that was taken; 0 if the secret was never rotated. */
-export function stepOf({ revision }: ClusterSecret): number {
-  return revision === 0 ? 0 : ((revision - 1) % STEPS) + 1
-}
 
 export class SecretFolder {
   private readonly path: string

@@ -6,13 +6,13 @@ import { Relays } from '../../server/client/relay/relays.ts'
 import { type OptionsOf, parseFlags } from '../../server/process/flags.ts'
 import { Refusal } from '../../server/process/lifecycle.ts'
 import type { MachineAddress } from '../../server/shardmaster/fleet/registry.ts'
-import { type ClusterSecret, fingerprintOf } from '../agent/served/cluster-secret.ts'
+import { type ClusterSecret, fingerprintOf, STEPS, stepOf } from '../agent/served/cluster-secret.ts'
 import { SECRET_PATH, SECRET_STATE } from '../agent/served/secret-routes.ts'
 import { SECRET_FLAGS } from '../provision/deploy-flags.ts'
 import { type Access, callAgent, type Lines, readAccess, withClient } from './agents.ts'
 import { doomedNames, PATIENT, revokeOthers } from './client-tokens.ts'
 import { sweepTokens, type Task, takeStep } from './rotation.ts'
-import { SecretFolder, STEPS, stepOf } from './secret-folder.ts'
+import { SecretFolder } from './secret-folder.ts'
 
 type Flags = OptionsOf<typeof SECRET_FLAGS>
 type Rotation = {
@@ -93,13 +93,15 @@ function withMachines<Result>(
   })
 }
 
-function usesSecret({ folder, current }: Rotation, access: Access): Task<MachineAddress> {
+function usesSecret({ flags, folder, current }: Rotation, access: Access): Task<MachineAddress> {
   return {
     run: async machine => {
       const used = await callAgent(machine, access, { path: SECRET_PATH, schema: SECRET_STATE })
       if (used.fingerprint === fingerprintOf(current)) return
+      if (used.revision > current.revision)
+        throw new Error(`it uses a later secret: ${flags.out} is an outdated copy of the folder`)
       const which = used.revision < current.revision ? 'an earlier' : 'another'
-      throw new Error(used.problem ?? `it uses ${which} secret`)
+      throw new Error([`it uses ${which} secret`, used.problem ?? []].flat().join(': '))
     },
     refusal: failures => [
       `not all machines use ${folder.at('secret')} yet:`,

@@ -14,7 +14,7 @@ import { describe } from '../../server/process/lifecycle.ts'
 import type { Log } from '../../server/process/log.ts'
 import { memberFields } from '../../server/runtime/discovery/addresses.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
-import { replaceFile } from '../../server/storage/atomic-file.ts'
+import { replaceInBackground } from '../../server/storage/atomic-file.ts'
 
 export type AddressBookOptions = {
   readonly folder: string
@@ -47,6 +47,7 @@ export class AddressBook {
   private readonly options: AddressBookOptions
   private readonly stopRefreshes: () => void
   private members: Members | null
+  private saving: Promise<void> | null = null
   /** How many more refreshes to skip. */
   private skips = 0
   private refreshesUntilSearch = 0
@@ -73,9 +74,11 @@ export class AddressBook {
     return this.members?.groups ?? {}
   }
 
-  stop(): void {
+  /** Resolves once no write is in flight. */
+  async stop(): Promise<void> {
     this.stopRefreshes()
     void this.connections.close()
+    await this.saving
   }
 
   private async refresh(): Promise<void> {
@@ -101,7 +104,7 @@ export class AddressBook {
     for (const url of others) if (url !== this.witness) this.connections.closeIdle(url)
     if (results.slice(others.length).flat().length === 0) this.refreshesUntilSearch = 0
     if (newest === undefined) return
-    if (newest.config > (this.members?.config ?? -2)) this.save(newest)
+    if (newest.config > (this.members?.config ?? -2)) this.adopt(newest)
     else if (!isSearchDelayed && (!hadWitness || this.witness !== null))
       this.skips = QUIET_REFRESHES
   }
@@ -143,12 +146,25 @@ export class AddressBook {
     }
   }
 
-  private save(members: Members): void {
-    const { folder, shardmasters: flags, log } = this.options
+  /** Uses the addresses at once, and saves the latest ones in the background. */
+  private adopt(members: Members): void {
     this.members = members
+    this.saving ??= this.save(members).then(() => {
+      this.saving = null
+      if (this.members !== null && this.members !== members) this.adopt(this.members)
+    })
+  }
+
+  private async save(members: Members): Promise<void> {
+    const { folder, shardmasters: flags, log } = this.options
+    const text = `${JSON.stringify({ flags, members })}\n`
+    const check = (): void => {
+      if (this.connections.isClosed) throw new Error('the address book has stopped')
+    }
     try {
-      replaceFile(join(folder, FILE), `${JSON.stringify({ flags, members })}\n`)
+      await replaceInBackground({ [join(folder, FILE)]: text }, { check })
     } catch (error) {
+      if (this.connections.isClosed) return
       log('warn', "failed to save the nodes' addresses", { error: describe(error) })
     }
   }

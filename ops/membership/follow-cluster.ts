@@ -4,7 +4,7 @@ import type { AcceptedTokens } from '../../server/http/tokens/accepted-tokens.ts
 import { TokenFollower } from '../../server/http/tokens/token-follower.ts'
 import { AddressBook, type AddressBookOptions } from './address-book.ts'
 
-export type Following = Pick<AddressBook, 'shardmasters' | 'groups' | 'stop'>
+export type Following = Pick<AddressBook, 'shardmasters' | 'groups'> & { stop(): void }
 
 /**
  * Starts following. `process` is the caller's name in the output of `shardctl token`.
@@ -16,7 +16,7 @@ export async function followCluster(
   options: AddressBookOptions,
 ): Promise<Following> {
   const { folder, credential, log } = options
-  tokens.keepIn(folder)
+  void tokens.keepIn(folder)
   const book = new AddressBook(options)
   const shardmasters = (): readonly string[] => book.shardmasters()
   const names = typeof process === 'string' ? () => [process] : process
@@ -25,7 +25,7 @@ export async function followCluster(
   await follower.start()
   const stop = (): void => {
     follower.stop()
-    book.stop()
+    void book.stop()
     tokens.stop()
   }
   return { shardmasters, groups: () => book.groups(), stop }

@@ -46,8 +46,9 @@ export function followPeerTokens(
   stopSignal?: AbortSignal,
 ): FollowedPeerTokens {
   const listeners: (() => void)[] = []
+  const retired = followRetiredTokens(path, log)
   const read = (): ReturnType<PeerTokens> => {
-    const found = readPeerTokens(path)
+    const found = withoutRetired(readPeerTokens(path), retired())
     if (!found.every(token => BEARER_TOKEN.test(token))) log('warn', NOT_BEARER, { path })
     return found
   }
@@ -78,6 +79,15 @@ export function followPeerTokens(
   stopSignal?.addEventListener('abort', stopPolls)
   const onRemoval = (listener: () => void): void => void listeners.push(listener)
   return Object.assign(() => tokens, { onRemoval })
+}
+
+/** An older copy of the file must not bring back a token. One that has no other token is left alone. */
+function withoutRetired(
+  tokens: ReturnType<PeerTokens>,
+  retired: readonly string[],
+): ReturnType<PeerTokens> {
+  const [first, ...more] = tokens.filter(token => !retired.includes(token))
+  return first === undefined ? tokens : [first, ...more]
 }
 
 /**

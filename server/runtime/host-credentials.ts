@@ -28,10 +28,10 @@ export class HostCredentials {
     host.onAbort(() => this.tokens.stop())
   }
 
-  /** Call it once the data directory is locked. Resolves after a first attempt to fetch tokens. */
-  add(replica: Replica): Promise<void> {
+  /** Call it once the data directory is locked. Resolves after first attempts to fetch and save. */
+  add(replica: Replica): Promise<unknown> {
     const { storage, data } = replica.options
-    if (storage === 'disk' && data !== undefined) this.tokens.keepIn(data)
+    const saved = storage === 'disk' && data !== undefined ? this.tokens.keepIn(data) : null
     assert(!this.replicas.has(replica), 'a replica is added once', replica.gid)
     assert(
       (this.following === null) === (this.replicas.size === 0),
@@ -39,7 +39,7 @@ export class HostCredentials {
     )
     this.replicas.add(replica)
     this.following ??= this.follow(replica)
-    return this.following.started
+    return Promise.all([this.following.started, saved])
   }
 
   remove(replica: Replica): void {

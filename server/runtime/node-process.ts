@@ -77,7 +77,8 @@ export class NodeProcess {
    * Starts keeping the cluster's tokens current. Call it once the data directory is locked.
    * Resolves after a first attempt to fetch the tokens.
    */
-  followClusterTokens(): Promise<void> {
+  followClusterTokens(): Promise<unknown> {
+    this.run.defer(() => this.credentials.tokens.finishWrites())
     this.run.onAbort(() => this.credentials.remove(this.parts))
     return this.credentials.add(this.parts)
   }

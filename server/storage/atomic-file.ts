@@ -19,12 +19,28 @@ export type ReplaceOptions = {
   readonly isShared?: boolean
 }
 
+export type BackgroundOptions = {
+  /** The data directory whose reserve file makes room on a full disk. */
+  readonly reserveIn?: string
+  /** Called before each change. It throws to abandon the write. */
+  readonly check?: () => void
+}
+
 /** The space that each retry frees from the reserve file. */
 const RELEASED_BYTES = 64 * 1024
 /** Most devices, and folders on SMB and some FUSE file systems, cannot be synced. */
 const SYNC_UNSUPPORTED: readonly unknown[] = ['EINVAL', 'ENOTSUP', 'ENOSYS']
 
-/** Blocks for two syncs, so it is for small files that change rarely. */
+/**
+ * Background writes take turns in a quarter of the thread pool. A stalled disk keeps each thread
+ * that writes to it, and host names are resolved in the same pool.
+ */
+const lanes: Promise<unknown>[] = Array.from(
+  { length: Math.ceil((Number(process.env.UV_THREADPOOL_SIZE) || 4) / 4) },
+  () => Promise.resolve(),
+)
+
+/** Blocks for two syncs, so a process that can work without its disk uses `replaceInBackground`. */
 export function replaceFile(
   path: string,
   content: string | Uint8Array,
@@ -45,10 +61,30 @@ export function replaceDataFile(dir: string, name: string, text: string): void {
     try {
       return replaceFile(join(dir, name), text)
     } catch (error) {
-      if (!isOutOfRoom(error) || !shrinkReserve(dir, reservedBytes(dir) - RELEASED_BYTES))
-        throw error
+      if (!makeRoom(dir, error)) throw error
     }
   }
+}
+
+/**
+ * Replaces private files (path → text) in order, without blocking. All drafts are written first, so
+ * a full disk changes none of the files. A caller has at most one such call in flight for a path.
+ */
+export function replaceInBackground(
+  files: Readonly<Record<string, string>>,
+  options: BackgroundOptions = {},
+): Promise<void> {
+  const replace = async (): Promise<void> => {
+    for (const [path, text] of Object.entries(files))
+      await writeDraftInBackground(`${path}.new`, text, options)
+    for (const path of Object.keys(files)) {
+      options.check?.()
+      await renameDraft(`${path}.new`, path)
+    }
+  }
+  const done = Promise.resolve(lanes.shift()).then(replace)
+  lanes.push(done.catch(() => undefined))
+  return done
 }
 
 /** Creates a private file unless it exists. Of several processes that do so at once, one wins. */
@@ -76,6 +112,10 @@ export function moveFile(from: string, to: string): void {
 export async function commitDraft(draft: string, path: string): Promise<void> {
   const file = await fs.promises.open(draft, 'r+')
   await file.sync().finally(() => file.close())
+  await renameDraft(draft, path)
+}
+
+async function renameDraft(draft: string, path: string): Promise<void> {
   checkPinned(path)
   await fs.promises.rename(draft, path)
   await syncAndClose(await fs.promises.open(dirname(path), 'r'))
@@ -107,16 +147,50 @@ function writeDraft(
   mode: ReplaceOptions['mode'],
 ): void {
   checkPinned(draft)
-  // A leftover would pass on its permissions.
-  if (fs.lstatSync(draft, { throwIfNoEntry: false })?.isFile()) fs.unlinkSync(draft)
+  if (isLeftOver(draft)) fs.unlinkSync(draft)
   const file = fs.openSync(draft, 'w', mode === 'umask' ? 0o666 : 0o600)
   try {
     if (typeof mode === 'number') fs.fchmodSync(file, mode)
     fs.writeFileSync(file, content)
     fs.fsyncSync(file)
+  } catch (error) {
+    throw withPath(error, draft)
   } finally {
     fs.closeSync(file)
   }
+}
+
+async function writeDraftInBackground(
+  draft: string,
+  text: string,
+  { reserveIn, check }: BackgroundOptions,
+): Promise<void> {
+  for (;;) {
+    check?.()
+    checkPinned(draft)
+    try {
+      if (isLeftOver(draft)) await fs.promises.unlink(draft)
+      return await fs.promises.writeFile(draft, text, { mode: 0o600, flush: true })
+    } catch (error) {
+      if (reserveIn === undefined || !makeRoom(reserveIn, error)) throw withPath(error, draft)
+    }
+  }
+}
+
+/** A leftover would pass on its permissions. */
+function isLeftOver(draft: string): boolean {
+  return fs.lstatSync(draft, { throwIfNoEntry: false })?.isFile() === true
+}
+
+/** Returns whether a write that has failed with this error is worth repeating. */
+function makeRoom(dir: string, error: unknown): boolean {
+  return isOutOfRoom(error) && shrinkReserve(dir, reservedBytes(dir) - RELEASED_BYTES)
+}
+
+/** Node names no path in the errors of calls on an open file. */
+export function withPath(error: unknown, path: string): unknown {
+  if (!(error instanceof Error) || 'path' in error) return error
+  return Object.assign(error, { path, message: `${error.message} '${path}'` })
 }
 
 function uniqueDraft(path: string): string {

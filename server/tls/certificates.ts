@@ -16,7 +16,7 @@ const USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2
 
 export function readCertificates(path: string): Certificates {
   const text = readPem(path, readTextFile)
-  const [first, ...others] = (text.match(BLOCK) ?? []).map((block, at) => {
+  const [first, ...others] = certificateBlocks(text).map((block, at) => {
     try {
       return new X509Certificate(block)
     } catch {
@@ -26,6 +26,10 @@ export function readCertificates(path: string): Certificates {
   if (first !== undefined) return [first, ...others]
   const error = new Error(`${path} contains no certificate in PEM format`)
   throw text === '' ? transient(error) : error
+}
+
+export function certificateBlocks(pem: string): readonly string[] {
+  return pem.match(BLOCK) ?? []
 }
 
 export function readKeyPair(paths: { readonly cert: string; readonly key: string }): KeyPair {

@@ -16,6 +16,7 @@ import { DashboardTeam } from '../support/dashboard/dashboard-team.ts'
 import { SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
 import { fleetOf } from '../support/dashboard/simulated-fleet.ts'
 import { simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
+import { until } from '../support/until.ts'
 
 const test = suite('incidents')
 const MINUTE = 60_000
@@ -202,6 +203,7 @@ test("every client's changes of tokens are in the audit log and the timeline, on
   tokens = [{ ...shop, revoked: { at: at + 9, by: 'bob' } }, stock]
   await rig.restart(1_000)
   await rig.poll()
+  await until('the line is written', () => rig.dashboard.services.audit.newest(9).length >= 3)
   const lines = rig.dashboard.services.audit.newest(9).map(({ who, what }) => `${who}: ${what}`)
   assert.equal(lines, [
     'bob: revoke the token shop',

@@ -13,6 +13,7 @@ const LISTENER = 'test/server/tls/listener.test.ts'
 const SLOW_NODES = 'test/server/tls/slow-nodes.test.ts'
 const SESSIONS = 'test/server/tls/sessions.test.ts'
 const ENCRYPTION = 'test/ops/backup/encryption.test.ts'
+const OLDER_CREDENTIALS = 'test/ops/agent/served/older-credentials.test.ts'
 const KEYSPACE_TOKENS = 'test/server/credentials/keyspace-tokens.test.ts'
 const KEYSPACE_COMMANDS = 'test/ops/shardctl/keyspaces.test.ts'
 const GATE = 'test/dashboard/gate.test.ts'
@@ -602,7 +603,7 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rotation-keeps-the-old-ca',
-    file: 'ops/deploy/secret-folder.ts',
+    file: 'ops/agent/served/cluster-secret.ts',
     find: "{ ca: 'drop', key: 'add' }",
     replace: "{ key: 'add' }",
     by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'machines one step apart' },
@@ -613,6 +614,48 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     find: '!inUse || derived.includes(inUse)',
     replace: 'true',
     by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'a volume that missed' },
+  },
+  {
+    name: 'volume-takes-a-lower-revision',
+    file: 'ops/agent/served/derived-credentials.ts',
+    find: 'revision < this.record.revision && ',
+    replace: 'false && ',
+    by: { file: OLDER_CREDENTIALS, test: 'any earlier secret' },
+  },
+  {
+    name: 'volume-takes-a-retired-key',
+    file: 'ops/agent/served/derived-credentials.ts',
+    find: 'if (hasTokenIn(FILES.peerToken + RETIRED_SUFFIX)) return true',
+    replace: '',
+    by: { file: OLDER_CREDENTIALS, test: 'a volume of 0.6.0' },
+  },
+  {
+    name: 'machine-ignores-the-others-revision',
+    file: 'ops/agent/served/derived-credentials.ts',
+    find: 'given.revision < this.clusterRevision',
+    replace: 'false',
+    by: { file: OLDER_CREDENTIALS, test: 'an empty volume' },
+  },
+  {
+    name: 'removed-ca-returns',
+    file: 'ops/agent/served/secret-record.ts',
+    find: 'removal !== undefined && ',
+    replace: 'false && ',
+    by: { file: OLDER_CREDENTIALS, test: 'a CA in --tls-dir' },
+  },
+  {
+    name: 'retired-peer-token-returns',
+    file: 'server/credentials/peer-tokens.ts',
+    find: '!retired.includes(token)',
+    replace: 'true',
+    by: { file: OLDER_CREDENTIALS, test: 'a peer token file' },
+  },
+  {
+    name: 'token-copy-is-replaced-after-leaving',
+    file: 'server/http/tokens/accepted-tokens.ts',
+    find: '{ reserveIn: folder, check }',
+    replace: '{ reserveIn: folder }',
+    by: { file: 'test/ops/stalled-disk.test.ts', test: 'leaves its directory' },
   },
   {
     name: 'top-shows-keyspaces-to-a-reader',

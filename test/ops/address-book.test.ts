@@ -15,8 +15,8 @@ runInVirtualTime(test)
 
 const stops: (() => void)[] = []
 
-test.after.each(() => {
-  for (const stop of stops.splice(0)) stop()
+test.after.each(async () => {
+  for (const stop of stops.splice(0)) await stop()
 })
 
 /** A book of 48 nodes and these shardmasters. `asked` are the names of those it has queried. */
@@ -33,8 +33,8 @@ async function startBook(knownAt: (name: string) => object, masters = ['old']) {
   const folder = mkdtempSync(join(tmpdir(), 'address-book-'))
   const shardmasters = masters.map(url)
   const book = new AddressBook({ folder, shardmasters, nodes, credential: () => 't', log() {} })
-  stops.push(() => {
-    book.stop()
+  stops.push(async () => {
+    await book.stop()
     server.close().closeAllConnections()
     rmSync(folder, { recursive: true })
   })

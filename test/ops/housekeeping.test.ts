@@ -25,6 +25,15 @@ import { until } from '../support/until.ts'
 
 const test = suite('housekeeping that fails')
 const DAY_MS = 86_400_000
+const PLACE = { name: 'a', host: 'a', basePort: 4100, zone: '', bind: null }
+const MACHINE = {
+  ...PLACE,
+  format: 1,
+  cluster: 'one',
+  shards: 1,
+  isFilled: true,
+  seeds: ['https://a:1'],
+}
 let folder: string
 let mend = () => {}
 
@@ -139,9 +148,9 @@ test('the dashboard starts although it cannot write its login link', () => {
   assert.deepEqual(failures, ['EROFS'])
 })
 
-test('a machine starts although a file vanishes, or has a fixed mode', () => {
+test('a machine starts although a file vanishes, or has a fixed mode', async () => {
   const volume = new Volume(folder)
-  volume.write({ [FILES.tlsCa]: '', [FILES.tlsKey]: '' })
+  await volume.write({ [FILES.tlsCa]: '', [FILES.tlsKey]: '' })
   for (const code of ['ENOENT', 'EPERM']) {
     for (const file of [FILES.tlsCa, FILES.tlsKey]) fs.chmodSync(volume.at(file), 0o660)
     mend = failCall(fs, 'chmodSync', code, path => path === volume.at(FILES.tlsCa))
@@ -151,30 +160,46 @@ test('a machine starts although a file vanishes, or has a fixed mode', () => {
   }
 })
 
-test('a member starts on a full disk with a certificate that is due for renewal', async () => {
-  const admin = new SecretFolder(join(folder, 'admin'))
-  await secret(['--out', join(folder, 'admin')])
-  const volume = new Volume(join(folder, 'volume'))
-  const options = { secretFile: admin.at('secret'), aliases: [], host: 'a' }
-  const credentials = new DerivedCredentials(volume, options, admin.read())
-  const fillDisk = () => failCall(fs, 'fsyncSync', 'ENOSPC')
-  mend = fillDisk()
-  await assert.rejects(credentials.updateAtStart(), /ENOSPC/)
-  mend()
-  await credentials.updateAtStart()
-  credentials.enter({ format: 1, cluster: 'one', host: 'a' })
-  const [cert, { now }] = [volume.read(FILES.tlsCert), Date]
-  mend = fillDisk()
-  Date.now = () => now() + 70 * DAY_MS
-  const stop = credentials.follow({ log() {}, onReload: poll => setImmediate(poll) }, () => {})
-  try {
-    await credentials.updateAtStart()
-    await until('the failure is reported', () => /ENOSPC/.test(credentials.problem))
-    assert.equal(volume.read(FILES.tlsCert), cert)
-  } finally {
-    stop()
-    Date.now = now
-  }
-})
+for (const stage of ['waits for its cluster', 'is a member']) {
+  test(`a machine that ${stage} starts on a full disk with a certificate that is due for renewal`, async () => {
+    const admin = new SecretFolder(join(folder, 'admin'))
+    await secret(['--out', join(folder, 'admin')])
+    const volume = new Volume(join(folder, 'volume'))
+    const start = async (secretFile = admin.at('secret')) => {
+      const credentials = new DerivedCredentials(
+        volume,
+        { secretFile, aliases: [], host: 'a' },
+        admin.read(),
+      )
+      await credentials.updateAtStart()
+      return credentials
+    }
+    // The last block goes to the new key.
+    const draft = volume.at(`${FILES.tlsCert}.new`)
+    const fillDisk = () => fs.symlinkSync('/dev/full', draft)
+    fillDisk()
+    await assert.rejects(
+      start(),
+      error => /^ENOSPC/.test(error.message) && error.message.includes(draft),
+    )
+    fs.rmSync(draft)
+    const first = await start()
+    if (stage === 'is a member') await first.enter(MACHINE)
+    const pair = () => [FILES.tlsCert, FILES.tlsKey].map(path => volume.read(path))
+    const before = pair()
+    const { now } = Date
+    mend = () => Object.assign(Date, { now })
+    fillDisk()
+    Date.now = () => now() + 70 * DAY_MS
+    const credentials = await start()
+    const stop = credentials.follow({ log() {}, onReload: poll => setImmediate(poll) }, () => {})
+    await until('the failure is reported', () => /ENOSPC/.test(credentials.problem)).finally(stop)
+    assert.deepEqual(pair(), before)
+    await secret(['--out', join(folder, 'other')])
+    await assert.rejects(start(join(folder, 'other/cluster.secret')), /ENOSPC|not the secret/)
+    Date.now = () => now() + 91 * DAY_MS
+    await assert.rejects(start(), /ENOSPC/)
+  })
+}
 
 test.run()

@@ -19,6 +19,7 @@ import { Directories } from '../directories.ts'
 import type { FirstStartFile, MachineFile } from '../folder.ts'
 import { DataChanged } from '../late-mount.ts'
 import { listenAddress } from '../programs.ts'
+import type { DerivedCredentials } from '../served/derived-credentials.ts'
 import { ListedMachines } from './listed-machines.ts'
 import { OldVolumeCheck } from './old-volume.ts'
 import { Participant, type ParticipantOptions } from './participant.ts'
@@ -36,6 +37,7 @@ export type AwaitOptions = {
   readonly auth: Auth
   /** Derived from the secret alone, unlike the peer token. */
   readonly joinTokens: PeerTokens
+  readonly secret: Pick<DerivedCredentials, 'record' | 'mayBeSuperseded' | 'onRevision'>
   readonly lifecycle: Pick<Lifecycle, 'log' | 'unlessStopped'>
 }
 
@@ -43,7 +45,7 @@ export type Membership = Pick<MachineFile, 'cluster' | 'shards' | 'seeds'> & {
   /** The orders for an agent that is not admitted yet. */
   readonly firstStart: FirstStartFile
   /** Call it before the agent starts. */
-  attach(agent: AttachedAgent, options: Pick<AgentOptions, 'file'>): Attachment
+  attach(agent: AttachedAgent, options: Pick<AgentOptions, 'file'>): Promise<Attachment>
 }
 
 /** `routes` belong on the agent's port. */
@@ -98,6 +100,7 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
       if (file.isStale) throw new DataChanged()
       if (clusterOf(file.volume) !== null) return true
       const replies = await listed.ask()
+      await noteRevisions(parts, replies)
       if (clusterOf(file.volume) !== null) return true
       const joined = withLiveCluster(file.volume, standingsIn(replies))
       if (joined !== null) {
@@ -117,6 +120,12 @@ async function wait(parts: Parts, participant: Participant): Promise<void> {
   } finally {
     await Promise.all(servers.map(server => server.close({ graceMs: ROUND_MS })))
   }
+}
+
+/** The volumes together remember the secret's revision, also for a machine whose own is empty. */
+function noteRevisions({ secret }: Parts, replies: readonly Reply[]): Promise<void> {
+  const revisions = standingsIn(replies).map(({ secretRevision = 0 }) => secretRevision)
+  return secret.onRevision(Math.max(0, ...revisions))
 }
 
 function adviceOn(replies: readonly Reply[]): string {
@@ -149,13 +158,16 @@ function firstStartOf(volume: Volume, self: MachineAddress): FirstStartFile {
   }
 }
 
-function attach(
+async function attach(
   parts: Parts,
   participant: Participant,
   agent: AttachedAgent,
   file: AgentOptions['file'],
-): Attachment {
+): Promise<Attachment> {
   const { self, listed, log } = parts
+  await prepareShardmaster(parts.data, file).catch(error =>
+    log('error', "cannot create the shardmaster's directory", { error: describe(error) }),
+  )
   const isLive = (): boolean => agent.standing.isConfirmed && file.state.refusal === null
   participant.agentStanding = () => ({
     isAdmitted: file.state.assignment !== null,
@@ -171,9 +183,11 @@ function attach(
   const watch = async (): Promise<void> => {
     for (; !isStopped; await sleep(ASK_EVERY_MS, null, { ref: false })) {
       const isSettled = agent.standing.isHeard && file.state.move === undefined
-      if (isSettled && !hasOutgrownList) continue
-      const others = standingsIn(await listed.ask(seeker))
+      if (isSettled && !hasOutgrownList && !parts.secret.mayBeSuperseded) continue
+      const replies = await listed.ask(seeker)
+      if (!isStopped) void noteRevisions(parts, replies)
       if (isSettled) continue
+      const others = standingsIn(replies)
       agent.listedShardmasters = others
         .filter(({ volume }) => volume.founding?.id === parts.file.volume.founding?.id)
         .flatMap(({ shardmaster }) => shardmaster ?? [])
@@ -181,9 +195,6 @@ function attach(
     }
   }
   void watch()
-  prepareShardmaster(parts.data, file).catch(error =>
-    log('error', "cannot create the shardmaster's directory", { error: describe(error) }),
-  )
   const stop = (): void => {
     isStopped = true
     void listed.close()

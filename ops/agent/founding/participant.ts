@@ -26,6 +26,7 @@ export type ParticipantOptions = {
   readonly file: VolumeFile
   readonly listed: ListedMachines
   readonly joinTokens: PeerTokens
+  readonly secret: { readonly record: { readonly revision: number } }
   readonly log: Log
 }
 
@@ -87,7 +88,7 @@ export class Participant {
   ]
 
   private get standing(): Standing {
-    const { self, file, listed } = this.options
+    const { self, file, listed, secret } = this.options
     const { name, host, basePort, zone } = self
     const { seeker } = this
     return {
@@ -95,6 +96,7 @@ export class Participant {
       volume: file.volume,
       address: { name, host, basePort, zone },
       join: listed.urls,
+      secretRevision: secret.record.revision,
       seeker: seeker !== null && performance.now() < seeker.until ? seeker.name : null,
     }
   }

@@ -51,6 +51,8 @@ export const STANDING = z.object({
   shardmasters: list,
   /** The shardmaster that it runs. Absent if it runs none, and before release 0.6.0. */
   shardmaster: z.object({ replica: z.int(), url: z.string() }).optional(),
+  /** The revision of the secret that it uses. Absent before release 0.7.0. */
+  secretRevision: z.int().optional(),
   /** The name of an unlisted machine with data that has lately looked for its cluster here. */
   seeker: z.string().nullable(),
 })

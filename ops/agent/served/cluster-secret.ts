@@ -30,7 +30,43 @@ const CLUSTER_SECRET = z.strictObject({
   retiredSeeds: z.array(seed).max(RETIRED_TOKENS_MAX),
 })
 
+export type Phase = 'add' | 'switch' | 'drop'
 export type ClusterSecret = z.infer<typeof CLUSTER_SECRET>
+
+/** What each step of a rotation does to the CAs and the keys. deploy/secret-folder.ts takes them. */
+export const SCHEDULE: readonly { readonly ca?: Phase; readonly key?: Phase }[] = [
+  { ca: 'add' },
+  { ca: 'switch' },
+  { ca: 'drop', key: 'add' },
+  { key: 'switch' },
+  { key: 'drop' },
+]
+export const STEPS = SCHEDULE.length
+
+/** The last step that was taken; 0 if the secret was never rotated. */
+export function stepOf({ revision }: Pick<ClusterSecret, 'revision'>): number {
+  return revision === 0 ? 0 : ((revision - 1) % STEPS) + 1
+}
+
+/** Whether the secret still has a CA or a key that it has replaced, and that its next step drops. */
+export function hasReplaced(secret: Pick<ClusterSecret, 'revision'>): boolean {
+  const { ca, key } = SCHEDULE[stepOf(secret) - 1] ?? {}
+  return ca === 'switch' || key === 'switch'
+}
+
+/** The secret without what it has replaced. Call it only if it `hasReplaced`. */
+export function withoutReplaced(secret: ClusterSecret): ClusterSecret {
+  const [ca] = secret.cas
+  const [key, ...replaced] = secret.keys
+  const retired = [...replaced.map(({ seed }) => seed), ...secret.retiredSeeds]
+  return { ...secret, cas: [ca], keys: [key], retiredSeeds: retired.slice(0, RETIRED_TOKENS_MAX) }
+}
+
+/** How often the machines have switched to a new peer token, up to this revision. */
+export function keySwitchesUpTo(revision: number): number {
+  const step = SCHEDULE.findIndex(({ key }) => key === 'switch') + 1
+  return Math.floor((revision + STEPS - step) / STEPS)
+}
 
 /** Throws an error that names the file, and never quotes it. */
 export function readClusterSecret(path: string): ClusterSecret {

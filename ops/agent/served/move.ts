@@ -69,6 +69,6 @@ export async function beginMove(
     )
   }
   file.state = state
-  file.saveState()
+  await file.saveState()
   log('info', 'moving', { from: state.move.from.map(placeText).join(), to: placeText(own) })
 }

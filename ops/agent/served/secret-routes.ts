@@ -4,7 +4,6 @@
 import * as z from 'zod'
 import { problem } from '../../../server/http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../../server/http/route.ts'
-import { fingerprintOf } from './cluster-secret.ts'
 import type { DerivedCredentials } from './derived-credentials.ts'
 
 export const SECRET_PATH = '/v1/agent/secret'
@@ -33,12 +32,8 @@ export function secretRoutes(
       role: 'monitor',
       doc: { summary: 'Which secret the machine uses' },
       handle: () => {
-        const { secret, problem } = credentials
-        return jsonResponse({
-          fingerprint: fingerprintOf(secret),
-          revision: secret.revision,
-          problem,
-        })
+        const { fingerprint, revision } = credentials.record
+        return jsonResponse({ fingerprint, revision, problem: credentials.problem })
       },
     },
   ]

@@ -10,10 +10,11 @@ import { awaitCluster } from '../founding/await-cluster.ts'
 import type { AgentRun, RunningAgent } from '../late-mount.ts'
 import { listenAddress } from '../programs.ts'
 import { checkAddress, loadTls, prepareData, runAgentProcess, startAgent } from '../start.ts'
-import { joinTokensOf, readClusterSecret } from './cluster-secret.ts'
+import { readClusterSecret } from './cluster-secret.ts'
 import { blaming, DerivedCredentials } from './derived-credentials.ts'
 import { beginMove, nameIn } from './move.ts'
 import { findOwnAddress, joinPlaces, type OwnAddress } from './own-address.ts'
+import type { SecretRecord } from './secret-record.ts'
 import { secretRoutes } from './secret-routes.ts'
 import type { ServeOptions } from './serve-flags.ts'
 import { takeSettings } from './settings.ts'
@@ -36,7 +37,7 @@ async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent
   const { folder } = volume
   run.defer(credentials.follow(run, () => run.reload()))
   await loadTls(folder, self, run)
-  const joinTokens = (): ReturnType<typeof joinTokensOf> => joinTokensOf(credentials.secret)
+  const joinTokens = (): SecretRecord['joinTokens'] => credentials.record.joinTokens
   await run.unlessStopped(beginMove(volume, self, { joinTokens, log: run.log }))
   const tokens = new AcceptedTokens(volume.at(FILES.tokens), () => [], run)
   run.defer(() => tokens.stop())
@@ -46,6 +47,7 @@ async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent
       data: volume.at(FILES.data),
       join: joinPlaces(options),
       joinTokens,
+      secret: credentials,
     }),
   )
   tokens.stop()
@@ -58,14 +60,14 @@ async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent
     isFilled: true,
     seeds: [...seeds],
   }
-  credentials.enter(machine)
+  await credentials.enter(machine)
   return await startAgent(run, {
     ...{ folder, machine, firstStart, isSupervised: false, memoryMib: memoryLimit() },
     hasStaleCredentials: () => credentials.problem !== null,
     mayRunFront: true,
     step: async work => await work(),
-    attach: (agent, agentOptions) => {
-      const attached = membership.attach(agent, agentOptions)
+    attach: async (agent, agentOptions) => {
+      const attached = await membership.attach(agent, agentOptions)
       const ofFolder = credentialRoutes(agentOptions, () => agent.reload())
       const routes = [...attached.routes, ...secretRoutes(credentials, ofFolder)]
       return { routes, stop: () => attached.stop() }

@@ -2,7 +2,7 @@
 // and its children need not know which of the two they run in.
 
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { RETIRED_SUFFIX } from '../../../server/credentials/peer-tokens.ts'
 import { isCode } from '../../../server/credentials/secrets.ts'
 import {
@@ -13,12 +13,17 @@ import {
 } from '../../../server/process/file-access.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { transient } from '../../../server/process/transient.ts'
-import { replaceDataFile } from '../../../server/storage/atomic-file.ts'
+import { replaceInBackground } from '../../../server/storage/atomic-file.ts'
 import { checkPinned } from '../../../server/storage/pinned-folder.ts'
 import { FILES } from '../folder.ts'
 
 const TLS_FOLDER = dirname(FILES.tlsKey)
-const TOKEN_FILES = [FILES.tokens, FILES.peerToken, FILES.peerToken + RETIRED_SUFFIX]
+const TOKEN_FILES = [
+  FILES.tokens,
+  FILES.peerToken,
+  FILES.peerToken + RETIRED_SUFFIX,
+  FILES.secretRecord,
+]
 const GROUP_AND_OTHERS = 0o077
 
 export class Volume {
@@ -48,13 +53,16 @@ export class Volume {
     return existsSync(this.at(path)) ? readFileSync(this.at(path), 'utf8') : null
   }
 
-  /** Writes only what differs, so that a machine starts on a full disk. Returns whether any did. */
-  write(files: Readonly<Record<string, string>>): boolean {
+  /**
+   * Writes only what differs, so that a machine starts on a full disk, which changes none of the
+   * files. Resolves to whether any differed.
+   */
+  async write(files: Readonly<Record<string, string>>): Promise<boolean> {
     const changed = Object.entries(files).filter(([path, text]) => this.read(path) !== text)
-    if (changed.length > 0) checkPinned(this.at(FILES.data))
-    for (const [path, text] of changed)
-      replaceDataFile(dirname(this.at(path)), basename(path), text)
-    return changed.length > 0
+    if (changed.length === 0) return false
+    const texts = Object.fromEntries(changed.map(([path, text]) => [this.at(path), text]))
+    await replaceInBackground(texts, { check: () => checkPinned(this.at(FILES.data)) })
+    return true
   }
 
   /**

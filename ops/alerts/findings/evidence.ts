@@ -40,6 +40,7 @@ export const DETAIL_QUERIES = {
   ledSinceStart: 'shardglass_paxos_leader_changes_total > 0',
   recovered: 'shardglass_master_epoch > 0 or shardglass_master_is_rebuilt == 1',
   ioErrors: 'shardglass_machine_process_is_blocked{obstacle="io"}',
+  stalledDisks: 'shardglass_machine_process_is_blocked{obstacle="stalled"}',
   coresIfFull: `${CORES} and rate(shardglass_system_cpu_used_seconds_total[1m]) > 0.9 * ${CORES}`,
   /** A frozen process lags too, but does not wait for a CPU. */
   starvedReplicas:

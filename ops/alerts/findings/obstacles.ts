@@ -5,6 +5,12 @@ import type { Explanation } from './explanations.ts'
 
 export function diskFailed({ series, observation }: Evidence): Explanation {
   const { machine } = series.labels
+  if (observation.details('stalledDisks').some(one => one.labels.machine === machine)) {
+    return {
+      text: `The data disk of machine ${machine} completes no writes, so its replicas wait.`,
+      action: `Thaw or reattach its volume; dmesg there may say why. If it is lost, run shardctl machine decommission ${machine}.`,
+    }
+  }
   const hasErrors = observation.details('ioErrors').some(one => one.labels.machine === machine)
   const state = hasErrors ? 'returns I/O errors' : 'is read-only'
   return { text: `The data disk of machine ${machine} ${state}, so its processes cannot run.` }

@@ -137,9 +137,9 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',
-    summary: 'The data disk of machine {{ $labels.machine }} fails or has turned read-only',
+    summary: 'The data disk of machine {{ $labels.machine }} fails, stalls or has turned read-only',
     description:
-      'Its processes exit with such errors, and restarts do not help. Their groups serve while a majority is up.',
+      'Its processes exit with errors or wait for it, and restarts do not help. Their groups serve while a majority is up.',
     action:
       'Read dmesg there, then repair and remount the disk, or run shardctl machine decommission {{ $labels.machine }}.',
     explain: diskFailed,
@@ -225,9 +225,11 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     findingSeconds: 4,
     kind: 'maintenance',
     severity: 'warning',
-    summary: 'Machine {{ $labels.machine }} has failed to update its secret or certificate',
-    description: 'It keeps the previous ones, and would not start again with these files.',
-    action: 'Correct the file that its log names, and do not restart it until then.',
+    summary:
+      "Machine {{ $labels.machine }} does not use its secret or certificate, which is faulty or older than the cluster's",
+    description:
+      'It keeps its credentials. It restarts with older files, but not with faulty ones.',
+    action: 'Give it the newest secret, or correct the file that its log names.',
     page,
     panel: ['overview', 'Unclean exits'],
   },

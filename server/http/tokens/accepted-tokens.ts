@@ -1,9 +1,9 @@
 // The tokens that this process accepts: those of its tokens file, and its copy of the cluster's,
-// which it keeps on disk so that it can restart while the shardmasters are down.
+// which it keeps on disk so that it can restart while the shardmasters are down. A change applies
+// at once, and is saved in the background: a stalled disk delays only its confirmation.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setImmediate as nextTurn } from 'node:timers/promises'
 import * as z from 'zod'
 import {
   isNative,
@@ -21,7 +21,7 @@ import { TOKEN_LIST } from '../../credentials/token-sync.ts'
 import { followTokens, readTokens } from '../../credentials/tokens-file.ts'
 import { every } from '../../process/aligned-timer.ts'
 import { describe, type Lifecycle, Refusal } from '../../process/lifecycle.ts'
-import { replaceDataFile } from '../../storage/atomic-file.ts'
+import { replaceInBackground } from '../../storage/atomic-file.ts'
 import { type Auth, bearerToken, type Caller, createAuth, hashToken } from '../gate/auth.ts'
 
 export const COPY_FILE = 'cluster-tokens.json'
@@ -40,6 +40,7 @@ export class AcceptedTokens {
   onFileChange: (() => void) | null = null
   /** Folder → the tokens in its copy. */
   private readonly copies = new Map<string, TokenList>()
+  private saving: Promise<void> | null = null
   private isFailureLogged = false
   private stopExpiryChecks: (() => void) | null = null
   private readonly log: Lifecycle['log']
@@ -71,18 +72,27 @@ export class AcceptedTokens {
     return [...this.copies.values()].every(copy => copy === this.fromCluster)
   }
 
-  /** Adds the copy in this folder, and saves there too from now on. Call it before listening. */
-  keepIn(folder: string): void {
+  /**
+   * Adds the copy in this folder at once, and saves there too from now on. Call it before listening.
+   * Resolves after a first attempt to save.
+   */
+  keepIn(folder: string): Promise<void> {
     const path = join(folder, COPY_FILE)
     const copy = existsSync(path) ? readCopy(path) : null
     if (copy !== null) this.adopt(copy.cluster, copy.tokens)
     const stored = copy?.tokens ?? NO_TOKENS
     this.copies.set(folder, isSame(stored, this.fromCluster) ? this.fromCluster : stored)
-    void this.save()
+    return this.save()
   }
 
+  /** Begins no further write in the folder. */
   leave(folder: string): void {
     this.copies.delete(folder)
+  }
+
+  /** Resolves once no write is in flight. */
+  async finishWrites(): Promise<void> {
+    await this.saving
   }
 
   /** Merges a shardmaster's tokens into the copy and saves it. Also retries a failed save. */
@@ -106,6 +116,7 @@ export class AcceptedTokens {
   }
 
   stop(): void {
+    this.copies.clear()
     this.fileWatch?.stop()
     this.stopExpiryChecks?.()
   }
@@ -138,23 +149,38 @@ export class AcceptedTokens {
     this.stopExpiryChecks = every(EXPIRY_CHECK_MS, check)
   }
 
-  /** Writes one copy per turn of the event loop, since each waits for the disk. */
-  private async save(): Promise<void> {
-    for (const [folder, copy] of this.copies) {
-      if (copy === this.fromCluster) continue
-      this.saveIn(folder)
-      await nextTurn()
+  private save(): Promise<void> {
+    if (!this.isSaved) this.saving ??= this.saveAll()
+    return this.finishWrites()
+  }
+
+  /** Tries each folder once with the latest tokens, also with those that arrive meanwhile. */
+  private async saveAll(): Promise<void> {
+    const tried = new Map<string, TokenList>()
+    for (;;) {
+      const tokens = this.fromCluster
+      const due = [...this.copies.keys()].filter(
+        folder => this.copies.get(folder) !== tokens && tried.get(folder) !== tokens,
+      )
+      if (due.length === 0) break
+      for (const folder of due) tried.set(folder, tokens)
+      await Promise.all(due.map(folder => this.saveIn(folder, tokens)))
     }
+    this.saving = null
     if (this.isSaved) this.isFailureLogged = false
   }
 
-  private saveIn(folder: string): void {
-    const copy = { format: 1, cluster: this.cluster, tokens: this.fromCluster }
+  private async saveIn(folder: string, tokens: TokenList): Promise<void> {
+    const text = `${JSON.stringify({ format: 1, cluster: this.cluster, tokens })}\n`
+    const check = (): void => {
+      if (!this.copies.has(folder)) throw new Error(`this process has left ${folder}`)
+    }
     try {
-      replaceDataFile(folder, COPY_FILE, `${JSON.stringify(copy)}\n`)
-      this.copies.set(folder, this.fromCluster)
+      await replaceInBackground({ [join(folder, COPY_FILE)]: text }, { reserveIn: folder, check })
+      check()
+      this.copies.set(folder, tokens)
     } catch (error) {
-      if (this.isFailureLogged) return
+      if (this.isFailureLogged || !this.copies.has(folder)) return
       this.isFailureLogged = true
       const text = "failed to save the cluster's tokens: changes apply only until a restart"
       this.log('error', text, { event: 'tokensUnsaved', error: describe(error) })

@@ -39,6 +39,8 @@ const RETRY_MS = 500
 const REJECTED_RETRY_MS = 5_000
 const RESPONSE_MS = 3_000
 const FIRST_SYNC_MS = 1_000
+/** The next request waits this long for a save, to confirm it. Revocations must pass a stalled disk. */
+const SAVE_MS = 1_000
 
 export class TokenFollower {
   private readonly options: FollowerOptions
@@ -132,7 +134,8 @@ export class TokenFollower {
   private async accept(url: string, response: Synced): Promise<Progress> {
     const { tokens } = this.options
     if (!response.takesNeighbours) this.earlier.add(url)
-    await tokens.merge(response.cluster, response.tokens)
+    const saved = tokens.merge(response.cluster, response.tokens)
+    if (!tokens.isSaved) await Promise.race([saved, sleep(SAVE_MS, null, { ref: false })])
     const missing = response.tokens ? newsFor(response.tokens, tokens.fromCluster.entries) : []
     return { position: response.position, missing: missing.slice(0, TOKEN_BATCH_MAX) }
   }

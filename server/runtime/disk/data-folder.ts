@@ -1,6 +1,6 @@
 // The data folder of an agent, the archive or the dashboard, whose volume may not be mounted yet.
 
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, statSync } from 'node:fs'
 import { every } from '../../process/aligned-timer.ts'
 import { closedMountPoint, notMade } from '../../process/file-access.ts'
 import { Refusal } from '../../process/lifecycle.ts'
@@ -12,7 +12,9 @@ const CHECK_MS = 2_000
 /** Throws a Refusal if the folder cannot be created, or is a mount point that cannot be written. */
 export function makeDataFolder(path: string): void {
   try {
-    mkdirSync(path, { recursive: true, mode: 0o700 })
+    // On a frozen file system, mkdir waits even if the folder exists.
+    if (!statSync(path, { throwIfNoEntry: false })?.isDirectory())
+      mkdirSync(path, { recursive: true, mode: 0o700 })
   } catch (error) {
     throw notMade(path, error, why => new Refusal(`${path} cannot be created: ${why}`))
   }

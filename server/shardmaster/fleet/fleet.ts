@@ -339,10 +339,11 @@ export class Fleet {
     const { keptDirectories = 0, isApiPortClosed, unreadyMs, isOverridden } = contact.report
     const more = { keptDirectories, clockOffsetMs, ...(isApiPortClosed && { isApiPortClosed }) }
     const readiness = { ...(unreadyMs && { unreadyMs }), ...(isOverridden && { isOverridden }) }
-    const { front, hasStaleCredentials, relayed, unreached } = contact.report
+    const { front, hasStaleCredentials, isDiskStalled, relayed, unreached } = contact.report
     const signals = {
       ...(front && { front }),
       ...(hasStaleCredentials && { hasStaleCredentials }),
+      ...(isDiskStalled && { isDiskStalled }),
       ...(relayed && { relayed }),
       ...(unreached && { unreached }),
       ...(this.admission.hasJustReturned(record.id, now.micros) && { hasJustReturned: true }),

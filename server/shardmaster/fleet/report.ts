@@ -172,6 +172,8 @@ export const conditionFields = {
   isOverridden: optional(flag),
   /** A served machine cannot use its latest secret or certificate, and keeps the previous ones. */
   hasStaleCredentials: optional(flag),
+  /** A write to its data disk has waited for seconds, and still does. */
+  isDiskStalled: optional(flag),
   /** Absent until its API port is asked to relay. */
   relayed: optional(relayCounts),
   /** Base URLs of other machines' replicas to which it cannot open a connection. Absent if none. */

@@ -83,7 +83,7 @@ export const FLEET_FAMILIES = {
   ),
   machine_credentials_are_stale: gauge(
     MASTERS,
-    '1 for a served machine that has failed to update its secret or certificate',
+    '1 for a served machine that does not use its secret or certificate, which is faulty or outdated',
     { machine },
   ),
   machine_relayed_requests_total: counter(
@@ -108,8 +108,8 @@ export const FLEET_FAMILIES = {
   ),
   machine_process_is_blocked: gauge(
     MASTERS,
-    '1 while a port in use, I/O errors or a read-only file system keep such a process from running',
-    { machine, process, obstacle: OBSTACLES },
+    '1 while a port in use, I/O errors or a read-only file system keep such a process from running; stalled, for the agent, while its disk completes no writes',
+    { machine, process, obstacle: [...OBSTACLES, 'stalled'] },
   ),
   service_copies: gauge(
     MASTERS,

@@ -107,8 +107,9 @@ export function fleetSources(
     machine_unclean_exits_total: byProcess(({ uncleanExits }) => uncleanExits),
     machine_process_is_blocked: of(fleet =>
       listed(fleet).flatMap(machine =>
-        processesOf(machine).flatMap(({ name: process, obstacle }) =>
-          obstacle ? { labels: { machine: machine.name, process, obstacle }, value: 1 } : [],
+        [...processesOf(machine), ...stalledAgentOf(machine)].flatMap(
+          ({ name: process, obstacle }) =>
+            obstacle ? { labels: { machine: machine.name, process, obstacle }, value: 1 } : [],
         ),
       ),
     ),
@@ -199,6 +200,11 @@ function processesOf(machine: MachineView): readonly Process[] {
   if (last.front === undefined) return [...replicas, ...services]
   const { isServing: isUp, uncleanExits, obstacle } = last.front
   return [...replicas, ...services, { name: 'front-0-0', isUp, uncleanExits, obstacle }]
+}
+
+function stalledAgentOf(machine: MachineView): readonly { name: string; obstacle: 'stalled' }[] {
+  if (!machine.last?.isDiskStalled || isSilent(machine)) return []
+  return [{ name: 'agent-0-0', obstacle: 'stalled' }]
 }
 
 function applicantsOf({ applicants, machines }: FleetView): Iterable<Sample> {

@@ -2,7 +2,7 @@
 // the shardmasters lose their data, and are founded again without an admin folder.
 
 import assert from 'node:assert/strict'
-import { copyFileSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { copyFileSync, cpSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import { refound } from '../../../ops/deploy/refound.ts'
@@ -17,14 +17,17 @@ import { prepare } from '../../support/prepare.ts'
 
 const test = suite('a stolen machine under serve')
 let cluster: ServedCluster
+let stolenToken: string
 
 const secretOf = (number: number): string => join(cluster.folder, `${number}.secret`)
 const start = (number: number) => cluster.start(number, ['--secret-file', secretOf(number)])
 const fileOf = (number: number, path: string): string =>
   readFileSync(join(cluster.home(number), path), 'utf8').trim()
 
-function deliver(number: number): void {
-  copyFileSync(cluster.secretFile, `${secretOf(number)}.new`)
+const folderOfStep = (step: number): string => join(cluster.folder, `step-${step}`)
+
+function deliver(number: number, from: string = cluster.secretFile): void {
+  copyFileSync(from, `${secretOf(number)}.new`)
   renameSync(`${secretOf(number)}.new`, secretOf(number))
 }
 
@@ -42,8 +45,8 @@ async function adopt(number: number, revision: number): Promise<void> {
   await until(`machine ${number} has step ${revision}`, isAdopted, PATIENCE_MS)
 }
 
-/** Whether each port of machine 1 accepts the token, with the certificate of that machine. */
-async function accepted(token: string, holder: number): Promise<boolean[]> {
+/** Whether each port of the target accepts the token, with the holder's certificate. */
+async function accepted(token: string, holder: number, target = 1): Promise<boolean[]> {
   const [cert, key] = ['tls/node.crt', 'tls/node.key'].map(path => fileOf(holder, path))
   const connections = new Connections({ perNode: 1, tls: { ca: cluster.ca, cert, key } })
   const headers = { authorization: `Bearer ${token}` }
@@ -54,7 +57,7 @@ async function accepted(token: string, holder: number): Promise<boolean[]> {
         path: port === 'agent' ? '/v1/agent' : '/v1/members',
         headers,
       }
-      return connections.exchange(cluster.url(1, port), request, { timeoutMs: PATIENCE_MS })
+      return connections.exchange(cluster.url(target, port), request, { timeoutMs: PATIENCE_MS })
     }),
   )
   await connections.close()
@@ -63,7 +66,7 @@ async function accepted(token: string, holder: number): Promise<boolean[]> {
 
 prepare(test, async () => {
   cluster = await ServedCluster.init()
-  cluster.founders.forEach(deliver)
+  for (const number of cluster.founders) deliver(number)
   cluster.founders.forEach(start)
   for (const number of cluster.founders) await cluster.untilLive(number)
   await cluster.shardctl('create', '--shards', '6')
@@ -76,6 +79,7 @@ test('a rotation fails no write, and afterwards nothing of the old secret is acc
   const create = async (name, role) =>
     (await cluster.shardmasters.tokens.create({ name, role })).token
   const peerToken = fileOf(3, 'peer.token')
+  stolenToken = cluster.token
   const old = [peerToken, dashboardToken(peerToken), cluster.token, await create('added', 'admin')]
   for (const token of old) assert.deepEqual(await accepted(token, 3), [true, true, true])
   await cluster.shardctl('machine', 'drain', cluster.host(3))
@@ -83,6 +87,7 @@ test('a rotation fails no write, and afterwards nothing of the old secret is acc
   try {
     for (const step of [1, 2, 3, 4, 5]) {
       await rotate(step)
+      cpSync(cluster.admin, folderOfStep(step), { recursive: true })
       await adopt(1, step)
       await assert.rejects(rotate(step + 1), new RegExp(`${cluster.host(2)}: it uses an earlier`))
       const before = writers.acknowledged
@@ -105,6 +110,29 @@ test('a machine that missed the rotation returns once it has the new secret', as
   await cluster.settled()
   const targets = await cluster.request(cluster.url(3, 'api'), '/v1/targets')
   assert.equal(targets.status, 200)
+})
+
+test('the secret of step 4 revives nothing on a running machine, a restarted or an empty one', async () => {
+  const outdated = ['--out', folderOfStep(4), '--shardmasters', cluster.apiUrl, '--rotate', '5']
+  await assert.rejects(secret(outdated), /is an outdated copy of the folder/)
+  for (const number of cluster.founders) deliver(number, join(folderOfStep(4), 'cluster.secret'))
+  await cluster.shutDown(2)
+  start(2)
+  await cluster.settled()
+  await cluster.wipe(3)
+  start(3)
+  const isNamed = async (): Promise<boolean> => {
+    const { machines } = await cluster.shardmasters.machines()
+    const present = machines.filter(({ state }) => state !== 'retired')
+    return present.length === 3 && present.every(({ last }) => last?.hasStaleCredentials)
+  }
+  await until('all machines report the older secret', isNamed, PATIENCE_MS)
+  await cluster.settled()
+  for (const number of cluster.founders) {
+    assert.deepEqual(await accepted(stolenToken, 1, number), [false, false, false])
+    assert.deepEqual(await accepted(cluster.token, 1, number), [true, true, true])
+    deliver(number)
+  }
 })
 
 test('shardmasters without data are founded again from --join, the token and the CA', async () => {

@@ -1,3 +1,4 @@
+import { rejects } from 'node:assert/strict'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
@@ -40,11 +41,11 @@ function admit(file: StateFile): void {
   file.state = withOrders(file.state, { type: 'assigned', assignment })
 }
 
-test('the id, the orders and a refusal outlast a restart', () => {
+test('the id, the orders and a refusal outlast a restart', async () => {
   const file = new StateFile(folder, log)
   admit(file)
   file.state = withOrders(file.state, { type: 'refused', reason: 'retired' })
-  file.save({ archive: 'https://a:2', dashboard: null })
+  await file.save({ archive: 'https://a:2', dashboard: null })
   assert.equal(new StateFile(folder, log).state, file.state)
   const services = JSON.parse(fs.readFileSync(at('data/services.json'), 'utf8'))
   assert.equal(services, { archive: 'https://a:2', dashboard: null })
@@ -61,26 +62,26 @@ test('a first start is saved with the data, and is gone with it', () => {
   assert.ok(fs.existsSync(at('first-start.used.json')))
 })
 
-test('a first start that is copied later counts only until the machine is admitted', () => {
-  new StateFile(folder, log).save(NO_SERVICES)
+test('a first start that is copied later counts only until the machine is admitted', async () => {
+  await new StateFile(folder, log).save(NO_SERVICES)
   write('first-start.json', FIRST)
   const file = new StateFile(folder, log)
   assert.equal(file.state.firstStart, FIRST)
   admit(file)
-  file.save(NO_SERVICES)
+  await file.save(NO_SERVICES)
   write('first-start.json', FIRST)
   assert.is(new StateFile(folder, log).state.firstStart, null)
   assert.match(logged.join(), 'ignoring first-start.json')
 })
 
-test('a disk that takes no writes keeps the id, and the save succeeds later', () => {
+test('a disk that takes no writes keeps the id, and the save succeeds later', async () => {
   const file = new StateFile(folder, log)
   fs.symlinkSync('/dev/full', at('data/agent.json.new'))
   admit(file)
-  assert.throws(() => file.save(NO_SERVICES), /ENOSPC/)
+  await rejects(file.save(NO_SERVICES), /ENOSPC/)
   assert.is(new StateFile(folder, log).state.id, file.state.id)
   fs.rmSync(at('data/agent.json.new'))
-  file.save(NO_SERVICES)
+  await file.save(NO_SERVICES)
   assert.equal(new StateFile(folder, log).state, file.state)
 })
 
@@ -91,13 +92,13 @@ test('an id that cannot be saved is not used, and the first start stays', () => 
   assert.ok(fs.existsSync(at('first-start.json')))
 })
 
-test('a damaged state is refused, and a vanished one is not written again', () => {
+test('a damaged state is refused, and a vanished one is not written again', async () => {
   const file = new StateFile(folder, log)
   write('data/agent.json', '{"format": 1')
   assert.throws(() => new StateFile(folder, log), /cannot read .*agent\.json/)
   fs.rmSync(at('data/agent.json'))
   admit(file)
-  assert.throws(() => file.save(NO_SERVICES), /check the mount/)
+  await rejects(file.save(NO_SERVICES), /check the mount/)
   assert.not(fs.existsSync(at('data/agent.json')))
 })
 
@@ -148,7 +149,7 @@ test('a setting in .env that a flag overrides is named', () => {
   assert.match(warnings[1], 'SHARDGLASS_GID has no effect on shardkv: --gid overrides it')
 })
 
-test('a first start that stays or comes back is warned of at every start', () => {
+test('a first start that stays or comes back is warned of at every start', async () => {
   const start = (): StateFile => {
     logged = []
     const file = new StateFile(folder, log)
@@ -161,7 +162,7 @@ test('a first start that stays or comes back is warned of at every start', () =>
   const file = start()
   assert.equal(file.state.firstStart, FIRST)
   admit(file)
-  file.save(NO_SERVICES)
+  await file.save(NO_SERVICES)
   start()
   fs.rmdirSync(at('first-start.used.json'))
   start()

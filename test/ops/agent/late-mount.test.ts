@@ -115,12 +115,12 @@ test('an identity that is copied into the same folder is not overwritten either'
   await assertRefused({ 'beside an id': accept, 'over an id': () => state.save(NO_SERVICES) })
 })
 
-test('an agent keeps its data when an empty volume hides it', () => {
+test('an agent keeps its data when an empty volume hides it', async () => {
   const unpin = pinFolder(at('data'))
   const state = new StateFile(folder, log)
   mount(['lost+found/none'])
   assert.equal(state.isForeign, false)
-  assert.throws(() => state.save(NO_SERVICES), /is gone: check the mount/)
+  await assert.rejects(state.save(NO_SERVICES), /is gone: check the mount/)
   unpin()
 })
 

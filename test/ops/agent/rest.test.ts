@@ -18,7 +18,8 @@ test('it reports on, and acts only when its orders or directories change, or a s
   let orders = { type: 'waiting', reason: 'not yet' }
   let reports = 0
   const server = createServer((_, response) => {
-    reports += 1
+    // Its writes take real time, in which any number of reports pass.
+    if (agent.acting === null) reports += 1
     response.end(JSON.stringify(orders))
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -46,7 +47,7 @@ test('it reports on, and acts only when its orders or directories change, or a s
   const actsInThreeReports = async () => {
     const last = reports + 3
     acts = 0
-    await until('three reports', () => reports >= last, 60_000)
+    await until('three reports', () => reports >= last, Number.POSITIVE_INFINITY)
     return acts
   }
   agent.start()

@@ -423,6 +423,15 @@ test('a replica that keeps crashing explains the leader changes of its own group
   assert.match(others[0].text, /^Group 1 changed its leader/)
 })
 
+test('a stalled disk is named', () => {
+  const it = new Watched()
+  it.set('sm1', {
+    'machine_process_is_blocked{machine="m3",process="agent-0-0",obstacle="stalled"}': 1,
+  })
+  const [finding] = it.restart().at(-1).findings
+  assert.match(finding.text, /^The data disk of machine m3 completes no writes/)
+})
+
 test('a taken port is named, although the other program denies the scrape', () => {
   const it = new Watched()
   it.set('sm1', {

@@ -25,12 +25,13 @@ test.before.each(async () => {
   file = new VolumeFile(data)
   const joinTokens = () => ['join'] as const
   const self = new ModelMachines(1).standings[0].address
+  const secret = { record: { revision: 0 } }
   const listed = new ListedMachines([], joinTokens)
   const tokens = ['admin', 'writer'].map(role => ({ name: role, role, hash: hashToken(role) }))
   server = await openWaitingPort({
     address: { host: '127.0.0.1', port: 0 },
     auth: createAuth({ tokens, peerTokens: () => [] }),
-    routes: new Participant({ self, file, listed, joinTokens, log: () => {} }).routes,
+    routes: new Participant({ self, file, listed, joinTokens, secret, log: () => {} }).routes,
     reason: () => 'no cluster',
     onFault: console.error,
   })

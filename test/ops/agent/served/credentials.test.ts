@@ -42,7 +42,7 @@ async function boot(name = 'volume', { cluster = 'one', ...flags } = {}) {
   const options = { secretFile: admin.at('secret'), aliases: [], host, ...flags }
   const credentials = new DerivedCredentials(volume, options, admin.read())
   const hasChanged = await credentials.update()
-  credentials.enter({ ...MACHINE, cluster, isFilled: true, seeds: ['https://a:4101'] })
+  await credentials.enter({ ...MACHINE, cluster, isFilled: true, seeds: ['https://a:4101'] })
   return {
     ...{ volume, credentials, hasChanged },
     chain: readCertificates(volume.at(FILES.tlsCert)),
@@ -88,10 +88,10 @@ test('a certificate is replaced in its last 30 days, for new aliases, and if its
   const { volume, credentials } = await boot()
   for (const days of [31, 29, -1]) {
     const { cert, key } = issueCertificate(admin.read().cas[0], host, { days })
-    volume.write({ [FILES.tlsCert]: cert, [FILES.tlsKey]: key })
+    await volume.write({ [FILES.tlsCert]: cert, [FILES.tlsKey]: key })
     assert.equal(await credentials.update(), days < 30, `${days} days`)
   }
-  volume.write({ [FILES.tlsKey]: createCa().key })
+  await volume.write({ [FILES.tlsKey]: createCa().key })
   assert.equal(await credentials.update(), true)
   const aliases = ['kv.example.org', '::1', '10.0.0.9']
   assert.deepEqual(altNamesOf((await boot('volume', { aliases })).chain[0]), [host, ...aliases])
@@ -153,13 +153,13 @@ test('machines one step apart accept each other, and a rotation locks the old se
   }
 })
 
-test('a volume that missed a rotation takes the new secret, and then refuses the old one', async () => {
+test("a volume that missed a rotation takes the new secret, but never another cluster's", async () => {
   await boot()
-  const secretFile = join(root, 'old.secret')
-  fs.copyFileSync(admin.at('secret'), secretFile)
   for (const step of [1, 2, 3, 4, 5]) await rotate(step)
   assert.deepEqual(accepts(await boot(), await boot('other')), [true, true, true])
-  await assert.rejects(boot('volume', { secretFile }), /--secret-file: .*an outdated one/)
+  await secret(['--out', join(root, 'foreign')])
+  const secretFile = join(root, 'foreign/cluster.secret')
+  await assert.rejects(boot('volume', { secretFile }), /--secret-file: .*not the secret of the/)
   assert.equal((await boot()).hasChanged, false)
 })
 

@@ -86,12 +86,13 @@ test("the view has a report's stale credentials and relay counts", () => {
   const masters = new Shardmasters()
   const signals = {
     hasStaleCredentials: true,
+    isDiskStalled: true,
     unreached: ['https://m2:4101'],
     relayed: { passed: 2, refused: 1, failed: 0 },
   }
   masters.run(1, masters.admit(1, signals))
-  const { hasStaleCredentials, unreached, relayed } = masters.view().machines[0].last
-  assert.equal({ hasStaleCredentials, unreached, relayed }, signals)
+  const { hasStaleCredentials, isDiskStalled, unreached, relayed } = masters.view().machines[0].last
+  assert.equal({ hasStaleCredentials, isDiskStalled, unreached, relayed }, signals)
 })
 
 const running = observed => ({

@@ -51,6 +51,15 @@ test('every gauge has series, with the labels of the catalog', () => {
   }
 })
 
+test("a stalled disk blocks its machine's agent", () => {
+  const fleet = fleetOf(3)
+  fleet.machines[1].last.isDiskStalled = true
+  assert.deepEqual(
+    Object.keys(fleetGauges(fleet)).filter(name => name.includes('is_blocked')),
+    ['machine_process_is_blocked{machine="m2",process="agent-0-0",obstacle="stalled"}'],
+  )
+})
+
 test('a second copy of a service counts once it is filled, and while its machine responds', () => {
   const fleet = { ...fleetOf(3), balancer: BALANCER }
   const copies = (...filled) => {
