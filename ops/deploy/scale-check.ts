@@ -11,7 +11,7 @@ import { type Place, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { isSilent, type MachineView } from '../../server/shardmaster/fleet/view.ts'
 import { FOUNDING_PATH } from '../agent/founding/listed-machines.ts'
 import { clusterOf, STANDING } from '../agent/founding/volume.ts'
-import { readTlsDir, type TlsFiles } from '../agent/served/certificate-source.ts'
+import { readTlsDir } from '../agent/served/certificate-source.ts'
 import {
   bundleOf,
   type ClusterSecret,
@@ -52,7 +52,7 @@ export async function checkScale(argv: Lines): Promise<{ code: number; text: str
   return { code: WOULD_STOP_MACHINES, text }
 }
 
-/** Reads the registry as the dashboard does, with a token that derives from the secret. */
+/** Reads the registry as the dashboard does, whose token counts only with a machine's certificate. */
 async function machinesOf(asked: readonly Place[], flags: Flags): Promise<readonly MachineView[]> {
   const secret = readClusterSecret(flags.secretFile)
   const host = asked[0]?.host ?? ''
@@ -60,30 +60,34 @@ async function machinesOf(asked: readonly Place[], flags: Flags): Promise<readon
     flags.tlsDir === undefined
       ? { ...issueCertificate(secret.cas[0], host, { days: 1 }), ca: bundleOf(secret) }
       : await readTlsDir(flags.tlsDir, { host })
-  const cluster = await clusterAt(asked, secret, tls)
-  const client = new ShardmasterClient({
-    shardmasters: asked.map(place => urlAt(place, 'api')),
-    token: dashboardToken(peerTokenOf(secret.keys[0].seed, { cluster })),
-    ca: tls.ca,
-    timeoutMs: TIMEOUT_MS,
-  })
-  return (await withClient(client, 'list the machines', () => client.machines(0))).machines
+  const connections = new Connections({ perNode: 1, tls })
+  try {
+    const { cluster, shardmasters } = await clusterAt(asked, secret, connections)
+    const token = dashboardToken(peerTokenOf(secret.keys[0].seed, { cluster }))
+    const client = new ShardmasterClient(
+      { shardmasters, token, timeoutMs: TIMEOUT_MS },
+      connections,
+    )
+    return (await withClient(client, 'list the machines', () => client.machines(0))).machines
+  } finally {
+    await connections.close()
+  }
 }
 
-/** The id of the cluster that the machines belong to. They tell it only to one of their kind. */
+/** The id of the machines' cluster, and the base URLs of its shardmasters. */
 async function clusterAt(
   asked: readonly Place[],
   secret: ClusterSecret,
-  tls: TlsFiles,
-): Promise<string> {
-  const connections = new Connections({ perNode: 1, tls })
+  connections: Connections,
+): Promise<{ readonly cluster: string; readonly shardmasters: readonly string[] }> {
   const token = joinTokensOf(secret)[0]
   const call = { path: FOUNDING_PATH, token, timeoutMs: TIMEOUT_MS, connections }
   const urls = asked.map(place => urlAt(place, 'agent'))
   const replies = await Promise.all(urls.map(url => callJson(url, call, STANDING)))
-  await connections.close()
-  const [founding] = replies.flatMap(({ value }) => (value && clusterOf(value.volume)) ?? [])
-  if (founding !== undefined) return founding.id
+  const members = replies.flatMap(({ value }) => (value?.isAdmitted ? value : []))
+  const member = members.find(({ isLive }) => isLive) ?? members[0]
+  const founding = member && clusterOf(member.volume)
+  if (founding) return { cluster: founding.id, shardmasters: member.shardmasters.filter(Boolean) }
   const causes = replies.map(({ error }, at) => `${urls[at]}: ${error?.reason ?? 'no cluster'}`)
   throw new Refusal(`cannot list the machines: ${causes.join('; ')}`)
 }
