@@ -41,15 +41,21 @@ export class ReadmeCluster extends ServedCluster {
 
   /** Boots any machine. They share one host, so each is told its address. */
   start(number: number): Child {
+    const place = { SHARDGLASS_HOST: this.host(number), SHARDGLASS_BASE_PORT: `${this.basePort}` }
+    return this.boot(number, this.shell([`exec ${LINES[SERVE]}`]), place)
+  }
+
+  /** Boots a machine with exactly this command line, in a folder that has only the secret. */
+  startWith(number: number, line: string): Child {
+    return this.boot(number, ['sh', '-ec', `exec ${line}`], {})
+  }
+
+  private boot(number: number, command: readonly string[], variables: NodeJS.ProcessEnv): Child {
     const cwd = dirname(this.home(number))
     mkdirSync(cwd, { recursive: true })
     cpSync(this.secretFile, join(cwd, 'cluster.secret'))
-    const place = { SHARDGLASS_HOST: this.host(number), SHARDGLASS_BASE_PORT: `${this.basePort}` }
-    const env = { ...this.env, ...place, SHARDGLASS_HOSTS: '1' }
-    return this.agent(number).run(this.shell([`exec ${LINES[SERVE]}`]), env, {
-      detached: true,
-      cwd,
-    })
+    const env = { ...this.env, ...variables, SHARDGLASS_HOSTS: '1' }
+    return this.agent(number).run(command, env, { detached: true, cwd })
   }
 
   private get bin(): string {
