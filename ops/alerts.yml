@@ -1204,14 +1204,14 @@ groups:
     rules:
       - alert: ShardglassBackupOverdue
         expr: |
-          (min by (cluster, backup_job) ((shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > max by (cluster, backup_job) ((shardglass_backup_job_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) or ((min by (cluster) ((shardglass_backup_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) > max by (cluster) ((shardglass_backup_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) unless on (cluster) (shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0))
+          (min by (cluster, backup_job) ((shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > max by (cluster, backup_job) ((shardglass_backup_job_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) or ((min by (cluster) ((shardglass_backup_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) > max by (cluster) ((shardglass_backup_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) unless on (cluster) (shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) or (min by (cluster) ((shardglass_backup_missing_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 86400 and on (cluster) ((shardglass_keys unless on (cluster, role, group, replica, instance) up == 0) > 0 and on (cluster, role, group, replica) (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 1))
         for: 60s
         labels:
           severity: warning
         annotations:
-          summary: "The last {{ $labels.backup_job }} backup is {{ $value | humanizeDuration }} old"
-          description: "This job made backups and has stopped. Clients are not affected, but newer writes cannot be restored from its backups."
-          action: "Check the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose."
+          summary: "No {{ $labels.backup_job }} backup has been made for {{ $value | humanizeDuration }}"
+          description: "A job has stopped, or the cluster has keys and never had a backup. Clients are not affected, but newer writes cannot be restored."
+          action: "Start the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose."
           panel: "storage: Age of the last backup"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassbackupoverdue"
       - alert: ShardglassBackupHousekeepingFailing

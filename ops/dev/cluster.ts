@@ -3,6 +3,7 @@
 // SHARDGLASS_* variables, which may be meant for another cluster.
 
 import { randomBytes } from 'node:crypto'
+import { trialClusterId } from '../../server/base/trial-cluster.ts'
 import { ShardmasterClient } from '../../server/client/shardmaster/client.ts'
 import { checkFlags, type FlagTable, flagName } from '../../server/process/flags.ts'
 import { type Lifecycle, Refusal, type Running } from '../../server/process/lifecycle.ts'
@@ -29,7 +30,7 @@ const SILENT: Reporting = {
 
 export class DevCluster implements Running {
   readonly access: ClusterAccess
-  private readonly id = `dev-${randomBytes(6).toString('hex')}`
+  private readonly id = trialClusterId('dev', randomBytes(6))
   readonly credentials: Credentials
   private readonly reporting: Reporting
   /** Base URL → the node that listens there. */

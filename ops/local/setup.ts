@@ -3,6 +3,7 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { mkdirSync, statSync } from 'node:fs'
+import { trialClusterId } from '../../server/base/trial-cluster.ts'
 import { createOnce } from '../../server/credentials/secrets.ts'
 import { lastValue } from '../../server/process/arguments.ts'
 import {
@@ -37,7 +38,7 @@ export function ensureSecrets(cluster: LocalCluster): string {
   createOnce(files.etcdPassword, () => randomBytes(32).toString('hex'))
   const reader = createOnce(files.readerToken, () => `sg_${randomBytes(32).toString('base64url')}`)
   createOnce(files.tokens, () => tokenRecords({ admin, reader }))
-  return createOnce(files.cluster, () => `local-${randomBytes(6).toString('hex')}`)
+  return createOnce(files.cluster, () => trialClusterId('local', randomBytes(6)))
 }
 
 /** Creates the folder, or throws an error that explains why it or its contents cannot be used. */

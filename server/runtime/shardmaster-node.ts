@@ -2,6 +2,7 @@
 // background tasks. A process may start several nodes.
 
 import { frontsNeededUntil } from '../base/tokens.ts'
+import { isTrialCluster } from '../base/trial-cluster.ts'
 import { Numbering } from '../client/calls/numbering.ts'
 import { followShardmasters } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
@@ -83,6 +84,7 @@ export async function startShardmaster(
           config,
           isRebuilt: () => machine.isRebuilt(),
           sessions: () => machine.status().sessions,
+          isTrial: isTrialCluster(cluster),
           lastBackup: () => machine.status().lastBackup,
           balancer: () => machine.balancerView(systemClock.now()),
           fleet: () => machine.fleetView({ micros: nowMicros(), wallMs: Date.now() }),

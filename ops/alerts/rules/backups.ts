@@ -2,26 +2,38 @@
 // best value among the shardmasters.
 
 import type { Alert } from '../alert.ts'
+import { REPLICA_LABELS } from '../recording-rules.ts'
 
 const JOB_OVERDUE =
   'min by (cluster, backup_job) (shardglass_backup_job_age_seconds) > max by (cluster, backup_job) (shardglass_backup_job_alert_after_seconds > 0)'
 /** A fallback for shardmasters of older releases, which have no backup jobs. */
 const LAST_OVERDUE =
   'min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)'
+const HAS_KEYS = `shardglass_keys > 0 and on (${REPLICA_LABELS}) shardglass_paxos_is_leader == 1`
+const NEVER_MADE = `min by (cluster) (shardglass_backup_missing_seconds) > 86400 and on (cluster) (${HAS_KEYS})`
 
 export const BACKUP_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassBackupOverdue',
-    expr: `(${JOB_OVERDUE}) or ((${LAST_OVERDUE}) unless on (cluster) shardglass_backup_job_age_seconds)`,
+    expr: `(${JOB_OVERDUE}) or ((${LAST_OVERDUE}) unless on (cluster) shardglass_backup_job_age_seconds) or (${NEVER_MADE})`,
     forSeconds: 60,
     findingSeconds: 0,
     kind: 'maintenance',
     severity: 'warning',
-    summary: 'The last {{ $labels.backup_job }} backup is {{ $value | humanizeDuration }} old',
+    summary: 'No {{ $labels.backup_job }} backup has been made for {{ $value | humanizeDuration }}',
     description:
-      'This job made backups and has stopped. Clients are not affected, but newer writes cannot be restored from its backups.',
+      'A job has stopped, or the cluster has keys and never had a backup. Clients are not affected, but newer writes cannot be restored.',
     action:
-      'Check the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose.',
+      'Start the job, or run shardctl backup retire {{ $labels.backup_job }} if it was stopped on purpose.',
+    explain: evidence =>
+      evidence.series.labels.backup_job !== undefined
+        ? {}
+        : {
+            text: evidence.render(
+              'The cluster has had no backup for {{ $value | humanizeDuration }}.',
+            ),
+            action: 'Run shardctl backup --follow DIR on a machine outside the cluster.',
+          },
     panel: ['storage', 'Age of the last backup'],
   },
   {

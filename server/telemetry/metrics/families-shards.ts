@@ -47,6 +47,10 @@ export const SHARD_FAMILIES = {
     '1 when this replica would serve the shard, 0 otherwise; omitted above 256 shards',
     SHARD,
   ),
+  keys: gauge(
+    GROUPS,
+    'Native keys and keys of keyspaces; only the leader tells the latter from their rows',
+  ),
   shard_keys: gauge(
     GROUPS,
     `Keys and keyspace rows in a shard that is held here; an estimate from ${SHARD_EXACT_KEYS} on`,
@@ -120,6 +124,10 @@ export const SHARD_FAMILIES = {
     'Unix time at which the latest configuration was decided',
   ),
   backup_age_seconds: gauge(MASTERS, 'Time since the last backup; -1 when none was ever made'),
+  backup_missing_seconds: gauge(
+    MASTERS,
+    'Age of a cluster that never had a backup; otherwise 0, as under npm start and dev',
+  ),
   backup_alert_after_seconds: gauge(MASTERS, 'Age at which the next backup is overdue; 0: never'),
   backup_job_age_seconds: gauge(MASTERS, "Time since a job's last backup", BACKUP_JOB),
   backup_job_alert_after_seconds: gauge(

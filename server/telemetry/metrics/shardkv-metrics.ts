@@ -45,6 +45,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
         'reason',
         RESET_REASONS.map(reason => [reason, traffic.watchResets.get(reason) ?? 0]),
       ),
+    keys: () => status().shards.reduce((sum, shard) => sum + shard.keys, 0),
     keys_expired_total: () => shards.expired,
     atomic_changes_total: () => by('outcome', Object.entries(shards.atomic)),
     shards: () => {

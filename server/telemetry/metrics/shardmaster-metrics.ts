@@ -20,6 +20,8 @@ export type ShardmasterNumbers = {
   readonly config: () => Config | null
   readonly isRebuilt?: () => boolean
   readonly sessions: () => number
+  /** No backup is expected of a trial cluster. */
+  readonly isTrial?: boolean
   readonly lastBackup?: () => LastBackup | undefined
   /** Returns null unless this replica leads. */
   readonly fleet?: () => FleetView | null
@@ -42,6 +44,7 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
       const last = numbers.lastBackup?.()
       return last === undefined ? -1 : Math.max(0, Date.now() - last.at) / 1000
     },
+    backup_missing_seconds: () => backupMissingSeconds(numbers),
     backup_alert_after_seconds: () => (numbers.lastBackup?.()?.alertAfterMs ?? 0) / 1000,
     backup_job_age_seconds: byJob(({ at }) => Math.max(0, Date.now() - at) / 1000),
     backup_job_alert_after_seconds: byJob(({ alertAfterMs }) => alertAfterMs / 1000),
@@ -66,6 +69,13 @@ export function shardmasterSources(numbers: ShardmasterNumbers): OwnSources {
     ...fleetSources(() => numbers.fleet?.() ?? null, events.steps, config),
   }
   return { kind: 'shardmaster', sources }
+}
+
+/** An upgraded cluster may not know when it began. It is at least as old as its configuration. */
+function backupMissingSeconds({ config, lastBackup, isTrial }: ShardmasterNumbers): number {
+  const since = config()?.identity?.bornAt || config()?.at
+  if (isTrial || !since || lastBackup?.() !== undefined) return 0
+  return Math.max(0, Date.now() - since) / 1000
 }
 
 /** gid → number of shards, including groups without any. Gid 0 counts unassigned shards. */

@@ -15,14 +15,23 @@ const backupJob = (name: string, ages: string, alertAfter: number) => ({
   [of('backup_job_alert_after_seconds', shardmaster(), `backup_job="${name}"`)]:
     `${alertAfter}x100`,
 })
-const inOtherCluster = (series: Record<string, string>) =>
+const inCluster = (cluster: string, series: Record<string, string>) =>
   Object.fromEntries(
-    Object.entries(series).map(([name, values]) => [name.replace('"c"', '"other"'), values]),
+    Object.entries(series).map(([name, values]) => [name.replace('"c"', `"${cluster}"`), values]),
   )
 const backup = (ages: string, alertAfter: number, replica = 0) => ({
   [of('backup_age_seconds', shardmaster(replica))]: ages,
   [of('backup_alert_after_seconds', shardmaster(replica))]: `${alertAfter}x100`,
 })
+/** The follower counts a deleted keyspace's rows as keys. */
+const neverBackedUp = (cluster: string, age: number, keys: number) =>
+  inCluster(cluster, {
+    [of('backup_missing_seconds', shardmaster())]: `${age}x100`,
+    [of('keys', { replica: 0 })]: `${keys}x100`,
+    [of('paxos_is_leader', { replica: 0 })]: '1x100',
+    [of('keys', { replica: 1 })]: '3x100',
+    [of('paxos_is_leader', { replica: 1 })]: '0x100',
+  })
 
 export const SHARD_CASES: readonly AlertCase[] = [
   {
@@ -252,18 +261,28 @@ export const TRACE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassBackupOverdue',
     fires: {
-      what: 'one job has stopped while another makes backups; so have those of an older cluster',
+      what: 'one job has stopped while another makes backups; so have those of an older cluster; a third has keys and never had one',
       series: {
         ...backup('900+5x100', 1),
         ...backupJob('follow', '900+5x100', 900),
         ...backupJob('nightly', '3x100', 93_600),
-        ...inOtherCluster(backup('900+5x100', 900)),
+        ...inCluster('other', backup('900+5x100', 900)),
+        ...neverBackedUp('third', 90_000, 1),
       },
       at: '5m',
-      firing: 2,
+      firing: 3,
     },
-    spares: { what: 'none was ever made', series: backup('-1x100', 0), at: '5m' },
+    spares: {
+      what: 'none was made on the first day',
+      series: { ...backup('-1x100', 0), ...neverBackedUp('c', 80_000, 1) },
+      at: '5m',
+    },
     sparesToo: [
+      {
+        what: 'none was made of an empty cluster',
+        series: neverBackedUp('c', 90_000, 0),
+        at: '5m',
+      },
       {
         what: 'only a job without a deadline is old',
         series: { ...backupJob('follow', '3x100', 900), ...backupJob('manual', '99000+5x100', 0) },

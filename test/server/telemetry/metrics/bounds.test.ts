@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { isTrialCluster, trialClusterId } from '../../../../server/base/trial-cluster.ts'
 import { followServices } from '../../../../server/credentials/services-file.ts'
 import { Traffic } from '../../../../server/http/traffic.ts'
 import { targetsOf } from '../../../../server/runtime/discovery/targets-route.ts'
@@ -99,6 +100,24 @@ function shardmaster(config: Config | null): ReadonlyMap<string, AnySource> {
   const { sources } = shardmasterSources({ config: () => config, sessions: () => 3, events })
   return new Map<string, AnySource>(Object.entries(sources))
 }
+
+test('a backup is missing since the cluster began, unless it has had one or is a trial', () => {
+  const now = Date.now()
+  const day = 86_400_000
+  const events = new ShardMetrics(0)
+  const born = { identity: { id: '', bornAt: now - 3 * day }, at: now - day }
+  for (const [config, more, days] of [
+    [born, {}, 3],
+    [{ ...born, identity: { id: '', bornAt: 0 } }, {}, 1],
+    [null, {}, 0],
+    [born, { lastBackup: () => ({ at: 1, alertAfterMs: 0, jobs: [] }) }, 0],
+    [born, { isTrial: isTrialCluster(trialClusterId('local', new Uint8Array(6))) }, 0],
+    [born, { isTrial: isTrialCluster('dev-cluster') }, 3],
+  ]) {
+    const { sources } = shardmasterSources({ config: () => config, events, ...more })
+    assert.is(Math.round(sources.backup_missing_seconds() / 86_400), days)
+  }
+})
 
 test('with many groups none has a series of its own, and the spread stays', () => {
   const few = shardmaster(withGroups(64))
