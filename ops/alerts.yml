@@ -296,7 +296,7 @@ groups:
         annotations:
           summary: "Machine {{ $labels.machine }} has data of former replicas in data/kept"
           description: "It may be the only copy of some writes, so its agent never deletes it."
-          action: "Save what you need with shardctl export --dir, then delete it."
+          action: "Save each directory with shardctl backup FILE --dir PATH, then delete it."
           panel: "overview: Kept directories"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassdatakept"
       - alert: ShardglassRetiredMachineRuns
@@ -844,7 +844,7 @@ groups:
         annotations:
           summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} has quarantined acknowledged writes that its group may have lost"
           description: "While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot; or its copy of a shard differed from the one that came back. This replica has quarantined its data, which may hold the only copy of those writes."
-          action: "Read the directory that shardctl status names with shardctl export --dir, then remove it."
+          action: "Save the directory that shardctl status names with shardctl backup FILE --dir PATH, then remove it."
           panel: "storage: Possibly lost writes"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasswritesmaybelost"
       - alert: ShardglassDiskFilling

@@ -4,7 +4,7 @@
 import { leaderOf, newestStatusOf, respondingIn } from '../../ops/views/model/leader.ts'
 import { leaversOf } from '../../ops/views/model/pending-removals.ts'
 import { strengthOf } from '../../ops/views/model/strength.ts'
-import type { HeldShard, Transfer } from '../../ops/views/node-status.ts'
+import { type HeldShard, keysOf, type Transfer } from '../../ops/views/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
 import type { ClusterView } from './cluster-reader.ts'
 import type { NodeView } from './node-status.ts'
@@ -174,8 +174,8 @@ function groupOf(
     held,
     transfers: machine?.handoffs ?? [],
     configNum: machine?.config ?? null,
-    keys: machine && sumOf(held, 'keys'),
-    bytes: machine && sumOf(held, 'bytes'),
+    keys: machine && sumOf(held, keysOf),
+    bytes: machine && sumOf(held, ({ bytes }) => bytes),
     lag: lags.length === 0 ? null : Math.max(...lags),
     decided,
     isSafeToStop: live.length > 0 && live.every(({ status }) => status?.machine.isSafeToStop),
@@ -198,10 +198,10 @@ export function groupName(gid: number): string {
   return gid === 0 ? 'shardmasters' : `group ${gid}`
 }
 
-function sumOf(held: readonly HeldShard[], what: 'keys' | 'bytes'): number {
+function sumOf(held: readonly HeldShard[], sizeOf: (shard: HeldShard) => number): number {
   return held
     .filter(({ phase }) => phase === 'serving' || phase === 'leaving')
-    .reduce((sum, shard) => sum + shard[what], 0)
+    .reduce((sum, shard) => sum + sizeOf(shard), 0)
 }
 
 export function appliedOf(node: NodeView): number {

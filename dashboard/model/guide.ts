@@ -38,7 +38,8 @@ export class Guide {
     if (keys === null) return this.isShown
     if (keys === 0) {
       if (this.usedAt === null || this.nowMs() - this.usedAt >= RETURN_MS) this.note(false)
-    } else if (keys > SAMPLE_KEYS_MAX || this.usedAt !== null) this.note(true)
+    } else if (keys > SAMPLE_KEYS_MAX || this.usedAt !== null || hasKeyspaceKeys(view))
+      this.note(true)
     else if (access !== null) await this.listIfDue(keys, access)
     else if (this.results.size === 0) return false
     return this.isShown
@@ -46,7 +47,7 @@ export class Guide {
 
   /** Lists the keys now. Resolves to whether users have any; null if that cannot be told. */
   async findUse(access: KeyAccess): Promise<boolean | null> {
-    const isUsed = await hasOtherKeys(access)
+    const isUsed = hasKeyspaceKeys(access.view) || (await hasOtherKeys(access))
     if (isUsed !== null) this.note(isUsed)
     return isUsed
   }
@@ -68,6 +69,11 @@ export class Guide {
     // Its button goes with the guide.
     void this.traffic.stop()
   }
+}
+
+/** The guide writes none, and a list of keys does not show them. */
+function hasKeyspaceKeys(view: ClusterView): boolean {
+  return groupsOf(view).some(({ held }) => held.some(({ keyspaceKeys = 0 }) => keyspaceKeys > 0))
 }
 
 /** The number of keys in the cluster; null if a group does not report all that it should have. */

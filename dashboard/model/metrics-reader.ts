@@ -4,6 +4,7 @@
 import { machineOf, type Scraped } from '../../ops/alerts/scrape.ts'
 import type { EndingClass } from '../../ops/views/clients.ts'
 import { leadersIn } from '../../ops/views/model/leader.ts'
+import { keysOf } from '../../ops/views/node-status.ts'
 import { GAP_MS } from '../views/svg.ts'
 import { peakUsage, type UsageRow, usageOf } from './machine-usage.ts'
 import { isResponding, type NodeView } from './node-status.ts'
@@ -243,7 +244,7 @@ function pointOf(members: readonly NodeView[], now: GroupScrape, last: GroupScra
       0.99,
       pairs.map(({ before, after }) => [before.sync, after.sync]),
     ),
-    keys: sum(shards.map(({ keys }) => keys)),
+    keys: sum(shards.map(keysOf)),
     bytes: sum(shards.map(({ bytes }) => bytes)),
     logBytes: leader?.log.bytes ?? 0,
   }

@@ -1,5 +1,6 @@
 // Each shard with its owner, the group that holds its data, its size and its load.
 
+import { keysOf } from '../../ops/views/node-status.ts'
 import type { GroupView } from './groups.ts'
 import { rateOf, type ShardLoad } from './shard-load.ts'
 import { outagesOf } from './shard-outages.ts'
@@ -29,7 +30,9 @@ export function cellsOf(
   const serving = new Map<number, { gid: number; keys: number; bytes: number }>()
   const awaited = new Map<number, { from: number; keys: number }>()
   for (const group of groups) {
-    for (const { shard, phase, peer, keys, bytes: size } of group.held) {
+    for (const held of group.held) {
+      const { shard, phase, peer, bytes: size } = held
+      const keys = keysOf(held)
       if (phase === 'serving') serving.set(shard, { gid: group.gid, keys, bytes: size })
       if (phase === 'awaited') awaited.set(shard, { from: peer, keys })
       if (phase === 'leaving' && !serving.has(shard))

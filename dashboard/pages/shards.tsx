@@ -2,6 +2,7 @@
 // the viewer's token, and are never recorded.
 
 import type { BalancerReport } from '../../ops/views/balancer.ts'
+import { keysOf } from '../../ops/views/node-status.ts'
 import { readTop, type Top } from '../../ops/views/top.ts'
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
 import {
@@ -164,7 +165,7 @@ function placementOf(
   )
   const inPhase = (wanted: string) => copies.find(({ phase }) => phase === wanted)
   const copy = inPhase('serving') ?? inPhase('leaving')
-  const size = copy === undefined ? null : { keys: copy.keys, bytes: copy.bytes }
+  const size = copy === undefined ? null : { keys: keysOf(copy), bytes: copy.bytes }
   const unavailable = (why: string) => ({ isServed: false, state: `unavailable: ${why}`, size })
   if (owner === 0) return unavailable('no group owns it')
   if (copy === undefined) {

@@ -79,6 +79,8 @@ function BulkActions({ list, session }: ToolsProps) {
   if (keys.length === 0 || search?.type === 'anywhere') return null
   const prefix = search?.prefix ?? list.prefix
   const all = search !== null ? 'matches' : prefix === list.root ? 'all' : 'folder'
+  // An export has no keys of keyspaces.
+  const exported = prefix === '' ? 'native keys' : all
   return (
     <div class="buttons">
       {search === null && keys.some(({ isFolder }) => isFolder) ? (
@@ -86,7 +88,7 @@ function BulkActions({ list, session }: ToolsProps) {
           {list.isBySize ? 'Sort by name' : 'Largest folders'}
         </a>
       ) : null}
-      <ExportButton prefix={prefix} label={`Export ${all}`} session={session} />
+      <ExportButton prefix={prefix} label={`Export ${exported}`} session={session} />
       {hasRole(session, 'writer') ? (
         <a class="button" href={`/keys/delete?${queryOf({ prefix, delimiter })}`}>
           {prefix === '' ? 'Delete by prefix…' : `Delete ${all}…`}

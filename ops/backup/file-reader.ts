@@ -5,8 +5,9 @@ import { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { anyList, anyText } from '../../server/base/lenient-schema.ts'
-import { MESSAGE_TEXT_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
+import { KEYSPACES_MAX, MESSAGE_TEXT_MAX, SHARDS_MAX } from '../../server/base/limits.ts'
 import {
+  flag,
   integer,
   list,
   nullable,
@@ -43,7 +44,7 @@ import {
   SIGNATURE,
 } from './frames.ts'
 import { Input } from './input.ts'
-import { type BackupRecord, type Cut, readRecords } from './records.ts'
+import { type BackupRecord, type Cut, type Holdings, readRecords } from './records.ts'
 
 export type Reading = {
   /** Private age keys, for encrypted files. */
@@ -84,6 +85,11 @@ const HEADER = object<Header>({
   jobs: optional(anyList(object({ name: anyText, alertAfterMs: uint }))),
 })
 const shardTime = integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
+const HOLDINGS = object<Holdings>({
+  hasKeys: flag,
+  keyspaces: optional(list(uint, KEYSPACES_MAX)),
+  restoringFrom: optional(uint),
+})
 const CUT = object<Cut>({
   at: uint,
   config: uint,
@@ -92,6 +98,8 @@ const CUT = object<Cut>({
   localAt: optional(uint),
   puts: optional(uint),
   tokensAt: optional(uint),
+  holdings: optional(HOLDINGS),
+  heldShards: optional(list(uint, SHARDS_MAX)),
 })
 
 const SUMMARY = object<Summary>({

@@ -53,6 +53,8 @@ export class BackupWriter {
    * this before then if later blocks may need it.
    */
   hasKeyspaces = false
+  /** Whether the file continues no other. */
+  readonly isFull: boolean
   private readonly sink: Sink
   private readonly header: Header
   private readonly encryption: Encryption | null
@@ -77,6 +79,7 @@ export class BackupWriter {
       ...(recipients && recipients.join().length <= RECIPIENTS_BYTES_MAX && { recipients }),
       ...(jobs.length > 0 && { jobs }),
     }
+    this.isFull = previous === null
     this.sink = sink
     this.header = header
     this.encryption = recipients?.length ? new Encryption(sink, header, recipients) : null
@@ -108,12 +111,14 @@ export class BackupWriter {
 
   /** Writes the cut and commits the file. The cut is the end mark, which readers require. */
   async finish(cut: Cut): Promise<Written> {
-    const { at, config, version, times, localAt, puts, tokensAt } = cut
+    const { at, config, version, times, localAt, puts, tokensAt, holdings, heldShards } = cut
     if (this.block.size > 0) this.closeBlock()
     const optional = {
       ...(localAt !== undefined && { localAt }),
       ...(puts !== undefined && { puts }),
       ...(tokensAt !== undefined && { tokensAt }),
+      ...(holdings && { holdings }),
+      ...(heldShards && { heldShards }),
     }
     const stored = { at, config, version, times, ...optional }
     this.enqueue(FRAME.cut, Buffer.from(JSON.stringify(stored)))

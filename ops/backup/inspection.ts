@@ -2,10 +2,11 @@
 // to restore. An encrypted file needs no key for this: its header and cut are in clear text.
 
 import { isCode } from '../../server/credentials/secrets.ts'
+import { hasKeys, InventoryTaker, restorableIds } from '../../server/shardkv/inventory.ts'
 import { type FilePart, type Reading, readBackup } from './file-reader.ts'
 import type { Chain } from './folder.ts'
 import { BackupError, type Header } from './frames.ts'
-import type { Cut } from './records.ts'
+import { addToInventory, type Cut, type Holdings } from './records.ts'
 import { storageOf } from './storage/location.ts'
 
 /**
@@ -32,15 +33,24 @@ export async function headerOf(path: string): Promise<Header> {
 }
 
 /**
- * Reads the whole file and returns its cut. If an earlier release left out the cut's `puts`, the
- * put records of this file are counted instead.
+ * Reads the whole file and returns its cut. If an earlier release left out the cut's `holdings`, they
+ * are taken from this file's records. Where those are encrypted or in earlier files, any put counts
+ * as a key, and the keyspaces stay unknown.
  */
-export async function cutOf(path: string): Promise<Cut & { readonly puts: number }> {
-  let puts = 0
+export async function cutOf(path: string): Promise<Cut & { readonly holdings: Holdings }> {
+  const taker = new InventoryTaker()
+  let isFull = false
   for await (const part of partsOf(path)) {
-    if (part.type === 'records') puts += part.records.filter(({ type }) => type === 'put').length
-    if (part.type === 'cut')
-      return { ...part.cut, puts: part.cut.puts ?? puts + (part.unreadRecords ?? 0) }
+    if (part.type === 'header') isFull = part.header.previous === null
+    if (part.type === 'records') for (const record of part.records) addToInventory(taker, record)
+    if (part.type !== 'cut') continue
+    const { cut, unreadRecords = 0 } = part
+    const { inventory } = taker
+    const holdings =
+      isFull && unreadRecords === 0
+        ? { hasKeys: hasKeys(inventory), keyspaces: restorableIds(inventory) }
+        : { hasKeys: hasKeys(inventory) || (cut.puts ?? unreadRecords) > 0 }
+    return { holdings, ...cut }
   }
   throw new BackupError('backup-damaged', `${path} has no end mark`)
 }
@@ -57,16 +67,21 @@ export async function inspectChains(chains: readonly Chain[]): Promise<readonly 
   return known.sort((one, other) => one.at - other.at)
 }
 
-/** Whether any key was ever written to the chain. Null if damage hides that. */
-export async function hasKeys({ files }: Chain): Promise<boolean | null> {
+/** Whether the chain ever had a key of either kind. Null if damage hides that. */
+export async function hasHadKeys({ files }: Chain): Promise<boolean | null> {
+  const taker = new InventoryTaker()
   try {
     for (const { path } of files) {
       for await (const part of partsOf(path)) {
-        if (part.type === 'records' && part.records.some(({ type }) => type === 'put')) return true
+        if (part.type === 'records') {
+          for (const record of part.records) addToInventory(taker, record)
+          if (hasKeys(taker.inventory)) return true
+        }
         if (part.type !== 'cut') continue
-        if (part.cut.puts === undefined) {
-          if (part.unreadRecords) return true
-        } else return part.cut.puts > 0 || (await cutOf(files.at(-1)?.path ?? path)).puts > 0
+        const { holdings, puts } = part.cut
+        if (holdings?.hasKeys) return true
+        if (holdings) return (await cutOf(files.at(-1)?.path ?? path)).holdings.hasKeys
+        if (part.unreadRecords && puts !== 0) return true
       }
     }
     return false

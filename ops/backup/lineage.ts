@@ -3,7 +3,7 @@
 // new cluster beside the old one.
 
 import { BackupError } from './frames.ts'
-import { hasKeys, type KnownChain } from './inspection.ts'
+import { hasHadKeys, type KnownChain } from './inspection.ts'
 import { clusterKey, clusterText, isBackupOf } from './origin.ts'
 import type { Origin } from './records.ts'
 
@@ -101,7 +101,7 @@ async function successorAt(clusters: readonly Cluster[], at: number): Promise<Cl
 async function hadKeys({ chains }: Cluster, at: number): Promise<boolean> {
   for (const chain of chains) {
     const files = chain.files.filter(file => file.at <= at)
-    if ((await hasKeys({ ...chain, files })) !== false) return true
+    if ((await hasHadKeys({ ...chain, files })) !== false) return true
   }
   return false
 }

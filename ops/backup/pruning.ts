@@ -4,7 +4,7 @@
 import { isCode } from '../../server/credentials/secrets.ts'
 import { type Chain, chainsIn } from './folder.ts'
 import { BackupError } from './frames.ts'
-import { hasKeys, inspectChains, type KnownChain } from './inspection.ts'
+import { cutOf, firstReadable, hasHadKeys, inspectChains, type KnownChain } from './inspection.ts'
 import { isBackupOf } from './origin.ts'
 import type { Origin } from './records.ts'
 import { PARTIAL_SUFFIX } from './sink.ts'
@@ -36,26 +36,22 @@ const ABANDONED_MS = 3_600_000
  * A chain that cannot be removed does not keep the others: its error is thrown at the end.
  */
 export async function pruneFolder(folder: string, pruning: Pruning): Promise<number> {
-  const { origin: own, keepFromMs, sparesUnrecorded, onDeleted } = pruning
+  const { origin: own, keepFromMs, onDeleted } = pruning
   const chains = (pruning.chains ?? (await inspectChains(await chainsIn(folder)))).filter(
     ({ origin, at }) => origin !== null && isBackupOf({ origin, at }, own),
   )
-  const oldestNeeded = chains.findLast(
-    ({ files, at }) => files[0]?.sequence === 0 && at <= keepFromMs,
-  )
-  if (oldestNeeded === undefined) return 0
-  const outdated = chains
-    .slice(0, chains.indexOf(oldestNeeded))
-    .filter(({ files }) => files.every(({ at }) => at <= keepFromMs))
-    .filter(({ origin }) => !sparesUnrecorded || origin?.keepMs !== undefined)
-  if (outdated.length === 0 || !(await isRestorable(oldestNeeded, pruning))) return 0
-  const isCovered = (await hasKeys(oldestNeeded)) === true
+  if (splitAt(chains, pruning) === null) return 0
+  const neededFromMs = Math.min(keepFromMs, await restoringFrom(chains))
+  const split = splitAt(chains, { ...pruning, keepFromMs: neededFromMs })
+  if (split === null || !(await isRestorable(split.oldestNeeded, pruning))) return 0
+  const { outdated, oldestNeeded } = split
+  const isCovered = (await hasHadKeys(oldestNeeded)) === true
   let count = 0
   const failures: unknown[] = []
   for (const chain of outdated) {
     // An empty chain never displaces one with keys: if the cluster has no identity, the empty chain
     // may belong to a cluster that was rebuilt under the same name.
-    if (!isCovered && (await hasKeys(chain)) !== false) continue
+    if (!isCovered && (await hasHadKeys(chain)) !== false) continue
     if (await isBeingWritten(chain)) continue
     try {
       await removeChain(chain)
@@ -69,6 +65,32 @@ export async function pruneFolder(folder: string, pruning: Pruning): Promise<num
   }
   if (failures.length > 0) throw failures[0]
   return count
+}
+
+/** Null if no chain is outdated. */
+function splitAt(
+  chains: readonly KnownChain[],
+  { keepFromMs, sparesUnrecorded }: Pruning,
+): { readonly outdated: readonly KnownChain[]; readonly oldestNeeded: KnownChain } | null {
+  const oldestNeeded = chains.findLast(
+    ({ files, at }) => files[0]?.sequence === 0 && at <= keepFromMs,
+  )
+  if (oldestNeeded === undefined) return null
+  const outdated = chains
+    .slice(0, chains.indexOf(oldestNeeded))
+    .filter(({ files }) => files.every(({ at }) => at <= keepFromMs))
+    .filter(({ origin }) => !sparesUnrecorded || origin?.keepMs !== undefined)
+  return outdated.length === 0 ? null : { outdated, oldestNeeded }
+}
+
+/**
+ * The moment that the unfinished restore of a keyspace goes back to; infinite if there is none. No
+ * cut since that restore began has the keyspace whole, however long ago it was interrupted.
+ */
+async function restoringFrom(chains: readonly KnownChain[]): Promise<number> {
+  const newestFirst = chains.flatMap(({ files }) => files).sort((one, other) => other.at - one.at)
+  const cut = await firstReadable(newestFirst, cutOf)
+  return cut?.holdings.restoringFrom ?? Number.POSITIVE_INFINITY
 }
 
 /** Verifies the full backup of the chain that replaces older ones. Needs no key. */

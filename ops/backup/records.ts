@@ -10,6 +10,7 @@ import {
 } from '../../server/base/bytes.ts'
 import { isRow, limitsOf } from '../../server/base/keyspace-rows.ts'
 import { isNative, type TokenList, tokenList } from '../../server/base/tokens.ts'
+import type { InventoryTaker } from '../../server/shardkv/inventory.ts'
 import type { Partitioner } from '../../server/shardmaster/config/config.ts'
 import type { ClusterIdentity } from '../../server/shardmaster/config/identity.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
@@ -43,6 +44,20 @@ export type Cut = {
   readonly puts?: number
   /** The cut time of the chain's latest file, up to this one, that has a `tokens` record. */
   readonly tokensAt?: number
+  /** What the guards need to know without a private key. Missing before 0.7.0. */
+  readonly holdings?: Holdings
+  /** Only in the backup of a data directory: the shards that it holds. Of the others it knows nothing. */
+  readonly heldShards?: readonly number[]
+}
+
+/** The part of a backup's inventory (shardkv/inventory.ts) that is stored with its cut. */
+export type Holdings = {
+  /** Whether this cut, or an earlier one of its chain, can bring any key back. */
+  readonly hasKeys: boolean
+  /** Only in a full backup: the ids of the keyspaces whose keys it can bring back. */
+  readonly keyspaces?: readonly number[]
+  /** The time of the oldest backup from which a keyspace is still being restored. */
+  readonly restoringFrom?: number
 }
 
 export type KeyRecord = {
@@ -104,6 +119,12 @@ export function readRecord(reader: ByteReader, shards: number): BackupRecord {
   const value = reader.bytes()
   if (value.length > limits.value) throw new DecodeError('a value that is too large')
   return { type, shard, key, value, dueAt }
+}
+
+export function addToInventory(taker: InventoryTaker, record: BackupRecord): void {
+  if (record.type === 'rescan') taker.clear(record.shard)
+  else if (isKeyRecord(record))
+    taker.add(record.shard, record.key, record.type === 'put' ? record.value : null)
 }
 
 export function isOfKeyspaces(record: BackupRecord): boolean {

@@ -1,18 +1,20 @@
 // Keeps `shardctl backup FILE` from overwriting an irreplaceable backup. After a disaster, the
 // nightly job backs up the new, empty cluster to the very file that can restore the old cluster.
+// The same holds for one keyspace that was deleted, or whose restore was interrupted.
 
 import { format, parse } from 'node:path'
+import { hasKeys, type Inventory, type KeyspaceEntry } from '../../server/shardkv/inventory.ts'
 import { BackupError } from './frames.ts'
 import { cutOf, headerOf } from './inspection.ts'
 import { clusterText, isBackupOf } from './origin.ts'
-import type { Origin } from './records.ts'
+import type { Holdings, Origin } from './records.ts'
 import { stampOf } from './storage/chain-names.ts'
 import { storageOf } from './storage/location.ts'
 
 /** An earlier file that was kept at `path`. `reason` completes the sentence "The file …". */
 export type Kept = { readonly path: string; readonly reason: string }
 
-type Successor = { readonly origin: Origin; readonly puts: number }
+type Successor = { readonly origin: Origin; readonly inventory: Inventory }
 
 /** Whether `path` holds something other than a backup, such as a token. It must stay in place. */
 export async function isOtherFile(path: string): Promise<boolean> {
@@ -55,18 +57,35 @@ export async function keptFilesOf(path: string): Promise<readonly string[]> {
     .map(other => storage.join(dir, other))
 }
 
-async function whyIrreplaceable(path: string, { origin, puts }: Successor): Promise<string | null> {
+async function whyIrreplaceable(path: string, successor: Successor): Promise<string | null> {
+  const { origin, inventory } = successor
   try {
     const earlier = await headerOf(path)
+    // The cut is at the end of the file, so it is read only if it can matter.
+    const mayLackData = !hasKeys(inventory) || inventory.keyspaces.some(isUnusable)
     const needsCut =
-      puts === 0 || (earlier.identity === undefined && Boolean(origin.identity?.bornAt))
+      mayLackData || (earlier.identity === undefined && Boolean(origin.identity?.bornAt))
     const cut = needsCut ? await cutOf(path) : null
     if (!isBackupOf({ origin: earlier, at: cut?.at ?? 0 }, origin)) {
       return `is of another cluster, ${clusterText(earlier)}, and this is ${clusterText(origin)}`
     }
-    return puts === 0 && cut?.puts !== 0 ? 'has keys, and the cluster has none now' : null
+    return cut && whatIsLost(cut.holdings, inventory)
   } catch (error) {
     if (isNotABackup(error)) return 'is not a backup'
     return `cannot be checked (${error instanceof Error ? error.message : error})`
   }
+}
+
+function whatIsLost(earlier: Holdings, now: Inventory): string | null {
+  if (!earlier.hasKeys) return null
+  const lost = now.keyspaces.find(one => isUnusable(one) && earlier.keyspaces?.includes(one.id))
+  if (lost?.state === 'deleted') return 'has keys of a keyspace that is deleted now'
+  if (lost) return `has keys of the keyspace ${lost.name}, which is only half loaded now`
+  if (!hasKeys(now)) return 'has keys, and the cluster has none now'
+  const isUnknown = earlier.keyspaces === undefined && now.keyspaces.some(isUnusable)
+  return isUnknown ? 'may have keys of a keyspace that is deleted or half loaded now' : null
+}
+
+function isUnusable({ state }: KeyspaceEntry): boolean {
+  return state !== 'open'
 }

@@ -3,12 +3,13 @@
 
 import { isRow } from '../../server/base/keyspace-rows.ts'
 import { mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
+import { hasKeys, type Inventory, InventoryTaker } from '../../server/shardkv/inventory.ts'
 import { type Reading, readBackup } from './file-reader.ts'
 import { type Chain, chainAt, chainsIn } from './folder.ts'
 import { BackupError, type Header, type SavedJob } from './frames.ts'
-import { cutOf, firstReadable, hasKeys, inspectChains, type KnownChain } from './inspection.ts'
+import { cutOf, firstReadable, hasHadKeys, inspectChains, type KnownChain } from './inspection.ts'
 import { chooseCluster, type Wanted } from './lineage.ts'
-import { type Cut, isKeyRecord, type KeyRecord, type Origin } from './records.ts'
+import { addToInventory, type Cut, isKeyRecord, type KeyRecord, type Origin } from './records.ts'
 import { tokensAfter } from './saved-tokens.ts'
 import { storageOf } from './storage/location.ts'
 import { readAhead } from './storage/read-ahead.ts'
@@ -32,10 +33,9 @@ export type Snapshot = {
   readonly records: number
   /** The puts and deletes among the records; null if an encrypted file was not decrypted. */
   readonly keyRecords: number | null
-  /**
-   * Whether the backup has no keys: no shard has a put record since its last scan began. Without
-   * the key of an encrypted backup, any put counts.
-   */
+  /** What it holds at the cut. Empty if an encrypted file was not decrypted. */
+  readonly inventory: Inventory
+  /** Whether it can bring no key back. Without the key of an encrypted backup, earlier cuts count. */
   readonly isEmpty: boolean
   /** Whether it has rows of keyspaces. False if an encrypted file was not decrypted. */
   readonly hasKeyspaces: boolean
@@ -63,8 +63,8 @@ type Index = {
 }
 
 /**
- * A verified snapshot. `filledAt` is the time of the last cut at which any shard had a put record
- * since its last rescan; null if there is no such cut.
+ * A verified snapshot. `filledAt` is the time of the last cut whose inventory had keys; null if there
+ * is no such cut.
  */
 type Verified = { readonly snapshot: Snapshot; readonly filledAt: number | null }
 type Read = (files: readonly BackupFile[]) => Promise<Verified>
@@ -126,7 +126,7 @@ async function refuseIfEmptied(
   if (origin.identity?.bornAt || found.filledAt === cut.at) return
   let { filledAt } = found
   for (const chain of chains.toReversed()) {
-    if (filledAt === null && (await hasKeys(chain)))
+    if (filledAt === null && (await hasHadKeys(chain)))
       filledAt = (await read(filesOf(chain))).filledAt
   }
   if (filledAt === null) return
@@ -180,10 +180,10 @@ export async function verify(files: readonly BackupFile[], onRead?: OnRead): Pro
 async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<Verified> {
   const index: Index = { ids: [], rescans: new Map() }
   const totals = { files: files.length, bytes: 0, records: 0 }
-  const filledShards = new Set<number>()
+  const taker = new InventoryTaker()
   const shardsWithRows = new Set<number>()
   let filledAt: number | null = null
-  let hasUnreadPuts = false
+  let hasUnreadKeys = false
   let keyRecords: number | null = 0
   let tokens = NO_TOKENS
   let jobs: readonly SavedJob[] = []
@@ -195,7 +195,8 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
         totals.bytes += part.bytes
         onRead?.(part.bytes)
         if (part.type === 'cut') totals.records += part.unreadRecords ?? 0
-        if (part.type === 'cut' && part.unreadRecords) hasUnreadPuts ||= part.cut.puts !== 0
+        if (part.type === 'cut' && part.unreadRecords)
+          hasUnreadKeys ||= part.cut.holdings?.hasKeys ?? part.cut.puts !== 0
         if (part.type === 'cut' && part.unreadRecords) keyRecords = null
         if (part.type === 'header') {
           origin = originOf(file, part.header, last?.id ?? null)
@@ -203,17 +204,16 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
           jobs = part.header.jobs ?? []
         } else if (part.type === 'cut') {
           last = { id: part.checksum, cut: asNamed(file, part.cut) }
-          if (filledShards.size > 0) filledAt = part.cut.at
+          if (hasKeys(taker.inventory)) filledAt = part.cut.at
         } else {
           for (const record of part.records) {
             totals.records += 1
             if (keyRecords !== null && isKeyRecord(record)) keyRecords += 1
-            if (record.type === 'put') filledShards.add(record.shard)
+            addToInventory(taker, record)
             if (isKeyRecord(record) && isRow(record.key)) shardsWithRows.add(record.shard)
             if (record.type === 'tokens') tokens = mergeTokens(tokens, record.tokens)
             if (record.type !== 'rescan') continue
             index.rescans.set(record.shard, totals.records)
-            filledShards.delete(record.shard)
             shardsWithRows.delete(record.shard)
           }
         }
@@ -227,8 +227,9 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   if (origin === null || last === null) throw new BackupError('no-backup', 'there is no file')
   const writes: Snapshot['writes'] = onAgain => writesIn(files, index, onAgain)
   const laterTokens = () => Promise.resolve(NO_TOKENS)
-  const isEmpty = filledShards.size === 0 && !hasUnreadPuts
-  const contents = { keyRecords, isEmpty, hasKeyspaces: shardsWithRows.size > 0, tokens }
+  const { inventory } = taker
+  const isEmpty = !hasKeys(inventory) && !hasUnreadKeys
+  const contents = { keyRecords, inventory, isEmpty, hasKeyspaces: shardsWithRows.size > 0, tokens }
   return {
     snapshot: { ...last, ...totals, ...contents, origin, jobs, laterTokens, writes },
     filledAt,

@@ -1,10 +1,23 @@
 // What a backup reads from the cluster besides keys (identity, configuration, tokens), and the
 // running totals of a chain's files.
 
+import { KEYSPACES_MAX } from '../../server/base/limits.ts'
 import { isNative, mergeTokens, NO_TOKENS, type TokenList } from '../../server/base/tokens.ts'
+import {
+  hasKeys,
+  type Inventory,
+  InventoryTaker,
+  restorableIds,
+} from '../../server/shardkv/inventory.ts'
 import type { CaptureOptions, TakenCut } from './capture/capture.ts'
 import type { BackupWriter, Written } from './file-writer.ts'
-import type { BackupRecord, Origin } from './records.ts'
+import {
+  addToInventory,
+  type BackupRecord,
+  type Cut,
+  type Holdings,
+  type Origin,
+} from './records.ts'
 
 export type Description = { readonly origin: Origin; readonly config: CaptureOptions['config'] }
 
@@ -24,10 +37,16 @@ export type FinishedFile = {
 
 /** What the files of one chain hold so far. A single backup is a chain of one file. */
 export class Contents {
-  puts = 0
   tokens = NO_TOKENS
+  private puts = 0
+  private readonly taker = new InventoryTaker()
+  private hasHadKeys = false
   private writtenTokens = NO_TOKENS
   private tokensAt: number | undefined
+
+  get inventory(): Inventory {
+    return this.taker.inventory
+  }
 
   get hasNewTokens(): boolean {
     return this.tokens !== this.writtenTokens
@@ -44,17 +63,34 @@ export class Contents {
 
   write(file: BackupWriter, records: readonly BackupRecord[]): Promise<void> {
     file.hasKeyspaces ||= !this.tokens.entries.every(isNative)
-    for (const { type } of records) if (type === 'put') this.puts += 1
+    for (const record of records) {
+      if (record.type === 'put') this.puts += 1
+      addToInventory(this.taker, record)
+    }
     return file.write(records)
   }
 
-  async finish(file: BackupWriter, cut: TakenCut): Promise<Written> {
+  async finish(file: BackupWriter, cut: Cut): Promise<Written> {
     if (this.hasNewTokens) {
       this.writtenTokens = this.tokens
       this.tokensAt = cut.at
       await file.write([{ type: 'tokens', tokens: this.tokens }])
     }
     const { puts, tokensAt } = this
-    return file.finish({ ...cut, puts, ...(tokensAt !== undefined && { tokensAt }) })
+    const holdings = this.holdingsAtCut(file.isFull)
+    return file.finish({ ...cut, puts, holdings, ...(tokensAt !== undefined && { tokensAt }) })
+  }
+
+  private holdingsAtCut(isFull: boolean): Holdings {
+    const { inventory } = this
+    this.hasHadKeys ||= hasKeys(inventory)
+    const keyspaces = restorableIds(inventory)
+    const sources = inventory.keyspaces.flatMap(({ asOf }) => asOf ?? [])
+    return {
+      hasKeys: this.hasHadKeys,
+      // After the loss of the catalog there can be more keyspaces than a summary has room for.
+      ...(isFull && keyspaces.length <= KEYSPACES_MAX && { keyspaces }),
+      ...(sources.length > 0 && { restoringFrom: Math.min(...sources) }),
+    }
   }
 }

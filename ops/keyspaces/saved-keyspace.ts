@@ -21,7 +21,7 @@ import { SortedEntries } from '../restore/sorted-entries.ts'
 import { RestoreError } from '../restore/target.ts'
 import type { Pages } from './differences.ts'
 
-type Source = Pick<Snapshot, 'writes'>
+type Source = Pick<Snapshot, 'writes' | 'inventory'>
 type OnRead = (bytes: number) => void
 
 const KINDS = [HEADER, LEASE, CHANGE]
@@ -133,24 +133,31 @@ export class SavedKeyspace {
   }
 }
 
-/** Reads the backup's catalog (client/keyspaces/catalog.ts). */
+/**
+ * Reads the backup's catalog (client/keyspaces/catalog.ts). The backup of one directory may lack it,
+ * and the keyspaces' own headers then name them.
+ */
 async function idIn(source: Source, name: string, onRead: OnRead): Promise<number> {
   const catalog = new SavedKeyspace()
-  const names: string[] = []
+  const names = new Set<string>([DEFAULT_KEYSPACE.name])
   try {
     await catalog.read(source, CATALOG_ID, onRead)
     for await (const page of catalog.pages()) {
       for (const { key, value } of page) {
         const text = Buffer.from(value).toString()
         if (key === name) return Number.parseInt(text, 10)
-        if (/^\d+$/.test(text)) names.push(key)
+        if (/^\d+$/.test(text)) names.add(key)
       }
     }
   } finally {
     await catalog.close()
   }
-  const shown = [DEFAULT_KEYSPACE.name, ...names.slice(0, NAMES_SHOWN_MAX)].join(', ')
-  const known = `${shown}${names.length > NAMES_SHOWN_MAX ? ', …' : ''}`
+  for (const keyspace of source.inventory.keyspaces) {
+    if (keyspace.name === name) return keyspace.id
+    if (keyspace.state !== 'deleted') names.add(keyspace.name)
+  }
+  const shown = [...names].slice(0, NAMES_SHOWN_MAX).join(', ')
+  const known = `${shown}${names.size > NAMES_SHOWN_MAX ? ', …' : ''}`
   const advice = `check its spelling, or ${EARLIER}`
   throw new RestoreError('conflict', `the backup has no keyspace ${name}, only ${known}: ${advice}`)
 }

@@ -30,7 +30,7 @@ const SINGLE: Readonly<Record<string, readonly string[]>> = {
   del: ['--if-version', '--prefix'],
   import: ['--prefix'],
   export: ['--from', '--to', '--dir'],
-  backup: ['--follow'],
+  backup: ['--follow', '--dir'],
   recover: ['--from', '--readmit'],
   restore: ['--keyspace', '--as'],
   'keyspace import': ['--from'],

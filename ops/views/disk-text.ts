@@ -15,7 +15,8 @@ export function diskFindings(status: NodeStatus | null): readonly DiskFinding[] 
   const replica = ownName(status)
   const found: DiskFinding[] = disk.lostWrites.map(path => {
     const cause = `Group ${gid} continued from other data than this replica had: acknowledged writes may be lost.`
-    const remedy = gid === 0 ? 'Check shardctl history' : 'Read it with shardctl export --dir'
+    const save = `On its machine, save it with shardctl backup FILE --dir ${path}`
+    const remedy = gid === 0 ? 'Check shardctl history' : save
     return {
       level: 'bad',
       text: `${cause} Replica ${replica} kept its data in ${path}. ${remedy}, then remove the directory.`,

@@ -2,6 +2,7 @@
 // group's addresses are known, so this applies their rules to the sizes that the groups report.
 
 import type { ConfigView } from '../../server/client/clerk.ts'
+import { keysOf } from '../../server/shardkv/inventory.ts'
 import { forecastOf } from '../../server/shardmaster/changes/forecast.ts'
 import { rebalance } from '../../server/shardmaster/changes/rebalance.ts'
 import type { HeldShard } from './node-status.ts'
@@ -26,8 +27,9 @@ export function joinEstimateOf(
   const sizes = new Map(served.map(one => [one.shard, one]))
   const moves = rebalance(shards, gids, pinned).flatMap((to, shard) => {
     const from = shards[shard] ?? 0
-    const { keys = null, bytes = null } = sizes.get(shard) ?? {}
-    return from === to ? [] : { shard, from, to, keys, bytes }
+    const size = sizes.get(shard) ?? null
+    const keys = size && keysOf(size)
+    return from === to ? [] : { shard, from, to, keys, bytes: size?.bytes ?? null }
   })
   const total = (what: 'keys' | 'bytes') => moves.reduce((sum, move) => sum + (move[what] ?? 0), 0)
   const isKnown = moves.every(({ from, bytes }) => from === 0 || bytes !== null)

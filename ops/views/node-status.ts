@@ -14,6 +14,7 @@ import { defragFields, diskFields, snapshotFields, statusFields } from '../../se
 import { shardkvStatusFields } from '../../server/shardkv/status.ts'
 import { lastBackup } from '../../server/shardmaster/last-backup.ts'
 
+export { keysOf } from '../../server/shardkv/inventory.ts'
 export type { HeldShard, Transfer } from '../../server/shardkv/status.ts'
 
 const { peers: _peers, waiting: _waiting, ...shownFields } = statusFields

@@ -79,12 +79,12 @@ export function lostWritesIn(dir: string): readonly string[] {
 
 /** The names of everything that was quarantined in a data directory, for any cause. */
 export function quarantinedIn(dir: string): readonly string[] {
-  return readdirSync(dir).filter(
-    name =>
-      name.startsWith(OLD_PREFIX) ||
-      name.startsWith(LOST_WRITES_PREFIX) ||
-      name.includes(DIVERGED_INFIX),
-  )
+  return readdirSync(dir).filter(name => name.startsWith(OLD_PREFIX) || mayHoldLostWrites(name))
+}
+
+/** Whether what was quarantined under this name may have the only copy of some writes. */
+export function mayHoldLostWrites(name: string): boolean {
+  return name.startsWith(LOST_WRITES_PREFIX) || name.includes(DIVERGED_INFIX)
 }
 
 function moveData(dir: string, kept: string): void {
@@ -109,7 +109,7 @@ export function refuseIfDivergedTwice(storeDir: string, nowMs = Date.now()): voi
   throw new Refusal(
     'diverged from its group twice within an hour: its disk or memory may be faulty. If instead ' +
       'another replica was restored from a snapshot, acknowledged writes may be lost: save them with ' +
-      'shardctl export --dir, and start this replica with an empty directory. The ' +
+      'shardctl backup FILE --dir, and start this replica with an empty directory. The ' +
       `two states are ${before.path} and ${newest.path}; remove one of them to try again`,
   )
 }

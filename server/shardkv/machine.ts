@@ -31,6 +31,7 @@ import { KeptCopies } from './handoff/kept-copies.ts'
 import { Moves } from './handoff/moves.ts'
 import { HandoffSource } from './handoff/source.ts'
 import { assertContents } from './invariants.ts'
+import { KeyCounts } from './key-counts.ts'
 import { Keyspaces } from './keyspaces/keyspaces.ts'
 import { admitsMessage } from './kv/admission.ts'
 import { DueKeys } from './kv/expiry.ts'
@@ -126,6 +127,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly feeds: Feeds
   private readonly writes: Writes
   readonly keyspaces: Keyspaces
+  readonly keyCounts: KeyCounts
   private readonly sessionExpiry: SessionExpiry
   readonly dueKeys: DueKeys
   private readonly loader: RestoreLoader
@@ -167,6 +169,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.applier = new TaskApplier({ state, sessions, changes, loads, recent, dueKeys, held })
     this.keyspaces = new Keyspaces({ state, sessions, changes, loads, recent })
+    this.keyCounts = new KeyCounts(state, this.keyspaces.upkeep)
     this.lockWaits = new LockWaits(held, state.taskTimeout)
     this.runner = new TaskRunner(state, this.applier, held, this.lockWaits)
     this.tasks = new TaskDispatcher(state, this.runner)
@@ -186,7 +189,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private listComponents(): readonly Component[] {
     const { state, sessions, changes, held, backups, reporter, configs, source, destination } = this
     const { arrivals, loader, reconciler, locator, sessionExpiry, dueKeys, lockWaits } = this
-    const { tasks, transactions, requests, feeds, pauses, views, keyspaces } = this
+    const { tasks, transactions, requests, feeds, pauses, views, keyspaces, keyCounts } = this
     return [
       { load: store => state.load(store), onApplied: context => this.noteSettled(context) },
       { load: () => sessions.clear() },
@@ -273,6 +276,12 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
         load: () => keyspaces.upkeep.clear(),
         reset: () => keyspaces.upkeep.clear(),
         wakeAt: () => keyspaces.upkeep.wakeAt,
+      },
+      {
+        ...leaderWork(context => keyCounts.tick(context)),
+        load: () => keyCounts.clear(),
+        reset: () => keyCounts.clear(),
+        wakeAt: () => keyCounts.wakeAt,
       },
       {
         ...onEveryEvent(context => keyspaces.respondToPolls(context)),
@@ -616,7 +625,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   status(): ShardkvStatus {
-    return statusOf(this.state, {
+    return statusOf(this.state, this.keyCounts, {
       handoffs: this.source.progress(),
       shardmasterSilentMicros: this.configs.silentMicros,
       isDataMissing: this.configs.missing.isMissing,

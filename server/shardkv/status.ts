@@ -9,6 +9,7 @@ import {
   orNull,
 } from '../base/lenient-schema.ts'
 import { flag, type ObjectOf, object, optional, uint, type ValueOf } from '../base/schema.ts'
+import type { KeyCounts } from './key-counts.ts'
 import { recoveryState } from './recovery/state.ts'
 import type { Phase } from './shard.ts'
 import type { GroupState } from './state.ts'
@@ -34,8 +35,12 @@ const heldShard = object({
   config: countOrZero,
   /** The source group if the phase is `awaited`; otherwise the destination, or 0 for none. */
   peer: countOrZero,
+  /** Native keys and rows of keyspaces: `keysOf` in inventory.ts gives the clients' keys. */
   keys: countOrZero,
   bytes: countOrZero,
+  /** Both only on the leader, and for a shard that has rows of keyspaces. */
+  nativeKeys: optional(uint),
+  keyspaceKeys: optional(uint),
   /** A forced recovery has lost the shard's data. */
   isLost: optional(flag),
   /** The shard is not served until it has been reconciled after a recovery. */
@@ -87,6 +92,7 @@ export type ShardkvStatus = ObjectOf<typeof shardkvStatusFields> & {
 
 export function statusOf(
   state: GroupState,
+  keyCounts: KeyCounts,
   leader: Pick<ShardkvStatus, 'handoffs' | 'shardmasterSilentMicros' | 'isDataMissing' | 'problem'>,
 ): ShardkvStatus {
   const shards = [...state.shards]
@@ -94,6 +100,7 @@ export function statusOf(
     .map(
       ([shard, { phase, config, gid, keys, bytes, isLost, isSuspended, transactionEntries }]) => {
         const rare = {
+          ...keyCounts.of(shard),
           ...(isLost && { isLost }),
           ...(isSuspended && { isSuspended }),
           ...(transactionEntries > 0 && { unfinished: transactionEntries }),

@@ -15,6 +15,7 @@ import { axeFindings, tabTo } from '../support/dashboard/browser.ts'
 import { ChangeRig } from '../support/dashboard/change-rig.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { inBrowser } from '../support/dashboard/rig-browser.ts'
+import { keyspaceOf, putOp, txnOf } from '../support/keyspace-calls.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('the guide of the overview')
@@ -119,6 +120,13 @@ test('on a dev cluster it stays with its own keys, goes with a user’s, and say
     assert.match(await admin.overview(), /class="vitals".*Replay the latest decision/s)
     await clerk.delete(key)
   }
+
+  await rig.restart()
+  admin = await logIn(token)
+  await shows(true)
+  await keyspaceOf(clerk).call(txnOf(putOp('a', 'mine')))
+  await shows(false)
+  assert.match(await (await admin.click('traffic')).text(), /has some now/)
 })
 
 test('with agents, a double click adds one group, and so does a later click', async () => {

@@ -3,6 +3,7 @@
 import type { Mutant } from './mutant.ts'
 
 const HIDDEN = 'test/server/http/routes/hidden-rows.test.ts'
+const GUARDS = 'test/ops/backup/guards.test.ts'
 const RESTORE = 'test/ops/restore/keyspaces.test.ts'
 
 export const ROWS_MUTANTS: readonly Mutant[] = [
@@ -68,5 +69,33 @@ export const ROWS_MUTANTS: readonly Mutant[] = [
     find: "=== 'string') return false",
     replace: "=== 'string') return false\n    return true",
     by: { file: RESTORE, test: 'counts as empty once' },
+  },
+  {
+    name: 'half-loaded-keyspace-replaces-backup',
+    file: 'ops/backup/replacement.ts',
+    find: "return state !== 'open'",
+    replace: "return state === 'deleted'",
+    by: { file: GUARDS, test: 'the same beside other keys' },
+  },
+  {
+    name: 'catalog-counts-as-data',
+    file: 'server/shardkv/inventory.ts',
+    find: 'header === null || id === CATALOG_ID',
+    replace: 'header === null',
+    by: { file: GUARDS, test: 'that was the only one, and is deleted' },
+  },
+  {
+    name: 'pruning-ignores-unfinished-restore',
+    file: 'ops/backup/pruning.ts',
+    find: 'cut?.holdings.restoringFrom ?? ',
+    replace: '',
+    by: { file: GUARDS, test: 'is interrupted beside other keys' },
+  },
+  {
+    name: 'rows-counted-as-keys',
+    file: 'server/shardkv/inventory.ts',
+    find: 'shard.nativeKeys ?? shard.keys',
+    replace: 'shard.keys',
+    by: { file: 'test/server/shardkv/key-counts.test.ts', test: 'count without its history' },
   },
 ]

@@ -176,7 +176,7 @@ test('a repeated flag of shardctl adds up, is refused, or overrides with a warni
     refused: [
       ...['put', 'touch', 'add', 'puthash', 'del'].map(name => `${name} --if-version`),
       ...['del --prefix', 'import --prefix', 'export --from', 'export --to', 'export --dir'],
-      ...['token create --prefix', 'token create --role', 'backup --follow'],
+      ...['token create --prefix', 'token create --role', 'backup --follow', 'backup --dir'],
       ...['recover --from', 'recover --readmit'],
     ],
     last: [

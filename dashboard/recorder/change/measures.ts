@@ -105,7 +105,7 @@ export const MEASURES = {
     factor: 1.25,
     rise: 10_000,
     fall: 50,
-    clause: level(whole, count => `${count} keys and keyspace rows`),
+    clause: level(whole, count => `${count} keys`),
   },
   bytes: {
     factor: 1.5,

@@ -114,7 +114,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
     severity: 'info',
     summary: 'Machine {{ $labels.machine }} has data of former replicas in data/kept',
     description: 'It may be the only copy of some writes, so its agent never deletes it.',
-    action: 'Save what you need with shardctl export --dir, then delete it.',
+    action: 'Save each directory with shardctl backup FILE --dir PATH, then delete it.',
     page,
     panel: ['overview', 'Kept directories'],
   },

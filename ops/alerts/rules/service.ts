@@ -262,7 +262,7 @@ export const DISK_ALERTS: readonly Alert[] = [
     description:
       'While this replica was away, its group was recovered without it, or continued with a replica that was restored from a snapshot; or its copy of a shard differed from the one that came back. This replica has quarantined its data, which may hold the only copy of those writes.',
     action:
-      'Read the directory that shardctl status names with shardctl export --dir, then remove it.',
+      'Save the directory that shardctl status names with shardctl backup FILE --dir PATH, then remove it.',
     panel: ['storage', 'Possibly lost writes'],
   },
   {

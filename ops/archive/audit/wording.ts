@@ -26,7 +26,7 @@ export const WORDING: Readonly<Record<Check, Wording>> = {
     unit: 'report',
     unseen: ['shard', `not reported for ${SILENT_MS / 1000} s`],
     remedy:
-      'Stop the replicas that should not serve these shards (see shardctl config), and recover their writes with shardctl export --dir.',
+      'Stop the replicas that should not serve these shards (see shardctl config), and save their writes with shardctl backup FILE --dir.',
   },
   configuration: {
     rule: 'A configuration number has one content',

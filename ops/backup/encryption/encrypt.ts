@@ -3,6 +3,8 @@
 // so its ciphertext waits in a temporary file until the header is complete.
 
 import { createHash } from 'node:crypto'
+import { KEYSPACE_ID_MAX } from '../../../server/base/keyspace-rows.ts'
+import { KEYSPACES_MAX } from '../../../server/base/limits.ts'
 import { ScratchFile } from '../../../server/process/scratch-file.ts'
 import type { Header } from '../frames.ts'
 import { Input } from '../input.ts'
@@ -11,6 +13,8 @@ import { type Contents, disclosed, readAgeHeader, STANZA_TYPE, withSummary } fro
 
 /** The space reserved for the summary in addition to the backup's header. About half is used. */
 const SUMMARY_BYTES = 1024
+/** The further space for the ids of keyspaces, which only a full backup lists. */
+const KEYSPACE_IDS_BYTES = KEYSPACES_MAX * `${KEYSPACE_ID_MAX},`.length
 
 type Ciphertext = {
   readonly ageHeader: string
@@ -35,7 +39,8 @@ export class Encryption {
     })
     this.sink = sink
     this.plaintext = writable.getWriter()
-    const reserved = Buffer.byteLength(JSON.stringify(header)) + SUMMARY_BYTES
+    const forIds = header.previous === null ? KEYSPACE_IDS_BYTES : 0
+    const reserved = Buffer.byteLength(JSON.stringify(header)) + SUMMARY_BYTES + forIds
     this.ciphertext = this.encrypt(readable, recipients, reserved)
     this.ciphertext.catch(error => control?.error(error))
   }

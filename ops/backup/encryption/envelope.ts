@@ -21,7 +21,7 @@ export const STANZA_TYPE = 'shardglass-backup'
 
 export type Summary = {
   readonly header: Header
-  /** The backup's cut, with `times` left empty because its size grows with the number of shards. */
+  /** The backup's cut, with its lists of shards left empty because they have no bound here. */
   readonly cut: Cut
   readonly records: number
   /** The last checksum of the backup inside. */
@@ -46,7 +46,8 @@ const BODY_COLUMNS = 64
  */
 export function disclosed({ header, cut, records, checksum }: Contents): Contents {
   const id = createHash('sha256').update(header.id).digest('hex')
-  return { header: { ...header, id }, cut: { ...cut, times: [] }, records, checksum }
+  const lists = { times: [], ...(cut.heldShards && { heldShards: [] }) }
+  return { header: { ...header, id }, cut: { ...cut, ...lists }, records, checksum }
 }
 
 /** Reads the age header as Latin-1 text, up to and including the line of the MAC. */

@@ -136,14 +136,14 @@ function interruptions(): Pick<BackupJob, 'interrupted' | 'interruptedAgain'> {
   return { interrupted: first.signal, interruptedAgain: second.signal }
 }
 
-async function givenRecipients(flags: BackupFlags): Promise<Settings['recipients']> {
+export async function givenRecipients(flags: BackupFlags): Promise<Settings['recipients']> {
   const { encryptTo, encrypt = true } = flags
   if (encryptTo === undefined) return encrypt ? undefined : []
   if (!encrypt) throw new UsageError('--encrypt-to and --no-encrypt exclude each other')
   return recipientsOf(encryptTo)
 }
 
-function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlags): string {
+export function fileOf(file: string | undefined, { every, fullEvery, keep }: BackupFlags): string {
   if (!file) throw new UsageError('give a file, - for standard output, or --follow DIR')
   if ((every ?? fullEvery ?? keep) !== undefined) {
     throw new UsageError('--every, --full-every and --keep need --follow DIR')

@@ -12,6 +12,7 @@ import {
 } from '../../backup/snapshot.ts'
 import { givenSource, storageOf } from '../../backup/storage/location.ts'
 import { bytesText, plural } from '../../views/format.ts'
+import { keyspacesLine } from '../../views/inventory-text.ts'
 import { Progress } from '../progress.ts'
 import { CODE, type Output, show } from '../session.ts'
 import { backupJson, backupText, meter, pipeAt, readingOf, refuseBackup } from './source.ts'
@@ -71,8 +72,9 @@ async function checkChain(
     const cuts = files.length > 1 ? `, ${files.length} cuts since ${from}` : ''
     const isKeyUnused = !isEncrypted && (given.identities?.length ?? 0) > 0
     const caveat = isKeyUnused ? `\n${NOT_ENCRYPTED}` : recordsVerified ? '' : `\n${NOT_DECRYPTED}`
+    const keyspaces = keyspacesLine(found.inventory)
     const result = { from, ...backupJson(found), recordsVerified, isEncrypted }
-    show(output, result, `ok: ${backupText(found)}: ${size}${cuts}${caveat}`)
+    show(output, result, `ok: ${backupText(found)}: ${size}${cuts}${keyspaces}${caveat}`)
     return CODE.ok
   } catch (error) {
     return refuseBackup(error, output)

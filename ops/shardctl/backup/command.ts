@@ -1,10 +1,12 @@
 // Declares `shardctl backup` and its job subcommands: arguments, flags and help.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { reserveOutput, streamAt } from '../../../server/process/standard-output.ts'
-import { type Run, UsageError } from '../session.ts'
+import { type Output, type Run, UsageError } from '../session.ts'
 import type { BackupFlags } from './backup.ts'
 import type { JobFlags } from './report.ts'
+
+type DirectoryFlags = BackupFlags & { readonly dir?: string }
 
 export function addBackupCommand(program: Command, run: Run): Command {
   const backup = program
@@ -31,14 +33,32 @@ export function addBackupCommand(program: Command, run: Run): Command {
       'with --follow: how far back restores can go, or forever (default: as before in that folder, or 7d)',
     )
     .option('--no-record', 'do not tell the cluster; run backup record after the upload')
+    .addOption(
+      new Option(
+        '--dir <path>',
+        'back up a stopped or quarantined data directory instead; needs no cluster',
+      ).conflicts(['follow', 'rate', 'allowLost', 'job', 'alertAfter']),
+    )
     .action(
-      run(async (session, file: string | undefined, flags: BackupFlags) => {
+      run(async (session, file: string | undefined, flags: DirectoryFlags) => {
         const target = file && targetOf(file)
         return (await import('./backup.ts')).backup(session, target, flags)
-      }),
+      }, withoutCluster),
     )
   addJobCommands(withJob(backup), run)
   return backup
+}
+
+function withoutCluster(
+  output: Output,
+  file: string | undefined,
+  { dir, ...flags }: DirectoryFlags,
+): Promise<number> | null {
+  if (dir === undefined) return null
+  const target = file && targetOf(file)
+  return import('./directory.ts').then(({ backupDirectory }) =>
+    backupDirectory(output, target, { ...flags, dir }),
+  )
 }
 
 function addJobCommands(backup: Command, run: Run): void {

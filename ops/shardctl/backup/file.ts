@@ -14,6 +14,7 @@ import { notPlain, recipientsOfFile } from '../../backup/settings.ts'
 import { Contents } from '../../backup/source.ts'
 import { storageOf } from '../../backup/storage/location.ts'
 import { plural } from '../../views/format.ts'
+import { keyspacesJson, keyspacesLine } from '../../views/inventory-text.ts'
 import { CODE, say, show, UsageError } from '../session.ts'
 import { type BackupJob, resultOf, textOf } from './job.ts'
 
@@ -59,7 +60,8 @@ async function writeFile(job: BackupJob, path: string): Promise<number> {
     await recheckCluster(job, origin, contents)
     if (!isPiped && recipients === undefined && (await isEncrypted(path)))
       throw notPlain(path, 'since another job has just written it')
-    const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, puts: contents.puts })
+    const { inventory } = contents
+    const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, inventory })
     if (kept !== null)
       source.onWarning(`the earlier ${path} ${kept.reason}: it is kept as ${kept.path}`)
     const keys = recipients?.length ?? 0
@@ -69,12 +71,14 @@ async function writeFile(job: BackupJob, path: string): Promise<number> {
       file: path,
       ...resultOf(finished),
       ...capture.counts,
+      ...keyspacesJson(inventory.keyspaces),
       ...(kept && { kept: kept.path }),
     }
-    if (isPiped) say(session.isJson ? JSON.stringify(result) : textOf(finished))
+    const text = `${textOf(finished)}${keyspacesLine(inventory)}`
+    if (isPiped) say(session.isJson ? JSON.stringify(result) : text)
     else {
       const encryption = keys === 0 ? 'not encrypted' : `encrypted to ${plural(keys, 'key')}`
-      show(session, result, `${textOf(finished)}\nwrote ${path}, ${encryption}`)
+      show(session, result, `${text}\nwrote ${path}, ${encryption}`)
     }
     return CODE.ok
   } finally {

@@ -14,6 +14,7 @@ import { BucketError } from '../../backup/s3/bucket-error.ts'
 import { type BackupFile, fileAt, isoOf, type Snapshot } from '../../backup/snapshot.ts'
 import { givenSource, isShadowed, storageOf } from '../../backup/storage/location.ts'
 import { bytesText, durationText } from '../../views/format.ts'
+import { keyspacesJson } from '../../views/inventory-text.ts'
 import { refuseRemote } from '../local-path.ts'
 import type { Progress } from '../progress.ts'
 import { CODE, type Output, say, sayFailure, UsageError } from '../session.ts'
@@ -85,14 +86,17 @@ export function meter(
   }
 }
 
-export function backupJson({ id, origin, cut, files, bytes, records }: Snapshot): object {
-  return { at: isoOf(cut.at), ...origin, config: cut.config, files, bytes, records, checksum: id }
+export function backupJson(snapshot: Snapshot): object {
+  const { id, origin, cut, files, bytes, records, inventory } = snapshot
+  const sizes = { files, bytes, records, ...keyspacesJson(inventory.keyspaces) }
+  return { at: isoOf(cut.at), ...origin, config: cut.config, ...sizes, checksum: id }
 }
 
 export function backupText({ origin, cut }: Snapshot): string {
   const ageMs = Date.now() - cut.at
   const age = `${durationText(1000 * Math.abs(ageMs))} ${ageMs < 0 ? 'ahead of this clock' : 'ago'}`
-  return `backup of cluster ${escaped(clusterText(origin))} as of ${isoOf(cut.at)} (${age})`
+  const part = cut.heldShards === undefined ? '' : 'one data directory of '
+  return `backup of ${part}cluster ${escaped(clusterText(origin))} as of ${isoOf(cut.at)} (${age})`
 }
 
 /** Reports a backup or a bucket that cannot be used, and rethrows any other error. */

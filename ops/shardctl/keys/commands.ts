@@ -120,15 +120,17 @@ function addListCommands(program: Command, run: Run): void {
     .action(run((session, prefix: string | undefined, flags) => watch(session, prefix, flags)))
 
   withRange(program.command('export [prefix]'))
-    .description('export keys and values as JSON lines')
+    .description('export native keys and values as JSON lines')
     .option('--snapshot', SNAPSHOT_HELP)
     .option('--dir <path>', 'read a stopped or quarantined data directory instead of the cluster')
     .action(
       run(
         (session, prefix: string | undefined, flags: lists.RangeFlags & { dir?: string }) =>
           lists.exportKeys(session, prefix, flags),
-        (_, prefix, { dir, ...range }) =>
-          dir === undefined ? null : exportDirectory(dir, { prefix: prefix ?? '', ...range }),
+        (output, prefix, { dir, ...range }) =>
+          dir === undefined
+            ? null
+            : exportDirectory(output, dir, { prefix: prefix ?? '', ...range }),
       ),
     )
 }

@@ -2,9 +2,10 @@
 
 import type { Command } from 'commander'
 import { LIST_KEYS_MAX } from '../../../server/base/limits.ts'
-import { ShardglassError, type Size } from '../../../server/client/clerk.ts'
+import type { Size } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { bytesText } from '../../views/format.ts'
+import { liveKeyspaces } from '../../views/live-keyspaces.ts'
 import { caveatsOf, keysText, marked } from '../../views/sizes-text.ts'
 import { catalogOf } from '../keyspaces/catalog.ts'
 import { type FolderSizes, sizesIn } from '../keyspaces/sizes.ts'
@@ -47,24 +48,11 @@ async function du(session: Session, prefix: string | undefined, flags: DuFlags):
 
 /** The largest first. There are none for a token that is no admin's, or below cluster version 6. */
 async function keyspaceSizes(session: Session): Promise<readonly KeyspaceSize[]> {
-  try {
-    const { keyspaces, problem } = await catalogOf(session).list()
-    const notes = keyspaces.flatMap(one =>
-      one.problem === null ? [] : `The keyspace ${one.name} is missing: ${one.problem}`,
-    )
-    if (problem !== null) notes.push(`Keyspaces without a token may be missing: ${problem}`)
-    if (!session.isJson) for (const note of notes) say(escaped(note))
-    return keyspaces
-      .flatMap(({ name, status }) =>
-        status?.bytes ? { name, keys: status.keys, bytes: status.bytes } : [],
-      )
-      .sort((one, other) => other.bytes - one.bytes)
-  } catch (error) {
-    if (!(error instanceof ShardglassError)) throw error
-    const isExpected = error.status === 403 || error.status === 409
-    if (!isExpected && !session.isJson) say(escaped(`Keyspaces are missing: ${error.detail}`))
-    return []
-  }
+  const { keyspaces, problems } = await liveKeyspaces(catalogOf(session))
+  if (!session.isJson) for (const problem of problems) say(escaped(problem))
+  return keyspaces
+    .flatMap(({ name, keys, bytes }) => (bytes > 0 ? { name, keys, bytes } : []))
+    .sort((one, other) => other.bytes - one.bytes)
 }
 
 function keyspacesText(keyspaces: readonly KeyspaceSize[]): string {

@@ -5,6 +5,9 @@ import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { reserveOutput, syncOutput, writeOutput } from '../../../server/process/standard-output.ts'
 import { type ExportedKey, exportLine } from '../../views/export-line.ts'
+import { keyspacesJson, keyspacesText } from '../../views/inventory-text.ts'
+import { type LiveKeyspaces, liveKeyspaces } from '../../views/live-keyspaces.ts'
+import { catalogOf } from '../keyspaces/catalog.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 
 /** A key range: `from` is inclusive, `to` exclusive. */
@@ -24,6 +27,7 @@ export type ListFlags = RangeFlags & {
 
 /** Output is buffered up to this size: one write per line would dominate the run time. */
 const OUTPUT_CHARS = 16 * 1024
+const UNLISTED = 'an export has no keys of keyspaces, and this token cannot tell if there are any'
 
 export async function list(
   session: Session,
@@ -34,7 +38,10 @@ export async function list(
   if (isCounted === true) {
     if (limit !== undefined) throw new UsageError('--count and --limit exclude each other')
     const count = await session.clerk.count(options)
-    show(session, { count }, String(count))
+    const others = await keyspacesBeside(session, prefix, range)
+    show(session, { count, ...keyspacesJson(others?.keyspaces ?? []) }, String(count))
+    if (others !== null && !session.isJson)
+      sayLeftOut(others, 'the count', 'shardctl du counts all')
     return CODE.ok
   }
   const limited = limit === undefined ? {} : { limit: wholeNumber(limit, '--limit') }
@@ -56,7 +63,30 @@ export async function exportKeys(
   range: RangeFlags,
 ): Promise<number> {
   await printExport(session.clerk.list({ ...optionsOf(prefix, range), values: true }))
+  const others = await keyspacesBeside(session, prefix, range)
+  if (others?.isForbidden) say(`shardctl: note: ${UNLISTED}`)
+  else if (others !== null) sayLeftOut(others, 'the export', 'shardctl backup saves all')
   return CODE.ok
+}
+
+/** Whether a command that reads this selection is asked for all the data. */
+export function isEverything(prefix: string | undefined, { from, to }: RangeFlags): boolean {
+  return !prefix && !from && !to
+}
+
+/** Null if only a part of the native keys was asked for. */
+async function keyspacesBeside(
+  session: Session,
+  prefix: string | undefined,
+  range: RangeFlags,
+): Promise<LiveKeyspaces | null> {
+  return isEverything(prefix, range) ? liveKeyspaces(catalogOf(session)) : null
+}
+
+function sayLeftOut({ keyspaces, problems }: LiveKeyspaces, subject: string, hint: string): void {
+  const text = keyspacesText(keyspaces)
+  if (text !== null) say(`shardctl: note: ${subject} leaves out ${text}: ${hint}`)
+  for (const problem of problems) say(`shardctl: note: ${escaped(problem)}`)
 }
 
 function optionsOf(prefix: string | undefined, { snapshot, ...range }: RangeFlags): ListOptions {

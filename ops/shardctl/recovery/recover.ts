@@ -12,8 +12,10 @@ import { lostShards, reopenShards } from '../../recovery/group-recovery.ts'
 import { plainText } from '../../recovery/procedure.ts'
 import { chooseRecovery } from '../../recovery/recovery-choice.ts'
 import { columns } from '../../views/cluster-view.ts'
+import { liveKeyspaces } from '../../views/live-keyspaces.ts'
 import { leadersIn } from '../../views/model/leader.ts'
 import { shardsIn } from '../../views/shard-list.ts'
+import { catalogOf } from '../keyspaces/catalog.ts'
 import { CODE, type Run, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { readmit } from './readmit.ts'
 
@@ -110,7 +112,10 @@ async function reopen(
     return CODE.ok
   }
   const plan = `Lost shards ${ranges(shards)} begin empty: their keys, locks included, read as absent. If you have a backup, run shardctl restore BACKUP --shard ${ranges(shards)} instead.`
-  if (!isConfirmed(session, flags, { shards }, [plan])) return CODE.usage
+  const { unread } = await liveKeyspaces(catalogOf(session))
+  const names = unread.filter(({ shard }) => shards.includes(shard)).map(({ name }) => name)
+  const lines = [plan, ...(names.length > 0 ? [`Keyspaces in them: ${names.join(', ')}.`] : [])]
+  if (!isConfirmed(session, flags, { shards }, lines)) return CODE.usage
   const left = await reopenShards(session, shards, flags.reason)
   const outcome =
     left.length === 0

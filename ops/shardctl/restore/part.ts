@@ -6,6 +6,7 @@ import { SHARDS_MAX } from '../../../server/base/limits.ts'
 import { BULK_KEYS } from '../../../server/client/bulk/bulk-keys.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { invocation } from '../../../server/process/invocation.ts'
+import type { KeyspaceEntry } from '../../../server/shardkv/inventory.ts'
 import { probe } from '../../../server/shardkv/restore/batch.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../../../server/shardmaster/recovery/restore.ts'
 import { ranges } from '../../../server/telemetry/logs/move-lines.ts'
@@ -17,6 +18,7 @@ import { lostAmong, restoreLostShards } from '../../restore/lost-shards.ts'
 import { checkVersion } from '../../restore/replay.ts'
 import { RestoreError, type Target } from '../../restore/target.ts'
 import { plural } from '../../views/format.ts'
+import { keyspacesJson, keyspacesText } from '../../views/inventory-text.ts'
 import { shardsIn } from '../../views/shard-list.ts'
 import { backupJson, backupText, meter, sayWarning } from '../backup/source.ts'
 import type { Progress } from '../progress.ts'
@@ -75,6 +77,7 @@ export async function restorePart(
   flags: PartFlags,
 ): Promise<number> {
   const { session, target, snapshot, progress } = job
+  checkCoverage(snapshot, selection, flags)
   await checkKeyspaces(job, selection)
   const keys = session.clerk[BULK_KEYS]('restore')
   const listed = await shardByShard(job, selection)
@@ -83,8 +86,11 @@ export async function restorePart(
   try {
     await comparison.load(meter(progress, 'reading', snapshot.bytes))
     const preview = await previewOf(counted(comparison, progress, 'comparing'), flags)
-    const result = { backup: backupJson(snapshot), preview, lostShards: [...lost] }
-    if (!session.isJson) show(session, null, previewText(snapshot, preview, lost))
+    const keyspaces = keyspacesInLost(snapshot, selection)
+    const reopened = { lostShards: [...lost], ...keyspacesJson(keyspaces) }
+    const result = { backup: backupJson(snapshot), preview, ...reopened }
+    if (!session.isJson)
+      show(session, null, previewText(snapshot, preview, lost) + withText(keyspaces))
     const [unmatched] = comparison.unmatched
     if (unmatched !== undefined) {
       const hint = 'check its spelling, or choose an earlier backup or --at'
@@ -100,14 +106,36 @@ export async function restorePart(
     }
     const applied = await apply(job, comparison, lost, flags)
     const total = { ...applied, written: applied.written + preview.lost.keys }
-    show(session, { restored: true, ...total, ...result }, appliedText(total))
+    show(session, { restored: true, ...total, ...result }, appliedText(total) + withText(keyspaces))
     return CODE.ok
   } finally {
     await comparison.close()
   }
 }
 
-/** Keyspaces come back only with lost shards, and the preview does not count their keys. */
+/** The backup of a directory lacks other groups' shards, which must not be taken for empty ones. */
+function checkCoverage({ origin, cut }: Snapshot, { shards }: Selection, policy: Policy): void {
+  if (cut.heldShards === undefined || cut.heldShards.length === origin.shards) return
+  const held = new Set(shards?.config.shards.length === origin.shards ? cut.heldShards : [])
+  const emptied = policy.deleteExtra ? shards?.selected : [...(shards?.lost ?? [])]
+  if (emptied?.every(shard => held.has(shard))) return
+  const own = `shards ${ranges(cut.heldShards)} of ${origin.shards}`
+  throw new RestoreError(
+    'conflict',
+    `the backup is of a directory with only ${own}: give --shard with some of these, or keys would be lost`,
+  )
+}
+
+function keyspacesInLost({ inventory }: Snapshot, { shards }: Selection): readonly KeyspaceEntry[] {
+  return inventory.keyspaces.filter(({ id }) => shards?.lost.has(id % shards.config.shards.length))
+}
+
+function withText(keyspaces: readonly KeyspaceEntry[]): string {
+  const text = keyspacesText(keyspaces)
+  return text === null ? '' : `, with ${text}`
+}
+
+/** Keyspaces come back only with lost shards. */
 async function checkKeyspaces(
   { session, target, snapshot }: RestoreJob,
   { shards }: Selection,

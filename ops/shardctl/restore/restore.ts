@@ -22,6 +22,7 @@ import {
   statusesIn,
 } from '../../restore/whole-cluster.ts'
 import { durationText, plural } from '../../views/format.ts'
+import { keyspacesLine } from '../../views/inventory-text.ts'
 import { skewText } from '../backup/job.ts'
 import {
   backupJson,
@@ -178,7 +179,12 @@ async function previewAll(
 ): Promise<number> {
   await checkTarget(target, snapshot)
   const result = { restored: false, ...tokensJson(tokens), backup: backupJson(snapshot) }
-  show(session, result, `would restore the ${backupText(snapshot)}${tokensText(tokens)}`)
+  const keyspaces = keyspacesLine(snapshot.inventory)
+  show(
+    session,
+    result,
+    `would restore the ${backupText(snapshot)}${tokensText(tokens)}${keyspaces}`,
+  )
   return CODE.ok
 }
 
@@ -236,7 +242,7 @@ async function restoreAll(
   show(
     session,
     result,
-    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}${jobsText(jobs)}`,
+    `restored the ${backupText(snapshot)}: ${plural(counts.records, 'record')} into ${shape}${tokensText(tokens)}${expired}${keyspacesLine(snapshot.inventory)}${jobsText(jobs)}`,
   )
   return CODE.ok
 }

@@ -401,7 +401,8 @@ function isMissing(result: FinalResult): boolean {
 
 /** Whether the error concerns one shard or group, and not the caller. */
 function isUnavailable(error: unknown): error is ShardglassError {
-  return error instanceof ShardglassError && ![400, 401, 403, 409].includes(error.status ?? 0)
+  if (!(error instanceof ShardglassError)) return false
+  return error.code === 'shard-lost' || ![400, 401, 403, 409].includes(error.status ?? 0)
 }
 
 function expected<Type extends FinalResult['type']>(

@@ -1,6 +1,6 @@
 // Saves the kept copy of a shard before the shard comes back (shardkv/handoff/kept-copies.ts). The
 // result is a data directory with that shard alone, among those that may hold lost writes
-// (quarantine.ts): it raises their alert, `shardctl export --dir` reads it, and only an operator
+// (quarantine.ts): it raises their alert, `shardctl backup --dir` saves it, and only an operator
 // removes it.
 
 import fs from 'node:fs'

@@ -57,7 +57,7 @@ export class ReplicaDisk {
     })
     const noteLostWrites = (path: string): void => {
       this.lostWrites.add(path)
-      const text = 'acknowledged writes may be lost: read them with shardctl export --dir'
+      const text = 'acknowledged writes may be lost: save them with shardctl backup FILE --dir'
       log('error', text, { event: 'lostWrites', path })
     }
     for (const path of lostWritesIn(dir)) noteLostWrites(path)

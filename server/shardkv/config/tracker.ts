@@ -20,6 +20,8 @@ import { Cancellations } from '../handoff/cancellations.ts'
 import type { KeptCopies } from '../handoff/kept-copies.ts'
 import type { RateEstimator } from '../handoff/rate-estimator.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
+import { keysOf } from '../inventory.ts'
+import type { KeyCounts } from '../key-counts.ts'
 import type { Loads } from '../load/loads.ts'
 import { isNewRecovery } from '../recovery/reconciler.ts'
 import { changeOf, isReadyFor, isServed } from '../shard.ts'
@@ -42,7 +44,11 @@ const QUIET_POLLS = 8
 const LOST_MICROS = 2 * CONFIG_POLL_TIMEOUT_MS * MS
 
 /** The sources of the statistics that a poll carries beside the shard sizes. */
-type PollSources = { readonly loads: Loads; readonly source: { readonly rates: RateEstimator } }
+type PollSources = {
+  readonly loads: Loads
+  readonly source: { readonly rates: RateEstimator }
+  readonly keyCounts: Pick<KeyCounts, 'of'>
+}
 
 export class ConfigTracker {
   readonly cancellations: Cancellations
@@ -294,7 +300,8 @@ export class ConfigTracker {
     for (const [shard, state] of this.state.shards) {
       const { phase, keys, bytes } = state
       if (!isServed(state) && phase !== 'leaving') continue
-      const size = { shard, keys, bytes }
+      const clientKeys = keysOf({ keys, ...this.sources.keyCounts.of(shard) })
+      const size = { shard, keys, bytes, ...(clientKeys !== keys && { clientKeys }) }
       sizes.push(loads === null ? size : { ...size, load: Math.round(loads.get(shard) ?? 0) })
     }
     return sizes

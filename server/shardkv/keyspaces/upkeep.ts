@@ -67,6 +67,11 @@ export class Upkeep {
     this.epoch = -1
   }
 
+  /** Has the ids of all keyspaces with a row in the shards that this leader serves. */
+  get ids(): ReadonlyMap<number, unknown> {
+    return this.plans
+  }
+
   /** When the grace period of the keyspace's leases began, in ms of the group's time. */
   servedSince(id: number): number {
     const { state } = this

@@ -30,6 +30,8 @@ export type ShardSize = {
   readonly shard: number
   readonly keys: number
   readonly bytes: number
+  /** Set if it differs from `keys`, which includes the rows of keyspaces: inventory.ts. */
+  readonly clientKeys?: number
   /** The recent number of requests per second. */
   readonly load?: number
 }
@@ -118,7 +120,13 @@ const INCARNATION_LENGTH_MAX = 100
 /** The most deleted keys in one chunk: handoff/copy.ts. */
 const DELETED_MAX = 100_000
 
-const size = object<ShardSize>({ shard: uint, keys: uint, bytes: uint, load: optional(uint) })
+const size = object<ShardSize>({
+  shard: uint,
+  keys: uint,
+  bytes: uint,
+  clientKeys: optional(uint),
+  load: optional(uint),
+})
 const pace = object<Pace>({ bytesPerSecond: uint, pauseMicros: uint, hasClients: optional(flag) })
 const total = object<ShardTotal>({
   keys: uint,

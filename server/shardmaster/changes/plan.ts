@@ -18,6 +18,7 @@ import {
 import { forecastOf } from './forecast.ts'
 import { countMoves, countShards, rebalance } from './rebalance.ts'
 import type { ReportedSizes } from './sizes.ts'
+import { clientKeysOf } from './sizes.ts'
 
 export type PlanInputs = Omit<ChangeInputs, 'actor' | 'reason' | 'at'> & {
   readonly sizes: Pick<ReportedSizes, 'of' | 'paceOf'>
@@ -55,9 +56,12 @@ export function planChange(latest: Config, change: AnyChange, inputs: PlanInputs
   }
 }
 
-function warningOfRoom(moves: readonly PlannedMove[], { room }: PlanInputs): string | null {
+function warningOfRoom(moves: readonly PlannedMove[], { room, sizes }: PlanInputs): string | null {
   const growths = new Map<number, number>()
-  for (const move of moves) growths.set(move.to, (growths.get(move.to) ?? 0) + footprintOf(move))
+  for (const move of moves) {
+    const footprint = footprintOf(sizes.of(move.shard) ?? move)
+    growths.set(move.to, (growths.get(move.to) ?? 0) + footprint)
+  }
   const shortage = room?.shortage(growths) ?? null
   return shortage && `may fill a disk: ${shortage}, so the move may have to wait for space`
 }
@@ -72,7 +76,7 @@ function movesBetween(
     const from = before[shard] ?? 0
     if (from === to) continue
     const size = sizes.of(shard)
-    moves.push({ shard, from, to, keys: size?.keys ?? null, bytes: size?.bytes ?? null })
+    moves.push({ shard, from, to, keys: clientKeysOf(size), bytes: size?.bytes ?? null })
   }
   return moves
 }

@@ -12,6 +12,11 @@ export type ShardSize = Poll['sizes'][number]
 /** The copy rate and the pause of requests that a group expects of a shard move. */
 export type Pace = NonNullable<Poll['pace']>
 
+/** The keys as clients count them, without the further rows of keyspaces; null if not reported. */
+export function clientKeysOf(size: ShardSize | null): number | null {
+  return size?.clientKeys ?? size?.keys ?? null
+}
+
 export class ReportedSizes {
   /** Shard → its last reported size, and the group that reported it (`by`). */
   private readonly sizes = new Map<number, ShardSize & { readonly by: number }>()
@@ -23,7 +28,7 @@ export class ReportedSizes {
     if (pace !== undefined) this.paces.set(by, pace)
     for (const size of sizes) {
       if (!(size.shard >= 0 && size.shard < shardCount)) continue
-      this.keysTotal += size.keys - (this.sizes.get(size.shard)?.keys ?? 0)
+      this.keysTotal += (clientKeysOf(size) ?? 0) - (clientKeysOf(this.of(size.shard)) ?? 0)
       this.sizes.set(size.shard, { ...size, by })
     }
   }

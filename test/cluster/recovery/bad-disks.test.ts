@@ -11,6 +11,7 @@ import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { assertRecovered } from '../../support/cluster/recovered.ts'
 import { settled } from '../../support/cluster/settled.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
+import { entriesIn, keyspaceOf, putOp, txnOf } from '../../support/keyspace-calls.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('full and rolled-back disks')
@@ -73,7 +74,7 @@ async function everyReplica(what, holds) {
 const allVote = () => everyReplica('votes', ({ role, isReady }) => isReady && role !== 'stranger')
 
 /** Returns a key that was written after the snapshot, while the second replica was down. */
-async function rollBackThirdReplica(prefix) {
+async function rollBackThirdReplica(prefix, alsoWrite = async () => {}) {
   const [, two, three] = cluster.group(1)
   const snapshot = `${three.folder}.snapshot`
   await cluster.kill(two.name)
@@ -90,6 +91,7 @@ async function rollBackThirdReplica(prefix) {
   const reports = new Set()
   await until('the first replica hears of later votes', async () => {
     await clerk.put(key, 'acknowledged', { ttlMs: 3_600_000 })
+    await alsoWrite()
     return (
       reports.add(fs.readFileSync(join(cluster.group(1)[0].folder, 'votes'), 'latin1')).size > 4
     )
@@ -114,7 +116,12 @@ test('a snapshot of a running replica gets no vote while a witness is up', async
 test('a witness that returns too late reports the loss, and its writes can be imported', async () => {
   const [one, two, three] = cluster.group(1)
   const clerk = cluster.clerk()
-  const key = await rollBackThirdReplica('lost/')
+  const { id, shard } = JSON.parse((await shardctl('--json', 'keyspace', 'create', 'shop')).out)
+  await cluster.shardmasters().move(shard, 1)
+  await settled(cluster)
+  const key = await rollBackThirdReplica('lost/', () =>
+    keyspaceOf(clerk, id).call(txnOf(putOp('order', 'acknowledged'))),
+  )
   await cluster.kill(one.name)
   for (const { name } of [two, three]) cluster.restart(name)
   await cluster.ready([two.name, three.name])
@@ -130,6 +137,9 @@ test('a witness that returns too late reports the loss, and its writes can be im
   assert.match(await metrics(one), /^shardglass_disk_lost_writes_directories 1$/m)
 
   const [dir] = (await cluster.status(one.name)).disk.lostWrites
+  const saved = join(cluster.folder, 'rescued.backup')
+  const [, printed] = /save it with shardctl (backup FILE --dir \S+),/.exec(await statusText())
+  assert.is((await runShardctl(printed.replace('FILE', saved).split(' '), {})).code, 0)
   const exported = await runShardctl(['export', 'lost/', '--dir', dir], {})
   assert.is(exported.code, 0, exported.err)
   assert.is((await importing(exported.out)).code, 0)
@@ -139,6 +149,9 @@ test('a witness that returns too late reports the loss, and its writes can be im
   assert.match((await shardctl('export', '--dir', one.folder)).err, 'its replica is running')
   fs.rmSync(dir, { recursive: true })
   assert.equal((await cluster.status(one.name)).disk.lostWrites, [])
+  assert.is((await entriesIn(keyspaceOf(clerk, id))).length, 0)
+  const restored = await shardctl('restore', saved, '--keyspace', 'shop', '--as', 'found', '--yes')
+  assert.match(String(restored.out), 'restored 1 key and')
   await assertRecovered(cluster)
 })
 

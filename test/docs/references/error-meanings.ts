@@ -61,6 +61,7 @@ export const SHARDCTL_MEANINGS = {
   'not-finished': 'The upgrade, or the work of the controller, is still in progress.',
   'not-deleted': '`del --prefix` stopped part-way.',
   'not-imported': '`import` or `keyspace import` stopped; `detail` says how far it got.',
+  incomplete: '`export --dir` or `backup --dir` has not saved all data of the directory: keep it.',
   'not-recorded': 'The backup was made, but the shardmasters did not record it.',
   'not-restored': 'A restore was interrupted, and may have written some keys.',
   'not-empty':

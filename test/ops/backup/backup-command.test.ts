@@ -215,6 +215,7 @@ const WITHOUT_FLAG = {
   '--every': 'changes only how close new restore points are',
   '--full-every': 'chains are deleted by --keep alone',
   '--no-record': 'changes no backup',
+  '--dir': 'its backup never replaces a file',
   '--job': 'the job that is no longer named raises its alert',
   '--keep': {
     async 'a folder keeps its chains, until a shorter --keep is given'(path) {

@@ -71,7 +71,8 @@ for (const write of [toFile, toPipe]) {
       laterTokens: _later,
       ...outline
     } = await opened(WITHOUT_KEY, bytes)
-    assert.deepEqual(outline, { ...facts, keyRecords: null, cut: { ...facts.cut, times: [] } })
+    const unread = { keyRecords: null, inventory: { hasNativeKeys: false, keyspaces: [] } }
+    assert.deepEqual(outline, { ...facts, ...unread, cut: { ...facts.cut, times: [] } })
     await assert.rejects(locked().next(), { code: 'backup-encrypted' })
     assert.ok(!bytes.includes(LARGE.subarray(1000, 1032)))
   })

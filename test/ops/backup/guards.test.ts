@@ -15,7 +15,12 @@ import { settingsForFolder } from '../../../ops/backup/settings.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
 import { Contents } from '../../../ops/backup/source.ts'
 import { planTokens } from '../../../ops/restore/tokens.ts'
+import { KEYSPACE_ID_MAX, rowPrefix } from '../../../server/base/keyspace-rows.ts'
+import { KEYSPACES_MAX } from '../../../server/base/limits.ts'
+import { RULES } from '../../../server/base/rules.ts'
 import { withFileTokens } from '../../../server/base/tokens.ts'
+import { encode } from '../../../server/shardkv/keyspaces/form.ts'
+import { headerForm, initialHeader } from '../../../server/shardkv/keyspaces/header.ts'
 import { cutAt, del, fill, ORIGIN, put, stateOf } from '../../support/backup-files.ts'
 
 const test = suite('guards of backups')
@@ -36,6 +41,20 @@ const UPGRADED = born('c', 0)
 const LEGACY = ORIGIN
 const RESCANS = Array.from({ length: ORIGIN.shards }, (_, shard) => ({ type: 'rescan', shard }))
 const keyed = value => [...RESCANS, put('k', value)]
+const withKeys = count => ({ hasNativeKeys: count > 0, keyspaces: [] })
+
+/** The header row of a keyspace, which is all that the guards read of it. */
+function keyspace(id, fields) {
+  const header = { ...initialHeader(id, RULES.at(-1)), exists: true, name: 'shop', ...fields }
+  const value = encode(headerForm, header)
+  return { type: 'put', shard: id % ORIGIN.shards, key: `${rowPrefix(id)}h`, value, dueAt: 0 }
+}
+const loadOf = (purpose, asOf) => ({ purpose, asOf, loader: 1, sub: 0, highest: 0 })
+const CATALOG = [...RESCANS, keyspace(0, { keys: 2 })]
+const SHOP = keyspace(7, { keys: 100 })
+const DELETED = keyspace(7, { exists: false })
+const RESTORING = keyspace(7, { keys: 40, load: loadOf('restoring', 1500) })
+const NATIVE = put('k', 'v')
 
 let dir = ''
 let recipients = []
@@ -124,7 +143,7 @@ for (const [what, earlier, records, next, puts, reason] of [
     })
     await finish(writer, earlier, new Contents(), records, 1000)
     const bytes = fs.readFileSync(path)
-    const kept = await keepIfIrreplaceable(path, { origin: next, puts })
+    const kept = await keepIfIrreplaceable(path, { origin: next, inventory: withKeys(puts) })
     if (reason === null) return assert.deepEqual([kept, fs.readdirSync(dir).length], [null, 1])
     assert.match(kept.reason, reason)
     assert.match(basename(kept.path), /^nightly\.kept-\d{8}T.*Z\.backup$/)
@@ -132,9 +151,85 @@ for (const [what, earlier, records, next, puts, reason] of [
   })
 }
 
+const MOST = Array.from({ length: KEYSPACES_MAX }, (_, at) => KEYSPACE_ID_MAX - at)
+for (const [what, earlier, later, reason] of [
+  ['an open keyspace', [SHOP], [SHOP], null],
+  ['a keyspace whose restore is interrupted', [SHOP], [RESTORING], /shop, which is only half/],
+  ['the same beside other keys', [SHOP, NATIVE], [RESTORING, NATIVE], /only half loaded/],
+  ['the only keyspace, once deleted', [SHOP], [DELETED], /deleted now/],
+  ['a keyspace that is deleted beside other keys', [SHOP, NATIVE], [DELETED, NATIVE], /deleted/],
+  ['the only keyspace, once emptied', [SHOP], [keyspace(7, { keys: 0 })], /has none now/],
+  ['the only keyspace, once lost', [SHOP], [], /has none now/],
+  ['a keyspace whose header is unreadable', [SHOP], [{ ...SHOP, value: Buffer.of(1) }], /has keys/],
+  ['native keys that only a deleted keyspace follows', [NATIVE], [DELETED], /has none now/],
+  ['a keyspace that was deleted already', [DELETED, NATIVE], [DELETED, NATIVE], null],
+  ['a restore that was interrupted already', [RESTORING], [RESTORING], null],
+  [
+    'a keyspace beside a new import',
+    [SHOP],
+    [SHOP, keyspace(8, { load: loadOf('importing', 0) })],
+    null,
+  ],
+  [
+    'the most keyspaces, of which one is deleted',
+    MOST.map(id => keyspace(id, { keys: 1 })),
+    [NATIVE, keyspace(MOST.at(-1), { exists: false })],
+    /deleted now/,
+  ],
+]) {
+  inBothForms(`the backup of ${what} is ${reason ? 'kept' : 'replaced'}`, async () => {
+    const path = join(dir, 'nightly.backup')
+    const writer = await BackupWriter.toFile(path, OLD, { recipients })
+    await finish(writer, OLD, new Contents(), [...CATALOG, ...earlier], 1000)
+    const kept = await keepIfIrreplaceable(path, { origin: OLD, inventory: inventoryOf(later) })
+    assert.match(kept?.reason ?? 'replaced', reason ?? /^replaced$/)
+  })
+}
+
+function inventoryOf(records) {
+  const contents = new Contents()
+  contents.write({ write() {} }, [...CATALOG, ...records])
+  return contents.inventory
+}
+
+inBothForms(
+  'a backup of 0.6.0, whose cut lists no keyspaces, is kept like a later one',
+  async () => {
+    const path = join(dir, 'nightly.backup')
+    await fill(
+      await BackupWriter.toFile(path, OLD, { recipients }),
+      [...CATALOG, SHOP, NATIVE],
+      1000,
+    )
+    const keep = later => keepIfIrreplaceable(path, { origin: OLD, inventory: inventoryOf(later) })
+    assert.equal(await keep([SHOP, NATIVE]), null)
+    assert.match((await keep([RESTORING, NATIVE])).reason, /half loaded now/)
+  },
+)
+
+for (const [what, cuts, isDeleted] of [
+  ['that is still open', { 6000: [SHOP] }, true],
+  ['that was the only one, and is deleted', { 6000: [DELETED] }, false],
+  ['that is deleted beside other keys', { 6000: [DELETED, NATIVE] }, true],
+  ['whose restore is interrupted', { 6000: [RESTORING] }, false],
+  ['whose restore is interrupted beside other keys', { 6000: [RESTORING, NATIVE] }, false],
+  ['whose restore from it began in the next chain', { 6000: [SHOP], 9500: [RESTORING] }, false],
+  ['whose restore has finished since', { 6000: [RESTORING], 9500: [SHOP] }, true],
+]) {
+  inBothForms(
+    `pruning ${isDeleted ? 'deletes' : 'keeps'} the chain of a keyspace ${what}`,
+    async () => {
+      const path = await chain(OLD, { 1000: [...CATALOG, SHOP], 2000: [] })
+      await chain(OLD, { ...cuts, 6000: [...CATALOG, ...cuts[6000]] })
+      await pruneFolder(dir, { origin: OLD, keepFromMs: 9000 })
+      assert.equal(fs.existsSync(path), !isDeleted)
+    },
+  )
+}
+
 test('a file that is no backup, or one in a newer format, is kept under a free name', async () => {
   const path = join(dir, 'file')
-  const keep = () => keepIfIrreplaceable(path, { origin: OLD, puts: 1 })
+  const keep = () => keepIfIrreplaceable(path, { origin: OLD, inventory: withKeys(1) })
   fs.writeFileSync(path, 'some notes, and no backup')
   const notes = await keep()
   assert.equal(notes.reason, 'is not a backup')
@@ -217,7 +312,7 @@ test('an empty backup is recognized, and the files kept beside it are found', as
   assert.equal((await openSnapshot(dir)).isEmpty, false)
   const path = join(dir, 'nightly.backup')
   fs.writeFileSync(path, 'an earlier file')
-  const kept = await keepIfIrreplaceable(path, { origin: OLD, puts: 0 })
+  const kept = await keepIfIrreplaceable(path, { origin: OLD, inventory: withKeys(0) })
   assert.deepEqual(await keptFilesOf(path), [kept.path])
 })
 

@@ -116,6 +116,7 @@ export const CI: readonly string[] = [
   'test/ops/health/rules.test.ts',
   'test/ops/health/verdict.test.ts',
   'test/ops/host/replica-host.test.ts',
+  'test/ops/inventory.test.ts',
   'test/ops/keyspaces/import.test.ts',
   'test/ops/keyspaces/restore.test.ts',
   'test/ops/local/supervise.test.ts',

@@ -40,6 +40,7 @@ class Leader {
     store.transact(transaction => state.setConfig(config, transaction))
     this.follow = new ConfigTracker(state, 3, {
       loads: new Loads(),
+      keyCounts: { of: () => null },
       source: { rates: new RateEstimator() },
     })
     const leader = this
