@@ -21,11 +21,12 @@ import {
   show,
   UsageError,
 } from '../session.ts'
-import { excerpt, type Pair } from './fields.ts'
+import { excerpt, type Pair, readTtlMs } from './fields.ts'
 import { type FileOptions, FORMATS, pairsIn } from './files.ts'
 
 type ImportFlags = Omit<FileOptions, 'onNote'> & {
   readonly prefix?: string
+  readonly leaseTtl?: string
   readonly dryRun?: boolean
 }
 type Put = Extract<Operation, { readonly op: 'put' }>
@@ -45,6 +46,7 @@ export function addImportCommand(program: Command, run: Run): void {
     .option('--delimiter <char>', 'of a table; default: comma, semicolon, tab or |')
     .option('--no-header', 'every row of the table is a key and a value')
     .option('--allow-empty-values', 'accept an etcd dump in which no key has a value')
+    .option('--lease-ttl <time>', 'the TTL of keys that have an etcd lease, or never')
     .option('--prefix <text>', 'prepend this to each key')
     .action(
       run(importKeys, (output, file, flags) =>
@@ -126,7 +128,9 @@ function read(file: string, flags: ImportFlags): AsyncIterable<Iterable<Pair>> {
  * Builds the put for one entry, and validates it as a node would. An error thus names its place in
  * the file, and nothing after it is sent.
  */
-function putOf({ key, value, ttlMs, where }: Pair, { prefix = '' }: ImportFlags): Put {
+function putOf(pair: Pair, { prefix = '', leaseTtl }: ImportFlags): Put {
+  const { key, value, where, isLeased } = pair
+  const ttlMs = pair.ttlMs ?? (isLeased && leaseTtlMsOf(leaseTtl, where))
   try {
     const put = { op: 'put', key: prefix + key, value } as const
     keyBytes(put.key)
@@ -136,6 +140,16 @@ function putOf({ key, value, ttlMs, where }: Pair, { prefix = '' }: ImportFlags)
     if (!(error instanceof ShardglassError || error instanceof ArgumentError)) throw error
     throw new UsageError(`${where}: ${error.detail}`)
   }
+}
+
+/** No default is safe: a lock must not stay for ever, and a long lease must not end early. */
+function leaseTtlMsOf(text: string | undefined, where: string): number | undefined {
+  if (text === 'never') return undefined
+  const ttlMs = readTtlMs({ ttl: text }, '--lease-ttl')
+  if (ttlMs !== undefined) return ttlMs
+  throw new UsageError(
+    `${where} has an etcd lease, whose TTL is not in the dump: give --lease-ttl with a duration, or never`,
+  )
 }
 
 function messageOf(error: unknown): string {

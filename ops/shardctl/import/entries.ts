@@ -47,8 +47,6 @@ export function pairOf(
   }
   const ttlMs = entryTtlMs(entry, notes)
   if (dialect === 'json') return { key, value: plainValue(entry), where, ttlMs }
-  if (Number(fields.lease))
-    notes.add('the etcd lease is dropped, so the key does not expire with it', where)
   if (Number(fields.flags ?? fields.Flags)) notes.add('Consul flags are dropped', where)
   if (dialect === 'consul')
     return { key, value: consulValue(entry, isDetected, notes), where, ttlMs }
@@ -59,6 +57,7 @@ export function pairOf(
     value: decodeDumpField(fields.value ?? '', 'an etcd value', where),
     where,
     ttlMs,
+    ...(Number(fields.lease) ? { isLeased: true } : {}),
   }
 }
 

@@ -9,6 +9,8 @@ export type Pair = {
   /** The entry's place for messages: `line 7`, or `entry 7` of a dump. */
   readonly where: string
   readonly ttlMs?: number | undefined
+  /** The key has an etcd lease, whose TTL is not in a dump. */
+  readonly isLeased?: true
 }
 
 /** The size limit of one entry: more than the longest value needs, even with every byte escaped. */

@@ -176,14 +176,6 @@ test("a node's list as lines is read, and reported as partial if its last line i
 })
 
 test('dump metadata that the import drops is reported', async () => {
-  const kvs = [
-    { key: 'YQ==', lease: 7587 },
-    { key: 'Yg==', value: 'MQ==' },
-  ]
-  assert.match(
-    await notesOn(JSON.stringify({ header: {}, kvs })),
-    /^entry 1: the etcd lease is dropped/,
-  )
   assert.match(await notesOn(JSON.stringify({ header: {}, kvs: [], more: true })), '--limit')
   assert.match(await notesOn('[{"key":"a","flags":42,"value":""}]'), /^entry 1: Consul flags/)
   assert.is(await notesOn('[{"key":"a","flags":0,"value":""}]'), '')

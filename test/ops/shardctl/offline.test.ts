@@ -16,6 +16,26 @@ test('a dry run of an import needs no token', async () => {
   assert.is(JSON.parse(out).wouldImport, 1)
 })
 
+test('a key with an etcd lease is imported only with the TTL that is given for it', async () => {
+  const kvs = [
+    { key: 'YQ==', value: 'MQ==' },
+    { key: 'Yg==', value: 'MQ==', lease: 7587 },
+  ]
+  const ttlsWith = async (...flags) => {
+    const dump = Buffer.from(JSON.stringify({ header: {}, kvs }))
+    const { out, err } = await runShardctl(
+      ['import', '-', '--dry-run', '--json', ...flags],
+      {},
+      dump,
+    )
+    return err || JSON.parse(out).sample.map(({ ttl }) => ttl ?? null)
+  }
+  assert.match(await ttlsWith(), /entry 2 has an etcd lease.*--lease-ttl/)
+  assert.equal(await ttlsWith('--lease-ttl', '2min'), [null, 120])
+  assert.equal(await ttlsWith('--lease-ttl', 'never'), [null, null])
+  assert.match(await ttlsWith('--lease-ttl', 'soon'), /--lease-ttl.*not .*soon/)
+})
+
 test('a command that Node refuses to spawn exits with 127, like one that is missing', async () => {
   const job = new Job(join(import.meta.filename, 'below-a-file'), [], {})
   job.disown()
