@@ -3,6 +3,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { checkScale } from '../../../ops/deploy/scale-check.ts'
 import { Pages } from '../../lab/incidents/dashboard.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { PATIENCE_MS } from '../../support/cluster/managed.ts'
@@ -43,6 +44,15 @@ async function statusAt(number: number, gid: number) {
 test("the README's commands leave a cluster of three machines that has its key", async () => {
   assert.is(await shardctl(0, 'get', 'greeting'), 'hello')
   for (const number of [1, 2, 3]) assert.is(await stateOf(number), 'active')
+})
+
+test("the chart's check refuses to do without a machine in service", async () => {
+  const check = (...numbers: number[]) => {
+    const keep = numbers.map(number => `${cluster.host(number)}:${cluster.basePort}`)
+    return checkScale(['--keep', keep.join(), '--secret-file', cluster.secretFile])
+  }
+  assert.is((await check(1, 2, 3)).code, 0)
+  assert.match((await check(1, 2)).text, `shardctl machine decommission ${cluster.host(3)} --wait`)
 })
 
 test('a drained machine may reboot, and a second one may not', async () => {
