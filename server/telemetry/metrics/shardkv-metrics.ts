@@ -2,6 +2,7 @@
 
 import type { Traffic } from '../../http/traffic.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
+import { keysOf } from '../../shardkv/inventory.ts'
 import type { KeyspaceFigures } from '../../shardkv/keyspaces/upkeep.ts'
 import type { ShardkvStatus } from '../../shardkv/status.ts'
 import type { LockActivity } from '../clients/lock-activity.ts'
@@ -45,7 +46,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
         'reason',
         RESET_REASONS.map(reason => [reason, traffic.watchResets.get(reason) ?? 0]),
       ),
-    keys: () => status().shards.reduce((sum, shard) => sum + shard.keys, 0),
+    keys: () => status().shards.reduce((sum, shard) => sum + keysOf(shard), 0),
     keys_expired_total: () => shards.expired,
     atomic_changes_total: () => by('outcome', Object.entries(shards.atomic)),
     shards: () => {
