@@ -45,6 +45,8 @@ export type Snapshot = {
   readonly jobs: readonly SavedJob[]
   /** The tokens as of the cut. */
   readonly tokens: TokenList
+  /** The time of the newest cut whose tokens apply: this one, or that of `laterTokens`. */
+  readonly lastAt: number
   /** Reads the tokens of the folder's newest cut, if that is later than this one. */
   laterTokens(): Promise<TokenList>
   /** Reads the files again. The last record of a key is its state at the cut. */
@@ -91,7 +93,8 @@ export async function openSnapshot(path: string, opening: Opening = {}): Promise
   const laterTokens = () => tokensAfter(choice.lineage, snapshot.cut.at, reading)
   const isCovered = chains.some(chain => chain.at <= at && at <= chain.lastAt)
   const resumedAt = isCovered ? undefined : chains.find(chain => chain.at > at)?.at
-  return notAfter(at, { ...snapshot, laterTokens, resumedAt })
+  const lastAt = Math.max(snapshot.lastAt, ...choice.lineage.flat().map(chain => chain.lastAt))
+  return notAfter(at, { ...snapshot, lastAt, laterTokens, resumedAt })
 }
 
 /**
@@ -231,7 +234,16 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   const isEmpty = !hasKeys(inventory) && !hasUnreadKeys
   const contents = { keyRecords, inventory, isEmpty, hasKeyspaces: shardsWithRows.size > 0, tokens }
   return {
-    snapshot: { ...last, ...totals, ...contents, origin, jobs, laterTokens, writes },
+    snapshot: {
+      ...last,
+      ...totals,
+      ...contents,
+      origin,
+      jobs,
+      lastAt: last.cut.at,
+      laterTokens,
+      writes,
+    },
     filledAt,
   }
 }

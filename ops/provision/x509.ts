@@ -102,6 +102,11 @@ export function issueSelfSigned(name: string): Issued {
   return sign(null, { name, days: 10 * CA_DAYS, extensions })
 }
 
+/** When `sign` made the certificate, ms since 1970, rounded up to a second. */
+export function issuedAt({ cert }: Issued): number {
+  return Date.parse(new X509Certificate(cert).validFrom) + DAY_MS + 1_000
+}
+
 /** Self-signs if `ca` is null. The validity starts a day ago, to tolerate slow clocks. */
 export function sign(ca: Issued | null, request: SigningRequest): Issued {
   const { AsnConvert, ...x509 } = asn1()

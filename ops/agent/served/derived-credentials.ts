@@ -12,6 +12,7 @@ import { every } from '../../../server/process/aligned-timer.ts'
 import { describe, type Lifecycle, Refusal } from '../../../server/process/lifecycle.ts'
 import { isTransient, transient } from '../../../server/process/transient.ts'
 import { certificateBlocks, validityFault } from '../../../server/tls/certificates.ts'
+import { issuedAt } from '../../provision/x509.ts'
 import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
 import { readTlsDir, selfIssued, type TlsFiles, tlsDirFiles } from './certificate-source.ts'
 import {
@@ -66,6 +67,12 @@ export class DerivedCredentials {
     this.machine = isManaged(volume.folder) ? readMachineFile(volume.folder) : null
     const unknown = { ...recordOf(secret), revision: 0, fingerprint: '' }
     this.record = readSecretRecord(volume.at(FILES.secretRecord)) ?? unknown
+  }
+
+  /** When the secret's last rotation began, ms since 1970; undefined without one, or if unknown. */
+  get rotatedAt(): number | undefined {
+    if (this.secret === null || this.secret.revision === 0) return undefined
+    return Math.max(...this.secret.cas.map(issuedAt))
   }
 
   /** Whether a later revision on another machine would make this one drop a CA or a key. */

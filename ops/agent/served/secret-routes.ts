@@ -12,6 +12,8 @@ export const SECRET_STATE = z.object({
   fingerprint: z.string(),
   revision: z.int(),
   problem: z.string().nullable(),
+  /** When the last rotation began, ms since 1970. Missing without one, and before 0.7.0. */
+  rotatedAt: z.number().optional(),
 })
 
 const REFUSAL =
@@ -33,7 +35,8 @@ export function secretRoutes(
       doc: { summary: 'Which secret the machine uses' },
       handle: () => {
         const { fingerprint, revision } = credentials.record
-        return jsonResponse({ fingerprint, revision, problem: credentials.problem })
+        const { problem, rotatedAt } = credentials
+        return jsonResponse({ fingerprint, revision, problem, rotatedAt })
       },
     },
   ]

@@ -15,6 +15,7 @@ export function addRestoreCommand(program: Command, run: Run): void {
     )
     .option('--at <time>', 'the last cut up to this time, such as "14:02 UTC" or "10min ago"')
     .option('--from-cluster <identity>', 'which cluster, if the folder has backups of several')
+    .option('--tokens', "restore the backup's tokens although the secret was rotated since")
     .option('--no-tokens', "do not restore the backup's tokens and revocations")
     .option(
       '--prefix <text>',

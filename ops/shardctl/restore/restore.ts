@@ -39,6 +39,7 @@ import { CODE, type Session, say, sayFailure, show, UsageError } from '../sessio
 import { jobsText, restoreJobs } from './jobs.ts'
 import { destinationOf, type KeyspaceFlags, restoreKeyspace } from './keyspace.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './part.ts'
+import { refuseTokensBeforeRotation } from './rotation.ts'
 import { importTokens, tokenPlanOf, tokensJson, tokensText } from './tokens.ts'
 
 export type RestoreFlags = PartFlags &
@@ -47,7 +48,7 @@ export type RestoreFlags = PartFlags &
     readonly rate?: string
     readonly identity?: readonly string[]
     readonly fromCluster?: string
-    /** False with `--no-tokens`. */
+    /** Undefined without `--tokens` and `--no-tokens`. */
     readonly tokens?: boolean
     readonly abandon?: boolean
   }
@@ -130,6 +131,8 @@ async function restoreFrom(
       flags.tokens === false
         ? NO_TOKEN_PLAN
         : await tokenPlanOf(snapshot, session, target.now(), text => sayWarning(session, text))
+    if (flags.tokens === undefined && tokens.created > 0)
+      await refuseTokensBeforeRotation(session, snapshot.lastAt)
     return await (flags.dryRun ? previewAll(job, tokens) : restoreAll(job, tokens))
   } finally {
     progress.clear()

@@ -82,6 +82,10 @@ test('a rotation fails no write, and afterwards nothing of the old secret is acc
   stolenToken = cluster.token
   const old = [peerToken, dashboardToken(peerToken), cluster.token, await create('added', 'admin')]
   for (const token of old) assert.deepEqual(await accepted(token, 3), [true, true, true])
+  const backup = join(cluster.folder, 'before.backup')
+  const preview = (...flags) => cluster.shardctl('restore', backup, '--dry-run', ...flags)
+  await cluster.shardctl('backup', backup)
+  await assert.rejects(preview(), /not empty/)
   await cluster.shardctl('machine', 'drain', cluster.host(3))
   const writers = new Writers(cluster.clerk({ token: await create('app', 'writer') }), 1)
   try {
@@ -99,6 +103,10 @@ test('a rotation fails no write, and afterwards nothing of the old secret is acc
   } finally {
     await writers.stop()
   }
+  await assert.rejects(preview(), /the secret was rotated .* give --no-tokens/)
+  await assert.rejects(preview('--tokens'), /not empty/)
+  await cluster.shardctl('backup', backup)
+  await assert.rejects(preview(), /not empty/)
   assert.deepEqual([await writers.check(), writers.unknown, writers.refused], [[], 0, 0])
   assert.deepEqual(await accepted(fileOf(1, 'peer.token'), 2), [true, true, true])
   assert.deepEqual(await accepted(fileOf(1, 'peer.token'), 3), [false, false, false])

@@ -49,6 +49,7 @@ test('records of all sizes come back in the order of the calls, also of overlapp
     hasKeyspaces: false,
     jobs: [],
     inventory: { hasNativeKeys: true, keyspaces: [] },
+    lastAt: 1000,
   })
   assert.deepEqual((await Readable.from(writes()).toArray()).flat(), records)
   assert.deepEqual([fs.statSync(file).size, fs.statSync(file).mode & 0o777], [bytes, 0o600])

@@ -464,7 +464,7 @@ inBothForms(
     await chain(RESTORED, { 7000: [tokens(APP, { ...other, revoked: signed })] })
     await chain(born('d', 8000), { 9000: [tokens(token('foreign', '3', { created: signed }))] })
     const snapshot = await openSnapshot(dir, { at: 1000, reading })
-    assert.deepEqual(snapshot.tokens.entries, [APP, other])
+    assert.deepEqual([snapshot.tokens.entries, snapshot.lastAt], [[APP, other], 7000])
     assert.deepEqual((await snapshot.laterTokens()).entries, [
       REVOKED,
       { ...other, revoked: signed },
