@@ -54,7 +54,7 @@ export const FLEET_FAMILIES = {
   ),
   groups_at_risk: gauge(
     MASTERS,
-    'Groups that would not survive the zone (few-zones: no placement would), lack an agent, or are small without a known reason',
+    'Groups that would not survive the zone (few-zones: no placement would), lack an agent, or have not grown',
     { risk: PLACEMENT_RISKS, zone: { bound: 'name of a zone', max: MACHINE_SERIES_MAX } },
   ),
   machine_is_drained: gauge(MASTERS, '1 for a machine that is drained', { machine }),
@@ -108,7 +108,7 @@ export const FLEET_FAMILIES = {
   ),
   machine_process_is_blocked: gauge(
     MASTERS,
-    '1 while a port in use, I/O errors or a read-only file system keep such a process from running; stalled, for the agent, while its disk completes no writes',
+    "1 while a port in use, I/O errors or a read-only file system stop such a process, or the agent's disk is stalled",
     { machine, process, obstacle: [...OBSTACLES, 'stalled'] },
   ),
   service_copies: gauge(
