@@ -4,6 +4,7 @@ import { percentEncoded } from '../../ops/views/key-history.ts'
 import {
   callFor,
   type Folder,
+  mayRevert,
   type PastChange,
   readFolder,
   readSums,
@@ -83,6 +84,8 @@ const NOTHING = {
 }
 const MEASURED_MAX: Sum = { keys: 200_000, bytes: 128 * 1024 ** 2 }
 const CHANGED = 'The key has changed since it was shown. Nothing was changed.'
+const LEASED =
+  'The key may be a lock that is held, so it can return only to values of its current lease. Nothing was changed.'
 
 export const keyspacePage = page<Model>({
   path: KEYSPACE_PAGE,
@@ -118,6 +121,7 @@ export const revertAction: Action = {
     try {
       const client = await clientOf(context, form)
       const revert = await revertOf(client, form)
+      if (!mayRevert(revert.current, revert.target)) throw new FormError(LEASED)
       if (!isConfirmed(form)) return confirmation(context, revert, form)
       const { name, key, current, target, lease } = revert
       const to = target === null ? 'its absence' : `revision ${target.entry.modRevision}`

@@ -27,7 +27,8 @@ const LOADS = {
   },
   restoring: {
     verb: 'Restored from a backup',
-    before: 'The key had this value in the backup. A restore keeps no other values.',
+    before:
+      'The key had this value in the backup, or kept it with its lease. A restore keeps no other values.',
   },
 } as const
 

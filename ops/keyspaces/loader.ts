@@ -2,8 +2,7 @@
 // only what differs, so the same pass copies, resumes and compares.
 
 import { KEY_BYTES_MAX, KEYSPACE_REQUEST_BYTES_MAX } from '../../server/base/limits.ts'
-import type { KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'
-import { poll } from '../../server/process/poll.ts'
+import type { Environment, KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'
 import { collectAfter } from '../../server/process/young-garbage.ts'
 import {
   type Call,
@@ -28,7 +27,7 @@ export type LoaderOptions = {
   readonly throttle?: (bytes: number) => Promise<void>
 }
 
-/** What a pass has read of its source so far, and how many keys it has changed. */
+/** The keys that a pass has left in the keyspace so far, and how many keys it has changed. */
 export type Tally = { keys: number; bytes: number; changed: number }
 
 /** Lease → its TTL in seconds. */
@@ -43,6 +42,8 @@ const SHOWN_MAX = 120
 
 export class Loader {
   readonly name: string
+  readonly id: number
+  readonly environment: Environment
   /** Whether this loader may have closed the keyspace, and not opened it again. */
   isClosed = false
   private readonly options: LoaderOptions
@@ -53,25 +54,34 @@ export class Loader {
 
   constructor(options: LoaderOptions) {
     this.name = options.name
+    this.id = options.client.id
+    this.environment = options.client.environment
     this.options = options
-    this.loader = options.client.environment.randomId()
+    this.loader = this.environment.randomId()
   }
 
   status(): Promise<Status> {
     return this.call({ type: 'status' }, 'status')
   }
 
-  /** Closes the keyspace, and waits until its rows are deleted. An earlier load's keys stay. */
+  /** Closes the keyspace, and waits until it is wiped. Leased keys stay, and an earlier load's. */
   async begin(
     load: { readonly purpose: LoadPurpose; readonly replaces: boolean; readonly asOf: number },
     onWait: (status: Status) => void,
   ): Promise<void> {
-    const isWiped = ({ loading, isSweeping }: Status): boolean => loading === null || !isSweeping
-    const wiped = () => poll(() => this.status(), isWiped, { intervalMs: POLL_MS, onWait })
-    await wiped()
+    await this.wiped(onWait)
     this.isClosed = true
     await this.call({ type: 'beginLoad', loader: this.loader, ...load }, 'done')
-    await wiped()
+    await this.wiped(onWait)
+  }
+
+  private async wiped(onWait: (status: Status) => void): Promise<void> {
+    for (;;) {
+      const status = await this.status()
+      if (status.loading === null || !status.isSweeping) return
+      onWait(status)
+      await this.environment.sleep(POLL_MS)
+    }
   }
 
   /** Yields the keyspace's keys. Unless it is closed, each page has another revision. */
@@ -85,11 +95,28 @@ export class Loader {
     } while (cursor !== null)
   }
 
-  /** Makes the keyspace's keys equal to the source's. */
-  async match(source: Pages, onProgress: (tally: Tally) => void): Promise<Tally> {
+  /** Lease → when it falls due, in ms of the shard's clock. */
+  async leases(): Promise<ReadonlyMap<bigint, number>> {
+    const leases = new Map<bigint, number>()
+    let from: bigint | null = null
+    do {
+      const page: ResultOf<'leases'> = await this.call({ type: 'allLeases', from }, 'leases')
+      for (const [at, lease] of page.leases.entries()) leases.set(lease, page.dueAt[at] ?? 0)
+      from = page.next
+    } while (from !== null)
+    return leases
+  }
+
+  /** Makes the keyspace's keys equal to the source's; with `keepsLeases`, those without a lease. */
+  async match(
+    source: Pages,
+    onProgress: (tally: Tally) => void,
+    policy = { keepsLeases: false },
+  ): Promise<Tally> {
     const tally = { keys: 0, bytes: 0, changed: 0 }
-    for await (const { type, entry } of differences(source, this.keys())) {
-      if (type !== 'unchanged') {
+    for await (const { type, entry } of differences(source, this.keys(), policy)) {
+      if (type === 'released') continue
+      if (type !== 'unchanged' && type !== 'leased') {
         tally.changed += 1
         await this.set(type === 'extra' ? deletionOf(entry.key) : entry)
       }
@@ -118,12 +145,8 @@ export class Loader {
   /** Makes the keyspace's leases equal to these, except that one with keys stays. */
   async matchLeases(leases: Leases): Promise<void> {
     const changes: LoadedLease[] = Array.from(leases, ([lease, seconds]) => ({ lease, seconds }))
-    let from: bigint | null = null
-    do {
-      const page: ResultOf<'leases'> = await this.call({ type: 'allLeases', from }, 'leases')
-      for (const lease of page.leases) if (!leases.has(lease)) changes.push({ lease, seconds: 0 })
-      from = page.next
-    } while (from !== null)
+    for (const lease of (await this.leases()).keys())
+      if (!leases.has(lease)) changes.push({ lease, seconds: 0 })
     for (let at = 0; at < changes.length; at += LOAD_ITEMS_MAX) {
       const some = changes.slice(at, at + LOAD_ITEMS_MAX)
       await this.call({ type: 'load', loader: this.loader, keys: [], leases: some }, 'done')

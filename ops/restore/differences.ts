@@ -24,12 +24,15 @@ export type Selection = {
 /** A value in the backup. `expiresAt` is in the cluster's wall time; null if it never expires. */
 type Saved = { readonly value: Uint8Array; readonly expiresAt: number | null }
 
-/** How one key differs between backup and cluster. `version` is its version in the cluster. */
+/**
+ * How one key differs between backup and cluster. `version` is its version in the cluster. A key is
+ * `leased` if it differs, but has a TTL in the cluster: it may be a lock that a client holds.
+ */
 export type Difference = { readonly key: string } & (
   | { readonly type: 'missing'; readonly saved: Saved }
   | { readonly type: 'changed'; readonly saved: Saved; readonly version: number }
   | { readonly type: 'extra'; readonly version: number }
-  | { readonly type: 'unchanged' | 'expired' | 'lost' }
+  | { readonly type: 'unchanged' | 'leased' | 'expired' | 'lost' }
 )
 
 /** Sort keys begin with the shard's number, since selected shards are listed one by one. */
@@ -113,9 +116,9 @@ export class Comparison {
     if (listed === null) return { type: 'missing', key, saved }
     const isSame =
       listed.value?.equals(saved.value) && (listed.ttlMs === null) === (saved.expiresAt === null)
-    return isSame
-      ? { type: 'unchanged', key }
-      : { type: 'changed', key, saved, version: listed.version }
+    if (isSame) return { type: 'unchanged', key }
+    if (listed.ttlMs !== null) return { type: 'leased', key }
+    return { type: 'changed', key, saved, version: listed.version }
   }
 
   private async *liveKeys(): AsyncGenerator<readonly [sorted: ByteString, ListedKey], void> {
@@ -142,6 +145,6 @@ function outermost(prefixes: readonly string[]): readonly string[] {
     .sort((one, other) => (bytesOf(one) < bytesOf(other) ? -1 : 1))
 }
 
-function extra({ key, version }: ListedKey): Difference {
-  return { type: 'extra', key, version }
+function extra({ key, version, ttlMs }: ListedKey): Difference {
+  return ttlMs === null ? { type: 'extra', key, version } : { type: 'leased', key }
 }

@@ -147,6 +147,14 @@ export async function readSums(
   }
 }
 
+/**
+ * A key with a lease may be a lock. Deleting it, or giving it the value of another lease, would make
+ * a second holder. `target` is null for a deletion.
+ */
+export function mayRevert({ entry }: PastChange, target: PastChange | null): boolean {
+  return entry.lease === 0n || entry.lease === target?.entry.lease
+}
+
 /** Writes the value, or with null deletes the key. Resolves to false if it has changed since. */
 export async function writeIfUnchanged(
   client: KeyspaceClient,

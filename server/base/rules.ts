@@ -170,6 +170,8 @@ export type Rules = {
   readonly recordsRollbacks: boolean
   /** Agents keep `repair after` and the balancer's settings (shardmaster/fleet/preferences.ts). */
   readonly keepsPreferences: boolean
+  /** A load that replaces a keyspace keeps its leases and their keys, and serves their renewals. */
+  readonly loadsKeepLeases: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -241,6 +243,7 @@ const VERSION_0 = {
   movesAddOnlyPause: false,
   recordsRollbacks: false,
   keepsPreferences: false,
+  loadsKeepLeases: false,
 } as const
 
 const VERSION_1 = {
@@ -324,6 +327,7 @@ const VERSION_7 = {
   movesAddOnlyPause: true,
   recordsRollbacks: true,
   keepsPreferences: true,
+  loadsKeepLeases: true,
 } as const
 
 /**

@@ -229,7 +229,14 @@ test('a revert keeps the current lease, or returns to a former one that still ex
     await confirm()
     return (await stored('leased')).lease
   }
-  await put('leased', 'one', 7n)
+  await put('leased', 'former holder', 7n)
+  await put('leased', 'one', 8n)
+  // Neither the former holder's value nor a deletion may end this holder's lock.
+  const forms = formsIn(await pageOf('leased'))
+  assert.equal(forms.length, 2)
+  for (const form of forms)
+    assert.match(await (await post({ ...form, sure: 'yes' })).text(), /may be a lock that is held/)
+  assert.equal(String((await stored('leased')).value), 'one')
   await put('leased', 'two', 8n)
   assert.equal(await revert(/keeps its current lease/), 8n)
   await remove('leased')

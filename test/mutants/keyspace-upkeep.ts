@@ -18,8 +18,8 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'writer-passes-large-delete',
     file: `${KEYSPACES}/batch.ts`,
-    find: "header.deletion !== null && call.type !== 'renew'",
-    replace: 'false',
+    find: 'wipeFrom !== null || deletion !== null',
+    replace: 'wipeFrom !== null',
     by: { file: CORE, test: 'a large delete takes one revision' },
   },
   {

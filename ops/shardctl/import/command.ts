@@ -23,6 +23,7 @@ import {
 } from '../session.ts'
 import { excerpt, type Pair, readTtlMs } from './fields.ts'
 import { type FileOptions, FORMATS, pairsIn } from './files.ts'
+import { withoutShorterTtls } from './ttls.ts'
 
 type ImportFlags = Omit<FileOptions, 'onNote'> & {
   readonly prefix?: string
@@ -57,7 +58,7 @@ export function addImportCommand(program: Command, run: Run): void {
 
 /** Imports the file. Stops at the first invalid entry, and reports how many keys were imported. */
 async function importKeys(session: Session, file: string, flags: ImportFlags): Promise<number> {
-  const batches = new Batches(session.clerk)
+  const batches = new Batches(withoutShorterTtls(session.clerk))
   let last = ''
   function* putsOf(pairs: Iterable<Pair>): Generator<Put> {
     for (const pair of pairs) {

@@ -1,14 +1,22 @@
 // `shardctl restore --keyspace`: previews what would change in one keyspace of a live cluster, asks
-// for confirmation, and replaces its keys and leases.
+// for confirmation, and replaces its keys.
 
 import { hasCode } from '../../../server/client/problem.ts'
 import { revisionAt } from '../../../server/shardkv/keyspaces/header.ts'
+import { probe } from '../../../server/shardkv/restore/batch.ts'
 import { nextEpoch } from '../../../server/shardmaster/config/epoch.ts'
 import { keyText } from '../../../server/telemetry/keys/key-text.ts'
 import { isoOf } from '../../backup/snapshot.ts'
 import { type Difference, differences, type Pages } from '../../keyspaces/differences.ts'
+import {
+  checkLeases,
+  keepsOwnLeases,
+  type RestorePlan,
+  restoreInto,
+} from '../../keyspaces/keyspace-restore.ts'
 import { type Loader, notEmpty, overQuota } from '../../keyspaces/loader.ts'
 import { SavedKeyspace } from '../../keyspaces/saved-keyspace.ts'
+import type { Target } from '../../restore/target.ts'
 import { bytesText, plural } from '../../views/format.ts'
 import { backupJson, backupText, meter } from '../backup/source.ts'
 import { catalogOf } from '../keyspaces/catalog.ts'
@@ -21,6 +29,9 @@ export type KeyspaceFlags = Pick<PartFlags, 'yes' | 'dryRun'> & {
   readonly keyspace?: string
   readonly as?: string
 }
+
+/** What the backup's cluster is to this one. A predecessor's backup was restored into it whole. */
+export type Kinship = 'same' | 'predecessor' | 'none'
 
 /** `live` is null if the keyspace `name` has to be created. */
 export type Destination = {
@@ -51,11 +62,10 @@ export async function destinationOf(
   return { source, name, live }
 }
 
-/** `isOwn`: the backup is of this cluster. */
 export async function restoreKeyspace(
   job: RestoreJob,
   destination: Destination,
-  flags: KeyspaceFlags & { readonly isOwn: boolean },
+  flags: KeyspaceFlags & { readonly kinship: Kinship },
 ): Promise<number> {
   const { session, snapshot, progress } = job
   const { source, name, live } = destination
@@ -64,7 +74,9 @@ export async function restoreKeyspace(
     await saved.open(snapshot, source, () => meter(progress, 'reading', snapshot.bytes))
     const quota = (await live?.status())?.quota ?? Number.POSITIVE_INFINITY
     if (saved.bytes >= quota) throw overQuota(name, quota, `${bytesText(saved.bytes)} do not fit`)
-    const preview = await previewOf(job, saved, live?.keys() ?? nothing())
+    const plan = await planOf(job, destination, saved, flags.kinship)
+    if (live !== null) await checkLeases(live, plan)
+    const preview = await previewOf(job, saved, live, plan)
     const result = { keyspace: name, backup: backupJson(snapshot), preview }
     if (!session.isJson) show(session, null, previewText(job, destination, preview))
     if (flags.dryRun || !(flags.yes || (await isConfirmed(session)))) {
@@ -75,9 +87,11 @@ export async function restoreKeyspace(
     const loader = await prepared(job, destination, saved)
     const again = `the restore again (--at ${isoOf(snapshot.cut.at)})`
     return await runLoad(job, { loader, again, unfinished: 'not-restored' }, async () => {
-      const isInPlace = name === source
-      const options = { replaces: isInPlace, hasSeenAll: isInPlace && flags.isOwn }
-      const { keys, leases, revision } = await load(job, loader, saved, options)
+      const { keys, leases, revision } = await restoreInto(loader, saved, plan, {
+        onClearing: ({ bytes }) => progress.show(`clearing: ${bytesText(bytes)} left`),
+        onProgress: ({ keys }) =>
+          progress.show(`restoring: ${keys} of ${plural(saved.keys, 'key')}`),
+      })
       const what = `${plural(keys, 'key')} and ${plural(leases, 'lease')}`
       const text = `restored ${what}; ${name} serves at revision ${revision}`
       progress.clear()
@@ -102,36 +116,49 @@ async function prepared(
   return loaderOf(session, keyspace, { throttle })
 }
 
-/**
- * Unless the keyspace `hasSeenAll` revisions that followed the backup, clients may know higher ones
- * than either has. It then goes on from the clock, as after a restore of the whole cluster.
- */
-async function load(
-  { progress, target, snapshot }: RestoreJob,
-  loader: Loader,
-  saved: SavedKeyspace,
-  { replaces, hasSeenAll }: { readonly replaces: boolean; readonly hasSeenAll: boolean },
-): ReturnType<Loader['end']> {
-  await loader.begin({ purpose: 'restoring', replaces, asOf: snapshot.cut.at }, ({ bytes }) =>
-    progress.show(`clearing: ${bytesText(bytes)} left`),
-  )
-  await loader.match(saved.pages(), ({ keys }) =>
-    progress.show(`restoring: ${keys} of ${plural(saved.keys, 'key')}`),
-  )
-  await loader.matchLeases(saved.leases)
-  const floor = hasSeenAll ? 0 : revisionAt(nextEpoch(0, target.now()))
-  return loader.end({ revision: Math.max(floor, saved.header?.revision ?? 0), keys: saved.keys })
+async function planOf(
+  { target, snapshot }: RestoreJob,
+  { source, name, live }: Destination,
+  { header }: SavedKeyspace,
+  kinship: Kinship,
+): Promise<RestorePlan> {
+  const replaces = name === source
+  // Unless the keyspace has seen all revisions that followed the backup, clients may know higher
+  // ones than either has. It then goes on from the clock, as after a restore of the whole cluster.
+  const floor = replaces && kinship === 'same' ? 0 : revisionAt(nextEpoch(0, target.now()))
+  return {
+    replaces,
+    asOf: snapshot.cut.at,
+    revision: Math.max(floor, header?.revision ?? 0),
+    knowsLeases: replaces && live !== null && kinship !== 'none',
+    canKeepLeases: live !== null && (await groupKeepsLeases(target, live.id)),
+  }
 }
 
-async function previewOf({ progress }: RestoreJob, saved: SavedKeyspace, live: Pages) {
+async function groupKeepsLeases(target: Target, id: number): Promise<boolean> {
+  const { shards } = await target.query()
+  const status = await target.send(shards[id % shards.length] ?? 0, () => probe(0))
+  return status.keepsLeases === true
+}
+
+async function previewOf(
+  { progress }: RestoreJob,
+  saved: SavedKeyspace,
+  live: Loader | null,
+  plan: RestorePlan,
+): Promise<Preview<Difference['type']>> {
   const preview: Preview<Difference['type']> = {
     missing: previewRow('create'),
     changed: previewRow('overwrite'),
     extra: previewRow('delete'),
     unchanged: previewRow('keep'),
+    leased: previewRow('keep'),
+    released: previewRow('skip'),
   }
+  const keepsLeases = live !== null && (await keepsOwnLeases(live, plan))
+  const present = live?.keys() ?? nothing()
   let count = 0
-  for await (const { type, entry } of differences(saved.pages(), live)) {
+  for await (const { type, entry } of differences(saved.pages(), present, { keepsLeases })) {
     progress.show(`comparing: ${plural(++count, 'key')}`)
     countKey(preview[type], keyText(entry.key))
   }
@@ -142,11 +169,15 @@ async function previewOf({ progress }: RestoreJob, saved: SavedKeyspace, live: P
 function previewText(
   { snapshot }: RestoreJob,
   { name, live }: Destination,
-  preview: Preview<string>,
+  preview: Preview<Difference['type']>,
 ) {
   const effect =
     live === null ? 'will be created' : 'refuses clients during the restore, and loses its history'
-  return `${backupText(snapshot)}\n${previewTable(preview)}\nthe keyspace ${name} ${effect}`
+  const leases =
+    preview.leased.keys + preview.released.keys === 0
+      ? ''
+      : "\nkeys with a lease may be locks, and stay as they are; --as restores the backup's beside them"
+  return `${backupText(snapshot)}\n${previewTable(preview)}${leases}\nthe keyspace ${name} ${effect}`
 }
 
 async function* nothing(): Pages {}

@@ -206,6 +206,7 @@ async function previewOf(
     changed: previewRow(policy.onlyMissing ? 'keep' : 'overwrite'),
     extra: previewRow(policy.deleteExtra ? 'delete' : 'keep'),
     unchanged: previewRow('keep'),
+    leased: previewRow('keep'),
     expired: previewRow('skip'),
   }
   for await (const { type, key } of differences) countKey(preview[type], key)
@@ -214,11 +215,15 @@ async function previewOf(
 
 function previewText(
   snapshot: Snapshot,
-  preview: Preview<string>,
+  preview: Preview<Difference['type']>,
   lost: ReadonlySet<number>,
 ): string {
   const reopened = lost.size === 0 ? '' : `\nlost shards to load and reopen: ${ranges([...lost])}`
-  return `${backupText(snapshot)}\n${previewTable(preview)}${reopened}`
+  const leased =
+    preview.leased.keys === 0
+      ? ''
+      : '\nkeys with a TTL may be locks, and stay as they are; to restore one, delete it first'
+  return `${backupText(snapshot)}\n${previewTable(preview)}${leased}${reopened}`
 }
 
 function appliedText({ written, deleted, skipped }: Applied): string {

@@ -37,7 +37,7 @@ import {
 import { Progress } from '../progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from '../session.ts'
 import { jobsText, restoreJobs } from './jobs.ts'
-import { destinationOf, type KeyspaceFlags, restoreKeyspace } from './keyspace.ts'
+import { destinationOf, type KeyspaceFlags, type Kinship, restoreKeyspace } from './keyspace.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './part.ts'
 import { refuseTokensBeforeRotation } from './rotation.ts'
 import { importTokens, tokenPlanOf, tokensJson, tokensText } from './tokens.ts'
@@ -120,8 +120,8 @@ async function restoreFrom(
     if (!session.isJson) noteGap(at, snapshot)
     const job = { session, target, snapshot, progress, throttle: rate.take.bind(rate) }
     if (destination !== null) {
-      const isOwn = await checkOrigin(job)
-      return await restoreKeyspace(job, destination, { ...flags, isOwn })
+      const kinship = await checkOrigin(job)
+      return await restoreKeyspace(job, destination, { ...flags, kinship })
     }
     if (selection !== null) {
       await checkOrigin(job)
@@ -150,14 +150,15 @@ function refuseOtherCluster({ origin }: Snapshot, fromCluster: string | undefine
   throw new UsageError(`the backup is of cluster ${clusterText(origin)}, not of ${fromCluster}`)
 }
 
-/** Warns of a backup of an unrelated cluster. Returns whether it is known to be of this one. */
-async function checkOrigin({ session, target, snapshot }: RestoreJob): Promise<boolean> {
+/** Warns of a backup of an unrelated cluster. */
+async function checkOrigin({ session, target, snapshot }: RestoreJob): Promise<Kinship> {
   const { identity, restore } = await target.query()
   const source = snapshot.origin.identity?.id
-  if (source === undefined) return false
-  if (source !== identity?.id && source !== restore?.source)
-    sayWarning(session, `the backup is of another cluster, ${clusterText(snapshot.origin)}`)
-  return source === identity?.id
+  if (source === undefined) return 'none'
+  if (source === identity?.id) return 'same'
+  if (source === restore?.source) return 'predecessor'
+  sayWarning(session, `the backup is of another cluster, ${clusterText(snapshot.origin)}`)
+  return 'none'
 }
 
 /**

@@ -17,7 +17,7 @@ import {
 } from './header.ts'
 import { changesFrom, folderOf, pastOf, scanAt } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
-import { runLoad } from './load.ts'
+import { runLoad, servesRenewals } from './load.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
 import { EVERYTHING } from './rows.ts'
 import { runTxn } from './txn.ts'
@@ -51,7 +51,7 @@ export function runBatch(
 export function runRead(view: View, call: Call, servedSince: number, total: Budget): Result {
   const { header } = view
   if (!header.exists) return failed(header, 'missing')
-  const refusal = loadRefusal(header, call)
+  const refusal = loadRefusal(view, call)
   if (refusal !== null) return refusal
   if (call.type === 'txn') return runTxn(view, null, call, total)
   const budget = sliceBudget(view.rules)
@@ -91,10 +91,9 @@ export function runWrite(editor: Editor, call: Call, total: Budget): Result {
   const { header } = editor
   const creates = call.type === 'configure' && call.creates
   if (!header.exists && !creates) return failed(header, 'missing')
-  const refusal = loadRefusal(header, call)
+  const refusal = loadRefusal(editor, call)
   if (refusal !== null) return refusal
-  const mustWait = header.wipeFrom !== null || (header.deletion !== null && call.type !== 'renew')
-  if (mustWait) return AGAIN
+  if (mustWait(header, call)) return AGAIN
   if (header.bytes >= header.quota && addsData(call)) return failed(header, 'noSpace')
   const { revision } = header
   const result = write(editor, call, total)
@@ -147,9 +146,16 @@ function write(editor: Editor, call: Call, total: Budget): Result {
   }
 }
 
-function loadRefusal(header: Header, call: Call): Result | null {
-  const { load } = header
-  return load === null || DURING_LOAD.has(call.type) ? null : failed(header, load.purpose)
+function loadRefusal(view: View, call: Call): Result | null {
+  const { load } = view.header
+  if (load === null || DURING_LOAD.has(call.type)) return null
+  return call.type === 'renew' && servesRenewals(view) ? null : failed(view.header, load.purpose)
+}
+
+/** Renewals pass a large delete, and the wipe of a load, which keeps their leases. */
+function mustWait({ wipeFrom, deletion, load }: Header, call: Call): boolean {
+  if (call.type === 'renew') return wipeFrom !== null && load === null
+  return wipeFrom !== null || deletion !== null
 }
 
 /** Keeps the revision, so that a keyspace of the same name never repeats one. */

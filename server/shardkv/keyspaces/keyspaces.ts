@@ -25,8 +25,9 @@ import { expireLeases } from './leases.ts'
 import { Polls } from './polls.ts'
 import { type Result, verdictOf } from './results.ts'
 import { Rows, RowWriter } from './rows.ts'
-import { sweep, wipe } from './sweep.ts'
+import { sweep } from './sweep.ts'
 import { Upkeep } from './upkeep.ts'
+import { wipe } from './wipe.ts'
 
 type Context = MachineContext<ShardkvReply>
 type CommandOf<Type> = Extract<KeyspaceCommand, { type: Type }>

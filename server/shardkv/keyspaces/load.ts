@@ -1,17 +1,20 @@
 // Fills a keyspace with keys that keep their revisions, for an import or a restore. From `beginLoad`
 // to `endLoad` clients are refused, no lease expires, and each key has one change and no history.
 //
+// The leases that the keyspace has at `beginLoad` stay, with their keys, since their holders trust
+// them. Those can be renewed throughout. Leases that the loader adds are UNSTARTED until the end.
+//
 // The header names the one loader that may write. A later `beginLoad` takes over from it, so a load
 // that was interrupted needs no timeout. A recovery may lose what a loader wrote, and so ends its turn.
 
 import { assert, isStrict } from '../../base/assert.ts'
 import { type Budget, WRITE_COST } from './budget.ts'
 import type { LoadCall, LoadedKey, LoadedLease } from './calls.ts'
-import { type Editor, leaseOf } from './editor.ts'
+import { type Editor, leaseOf, type View } from './editor.ts'
 import { encode } from './form.ts'
 import { failed, type Header, type Load, skipTo } from './header.ts'
 import { indexOf, NO_VALUE } from './history.ts'
-import { UNSTARTED } from './leases.ts'
+import { firstTimerAt, UNSTARTED } from './leases.ts'
 import type { Result } from './results.ts'
 import { attached, CHANGE, EVERYTHING, INDEX, indexForm, positionKey } from './rows.ts'
 
@@ -27,7 +30,7 @@ export function runLoad(editor: Editor, call: LoadCall, total: Budget): Result {
   const { load } = header
   if (call.type === 'beginLoad') {
     if (!mayBegin(header, call)) return failed(header, 'notEmpty')
-    begin(header, call)
+    begin(editor, call)
   } else if (load?.loader !== call.loader) return failed(header, 'superseded')
   else if (call.type === 'endLoad') end(editor, load, call.revision)
   else if (load.sub + call.keys.length > SUBS) return failed(header, 'tooMuchWork')
@@ -40,16 +43,23 @@ export function runLoad(editor: Editor, call: LoadCall, total: Budget): Result {
   return { type: 'done', revision: header.revision, isDeleting: false, outcome: null }
 }
 
+/** Whether the load has kept leases. A renewal must not find a lease missing that is yet to come. */
+export function servesRenewals(view: View): boolean {
+  return view.rules.loadsKeepLeases && view.header.leases > 0 && firstTimerAt(view) > UNSTARTED
+}
+
 function mayBegin({ load, keys, leases }: Header, call: CallOf<'beginLoad'>): boolean {
   return call.replaces || (load === null ? keys + leases === 0 : load.purpose === call.purpose)
 }
 
 /** The revision stays until the end, so that watchers wait and are then ended once. */
-function begin(header: Header, { loader, purpose, asOf }: CallOf<'beginLoad'>): void {
+function begin({ header, rules }: Editor, { loader, purpose, asOf }: CallOf<'beginLoad'>): void {
   if (header.load === null) {
     const { revision } = header
     const history = { compacted: revision, sweptTo: revision, sweepAt: null, marks: [] }
-    Object.assign(header, history, { keys: 0, leases: 0, wipeFrom: '' })
+    // The wipe counts the keys that it keeps.
+    const leases = rules.loadsKeepLeases ? header.leases : 0
+    Object.assign(header, history, { keys: 0, leases, wipeFrom: '' })
   }
   header.load = { sub: 0, highest: 0, ...header.load, loader, purpose, asOf }
 }

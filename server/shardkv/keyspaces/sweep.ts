@@ -1,24 +1,15 @@
-// Deletes compacted history, and the rows of a dropped keyspace, a slice at a time.
+// Deletes compacted history, a slice at a time.
 
 import { assert } from '../../base/assert.ts'
-import type { ByteString } from '../../base/bytes.ts'
 import { type Budget, sliceBudget } from './budget.ts'
 import type { Position } from './calls.ts'
 import type { Editor } from './editor.ts'
 import { decode } from './form.ts'
 import { indexOf } from './history.ts'
-import {
-  CHANGE,
-  type ChangeRow,
-  changeForm,
-  INDEX,
-  indexForm,
-  positionIn,
-  positionKey,
-} from './rows.ts'
+import { CHANGE, type ChangeRow, changeForm, INDEX, positionIn, positionKey } from './rows.ts'
 
 /** The cost of examining a change, and of deleting what it has replaced. */
-const SWEEP_COST = 3
+export const SWEEP_COST = 3
 
 /**
  * Goes on with the sweep, or begins one up to revision `target`. Each change deletes the one that it
@@ -61,22 +52,4 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
       rows.delete(INDEX + key)
   }
   budget.charge(freed.spent)
-}
-
-/** Deletes the next rows of a dropped or replaced keyspace. Its header stays. */
-export function wipe({ rows, header }: Editor, from: ByteString, budget: Budget): void {
-  const found: (readonly [row: ByteString, isLiveKey: boolean])[] = []
-  header.wipeFrom = null
-  for (const [row, stored] of rows.range('', { from, to: '' })) {
-    if (budget.isSpent) {
-      header.wipeFrom = row
-      break
-    }
-    budget.chargePassed(SWEEP_COST, stored.length)
-    found.push([row, row.startsWith(INDEX) && decode(indexForm, stored).version > 0])
-  }
-  for (const [row, isLiveKey] of found) {
-    if (isLiveKey) rows.removeKey(row.slice(INDEX.length), header.load?.purpose ?? null)
-    else rows.delete(row)
-  }
 }

@@ -84,6 +84,8 @@ export const restoreStatus = object({
   lost: list({ ...lostShard, json: anyObject.json }, SHARDS_MAX),
   /** The group loads the rows of keyspaces. Missing below cluster version 6. */
   takesKeyspaces: optional(flag),
+  /** In response to a probe: the load of a keyspace keeps its leases. Missing below version 7. */
+  keepsLeases: optional(flag),
   /** In response to a probe: a keyspace is the first thing found in the group (remains.ts). */
   hasKeyspaces: optional(flag),
 })

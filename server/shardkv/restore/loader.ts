@@ -115,7 +115,8 @@ export class RestoreLoader {
     if (upTo > 0) return { takesKeyspaces: true }
     const remains = this.remains(place)
     const isEmpty = typeof remains !== 'string'
-    return { takesKeyspaces: true, hasKeyspaces: remains === 'keyspaces', isEmpty }
+    const leases = place.applied.rules.loadsKeepLeases && { keepsLeases: true }
+    return { takesKeyspaces: true, hasKeyspaces: remains === 'keyspaces', isEmpty, ...leases }
   }
 
   /** Empties the group for the first batch of a cluster's restore. False if it has clients' data. */

@@ -53,17 +53,21 @@ async function keysOf(id: number) {
   return keys
 }
 
-test('in place it brings keys and leases back, ends watches, and leaves the rest alone', async () => {
+test('in place it brings keys back but not leases, ends watches, and leaves the rest alone', async () => {
   const { etcd, clerk, masters } = rig
   const other = await idOf('other')
   await etcd.call('LeaseGrant', { ID: 5n, TTL: 600 })
   for (const key of ['same', 'changed', 'changed', 'early']) await etcd.put(key, 'old')
-  await etcd.put('\xff\0lost', Buffer.alloc(1_500_000), { lease: 5n })
+  await etcd.put('\xff\0lost', Buffer.alloc(1_500_000))
   await etcd.call('DeleteRange', { key: 'early' })
   const saved = await keysOf(1)
+  for (const key of ['ended', 'leader']) await etcd.put(key, 'old', { lease: 5n })
   await shardctlSays(['backup', FILE], env)
   await etcd.call('LeaseRevoke', { ID: 5n })
   await etcd.call('LeaseGrant', { ID: 6n, TTL: 600 })
+  await etcd.call('DeleteRange', { key: '\xff\0lost' })
+  await etcd.put('leader', 'new', { lease: 6n })
+  const leader = (await keysOf(1)).find(({ key }) => key === 'leader')
   await etcd.put('changed', 'new')
   const { revision } = (await etcd.put('extra', 'new')).header
   await rig.keyspace(other).call(txnOf(put('neighbour')))
@@ -73,17 +77,17 @@ test('in place it brings keys and leases back, ends watches, and leaves the rest
   const config = await masters.query()
 
   const rows =
-    /missing +1 +create +\S*\\xff.*changed +1 +overwrite +changed\nextra +1 +delete +extra\nunchanged +1 /s
+    /missing +1 +create +\S*\\xff.*changed +1 +overwrite +changed\nextra +1 +delete +extra\nunchanged +1 .*leased +1 +keep +leader\nreleased +1 +skip +ended\n/s
   assert.match(await restore(FILE, '--keyspace default --dry-run'), rows)
   assert.match(await restore(FILE, '--keyspace default'), /not confirmed.*exit 2/s)
   assert.equal((await etcd.call('Status')).header.revision, revision)
   assert.match(
     await restore(FILE, '--keyspace default --yes'),
-    /restored 3 keys and 1 lease;.*exit 0/s,
+    /restored 4 keys and 1 lease;.*exit 0/s,
   )
 
-  assert.deepEqual(await keysOf(1), saved)
-  assert.deepEqual((await etcd.call('LeaseLeases')).leases, [{ ID: 5n }])
+  assert.deepEqual(await keysOf(1), saved.toSpliced(1, 0, leader))
+  assert.deepEqual((await etcd.call('LeaseLeases')).leases, [{ ID: 6n }])
   await until('the end of the watch', () => watch.responses.length > 1)
   const [, { canceled, compact_revision: resumed }] = watch.responses
   assert.deepEqual([canceled, resumed, watch.events()], [true, revision + 2, []])
@@ -102,10 +106,16 @@ test('a moment of a chain in a bucket goes under a new name, or into a deleted k
   const cuts = async () => (await chainsIn(chain).catch(() => []))[0]?.files ?? []
   try {
     await until('the first cut', async () => (await cuts()).length > 0)
-    await rig.keyspace(id).call(txnOf(put('a', 'one'), put('b', 'one')))
-    await until('a second cut', async () => (await cuts()).length > 1)
+    await rig.keyspace(id).call({ type: 'grant', lease: 5n, seconds: 600 })
+    await rig.keyspace(id).call(txnOf(put('a', 'one'), put('b', 'one', 5n)))
+    // The next cut may have begun before that write, and the one after it needs a change.
+    for (const value of ['one', 'two']) {
+      const { length } = await cuts()
+      await rig.clerk.put('native', value)
+      await until('a further cut', async () => (await cuts()).length > length)
+    }
     const saved = await keysOf(id)
-    const at = `--at ${new Date((await cuts())[1].at).toISOString()} --yes --keyspace shop`
+    const at = `--at ${new Date((await cuts()).at(-1).at).toISOString()} --yes --keyspace shop`
     await shardctlSays(['keyspace', 'delete', 'shop', '--yes'], env)
     await follow.kill('SIGTERM')
     assert.match(await restore(chain, '--keyspace shop'), /after the deletion of.*exit 4/s)
@@ -121,6 +131,82 @@ test('a moment of a chain in a bucket goes under a new name, or into a deleted k
     await follow.kill('SIGTERM')
     await bucket.stop()
   }
+})
+
+test('no way of loading data gives a lock a second holder', async () => {
+  const { etcd, clerk, masters } = rig
+  const TTL = 600
+  const rescued = join(folder, 'rescued.jsonl')
+  const table = join(folder, 'table.csv')
+  for (const ID of [5n, 6n]) await etcd.call('LeaseGrant', { ID, TTL })
+  await etcd.put('job/5', '', { lease: 5n })
+  await clerk.put('jobs/data', 'old')
+  const former = await clerk.lock('jobs/passed', { ttlMs: 100_000 })
+  await shardctlSays(['backup', FILE], env)
+  writeFileSync(rescued, (await runShardctl(['export'], env)).out)
+  writeFileSync(table, 'key,value,ttl\njobs/passed,a,1\njobs/new,b,\n')
+  await former.release()
+  await etcd.call('DeleteRange', { key: 'job/5' })
+  await etcd.put('job/6', '', { lease: 6n })
+  const queue = async () => (await etcd.call('Range', { key: 'job/', range_end: 'job0' })).kvs
+  const held = await queue()
+  const shards = `0-${(await masters.query()).shards.length - 1}`
+  // The exit code, and whether the native locks are still their holders'. An import overwrites them.
+  const ways = [
+    [`restore ${FILE}`, 4, true],
+    [`restore ${FILE} --yes --prefix jobs/`, 0, true],
+    [`restore ${FILE} --yes --prefix jobs/ --only-missing`, 0, true],
+    [`restore ${FILE} --yes --prefix jobs/ --delete-extra`, 0, true],
+    [`restore ${FILE} --yes --shard ${shards} --delete-extra`, 0, true],
+    [`restore ${FILE} --yes --keyspace default`, 0, true],
+    [`restore ${FILE} --yes --keyspace default --as copy`, 0, true],
+    [`restore ${FILE} --yes --keyspace other --as default`, 4, true],
+    ['restore --abandon', 4, true],
+    [`reopen ${shards} --yes`, 0, true],
+    [`keyspace import default --from ${rig.url} --idle-for 0`, 4, true],
+    [`import ${rescued}`, 0, false],
+    [`import ${table}`, 0, false],
+  ]
+  for (const [line, code, staysHeld] of ways) {
+    const names = ['jobs/passed', 'jobs/new']
+    const startedAt = performance.now()
+    const locks = await Promise.all(names.map(name => clerk.lock(name, { ttlMs: 1000 * TTL })))
+    const ran = await runShardctl(line.split(' '), env)
+    assert.equal(ran.code, code, `${line}: ${ran.err}`)
+    for (const [at, name] of names.entries()) {
+      const { version, ttlMs = Number.POSITIVE_INFINITY } = await clerk.get(name)
+      assert.ok(ttlMs >= 1000 * TTL - 2 - (performance.now() - startedAt), `${line} frees ${name}`)
+      if (staysHeld) assert.equal(version, locks[at].version, line)
+      await locks[at].release()
+      await clerk.delete(name)
+    }
+    assert.deepEqual(await queue(), held, line)
+    assert.equal((await etcd.call('LeaseTimeToLive', { ID: 6n })).grantedTTL, TTL, line)
+  }
+  // A new flag of `restore` needs a row, unless it only selects the backup or the pace.
+  const neutral = '--at --from-cluster --no-tokens --identity --dry-run --rate --help'
+  const known = [neutral, ...ways.map(([line]) => line)].join(' ').split(' ')
+  const flags = (await shardctlSays(['restore', '--help'], env)).match(/(?<=^ {2})--[a-z-]+/gm)
+  assert.deepEqual(
+    flags.filter(flag => !known.includes(flag)),
+    [],
+  )
+})
+
+test('an import sets the values of keys with a TTL, and shortens none', async () => {
+  const { clerk } = rig
+  const file = join(folder, 'ttls.csv')
+  await clerk.put('longer', 'old', { ttlMs: 9_000_000 })
+  await clerk.put('shorter', 'old', { ttlMs: 100_000 })
+  await clerk.put('without', 'old')
+  const keys = ['absent', 'longer', 'shorter', 'without']
+  writeFileSync(file, `key,value,ttl\n${keys.map(key => `${key},new,1h\n`).join('')}`)
+  assert.deepEqual(await json('import', file), { imported: 4 })
+  const entries = await Promise.all(keys.map(key => clerk.get(key)))
+  assert.deepEqual(
+    entries.map(({ value, ttlMs }) => `${value} ${Math.ceil(ttlMs / 1_800_000) / 2} h`),
+    ['new 1 h', 'new 2.5 h', 'new 1 h', 'new 1 h'],
+  )
 })
 
 test('a wrong or damaged backup, or too small a quota, changes nothing', async () => {
@@ -153,18 +239,24 @@ test('an interrupted restore keeps clients out, and the next one finishes it', a
   const halfway = join(folder, 'halfway.backup')
   await fill(rig.etcd, 0, 1_000, 200)
   const saved = await keysOf(1)
+  for (const ID of [5n, 6n]) await rig.etcd.call('LeaseGrant', { ID, TTL: 600 })
+  await rig.etcd.put('lock/5', '', { lease: 5n })
   await shardctlSays(['backup', FILE], env)
+  await rig.etcd.call('LeaseRevoke', { ID: 5n })
+  await rig.etcd.put('lock/6', '', { lease: 6n })
+  saved.push((await keysOf(1)).at(-1))
   const args = ['restore', FILE, '--keyspace', 'default', '--yes', '--rate', '100kB']
   const first = new RunningShardctl(args, env)
   await until('some keys are loaded', async () => {
     const { loading, keys } = await rig.keyspace(1).call({ type: 'status' })
-    return loading !== null && keys > 0
+    return loading !== null && keys > 1
   })
   assert.equal(await first.kill('SIGINT'), 130)
   assert.match(first.err, /interrupted; default refuses clients until you run the restore again/)
   const closed = { code: 14, details: /closed until shardctl restore ends/ }
   await assert.rejects(rig.etcd.call('Range', ALL), closed)
   await assert.rejects(rig.etcd.put('a', ''), closed)
+  assert.equal((await rig.etcd.stream('LeaseKeepAlive').ask({ ID: 6n })).TTL, 600)
   const health = async () => String((await runShardctl(['health'], env)).out)
   assert.match(await health(), /The keyspace default refuses clients.*run it again/s)
   await shardctlSays(['backup', halfway], env)

@@ -22,14 +22,15 @@ export const keyOf = (index: number) => `k${String(index).padStart(6, '0')}`
 
 /** The keyspace `default`, which lies in shard 1. Group 1 has all shards at first. */
 export class DirectedKeyspace {
-  readonly shards = new DirectedShards(2, {}, () => RULES.length - 1)
+  readonly shards: DirectedShards
   /** The group that gets the calls. */
   gid = 1
   /** The keyspace that gets them. */
   id = 1
   private number = 0
 
-  constructor() {
+  constructor(version = RULES.length - 1) {
+    this.shards = new DirectedShards(2, {}, () => version)
     this.shards.configure(1, 1, 1, 1)
     this.shards.pass(100)
   }

@@ -110,6 +110,63 @@ test('no lease expires during a load, and each has its whole TTL afterwards', ()
   assert.is(space.get('a'), null)
 })
 
+/** Lease 1 has a lock and a key that was written twice, and lease 2 has released its lock. */
+function withLeases(space = new DirectedKeyspace()) {
+  for (const lease of [1n, 2n]) space.call({ type: 'grant', lease, seconds: 10 })
+  space.write(put('lock', 'held', 1n), put('plain'), put('twice', 'old', 2n), put('freed', 'v', 2n))
+  space.write(put('twice', 'new', 1n), remove(spanOfKey('freed')))
+  return space
+}
+
+test('a load keeps the leases and their keys, and nothing else', () => {
+  const space = withLeases()
+  space.fill(2_000)
+  const leased = space.page({ from: 'lock', to: '' }).entries.filter(({ lease }) => lease)
+  begin(space)
+  space.shards.pass(1_000)
+  assert.equal([space.status.keys, space.status.leases, space.rowKinds], [2, 2, 'aahiillrrtt'])
+  // These have the revisions of the kept keys.
+  space.call(load([key('a', 2), key('b', 3)]))
+  space.call(end())
+  assert.equal(space.page({ from: '', to: '' }).entries, [key('a', 2), key('b', 3), ...leased])
+  space.call({ type: 'revoke', lease: 1n })
+  assert.equal([space.get('lock'), space.get('twice'), space.status.keys], [null, null, 2])
+})
+
+test('a kept lease is renewed throughout the load, and ends only after it', () => {
+  const space = withLeases()
+  space.fill(2_000)
+  const renew = lease => space.call({ type: 'renew', lease }).seconds
+  space.call({ type: 'beginLoad', loader: 1, purpose: 'restoring', replaces: true, asOf: 1 })
+  assert.equal([renew(1n), renew(3n), space.status.isSweeping], [10, 0, true])
+  space.shards.pass(30_000)
+  assert.equal([renew(1n), space.status.leases], [10, 2])
+  space.call(end())
+  space.shards.pass(9_000)
+  assert.equal([space.get('lock'), space.status.leases], ['held', 1])
+  space.shards.pass(2_000)
+  assert.is(space.get('lock'), null)
+})
+
+test('a loaded lease is not renewed during its load, but counts as kept in the next', () => {
+  const space = new DirectedKeyspace()
+  begin(space)
+  space.call(load([], [{ lease: 1n, seconds: 10 }]))
+  assert.is(space.call({ type: 'renew', lease: 2n }).failure, 'restoring')
+  space.batch([
+    end(),
+    { type: 'beginLoad', loader: 2, purpose: 'restoring', replaces: true, asOf: 1 },
+  ])
+  space.shards.pass(200)
+  assert.is(space.call({ type: 'renew', lease: 1n }).seconds, 10)
+})
+
+test('at cluster version 6 a load wipes the leases too', () => {
+  const space = withLeases(new DirectedKeyspace(6))
+  begin(space)
+  assert.equal([space.status.leases, space.rowKinds], [0, 'h'])
+})
+
 test('a second loader takes over the keys of the first, which can neither write nor end', () => {
   const space = new DirectedKeyspace()
   begin(space)
