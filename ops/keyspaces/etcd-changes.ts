@@ -32,7 +32,7 @@ export class EtcdChanges {
   private failure: Setback | null = null
 
   /** Watches what follows `revision`. */
-  constructor(etcd: EtcdConnection, revision: number) {
+  constructor(etcd: Pick<EtcdConnection, 'watch'>, revision: number) {
     this.revision = revision
     this.stream = etcd.watch()
     this.stream.on('data', (response: WatchResponse) => this.onResponse(response))

@@ -64,6 +64,10 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
     .option('--user <name>', "etcd's user, or NAME:PASSWORD (or ETCDCTL_USER)")
     .option('--password <text>', 'its password (or ETCDCTL_PASSWORD)')
     .option('--idle-for <duration>', 'how long etcd must get no write or renewal', '15s')
+    .option(
+      '--lease-wait <duration>',
+      'a lease with keys must get no renewal for half its TTL, at most this long (default: 5min, or 0 with --idle-for 0)',
+    )
     .action(
       run(async (session, name: string, flags: ImportFlags) =>
         (await import('./import.ts')).importEtcd(session, name, flags),

@@ -16,12 +16,14 @@ import { microsOf, type Session, say, sayFailure, show, UsageError } from '../se
 import { catalogOf } from './catalog.ts'
 import { exitCodeOf, loaderOf, runLoad } from './loading.ts'
 
+const LEASE_WAIT = '5min'
 const VARIABLES = ['cacert', 'cert', 'key', 'user', 'password'] as const
 
 export type ImportFlags = { readonly [Name in (typeof VARIABLES)[number]]?: string } & {
   readonly from: string
   readonly insecureSkipTlsVerify?: boolean
   readonly idleFor: string
+  readonly leaseWait?: string
 }
 
 export async function importEtcd(
@@ -30,6 +32,8 @@ export async function importEtcd(
   flags: ImportFlags,
 ): Promise<number> {
   const idleMs = microsOf(flags.idleFor, SECOND, '--idle-for must be seconds') / 1e3
+  const { leaseWait = idleMs === 0 ? '0' : LEASE_WAIT } = flags
+  const leaseWaitMs = microsOf(leaseWait, SECOND, '--lease-wait must be seconds') / 1e3
   const etcd = new EtcdConnection(accessOf(withVariables(flags), session.timeoutMs))
   const progress = new Progress(session, text => onNote(text))
   const onProgress = (text: string): void => progress.show(text)
@@ -46,7 +50,8 @@ export async function importEtcd(
     const loader = loaderOf(session, keyspace)
     const load = { loader, again: 'the import again', unfinished: 'not-imported' } as const
     return await runLoad({ session, progress }, load, async () => {
-      const imported = await new EtcdImport({ etcd, loader, idleMs, onProgress, onNote }).run()
+      const options = { etcd, loader, idleMs, leaseWaitMs, onProgress, onNote }
+      const imported = await new EtcdImport(options).run()
       const { keys, leases, revision, etcdRevision } = imported
       const what = `${plural(keys, 'key')} and ${plural(leases, 'lease')}`
       const text = `imported ${what} as of etcd's revision ${etcdRevision}`

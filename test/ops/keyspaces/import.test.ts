@@ -74,7 +74,9 @@ for (const [release, path] of Object.entries(RELEASES)) {
     await etcd.call('LeaseGrant', { ID: 2n ** 62n + 1n, TTL: 600 })
     await etcd.call('LeaseGrant', { ID: 8n, TTL: 700 })
     await etcd.put('\0\xff', 'leased', { lease: 2n ** 62n + 1n })
-    const running = new RunningShardctl(argsOf(url, '0.5'), env, { columns: 100 })
+    const running = new RunningShardctl([...argsOf(url, '0.5'), '--lease-wait', '0'], env, {
+      columns: 100,
+    })
     let round = 0
     const write = async () => {
       await etcd.put(`key/${round++ % 7}`, `${round}`)
@@ -112,6 +114,7 @@ test('a renewed lease keeps it waiting, and a second import takes over', async (
   const renewals = etcd.stream('LeaseKeepAlive')
   const renew = () => renewals.ask({ ID: 5n })
   await until('the note', () => renew().then(() => first.err.includes('granted or renewed')))
+  await until('the wait', () => /may still hold the lease 5, .* for 5 ?min/.test(first.err))
   await etcd.call('LeaseRevoke', { ID: 5n })
   assert.match(await imports(url), /imported 0 keys and 0 leases.*exit 0/s)
   await etcd.put('late', 'a')
@@ -162,7 +165,14 @@ test('a compaction of the source is named, and only a third in a row ends the im
     const client = rig.keyspace(1)
     const loader = new Loader({ name: 'default', client, timeoutMs: 60_000, throttle })
     const onNote = note => notes.push(note)
-    return new EtcdImport({ etcd: source, loader, idleMs: 0, onNote, onProgress() {} }).run()
+    return new EtcdImport({
+      etcd: source,
+      loader,
+      idleMs: 0,
+      leaseWaitMs: 0,
+      onNote,
+      onProgress() {},
+    }).run()
   }
   // So few keys are read before the first is written, and the compaction meets the watch.
   await fill(etcd, 0, 100, 10)

@@ -28,7 +28,7 @@ async function moveIn({ etcd, apiServer }: ControlPlane): Promise<ChildProcess> 
   const listed = (await run('kubectl api-resources --verbs list --output name')).trim().split('\n')
   const kinds = listed.filter(kind => !RESTLESS.test(kind))
   const containers = await untilRunning(REPLICAS)
-  const importing = machines.shardctl(`keyspace import kube --from ${ETCD_URL}`)
+  const importing = machines.shardctl(`keyspace import kube --from ${ETCD_URL} --lease-wait 0`)
   await eventually(async () => match(await machines.shardctl('keyspace list'), /kube .*importing/))
   const access = await machines.json('keyspace credentials kube --cert-dir kube-pki')
   const before = await objects('--all-namespaces', kinds)
