@@ -5,7 +5,8 @@ import type { ByteString } from '../../server/base/bytes.ts'
 import type { WatchResponse } from '../../server/etcd/wire/messages.ts'
 import type { LoadedKey } from '../../server/shardkv/keyspaces/calls.ts'
 import { deletionOf } from './differences.ts'
-import { compacted, type EtcdConnection, Setback } from './etcd-connection.ts'
+import { compacted, Setback } from './etcd-calls.ts'
+import type { EtcdConnection } from './etcd-connection.ts'
 import { ALL, loadedKeyOf } from './etcd-pages.ts'
 
 export type Changes = {

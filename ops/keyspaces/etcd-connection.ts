@@ -16,6 +16,7 @@ import type { Descriptor, MessageOf, Sent } from '../../server/etcd/wire/descrip
 import * as wire from '../../server/etcd/wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from '../../server/etcd/wire/protobuf.ts'
 import { RestoreError } from '../restore/target.ts'
+import { compacted, Setback, TooLarge } from './etcd-calls.ts'
 import { connectionFault, type EtcdTls, hostOf } from './etcd-probe.ts'
 
 export type EtcdAccess = {
@@ -30,25 +31,8 @@ export type EtcdAccess = {
 type Method<Request, Response> = readonly [string, Descriptor<Request>, Descriptor<Response>]
 type Answer = { readonly header: MessageOf<typeof wire.HEADER> | null }
 
-export const RANGE = ['KV/Range', wire.RANGE_REQUEST, wire.RANGE_RESPONSE] as const
-export const LEASES = ['Lease/LeaseLeases', wire.EMPTY, wire.LEASES_RESPONSE] as const
-export const TIME_TO_LIVE = [
-  'Lease/LeaseTimeToLive',
-  wire.TIME_TO_LIVE_REQUEST,
-  wire.TIME_TO_LIVE_RESPONSE,
-] as const
 const WATCH = ['Watch/Watch', wire.WATCH_REQUEST, wire.WATCH_RESPONSE] as const
 const LOGIN = ['Auth/Authenticate', wire.AUTHENTICATE_REQUEST, wire.AUTHENTICATE_RESPONSE] as const
-
-/** The copy cannot continue at its revision, and needs another pass at the current one. */
-export class Setback extends Error {
-  override readonly name = 'Setback'
-}
-
-/** A response exceeds RESPONSE_BYTES_MAX. */
-export class TooLarge extends Error {
-  override readonly name = 'TooLarge'
-}
 
 const RESPONSE_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 100
@@ -166,10 +150,6 @@ export class EtcdConnection {
     const kind = PASSING.includes(code) ? 'unavailable' : 'conflict'
     return new RestoreError(kind, `cannot read etcd at ${url.origin}: ${cause}`)
   }
-}
-
-export function compacted(): Setback {
-  return new Setback('etcd has compacted the revision that was being read')
 }
 
 function clientOf(url: URL, { ca, cert, key, rejectUnauthorized }: EtcdTls): Client {

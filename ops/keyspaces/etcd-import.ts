@@ -8,15 +8,9 @@
 import type { Status } from '../../server/shardkv/keyspaces/results.ts'
 import { RestoreError } from '../restore/target.ts'
 import { bytesText, durationText, plural } from '../views/format.ts'
+import { LEASES, RANGE, Setback, TIME_TO_LIVE, TooLarge } from './etcd-calls.ts'
 import { EtcdChanges } from './etcd-changes.ts'
-import {
-  type EtcdConnection,
-  LEASES,
-  RANGE,
-  Setback,
-  TIME_TO_LIVE,
-  TooLarge,
-} from './etcd-connection.ts'
+import type { EtcdConnection } from './etcd-connection.ts'
 import { ALL, type PageRequest, pagesOf } from './etcd-pages.ts'
 import type { Leases, Loader, Tally } from './loader.ts'
 

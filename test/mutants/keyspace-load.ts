@@ -4,6 +4,8 @@ import type { Mutant } from './mutant.ts'
 
 const CORE = 'test/server/shardkv/keyspaces/load.test.ts'
 const KEYSPACES = 'server/shardkv/keyspaces'
+/** The first seed of the kind `loads`: see test/simulation/keyspaces/run-seed.ts. */
+const LOADS = { simulation: '--keyspaces --quiet --from 10 --seeds 1' }
 
 export const KEYSPACE_LOAD_MUTANTS: readonly Mutant[] = [
   {
@@ -64,9 +66,65 @@ export const KEYSPACE_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'wiped-keys-leave-no-history',
-    file: `${KEYSPACES}/sweep.ts`,
+    file: `${KEYSPACES}/wipe.ts`,
     find: 'if (isLiveKey)',
     replace: 'if (false)',
     by: { file: CORE, test: 'key history gets each key' },
+  },
+  {
+    name: 'restore-ends-live-leases',
+    file: `${KEYSPACES}/load.ts`,
+    find: 'rules.loadsKeepLeases ? header.leases : 0',
+    replace: '0',
+    by: LOADS,
+  },
+  {
+    name: 'restore-overwrites-leased-keys',
+    file: 'ops/keyspaces/differences.ts',
+    find: 'present !== null && present.lease !== 0n',
+    replace: 'false',
+    by: LOADS,
+  },
+  {
+    name: 'restore-revives-released-lock',
+    file: 'ops/keyspaces/differences.ts',
+    find: 'entry === null || entry.lease === 0n',
+    replace: 'true',
+    by: LOADS,
+  },
+  {
+    name: 'restore-refuses-renewals',
+    file: `${KEYSPACES}/batch.ts`,
+    find: "call.type === 'renew' && servesRenewals(view)",
+    replace: 'false',
+    by: LOADS,
+  },
+  {
+    name: 'import-overlooks-slow-renewals',
+    file: 'ops/keyspaces/etcd-import.ts',
+    find: 'Math.min(500 * seconds, leaseWaitMs)',
+    replace: '0',
+    by: LOADS,
+  },
+  {
+    name: 'loaded-key-takes-kept-position',
+    file: `${KEYSPACES}/wipe.ts`,
+    find: 'load.sub = Math.max(load.sub, index.position.sub + 1)',
+    replace: '',
+    by: { file: CORE, test: 'a load keeps the leases and their keys' },
+  },
+  {
+    name: 'kept-lease-looks-loaded',
+    file: `${KEYSPACES}/wipe.ts`,
+    find: '?.dueAt === UNSTARTED',
+    replace: '?.dueAt === -1',
+    by: { file: CORE, test: 'a loaded lease is not renewed' },
+  },
+  {
+    name: 'version-6-keeps-leases',
+    file: `${KEYSPACES}/load.ts`,
+    find: 'rules.loadsKeepLeases ? header.leases : 0',
+    replace: 'header.leases',
+    by: { file: CORE, test: 'at cluster version 6 a load' },
   },
 ]

@@ -154,7 +154,7 @@ export class Front {
       if (result.type === 'failed') world.count(`keyspace: ${result.failure}`)
       if (result.type === 'changes' && result.next.sub > 0)
         world.count('keyspace: revision in pages')
-      if (result.outcome?.outcomes.some(({ page }) => page?.next))
+      if (result.outcome?.outcomes?.some(({ page }) => page?.next))
         world.count('keyspace: range in pages')
     }
     return results

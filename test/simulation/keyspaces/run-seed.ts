@@ -4,6 +4,8 @@
 // - `faults`: those of a light seed, with moves, and in some seeds changes of members;
 // - `restore`: the same with a backup, which is restored into a new cluster where the clients go on;
 // - `operator`: the incidents and recoveries of operator/run-seed.ts;
+// - `loads`: the faults of a light seed, while one keyspace is restored in place and another is
+//   imported. It has clients and checks of its own, about locks (loads.ts);
 // - `lagging`: a move from a recovered group to one that has not heard of the recovery.
 //
 // It fails unless calls are strictly serializable and no lease ends early (checker.ts), watches get
@@ -11,7 +13,7 @@
 // the rows agree with each other (stored-rows.ts). Most seeds have small budgets.
 //
 // Left out: gRPC, JSON, tokens, the Clerk's routing, fragments, dropped keyspaces, upgrades, and the
-// restore of single shards or keyspaces.
+// restore of single shards.
 
 import { CaptureError } from '../../../ops/backup/capture/port.ts'
 import { isRow } from '../../../server/base/keyspace-rows.ts'
@@ -28,12 +30,16 @@ import type { World } from '../world.ts'
 import { Checker, type Tolerances } from './checker.ts'
 import { Clients, type Load } from './clients.ts'
 import { moveToLaggingGroup, restore } from './disasters.ts'
+import { playLoads } from './loads.ts'
 import { Requests } from './requests.ts'
 import { Subscription } from './subscription.ts'
 
 type Trace = (line: string) => void
 
-const PLOTS = ['lagging', 'faults', 'operator', 'restore', 'faults', 'operator'] as const
+const PLOTS = [
+  ...(['lagging', 'faults', 'operator', 'restore', 'faults', 'operator'] as const),
+  ...(['lagging', 'faults', 'operator', 'restore', 'loads', 'operator'] as const),
+]
 /** Clocks that no fault changes run at most 4 % fast. */
 const STEADY_MS_AT_LEAST = 950
 
@@ -46,15 +52,20 @@ export const WITH_KEYSPACES: readonly string[] = [
   'front killed',
   'future',
   'gap',
+  'import waited for a holder',
+  'imported lock checked',
   'lease ends in slices',
   'lease expired',
   'leaseNotFound',
+  'load interrupted',
+  'lock held through a restore',
   'moved to a lagging group',
   'noSpace',
   'past read',
   'periodic progress',
   'progress on request',
   'range in pages',
+  'renewed during a restore',
   'restored',
   'revision in pages',
   'slow reader',
@@ -74,7 +85,7 @@ export async function runKeyspaceSeed(drawn: RunOptions, trace?: Trace): Promise
     ? runOperatorSeed(options, trace, site => besideOperator(site, options))
     : plot === 'lagging'
       ? runLagging(options, trace)
-      : runFaults(options, plot === 'restore', trace))
+      : runFaults(options, plot, trace))
   const checked = ['read', 'write'].map(
     kind => result.counters.get(`keyspace: ${kind} checked`) ?? 0,
   )
@@ -148,11 +159,11 @@ async function runLagging(options: RunOptions, trace?: Trace): Promise<RunResult
   return resultOf({ cluster, history: [] }, violation, startedAt)
 }
 
-async function runFaults(drawn: RunOptions, restores: boolean, trace?: Trace): Promise<RunResult> {
+async function runFaults(drawn: RunOptions, plot: string, trace?: Trace): Promise<RunResult> {
   const startedAt = process.cpuUsage()
   const random = new Random(drawn.seed, 'keyspace faults')
   // A leap of a clock ends leases early, by as much.
-  const leaps = random.chance(0.2)
+  const leaps = random.chance(0.2) && plot !== 'loads'
   const run = new Run({
     ...drawn,
     clients: 1,
@@ -165,17 +176,23 @@ async function runFaults(drawn: RunOptions, restores: boolean, trace?: Trace): P
     faults: drawn.faults.filter(({ type }) => leaps || type !== 'clockLeap'),
   })
   run.cluster.world.trace = trace ?? null
-  const violation = await playFaults(run, restores, random).then(() => null, violationOf)
-  return resultOf(run, violation, startedAt)
+  const story =
+    plot === 'loads'
+      ? playLoads(run, msAtLeastOf(run.cluster.options as RunOptions), random)
+      : playFaults(run, plot === 'restore', random)
+  return resultOf(run, await story.then(() => null, violationOf), startedAt)
+}
+
+function msAtLeastOf({ faults }: RunOptions): number {
+  const has = (kind: string) => faults.some(({ type }) => type === kind)
+  return has('clockLeap') ? 0 : has('clockRate') ? MS_AT_LEAST : STEADY_MS_AT_LEAST
 }
 
 async function playFaults(run: Run, restores: boolean, random: Random): Promise<void> {
   const { cluster } = run
   const { world } = cluster
   const options = cluster.options as RunOptions
-  const has = (kind: string) => options.faults.some(({ type }) => type === kind)
-  const msAtLeast = has('clockLeap') ? 0 : has('clockRate') ? MS_AT_LEAST : STEADY_MS_AT_LEAST
-  const tolerances = { msAtLeast, mayLose: false }
+  const tolerances = { msAtLeast: msAtLeastOf(options), mayLose: false }
   const time = { world, offset: 0 }
   const load = loadOf(options, time, tolerances, 500)
   const tasks = new AsyncWorld(world)
