@@ -183,8 +183,8 @@ test('no way of loading data gives a lock a second holder', async () => {
     assert.deepEqual(await queue(), held, line)
     assert.equal((await etcd.call('LeaseTimeToLive', { ID: 6n })).grantedTTL, TTL, line)
   }
-  // A new flag of `restore` needs a row, unless it only selects the backup or the pace.
-  const neutral = '--at --from-cluster --no-tokens --identity --dry-run --rate --help'
+  // A new flag of `restore` needs a row, unless it changes no key's fate.
+  const neutral = '--at --from-cluster --tokens --no-tokens --identity --dry-run --rate --help'
   const known = [neutral, ...ways.map(([line]) => line)].join(' ').split(' ')
   const flags = (await shardctlSays(['restore', '--help'], env)).match(/(?<=^ {2})--[a-z-]+/gm)
   assert.deepEqual(
