@@ -4,6 +4,7 @@
 import { once } from 'node:events'
 import { parseFlags } from '../server/process/flags.ts'
 import { Refusal, type Running, runProcess, STOP_MS_MAX } from '../server/process/lifecycle.ts'
+import { lend } from '../server/process/listening-socket.ts'
 import { NodeRun } from '../server/runtime/node-run.ts'
 import { nameOf } from '../server/runtime/options.ts'
 import { urlAt } from '../server/shardmaster/fleet/ports.ts'
@@ -42,10 +43,13 @@ async function start(run: NodeRun): Promise<Running> {
   const api: MachineApi = new MachineApi(host.host)
   process.on('message', (order: HostOrder) => {
     if (order.plan !== undefined) api.follow(order.plan)
+    const socket = order.wantsApiSocket ? api.socket : null
+    if (socket !== null) lend(socket, { type: 'apiSocket' } satisfies HostMessage)
     host.obey(order)
   })
   send({ type: 'hello', protocol: HOST_PROTOCOL })
   const stop = async (): Promise<void> => {
+    if (api.socket !== null) send({ type: 'apiSocket' })
     if (process.connected) await api.drain(API_DRAIN)
     await Promise.all([api.stop(), host.stop()])
   }

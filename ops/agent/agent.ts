@@ -41,7 +41,9 @@ import {
 } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { AddedGroups } from './added-groups.ts'
+import { ApiStandIn } from './api-stand-in.ts'
 import { Children, isSameReplica } from './children.ts'
+import { kindOf } from './cluster-paths.ts'
 import { Directories, type DirectoryOnDisk, replicaName } from './directories.ts'
 import { DiskProbe } from './disk-probe.ts'
 import { FILES, type MachineFile } from './folder.ts'
@@ -101,6 +103,7 @@ export class Agent {
   private readonly addedGroups = new AddedGroups()
   private readonly probes = new PeerProbes()
   private readonly diskProbe: DiskProbe
+  private readonly apiStandIn: ApiStandIn
   private readonly forwarders = new Map<Listener, Forwarder>()
   /** The tasks that are failing, so that each is logged once. */
   private readonly failures = new Set<string>()
@@ -129,8 +132,14 @@ export class Agent {
     this.directories = new Directories(join(folder, FILES.data))
     this.diskProbe = new DiskProbe(join(folder, FILES.data), options.log)
     this.listed = this.directories.list()
+    this.apiStandIn = new ApiStandIn({
+      ...options,
+      address: listenAddress(machine, 'api'),
+      targets: path => this.targetsElsewhere(path),
+    })
     this.children = new Children({
       ...options,
+      apiStandIn: this.apiStandIn,
       surroundings: () => ({
         machine,
         id,
@@ -197,6 +206,7 @@ export class Agent {
       await Promise.race([this.children.poll(), sleep(STATUS_WAIT_MS)])
       const report = await this.report()
       if (this.mayWaitForDisk(report)) void this.diskProbe.run()
+      this.apiStandIn.follow(this.diskProbe.isStalled)
       const outcome = await this.reporter.send(report, limitMs)
       if (this.isStopping) return
       this.accept(outcome)
@@ -494,6 +504,16 @@ export class Agent {
     const { groups } = this
     const all = Object.values({ ...groups, 0: [] }).flat()
     return [...new Set([...(groups[listener] ?? []), ...all])].filter(Boolean)
+  }
+
+  /** The nodes on other machines that serve this path of the API port. */
+  private targetsElsewhere(path: string): readonly string[] {
+    const kind = kindOf(path)
+    if (kind === null || kind === 'agent') return []
+    const own = urlAt(this.options.machine, 'agent').replace(/\d+$/, '')
+    return this.targetsOf(kind === 'keys' || kind === 'port' ? 1 : 0).filter(
+      url => !url.startsWith(own),
+    )
   }
 
   /** Resolves to whether the work succeeded. */

@@ -7,6 +7,7 @@ import { every } from '../../server/process/aligned-timer.ts'
 import { HEARTBEAT_VARIABLE, lifeSignIn } from '../../server/process/heartbeat.ts'
 import { Inquiry } from '../../server/process/inquiry.ts'
 import { describe, EXIT, STOP_MS_MAX } from '../../server/process/lifecycle.ts'
+import type { ListeningSocket } from '../../server/process/listening-socket.ts'
 import type { Log } from '../../server/process/log.ts'
 import { sampleProcess } from '../local/process-sample.ts'
 import { isWatchdogOn, logHang, WATCHDOG_TICK_MS, Watchdog } from '../local/watchdog.ts'
@@ -25,7 +26,7 @@ export type ChildOptions = {
   /** Such a process is killed sooner when it is stopped or blocked. */
   readonly isStateless?: boolean
   /** Given for a host process, which has a protocol of its own. */
-  readonly onMessage?: (message: HostMessage) => void
+  readonly onMessage?: (message: HostMessage, socket?: ListeningSocket) => void
 }
 
 const RESTART_MS = [200, 600, 1_000, 2_000, 5_000]

@@ -29,6 +29,7 @@ import {
 } from '../../server/shardmaster/fleet/report.ts'
 import type { TlsContext } from '../../server/tls/tls-context.ts'
 import { ROOT } from '../local/foreman.ts'
+import type { ApiStandIn } from './api-stand-in.ts'
 import { Child, type ChildOptions } from './child.ts'
 import { replicaName } from './directories.ts'
 import type { MachineFile } from './folder.ts'
@@ -59,6 +60,7 @@ export type ChildrenOptions = {
   readonly memoryMib: number
   readonly surroundings: () => Surroundings
   readonly onExit: () => void
+  readonly apiStandIn: ApiStandIn
 }
 
 /** Log syncs run in this pool, and those of a host's replicas should not wait for each other. */

@@ -1,5 +1,6 @@
 // The agent's end of one host process: sends it the plan, and waits for its reports.
 
+import type { ListeningSocket } from '../../server/process/listening-socket.ts'
 import type { Log } from '../../server/process/log.ts'
 import type { Child, ChildOptions } from './child.ts'
 import type { Exit } from './exits.ts'
@@ -14,6 +15,7 @@ export type HostLinkOptions = HostHandlers & {
 }
 
 type Report = Extract<HostMessage, { readonly type: 'report' }>
+type Extras = Pick<HostOrder, 'restartsOutdated' | 'wantsApiSocket'>
 type Waiter = { readonly isMet: (report: Report) => boolean; readonly resolve: () => void }
 
 /** A host ends itself if a replica has not stopped in 33 s, so this catches only a hung one. */
@@ -32,14 +34,14 @@ export class HostLink {
   constructor(options: HostLinkOptions) {
     this.options = options
     this.child = options.start({
-      onMessage: message => this.onMessage(message),
+      onMessage: (message, socket) => this.onMessage(message, socket),
       onExit: exit => this.onExit(exit),
     })
   }
 
   /** Sends the current plan, and resolves after the report. At most one poll is open. */
-  poll(): Promise<void> {
-    this.polling ??= this.order({}).finally(() => {
+  poll(extras: Extras = {}): Promise<void> {
+    this.polling ??= this.order(extras).finally(() => {
       this.polling = null
     })
     return this.polling
@@ -62,10 +64,7 @@ export class HostLink {
   }
 
   /** Resolves at the first later report that is as wanted, or once no process has a plan. */
-  private order(
-    extras: Pick<HostOrder, 'restartsOutdated'>,
-    isWanted: Waiter['isMet'] = () => true,
-  ): Promise<void> {
+  private order(extras: Extras, isWanted: Waiter['isMet'] = () => true): Promise<void> {
     if (this.sentPlan === null) return Promise.resolve()
     const plan = this.options.plan()
     const text = JSON.stringify(plan)
@@ -76,9 +75,9 @@ export class HostLink {
     return new Promise(resolve => this.waiters.add({ isMet, resolve }))
   }
 
-  private onMessage(message: HostMessage): void {
+  private onMessage(message: HostMessage, socket?: ListeningSocket): void {
     if (message.type === 'hello') return this.onHello(message.protocol)
-    this.options.onMessage(message)
+    this.options.onMessage(message, socket)
     if (message.type !== 'report') return
     for (const waiter of this.waiters) {
       if (waiter.isMet(message) && this.waiters.delete(waiter)) waiter.resolve()

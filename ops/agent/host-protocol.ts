@@ -38,6 +38,8 @@ export type HostOrder = {
   readonly plan?: HostPlan
   /** Restart the replicas whose flags have changed. */
   readonly restartsOutdated?: boolean
+  /** Lend the socket of the API port, if it is open (api-stand-in.ts). */
+  readonly wantsApiSocket?: boolean
 }
 
 export type HostedReport = {
@@ -62,5 +64,7 @@ export type HostMessage =
       readonly isApiPortClosed?: boolean
       readonly relayed?: RelayCounts | null
     }
+  /** Comes with the API port's socket. Without one, the port is closing. */
+  | { readonly type: 'apiSocket' }
   /** A replica has failed or refused to start, and will be started again. */
   | { readonly type: 'failure'; readonly gid: number; readonly obstacle: Obstacle | null }

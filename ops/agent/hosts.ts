@@ -1,9 +1,11 @@
 // Spreads a machine's shardkv replicas over its host processes, by group id. A host that keeps
 // crashing gives half of its replicas to a new one, until the replica that causes it is alone.
 
+import type { ListeningSocket } from '../../server/process/listening-socket.ts'
 import type { Log } from '../../server/process/log.ts'
 import type { PlannedReplica } from '../../server/shardmaster/fleet/agent-plan.ts'
 import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
+import type { ApiStandIn } from './api-stand-in.ts'
 import type { Child } from './child.ts'
 import { replicaName } from './directories.ts'
 import { type Exit, Exits } from './exits.ts'
@@ -18,6 +20,7 @@ export type HostsOptions = {
   readonly start: (name: string, handlers: HostHandlers) => Child
   readonly surroundings: () => Surroundings
   readonly onExit: () => void
+  readonly apiStandIn?: Pick<ApiStandIn, 'wantsSocket' | 'take' | 'drop'>
   readonly log: Log
 }
 
@@ -81,7 +84,10 @@ export class Hosts {
 
   async poll(): Promise<void> {
     if (this.hosts.has(0)) this.unansweredPolls += 1
-    await Promise.all([...this.hosts.values()].map(({ link }) => link.poll()))
+    const extras = this.options.apiStandIn?.wantsSocket ? { wantsApiSocket: true } : {}
+    await Promise.all(
+      [...this.hosts.values()].map(({ index, link }) => link.poll(index === 0 ? extras : {})),
+    )
   }
 
   reload(): void {
@@ -105,7 +111,10 @@ export class Hosts {
   }
 
   private async end({ index, link }: HostProcess): Promise<void> {
+    if (index === 0) void this.options.apiStandIn?.drop()
     await link.stop()
+    // The host may have lent its socket just before it got the signal.
+    if (index === 0) await this.options.apiStandIn?.drop()
     this.hosts.delete(index)
   }
 
@@ -116,7 +125,7 @@ export class Hosts {
       link: new HostLink({
         start: handlers => start(`host${index}`, handlers),
         plan: () => this.planOf(host),
-        onMessage: message => this.onMessage(host, message),
+        onMessage: (message, socket) => this.onMessage(host, message, socket),
         onExit: exit => this.onExit(host, exit),
         log,
       }),
@@ -141,7 +150,15 @@ export class Hosts {
     return { ...surroundings, index, replicas: hosted }
   }
 
-  private onMessage({ index, replicas }: HostProcess, message: HostMessage): void {
+  private onMessage(
+    { index, replicas }: HostProcess,
+    message: HostMessage,
+    socket?: ListeningSocket,
+  ): void {
+    if (message.type === 'apiSocket' && index === 0) {
+      if (socket === undefined) void this.options.apiStandIn?.drop()
+      else this.options.apiStandIn?.take(socket)
+    }
     if (message.type === 'failure') {
       replicas.get(message.gid)?.exits.onExit({ isClean: false, obstacle: message.obstacle })
       this.options.onExit()
@@ -164,6 +181,7 @@ export class Hosts {
   }
 
   private onExit(host: HostProcess, exit: Exit): void {
+    if (host.index === 0) void this.options.apiStandIn?.drop()
     for (const { exits } of host.replicas.values()) exits.onExit(exit)
     // A host that refuses to start has not touched any replica.
     if (!exit.isRefusal) host.exits.onExit(exit)

@@ -14,6 +14,7 @@ import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { type Entry, RouteTable } from '../../server/http/route-table.ts'
 import { type HttpServer, startHttpServer } from '../../server/http/server.ts'
 import { describe } from '../../server/process/lifecycle.ts'
+import type { ListeningSocket } from '../../server/process/listening-socket.ts'
 import type { Log } from '../../server/process/log.ts'
 import type { ShardkvEntry } from '../../server/runtime/node-routes.ts'
 import type { ShardkvHost } from '../../server/runtime/shardkv-host.ts'
@@ -57,6 +58,7 @@ export class ApiPort {
   /** A connection that has left the fast path because no replica was ready → its requests since. */
   private readonly detoured = new WeakMap<object, number>()
   private opening: Promise<HttpServer | null>
+  private server: HttpServer | null = null
   private retry: NodeJS.Timeout | undefined
   private lastError = ''
 
@@ -93,6 +95,11 @@ export class ApiPort {
     return this.lastError !== ''
   }
 
+  /** Null unless the port accepts connections. */
+  get socket(): ListeningSocket | null {
+    return this.server?.socket() ?? null
+  }
+
   /** The port number, or why the current attempt to listen has failed. */
   async opened(): Promise<number | string> {
     return (await this.opening)?.port ?? this.lastError
@@ -122,6 +129,7 @@ export class ApiPort {
       })
       log('info', 'serving the API', { port: address.port })
       this.lastError = ''
+      this.server = server
       return server
     } catch (cause) {
       const error = describe(cause)

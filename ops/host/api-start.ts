@@ -5,6 +5,7 @@ import { createAuth, dashboardToken } from '../../server/http/gate/auth.ts'
 import type { DrainLimits } from '../../server/http/port.ts'
 import { API_SERVER_FLAGS } from '../../server/http/server-flags.ts'
 import { parseFlags } from '../../server/process/flags.ts'
+import type { ListeningSocket } from '../../server/process/listening-socket.ts'
 import type { ShardkvHost } from '../../server/runtime/shardkv-host.ts'
 import type { RelayCounts } from '../../server/shardmaster/fleet/report.ts'
 import { processTls } from '../../server/tls/process-tls.ts'
@@ -53,6 +54,10 @@ export class MachineApi {
 
   get isClosed(): boolean {
     return this.port?.isClosed === true
+  }
+
+  get socket(): ListeningSocket | null {
+    return this.port?.socket ?? null
   }
 
   get relayed(): RelayCounts | null {

@@ -1,11 +1,13 @@
 // One port of a process's HTTP server (server.ts): its listening socket, and the connections that
 // came through it, which end with it.
 
+import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assert } from '../base/assert.ts'
 import { TCP_IDLE_MS } from '../base/limits.ts'
 import { listenOn } from '../process/address-families.ts'
+import { type ListeningSocket, socketOf } from '../process/listening-socket.ts'
 import type { HttpApp } from './app.ts'
 import type { PeerEndpoint } from './peer-endpoint.ts'
 
@@ -48,12 +50,22 @@ export class Port {
     this.server.maxConnections = options.connectionsMax
   }
 
-  async listen(address: { readonly host: string; readonly port: number }): Promise<void> {
+  /** With `socket`, it accepts on that one instead of binding the address. */
+  async listen(
+    address: { readonly host: string; readonly port: number },
+    socket?: ListeningSocket,
+  ): Promise<void> {
     assert(this.port === 0, 'a port listens once', this.port)
-    await listenOn(this.server, address)
+    if (socket === undefined) await listenOn(this.server, address)
+    else await once(this.server.listen(socket), 'listening')
     const bound: AddressInfo | string | null = this.server.address()
     assert(bound !== null && typeof bound !== 'string', 'a TCP server has a port')
     this.port = bound.port
+  }
+
+  /** Null once the port has stopped accepting. */
+  socket(): ListeningSocket | null {
+    return socketOf(this.server)
   }
 
   /** Takes note of a connection that is ready for HTTP. Returns whether it came through this port. */

@@ -24,6 +24,7 @@ import {
 } from '../base/limits.ts'
 import { formatHostPort } from '../process/flag-values.ts'
 import { Refusal } from '../process/lifecycle.ts'
+import type { ListeningSocket } from '../process/listening-socket.ts'
 import { processTls } from '../tls/process-tls.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { HttpApp } from './app.ts'
@@ -63,9 +64,11 @@ export type HttpServerOptions = ListenerOptions &
     readonly port: number
     /** The server of a process that has several ports. Default: one for this port alone. */
     readonly listener?: Listener
+    /** Another process's socket for this address, on which to accept too. */
+    readonly socket?: ListeningSocket | undefined
   }
 
-export type HttpServer = Pick<Port, 'port' | 'drain' | 'close'>
+export type HttpServer = Pick<Port, 'port' | 'socket' | 'drain' | 'close'>
 
 const NO_PEERS: PeerHandlers = {
   onPeerPost: async () => ({ status: 404, body: '{"detail":"this is not a replica"}' }),
@@ -164,7 +167,7 @@ export class Listener {
       isBusy: socket =>
         this.plain?.isBusy(socket) || this.connections.isBusy(socket) || socket.writableLength > 0,
     })
-    await port.listen({ host: options.host, port: options.port })
+    await port.listen({ host: options.host, port: options.port }, options.socket)
     if (this.ports.add(port).size === 1) this.startTimers()
     const close: HttpServer['close'] = async grace => {
       await port.close(grace)
@@ -172,7 +175,12 @@ export class Listener {
       clearInterval(this.timer)
       this.server.close()
     }
-    return { port: port.port, drain: limits => port.drain(limits), close }
+    return {
+      port: port.port,
+      socket: () => port.socket(),
+      drain: limits => port.drain(limits),
+      close,
+    }
   }
 
   private startTimers(): void {

@@ -226,6 +226,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/chaos/disks.test.ts',
     'test/cluster/chaos/power-cuts.test.ts',
     'test/cluster/chaos/soak.test.ts',
+    'test/cluster/machines/frozen-disk.test.ts',
     'test/cluster/recovery/bad-disks.test.ts',
     'test/cluster/recovery/lost-disks.test.ts',
   ],
