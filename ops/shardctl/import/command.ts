@@ -10,6 +10,7 @@ import { ArgumentError, type Operation, ShardglassError } from '../../../server/
 import { givenPath, invocation, isInputDirectory } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { jsonValue } from '../../views/export-line.ts'
+import { ttlMsOf } from '../keys/keys.ts'
 import {
   CODE,
   codeOf,
@@ -21,7 +22,7 @@ import {
   show,
   UsageError,
 } from '../session.ts'
-import { excerpt, type Pair, readTtlMs } from './fields.ts'
+import { excerpt, type Pair } from './fields.ts'
 import { type FileOptions, FORMATS, pairsIn } from './files.ts'
 import { withoutShorterTtls } from './ttls.ts'
 
@@ -117,6 +118,8 @@ async function dryRun(output: Output, file: string, flags: ImportFlags): Promise
 }
 
 function read(file: string, flags: ImportFlags): AsyncIterable<Iterable<Pair>> {
+  // A mistake in the flag must not wait for the first key with a lease.
+  if (flags.leaseTtl !== undefined) parseLeaseTtl(flags.leaseTtl)
   if (file === '-' && isInputDirectory()) throw new UsageError('standard input is a directory')
   const onNote = (text: string): void => say(`shardctl: note: ${escaped(text)}`)
   return pairsIn(file === '-' ? invocation().stdin : createReadStream(givenPath(file)), {
@@ -145,12 +148,14 @@ function putOf(pair: Pair, { prefix = '', leaseTtl }: ImportFlags): Put {
 
 /** No default is safe: a lock must not stay for ever, and a long lease must not end early. */
 function leaseTtlMsOf(text: string | undefined, where: string): number | undefined {
-  if (text === 'never') return undefined
-  const ttlMs = readTtlMs({ ttl: text }, '--lease-ttl')
-  if (ttlMs !== undefined) return ttlMs
+  if (text !== undefined) return parseLeaseTtl(text)
   throw new UsageError(
     `${where} has an etcd lease, whose TTL is not in the dump: give --lease-ttl with a duration, or never`,
   )
+}
+
+function parseLeaseTtl(text: string): number | undefined {
+  return text === 'never' ? undefined : ttlMsOf(text, '--lease-ttl')
 }
 
 function messageOf(error: unknown): string {

@@ -52,7 +52,8 @@ function placesIn(command, words = []) {
   const isPath = name =>
     name === 'backup' || (/^(backup|restore)$/.test(words[0]) && /file|dir|path/.test(name))
   const flags = command.options.filter(
-    ({ flags, long }) => isPath(/<(.*)>/.exec(flags)?.[1]) && long !== '--identity',
+    ({ flags, long }) =>
+      isPath(/<(.*)>/.exec(flags)?.[1]) && !['--identity', '--dir'].includes(long),
   )
   return [
     ...command.registeredArguments.filter(one => isPath(one.name())).map(() => words),
