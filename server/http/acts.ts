@@ -19,7 +19,7 @@ export const ACTS = {
 
 export type Act = keyof typeof ACTS
 
-/** Who has asked for an act: the token's name, and the client's address. */
+/** The token's name and the client's address of the request for an act. */
 export type Actor = { readonly actor: string; readonly address: string }
 
 export type OnAct = (act: Act, fields: Actor & Fields) => void

@@ -16,7 +16,7 @@ const REMOVED_CAS_MAX = 256
 
 const SECRET_RECORD = z.object({
   format: z.literal(1),
-  /** Of the secret from which the volume's files derive. */
+  /** The revision of the secret from which the volume's files derive. */
   revision: z.int(),
   fingerprint: z.string(),
   /** They do not follow from an older secret. The machine sends the first. */

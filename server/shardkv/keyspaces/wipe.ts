@@ -65,7 +65,7 @@ function keep(editor: Editor, load: Load, row: ByteString, index: IndexRow | nul
     load.sub = Math.max(load.sub, index.position.sub + 1)
   } else if (row.startsWith(LEASE)) {
     const lease = leaseIn(row.slice(LEASE.length))
-    // One that the previous load has just added would pass for one of this load.
+    // A lease that the previous load has just added would pass for one of this load.
     if (leaseOf(editor.rows, lease)?.dueAt === UNSTARTED) renew(editor, lease)
   }
 }

@@ -205,7 +205,7 @@ export const machineReport = object({
   record: nullable(machineRecord),
   /** The retired ids in its last orders, for the same purpose. */
   retired: retiredIds,
-  /** Those in its last orders, likewise. */
+  /** The preferences in its last orders, for the same purpose. */
   preferences: optional(preferences),
   /** Its former addresses, until its orders have the new one (agent-move.ts). */
   movedFrom: optional(list(object(placeFields), LISTED_MAX)),
