@@ -15,7 +15,7 @@ async function start(run: NodeRun): Promise<Running> {
   const setup = await setUpProcess('shardkv', shardkvOptions, expandLocal(argv), run)
   const node = await startShardkv(setup, run)
   const { storage, data } = setup.options
-  if (storage === 'disk' && data !== undefined) trackCrashes(data, run.log)
+  if (storage === 'disk' && data !== undefined) run.clearCrashMark = trackCrashes(data, run.log)
   return node
 }
 

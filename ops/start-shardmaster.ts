@@ -15,7 +15,7 @@ async function start(run: NodeRun): Promise<Running> {
   const setup = await setUpProcess('shardmaster', shardmasterOptions, expandLocal(argv), run)
   const node = await startShardmaster(setup, run)
   const { storage, data } = setup.options
-  if (storage === 'disk' && data !== undefined) trackCrashes(data, run.log)
+  if (storage === 'disk' && data !== undefined) run.clearCrashMark = trackCrashes(data, run.log)
   return run.withTasks(node, [answerAgent(() => run.status && run.guard(run.status))])
 }
 

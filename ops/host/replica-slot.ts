@@ -80,7 +80,10 @@ export class ReplicaSlot {
     const node = await startShardkv({ options, found: null }, run, host)
     const { storage, data } = options
     const mark = storage === 'disk' && data !== undefined ? markInUse(data, run.log) : null
-    if (mark !== null) run.crashes = mark.streak
+    if (mark !== null) {
+      run.crashes = mark.streak
+      run.clearCrashMark = mark.clear
+    }
     const stop = async (): Promise<void> => {
       mark?.clear()
       await host.entries.withdraw(node.entry)

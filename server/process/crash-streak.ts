@@ -15,6 +15,9 @@ export const NO_CRASHES: CrashStreak = { count: 0, lastAt: 0 }
 const STREAK_MS = 15 * 60_000
 const FILE = 'crashes.json'
 
+/** Ends a node's run on purpose, as for a forced recovery. Its directory records no crash. */
+export class PlannedRestart extends Error {}
+
 /** The length of the streak; 0 once it has ended. */
 export function crashCount({ count, lastAt }: CrashStreak, nowMs: number): number {
   return Math.abs(nowMs - lastAt) < STREAK_MS ? count : 0
@@ -31,13 +34,17 @@ export function recentCrashes(streak: CrashStreak = ownStreak): number {
   return crashCount(streak, Date.now())
 }
 
-/** Marks the locked data directory as in use until this process exits cleanly. */
-export function trackCrashes(dir: string, log: Log): void {
+/**
+ * Marks the locked data directory as in use until this process exits cleanly. Returns a function
+ * that clears the mark earlier.
+ */
+export function trackCrashes(dir: string, log: Log): () => void {
   const { streak, clear } = markInUse(dir, log)
   ownStreak = streak
   process.once('exit', code => {
     if (code === EXIT.stopped) clear()
   })
+  return clear
 }
 
 /** A mark that the previous user of the directory has not cleared counts as a crash. */

@@ -16,6 +16,7 @@ import { encodeHead, encodeRecord, slotOf, tailOf } from '../paxos/record.ts'
 import { DEFAULT_SETTINGS } from '../paxos/settings.ts'
 import { every } from '../process/aligned-timer.ts'
 import { systemClock } from '../process/clock.ts'
+import { PlannedRestart } from '../process/crash-streak.ts'
 import { describe } from '../process/lifecycle.ts'
 import { commit, version } from '../process/version.ts'
 import { createReplica, type GroupReplica } from '../replica/replica.ts'
@@ -459,7 +460,7 @@ export class HostedReplica<Request, Reply> {
     const { driver, transport } = this
     const { gid, options } = this.parts
     const { storage, data } = options
-    const end = (why: string): void => this.driver.fail(new Error(why))
+    const end = (why: string): void => this.driver.fail(new PlannedRestart(why))
     return {
       reached: () => {
         const own = transport.peers().filter(peer => peer.gid === gid && peer.isConnected)
@@ -511,7 +512,7 @@ export class HostedReplica<Request, Reply> {
     const kept = this.storage.quarantine(cause)
     const loss = MAY_HOLD_LOST_WRITES[cause] ? 'acknowledged writes may be lost: ' : ''
     const place = kept === null ? '' : `this replica's data is kept in ${kept}; `
-    this.driver.fail(new Error(`${loss}${why}; ${place}restarting empty, as a learner`))
+    this.driver.fail(new PlannedRestart(`${loss}${why}; ${place}restarting empty, as a learner`))
   }
 
   private resolve(address: Address): string | null {

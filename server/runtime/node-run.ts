@@ -9,7 +9,7 @@
 import { randomBytes } from 'node:crypto'
 import { assert } from '../base/assert.ts'
 import type { ReplicaStatus } from '../base/status.ts'
-import type { CrashStreak } from '../process/crash-streak.ts'
+import { type CrashStreak, PlannedRestart } from '../process/crash-streak.ts'
 import type { Lifecycle, Running } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
 
@@ -27,6 +27,8 @@ export class NodeRun implements Lifecycle {
   status: (() => ReplicaStatus) | null = null
   /** The earlier crashes of a hosted replica. A lone node has those of its process. */
   crashes: CrashStreak | undefined
+  /** Keeps the end of this run from counting as a crash. Null until its directory is marked. */
+  clearCrashMark: (() => void) | null = null
   readonly unlessStopped: Lifecycle['unlessStopped']
   private readonly process: Lifecycle
   private readonly onFailure: Lifecycle['onFatal']
@@ -53,7 +55,9 @@ export class NodeRun implements Lifecycle {
   }
 
   readonly onFatal = (error: unknown): void => {
-    if (!this.signal.aborted) this.onFailure(error)
+    if (this.signal.aborted) return
+    if (error instanceof PlannedRestart) this.clearCrashMark?.()
+    this.onFailure(error)
   }
 
   /** Ends the process. After a failed sync, the page cache no longer says what is on the disk. */

@@ -9,6 +9,13 @@ export function hostingMachineOf({ isManaged, target }: Evidence): string | null
   return isManaged && target?.role === 'shardkv' ? machineOf(target) : null
 }
 
+/** Names the machine of an archive, since a cluster may have two. A replica's name tells it. */
+export function archiveOnMachine(evidence: Evidence, predicate: string): Explanation {
+  const { target } = evidence
+  if (target?.role !== 'archive') return {}
+  return { text: `The archive on ${machineOf(target)} ${evidence.render(predicate)}.` }
+}
+
 /** Moving shards between the groups of a saturated host would not relieve it. */
 export function saturatedHost(evidence: Evidence): Explanation {
   const machine = hostingMachineOf(evidence)

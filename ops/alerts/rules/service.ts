@@ -3,11 +3,12 @@
 import type { RequestOp } from '../../../server/http/traffic.ts'
 import type { Alert } from '../alert.ts'
 import { diskFull, stalledReplica } from '../findings/explanations.ts'
-import { saturatedHost } from '../findings/hosts.ts'
+import { archiveOnMachine, saturatedHost } from '../findings/hosts.ts'
 import { NODE_FIGURES } from '../node-figures.ts'
 import { REPLICA_LABELS, type RecordedName, UNLESS_LEFT } from '../recording-rules.ts'
 
 const WHO = '{{ $labels.role }} {{ $labels.group }}-{{ $labels.replica }}'
+const CRASHING = 'keeps crashing: {{ $value }} unclean exits, less than 15 minutes apart'
 /** The error budget: 99.9 % of requests must succeed, over 30 days. */
 const BUDGET = 0.001
 
@@ -167,12 +168,13 @@ export const PROCESS_ALERTS: readonly Alert[] = [
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',
-    summary: `${WHO} keeps crashing: {{ $value }} unclean exits, less than 15 minutes apart`,
+    summary: `${WHO} ${CRASHING}`,
     description:
       'The process is in a crash loop. It exits deliberately on a failed invariant, a corrupt WAL or an invalid configuration, and logs the reason.',
     action: 'Read the end of its log for the reason.',
     managedAction: "Read the log of its machine's agent for the reason.",
     isMergedByMachine: true,
+    explain: evidence => archiveOnMachine(evidence, CRASHING),
     panel: ['runtime-and-tracing', 'Uptime'],
   },
   {

@@ -236,6 +236,12 @@ test('a crash loop is one finding, whether the node, its agent or both remember 
   isLoop()
 })
 
+test('an archive that keeps crashing is named by its machine', () => {
+  const it = deployment()
+  it.set(/archive/, { recent_crashes: 3 })
+  assert.match(it.causes().join('\n'), /^bad: The archive on m1 keeps crashing: 3 unclean exits, /)
+})
+
 test('a first start is no lost quorum, but the same picture after a reboot is', () => {
   const it = deployment()
   it.fail(/m[2-5]|archive/)

@@ -4,7 +4,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
-import { crashCount, NO_CRASHES, withCrash } from '../../../server/process/crash-streak.ts'
+import {
+  crashCount,
+  markInUse,
+  NO_CRASHES,
+  PlannedRestart,
+  withCrash,
+} from '../../../server/process/crash-streak.ts'
+import { NodeRun } from '../../../server/runtime/node-run.ts'
 
 const test = suite('the count of recent crashes')
 const folder = mkdtempSync(join(tmpdir(), 'crashes-'))
@@ -34,6 +41,23 @@ test('kills and fatal errors count, and clean exits do not', () => {
   assert.deepEqual(
     ends.map(end => run(end)),
     ['0', '0', '1', '2', '2'],
+  )
+})
+
+test('a planned restart does not count, unless its run had already failed', () => {
+  const dir = mkdtempSync(join(folder, 'planned-'))
+  const countBefore = (...errors: Error[]): number => {
+    const mark = markInUse(dir, () => {})
+    const node = new NodeRun({}, () => void node.abort())
+    node.clearCrashMark = mark.clear
+    for (const error of errors) node.onFatal(error)
+    return mark.streak.count
+  }
+  const planned = new PlannedRestart('a recovery')
+  const fault = new Error('a bug')
+  assert.deepEqual(
+    [countBefore(planned), countBefore(fault), countBefore(fault, planned), countBefore()],
+    [0, 0, 1, 2],
   )
 })
 
