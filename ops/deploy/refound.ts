@@ -84,6 +84,7 @@ export async function refound(argv: Lines, openFolder?: (path: string) => Source
   return [
     `Empty shardmasters run on ${names}. Make no other change before you rebuild them:`,
     `  ${folder?.shardctl ?? 'shardctl'} recover`,
+    'The backup jobs and their deadlines are forgotten until the next backup of each job.',
     ...(isComplete ? [] : [`warning: ${INCOMPLETE}`]),
     ...changes,
   ]

@@ -10,6 +10,7 @@ import { portIndexOf, urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import type { FleetView, MachineView } from '../../server/shardmaster/fleet/view.ts'
 import { type NodeView, nodeViews, readStatus } from '../views/cluster-view.ts'
 import { leaderOf } from '../views/model/leader.ts'
+import { agentsAmong } from '../views/reach/agent-states.ts'
 import {
   type Observer,
   outOfReachIn,
@@ -28,6 +29,8 @@ export type ClusterState = {
   readonly configs: readonly ConfigView[]
   /** The registered machines that are not retired. */
   readonly machines: readonly MachineView[]
+  /** The ids of the machines whose agent responds although none of their replicas does. */
+  readonly awake: readonly string[]
   /** The controller is paused. */
   readonly isPaused: boolean
   /** The replicas in `groups`, and all other replicas of groups that agents run. */
@@ -61,7 +64,22 @@ export async function readCluster(
   const all = new Set([...Object.values(groups).flat(), ...running])
   const others = [...all].filter(url => url !== '' && !listed.includes(url))
   const views = [...first, ...(await nodeViews(others, token))]
-  return { groups, present: Object.keys(members).map(Number), configs, machines, isPaused, views }
+  const present = Object.keys(members).map(Number)
+  const awake = await awakeAmong({ machines, present, views })
+  return { groups, present, configs, machines, awake, isPaused, views }
+}
+
+/** After a machine's start, its agent responds some seconds before the replicas of its groups. */
+async function awakeAmong({
+  machines,
+  present,
+  views,
+}: Pick<ClusterState, 'machines' | 'present' | 'views'>): Promise<readonly string[]> {
+  const responding = views.flatMap(({ url, status }) => (status === null ? [] : url))
+  const asked = machines
+    .filter(({ replicas }) => replicas.some(({ gid }) => present.includes(gid)))
+    .map(async machine => (await agentsAmong([machine], responding)).map(() => machine.id))
+  return (await Promise.all(asked)).flat()
 }
 
 /** Rejects if a preview would give up replicas only because this process cannot reach them. */

@@ -49,7 +49,7 @@ export async function readStrengthSteps(access: ClusterAccess): Promise<readonly
 
 /** Each step is a command with a comment. None in a cluster without agents. */
 export function strengthSteps(state: State): readonly string[] {
-  const { machines, isPaused } = state
+  const { groups, machines, isPaused } = state
   if (machines.length === 0) return []
   const running = machines.filter(machine => isRunning(machine, state))
   const lost = machines.filter(
@@ -59,7 +59,10 @@ export function strengthSteps(state: State): readonly string[] {
   )
   if (lost.length === 0 && !isPaused)
     return ['Repair brings back any replica that is missing: see shardctl machine list.']
-  const seated = lost.filter(({ replicas }) => replicas.some(({ order }) => order === 'run'))
+  // A group that has left needs no further replica.
+  const seated = lost.filter(({ replicas }) =>
+    replicas.some(({ gid, order }) => order === 'run' && gid in groups),
+  )
   const successors = new Set(seated.map(endpointOf)).size
   const names = [...new Set(lost.flatMap(({ name, state }) => (state === 'active' ? name : [])))]
   const steps = [

@@ -28,7 +28,7 @@ export type Survivor = {
 export type Unresponsive = {
   readonly replica: number
   readonly url: string
-  /** The name of its machine, if that is registered and none of its replicas responds. */
+  /** The name of its machine, if that is registered, and neither its agent nor a replica responds. */
   readonly machine?: string
 }
 
@@ -83,6 +83,8 @@ export type RecoveryInputs = {
   readonly views: readonly NodeView[]
   /** The registered machines that are not retired. */
   readonly machines?: readonly MachineRecord[]
+  /** The ids of the machines whose agent responds although none of their replicas does. */
+  readonly awake?: readonly string[]
   /** The survivors of other groups that are about to be recovered too. */
   readonly survivors?: readonly NodeStatus[]
 }
@@ -132,7 +134,7 @@ export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | Recov
 
 function unresponsive(
   replica: number,
-  { gid, places, views, machines = [] }: RecoveryInputs,
+  { gid, places, views, machines = [], awake = [] }: RecoveryInputs,
 ): Unresponsive {
   const url = places[replica] ?? ''
   const machine = machines.find(one =>
@@ -141,7 +143,8 @@ function unresponsive(
   const isUp = views.some(
     view => view.status && machine && view.url === groupUrlAt(machine, view.status.gid, machines),
   )
-  return machine === undefined || isUp ? { replica, url } : { replica, url, machine: machine.name }
+  if (machine === undefined || isUp || awake.includes(machine.id)) return { replica, url }
+  return { replica, url, machine: machine.name }
 }
 
 function runs({ replicas }: MachineRecord, gid: number, replica: number): boolean {

@@ -160,9 +160,9 @@ const viewAt = (machine, status) => ({
   status: statusWith(status),
 })
 
-function managedPreview(views) {
+function managedPreview(views, awake = []) {
   const places = MACHINES.slice(0, 3).map(machine => urlAt(machine, 1))
-  return previewRecovery({ gid: 1, places, configs: [], views, machines: MACHINES })
+  return previewRecovery({ gid: 1, places, configs: [], views, machines: MACHINES, awake })
 }
 
 test('under agents the preview names a machine only if none of its replicas responds', () => {
@@ -176,6 +176,11 @@ test('under agents the preview names a machine only if none of its replicas resp
   )
   const result = resultLines(preview, { isLeading: true, lost: [], pending: [] }).join('\n')
   assert.is(result, 'group 1 is available again')
+})
+
+test('the preview names no machine whose agent responds, though its replicas are still starting', () => {
+  const preview = managedPreview([viewAt(MACHINES[0], survivor(1))], [MACHINES[1].id])
+  assert.match(previewLines(preview).at(-1).text, /first: machine m3, 1\/1 /)
 })
 
 /** Group 1 has lost its data. Groups 3 and 4 have left, and are assigned to a lost machine. */

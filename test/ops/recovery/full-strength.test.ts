@@ -21,12 +21,11 @@ const LAYOUTS = [
   ['a b c d e', 'a b c d e', 'a b c d e'],
 ] as const
 
-function stepsOf(fleet: ModelFleet): string {
+function stepsOf(fleet: ModelFleet, groups = fleet.config.addresses): string {
   const views = fleet.machines
     .filter(({ isUp }) => isUp)
     .flatMap(one => one.replicas.map(({ gid }) => ({ url: urlAt(one, gid), status: {} })))
   const machines = fleet.view().machines.filter(({ state }) => state !== 'retired')
-  const groups = fleet.config.addresses
   return strengthSteps({ groups, machines, views, isPaused: fleet.pausedBy !== null }).join('\n')
 }
 
@@ -130,6 +129,16 @@ test('a machine that is back with a new disk is neither replaced nor decommissio
   const fleet = new ModelFleet('a b c', 'a b c').run(2).kill('a').run(6)
   fleet.add('a')
   assert.match(stepsOf(fleet.run(1)), /^Repair brings back/)
+})
+
+test('a lost machine needs no successor for a group that has left', () => {
+  const fleet = new ModelFleet('a b c d', 'a b c', 'a b c', 'd').run(2).kill('d').run(6)
+  assert.match(stepsOf(fleet), /on 1 new machine/)
+  const { 2: _, ...present } = fleet.config.addresses
+  assert.deepEqual(
+    printedSteps(stepsOf(fleet, present)).map(({ command }) => command),
+    ['shardctl machine list', 'shardctl machine decommission d', 'shardctl health'],
+  )
 })
 
 test.run()
