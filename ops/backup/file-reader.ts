@@ -83,6 +83,7 @@ const HEADER = object<Header>({
   keepMs: optional(nullable(uint)),
   recipients: optional(anyList(anyText)),
   jobs: optional(anyList(object({ name: anyText, alertAfterMs: uint }))),
+  epoch: optional(uint),
 })
 const shardTime = integer(Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER)
 const HOLDINGS = object<Holdings>({

@@ -35,7 +35,7 @@ export type Written = {
 }
 
 /** What the header records of the job that writes the file. */
-export type JobDetails = Pick<Header, 'keepMs' | 'jobs'> & {
+export type JobDetails = Pick<Header, 'keepMs' | 'jobs' | 'epoch'> & {
   /** Public age keys. With none, the file is not encrypted. */
   readonly recipients?: readonly string[] | undefined
 }
@@ -70,7 +70,7 @@ export class BackupWriter {
   private written: Promise<void> = Promise.resolve()
 
   constructor(sink: Sink, origin: Origin, writing: Writing = {}) {
-    const { previous = null, recipients, keepMs, jobs = [] } = writing
+    const { previous = null, recipients, keepMs, jobs = [], epoch = 0 } = writing
     const header: Header = {
       id: randomUUID(),
       previous,
@@ -78,6 +78,7 @@ export class BackupWriter {
       ...(keepMs !== undefined && { keepMs }),
       ...(recipients && recipients.join().length <= RECIPIENTS_BYTES_MAX && { recipients }),
       ...(jobs.length > 0 && { jobs }),
+      ...(epoch > 0 && { epoch }),
     }
     this.isFull = previous === null
     this.sink = sink

@@ -40,6 +40,8 @@ export type Header = Origin & {
   readonly recipients?: readonly string[]
   /** The jobs with a deadline when the full backup began. Missing if there were none. */
   readonly jobs?: readonly SavedJob[]
+  /** The cluster's epoch when a single backup began. Missing if it was 0, and before 0.7.0. */
+  readonly epoch?: number
 }
 
 /** A backup that cannot be used, with the cause. */

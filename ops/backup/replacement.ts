@@ -1,6 +1,7 @@
 // Keeps `shardctl backup FILE` from overwriting an irreplaceable backup. After a disaster, the
 // nightly job backs up the new, empty cluster to the very file that can restore the old cluster.
-// The same holds for one keyspace that was deleted, or whose restore was interrupted.
+// The same holds for one keyspace that was deleted, or whose restore was interrupted, and after a
+// recovery, which may have lost any part of the data.
 
 import { format, parse } from 'node:path'
 import { hasKeys, type Inventory, type KeyspaceEntry } from '../../server/shardkv/inventory.ts'
@@ -14,7 +15,9 @@ import { storageOf } from './storage/location.ts'
 /** An earlier file that was kept at `path`. `reason` completes the sentence "The file …". */
 export type Kept = { readonly path: string; readonly reason: string }
 
-type Successor = { readonly origin: Origin; readonly inventory: Inventory }
+type Successor = { readonly origin: Origin; readonly inventory: Inventory; readonly epoch?: number }
+
+const BEFORE_LOSS = 'is from before a recovery, a restore or a loss of writes'
 
 /** Whether `path` holds something other than a backup, such as a token. It must stay in place. */
 export async function isOtherFile(path: string): Promise<boolean> {
@@ -58,18 +61,22 @@ export async function keptFilesOf(path: string): Promise<readonly string[]> {
 }
 
 async function whyIrreplaceable(path: string, successor: Successor): Promise<string | null> {
-  const { origin, inventory } = successor
+  const { origin, inventory, epoch = 0 } = successor
   try {
     const earlier = await headerOf(path)
     // The cut is at the end of the file, so it is read only if it can matter.
-    const mayLackData = !hasKeys(inventory) || inventory.keyspaces.some(isUnusable)
+    const mayLackData =
+      !hasKeys(inventory) || inventory.keyspaces.some(isUnusable) || (earlier.epoch ?? 0) < epoch
     const needsCut =
       mayLackData || (earlier.identity === undefined && Boolean(origin.identity?.bornAt))
     const cut = needsCut ? await cutOf(path) : null
     if (!isBackupOf({ origin: earlier, at: cut?.at ?? 0 }, origin)) {
       return `is of another cluster, ${clusterText(earlier)}, and this is ${clusterText(origin)}`
     }
-    return cut && whatIsLost(cut.holdings, inventory)
+    if (cut === null) return null
+    // Once the epoch has risen, no shard's version is below it.
+    const isBeforeLoss = cut.holdings.hasKeys && cut.version < epoch
+    return whatIsLost(cut.holdings, inventory) ?? (isBeforeLoss ? BEFORE_LOSS : null)
   } catch (error) {
     if (isNotABackup(error)) return 'is not a backup'
     return `cannot be checked (${error instanceof Error ? error.message : error})`

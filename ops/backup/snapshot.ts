@@ -255,6 +255,7 @@ function originOf({ name }: BackupFile, header: Header, previous: string | null)
     keepMs: _ms,
     recipients: _keys,
     jobs: _jobs,
+    epoch: _epoch,
     ...origin
   } = header
   if (follows === previous) return origin

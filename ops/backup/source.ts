@@ -19,7 +19,10 @@ import {
   type Origin,
 } from './records.ts'
 
-export type Description = { readonly origin: Origin; readonly config: CaptureOptions['config'] }
+export type Description = {
+  readonly origin: Origin
+  readonly config: CaptureOptions['config'] & { readonly epoch?: number }
+}
 
 export type SourceCluster = {
   /** Describes whichever cluster is at the addresses now. */

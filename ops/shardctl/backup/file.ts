@@ -42,7 +42,8 @@ async function writeFile(job: BackupJob, path: string): Promise<number> {
   const { origin, config } = await source.cluster.describe(signal)
   const contents = new Contents()
   contents.addTokens(await source.cluster.tokens(origin, signal))
-  const writing = { recipients, jobs: await source.savedJobs(signal), signal }
+  const { epoch = 0 } = config
+  const writing = { recipients, epoch, jobs: await source.savedJobs(signal), signal }
   const file = isPiped
     ? BackupWriter.toStream(invocation().stdout, origin, writing)
     : await BackupWriter.toFile(path, origin, writing)
@@ -61,7 +62,7 @@ async function writeFile(job: BackupJob, path: string): Promise<number> {
     if (!isPiped && recipients === undefined && (await isEncrypted(path)))
       throw notPlain(path, 'since another job has just written it')
     const { inventory } = contents
-    const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, inventory })
+    const kept = isPiped ? null : await keepIfIrreplaceable(path, { origin, inventory, epoch })
     if (kept !== null)
       source.onWarning(`the earlier ${path} ${kept.reason}: it is kept as ${kept.path}`)
     const keys = recipients?.length ?? 0

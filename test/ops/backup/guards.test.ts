@@ -186,6 +186,24 @@ for (const [what, earlier, later, reason] of [
   })
 }
 
+for (const [what, epochs, isKept] of [
+  ['from before a recovery', [0, 2e15], true],
+  ['from between two recoveries', [1e15, 2e15], true],
+  ['from after the last recovery', [2e15, 2e15], false],
+]) {
+  inBothForms(`a backup ${what} is ${isKept ? 'kept' : 'replaced'}`, async () => {
+    const path = join(dir, 'nightly.backup')
+    const [before, epoch] = epochs
+    const writer = await BackupWriter.toFile(path, OLD, { recipients, epoch: before })
+    const contents = new Contents()
+    await contents.write(writer, [...CATALOG, SHOP, NATIVE])
+    await contents.finish(writer, { ...cutAt(1000), version: before + 5 })
+    const inventory = inventoryOf([NATIVE])
+    const kept = await keepIfIrreplaceable(path, { origin: OLD, inventory, epoch })
+    assert.match(kept?.reason ?? 'replaced', isKept ? /before a recovery/ : /^replaced$/)
+  })
+}
+
 function inventoryOf(records) {
   const contents = new Contents()
   contents.write({ write() {} }, [...CATALOG, ...records])
