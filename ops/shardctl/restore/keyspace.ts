@@ -50,16 +50,21 @@ export async function destinationOf(
     throw new UsageError('--as needs --keyspace')
   }
   const name = as ?? source
-  const found = await catalogOf(session)
-    .find(name)
-    .catch((error: unknown) => (hasCode(error, 'not-found') ? null : Promise.reject(error)))
-  const live = found && loaderOf(session, found)
+  const live = await liveKeyspace(session, name)
   if (live !== null && name !== source) {
     const status = await live.status()
     const { loading, keys, leases } = status
     if (loading === null ? keys + leases > 0 : loading !== 'restoring') throw notEmpty(name, status)
   }
   return { source, name, live }
+}
+
+/** Null if the cluster has no such keyspace, or has lost its data. */
+export async function liveKeyspace(session: Session, name: string): Promise<Loader | null> {
+  const found = await catalogOf(session)
+    .find(name)
+    .catch((error: unknown) => (hasCode(error, 'not-found') ? null : Promise.reject(error)))
+  return found && loaderOf(session, found)
 }
 
 export async function restoreKeyspace(
@@ -103,7 +108,7 @@ export async function restoreKeyspace(
 }
 
 /** A new keyspace gets the settings of the saved one, and an existing one keeps its own. */
-async function prepared(
+export async function prepared(
   { session, throttle }: RestoreJob,
   { name, live }: Destination,
   { header, bytes }: SavedKeyspace,
@@ -116,7 +121,7 @@ async function prepared(
   return loaderOf(session, keyspace, { throttle })
 }
 
-async function planOf(
+export async function planOf(
   { target, snapshot }: RestoreJob,
   { source, name, live }: Destination,
   { header }: SavedKeyspace,

@@ -40,6 +40,14 @@ export type RestoreJob = {
   readonly throttle: (bytes: number) => Promise<void>
 }
 
+/** The backup's keyspaces in the selected shards that serve (empty-keyspaces.ts). */
+export type ShardKeyspaces = {
+  /** The cluster has no data of these. */
+  readonly empty: readonly KeyspaceEntry[]
+  readonly staying: readonly KeyspaceEntry[]
+  readonly loadEmpty: () => Promise<void>
+}
+
 /** Listing a prefix in one shard takes about as long as reading this much of a backup. */
 const BYTES_PER_LIST = 256 * 1024
 
@@ -74,11 +82,12 @@ export async function selectionOf(target: Target, flags: PartFlags): Promise<Sel
 export async function restorePart(
   job: RestoreJob,
   selection: Selection,
+  inShards: ShardKeyspaces,
   flags: PartFlags,
 ): Promise<number> {
   const { session, target, snapshot, progress } = job
   checkCoverage(snapshot, selection, flags)
-  await checkKeyspaces(job, selection)
+  await checkKeyspaces(job, selection, inShards)
   const keys = session.clerk[BULK_KEYS]('restore')
   const listed = await shardByShard(job, selection)
   const comparison = new Comparison(keys, snapshot, listed, () => target.now())
@@ -86,7 +95,7 @@ export async function restorePart(
   try {
     await comparison.load(meter(progress, 'reading', snapshot.bytes))
     const preview = await previewOf(counted(comparison, progress, 'comparing'), flags)
-    const keyspaces = keyspacesInLost(snapshot, selection)
+    const keyspaces = [...keyspacesInLost(snapshot, selection), ...inShards.empty]
     const reopened = { lostShards: [...lost], ...keyspacesJson(keyspaces) }
     const result = { backup: backupJson(snapshot), preview, ...reopened }
     if (!session.isJson)
@@ -104,7 +113,7 @@ export async function restorePart(
       if (flags.dryRun) return CODE.ok
       throw new UsageError('not confirmed: pass --yes to apply this preview')
     }
-    const applied = await apply(job, comparison, lost, flags)
+    const applied = await apply(job, comparison, { lost, ...inShards }, flags)
     const total = { ...applied, written: applied.written + preview.lost.keys }
     show(session, { restored: true, ...total, ...result }, appliedText(total) + withText(keyspaces))
     return CODE.ok
@@ -135,16 +144,17 @@ function withText(keyspaces: readonly KeyspaceEntry[]): string {
   return text === null ? '' : `, with ${text}`
 }
 
-/** Keyspaces come back only with lost shards. */
 async function checkKeyspaces(
   { session, target, snapshot }: RestoreJob,
   { shards }: Selection,
+  { staying }: ShardKeyspaces,
 ): Promise<void> {
   if (!snapshot.hasKeyspaces || shards === null) return
   const owners = [...shards.lost].map(shard => shards.config.shards[shard] ?? 0)
   await checkVersion(target, snapshot, owners)
-  if (shards.lost.size < shards.selected.length)
-    sayWarning(session, 'keyspaces are restored only in lost shards; the others keep theirs')
+  const names = keyspacesText(staying)
+  if (names !== null)
+    sayWarning(session, `this leaves out ${names}: only --keyspace replaces one that has keys`)
 }
 
 /**
@@ -165,13 +175,14 @@ async function shardByShard(
 async function apply(
   job: RestoreJob,
   comparison: Comparison,
-  lost: ReadonlySet<number>,
+  { lost, loadEmpty }: ShardKeyspaces & { readonly lost: ReadonlySet<number> },
   policy: Policy,
 ): Promise<Applied> {
   const { session, target, snapshot, progress, throttle } = job
   try {
     const onRead = meter(progress, 'restoring lost shards', snapshot.bytes)
     if (lost.size > 0) await restoreLostShards(target, snapshot, lost, { onRead, throttle })
+    await loadEmpty()
     const differences = counted(comparison, progress, 'restoring')
     const now = (): number => target.now()
     const keys = session.clerk[BULK_KEYS]('restore')

@@ -36,6 +36,7 @@ import {
 } from '../backup/source.ts'
 import { Progress } from '../progress.ts'
 import { CODE, type Session, say, sayFailure, show, UsageError } from '../session.ts'
+import { shardKeyspaces } from './empty-keyspaces.ts'
 import { jobsText, restoreJobs } from './jobs.ts'
 import { destinationOf, type KeyspaceFlags, type Kinship, restoreKeyspace } from './keyspace.ts'
 import { type PartFlags, type RestoreJob, restorePart, selectionOf } from './part.ts'
@@ -124,8 +125,8 @@ async function restoreFrom(
       return await restoreKeyspace(job, destination, { ...flags, kinship })
     }
     if (selection !== null) {
-      await checkOrigin(job)
-      return await restorePart(job, selection, flags)
+      const keyspaces = await shardKeyspaces(job, selection, await checkOrigin(job))
+      return await restorePart(job, selection, keyspaces, flags)
     }
     const tokens =
       flags.tokens === false

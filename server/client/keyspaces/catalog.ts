@@ -305,7 +305,8 @@ export class Catalog {
       try {
         const status = await this.statusOf(one.id, timeoutMs)
         if (status !== null) return [{ ...one, status }]
-        const problem = 'it has no data: run shardctl keyspace create or delete'
+        const problem =
+          'it has no data: run shardctl restore --keyspace, or keyspace create or delete'
         return one.id === DEFAULT_KEYSPACE.id ? [] : [{ ...one, problem }]
       } catch (error) {
         if (!isUnavailable(error)) throw error

@@ -84,7 +84,7 @@ test('another cluster gets keys of any bytes, their history and their leases', a
   assert.ok((await after.call(STATUS)).revision > lost.revision)
 
   const part = await fresh.ctl([...restore, '--shard', '0-3', '--yes'])
-  assert.match(part, /unchanged +1 +keep +native\n0 keys restored.*only in lost shards/s)
+  assert.match(part, /unchanged +1 +keep +native\n0 keys restored.*leaves out the keyspace/s)
 })
 
 test('a lease starts anew and ends with its keys, and an unfinished delete completes', async () => {
@@ -215,7 +215,7 @@ test('each cut of a continuous backup lies between two commands', async () => {
   )
 })
 
-test('a lost shard gets its keyspace back, at a higher revision', async () => {
+test('a lost shard gets its keyspace back, at a higher revision, and so does an empty one', async () => {
   const { cluster, clerk, ctl } = await start(2, { shards: 2 })
   const { shardmasters, groups, token } = cluster.access
   const masters = new ShardmasterClient({ shardmasters, token, timeoutMs: 60_000 })
@@ -246,6 +246,21 @@ test('a lost shard gets its keyspace back, at a higher revision', async () => {
   assert.match(restored, /0 deleted, with the keyspace default \(1 key\)/)
   assert.deepEqual(await entriesIn(keyspace), saved)
   assert.ok((await keyspace.call(STATUS)).revision > late.revision)
+
+  // A shard that serves again without its data has none of a created keyspace either.
+  const shop = JSON.parse(await ctl(['--json', 'keyspace', 'create', 'shop']))
+  const created = keyspaceOf(clerk, shop.id)
+  await created.call(txnOf(putOp('order', 'open')))
+  const orders = await entriesIn(created)
+  assert.match(await ctl(['backup', file]), /from before a recovery.*it is kept as/)
+  assert.doesNotMatch(await ctl(['backup', file]), /it is kept as/)
+  await created.call({ type: 'drop' })
+  await keyspace.call(txnOf({ type: 'delete', ...EVERY_KEY, wantsPrevious: false }))
+  const both = /with the keyspaces default \(1 key\), shop \(1 key\)/
+  assert.match(await ctl(['restore', file, '--shard', '0-1', '--dry-run']), both)
+  assert.deepEqual(await entriesIn(keyspace), [])
+  assert.match(await ctl(['restore', file, '--shard', '0-1', '--yes']), both)
+  assert.deepEqual([await entriesIn(keyspace), await entriesIn(created)], [saved, orders])
 })
 
 test('below cluster version 6 a backup with rows is refused, and no row is logged', async () => {
