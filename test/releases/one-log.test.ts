@@ -72,7 +72,7 @@ for (const { release, rules, expected, masters } of CASES) {
   if (!sized(SAMPLED_RELEASES, RELEASES).includes(release)) continue
   test(`each slot leaves the same bytes and answers in ${release} and here`, async () => {
     // Large shards and sessions take most of the time.
-    const mayBeLarge = sized(release === '5bd4582' || release === RELEASES.at(-1), true)
+    const mayBeLarge = sized(release === '5bd4582' || RELEASES.slice(-2).includes(release), true)
     // Ten seeds reach every bound of the first release.
     const seeds = Number(process.env.SEEDS ?? (release === '5bd4582' ? 10 : sized(4, 10)))
     const builds = [await releaseCore(release), today]

@@ -91,7 +91,10 @@ async function check(path: string, given: Case): Promise<void> {
   const first =
     before === null ? { version: 0 } : await clerk.put(key, before.value, { ttlMs: before.ttlMs })
   const seen = await paths[path].run(callAt(first.version))
-  const { outcome, after, returned } = expectedOf(given)
+  const { outcome, after: asPut, returned } = expectedOf(given)
+  // An import never shortens a TTL, since the key may be a lock.
+  const staysLonger = path === 'import' && before?.ttlMs > asPut?.ttlMs
+  const after = staysLonger ? { ...asPut, ttlMs: before.ttlMs } : asPut
   assert.equal(seen.outcome, outcome)
   if (after?.ttlMs < 1) return until('it expires', async () => (await clerk.get(key)) === null)
   const stored = await clerk.get(key)
