@@ -10,7 +10,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Child, ROOT } from '../support/cluster/child.ts'
 import { freeBasePort } from '../support/cluster/machine-ports.ts'
-import { PATIENCE_MS, SHARDGLASS } from '../support/cluster/managed.ts'
+import { PATIENCE_MS, SHARDGLASS } from '../support/cluster/served.ts'
 import { until } from '../support/until.ts'
 
 const test = suite('the tutorial')

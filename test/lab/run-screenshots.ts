@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Browser, Page } from 'playwright-core'
 import { until } from '../support/cluster/cluster.ts'
-import { PATIENCE_MS } from '../support/cluster/managed.ts'
+import { PATIENCE_MS } from '../support/cluster/served.ts'
 import {
   CHROMIUM,
   launchBrowser,

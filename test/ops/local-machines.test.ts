@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert'
 import { Child, ROOT } from '../support/cluster/child.ts'
 import { until } from '../support/cluster/cluster.ts'
 import { freeBasePort } from '../support/cluster/machine-ports.ts'
-import { childrenOf, isRunning, PATIENCE_MS } from '../support/cluster/managed.ts'
+import { childrenOf, isRunning, PATIENCE_MS } from '../support/cluster/served.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
 import { releaseRoot } from '../support/releases/releases.ts'
 

@@ -18,7 +18,7 @@ import { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
 import { Child, ROOT } from '../support/cluster/child.ts'
 import { freeBase, until } from '../support/cluster/cluster.ts'
 import { blocks, commandOf, SCP } from '../support/cluster/deploy-page.ts'
-import { PATIENCE_MS } from '../support/cluster/managed.ts'
+import { PATIENCE_MS } from '../support/cluster/served.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { releaseRoot } from '../support/releases/releases.ts'
 

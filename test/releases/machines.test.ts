@@ -1,6 +1,5 @@
-// An earlier release makes and runs machines under agents. This one takes over their folders from
-// `init` or their volumes from `serve`, one machine at a time. They are written anew each time, because
-// certificates expire.
+// An earlier release makes and runs machines under `serve`. This one takes over their volumes, one
+// machine at a time, and hands them back. They are written anew each time, because certificates expire.
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,22 +8,19 @@ import * as assert from 'uvu/assert'
 import { RULES } from '../../server/base/rules.ts'
 import { ROOT } from '../support/cluster/child.ts'
 import { until } from '../support/cluster/cluster.ts'
-import { ManagedCluster, PATIENCE_MS } from '../support/cluster/managed.ts'
-import { ServedCluster } from '../support/cluster/served.ts'
+import { PATIENCE_MS, ServedCluster } from '../support/cluster/served.ts'
 import { Writers } from '../support/cluster/writers.ts'
 import { CLUSTER_VERSION, releaseRoot, releasesSince } from '../support/releases/releases.ts'
 
 const test = suite('machines of earlier releases')
 const MACHINES = [1, 2, 3]
-const CASES = [
-  ...releasesSince(4).map(release => ({ release, command: 'init', gids: [1, 2] })),
-  ...releasesSince(5).map(release => ({ release, command: 'serve', gids: [1] })),
-]
+const GIDS = [1, 2]
 
-for (const { release, command, gids } of CASES) {
+// A rolling upgrade starts at cluster version 6.
+for (const release of releasesSince(6)) {
   const old = releaseRoot(release)
-  let cluster: ManagedCluster
-  let clerk: ReturnType<ManagedCluster['clerk']>
+  let cluster: ServedCluster
+  let clerk: ReturnType<ServedCluster['clerk']>
   let before: unknown
   let writers: Writers
   let writes = 0
@@ -34,7 +30,7 @@ for (const { release, command, gids } of CASES) {
 
   /** Each builds on those before it. */
   const step = (name: string, work: () => Promise<void>) =>
-    test(`${release}, ${command}: ${name}`, async () => {
+    test(`${release}: ${name}`, async () => {
       assert.not(hasFailed, 'an earlier step failed')
       await work().catch(cause => {
         hasFailed = true
@@ -44,7 +40,7 @@ for (const { release, command, gids } of CASES) {
 
   /** What would differ if a machine were admitted anew, or a replica moved or rebuilt. */
   async function placement() {
-    const { machines } = await cluster.fullStrength(gids)
+    const { machines } = await cluster.fullStrength(GIDS)
     return machines.map(({ id, name, replicas, services, last }) => ({
       ...{ id, name, services },
       seats: replicas.map(({ gid, replica, since }) => [gid, replica, since]),
@@ -68,21 +64,11 @@ for (const { release, command, gids } of CASES) {
         one => cluster.numberOf(one) === number && one.last?.version.startsWith(version),
       ),
     )
-    await cluster.fullStrength(gids)
-  }
-
-  async function startFromFolders(): Promise<void> {
-    cluster = await ManagedCluster.empty()
-    cluster.root = old
-    const hosts = MACHINES.map(number => cluster.host(number)).join()
-    const shape = `--groups ${gids.length} --shards 6 --base-port ${cluster.basePort}`.split(' ')
-    await cluster.shardglass('init', '--machines', hosts, ...shape)
-    for (const number of MACHINES) cluster.start(number)
+    await cluster.fullStrength(GIDS)
   }
 
   step('it makes the machines and runs them', async () => {
-    if (command === 'init') await startFromFolders()
-    else cluster = await ServedCluster.start({ root: old })
+    cluster = await ServedCluster.start({ root: old, groups: GIDS.length })
     before = await placement()
     clerk = cluster.clerk()
     await write()
@@ -130,21 +116,13 @@ for (const { release, command, gids } of CASES) {
       PATIENCE_MS,
     )
     await write()
-    // Cluster version 5 adds a second copy of each service.
-    const after = (await placement()).map((one, at) => {
-      return { ...one, services: one.services.filter(name => before[at].services.includes(name)) }
-    })
-    assert.equal(after, before)
+    assert.equal(await placement(), before)
     await writers.stop()
     assert.equal([writers.unknown, writers.refused, await writers.check()], [0, 0, []])
   })
 
   step('a machine is added, and the token and the CA stay', async () => {
     const { token, ca } = cluster
-    if (command === 'init') {
-      await cluster.shardglass('renew')
-      await cluster.shardglass('add', '--machines', cluster.host(4), '--spare')
-    }
     cluster.start(4)
     await cluster.untilFleet('machine 4 is admitted', ({ machines }) => machines.length === 4)
     assert.equal([cluster.token, cluster.ca], [token, ca])

@@ -6,13 +6,12 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { until } from '../../support/cluster/cluster.ts'
-import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
-import { managedSteps } from '../../support/cluster/managed-steps.ts'
+import { PATIENCE_MS, type ServedCluster } from '../../support/cluster/served.ts'
+import { servedSteps } from '../../support/cluster/served-steps.ts'
 import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { GO_MODULE, isInstalled, PYTHON_PACKAGE, shell } from '../../support/languages.ts'
-import { importRelease } from '../../support/releases/releases.ts'
 
-const steps = managedSteps('the API port and group 150', {})
+const steps = servedSteps('the API port and group 150', {})
 const [BUSY, SPARE] = [2, 4]
 /** The port index that group 150 gets while it is free. */
 const PORT_150 = 49
@@ -22,7 +21,7 @@ const ABOUT_ONE_REPLICA =
   /^\/metrics|^\/v1\/(status|host|leader|drain|links|defrag|recover|restore|backup|clients|top|instances|deep-trace|trace-pause)(\/|$)/
 
 /** The body of the first response with this status. A loaded cluster may be between leaders. */
-async function served(cluster: ManagedCluster, url: string, path: string, status = 200, more = {}) {
+async function served(cluster: ServedCluster, url: string, path: string, status = 200, more = {}) {
   let answer = null
   const isServed = async () => {
     answer = await cluster.request(url, path, more)
@@ -32,7 +31,7 @@ async function served(cluster: ManagedCluster, url: string, path: string, status
   return `${answer.body}`
 }
 
-function shardctlAt(cluster: ManagedCluster, number: number, ...args: string[]): Promise<string> {
+function shardctlAt(cluster: ServedCluster, number: number, ...args: string[]): Promise<string> {
   const access = [
     '--token-file',
     join(cluster.admin, 'admin.token'),
@@ -50,7 +49,8 @@ steps.add('a machine opens the port once another program has left it', async clu
     .listen(cluster.basePort + 100, cluster.host(SPARE))
     .unref()
   await once(holder, 'listening')
-  await cluster.shardglass('add', '--machines', cluster.host(SPARE))
+  // The new machine stays without replicas.
+  await cluster.shardctl('repair', 'pause')
   const agent = cluster.start(SPARE)
   await until('the log line', () => agent.output.includes('cannot open the API port'), PATIENCE_MS)
   const isReported = ({ machines }) => machines.some(({ last }) => last?.isApiPortClosed)
@@ -72,7 +72,7 @@ steps.add('HTTP, the Clerk and shardctl need only that port', async cluster => {
       await served(cluster, url, path, 401, { headers: {} })
     const ports = number === SPARE ? 'has no replica' : `kv1 on ${cluster.basePort + 101}`
     assert.match(await served(cluster, url, '/v1/status', 404), ports)
-    await cluster.clerk({ shardmasters: [url] }).put('port', `clerk ${number}`)
+    await cluster.clerk({ endpoints: [url] }).put('port', `clerk ${number}`)
     assert.match(await shardctlAt(cluster, number, 'get', 'port'), `clerk ${number}`)
   }
 })
@@ -120,16 +120,9 @@ steps.add('its description has each route that is not about one replica', async 
 
 steps.add('group 150 joins, and its replica is drained, moved and forwarded', async cluster => {
   const shardctl = (...args: string[]) => shardctlAt(cluster, SPARE, ...args)
-  await shardctl('repair', 'pause')
   assert.match(await shardctl('group', 'add', '150'), 'base port + 149')
   await cluster.settled([1, 150])
-  const { ShardmasterClient } = await importRelease('5b299278')
-  const { token, ca } = cluster
-  const earlier = new ShardmasterClient({ shardmasters: [cluster.url(1, 0)], token, ca })
-  assert.is((await earlier.machines().finally(() => earlier.close())).lastGid, 150)
   assert.match(await shardctl('members'), `kv150-${cluster.host(SPARE)}`)
-  await cluster.shardglass('refresh')
-  await cluster.shardglass('renew')
   await shardctl('machine', 'drain', cluster.host(SPARE))
   const old = cluster.url(SPARE, PORT_150)
   const { replica, isDraining } = JSON.parse(await served(cluster, old, '/v1/status'))

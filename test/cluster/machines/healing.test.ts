@@ -4,23 +4,24 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { until } from '../../support/cluster/cluster.ts'
-import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
-import { managedSteps, votersIn } from '../../support/cluster/managed-steps.ts'
+import { callFromNewClerks } from '../../support/cluster/new-clerks.ts'
+import { PATIENCE_MS, type ServedCluster } from '../../support/cluster/served.ts'
+import { servedSteps, votersIn } from '../../support/cluster/served-steps.ts'
 import { isFullSize, sized } from '../../support/size.ts'
 
 const GIDS = sized([1], [1, 2])
-const steps = managedSteps('a cluster that heals itself', { machines: 4, groups: GIDS.length })
+const steps = servedSteps('a cluster that heals itself', { machines: 4, groups: GIDS.length })
 const ALL = [1, 2, 3, 4]
 const LONG_MS = 3_600_000
 /** The machine that dies, and what it had. */
-let dead = { number: 0, incarnations: [] }
+let dead = { number: 0, replicas: [] }
 
-function hostOf(cluster: ManagedCluster, view, service: string): number {
+function hostOf(cluster: ServedCluster, view, service: string): number {
   return cluster.numberOf(view.machines.find(({ services }) => services.includes(service)))
 }
 
 /** The replicas' directories on a machine, in use or not. */
-function directoriesOn(cluster: ManagedCluster, number: number): readonly string[] {
+function directoriesOn(cluster: ServedCluster, number: number): readonly string[] {
   const data = join(cluster.home(number), 'data')
   const isReplica = (name: string): boolean => /^(kv\d+|shardmaster)/.test(name)
   return readdirSync(data).flatMap(name => {
@@ -29,7 +30,7 @@ function directoriesOn(cluster: ManagedCluster, number: number): readonly string
   })
 }
 
-async function untilServed(cluster: ManagedCluster, url: string, path: string): Promise<string> {
+async function untilServed(cluster: ServedCluster, url: string, path: string): Promise<string> {
   let answer = null
   const isServed = async (): Promise<boolean> => {
     answer = await cluster.request(url, path)
@@ -38,6 +39,12 @@ async function untilServed(cluster: ManagedCluster, url: string, path: string): 
   await cluster.untilFleet(`${url}${path} responds`, isServed)
   return `${answer.body}`
 }
+
+// The number of connections that the Clerks open is not checked here. That count
+// depends on the machine's speed, so server/tls/slow-nodes.test.ts bounds it in virtual time.
+steps.add('many new Clerks at once are all served', async cluster => {
+  assert.equal(await callFromNewClerks(sized(30, 100), () => cluster.clerk()), [])
+})
 
 if (isFullSize) {
   steps.add('a reboot of one machine, or of all, moves nothing', async cluster => {
@@ -64,7 +71,7 @@ steps.add(
     const before = await cluster.fullStrength(GIDS)
     const number = hostOf(cluster, before, 'dashboard')
     const { replicas } = before.machines.find(one => cluster.numberOf(one) === number).last
-    dead = { number, incarnations: replicas.map(({ observed }) => observed.incarnation) }
+    dead = { number, replicas }
     assert.is(hostOf(cluster, before, 'archive'), number)
     assert.ok([0, 1].every(gid => replicas.some(one => one.gid === gid)))
     const survivors = ALL.filter(other => other !== number)
@@ -100,15 +107,19 @@ steps.add(
 )
 
 steps.add('the dead machine boots, takes no seat back, and deletes its old data', async cluster => {
-  const { number, incarnations } = dead
+  const { number, replicas: old } = dead
   cluster.start(number)
   await cluster.untilFleet('its old replicas are forgotten', view => {
     const voters = votersIn(view).join()
-    for (const incarnation of incarnations) assert.not.match(voters, incarnation)
+    for (const { observed } of old) assert.not.match(voters, observed.incarnation)
     const { replicas } = view.machines.find(one => cluster.numberOf(one) === number)
-    return replicas.every(({ since }) => since > 0)
+    return !replicas.some(one =>
+      old.some(({ gid, since }) => one.gid === gid && one.since === since),
+    )
   })
-  const isOld = (name: string): boolean => /^shardmaster|-0-/.test(name.split('/').at(-1))
+  const isOld = (name: string): boolean =>
+    name.includes('shardmaster') ||
+    old.some(({ gid, since }) => name.includes(`kv${gid}-${since}-`))
   await until(
     'its old data is gone',
     () => !directoriesOn(cluster, number).some(isOld),
@@ -119,7 +130,9 @@ steps.add('the dead machine boots, takes no seat back, and deletes its old data'
 steps.add('programs and bookmarks that name its old ports keep working', async cluster => {
   const { number } = dead
   await untilServed(cluster, cluster.url(number, 'dashboard'), '/login')
-  await cluster.clerk({ shardmasters: [cluster.url(number, 0)] }).put('forwarded', 'yes')
+  await cluster
+    .clerk({ endpoints: undefined, shardmasters: [cluster.url(number, 0)] })
+    .put('forwarded', 'yes')
   assert.is(await untilServed(cluster, cluster.url(number, 1), '/v1/kv/forwarded'), 'yes')
   assert.is((await cluster.request(cluster.url(number, 0), '/v1/status')).status, 503)
 })

@@ -4,22 +4,22 @@ import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { until } from '../../support/cluster/cluster.ts'
-import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
-import { managedSteps } from '../../support/cluster/managed-steps.ts'
+import { PATIENCE_MS, type ServedCluster } from '../../support/cluster/served.ts'
+import { servedSteps } from '../../support/cluster/served-steps.ts'
 
-const steps = managedSteps('causes that exist only in logs', { machines: 3, groups: 2 })
+const steps = servedSteps('causes that exist only in logs', { machines: 3, groups: 2 })
 const BOTH_GONE = /(?:.*directory has gone: restarting it empty replica=kv\d){2}/
 let cookie = ''
 let href = ''
 
 /** The JSON of a page; null while no dashboard serves it. */
-async function read(cluster: ManagedCluster, number: number, path: string) {
+async function read(cluster: ServedCluster, number: number, path: string) {
   const url = cluster.url(number, 'dashboard')
   const { status, body } = await cluster.request(url, path, { headers: { cookie } })
   return status === 200 ? JSON.parse(body) : null
 }
 
-async function logIn(cluster: ManagedCluster): Promise<boolean> {
+async function logIn(cluster: ServedCluster): Promise<boolean> {
   const url = cluster.url(1, 'dashboard')
   const { headers } = await cluster.request(url, '/login', {
     method: 'POST',

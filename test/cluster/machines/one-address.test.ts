@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { declareCommands } from '../../../ops/shardctl/commands.ts'
-import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
+import { PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { Writers } from '../../support/cluster/writers.ts'
 import { GrpcClient } from '../../support/etcd/grpc-client.ts'
@@ -21,17 +21,17 @@ import { until } from '../../support/until.ts'
 const test = suite('one address')
 const MACHINES = [1, 2, 3]
 const used = new Set<string>()
-let cluster: ManagedCluster
+let cluster: ServedCluster
 let balancer: LoadBalancer
 let hidden: HiddenAddresses
 
 prepare(test, async () => {
   // On a slow machine, the agents would replace the shardmasters that a test holds frozen.
   process.env.SHARDGLASS_WATCHDOG = 'off'
-  cluster = await ManagedCluster.init()
-  await cluster.shardglass('renew', '--aliases', cluster.host(1))
-  for (const number of MACHINES) cluster.start(number)
-  await cluster.settled()
+  cluster = await ServedCluster.init()
+  cluster.flags = ['--aliases', cluster.host(1)]
+  await cluster.startAll()
+  await cluster.create()
   balancer = await loadBalancer(MACHINES.map(number => cluster.url(number, 'api')))
   hidden = new HiddenAddresses(
     ({ port }) => port >= cluster.basePort && port <= cluster.basePort + 300,
@@ -131,7 +131,7 @@ test('every command works', async () => {
     ...['add 1', 'replace 1/0', 'address 1/0'].map(change => `members ${change} ${spare} --plan`),
     ['health', /^(Good|Warning)/],
     ...['plan balance', 'balance --wait'].map(line => [line, /configuration|nothing to balance/]),
-    ['create', /shardglass serve/],
+    ['create', /created already/],
     `machine readmit ${machine}`,
     `machine override ${machine}:${cluster.basePort} 1`,
     ['recover', /nothing is lost/],
@@ -168,8 +168,8 @@ test('an HTTP proxy may stand in for the load balancer', async () => {
 
 test('no call of a Clerk fails during a rolling restart', async () => {
   const all = [
-    { shardmasters: [balancer.url] },
-    { shardmasters: undefined, endpoints: [balancer.url] },
+    { endpoints: undefined, shardmasters: [balancer.url] },
+    { endpoints: [balancer.url] },
   ].map(addresses => new Writers(cluster.clerk(addresses), 1))
   for (const number of MACHINES) {
     await cluster.shutDown(number)

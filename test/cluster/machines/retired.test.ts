@@ -1,20 +1,19 @@
-// A retired machine: nothing waits for it, it returns only on an admin's order, and its data can
-// rescue a group.
+// A retired machine: nothing waits for it, and its data can rescue a group.
 
 import fs from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { until } from '../../support/cluster/cluster.ts'
-import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('a retired machine')
-let cluster: ManagedCluster
+let cluster: ServedCluster
 let hasFailed = false
 
 prepare(test, async () => {
-  cluster = await ManagedCluster.start()
+  cluster = await ServedCluster.start()
 })
 test.after(() => cluster?.stop())
 
@@ -53,37 +52,7 @@ async function statusAt(number: number) {
   return answer.status === 200 ? JSON.parse(answer.body) : null
 }
 
-async function removeEmptyMachine(number: number): Promise<void> {
-  await untilIs(number, 'active')
-  await cluster.shardglass('remove', '--machine', cluster.host(number))
-  await untilIs(number, 'retired')
-  await cluster.wipe(number)
-}
-
-step('with an emptied folder it waits, and gets no certificate, until it is admitted', async () => {
-  const name = cluster.host(4)
-  await cluster.shardglass('add', '--machines', name)
-  cluster.start(4)
-  await removeEmptyMachine(4)
-  cluster.start(4)
-  await cluster.untilFleet('it waits', ({ applicants }) =>
-    applicants.some(({ reason }) => reason.includes(`shardctl machine readmit ${name}`)),
-  )
-  const certificates = () =>
-    [cluster.home(4), join(cluster.out, name)].map(folder =>
-      fs.readFileSync(join(folder, 'tls/node.crt'), 'utf8'),
-    )
-  const before = certificates()
-  assert.not.match(await cluster.shardglass('renew'), name)
-  assert.equal(certificates(), before)
-  assert.match(await shardctl('machine', 'readmit', name, '--empty'), 'may join again')
-  await untilIs(4, 'active')
-})
-
-step('replace brings its host back without another command', async () => {
-  await removeEmptyMachine(4)
-  for (const folder of [cluster.home(4), join(cluster.out, cluster.host(4))])
-    fs.rmSync(folder, { recursive: true })
+step('a dead machine is decommissioned, and another takes its replicas', async () => {
   await cluster.clerk().put('kept', 'yes')
   const statuses = await Promise.all([1, 2, 3].map(statusAt))
   const decided = Math.max(...statuses.map(({ slots }) => slots.decided))
@@ -92,9 +61,10 @@ step('replace brings its host back without another command', async () => {
     async () => (await statusAt(3)).slots.durable >= decided,
     PATIENCE_MS,
   )
-  await cluster.shardglass('replace', '--machine', cluster.host(3), '--with', cluster.host(4))
   await cluster.kill(3)
   cluster.start(4)
+  await untilIs(4, 'active')
+  await shardctl('machine', 'decommission', cluster.host(3), '--yes')
   await untilIs(3, 'retired')
   await cluster.fullStrength()
 })

@@ -1,13 +1,13 @@
 // Rollouts under client load that wait for nothing but the readiness probe, as Kubernetes does.
 
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as assert from 'uvu/assert'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { type ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
-import { managedSteps } from '../../support/cluster/managed-steps.ts'
+import { PATIENCE_MS, type ServedCluster } from '../../support/cluster/served.ts'
+import { servedSteps } from '../../support/cluster/served-steps.ts'
 import { shardctlSays } from '../../support/cluster/shardctl.ts'
 import { Writers } from '../../support/cluster/writers.ts'
 import { HiddenAddresses } from '../../support/network/hidden-addresses.ts'
@@ -15,14 +15,14 @@ import { HiddenAddresses } from '../../support/network/hidden-addresses.ts'
 // On a slow machine, the agents would replace the shardmasters that a step holds frozen.
 process.env.SHARDGLASS_WATCHDOG = 'off'
 
-const steps = managedSteps('rollouts', {})
+const steps = servedSteps('rollouts', {})
 const ALL = [1, 2, 3]
 const GIDS = [0, 1]
 const READY = /^200 {"status":"ready"}/
 
 /** Waits until the status and body of the agent's response, without a token, match. */
 async function untilProbe(
-  cluster: ManagedCluster,
+  cluster: ServedCluster,
   number: number,
   wanted = READY,
   path = '/readyz/rollout',
@@ -38,7 +38,7 @@ async function untilProbe(
   )
 }
 
-async function assertVotes(cluster: ManagedCluster, number: number): Promise<void> {
+async function assertVotes(cluster: ServedCluster, number: number): Promise<void> {
   for (const gid of GIDS) {
     const answer = await cluster.request(cluster.url(number, gid), '/v1/status')
     assert.is(answer.status, 200, `machine ${number} runs group ${gid}`)
@@ -48,13 +48,13 @@ async function assertVotes(cluster: ManagedCluster, number: number): Promise<voi
   }
 }
 
-async function restart(cluster: ManagedCluster, number: number): Promise<void> {
+async function restart(cluster: ServedCluster, number: number): Promise<void> {
   assert.is(await cluster.shutDown(number), 0)
   cluster.start(number)
 }
 
 /** Waives the shardmasters on machine 3, whose agent only the API port of machine 1 can reach. */
-async function overrideThroughOneAddress(cluster: ManagedCluster): Promise<void> {
+async function overrideThroughOneAddress(cluster: ServedCluster): Promise<void> {
   const { basePort, admin, token } = cluster
   const hidden = new HiddenAddresses(({ port }) => Number(port) === basePort)
   const access = ['--shardmasters', cluster.url(1, 'api'), '--tls-ca', join(admin, 'ca.crt')]
@@ -94,21 +94,6 @@ steps.add(
     await untilProbe(cluster, 3)
   },
 )
-
-steps.add('a setting that only a replica rejects stops the rollout', async cluster => {
-  const file = join(cluster.home(3), '.env')
-  const setting = '\nSHARDGLASS_SPREAD_LEADERS=sometimes\n'
-  appendFileSync(file, setting)
-  await restart(cluster, 3)
-  await untilProbe(cluster, 3, /^200/, '/readyz')
-  await cluster.untilFleet('the machine reports that it is blocked', ({ machines }) =>
-    machines.some(({ last }) => last?.unreadyMs && last.replicas.some(one => one.uncleanExits > 0)),
-  )
-  await untilProbe(cluster, 3, /^503 .*its replica of group 1 is not running/)
-  writeFileSync(file, readFileSync(file, 'utf8').replace(setting, ''))
-  await restart(cluster, 3)
-  await untilProbe(cluster, 3)
-})
 
 steps.add('every disk is replaced in turn, and no group loses its majority', async cluster => {
   await cluster.repairAfter(5_000)

@@ -1,22 +1,23 @@
-// Under agents, the shardmasters and then a group lose all their disks, and at last every machine.
+// Under agents, the shardmasters and then a group lose all their disks.
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { refound } from '../../../ops/deploy/refound.ts'
 import { isSilent } from '../../../server/shardmaster/fleet/view.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('founding again under agents')
 const KEYS = Array.from({ length: 20 }, (_, at) => `key/${at}`)
 const REPAIR_AFTER_MS = 15_000
-let cluster: ManagedCluster
+let cluster: ServedCluster
 
 prepare(test, async () => {
-  cluster = await ManagedCluster.start()
+  cluster = await ServedCluster.start()
   await cluster.repairAfter(REPAIR_AFTER_MS)
   const clerk = cluster.clerk()
   for (const key of KEYS) await clerk.put(key, key)
@@ -39,14 +40,20 @@ function step(name: string, run: () => Promise<void>): void {
 }
 
 async function shardctl(code: number, ...args: string[]): Promise<string> {
-  const said = await runShardctl(['--context', cluster.admin, '--timeout', '60', ...args], {})
+  const said = await runShardctl([...cluster.access, '--timeout', '60', ...args], {})
   const text = `${said.out}${said.err}`
   assert.is(said.code, code, `${args.join(' ')}: ${text}\n${cluster.report()}`)
   return text
 }
 
-const refound = (...flags: string[]) => cluster.shardglass('refound', ...flags).catch(String)
 const hosts = (...numbers: number[]) => numbers.map(number => cluster.host(number))
+
+/** Resolves to what `shardglass refound` prints, also if it refuses. */
+function refoundSays(...flags: string[]): Promise<string> {
+  const all = hosts(1, 2, 3).map(host => `${host}:${cluster.basePort}`)
+  const args = ['--join', all.join(), ...cluster.access.slice(2), ...flags]
+  return refound(args).then(lines => lines.join('\n'), String)
+}
 
 /** Reboots the machines without this part of their `data/`. */
 async function lose(name: string, ...numbers: number[]): Promise<void> {
@@ -102,38 +109,33 @@ async function beginEmpty(...numbers: number[]): Promise<void> {
 }
 
 step('shardmasters that have their data are not founded again', async () => {
-  assert.match(await refound('--yes'), /exited with 78.*objects/s)
+  assert.match(await refoundSays('--yes'), 'objects')
 })
 
-step('the shardmasters are founded again in place, one on an emptied machine', async () => {
-  await cluster.wipe(3)
-  await lose('shardmaster', 1, 2)
-  cluster.start(3)
-  await untilAdvised('shardglass refound', 1, 2, 3)
-  assert.match(await refound(), `start on ${hosts(1, 2, 3).join(', ')}.`)
-  for (const _ of ['once', 'again']) assert.match(await refound('--yes'), 'Empty shardmasters run')
-  await rebuild()
-  await cluster.untilFleet('the lost disk is retired', ({ machines }) =>
-    machines.some(({ state }) => state === 'retired'),
-  )
-})
-
-step('the shardmasters are founded again on new machines', async () => {
+step('the shardmasters are founded again in place', async () => {
   await lose('shardmaster', 1, 2, 3)
-  await cluster.shardglass('add', '--spare', '--machines', hosts(4, 5, 6).join())
-  for (const number of [4, 5, 6]) cluster.start(number)
-  await untilAdvised('shardglass refound', 1, 2, 3, 4, 5, 6)
-  const said = await refound('--yes', '--machines', hosts(4, 5, 6).join())
-  assert.match(said, `run on ${hosts(4, 5, 6).join(', ')}.`)
+  await untilAdvised('shardglass refound', 1, 2, 3)
+  assert.match(await refoundSays(), `start on ${hosts(1, 2, 3).join(', ')}.`)
+  for (const _ of ['once', 'again'])
+    assert.match(await refoundSays('--yes'), 'Empty shardmasters run')
   await rebuild()
 })
 
 step('a group whose machines are lost begins empty on others, and they are retired', async () => {
+  await shardctl(0, 'repair', 'pause')
+  for (const number of [4, 5, 6]) cluster.start(number)
+  await cluster.untilFleet('six machines run', ({ machines }) => machines.length === 6)
+  for (const [replica, host] of hosts(4, 5, 6).entries()) {
+    await shardctl(0, 'members', 'replace', `0/${replica}`, host)
+    await fullStrength()
+  }
+  cluster.address = cluster.url(4, 'api')
   for (const number of [1, 2, 3]) await cluster.kill(number)
   // Until then their last reports count, and show that the group has data.
   await cluster.untilFleet('the lost machines are silent', ({ machines }) =>
     machines.filter(({ name }) => hosts(1, 2, 3).includes(name)).every(isSilent),
   )
+  await shardctl(0, 'repair', 'resume')
   await beginEmpty(4, 5, 6)
   for (const host of hosts(1, 2, 3)) await shardctl(0, 'machine', 'decommission', host, '--wait')
 })
@@ -145,12 +147,6 @@ step('a group whose directories are lost begins empty in place', async () => {
     return replicas.filter(one => one.gid === 1 && one.observed?.formation === null).length === 3
   })
   await beginEmpty(4, 5, 6)
-})
-
-step('machines that have all lost their data advise a restore', async () => {
-  await lose('', 4, 5, 6)
-  await untilAdvised('shardglass init --reuse', 4, 5, 6)
-  assert.match(await refound('--yes'), /exited with 78.*init --reuse/s)
 })
 
 test.run()

@@ -10,9 +10,8 @@ import { WOULD_STOP_MACHINES } from '../../../ops/deploy/scale-check.ts'
 import { EXIT } from '../../../server/process/lifecycle.ts'
 import { isSilent } from '../../../server/shardmaster/fleet/view.ts'
 import { ROOT } from '../../support/cluster/child.ts'
-import { numbersTo } from '../../support/cluster/managed.ts'
-import { stepsUnderLoad } from '../../support/cluster/managed-steps.ts'
-import { ServedCluster } from '../../support/cluster/served.ts'
+import { numbersTo, ServedCluster } from '../../support/cluster/served.ts'
+import { stepsUnderLoad } from '../../support/cluster/served-steps.ts'
 
 let cluster: ServedCluster
 const steps = stepsUnderLoad('scaling served machines', async () => {

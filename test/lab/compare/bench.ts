@@ -94,9 +94,9 @@ export class Bench {
       case 'etcd-tls':
         return startEtcd(this.folder, { hasTls: true })
       case 'deployed':
-        return Deployed.startDefault()
+        return Deployed.start({ groups: 1 })
       case 'deployed-other':
-        return Deployed.startDefault(other)
+        return Deployed.start({ ...other, groups: 1 })
       case 'deployed-2':
         return Deployed.start()
       case 'deployed-2-other':

@@ -3,36 +3,36 @@
 import { join, resolve } from 'node:path'
 import { ROOT } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { ManagedCluster, PATIENCE_MS } from '../../support/cluster/managed.ts'
-import { ServedCluster } from '../../support/cluster/served.ts'
+import { PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'
 import type { System } from './system.ts'
 
 const MACHINES = [1, 2, 3]
 export const KEYSPACE = 'lab'
 
 export class Deployed implements System {
-  readonly cluster: ManagedCluster
+  readonly cluster: ServedCluster
   certDir?: string
-  /** Earlier builds have no API port, so their clients use the ports of group 1. */
-  private listener: 'api' | 'front' | 1 = 1
+  private listener: 'api' | 'front' = 'api'
   private readonly gids: readonly number[]
 
-  private constructor(cluster: ManagedCluster, groups: number) {
+  private constructor(cluster: ServedCluster, groups: number) {
     this.cluster = cluster
     this.gids = Array.from({ length: groups }, (_, index) => index + 1)
   }
 
-  /** What `shardglass serve` and `shardctl create` make without options: one group. */
-  static async startDefault({ root = ROOT } = {}): Promise<Deployed> {
-    const options = { root: resolve(root), sharesSession: true, createFlags: [] }
-    const system = new Deployed(await ServedCluster.start(options), 1)
-    system.listener = 'api'
-    return system
+  /**
+   * What `shardglass serve` and `shardctl create` make without options, with further groups.
+   * `root`: the checkout whose build runs.
+   */
+  static async start({ groups = 2, root = ROOT } = {}): Promise<Deployed> {
+    // Linux shares the CPU among sessions first, so the agents stay in this one, as etcd does.
+    const options = { groups, root: resolve(root), sharesSession: true, createFlags: [] }
+    return new Deployed(await ServedCluster.start(options), groups)
   }
 
   /** The default deployment with one keyspace, whose clients call the fronts. */
   static async startKeyspace({ root = ROOT, settings = [] } = {}): Promise<Deployed> {
-    const system = await Deployed.startDefault({ root })
+    const system = await Deployed.start({ groups: 1, root })
     const { cluster } = system
     system.listener = 'front'
     system.certDir = join(cluster.folder, 'client')
@@ -47,17 +47,6 @@ export class Deployed implements System {
       await system.stop()
       throw error
     }
-  }
-
-  /** From the folders of `shardglass init`. `root`: the checkout whose build runs. */
-  static async start({ groups = 2, root = ROOT } = {}): Promise<Deployed> {
-    // Linux shares the CPU among sessions first, so the agents stay in this one, as etcd does.
-    const options = { groups, root: resolve(root), sharesSession: true, flags: ['--shards', '64'] }
-    const cluster = await ManagedCluster.start(options)
-    const system = new Deployed(cluster, groups)
-    const { status } = await cluster.request(cluster.url(1, 'api'), '/healthz')
-    if (status === 200) system.listener = 'api'
-    return system
   }
 
   get pids(): readonly number[] {

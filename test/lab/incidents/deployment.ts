@@ -1,13 +1,17 @@
-// A deployment from `shardglass init`, with TLS and agents, under the traffic of three applications.
+// A deployment under `shardglass serve`, under the traffic of three applications.
 // Its machines m1, m2, … are network namespaces on one bridge, so it needs a room (isolation.ts).
 
 import { execFileSync } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { tlsDirFiles } from '../../../ops/agent/served/certificate-source.ts'
+import { readClusterSecret } from '../../../ops/agent/served/cluster-secret.ts'
+import { secret } from '../../../ops/deploy/secret.ts'
+import { issueCertificate } from '../../../ops/provision/x509.ts'
 import type { Clerk } from '../../../server/client/clerk.ts'
-import { ROOT } from '../../support/cluster/child.ts'
+import { type Child, ROOT } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { isRunning, ManagedCluster, numbersTo, PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { isRunning, numbersTo, PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'
 import { fakeClockLibrary } from '../chaos/cluster.ts'
 import { command } from '../chaos/command.ts'
 import { Disk } from '../chaos/disk.ts'
@@ -41,13 +45,13 @@ const RATE = 12
 const CLIENT_RATE_MAX = 10
 const CLIENT_TIMEOUT_MS = 10_000
 const KEYS = 200
+const CERTIFICATE_DAYS = 90
 const DISK_MEGABYTES = 8_000
 
-export class Deployment extends ManagedCluster {
+export class Deployment extends ServedCluster {
   readonly network: Network
   readonly numbers: readonly number[]
   readonly traffic = new Loops()
-  readonly shardctlEnv = { SHARDGLASS_CONTEXT: this.admin }
   watched: Pages
   disk: Disk | null = null
   private readonly room: Room
@@ -85,6 +89,32 @@ export class Deployment extends ManagedCluster {
     this.room = room
     this.network = network
     this.numbers = numbersTo(machines)
+    this.founders = this.numbers
+  }
+
+  get shardctlEnv(): Record<string, string> {
+    return {
+      SHARDGLASS_SHARDMASTERS: this.numbers.map(number => this.url(number, 'api')).join(),
+      SHARDGLASS_TOKEN_FILE: join(this.admin, 'admin.token'),
+      SHARDGLASS_TLS_CA: join(this.admin, 'ca.crt'),
+    }
+  }
+
+  /** With --tls-dir, since a certificate that the agent issues itself never expires. */
+  override start(number: number): Child {
+    const env = { SHARDGLASS_LINK_TOKEN_FILE: join(this.admin, 'admin.token') }
+    return super.start(number, ['--tls-dir', this.tlsDir(number)], env)
+  }
+
+  /** Writes a new certificate into each machine's --tls-dir. */
+  issueCertificates(days = CERTIFICATE_DAYS): void {
+    const [ca] = readClusterSecret(this.secretFile).cas
+    for (const number of this.numbers) {
+      const { cert, key } = issueCertificate(ca, this.host(number), { days })
+      mkdirSync(this.tlsDir(number), { recursive: true })
+      for (const [at, file] of tlsDirFiles(this.tlsDir(number)).entries())
+        writeFileSync(file, [cert, key, this.ca][at], { mode: 0o600 })
+    }
   }
 
   /** Creates a writer token for the keys below `name/`, and resolves to its secret. */
@@ -156,7 +186,8 @@ export class Deployment extends ManagedCluster {
   directions(): readonly string[] {
     const enter = join(this.room.folder, 'enter')
     const target = `"$(pgrep -P "$(pgrep -x -P ${this.room.id} unshare)")"`
-    const script = `exec nsenter -t ${target} -n -m -p --wd="$PWD" env SHARDGLASS_CONTEXT=${this.admin} "$@"`
+    const variables = Object.entries(this.shardctlEnv).map(pair => pair.join('='))
+    const script = `exec nsenter -t ${target} -n -m -p --wd="$PWD" env ${variables.join(' ')} "$@"`
     writeFileSync(enter, `#!/bin/sh\n${script}\n`, { mode: 0o700 })
     const link = readFileSync(join(this.home(1), 'data/dashboard/login.link'), 'utf8').trim()
     return [
@@ -178,19 +209,20 @@ export class Deployment extends ManagedCluster {
   }
 
   private async assemble({ rate = RATE, hasDisk }: DeploymentLayout): Promise<void> {
-    const hosts = this.numbers.map(number => this.host(number))
-    await this.nameHosts(hosts)
-    await this.shardglass('init', '--machines', hosts.join(), '--groups', `${GIDS.length}`)
-    for (const number of this.numbers) this.install(number)
-    const setting = `SHARDGLASS_LINK_TOKEN_FILE=${join(this.admin, 'admin.token')}\n`
-    writeFileSync(join(this.home(1), '.env'), setting)
+    await this.nameHosts(this.numbers.map(number => this.host(number)))
+    await secret(['--out', this.admin])
+    this.issueCertificates()
     this.setClockAhead(0)
     if (hasDisk) await this.mountDisk()
-    for (const number of this.numbers) this.start(number)
-    await this.fullStrength(GIDS)
+    await this.startAll()
+    await this.create({ groups: GIDS.length, createFlags: [] })
     this.watched = new Pages({ url: this.url(1, 'dashboard'), token: this.token })
     await this.untilServing(this.watched.url)
     for (const name of APPLICATIONS) await this.runApplication(name, rate / APPLICATIONS.length)
+  }
+
+  private tlsDir(number: number): string {
+    return join(this.folder, 'tls', `${number}`)
   }
 
   /** The mount is visible only in the room. */
@@ -202,8 +234,8 @@ export class Deployment extends ManagedCluster {
   }
 
   private async mountDisk(): Promise<void> {
-    const [image, folder] = [join(this.folder, 'disk.img'), join(this.home(VICTIM), 'data')]
-    this.disk = await Disk.create({ image, folder, megabytes: DISK_MEGABYTES })
+    const image = join(this.folder, 'disk.img')
+    this.disk = await Disk.create({ image, folder: this.home(VICTIM), megabytes: DISK_MEGABYTES })
   }
 
   private async runApplication(name: string, rate: number): Promise<void> {

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { until } from '../../support/cluster/cluster.ts'
-import { PATIENCE_MS } from '../../support/cluster/managed.ts'
+import { PATIENCE_MS } from '../../support/cluster/served.ts'
 import { pause } from '../chaos/command.ts'
 import { type Deployment, type DeploymentIncidents, VICTIM } from './deployment.ts'
 import type { Fault } from './drill.ts'
@@ -134,13 +134,7 @@ async function leakWatches(site: Deployment): Promise<Fault> {
 
 async function killBackup(site: Deployment): Promise<Fault> {
   const args = [
-    ...[
-      '--context',
-      join(site.admin, 'backup'),
-      'backup',
-      '--follow',
-      join(site.folder, 'backups'),
-    ],
+    ...[...site.access, 'backup', '--follow', join(site.folder, 'backups')],
     ...['--job', 'nightly', '--every', '2s', '--alert-after', `${BACKUP_DEADLINE_SECONDS}s`],
   ]
   const job = new Child('backup').run(built('ops/shardctl.js', args))

@@ -1,10 +1,6 @@
 // Incidents of a deployment's machines, their agents and their certificates.
 
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { FILES } from '../../../ops/agent/folder.ts'
-import { readSigner } from '../../../ops/legacy-init/authority.ts'
-import { DAY_MS, issueCertificate } from '../../../ops/provision/x509.ts'
+import { DAY_MS } from '../../../ops/provision/x509.ts'
 import { isAlive } from '../../../server/process/lifecycle.ts'
 import { portOf } from '../../../server/shardmaster/fleet/ports.ts'
 import { Child } from '../../support/cluster/child.ts'
@@ -60,7 +56,7 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
   'certificates-expired': {
     summary: 'the certificates of all machines expire',
     condition: 'ShardglassCertificateExpired',
-    remedy: /shardglass renew/,
+    remedy: /--tls-dir/,
     isCritical: true,
     cause: expireCertificates,
   },
@@ -100,23 +96,9 @@ export const MACHINE_INCIDENTS: DeploymentIncidents = {
 }
 
 async function expireCertificates(site: Deployment): Promise<Fault> {
-  const expiresAt = Date.now() + CERTIFICATE_MS
-  for (const number of site.numbers) {
-    const key = readFileSync(join(site.home(number), FILES.tlsKey), 'utf8')
-    const days = (expiresAt - Date.now()) / DAY_MS
-    const { cert } = issueCertificate(readSigner(site.admin), site.host(number), { days, key })
-    writeFileSync(join(site.home(number), FILES.tlsCert), cert)
-    site.agent(number).signal('SIGHUP')
-  }
-  await pause(expiresAt - Date.now())
-  const repair = async (): Promise<void> => {
-    await site.shardglass('renew', '--files-only')
-    for (const number of site.numbers) {
-      const renewed = join(site.out, site.host(number), 'tls')
-      cpSync(renewed, join(site.home(number), 'tls'), { recursive: true })
-    }
-  }
-  return { subject: /certificate.* expired/i, repair }
+  site.issueCertificates(CERTIFICATE_MS / DAY_MS)
+  await pause(CERTIFICATE_MS)
+  return { subject: /certificate.* expired/i, repair: () => site.issueCertificates() }
 }
 
 async function takePort(site: Deployment): Promise<Fault> {

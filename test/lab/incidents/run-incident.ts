@@ -32,7 +32,7 @@ ${Object.entries(SETS)
   ])
   .join('\n')}
 
-All but the first set run on a deployment from shardglass init, and need root on Linux.
+All but the first set run on machines under shardglass serve, and need root on Linux.
 
   --keep                leave the last one unrepaired until Ctrl-C, and print how to log in
   --within SECONDS      fail if naming the cause takes longer (30)

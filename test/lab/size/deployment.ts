@@ -6,7 +6,7 @@ import { promisify } from 'node:util'
 import { sampleParser } from '../../../ops/alerts/exposition.ts'
 import { decodeStatus, type NodeStatus } from '../../../ops/views/node-status.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { ManagedCluster } from '../../support/cluster/managed.ts'
+import { ServedCluster } from '../../support/cluster/served.ts'
 import { inTransit } from '../../support/cluster/settled.ts'
 import { eventually } from '../chaos/command.ts'
 
@@ -19,26 +19,27 @@ const GROUP_SIZE = 3
 type Replica = { readonly gid: number; readonly machine: number; readonly url: string }
 
 export class Deployment {
-  readonly cluster: ManagedCluster
+  readonly cluster: ServedCluster
 
-  private constructor(cluster: ManagedCluster) {
+  private constructor(cluster: ServedCluster) {
     this.cluster = cluster
   }
 
   /** `root`: the checkout whose build runs. */
   static async start(root: string): Promise<Deployment> {
-    const flags = ['--shards', '64']
-    const options = { machines: MACHINES.length, groups: 2, root, sharesSession: true, flags }
-    const cluster = await ManagedCluster.start(options)
+    const options = { machines: MACHINES.length, groups: 2, root, sharesSession: true }
+    const cluster = await ServedCluster.start({ ...options, createFlags: [] })
+    // Its moves would count in the phases' figures.
+    await cluster.shardctl('balancer', 'off')
     await cluster.repairAfter(PATIENCE_MS)
     return new Deployment(cluster)
   }
 
   /** Runs shardctl as a process, so that its CPU and memory count. */
   async shardctl(...args: readonly string[]): Promise<void> {
-    const { root, admin } = this.cluster
+    const { root, access } = this.cluster
     const program = join(root, 'dist/ops/shardctl.js')
-    await promisify(execFile)(process.execPath, [program, '--context', admin, ...args])
+    await promisify(execFile)(process.execPath, [program, ...access, ...args])
   }
 
   /** The disk space of all machines' folders. */

@@ -4,15 +4,14 @@
 import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { Child, ROOT } from './child.ts'
-import { loopbackHosting, SHARDGLASS } from './managed.ts'
-import { ServedCluster } from './served.ts'
+import { loopbackHosting, ServedCluster, SHARDGLASS } from './served.ts'
 
 const SECTION = /^## Deploy it\n.*?^```sh\n(.*?)\n```/ms
 const LINES = SECTION.exec(readFileSync(join(ROOT, 'README.md'), 'utf8'))[1].split('\n')
 const SERVE = LINES.findIndex(line => line.startsWith('shardglass serve '))
 
 export class ReadmeCluster extends ServedCluster {
-  readonly admin = this.out
+  readonly admin = join(this.folder, 'prod')
   founders = [1, 2, 3]
 
   /** Resolves once every command has succeeded, and group 1 has settled. */

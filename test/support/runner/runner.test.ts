@@ -91,7 +91,7 @@ test('the report names a file too slow for its tier, and a part of more than hal
 })
 
 test('the tests that install packages are recognized, so they keep extra root certificates', () => {
-  const parts = ['/package.test', '/runtimes.test', '/deploy/manual.test', '/node-versions/']
+  const parts = ['/package.test', '/runtimes.test', '/node-versions/']
   const installing = testFiles(join(ROOT, 'test'), parts)
   assert.ok(installing.length >= parts.length)
   for (const file of installing) assert.ok(runsNpm(ROOT, file), file)

@@ -1,25 +1,22 @@
-// A suite whose tests share one managed cluster under client load, each building on those before it.
+// A suite whose tests share one served cluster under client load, each building on those before it.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
 import { prepare } from '../prepare.ts'
 import { until } from './cluster.ts'
-import { ManagedCluster, type ManagedOptions, PATIENCE_MS } from './managed.ts'
+import { PATIENCE_MS, ServedCluster, type ServedOptions } from './served.ts'
 import { Writers } from './writers.ts'
 
 /** `run` adds a last test: no request of the Clerk has failed, and no write is lost. */
-export function managedSteps(title: string, options: ManagedOptions) {
-  return stepsUnderLoad(title, () => ManagedCluster.start(options))
+export function servedSteps(title: string, options: ServedOptions) {
+  return stepsUnderLoad(title, () => ServedCluster.start(options))
 }
 
-/** Like `managedSteps`, for a cluster of any kind. */
-export function stepsUnderLoad<Cluster extends ManagedCluster>(
-  title: string,
-  start: () => Promise<Cluster>,
-) {
+/** Like `servedSteps`, with a start of its own. */
+export function stepsUnderLoad(title: string, start: () => Promise<ServedCluster>) {
   const test = suite(title)
-  let cluster: Cluster
+  let cluster: ServedCluster
   let writers: Writers
   let hasFailed = false
   prepare(test, async () => {
@@ -35,7 +32,7 @@ export function stepsUnderLoad<Cluster extends ManagedCluster>(
     const wanted = writers.acknowledged + 10
     await until('more writes', () => writers.acknowledged >= wanted, PATIENCE_MS)
   }
-  const step = (name: string, work: (cluster: Cluster) => Promise<void>): void =>
+  const step = (name: string, work: (cluster: ServedCluster) => Promise<void>): void =>
     test(name, async () => {
       assert.not(hasFailed, 'an earlier step failed')
       try {
