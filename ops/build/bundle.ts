@@ -6,9 +6,7 @@
 import { execFileSync } from 'node:child_process'
 import { copyFile, readFile, realpath, writeFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
-import { type BuildOptions, build, type Plugin, transform } from 'esbuild'
-import { keepReachableDeclarations } from './declarations.ts'
-import { withoutDocComments } from './doc-comments.ts'
+import { type BuildOptions, build, type Plugin } from 'esbuild'
 import { withStableShapes } from './stable-shapes.ts'
 
 /** The entry points of programs and threads. Each bundle replaces its entry file. */
@@ -53,33 +51,13 @@ const packages: Plugin = {
   },
 }
 
-/** Shortens the local names of a bundled package's module. Top-level names stay, for stack traces. */
-async function minified(path: string): Promise<string> {
-  const options = { minifyIdentifiers: true, target: 'node20' }
-  return (await transform(await readFile(path, 'utf8'), options)).code
-}
-
-/** A direct `eval` keeps esbuild from renaming anything in its scope. */
-const KEEP_NAMES = 'eval("");'
-
-/** Shortens the names within functions. Those of top-level functions and methods stay. */
-async function withShortLocals(text: string): Promise<string> {
-  const options = { minifyIdentifiers: true, target: 'node20' }
-  const { code } = await transform(`${text}\n${KEEP_NAMES}`, options)
-  return code.replace(KEEP_NAMES, '')
-}
-
 /**
  * Transforms our own modules. `import.meta.url` is rewritten to the module's original location, so
  * that relative paths still resolve from a bundle.
  */
 async function transformed(dist: string, path: string): Promise<string> {
-  const relativePath = relative(dist, path)
-  if (relativePath.startsWith('..')) return minified(path)
-  const text = withStableShapes(withoutDocComments(await readFile(path, 'utf8')))
-  // `forScript` edits the text of modules that know their own place.
-  if (!text.includes('import.meta.url')) return withShortLocals(text)
-  const originalUrl = `new URL(${JSON.stringify(`../${relativePath}`)}, import.meta.url).href`
+  const text = withStableShapes(await readFile(path, 'utf8'))
+  const originalUrl = `new URL(${JSON.stringify(`../${relative(dist, path)}`)}, import.meta.url).href`
   return text.replaceAll('import.meta.url', originalUrl)
 }
 
@@ -92,6 +70,7 @@ function modules(dist: string, edit = (text: string): string => text): Plugin {
     name: 'modules',
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
+        if (relative(dist, path).startsWith('..')) return null // a package's
         const text = contents.get(path) ?? (await transformed(dist, path))
         contents.set(path, text)
         return { contents: edit(text) }
@@ -109,7 +88,7 @@ function forScript(text: string): string {
 
 /**
  * Writes the nodes once more, into dist/scripts/, each as one script with a code cache
- * (cached-script.ts). They then start with half of the CPU time. ops/node.sh runs them for the local
+ * (cached-script.ts). They then start with 40 % less CPU time. ops/node.sh runs them for the local
  * cluster. A cache fits only the Node that made it, so the package has none of this.
  */
 async function buildScripts(): Promise<void> {
@@ -120,9 +99,6 @@ async function buildScripts(): Promise<void> {
     ...COMMON_JS,
     outdir,
     sourcemap: false,
-    minifyWhitespace: true,
-    minifySyntax: true,
-    lineLimit: 400,
     logOverride: { 'empty-import-meta': 'silent' },
     plugins: [packages, modules(dist, forScript)],
   } satisfies BuildOptions
@@ -175,6 +151,9 @@ const common = {
   platform: 'node',
   target: 'node20',
   sourcemap: true,
+  // V8 keeps the source text in memory. Lines stay short, since Node prints that of an uncaught error.
+  minifyWhitespace: true,
+  lineLimit: 400,
   logLevel: 'warning',
   plugins: [packages, modules(dist)],
 } satisfies BuildOptions
@@ -184,10 +163,6 @@ await build({
   ...common,
   entryPoints: PROGRAMS.map(program => resolve(dist, `${program}.js`)),
   splitting: true,
-  // Names stay, for stack traces. Lines stay short, since Node prints that of an uncaught error.
-  minifyWhitespace: true,
-  minifySyntax: true,
-  lineLimit: 400,
   chunkNames: 'shared/[name]-[hash]',
   // Bundled CommonJS packages load Node's modules with `require`.
   banner: {
@@ -198,6 +173,8 @@ await build({
 const library = await realpath(resolve(dist, 'ops/build/library'))
 await build({
   ...common,
+  minifyWhitespace: false,
+  lineLimit: 0,
   entryPoints: [resolve(dist, 'server/client/clerk.js')],
   inject: [resolve(library, 'globals.js')],
   plugins: [realTimers(library), ...common.plugins],
@@ -211,4 +188,3 @@ await build({
   ...COMMON_JS,
 })
 await copyFile(`${testing}.d.ts`, `${testing}.d.cts`)
-keepReachableDeclarations(dist, [resolve(dist, 'server/client/clerk.d.ts'), `${testing}.d.ts`])

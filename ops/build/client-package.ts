@@ -8,11 +8,12 @@ import { dirname, join, relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { Command } from 'commander'
 import { transform } from 'esbuild'
-import { reachableDeclarations, withJsSpecifiers } from './declarations.ts'
 
 const DIST = resolve(import.meta.dirname, '../..')
 const ROOT = dirname(DIST)
 const LIBRARY = join(DIST, 'server/client/clerk.js')
+/** A relative specifier without its extension, in an import, an export or an `import()` type. */
+const SPECIFIER = /['"](\.\.?\/[^'"]+)\.[jt]s['"]/g
 
 const README = `# shardglass-client
 
@@ -67,9 +68,9 @@ async function packageFiles(): Promise<Readonly<Record<string, string>>> {
     platform: 'node',
     banner: "'use strict';",
   })
-  const declarations = [...reachableDeclarations([LIBRARY.replace(/js$/, 'd.ts')])].map(file => [
+  const declarations = [...reachableDeclarations(LIBRARY.replace(/js$/, 'd.ts'))].map(file => [
     join('types', relative(join(DIST, 'server'), file)),
-    withJsSpecifiers(read(file)),
+    read(file).replace(SPECIFIER, "'$1.js'"), // the compiler leaves `./name.ts`
   ])
   return {
     'package.json': `${JSON.stringify(manifest(), null, 2)}\n`,
@@ -82,6 +83,15 @@ async function packageFiles(): Promise<Readonly<Record<string, string>>> {
     'client.d.mts': `export * from './client.js'\n`,
     ...Object.fromEntries(declarations),
   }
+}
+
+function reachableDeclarations(entry: string): ReadonlySet<string> {
+  const reached = new Set([entry])
+  for (const file of reached) {
+    for (const [, path] of read(file).matchAll(SPECIFIER))
+      reached.add(resolve(dirname(file), `${path}.d.ts`))
+  }
+  return reached
 }
 
 function read(path: string): string {

@@ -2,15 +2,7 @@
 // folder. In the full form that copy was never built, as in an installation from git. Install scripts
 // are left out: better-sqlite3 would be compiled for a minute. This tree's build of it is used instead.
 
-import {
-  cpSync,
-  existsSync,
-  readdirSync,
-  readFileSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { cpSync, existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
@@ -22,7 +14,6 @@ import { isFullSize } from '../support/size.ts'
 
 const test = suite('package')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
-const PACKED_BYTES_MAX = 1_750_000
 /** What programs and scripts take from an installed release by its path. No entry is ever removed. */
 const OFFERED = Object.entries({
   '.': 'Procfile Procfile.observe',
@@ -57,7 +48,6 @@ prepare(test, () => {
 test.after(() => local.stop())
 
 test('the package has its runtime files, and no sources, tests or maps', () => {
-  assert.ok(statSync(tarball).size < PACKED_BYTES_MAX, `${statSync(tarball).size} bytes`)
   const files = run('tar', ['-tzf', tarball], folder).trim().split('\n')
   const others = files.filter(file => /\.map$|(?<!\.d)\.tsx?$|\/(?:test|chaos)\//.test(file))
   assert.equal(

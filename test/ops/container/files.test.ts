@@ -54,7 +54,7 @@ test("the chart's schema has exactly the keys of its values", () => {
   compare(values, JSON.parse(read('ops/helm/shardglass/values.schema.json')))
 })
 
-test('the dependencies leave 10 of the 60 MB of the image to the package', () => {
+test('the image has every dependency, in less than 50 MB', () => {
   const bytes = [...kept].reduce((sum, path) => sum + statSync(join(ROOT, path)).size, 0)
   assert.ok(bytes < 50e6, `${bytes} bytes`)
   for (const name of Object.keys(manifest.dependencies))
