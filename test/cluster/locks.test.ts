@@ -14,7 +14,7 @@ import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
 import { prepare } from '../support/prepare.ts'
-import { importRelease } from '../support/releases/releases.ts'
+import { importRelease, LAST_RELEASE } from '../support/releases/releases.ts'
 
 const SHARDCTL = fileURLToPath(new URL('../../dist/ops/shardctl.js', import.meta.url))
 const LONG = { ttlMs: 120_000 }
@@ -114,8 +114,8 @@ test('clients with prefix tokens and with endpoints share one queue, which moves
   assert.is(await relayed.lock('other/job').catch(error => error.code), 'forbidden')
 })
 
-test('Clerks of fa4d86b exclude and are excluded, and fencing tokens rise across both', async () => {
-  const { Clerk: OldClerk } = await importRelease('fa4d86b')
+test('Clerks of the last release exclude and are excluded, and fencing tokens rise across both', async () => {
+  const { Clerk: OldClerk } = await importRelease(LAST_RELEASE)
   const options = {
     shardmasters: cluster.shardmasterUrls,
     token: cluster.shardctlEnv.SHARDGLASS_TOKEN,
@@ -137,8 +137,8 @@ test('Clerks of fa4d86b exclude and are excluded, and fencing tokens rise across
   assert.is(String((await clerk.get('sum')).value), '25')
 })
 
-test('Clerks of 78150234 share one order with HTTP clients', async () => {
-  const { Clerk: OldClerk } = await importRelease('78150234')
+test('Clerks of the last release share one order with HTTP clients', async () => {
+  const { Clerk: OldClerk } = await importRelease(LAST_RELEASE)
   const old = closing(new OldClerk({ shardmasters: cluster.shardmasterUrls, token: TOKEN }))
   const http = httpClient(cluster.node('kv2-0'))
   await passThrough(nameIn(1, 'releases'), [old, http, old, http, http, clerk])

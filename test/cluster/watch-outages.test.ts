@@ -9,7 +9,7 @@ import { shardOf } from '../../server/shardmaster/config/config.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import { RunningShardctl } from '../support/cluster/running-shardctl.ts'
 import { prepare } from '../support/prepare.ts'
-import { importRelease } from '../support/releases/releases.ts'
+import { importRelease, LAST_RELEASE } from '../support/releases/releases.ts'
 
 const test = suite('watches in outages')
 const headers = { authorization: `Bearer ${TOKEN}` }
@@ -63,7 +63,7 @@ test('a listing resumes from a cursor in its middle, also by POST and by a Clerk
   const after = first.cursors[cut]
   const rest = values.filter(value => value > first.texts[cut])
   assert.ok(rest.length >= 150)
-  const { Clerk } = await importRelease('fa4d86b')
+  const { Clerk } = await importRelease(LAST_RELEASE)
   const { url } = cluster.node('kv2-0')
   const old = new Clerk({ endpoints: [url], token: TOKEN })
   cleanups.push(() => old.close())

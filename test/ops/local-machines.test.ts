@@ -10,7 +10,7 @@ import { until } from '../support/cluster/cluster.ts'
 import { freeBasePort } from '../support/cluster/machine-ports.ts'
 import { childrenOf, isRunning, PATIENCE_MS } from '../support/cluster/served.ts'
 import { shardctlSays } from '../support/cluster/shardctl.ts'
-import { releaseRoot } from '../support/releases/releases.ts'
+import { LAST_RELEASE, releaseRoot } from '../support/releases/releases.ts'
 
 const test = suite('a local cluster of machines')
 const folder = mkdtempSync(join(tmpdir(), 'machines-'))
@@ -45,9 +45,9 @@ async function stop() {
   assert.equal(processes.filter(isRunning), [])
 }
 
-for (const [maker, rootOf, secret] of [
-  ['this release', () => ROOT, 'cluster.secret'],
-  ['release 0.5.0', () => releaseRoot('a3bfd334'), 'ca.key'],
+for (const [maker, rootOf] of [
+  ['this release', () => ROOT],
+  ['the last release', () => releaseRoot(LAST_RELEASE)],
 ]) {
   test(`the machines of ${maker} start again with their data, and leave nothing behind`, async () => {
     await start(['--base-port', `${await freeBasePort()}`], rootOf())
@@ -55,7 +55,7 @@ for (const [maker, rootOf, secret] of [
     await stop()
     await start([])
     assert.is(await shardctl('get', 'colour'), 'blue')
-    assert.ok(existsSync(join(data, 'machines/admin', secret)))
+    assert.ok(existsSync(join(data, 'machines/admin/cluster.secret')))
     const { machines, lastGid } = JSON.parse(await shardctl('machines', '--json'))
     assert.equal([machines.map(({ name }) => name).sort(), lastGid], [['m1', 'm2', 'm3'], 2])
     for (const args of [['reset'], ['start', '--machines', '3'], ['start', '--machines', '5']]) {

@@ -1,25 +1,35 @@
 // Archives that the clusters of earlier releases wrote, compared with what those releases read in them.
 
-import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { classOf } from '../../ops/archive/retention.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
+import { hashOf } from '../support/releases/kept-logs.ts'
 import { unpack } from '../support/releases/packed.ts'
 import {
   importRelease,
+  LAST_RELEASE,
   RELEASES,
   type Release,
   releaseFile,
-  SAMPLED_RELEASES,
 } from '../support/releases/releases.ts'
-import { isFullSize, sized } from '../support/size.ts'
+import { isFullSize } from '../support/size.ts'
 import { storedSpan } from '../support/traces/stored-spans.ts'
 import { ANY_TIME, DAY_MS, TestSegmentStore } from '../support/traces/test-segment-store.ts'
 
 const test = suite('archives of earlier releases')
+/** What each release's own code read in its archive: the number of spans, and their `hashOf`. */
+const READ: Record<Release, readonly [number, string]> = {
+  '5bd4582': [281, '6Q_zmQrS7mX8naQkUfaWsHpcfOEWI01FWovLQmoDo5k'],
+  fa4d86b: [501, 'p6hhnfRMp7qbhezrU4am5IHgmwdNhTJopB_qlGM7z-w'],
+  '78150234': [613, 'J8O9CibRKNWnwBNqQ4k2Z7zFzWQpF86zG9DEmHrz5Cs'],
+  '5b299278': [1063, 'QXDd3Jica0AK-oQp6bD7wM0ssnSw1Xkxnc0nQlz3sfQ'],
+  a3bfd334: [913, 'mVPFZ3HUSOl_i2OerlYpL2XaMRlR0IFM7LYgEoU9c-o'],
+  '4c12b669': [772, 'WrVGGXlpTjRj1QvNxFAEwjuYSzh5VezCh359L-usq3Y'],
+}
 let rig: TestSegmentStore
 
 test.before.each(() => {
@@ -36,14 +46,12 @@ function copyArchive(release: Release): void {
 
 function everySpan(search) {
   const page = search.page(ANY_TIME, { order: 'newest', limit: 1e6, before: null }, () => false)
-  // Earlier releases call the positions `places`.
-  return (page.positions ?? page.places).map(position => search.span(position))
+  return page.positions.map(position => search.span(position))
 }
 
 /** Opens the folder with the release's own code, adds `spans`, and returns all that it has. */
-async function readBy(release: Release, spans = []) {
-  const store = RELEASES.indexOf(release) < RELEASES.indexOf('78150234') ? 'shelf' : 'segment-store'
-  const { Shelf, SegmentStore = Shelf } = await importRelease(release, `ops/archive/${store}.js`)
+async function readBy(release: Release, spans) {
+  const { SegmentStore } = await importRelease(release, 'ops/archive/segment-store.js')
   const { Search } = await importRelease(release, 'ops/archive/search.js')
   const bounds = { bytesMax: 2 ** 30, ageMsMax: 7 * DAY_MS }
   const shelf = new SegmentStore({
@@ -61,25 +69,22 @@ async function readBy(release: Release, spans = []) {
   return found
 }
 
-for (const release of sized(SAMPLED_RELEASES, RELEASES)) {
-  test(`the archive of ${release} opens whole, and that release can open it again`, async () => {
+for (const release of RELEASES) {
+  test(`the archive of ${release} opens whole, and takes more spans`, async () => {
     copyArchive(release)
     const found = everySpan(rig.open().search)
-    assert.ok(found.length > 100, `${found.length} spans`)
+    assert.equal([found.length, hashOf(found)], READ[release])
     assert.is(rig.scan().spans.length, found.length)
     const kinds = ['election', 'failed', 'slow', 'ordinary', 'election'] as const
     rig.nowMs = Math.ceil(found[0].startMicros / 1000) + 1_000
     const [afterRollback, ...added] = kinds.map((kind, at) => storedSpan(kind, rig.nowMs - at))
     assert.is(rig.shelf.store([[...found, ...added]])[0].duplicate, found.length)
     rig.close()
-    const all = [afterRollback, ...added, ...found]
-    assert.equal(await readBy(release, [afterRollback]), all)
+    const isRolledBack = release === LAST_RELEASE
+    const all = [...(isRolledBack ? [afterRollback] : []), ...added, ...found]
+    if (isRolledBack) assert.equal(await readBy(release, [afterRollback]), all)
     assert.equal(everySpan(rig.open().search), all)
     assert.equal(rig.notes, [])
-    rig.close()
-    for (const name of readdirSync(rig.folder)) rmSync(join(rig.folder, name))
-    copyArchive(release)
-    assert.equal(found, await readBy(release), 'as that release reads the untouched files')
   })
 
   if (isFullSize || release === RELEASES[0]) {

@@ -13,7 +13,7 @@ import { setClock, unpackData } from '../support/releases/kept-data.ts'
 import { keyspaceFacts } from '../support/releases/kept-keyspaces.ts'
 import {
   CLUSTER_VERSION,
-  RELEASES,
+  LAST_RELEASE,
   releaseRoot,
   releasesSince,
 } from '../support/releases/releases.ts'
@@ -24,7 +24,7 @@ let cluster: TestCluster
 
 test.after(() => cluster?.stop())
 
-for (const release of sized(RELEASES.slice(-1), releasesSince(3))) {
+for (const release of sized([LAST_RELEASE], releasesSince(3))) {
   const { folder, facts } = unpackData(release)
   const { file, followed } = backupPaths(folder, false)
   const shardctl = (...args: string[]) => shardctlSays(args, cluster.shardctlEnv)
@@ -119,7 +119,7 @@ for (const release of sized(RELEASES.slice(-1), releasesSince(3))) {
   })
 
   // They are too large to keep, so its shardctl writes them anew.
-  if (isFullSize) {
+  if (isFullSize && release === LAST_RELEASE) {
     test(`${release}: its multipart uploads restore`, async () => {
       const bucket = await startBucket()
       try {

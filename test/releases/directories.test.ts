@@ -1,5 +1,5 @@
-// Directories that earlier releases wrote (see pack-data.ts) open whole, can be rolled back, and can be
-// upgraded. The small form takes the first two releases and the last, and rolls back only to the last.
+// Directories that earlier releases wrote (see pack-data.ts) open whole and can be upgraded.
+// Those of the last release can be rolled back. The small form takes the first two releases and the last.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -33,7 +33,7 @@ test.after(() => kept?.stop())
 
 for (const release of sized([...RELEASES.slice(0, 2), RELEASES.at(-1)], RELEASES)) {
   const hasTransactions = CLUSTER_VERSION[release] >= 2
-  const isRolledBack = isFullSize || release === RELEASES.at(-1)
+  const isRolledBack = release === RELEASES.at(-1)
   let before: Facts & { readonly locked: readonly string[] }
   let keys: readonly string[]
   let recordedBefore: readonly { id: string; at: number }[]
@@ -176,7 +176,7 @@ for (const release of sized([...RELEASES.slice(0, 2), RELEASES.at(-1)], RELEASES
     if (hasTransactions) assert.is(await addToSums(kept), 200)
     includes(await factsNow(), then)
     await assertKeyspaces()
-    if (isRolledBack)
+    if (isFullSize || isRolledBack)
       await featuresProgram(library, { shardmasters: kept.cluster.shardmasterUrls, token: TOKEN })
   })
 }

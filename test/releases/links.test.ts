@@ -1,4 +1,4 @@
-// Alert rules, findings and support reports of earlier releases stay in use after an upgrade, so
+// Alert rules, findings and support reports of the last release stay in use after an upgrade, so
 // what they link to must stay too.
 
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
@@ -6,9 +6,10 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ROOT } from '../support/cluster/child.ts'
-import { RELEASES, releaseRoot } from '../support/releases/releases.ts'
+import { LAST_RELEASE, releaseRoot } from '../support/releases/releases.ts'
 
-const test = suite('links of earlier releases')
+const test = suite('links of the last release')
+const release = LAST_RELEASE
 const entriesIn = root => readFileSync(join(root, 'ops/RUNBOOK.md'), 'utf8').match(/^### .*/gm)
 
 /** The pages that a release's code names outside its comments. */
@@ -20,23 +21,21 @@ function pagesNamedBy(release) {
     .flatMap(code => code.match(/\b(?:docs|ops)\/[\w/-]+\.md\b/g) ?? [])
 }
 
-for (const release of RELEASES) {
-  test(`the runbook has an entry for each alert of ${release}`, () => {
-    const today = entriesIn(ROOT)
-    assert.equal(
-      entriesIn(releaseRoot(release)).filter(entry => !today.includes(entry)),
-      [],
-    )
-  })
+test(`the runbook has an entry for each alert of ${release}`, () => {
+  const today = entriesIn(ROOT)
+  assert.equal(
+    entriesIn(releaseRoot(release)).filter(entry => !today.includes(entry)),
+    [],
+  )
+})
 
-  test(`each page that a message of ${release} names exists`, () => {
-    const pages = pagesNamedBy(release)
-    assert.ok(pages.includes('ops/RUNBOOK.md'))
-    assert.equal(
-      pages.filter(page => !existsSync(join(ROOT, page))),
-      [],
-    )
-  })
-}
+test(`each page that a message of ${release} names exists`, () => {
+  const pages = pagesNamedBy(release)
+  assert.ok(pages.includes('ops/RUNBOOK.md'))
+  assert.equal(
+    pages.filter(page => !existsSync(join(ROOT, page))),
+    [],
+  )
+})
 
 test.run()

@@ -16,7 +16,7 @@ const file = releaseFile(release, 'volume')
 const hosting = await keptHosting()
 const cluster = await ServedCluster.start({ machines: 1, root: releaseRoot(release), hosting })
 try {
-  const facts = await fillVolume(cluster, true)
+  const facts = await fillVolume(cluster)
   await cluster.kill(1)
   const { cas: _, ...secret } = secretIn(cluster.admin)
   const json = JSON.stringify({ ...facts, secret, adminToken: cluster.token })

@@ -1,4 +1,4 @@
-// An upgrade from the last release, one group at a time. upgrade.test.ts has the older releases.
+// An upgrade from the last release, one group at a time.
 
 import { suite } from 'uvu'
 import { RELEASES } from '../support/releases/releases.ts'

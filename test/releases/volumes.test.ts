@@ -3,33 +3,16 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ROOT } from '../support/cluster/child.ts'
-import { ServedCluster } from '../support/cluster/served.ts'
 import { runShardctl } from '../support/cluster/shardctl.ts'
-import { fillVolume, identitiesOf, unpackVolume } from '../support/releases/kept-volume.ts'
-import {
-  CLUSTER_VERSION,
-  RELEASES,
-  type Release,
-  releaseRoot,
-  releasesSince,
-} from '../support/releases/releases.ts'
+import { identitiesOf, unpackVolume } from '../support/releases/kept-volume.ts'
+import { RELEASES, releasesSince } from '../support/releases/releases.ts'
 import { sized } from '../support/size.ts'
 
 const test = suite('volumes of earlier releases')
 
-/** No volume of 0.5.0 is kept, so that release writes one. */
-async function crashedMachine(release: Release) {
-  if (CLUSTER_VERSION[release] >= 6) return unpackVolume(release)
-  const cluster = await ServedCluster.start({ machines: 1, root: releaseRoot(release) })
-  const facts = await fillVolume(cluster, false).finally(() => cluster.kill(1))
-  cluster.root = ROOT
-  return { cluster, facts }
-}
-
 for (const release of sized(RELEASES.slice(-1), releasesSince(5))) {
   test(`a volume of ${release} starts after a crash with its cluster, keys and tokens, and serves etcd clients`, async () => {
-    const { cluster, facts } = await crashedMachine(release)
+    const { cluster, facts } = await unpackVolume(release)
     try {
       await cluster.startAll()
       const { token, identities } = facts

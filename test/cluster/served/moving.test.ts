@@ -5,13 +5,12 @@ import assert from 'node:assert/strict'
 import { cpSync, lstatSync, readdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
-import { ROOT } from '../../support/cluster/child.ts'
 import { freeBase, until } from '../../support/cluster/cluster.ts'
 import { PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'
 import { votersIn } from '../../support/cluster/served-steps.ts'
 import { Writers } from '../../support/cluster/writers.ts'
 import { prepare } from '../../support/prepare.ts'
-import { importRelease, releaseRoot } from '../../support/releases/releases.ts'
+import { importRelease, LAST_RELEASE } from '../../support/releases/releases.ts'
 
 const test = suite('served machines that move')
 const GIDS = [1, 2]
@@ -225,7 +224,7 @@ step('addresses become names with other ports, and a released Clerk follows', as
   for (const base of bases)
     await eventually('a name', new RegExp(`localhost-${base}`), 'machine', 'list')
   await checkWhole()
-  const { Clerk } = await importRelease('a3bfd334')
+  const { Clerk } = await importRelease(LAST_RELEASE)
   const access = { token: kept.token, ca: () => cluster.ca, timeoutMs: PATIENCE_MS }
   const shardmasters = bases.map(base => `https://localhost:${base + 1}`)
   for (const given of [{ endpoints: [cluster.address] }, { shardmasters }]) {
@@ -238,24 +237,5 @@ step('addresses become names with other ports, and a released Clerk follows', as
     }
   }
 })
-
-step(
-  'a cluster of release 0.5.0 that has lost all its addresses is upgraded and moved',
-  async () => {
-    await cluster.stop()
-    cluster = await ServedCluster.start({ root: releaseRoot('a3bfd334') })
-    await cluster.shardctl('put', 'invoice', 'paid')
-    await Promise.all([1, 2, 3].map(number => cluster.kill(number)))
-    cluster.root = ROOT
-    cluster.founders = [4, 5, 6]
-    for (const from of [1, 2, 3]) {
-      renameSync(cluster.home(from), cluster.home(from + 3))
-      start(from + 3, from)
-    }
-    for (const number of cluster.founders) await cluster.untilUnready(number, 'cluster version 6')
-    await cluster.shardctl('upgrade', 'finish', '--without', '1/0,1/1,1/2')
-    assert.match(await cluster.shardctl('get', 'invoice'), /paid/)
-  },
-)
 
 test.run()

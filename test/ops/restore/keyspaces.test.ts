@@ -32,7 +32,7 @@ import {
   startCluster,
   txnOf,
 } from '../../support/keyspace-calls.ts'
-import { importRelease, releaseRoot } from '../../support/releases/releases.ts'
+import { LAST_RELEASE, releaseRoot } from '../../support/releases/releases.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('backup and restore of keyspaces')
@@ -151,33 +151,12 @@ test('the last release backs up a cluster with keyspaces, and this one restores 
   await keyspace.call(txnOf(putOp('\xff', 'x')))
   await keyspace.call(txnOf(putOp('\xfe'.repeat(1024), randomBytes(KEYSPACE_REQUEST_BYTES_MAX))))
   const file = join(folder, 'by-release.backup')
-  const shardctl = join(releaseRoot('a3bfd334'), 'dist/ops/shardctl.js')
+  const shardctl = join(releaseRoot(LAST_RELEASE), 'dist/ops/shardctl.js')
   await promisify(execFile)(process.execPath, [shardctl, 'backup', file], { env: old.env })
   const fresh = await start(1, { shards: 3 })
   await fresh.ctl(['restore', file])
   assert.deepEqual(await entriesIn(keyspaceOf(fresh.clerk)), await entriesIn(keyspace))
   assert.equal(await fresh.ctl(['get', 'native']), 'v')
-})
-
-test('the last release asks for a newer one to read a backup with keyspaces', async () => {
-  const released = await importRelease('a3bfd334', 'ops/backup/snapshot.js')
-  const { clerk, ctl } = await start(1, { shards: 2 })
-  const file = join(folder, 'released.backup')
-  await clerk.put('a', 'x')
-  await ctl(['backup', file])
-  assert.equal((await released.openSnapshot(file)).isEmpty, false)
-
-  const tooNew = { code: 'backup-too-new', message: /format 2.*use a newer shardctl/ }
-  await keyspaceOf(clerk).call(txnOf(putOp('a', '')))
-  await ctl(['backup', file])
-  await assert.rejects(released.openSnapshot(file), tooNew)
-  assert.ok((await openSnapshot(file)).hasKeyspaces)
-
-  const other = await start(1, { shards: 2 })
-  await other.clerk.put('a', 'x'.repeat(300_000))
-  await other.ctl(['keyspace', 'credentials', 'default'])
-  await other.ctl(['backup', file])
-  await assert.rejects(released.openSnapshot(file), tooNew)
 })
 
 test('each cut of a continuous backup lies between two commands', async () => {

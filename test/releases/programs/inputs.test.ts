@@ -1,4 +1,4 @@
-// What an earlier release took as input is still taken, and means the same. Its own code says what
+// What the last release took as input is still taken, and means the same. Its own code says what
 // that was.
 
 import assert from 'node:assert/strict'
@@ -6,9 +6,10 @@ import { suite } from 'uvu'
 import { durationOf } from '../../../server/base/duration.ts'
 import * as library from '../../../server/client/clerk.ts'
 import { refusal, scriptedNode } from '../../server/client/scripted-node.ts'
-import { importRelease, releasesSince } from '../../support/releases/releases.ts'
+import { importRelease, LAST_RELEASE } from '../../support/releases/releases.ts'
 
-const test = suite('inputs of earlier releases')
+const test = suite('inputs of the last release')
+const release = LAST_RELEASE
 const SERVERS = ['http://127.0.0.1:1']
 const LEAVE = { op: 'leave', gid: 1 }
 
@@ -55,12 +56,6 @@ const CALLS = {
     masters.tokens.create({ name: 'n', role: 'admin' }, options),
 }
 
-/** 78150234 ignored these, and so made a token with more rights than were asked for, or acted for real. */
-const MISREAD = [
-  'tokens.revoke dryRun',
-  ...['dryRun', 'role', 'ttlMs', 'prefix'].map(name => `tokens.create ${name}`),
-]
-
 /** The pairs of call and option that get as far as the node. */
 async function acceptedBy({ Clerk, ShardmasterClient }): Promise<string[]> {
   const node = await scriptedNode(() => refusal(403, 'forbidden'))
@@ -79,31 +74,27 @@ async function acceptedBy({ Clerk, ShardmasterClient }): Promise<string[]> {
   return accepted
 }
 
-for (const release of releasesSince(2)) {
-  test(`every call takes the options that it took in ${release}`, async () => {
-    const before = await acceptedBy(await importRelease(release))
-    const now = await acceptedBy(library)
-    assert.ok(before.includes('leave reason') && before.includes('put ttlMs'))
-    assert.deepEqual(
-      before.filter(pair => !now.includes(pair)),
-      release === '78150234' ? MISREAD : [],
-    )
-  })
-}
+test(`every call takes the options that it took in ${release}`, async () => {
+  const before = await acceptedBy(await importRelease(release))
+  const now = await acceptedBy(library)
+  assert.ok(before.includes('leave reason') && before.includes('put ttlMs'))
+  assert.deepEqual(
+    before.filter(pair => !now.includes(pair)),
+    [],
+  )
+})
 
-for (const release of releasesSince(3)) {
-  test(`every duration of ${release} keeps its length`, async () => {
-    const before = await importRelease(release, 'server/base/duration.js')
-    const units = ['us', 'ms', 's', 'sec', 'm', 'min', 'minutes', 'h', 'hr', 'd', 'w', 'y', 'mo']
-    const parts = units.flatMap(unit => [`30${unit}`, `1.5 ${unit}`, `6${unit.toUpperCase()}`])
-    const texts = [...parts, ...parts.flatMap(one => parts.map(other => one + other))]
-    const valid = texts.filter(text => before.durationOf(text) !== null)
-    assert.ok(valid.length > 500)
-    assert.deepEqual(
-      valid.filter(text => durationOf(text) !== before.durationOf(text)),
-      [],
-    )
-  })
-}
+test(`every duration of ${release} keeps its length`, async () => {
+  const before = await importRelease(release, 'server/base/duration.js')
+  const units = ['us', 'ms', 's', 'sec', 'm', 'min', 'minutes', 'h', 'hr', 'd', 'w', 'y', 'mo']
+  const parts = units.flatMap(unit => [`30${unit}`, `1.5 ${unit}`, `6${unit.toUpperCase()}`])
+  const texts = [...parts, ...parts.flatMap(one => parts.map(other => one + other))]
+  const valid = texts.filter(text => before.durationOf(text) !== null)
+  assert.ok(valid.length > 500)
+  assert.deepEqual(
+    valid.filter(text => durationOf(text) !== before.durationOf(text)),
+    [],
+  )
+})
 
 test.run()

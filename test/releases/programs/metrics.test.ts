@@ -1,12 +1,13 @@
-// Rules and dashboards of others name metrics, labels and buckets, so whatever a release has
+// Rules and dashboards of others name metrics, labels and buckets, so whatever the last release has
 // exported stays. side-by-side.test.ts compares what running nodes export.
 
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
-import { CLUSTER_VERSION, importRelease, RELEASES } from '../../support/releases/releases.ts'
+import { importRelease, LAST_RELEASE } from '../../support/releases/releases.ts'
 
-const test = suite('metrics of earlier releases')
+const test = suite('metrics of the last release')
+const release = LAST_RELEASE
 
 /** One line for each thing that a query can rely on. */
 function promisesOf({ name, type, on, labels, buckets }): string[] {
@@ -20,18 +21,18 @@ function promisesOf({ name, type, on, labels, buckets }): string[] {
   ]
 }
 
-for (const release of RELEASES) {
-  test(`every metric of ${release} keeps its name, type, labels, label values and buckets`, async () => {
-    const folder = CLUSTER_VERSION[release] < 3 ? 'ops/telemetry' : 'server/telemetry/metrics'
-    const { CATALOG: released } = await importRelease(release, `${folder}/metric-catalog.js`)
-    const kept = new Set(CATALOG.flatMap(promisesOf))
-    const promised = released.flatMap(promisesOf)
-    assert.ok(promised.includes('shardglass_request_duration_seconds_bucket{le="0.128"}'))
-    assert.deepEqual(
-      promised.filter(line => !kept.has(line)),
-      [],
-    )
-  })
-}
+test(`every metric of ${release} keeps its name, type, labels, label values and buckets`, async () => {
+  const { CATALOG: released } = await importRelease(
+    release,
+    'server/telemetry/metrics/metric-catalog.js',
+  )
+  const kept = new Set(CATALOG.flatMap(promisesOf))
+  const promised = released.flatMap(promisesOf)
+  assert.ok(promised.includes('shardglass_request_duration_seconds_bucket{le="0.128"}'))
+  assert.deepEqual(
+    promised.filter(line => !kept.has(line)),
+    [],
+  )
+})
 
 test.run()

@@ -1,5 +1,5 @@
-// What fa4d86b and later releases offered to programs is still there. Each of them and this one run a small
-// cluster and get the same requests and commands: the old ones' results are the expected ones.
+// What the last release offered to programs is still there. It and this one run a small cluster
+// and get the same requests and commands: the old one's results are the expected ones.
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
@@ -18,10 +18,8 @@ import { prepare } from '../../support/prepare.ts'
 import {
   CLUSTER_VERSION,
   importRelease,
-  RELEASES,
+  LAST_RELEASE,
   releaseRoot,
-  releasesSince,
-  SAMPLED_RELEASES,
 } from '../../support/releases/releases.ts'
 import { isFullSize, sized } from '../../support/size.ts'
 import { differences, parsedOutput, type Strictness } from './differences.ts'
@@ -35,28 +33,19 @@ type Side = {
   cluster?: TestCluster
 }
 
-const test = suite('compatibility with earlier releases')
-const released: Side[] = sized(SAMPLED_RELEASES, RELEASES)
-  .slice(1)
-  .map(name => ({
-    name,
-    root: releaseRoot(name),
-    version: CLUSTER_VERSION[name],
-  }))
-/**
- * The releases that run a cluster. The last offers all that its predecessors did, which the full
- * form shows and no later change can undo. The clients of `released` run in both forms.
- */
-const olds = sized(released.slice(-1), released)
+const test = suite('compatibility with the last release')
+const old: Side = {
+  name: LAST_RELEASE,
+  root: releaseRoot(LAST_RELEASE),
+  version: CLUSTER_VERSION[LAST_RELEASE],
+}
 const current: Side = {
   name: 'this release',
   root: resolve(import.meta.dirname, '../../..'),
   version: RULES.length - 1,
 }
 /** The current release's result comes first. */
-const onAll = <T>(work: (side: Side) => Promise<T>, sides = olds) =>
-  Promise.all([current, ...sides].map(work))
-const since = (version: number, sides = olds) => sides.filter(side => side.version >= version)
+const onAll = <T>(work: (side: Side) => Promise<T>) => Promise.all([current, old].map(work))
 
 const ORIGIN = 'https://app.example.org'
 const RETRIED = { 'idempotency-key': '8e03978e-40d5-43e8-bc93-6894a57f9324' }
@@ -110,35 +99,11 @@ const KEY_REQUESTS = [
   ['GET /v1/keys?prefix=h/&count=true'],
   ['GET /v1/keys?shard=1'],
   ['GET /v1/keys?prefix=h/', undefined, { accept: 'application/x-ndjson' }],
-]
-
-/** In this order: arguments, standard input. */
-const KEY_COMMANDS = [
-  ['put c/a one --ttl 1h --json'],
-  ['touch c/a 30min --json'],
-  ['touch c/none 30min --json'],
-  ['add c/n -- -5'],
-  ['add c/a --json'],
-  ['atomic {"ops":[{"op":"add","key":"c/n"}]} --json'],
-  ['atomic - --json', '{"checks":[{"key":"c/a","version":0}]}'],
-  ['import - --json', '{"key":"c/line","value":"x"}\n'],
-  ['import - --json', 'key,value\r\nc/row,"y,z"\r\n'],
-  ['list c/'],
-  ['list --from c/b --to c/z --count'],
-  ['export c/'],
-  ['del --prefix c/ --yes --fast --json'],
-  ['lock c/lock --ttl 1h -- sh -c exit$IFS$((6+(SHARDGLASS_LOCK_VERSION>0)))'],
-]
-
-const REQUESTS_SINCE_3 = [
   ['POST /v1/add/h3/n?ttl=1h', '4'],
   ['PUT /v1/kv/h3/n?keepTtl=true', '5'],
   ['GET /v1/kv/h3/n'],
   ['POST /v1/atomic', { ops: [{ op: 'add', key: 'h3/n', amount: 2, ttl: 3600 }], results: true }],
   ['GET /v1/keys?prefix=h3/&values=true'],
-]
-
-const REQUESTS_SINCE_4 = [
   ['PUT /v1/kv/h4/a/1?ttl=1h', 'one'],
   ['PUT /v1/kv/h4/b', '9007199254740993'],
   ['POST /v1/add/h4/b'],
@@ -161,17 +126,32 @@ const REQUESTS_SINCE_4 = [
   ['PUT /v1/locks/l4?ttl=1h', undefined, { 'if-match': '"999999"' }],
   ['GET /v1/locks/l4'],
   ['DELETE /v1/locks/l4', undefined, { 'if-match': '"999999"' }],
-]
-
-const REQUESTS_SINCE_5 = [
   ['PUT /v1/kv/h5/a/1', 'one'],
   ['PUT /v1/kv/h5/b', 'two'],
   ['GET /v1/sizes?prefix=h5/&delimiter=/'],
   ['DELETE /v1/keys?prefix=h5/', { dryRun: true }],
 ]
 
+/** In this order: arguments, standard input. */
+const KEY_COMMANDS = [
+  ['put c/a one --ttl 1h --json'],
+  ['touch c/a 30min --json'],
+  ['touch c/none 30min --json'],
+  ['add c/n -- -5'],
+  ['add c/a --json'],
+  ['atomic {"ops":[{"op":"add","key":"c/n"}]} --json'],
+  ['atomic - --json', '{"checks":[{"key":"c/a","version":0}]}'],
+  ['import - --json', '{"key":"c/line","value":"x"}\n'],
+  ['import - --json', 'key,value\r\nc/row,"y,z"\r\n'],
+  ['list c/'],
+  ['list --from c/b --to c/z --count'],
+  ['export c/'],
+  ['del --prefix c/ --yes --fast --json'],
+  ['lock c/lock --ttl 1h -- sh -c exit$IFS$((6+(SHARDGLASS_LOCK_VERSION>0)))'],
+]
+
 /** Each succeeds. FOLDER is the cluster's own. */
-const COMMANDS_SINCE_3 = [
+const ADMIN_COMMANDS = [
   'token create program --role reader --prefix p/ --ttl 90d',
   'token list',
   'token revoke program',
@@ -206,13 +186,10 @@ async function compare(
   what: string,
   strictness: Strictness,
   work: (side: Side) => Promise<unknown>,
-  sides = olds,
 ) {
-  const [after, ...befores] = await onAll(work, sides)
-  for (const [index, before] of befores.entries()) {
-    const found = differences(before, after, strictness)
-    assert.equal(found.length, 0, `${sides[index].name}: ${what}\n${found.join('\n')}`)
-  }
+  const [after, before] = await onAll(work)
+  const found = differences(before, after, strictness)
+  assert.equal(found.length, 0, `${what}\n${found.join('\n')}`)
 }
 
 /** Names as members, so that `compare` allows more of them but not fewer. */
@@ -281,12 +258,6 @@ const flagsIn = (help: string) =>
 test('requests for keys get the same statuses, headers and bodies', async () => {
   for (const row of KEY_REQUESTS)
     await compare(row[0], 'values', side => request(side, 'kv1-0', ...row))
-  for (const row of REQUESTS_SINCE_3)
-    await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(3))
-  for (const row of REQUESTS_SINCE_4)
-    await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(4))
-  for (const row of REQUESTS_SINCE_5)
-    await compare(row[0], 'values', side => request(side, 'kv1-0', ...row), since(5))
 })
 
 test('shardctl gives the same exit codes and output for keys', async () => {
@@ -300,13 +271,12 @@ test('administrative commands succeed with the same JSON members, also from the 
       assert.equal(code, 0, line)
       return output
     })
-    for (const { root } of released)
-      assert.equal((await shardctl({ ...current, root }, line)).code, 0, line)
+    assert.equal((await shardctl({ ...current, root: old.root }, line)).code, 0, line)
   }
 })
 
 test('commands for tokens, backups and history keep their JSON members', async () => {
-  for (const line of COMMANDS_SINCE_3) {
+  for (const line of ADMIN_COMMANDS) {
     const work = async (side: Side) => {
       const { code, output } = await shardctl(
         side,
@@ -315,17 +285,15 @@ test('commands for tokens, backups and history keep their JSON members', async (
       assert.equal(code, 0, `${side.name}: ${line}: ${JSON.stringify(output)}`)
       return output
     }
-    await compare(line, 'types', work, since(3))
+    await compare(line, 'types', work)
   }
-  await compare('du', 'types', side => shardctl(side, 'du --json'), since(5))
+  await compare('du', 'types', side => shardctl(side, 'du --json'))
 })
 
-test('the backup job of an earlier release still works, and its file is valid', async () => {
-  for (const { name, root } of since(3, released)) {
-    const file = join(current.cluster.folder, `${name}.backup`)
-    assert.equal((await shardctl({ ...current, root }, `backup ${file}`)).code, 0, name)
-    assert.equal((await shardctl(current, `backup check ${file}`)).code, 0, name)
-  }
+test('the backup job of the last release still works, and its file is valid', async () => {
+  const file = join(current.cluster.folder, 'old.backup')
+  assert.equal((await shardctl({ ...current, root: old.root }, `backup ${file}`)).code, 0)
+  assert.equal((await shardctl(current, `backup check ${file}`)).code, 0)
 })
 
 test('every route is still described, with its parameters and statuses', async () => {
@@ -344,13 +312,13 @@ test('every route is still described, with its parameters and statuses', async (
   }
 })
 
-test('a program runs with every client library against every release', async () => {
-  const oldLibraries = await Promise.all(released.map(({ name }) => importRelease(name)))
-  for (const [name, exported] of oldLibraries.flatMap(Object.entries)) {
+test('a program runs with either client library against either release', async () => {
+  const oldLibrary = await importRelease(LAST_RELEASE)
+  for (const [name, exported] of Object.entries(oldLibrary)) {
     assert.equal(typeof Reflect.get(library, name), typeof exported, name)
   }
   await onAll(async ({ cluster }) => {
-    const libraries = cluster === current.cluster ? oldLibraries : sized([], oldLibraries)
+    const libraries = cluster === current.cluster ? [oldLibrary] : []
     const place = { shardmasters: cluster.shardmasterUrls, token: TOKEN }
     for (const used of [...libraries, library]) await featuresProgram(used, place)
   })
@@ -421,7 +389,7 @@ test('every server keeps its flags and variables', async () => {
   for (const command of sized(['serve'], DEPLOY_COMMANDS)) {
     const flagsOf = async side =>
       named(flagsIn((await run(side, 'ops/deploy', `${command} --help`)).out))
-    await compare(command, 'values', flagsOf, since(5))
+    await compare(command, 'values', flagsOf)
   }
 })
 
@@ -446,19 +414,15 @@ async function commandsOf(side: Side): Promise<Record<string, string[]>> {
 }
 
 test('shardctl keeps every command and flag', async () => {
-  // Asking a release takes a start for each command, so its answers are stored. Those of 5b299278
-  // include its predecessors', and some that later help does not list.
-  const fileOf = name => join(import.meta.dirname, `../${name}/shardctl-commands.json`)
-  const storedBy = name => JSON.parse(readFileSync(fileOf(name), 'utf8'))
-  const old = olds.at(-1)
-  if (process.env.UPDATE_COMMANDS)
-    writeFileSync(fileOf(old.name), JSON.stringify(await commandsOf(old)))
-  if (isFullSize) assert.deepEqual(await commandsOf(old), storedBy(old.name))
-  assert.ok('members add' in storedBy(old.name))
-  const promised = releasesSince(4).flatMap(name => Object.entries(storedBy(name)))
+  // Asking a release takes a start for each command, so its answers are stored.
+  const file = join(import.meta.dirname, `../${old.name}/shardctl-commands.json`)
+  if (process.env.UPDATE_COMMANDS) writeFileSync(file, JSON.stringify(await commandsOf(old)))
+  const stored = JSON.parse(readFileSync(file, 'utf8'))
+  if (isFullSize) assert.deepEqual(await commandsOf(old), stored)
+  assert.ok('members add' in stored)
   // The help gives the rule for variables, and no list.
   const variables = declareCommands(() => assert.fail, assert.fail).options.map(one => one.envVar)
-  for (const [command, names] of promised) {
+  for (const [command, names] of Object.entries(stored)) {
     const { out } = await runOwnShardctl(current, `${command} --help`)
     const offered = [...flagsIn(out), ...variables, ...commandsIn(out)]
     // A twin is not listed, but has its own help.
@@ -470,10 +434,9 @@ test('shardctl keeps every command and flag', async () => {
   }
 })
 
-test('--version and the status tell this release from the old ones', async () => {
+test('--version and the status tell this release from the last one', async () => {
   const { version, commit } = (await request(current, 'kv1-0', 'GET /v1/status')).body
-  for (const old of olds)
-    assert.notEqual(version, (await request(old, 'kv1-0', 'GET /v1/status')).body.version)
+  assert.notEqual(version, (await request(old, 'kv1-0', 'GET /v1/status')).body.version)
   assert.match(commit, /^([\da-f]{7,}(-dirty)?|unknown)$/)
   for (const program of ['ops/shardctl', 'ops/start-shardkv']) {
     assert.ok((await run(current, program, '--version')).out.startsWith(`${version} (commit `))

@@ -1,32 +1,21 @@
 // Which messages a peer is sent, and what happens to those that only a later release knows.
 
 import { readFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteWriter } from '../../../server/base/bytes.ts'
 import type { Address, Message } from '../../../server/base/contract.ts'
 import * as limits from '../../../server/base/limits.ts'
 import { RULES } from '../../../server/base/rules.ts'
-import type { Schema } from '../../../server/base/schema.ts'
 import { SKIPPED_TYPES_MAX } from '../../../server/network/counters.ts'
-import { encodeFrameOf } from '../../../server/network/frame.ts'
 import { checkPeer, type Range } from '../../../server/network/identity.ts'
-import { wireOf } from '../../../server/network/messages.ts'
 import { Transport } from '../../../server/network/transport.ts'
-import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'
 import { encodeFrame } from '../../support/network/message-frames.ts'
-import {
-  KV_REPLIES,
-  KV_REQUESTS,
-  MASTER_REPLIES,
-  MASTER_REQUESTS,
-  MESSAGES,
-} from '../../support/network/message-samples.ts'
 import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
 import { dialRaw, rawFrame, startRaw } from '../../support/network/raw-peer.ts'
-import { releaseRoot } from '../../support/releases/releases.ts'
+import { importRelease, LAST_RELEASE } from '../../support/releases/releases.ts'
 
 const test = suite('wire versions')
 
@@ -57,25 +46,6 @@ test('the first release, which states no version, is not sent what it does not k
   assert.not.match(came(), /compare/)
   await node.close()
   await first.close()
-})
-
-test('the first release understands what it is sent', async () => {
-  const from = (file: string) => import(join(releaseRoot('5bd4582'), 'dist/server/host', file))
-  const [frames, calls] = [await from('frame.js'), await from('call-schema.js')]
-  // Deltas go only to a group that asks for them: shardkv/config/deltas.test.ts.
-  const old = MESSAGES.filter(({ type, deltas }) => wireOf(type) === 3 && deltas === undefined)
-  assert.ok(old.length > 20)
-  for (const message of old) frames.decodeFrame(encodeFrame(message).subarray(4))
-  const understands = <T>(theirs: unknown, ours: Schema<T>, values: readonly T[]) => {
-    for (const value of values) frames.decodeFrameOf(theirs, encodeFrameOf(ours, value).subarray(4))
-  }
-  const { since4 = [] } = shardmasterCalls
-  const asked = MASTER_REQUESTS.filter(({ type }) => !since4.includes(type))
-  const answered = MASTER_REPLIES.filter(({ type }) => !since4.includes(type))
-  understands(calls.shardmasterCalls.request, shardmasterCalls.request, asked)
-  understands(calls.shardmasterCalls.reply, shardmasterCalls.reply, answered)
-  understands(calls.shardkvCalls.request, shardkvCalls.request, KV_REQUESTS)
-  understands(calls.shardkvCalls.reply, shardkvCalls.reply, KV_REPLIES)
 })
 
 test('a session label reaches a current peer, and is left out for the first release', async () => {
@@ -321,8 +291,8 @@ test('a dial or a POST exchanges the supported cluster versions in both directio
   }
 })
 
-test('no message outgrows what the first release takes', async () => {
-  const first = await import(join(releaseRoot('5bd4582'), 'dist/server/limits.js'))
+test('no message outgrows what the last release takes', async () => {
+  const last = await importRelease(LAST_RELEASE, 'server/base/limits.js')
   const schemas = [
     'paxos/message.ts',
     'replica/message.ts',
@@ -332,7 +302,7 @@ test('no message outgrows what the first release takes', async () => {
     'shardmaster/calls.ts',
   ]
   /** Others bound what it is not sent. */
-  const isKnown = (name: string): boolean => first[name] !== undefined
+  const isKnown = (name: string): boolean => last[name] !== undefined
   const bounds = schemas.flatMap(file => {
     const text = readFileSync(resolve(import.meta.dirname, '../../../server', file), 'utf8')
     const [, names = ''] = /import \{([^}]*)\} from '[./]+base\/limits\.ts'/.exec(text) ?? []
@@ -343,7 +313,7 @@ test('no message outgrows what the first release takes', async () => {
   })
   assert.ok(bounds.length > 8)
   const today: Readonly<Record<string, unknown>> = { ...limits }
-  for (const name of bounds) assert.ok(Number(today[name]) <= first[name], name)
+  for (const name of bounds) assert.ok(Number(today[name]) <= last[name], name)
 })
 
 test('a peer that lacks the current cluster version is rejected, even if it was admitted before', async () => {

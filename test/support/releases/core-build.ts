@@ -1,5 +1,5 @@
 // The state machines of a build, with the store in memory that it has for them: those of the sources
-// here, and those of earlier releases.
+// here, and those of the last release.
 
 import type { Machine } from '../../../server/base/machine.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
@@ -47,6 +47,6 @@ export async function releaseCore(release: Release): Promise<CoreBuild> {
   return buildOf(release, {
     kv: await from('shardkv/machine.js'),
     master: await from('shardmaster/machine.js'),
-    store: await from(release === '5bd4582' ? 'host/store-memory.js' : 'storage/memory.js'),
+    store: await from('storage/memory.js'),
   })
 }

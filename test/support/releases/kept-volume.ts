@@ -53,11 +53,10 @@ export async function identitiesOf(cluster: ServedCluster) {
 }
 
 /** Writes a key of each kind, and returns the credentials that read them. */
-export async function fillVolume(cluster: ServedCluster, hasKeyspaces: boolean) {
+export async function fillVolume(cluster: ServedCluster) {
   const { token } = await cluster.shardmasters.tokens.create({ name: 'app', role: 'reader' })
   await cluster.clerk().put('greeting', 'hello')
   const identities = await identitiesOf(cluster)
-  if (!hasKeyspaces) return { token, identities, access: null }
   await cluster.shardctl('keyspace', 'create', 'orders')
   const access = await cluster.credentials('orders')
   await cluster.etcd(access, 'kv/put', { key: btoa('order'), value: btoa('open') })

@@ -1,9 +1,11 @@
-// Earlier releases, compiled, from test/releases/COMMIT/build.tar.br. Each is unpacked once below
-// node_modules, where it finds the packages of this checkout. Needs neither git nor a network.
+// What test/releases/COMMIT/ keeps: the data that each release stored, and the build of the last one.
+// The build is unpacked once below node_modules, where it finds the packages of this checkout. Needs
+// neither git nor a network.
 //
-// To add a release, list its commit here, and pin its row in test/server/base/rules.test.ts. Add
-// its new kinds of data to test/releases/pack-data.ts and its log commands to one-log.test.ts, and
-// run:
+// To add a release, first record the logs of the last one with test/releases/pack-logs.ts, and delete
+// its build, packages and command list. Then list the new commit here, and pin its row in
+// test/server/base/rules.test.ts. Add its new kinds of data to test/releases/pack-data.ts, its log
+// commands to one-log.test.ts and its spans to archives.test.ts, and run:
 //
 //   mkdir test/releases/COMMIT
 //   node --import tsx test/releases/pack-build.ts COMMIT
@@ -51,19 +53,22 @@ export function releasesSince(version: number): readonly Release[] {
   return RELEASES.filter(release => CLUSTER_VERSION[release] >= version)
 }
 
-/** What CI runs of a costly test: the first two releases, which differ most, and the last two. */
-export const SAMPLED_RELEASES: readonly Release[] = [...RELEASES.slice(0, 2), ...RELEASES.slice(-2)]
+/** The only release whose build is kept. */
+export const LAST_RELEASE: Release = RELEASES[RELEASES.length - 1]
 
 const ROOT = resolve(import.meta.dirname, '../../..')
 const CACHE = join(ROOT, 'node_modules/.cache/releases')
-const BUNDLERS = ['ops/build/bundle.js', 'ops/bundle.js']
+
+export function releaseFolder(release: Release): string {
+  return join(ROOT, 'test/releases', release)
+}
 
 /** The packed build of a release, its Python and Go packages, or the data or volume that it wrote. */
 export function releaseFile(
   release: Release,
   content: 'build' | 'packages' | 'data' | 'volume',
 ): string {
-  return join(ROOT, 'test/releases', release, `${content}.tar.br`)
+  return join(releaseFolder(release), `${content}.tar.br`)
 }
 
 /** The folder of a release, with `dist/` in it: the `root` of a test cluster or of one of its nodes. */
@@ -92,6 +97,5 @@ export function importRelease(release: Release, path = 'server/client/clerk.js')
 
 /** The last step of the release's own build. It copies packages in, so its result is not stored. */
 function bundle(dist: string): void {
-  const bundler = BUNDLERS.map(path => join(dist, path)).find(path => existsSync(path))
-  if (bundler !== undefined) execFileSync(process.execPath, [bundler, dist])
+  execFileSync(process.execPath, [join(dist, 'ops/build/bundle.js'), dist])
 }

@@ -1,4 +1,4 @@
-// A cluster of an earlier release is upgraded replica by replica while clients write and shards move. Some
+// A cluster of the last release is upgraded replica by replica while clients write and shards move. Some
 // replicas are taken back and upgraded again, and then the operator ends the way back. Each group keeps
 // its own order, and one replica of each is away at a time.
 
@@ -56,8 +56,7 @@ export async function upgradeUnderLoad(release: Release, seed: number): Promise<
   const loads: { stop(): Promise<unknown> }[] = []
   try {
     await reachVersion(cluster, CLUSTER_VERSION[release])
-    const transacting = CLUSTER_VERSION[release] >= 2 ? clerks : []
-    const transactions = transacting.map((clerk, at) => startTransactions(clerk, `sums-${at}`))
+    const transactions = clerks.map((clerk, at) => startTransactions(clerk, `sums-${at}`))
     const writers = clerks.map(clerk => new Writers(clerk, WRITERS))
     const moving = new Moves(shardmasters, random)
     loads.push(...transactions, ...writers, moving)

@@ -19,7 +19,7 @@ export type TwinClusterOptions = {
   readonly shardCount: number
   readonly partitioner: Partitioner
   /** Of each slot of group `gid`; 0: the shardmasters. */
-  readonly onCommand: (gid: number, command: Uint8Array) => void
+  readonly onCommand: (gid: number, command: Uint8Array, wallMs: number) => void
 }
 
 /** 2026, in ms since 1970. */
@@ -94,7 +94,8 @@ export class TwinCluster {
     return {
       ...{ gid, rules: this.rules, builds: this.options.builds, now: () => this.now },
       send: (sent: Sent) => void this.sent.push(sent),
-      onCommand: (command: Uint8Array) => this.options.onCommand(gid, command),
+      onCommand: (command: Uint8Array, wallMs: number) =>
+        this.options.onCommand(gid, command, wallMs),
     }
   }
 }

@@ -34,7 +34,9 @@ export type TwinOptions<Request, Reply> = {
   readonly now: () => Now
   readonly send: (sent: Sent) => void
   /** Of each slot, before it is applied. */
-  readonly onCommand: (command: Uint8Array) => void
+  readonly onCommand: (command: Uint8Array, wallMs: number) => void
+  /** After each slot, with the first build's reply and the keys that it wrote or deleted. */
+  readonly onApplied?: (reply: Reply | null, touched: ReadonlySet<ByteString>) => void
 }
 
 export class TwinGroup<Request, Reply> {
@@ -64,6 +66,11 @@ export class TwinGroup<Request, Reply> {
     for (const { machine, context } of this.copies) machine.onLeadership(context)
   }
 
+  /** No build writes the log. */
+  follow(): void {
+    this.lead(-1)
+  }
+
   /** A build goes on with what the other one has stored, as after an upgrade. */
   startOnStoreOfOther(index: number): void {
     const other = this.copy((index + 1) % this.copies.length)
@@ -73,7 +80,12 @@ export class TwinGroup<Request, Reply> {
   }
 
   stored(key: ByteString): Uint8Array | undefined {
-    return this.copy(this.leading).store.get(key)
+    return this.copy(0).store.get(key)
+  }
+
+  /** The whole store of the first build. */
+  entries(): readonly (readonly [string, string | null])[] {
+    return [...this.copy(0).store.range(ALL)].map(plain)
   }
 
   ask(request: Request): void {
@@ -99,11 +111,12 @@ export class TwinGroup<Request, Reply> {
   applyAll(): void {
     for (let command = this.queue.shift(); command !== undefined; command = this.queue.shift()) {
       this.slot += 1
-      this.options.onCommand(command)
+      this.options.onCommand(command, this.options.now().wallMs)
       const log = command
       const replies = this.copies.map(copy => this.apply(copy, log))
       this.compareTouched(log)
       this.assertSame(replies, log, 'answers')
+      this.options.onApplied?.(replies[0], this.copy(0).touched)
     }
     for (const { machine, context } of this.copies) machine.onApplied(context, this.slot)
   }
@@ -160,12 +173,11 @@ export class TwinGroup<Request, Reply> {
   }
 
   private assertSame(said: readonly unknown[], command: Uint8Array, what: string): void {
-    const [one, other] = said
     const names = this.copies.map(({ build }) => build.name).join(' | ')
     const text = Buffer.from(command.subarray(0, 200)).toString('latin1')
     const place = `group ${this.options.gid}, slot ${this.slot}, ${what}, ${names}`
     try {
-      assert.deepEqual(one, other)
+      assert.deepEqual(said[0], said.at(-1))
     } catch (cause) {
       throw new Error(`${place}: command ${JSON.stringify(text)}\n${cause}`, { cause })
     }

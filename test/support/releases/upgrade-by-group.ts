@@ -32,25 +32,14 @@ export async function upgradeByGroup(release: Release): Promise<void> {
   try {
     await reachVersion(cluster, CLUSTER_VERSION[release])
     for (const name of ['sm0', 'kv2-0']) await changeBuild(cluster, name)
-    if (CLUSTER_VERSION[release] >= 2) await featuresProgram(library, place)
+    await featuresProgram(library, place)
     for (const key of KEYS) await viaGroup2.put(key, key)
-    const early = await viaGroup2
-      .add('counter', 1, {
-        ttlMs: 3_600_000,
-        timeoutMs: CLUSTER_VERSION[release] < 3 ? 3_000 : 60_000,
-      })
-      .catch(error => error)
-    assert.is(
-      early instanceof library.ShardglassError,
-      CLUSTER_VERSION[release] < 3,
-      'a feature of version 3 is refused until then',
-    )
     await changeBuild(cluster, 'kv1-0')
     await reachVersion(cluster, RULES.length - 1)
     const { shards } = await cluster.shardmasters(60_000).query()
     await shardctl(`move ${shards.indexOf(2)} 1 --wait-seconds 60`)
     await featuresProgram(library, place)
-    await viaGroup2.add('counter', 1, { ttlMs: 3_600_000 }) // needs cluster version 3
+    await viaGroup2.add('counter', 1, { ttlMs: 3_600_000 })
     const { name, url } = await cluster.grow(1, cluster.shardmasterUrls[0])
     await cluster.kill(name) // it was started from the release that the cluster began with
     cluster.restartFrom(name)
