@@ -2,7 +2,7 @@
 // failed requests.
 
 import type { ArchiveClient } from '../../ops/archive/client.ts'
-import { groupBy } from '../../ops/promql/series.ts'
+import { groupsBy } from '../../server/base/group-by.ts'
 import type { HandoffLine, SpanLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type RequestRow, type RowSources, rowsOf } from '../requests/rows.ts'
@@ -44,7 +44,7 @@ export async function notableTraces(
     { ...sources, archive },
     slowest.value?.requests,
   )
-  const alike = groupBy(rows, row => `${row.isFailed} ${row.cause}`).slice(0, NOTABLE_SHOWN)
+  const alike = groupsBy(rows, row => `${row.isFailed} ${row.cause}`).slice(0, NOTABLE_SHOWN)
   return {
     elections: { ...elections, value: elections.value?.spans ?? null },
     handoffs: { ...handoffs, value: handoffs.value?.handoffs ?? null },

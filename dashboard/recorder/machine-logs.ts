@@ -2,13 +2,13 @@
 // explain a fault that no metric does.
 
 import { type Finding, unknown } from '../../ops/alerts/findings/verdict.ts'
-import { groupBy } from '../../ops/promql/series.ts'
 import {
   agentUrlOf,
   LOG_PAGE,
   type LoggedLine,
   type LoggedLines,
 } from '../../ops/views/logged-lines.ts'
+import { groupsBy } from '../../server/base/group-by.ts'
 import type { MachineView } from '../../server/client/shardmaster/fleet.ts'
 import { summaryOf } from '../model/incidents.ts'
 import { time } from '../views/format.ts'
@@ -110,7 +110,7 @@ export class MachineLogs {
 /** A note for each kind of cause that was logged in the last hour, and one for all other errors. */
 export function loggedCauses(log: EventLog, now: number): readonly Finding[] {
   const lines = log.between(now - NOTE_MS).filter(one => one.kind === 'log' && one.level === 'bad')
-  return groupBy(lines.toReversed(), one => one.action ?? '').map(alike => {
+  return groupsBy(lines.toReversed(), one => one.action ?? '').map(alike => {
     const [{ at, condition, action }] = alike
     return unknown({
       key: `Logged ${action === undefined ? 'error' : condition}`,

@@ -1,12 +1,12 @@
 // Turns the conditions (alert rules that currently match; see conditions.ts) into findings: ranked
 // causes, each with its symptoms.
 
+import { groupsBy } from '../../server/base/group-by.ts'
 import { anchorOf } from '../alerts/alert.ts'
 import { Evidence, type Observation } from '../alerts/findings/evidence.ts'
 import { hostingMachineOf } from '../alerts/findings/hosts.ts'
 import { type Finding, type Impact, type Level, worstOf } from '../alerts/findings/verdict.ts'
 import { CAUSES, ERRORS, type Inhibition } from '../alerts/inhibitions.ts'
-import { groupBy } from '../promql/series.ts'
 import type { Condition } from './conditions.ts'
 import { byRank, type Rank, rankOf, worstImpact } from './ranking.ts'
 
@@ -37,14 +37,14 @@ export function diagnose(conditions: readonly Condition[], observation: Observat
   const roots = ranked.filter(one => !causes.has(one) && one.state !== 'pending')
   const symptoms = ranked.filter(one => causes.has(one))
   const confirmed = roots.filter(({ state }) => state === 'confirmed')
-  const numerous = groupBy(confirmed, nameOf).filter(({ length }) => length > CAUSES_LISTED)
+  const numerous = groupsBy(confirmed, nameOf).filter(({ length }) => length > CAUSES_LISTED)
   const shared = machineKeysOf(confirmed, observation)
   const keyOf = (one: Condition): string =>
     mergeKeyOf(
       { ...one, key: shared.get(one) ?? one.key },
       numerous.some(([{ alert }]) => alert === one.alert),
     )
-  const findings = groupBy(confirmed, keyOf).map(group => {
+  const findings = groupsBy(confirmed, keyOf).map(group => {
     const own = symptoms.filter(one => group.includes(rootOf(one)))
     const counted = [...group, ...own].filter(({ state }) => state === 'confirmed')
     const level = worstOf(counted.map(one => levelOf(one, observation)))
@@ -87,7 +87,7 @@ function causesOf(
   observation: Observation,
 ): ReadonlyMap<Condition, Condition> {
   const found = new Map<Condition, Condition>()
-  const byName = new Map(groupBy(ranked, nameOf).map(group => [nameOf(group[0]), group]))
+  const byName = new Map(groupsBy(ranked, nameOf).map(group => [nameOf(group[0]), group]))
   const evidence = new Map(ranked.map(one => [one, new Evidence(one.series, observation)]))
   const explains = ({ equal, matches }: Inhibition, cause: Condition, effect: Condition) => {
     if (cause.hasEnded && !effect.hasEnded) return false
@@ -130,7 +130,9 @@ function machineKeysOf(
     const machine = one.alert.isMergedByMachine ? machineIn(one, observation) : null
     return machine === null ? [] : [[one, `${one.alert.name} ${machine}`] as const]
   })
-  return new Map(groupBy(keyed, ([, key]) => key).flatMap(group => (group.length > 1 ? group : [])))
+  return new Map(
+    groupsBy(keyed, ([, key]) => key).flatMap(group => (group.length > 1 ? group : [])),
+  )
 }
 
 function machineIn({ series }: Condition, observation: Observation): string | null {
@@ -147,7 +149,7 @@ function listOf(symptoms: readonly Condition[], observation: Observation): reado
   const names = symptoms.map(({ alert }) => alert.name)
   const repeats = ERRORS.filter(name => names.includes(name)).slice(1)
   const distinct = symptoms.filter(({ alert }) => !repeats.includes(alert.name))
-  return groupBy(distinct, ({ alert }) => alert.name).flatMap(group =>
+  return groupsBy(distinct, ({ alert }) => alert.name).flatMap(group =>
     group.length > SYMPTOMS_LISTED
       ? summaryOf(group, observation)
       : group.map(one => findingOf(one, observation)),

@@ -1,12 +1,13 @@
 // Finds the machines whose replicas wait for a full CPU. They respond so late that they seem down,
 // or their links cut. Nodes report the CPU, so this needs neither agents nor a quorum.
 
+import { groupsBy } from '../../server/base/group-by.ts'
 import { anchorOf } from '../alerts/alert.ts'
 import type { Observation } from '../alerts/findings/evidence.ts'
 import { namesText } from '../alerts/findings/explanations.ts'
 import { type Finding, unknown } from '../alerts/findings/verdict.ts'
 import { machineOf, type Scraped } from '../alerts/scrape.ts'
-import { groupBy, type Series } from '../promql/series.ts'
+import type { Series } from '../promql/series.ts'
 
 export type FullCpu = { readonly machine: string }
 
@@ -27,7 +28,7 @@ const SIGNS_OF_DELAY = [
 export function fullCpusIn({ details }: Observation): readonly FullCpu[] {
   const machineIn = ({ labels }: Series): string => labels.instance?.replace(/:0$/, '') ?? ''
   const starved = details('starvedReplicas').map(machineIn)
-  const full = groupBy(details('coresIfFull'), machineIn).flatMap(replicas => {
+  const full = groupsBy(details('coresIfFull'), machineIn).flatMap(replicas => {
     const machine = machineIn(replicas[0])
     const isStarved = 2 * starved.filter(one => one === machine).length > replicas.length
     return isStarved ? { machine } : []

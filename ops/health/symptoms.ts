@@ -1,8 +1,8 @@
 // Sums up the symptoms of a cause for people: each kind once, and nothing that is said already.
 
+import { groupsBy } from '../../server/base/group-by.ts'
 import { namesText } from '../alerts/findings/explanations.ts'
 import type { Finding } from '../alerts/findings/verdict.ts'
-import { groupBy } from '../promql/series.ts'
 
 const DOWN = 'ShardglassReplicaDown'
 const IMPLIED_BY_DOWN = ['ShardglassReplicaSilent', 'ShardglassReplicaLagging']
@@ -17,7 +17,7 @@ export function summedSymptoms(cause: Finding): readonly Finding[] {
       : IMPLIED_BY_DOWN.includes(one.condition) &&
         subjectsOf([one]).every(name => down.includes(name))
   const news = cause.symptoms.filter(one => !isImplied(one))
-  return groupBy(news, one => one.condition).map(kind => ({ ...kind[0], text: textOf(kind) }))
+  return groupsBy(news, one => one.condition).map(kind => ({ ...kind[0], text: textOf(kind) }))
 }
 
 function textOf(kind: readonly [Finding, ...Finding[]]): string {

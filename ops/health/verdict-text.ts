@@ -1,8 +1,8 @@
 // Formats a health verdict for a terminal.
 
+import { groupsBy } from '../../server/base/group-by.ts'
 import { escaped } from '../../server/process/log.ts'
 import { type Finding, LEVEL_WORDS, type Verdict } from '../alerts/findings/verdict.ts'
-import { groupBy } from '../promql/series.ts'
 import { logPageFor } from '../views/logged-lines.ts'
 import { summedSymptoms } from './symptoms.ts'
 
@@ -13,7 +13,7 @@ export function verdictText({ status, headline, findings, notes }: Verdict): str
   const good = status === 'good' ? [`Good: ${headline}`] : []
   const all = [...findings, ...notes]
   const rest = all.length > LISTED_MAX ? [`And ${all.length - LISTED_MAX} more: see --json.`] : []
-  const kinds = groupBy(all.slice(0, LISTED_MAX), one => `${one.level} ${one.condition}`)
+  const kinds = groupsBy(all.slice(0, LISTED_MAX), one => `${one.level} ${one.condition}`)
   return [...good, ...kinds.flatMap(linesOf), ...rest].map(escaped).join('\n')
 }
 

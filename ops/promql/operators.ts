@@ -1,6 +1,7 @@
 // PromQL's operators, aggregations and histogram quantiles over instant vectors.
 
-import { groupBy, pick, type Series, signatureOf, type Vector } from './series.ts'
+import { groupsBy } from '../../server/base/group-by.ts'
+import { pick, type Series, signatureOf, type Vector } from './series.ts'
 
 export type Value = number | Vector
 
@@ -84,7 +85,7 @@ function resultOf(series: Series, result: number | boolean): Vector {
 export function aggregation(name: string, by: readonly string[]): (input: Vector) => Vector {
   const reduce = AGGREGATIONS[name] ?? unsupported(name)
   return input =>
-    groupBy(input, ({ labels }) => signatureOf(labels, by)).map(group => ({
+    groupsBy(input, ({ labels }) => signatureOf(labels, by)).map(group => ({
       labels: pick(group[0].labels, by),
       value: reduce(group.map(({ value }) => value)),
     }))
@@ -96,7 +97,7 @@ export function aggregation(name: string, by: readonly string[]): (input: Vector
  */
 export function histogramQuantile(quantile: number, input: Vector): Vector {
   const names = Object.keys(input[0]?.labels ?? {}).filter(name => name !== 'le')
-  return groupBy(input, ({ labels }) => signatureOf(labels, names)).map((buckets): Series => {
+  return groupsBy(input, ({ labels }) => signatureOf(labels, names)).map((buckets): Series => {
     const labels = pick(buckets[0].labels, names)
     const group = buckets.map(({ labels: { le }, value }) => {
       return { count: value, bound: le === '+Inf' ? Number.POSITIVE_INFINITY : Number(le) }

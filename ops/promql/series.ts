@@ -30,18 +30,3 @@ export function pick(labels: Labels, names: readonly string[]): Labels {
   for (const name of names) if (labels[name] !== undefined) picked[name] = labels[name]
   return picked
 }
-
-/** Groups items by key, in the order in which the keys first appear. */
-export function groupBy<Item>(
-  items: readonly Item[],
-  keyOf: (item: Item) => string,
-): [Item, ...Item[]][] {
-  const groups = new Map<string, [Item, ...Item[]]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [item])
-    else group.push(item)
-  }
-  return [...groups.values()]
-}

@@ -1,5 +1,6 @@
 // The clients and locks of a cluster, summed over the nodes' reports below `/v1/clients`.
 
+import { groupsBy } from '../../server/base/group-by.ts'
 import type { NodeCall } from '../../server/client/connection/call-node.ts'
 import {
   bytesOf,
@@ -22,7 +23,6 @@ import {
   type LockRow,
   locksReport,
 } from '../../server/telemetry/clients/lock-report.ts'
-import { groupBy } from '../promql/series.ts'
 import { type Coverage, readReports } from './node-reports.ts'
 
 export {
@@ -96,7 +96,7 @@ export async function readClients(
   )
   const requests = reports.reduce((sum, report) => sum + report.requests, 0)
   const bytes = reports.reduce((sum, report) => sum + (report.bytes ?? bytesOf(report.clients)), 0)
-  const byName = groupBy(
+  const byName = groupsBy(
     reports.flatMap(report => report.clients),
     row => row.name,
   )
@@ -106,7 +106,7 @@ export async function readClients(
   )
   const processes = new Map(reports.map(({ handshakes }) => [handshakes?.process, handshakes]))
   const failures = [...processes.values()].flatMap(one => one?.failures ?? [])
-  const handshakes = groupBy(failures, ({ address, cause }) => `${address} ${cause}`)
+  const handshakes = groupsBy(failures, ({ address, cause }) => `${address} ${cause}`)
     .map(group => ({ ...group[0], rate: group.reduce((sum, { rate }) => sum + rate, 0) }))
     .sort((one, other) => other.rate - one.rate)
     .slice(0, SOURCES_LISTED)

@@ -1,6 +1,7 @@
 // Combines the nodes' reports on their links and clocks into one view by machine, for the Network
 // page and `shardctl network`.
 
+import { groupsBy } from '../../server/base/group-by.ts'
 import { lenient } from '../../server/base/lenient-schema.ts'
 import { callJson, type NodeCall } from '../../server/client/connection/call-node.ts'
 import {
@@ -13,7 +14,6 @@ import {
   type NetworkReport,
   networkReport,
 } from '../../server/network/links/report.ts'
-import { groupBy } from '../promql/series.ts'
 import { naturally } from './link-text.ts'
 import type { Names } from './names.ts'
 
@@ -71,7 +71,7 @@ export function networkOf(nodes: readonly NodeReport[], names: Names): Network {
     for (const name of [from, to]) faults.set(name, (faults.get(name) ?? 0) + 1)
   const troubleOf = ({ name, isReporting, isClockOff }: NetworkMachine): number =>
     (faults.get(name) ?? 0) + Number(!isReporting || isClockOff)
-  const machines = groupBy(nodes, ({ url }) => names[unit](url))
+  const machines = groupsBy(nodes, ({ url }) => names[unit](url))
     .map(own => machineOf(names[unit](own[0].url), own))
     .sort((one, other) => troubleOf(other) - troubleOf(one) || naturally(one.name, other.name))
   return { unit, machines, links }
@@ -109,7 +109,7 @@ function machineLinks(
       return { from: machineAt(url), to: machineAt(peerUrl), nodeLink }
     }),
   )
-  return groupBy(measured, ({ from, to }) => `${from} ${to}`)
+  return groupsBy(measured, ({ from, to }) => `${from} ${to}`)
     .map((group): MachineLink => {
       const all = group.map(({ nodeLink }) => nodeLink).sort(worstFirst)
       return {

@@ -5,8 +5,8 @@
 import { namesText } from '../../../ops/alerts/findings/explanations.ts'
 import { type Finding, unknown } from '../../../ops/alerts/findings/verdict.ts'
 import { RECORDED } from '../../../ops/health/recorded.ts'
-import { groupBy } from '../../../ops/promql/series.ts'
 import { momentText } from '../../../ops/views/client-text.ts'
+import { groupsBy } from '../../../server/base/group-by.ts'
 import { around, linkTo } from '../../model/time-range.ts'
 import type { State } from '../episodes.ts'
 import type { TimelineEvent } from '../event-log.ts'
@@ -109,7 +109,7 @@ export class ChangeReport {
     now: number,
     events: (from: number, to: number) => readonly TimelineEvent[],
   ): Finding {
-    const subjects = groupBy(changes.toSorted(byImportance), ({ series }) => subjectOf(series))
+    const subjects = groupsBy(changes.toSorted(byImportance), ({ series }) => subjectOf(series))
     const since = Math.min(...changes.map(change => change.since))
     const causes = events(since - TOGETHER_MS, since + TOGETHER_MS)
       .filter(({ at, kind }) => Math.abs(at - since) <= TOGETHER_MS && !EFFECTS.includes(kind))
@@ -136,7 +136,7 @@ export class ChangeReport {
   private textsOf(subjects: readonly Some<SeriesChange>[], now: number): readonly string[] {
     const wayOf = ([{ series, before, value }]: Some<SeriesChange>): string =>
       `${series.measure} ${series.detail} ${Math.sign(value - before)} ${value === 0}`
-    const texts = groupBy(subjects, wayOf).map(([first, ...alike]) => {
+    const texts = groupsBy(subjects, wayOf).map(([first, ...alike]) => {
       const names = alike.map(([{ series }]) => subjectOf(series))
       const others = names.length === 0 ? '' : ` Likewise: ${namesText(names)}.`
       return this.sentenceOf(first, now) + others

@@ -1,8 +1,8 @@
 // The findings about links and clocks. All faulty links of one kind fold into one sentence.
 
+import { groupsBy } from '../../../server/base/group-by.ts'
 import { hostnameOf } from '../../../server/network/links/report.ts'
 import { type Cut, connectedSpare } from '../../../server/shardmaster/members/connectivity.ts'
-import { groupBy } from '../../promql/series.ts'
 import { durationText } from '../../views/format.ts'
 import {
   type LinkEnd,
@@ -150,7 +150,7 @@ function nodesIn({ targets }: Observation): readonly End[] {
 /** The nodes without which a group with a broken link has no directly connected majority. */
 function neededNodes(faults: readonly Fault[], nodes: readonly End[]): readonly string[] {
   const internal = faults.filter(({ from, to }) => from.gid === to.gid)
-  const needed = groupBy(internal, ({ from }) => String(from.gid)).flatMap(own => {
+  const needed = groupsBy(internal, ({ from }) => String(from.gid)).flatMap(own => {
     const group = nodes.filter(({ gid }) => gid === own[0].from.gid)
     const runs = (node: End): boolean => node.type === 'up' || own.some(({ to }) => to === node)
     const up = group.filter(runs).map(({ replica }) => replica)

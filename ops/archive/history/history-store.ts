@@ -6,7 +6,7 @@ import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DecodeError } from '../../../server/base/bytes.ts'
-import { groupBy } from '../../../server/shardmaster/fleet/controller-survey.ts'
+import { groupBy } from '../../../server/base/group-by.ts'
 import type { ArchivedHistory } from '../../../server/telemetry/history/history-model.ts'
 import {
   checkRecords,

@@ -1,16 +1,11 @@
 // Spreads each group over the zones, and evens out the machines' numbers of replicas. Both end:
 // spreading lowers the number of replicas that share a zone, and evening out never raises it.
 
+import { groupBy } from '../../base/group-by.ts'
 import { type Move, machineName, move, needOf } from './controller-move.ts'
 import { hasFailedOn } from './controller-repair.ts'
 import type { Round } from './controller-round.ts'
-import {
-  type Group,
-  groupBy,
-  groupName,
-  isAtFullStrength,
-  type Machine,
-} from './controller-survey.ts'
+import { type Group, groupName, isAtFullStrength, type Machine } from './controller-survey.ts'
 import { hasRoom, sharing } from './placement.ts'
 
 /** A machine must have responded for this long, or for `repair after`, before it is filled, µs. */

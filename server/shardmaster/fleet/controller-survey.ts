@@ -2,6 +2,7 @@
 // groups, from which the controller and the previews decide.
 
 import type { Now } from '../../base/contract.ts'
+import { groupBy } from '../../base/group-by.ts'
 import { parseBaseUrl } from '../config/base-url.ts'
 import { type Config, placesOf } from '../config/config.ts'
 import type { Growth } from './growth.ts'
@@ -261,20 +262,6 @@ export function otherDiskOf(machine: Machine, { machinesAt }: Survey): Machine |
 
 export function groupName(gid: number): string {
   return gid === 0 ? 'the shardmaster group' : `group ${gid}`
-}
-
-export function groupBy<Key, Item>(
-  items: readonly Item[],
-  keyOf: (item: Item) => Key,
-): ReadonlyMap<Key, readonly Item[]> {
-  const groups = new Map<Key, Item[]>()
-  for (const item of items) {
-    const key = keyOf(item)
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [item])
-    else group.push(item)
-  }
-  return groups
 }
 
 function identityOf(url: string): string {

@@ -1,7 +1,8 @@
 // Chooses the machine for a replica: never one that has a replica of the group, with room for the
 // data, in the zone that the group uses least, and then with the fewest replicas.
 
-import { groupBy, type Machine, runs, type Survey } from './controller-survey.ts'
+import { groupBy } from '../../base/group-by.ts'
+import { type Machine, runs, type Survey } from './controller-survey.ts'
 import { runningAt } from './ports.ts'
 
 /** Space that must stay free after a copy: twice a node's default disk reserve. */

@@ -1,8 +1,8 @@
 // Finds the lasting risks in where a cluster with agents has its replicas. Previews warn of them, but
 // a repair or an ignored warning brings them about all the same.
 
+import { groupBy } from '../../base/group-by.ts'
 import { type Config, placesOf } from '../../shardmaster/config/config.ts'
-import { groupBy } from '../../shardmaster/fleet/controller-survey.ts'
 import { countActive, GROUP_SIZE, isSmall } from '../../shardmaster/fleet/growth.ts'
 import type { FleetView } from '../../shardmaster/fleet/view.ts'
 import { criticalZones, spareOf } from '../../shardmaster/members/survival.ts'
