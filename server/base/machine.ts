@@ -1,6 +1,8 @@
 // The interface of the deterministic state machine on top of a group's log. The replicated state
 // changes only in `apply`, which every replica calls with the same commands in the same order. The
 // other methods read, propose and send messages. replica/replica.ts connects a machine to Paxos.
+// Below `FLOOR_VERSION` a machine only applies the log as a follower: it gets no request, message
+// or tick.
 
 import type { ByteReader } from './bytes.ts'
 import type { Address, Event, Message, Messages, Now, Sender, Slot, Voucher } from './contract.ts'
@@ -176,11 +178,8 @@ export interface Machine<Request, Reply> {
    * how many slots one step applies.
    */
   takeExtraCommands?(): number
-  /**
-   * Whether a forced recovery omits this command if it is not known to be decided. `version` is the
-   * cluster version.
-   */
-  omitsUndecided?(command: Uint8Array, version: number): boolean
+  /** Whether a forced recovery omits this command if it is not known to be decided. */
+  omitsUndecided?(command: Uint8Array): boolean
   /**
    * Writes the changes that `apply` has kept in memory, before the whole store is scanned or
    * flushed.

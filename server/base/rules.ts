@@ -345,3 +345,9 @@ export const RULES = [
   VERSION_6,
   VERSION_7,
 ] as const satisfies readonly Rules[]
+
+/**
+ * The lowest cluster version at which a group serves. Below it a group only applies its log, and
+ * raises itself (replica/floor.ts).
+ */
+export const FLOOR_VERSION = 6

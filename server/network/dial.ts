@@ -24,6 +24,7 @@ import { afterAwake, type FailureMonitor, type FailureMonitors } from './failure
 import {
   checkResponder,
   DUPLICATE_STATUS,
+  floorRefusal,
   type PeerHeaders,
   type PeerHello,
   type PeerIdentity,
@@ -250,6 +251,9 @@ export function checkOpened(
   const peer = speaksFrames(headers) ? checkResponder(identity, headers, target) : null
   if (peer !== null) return { type: 'open', peer, carrier }
   carrier.end(0)
+  const belowFloor = floorRefusal(headers)
+  if (belowFloor !== null)
+    return { type: 'failed', failure: 'tooOld', refused: { status: 426, detail: belowFloor } }
   const supported = versionsOf(headers)?.rules.to
   const needed = identity.leastRules()
   if (supported === undefined || supported >= needed)

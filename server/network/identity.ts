@@ -4,7 +4,7 @@
 
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Address, Sender } from '../base/contract.ts'
-import { RULES } from '../base/rules.ts'
+import { FLOOR_VERSION, RULES } from '../base/rules.ts'
 import { integer, object, type Schema, text } from '../base/schema.ts'
 
 export type PeerIdentity = {
@@ -120,6 +120,12 @@ export function versionsOf(headers: PeerHeaders): Versions | null {
   return wire >= Math.max(WIRES.from, wires.from) ? { wire, wires, rules } : null
 }
 
+/** Why a peer that lacks the floor (replica/floor.ts) is refused; null for any other peer. */
+export function floorRefusal(headers: PeerHeaders): string | null {
+  if ((rangeIn(headers['shardglass-rules'])?.to ?? 0) >= FLOOR_VERSION) return null
+  return 'releases before 0.6.0 cannot run beside this one: stop all machines and start this release on each, or upgrade to 0.6.0 first and run shardctl upgrade finish'
+}
+
 function rangeIn(header: PeerHeaders[string]): Range | null {
   const [, from, to] = typeof header === 'string' ? (RANGE.exec(header) ?? []) : []
   return Number(from) <= Number(to) ? { from: Number(from), to: Number(to) } : null
@@ -194,6 +200,8 @@ function senderOf({ self, leastRules }: PeerIdentity, headers: PeerHeaders): Che
   if (start !== undefined && (typeof start !== 'string' || !INCARNATION.test(start))) {
     return refused(400, 'Shardglass-Start')
   }
+  const belowFloor = floorRefusal(headers)
+  if (belowFloor !== null) return refused(426, belowFloor)
   const versions = versionsOf(headers)
   if (versions === null) {
     const own = `${WIRES.from} to ${WIRES.to}`

@@ -30,8 +30,7 @@ export function decideTail(state: PeerState, prelude: Uint8Array | null, filter:
   }
   // If this replica was the only voter, everything that it accepted was decided.
   const isCertain = state.membership?.members.length === 1 && state.role !== 'stranger'
-  const isKept = (command: Uint8Array): boolean =>
-    isCertain || !filter.omitsUndecided?.(command, state.marker.rules)
+  const isKept = (command: Uint8Array): boolean => isCertain || !filter.omitsUndecided?.(command)
   // The prelude joins the first batch, since an extra slot would shift the slot numbers to which
   // commands refer. That batch may be skipped (batch-order.ts), so the prelude also joins every
   // batch that could then be applied: those with a ballot.

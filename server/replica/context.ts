@@ -13,6 +13,7 @@ type PassedThrough = 'self' | 'rules' | 'propose' | 'read' | 'timeRequest' | 're
 /** The parts of the context that the replica supplies, rather than the Paxos peer. */
 type ReplicaParts<Reply> = Pick<MachineContext<Reply>, PassedThrough> & {
   readonly now: () => Now
+  readonly isLeader: () => boolean
   readonly space: () => Space
   readonly hasTightDisk: () => boolean
 }
@@ -38,7 +39,7 @@ export function createContext<Reply>(
       return now()
     },
     get isLeader() {
-      return peer.leadership !== null && peer.applied >= peer.leadership.barrier
+      return parts.isLeader()
     },
     get leader() {
       return leaderOf(peer)

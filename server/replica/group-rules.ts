@@ -6,15 +6,16 @@
 //
 // So no replica meets a version that it does not support, and none can be downgraded afterwards.
 // The upgrade does not wait for members that the operator has excluded (`without`). A new group
-// waits only for a majority: at version 0 it could never replace a member that is lost. This file
-// also applies the slots that concern the group itself: version changes and membership changes.
+// waits only for a majority, since it has nothing to roll back to. Below the floor, the raise in
+// floor.ts takes the place of all this. This file also applies the slots that concern the group
+// itself: version changes and membership changes.
 
 import { assert, isStrict } from '../base/assert.ts'
 import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import { nextMultiple } from '../base/cadence.ts'
 import type { Address, Sender, Slot } from '../base/contract.ts'
 import type { MemberRules, RulesView, WantedRules } from '../base/machine.ts'
-import type { Rules } from '../base/rules.ts'
+import { FLOOR_VERSION, type Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import {
   encodeVersionChange,
@@ -30,6 +31,7 @@ import { proposeAt } from '../paxos/proposer.ts'
 import { isMember, type PeerState, quorumOf, sendWhenDurable } from '../paxos/state.ts'
 import { fetchTimeout } from '../paxos/timeouts.ts'
 import { isMarkerDurable, RULES_KEY, writeMarker } from '../paxos/version-marker.ts'
+import { FloorRaise } from './floor.ts'
 import type { RulesMessage } from './message.ts'
 
 const NONE: VersionChange = { rules: 0, without: [] }
@@ -52,10 +54,12 @@ export class GroupRules implements RulesView {
   private isProposed = false
   /** Whether all members support the target, and were asked to write their markers. */
   private isMarking = false
+  private readonly floorRaise = new FloorRaise()
 
   constructor(peer: PeerState, supported: readonly Rules[]) {
     this.peer = peer
     this.supported = supported
+    assert(this.newest >= FLOOR_VERSION, 'a build supports the floor', this.newest)
     this.refuseUnknown(peer.marker.rules, 'this log')
   }
 
@@ -77,6 +81,10 @@ export class GroupRules implements RulesView {
     const rules = this.supported[this.active.rules]
     assert(rules !== undefined, 'a group goes by rules that all its replicas know')
     return rules
+  }
+
+  get isBelowFloor(): boolean {
+    return this.active.rules < FLOOR_VERSION
   }
 
   get newest(): number {
@@ -110,7 +118,8 @@ export class GroupRules implements RulesView {
 
   /** When `tick` has something to do next, µs. */
   wakeAt(): number {
-    return this.peer.leadership === null ? Number.POSITIVE_INFINITY : this.nextPollAt
+    const isPolling = this.peer.leadership !== null && !this.isBelowFloor
+    return isPolling ? this.nextPollAt : Number.POSITIVE_INFINITY
   }
 
   private get isUpgrading(): boolean {
@@ -119,6 +128,7 @@ export class GroupRules implements RulesView {
 
   /** Advances any membership change and any upgrade. */
   tick(): void {
+    if (this.isBelowFloor) return this.floorRaise.tick(this.peer, this.active.rules)
     const { leadership, now, settings, effects, others } = this.peer
     if (leadership !== null) tickMembers(this.peer, this.current)
     if (leadership !== this.leadership) this.onLeadership(leadership)

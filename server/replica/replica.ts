@@ -1,6 +1,7 @@
 // One replica of a group: a Paxos peer, and a state machine that applies its log. A step handles
 // the inputs one at a time, runs timers, proposes queued commands, applies a slice of the decided
 // slots in one store transaction, answers reads, and proposes the commands that applying produced.
+// Below the floor (floor.ts), the state machine only applies the log.
 
 import { assert, isStrict } from '../base/assert.ts'
 import { nextMultiple } from '../base/cadence.ts'
@@ -175,13 +176,14 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.postponedSteps = isPostponed ? this.postponedSteps + 1 : 0
     if (isPostponed) return this.takeOutput(true)
     this.makeProgress()
-    if (now.micros >= this.machine.wakeAt()) {
+    if (now.micros >= this.machineWakeAt()) {
       this.machine.onTick(this.context)
       this.dispatchRequests()
       this.makeProgress()
     }
     trimLog(this.peer)
-    if (noteReady(this.peer, this.leading !== null)) this.peer.effects.event({ type: 'ready' })
+    if (!this.rules.isBelowFloor && noteReady(this.peer, this.leading !== null))
+      this.peer.effects.event({ type: 'ready' })
     return this.takeOutput(this.reads.needsReadAhead)
   }
 
@@ -194,10 +196,12 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   redirect(request: Request): Reply | null {
+    if (this.rules.isBelowFloor) return null
     return this.machine.redirect?.(request, this.context) ?? null
   }
 
   vouchFor(request: Request): Request {
+    if (this.rules.isBelowFloor) return request
     return this.machine.withVoucher?.(request, this.issueVoucher, this.rules.current) ?? request
   }
 
@@ -223,7 +227,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
         return this.onMessage(input.from, input.message)
       case 'request':
         if (isStrict) this.unanswered.add(input.id)
-        return this.machine.onRequest(input.id, input.request, this.context)
+        return this.onRequest(input.id, input.request)
       case 'durable':
         return onDurable(this.peer, input.upTo, input.at ?? this.now.micros)
       case 'flushed':
@@ -244,6 +248,13 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     }
   }
 
+  /** Below the floor, a request goes on to the leader, which serves it once it can. */
+  private onRequest(id: number, request: Request): void {
+    if (!this.rules.isBelowFloor) return this.machine.onRequest(id, request, this.context)
+    const leader = this.peer.leadership === null ? leaderOf(this.peer) : null
+    this.replies.push({ id, reply: { type: 'notLeader', leader } })
+  }
+
   private onMessage(from: Sender, message: Message): void {
     const isFromGroup = from.gid === this.peer.gid && from.replica !== this.peer.self.replica
     if (isPaxosMessage(message)) {
@@ -254,7 +265,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       if (isFromGroup) this.rules.onMessage(from, message)
     } else if (message.type === 'diskSpace') {
       if (isFromGroup) this.disks.onReport(from, message)
-    } else this.machine.onMessage(from, message, this.context)
+    } else if (!this.rules.isBelowFloor) this.machine.onMessage(from, message, this.context)
   }
 
   /** Makes all the progress that is possible without new input. */
@@ -306,6 +317,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     this.isGathering = false
     this.batchAt = Number.POSITIVE_INFINITY
     if (leadership === null || this.queue.length === 0) return
+    assert(!this.rules.isBelowFloor, 'no command is proposed below the floor')
     if (peer.applyLag !== null || this.awaitsMore(leadership)) return
     while (this.queue.length > 0 && canPropose(peer, leadership)) {
       const batch = this.queue.takeBatch(settings)
@@ -440,13 +452,21 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   /**
-   * Notifies the state machine when leadership changes. For the machine, a leadership begins once
-   * the slots of earlier leaders are applied. Leadership objects are compared because a replica can
-   * step down and be re-elected between two calls, losing its proposals.
+   * For the state machine, a leadership begins once the slots of earlier leaders are applied, and
+   * the group has reached the floor.
+   */
+  private get machineLeadership(): Leadership | null {
+    const { leadership, applied } = this.peer
+    if (leadership === null || this.rules.isBelowFloor) return null
+    return applied >= leadership.barrier ? leadership : null
+  }
+
+  /**
+   * Notifies the state machine when leadership changes. Leadership objects are compared because a
+   * replica can step down and be re-elected between two calls, losing its proposals.
    */
   private noteLeadership(): void {
-    const { leadership, applied } = this.peer
-    const leading = leadership !== null && applied >= leadership.barrier ? leadership : null
+    const leading = this.machineLeadership
     if (leading === this.leading) return
     this.leading = leading
     this.machine.onLeadership(this.context)
@@ -464,9 +484,13 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
     }
   }
 
+  private machineWakeAt(): number {
+    return this.rules.isBelowFloor ? Number.POSITIVE_INFINITY : this.machine.wakeAt()
+  }
+
   private wakeAt(): number {
-    const { peer, comparison, rules, disks, machine } = this
-    const at = Math.min(peerWakeAt(peer), disks.wakeAt(), machine.wakeAt())
+    const { peer, comparison, rules, disks } = this
+    const at = Math.min(peerWakeAt(peer), disks.wakeAt(), this.machineWakeAt())
     if (peer.leadership === null) return at
     return Math.min(at, this.batchAt, comparison.wakeAt(), rules.wakeAt())
   }
@@ -500,6 +524,10 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   private assertStep(): void {
     assertPeer(this.peer)
     const { waiting, confirming, confirmed, size } = this.reads
+    assert(
+      !this.rules.isBelowFloor || size + this.sends.length === 0,
+      'below the floor, a machine is silent',
+    )
     assert(size === waiting.length + confirming.length + confirmed.length, 'reads are counted')
     for (const { id } of this.replies) {
       const wasUnanswered = this.unanswered.delete(id)
@@ -512,6 +540,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       self,
       rules: this.rules,
       now: () => this.now,
+      isLeader: () => this.machineLeadership !== null,
       space: () => this.disks.space,
       hasTightDisk: () => this.disks.hasTightDisk,
       propose: (command, waiter) => this.enqueue(command, waiter),
@@ -524,7 +553,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   private enqueue(command: Uint8Array, waiter: number | null): Taken {
     const { leadership, settings } = this.peer
-    if (leadership === null) return 'notLeader'
+    if (leadership === null || this.rules.isBelowFloor) return 'notLeader'
     // The group's own commands have no waiter. They are few, and must not starve behind clients.
     if (waiter !== null && this.queue.isFull(settings)) return 'overloaded'
     this.queue.push({ command, waiter, at: this.now.micros })

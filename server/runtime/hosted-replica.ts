@@ -4,6 +4,7 @@
 import { InvariantError } from '../base/assert.ts'
 import type { Address, CopiedFrom } from '../base/contract.ts'
 import type { GroupReply } from '../base/machine.ts'
+import { FLOOR_VERSION } from '../base/rules.ts'
 import type { NodeStatus } from '../base/status.ts'
 import { DeadlineList } from '../client/calls/deadline-list.ts'
 import { callNode } from '../client/connection/call-node.ts'
@@ -169,6 +170,18 @@ export class HostedReplica<Request, Reply> {
       onNote: this.process.peerLines.onNote,
     })
 
+  /**
+   * Why a held upgrade keeps this replica from starting, or null. Its group would raise itself to
+   * the floor, which ends the rollback that the operator wants to keep. A new group has no
+   * configuration yet, and nothing to roll back to.
+   */
+  holdConflict(): string | null {
+    if (!this.parts.options.holdUpgrade || this.core.marked >= FLOOR_VERSION) return null
+    const { rules, machine } = this.driver.status()
+    if (machine.config === null) return null
+    return `the upgrade is held at cluster version ${rules.current}, and this release would raise it to ${FLOOR_VERSION}: run shardctl upgrade finish under 0.6.0 first, or start without --hold-upgrade and SHARDGLASS_HOLD_UPGRADE, which ends the rollback to releases before 0.6.0`
+  }
+
   connectToPeers(): void {
     const { gid, addresses } = this.parts
     this.transport.meet(idsIn(addresses.of(gid)).map(replica => ({ gid, replica })))
@@ -304,7 +317,7 @@ export class HostedReplica<Request, Reply> {
       start: this.process.run.startId,
       cluster: options.cluster,
       peerTokens,
-      leastRules: () => this.core.marked,
+      leastRules: () => Math.max(FLOOR_VERSION, this.core.marked),
       isListed: (this.parts.found?.formerUrl ?? null) === null,
       network: this.process.host.network,
       mode: options.peerTransport,

@@ -66,7 +66,7 @@ export async function startNode<Request, Reply>(
   replica = new HostedReplica(parts, process, storage, copied)
   await replica.driver.replayed
   run.signal.throwIfAborted()
-  const flagConflict = parts.flagConflict?.() ?? null
+  const flagConflict = parts.flagConflict?.() ?? replica.holdConflict()
   if (flagConflict !== null) throw new Refusal(flagConflict)
   const port = await process.listen(replica.service())
   run.signal.throwIfAborted()

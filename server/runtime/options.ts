@@ -140,6 +140,9 @@ const NODE_FLAGS = {
     'also serve /metrics here, without authentication; use a private address',
     hostPort.optional(),
   ),
+  holdUpgrade: lenientToggle(
+    'raise the cluster version only on `shardctl upgrade finish`, not after an hour',
+  ),
 }
 
 export const SHARDMASTER_FLAGS = {
@@ -153,9 +156,6 @@ export const SHARDMASTER_FLAGS = {
     '<kind>',
     'hash or first-byte, fixed when the cluster is created (default: hash)',
     oneOf(['hash', 'first-byte']).optional(),
-  ),
-  holdUpgrade: lenientToggle(
-    'raise the cluster version only on `shardctl upgrade finish`, not after an hour',
   ),
 }
 

@@ -49,10 +49,10 @@ export async function requestRecovery(
   if (detail !== null) return { type: 'refused', detail }
   const { status, formation, isDryRun, actor, reason, client } = request
   const { gid, replica } = status
-  if (gid === 0) return withoutShardmasters(status)
+  if (gid === 0) return WITHOUT_TICKET
   const cluster = await call({ type: 'upgrade' })
   if (cluster?.type !== 'upgrade') return { type: 'unreachable', isDefinite: true }
-  if (RULES[cluster.upgrade.newest]?.recovers === false) return withoutShardmasters(status)
+  if (RULES[cluster.upgrade.newest]?.recovers === false) return WITHOUT_TICKET
   const change = { op: 'recover', gid, replica, formation } as const
   const session = { client, number: 1, acked: 0 }
   const reply = await call(
@@ -64,7 +64,7 @@ export async function requestRecovery(
   if (reply?.type === 'config') return { type: 'granted', ticket: ticketOf(reply.config) }
   if (reply?.type !== 'refused') return { type: 'unreachable', isDefinite: isDryRun }
   return rejectionCode(reply.detail) === 'needs-version-3'
-    ? withoutShardmasters(status)
+    ? WITHOUT_TICKET
     : { type: 'refused', detail: reply.detail }
 }
 
@@ -79,14 +79,4 @@ function localObjection({ status, reached, formation }: RecoveryRequest): string
   }
   const isLed = role === 'leader' || (leader !== null && (leaderSilentMicros ?? 0) < SILENT_MICROS)
   return isLed ? `its group has a leader: nothing is lost; ${RETRY_HINT}` : null
-}
-
-/**
- * Decides a recovery that no shardmaster log can record. The operator's request alone authorizes
- * it.
- */
-function withoutShardmasters({ rules }: ReplicaStatus): RecoveryDecision {
-  if (rules.current > 0) return WITHOUT_TICKET
-  const detail = 'its group is at cluster version 0, which does not support membership changes'
-  return { type: 'refused', detail }
 }

@@ -10,7 +10,6 @@ import { HISTORY_MAX, SHARDS_MAX } from '../base/limits.ts'
 import type { Applied, LowerLayerMessage, Machine, MachineContext } from '../base/machine.ts'
 import type { Ownership } from '../base/ownership.ts'
 import { type Part, type PartAsked, partOf } from '../base/part.ts'
-import { RULES } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { BackgroundTasks } from './background-tasks.ts'
 import { ReportedDisks, Room } from './balancer/disks.ts'
@@ -178,13 +177,11 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
    * commands that make a configuration, because the lost majority may have used the number for
    * another one. If the command was in fact decided, the groups report its result.
    */
-  omitsUndecided(command: Uint8Array, version: number): boolean {
+  omitsUndecided(command: Uint8Array): boolean {
     const decoded = decodeCommand(command)
-    const takesNumber =
-      decoded.type === 'fleet'
-        ? decoded.command.op === 'steps'
-        : ['change', 'cancelled', 'rebuild', 'beginEmpty', 'rollback'].includes(decoded.type)
-    return takesNumber && RULES[version]?.rebuildsHistory === true
+    return decoded.type === 'fleet'
+      ? decoded.command.op === 'steps'
+      : ['change', 'cancelled', 'rebuild', 'beginEmpty', 'rollback'].includes(decoded.type)
   }
 
   /**

@@ -4,7 +4,7 @@
 import type { Address } from '../base/contract.ts'
 import { GROUP_SERVERS_MAX, GROUPS_MAX } from '../base/limits.ts'
 import { memberVersions } from '../base/machine.ts'
-import { list, type MessageOf, message, object, uint } from '../base/schema.ts'
+import { flag, list, type MessageOf, message, object, optional, uint } from '../base/schema.ts'
 
 export const memberRules = list(memberVersions, GROUP_SERVERS_MAX)
 export const addresses = list(
@@ -15,9 +15,11 @@ export const addresses = list(
 export const UPGRADE_MESSAGES = {
   /**
    * A group reports its cluster version, and the newest that each member supports. A shardmaster
-   * that is not the leader forwards the report.
+   * that is not the leader forwards the report. `isNew`: the group has adopted no configuration yet.
    */
-  groupRules: message({ gid: uint, rules: uint, members: memberRules }, ['clusterRules']),
+  groupRules: message({ gid: uint, rules: uint, members: memberRules, isNew: optional(flag) }, [
+    'clusterRules',
+  ]),
   /**
    * The shardmasters announce their cluster version, which all groups must adopt. `without` lists
    * the replicas that the upgrade does not wait for.

@@ -58,7 +58,7 @@ export class Upgrade {
     if (from.gid === self.gid) return
     // Shardmasters without a history may be running on an unmounted volume. They start at the
     // newest cluster version, and must not force it on existing groups.
-    if (this.history.latestNum <= 0 && report.rules > 0) return
+    if (this.history.latestNum <= 0 && report.isNew !== true) return
     const { current, without } = rules
     const to = { gid: from.gid, replica: from.replica }
     context.send([to], { type: 'clusterRules', rules: current.number, without })

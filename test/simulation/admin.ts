@@ -63,7 +63,7 @@ export class Admin {
     if (drawn < 0.35 && free.length > 0) return this.joinOf(random.pick(free))
     // One is kept for the case that all groups leave.
     if (drawn < 0.5 && free.length > 0) return { op: 'leave', gid: random.pick(present) }
-    if (drawn < 0.7 && this.isNew) return this.othersIn(present) ?? this.movesTo(present)
+    if (drawn < 0.7) return this.othersIn(present) ?? this.movesTo(present)
     const shard = random.between(0, cluster.options.shardCount - 1)
     return { op: 'move', shard, gid: random.pick(present) }
   }
@@ -87,11 +87,6 @@ export class Admin {
     return { op: 'moves', moves, pin: random.pick([null, null, true, false]) }
   }
 
-  /** The shardmasters take gids again, and several moves at once. */
-  private get isNew(): boolean {
-    return this.cluster.masters.some(node => (node.status()?.rules.current ?? 0) > 0)
-  }
-
   /**
    * Sees to it that some group serves: every shard may have lost its owner, also later, by a leave
    * that was asked for before and is decided only now.
@@ -108,21 +103,17 @@ export class Admin {
     return { op: 'join', gid, servers: this.cluster.servers(gid) }
   }
 
-  /** `free`: may join. By the first rules no gid is used twice. */
+  /** `free`: may join. */
   private groups(): { present: number[]; free: number[] } {
     const { shards, options } = this.cluster
-    const used = new Set<number>()
     let present: number[] = []
     let latest = -1
     for (const { num, groups } of shards.configs.values()) {
-      const gids = Object.keys(groups).map(Number)
-      for (const gid of gids) used.add(gid)
-      if (num > latest) present = gids
+      if (num > latest) present = Object.keys(groups).map(Number)
       latest = Math.max(latest, num)
     }
     const all = Array.from({ length: options.groups }, (_, index) => index + 1)
-    const taken = this.isNew ? new Set(present) : used
-    return { present, free: all.filter(gid => !taken.has(gid)) }
+    return { present, free: all.filter(gid => !present.includes(gid)) }
   }
 
   private ask(request: Parameters<Cluster['callMaster']>[2], done: Done): void {

@@ -376,7 +376,7 @@ export class Cluster {
     const sender = this.byAddress.get(nameOf(from))
     if (target === undefined || sender === undefined) return
     if (this.hooks?.isConnected(sender, target) === false) return
-    if (this.rollout.isApart(sender, target, message)) return
+    if (this.rollout.isApart(sender, target)) return
     if (this.options.isFrozenMessages) freeze(message)
     this.sent.set(message.type, (this.sent.get(message.type) ?? 0) + 1)
     this.onTransmit?.(from, to, message)
@@ -390,7 +390,7 @@ export class Cluster {
       // No connection outlives the replacement of a disk.
       if (this.hooks !== undefined && target.incarnation !== incarnation) return
       world.trace?.(`${world.now} ${nameOf(from)} → ${target.name} ${describe(message)}`)
-      if (this.rollout.isApart(sender, target, message)) return
+      if (this.rollout.isApart(sender, target)) return
       if (target.isStranger && target.isUp) this.rare.onStrangerTold(message)
       target.deliver({ type: 'message', from, message })
     }

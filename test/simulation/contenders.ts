@@ -125,7 +125,6 @@ export class Contenders {
     const { world, random, keys } = this.options
     const isWide = random.chance(0.6)
     const chosen = isWide ? keys : random.shuffled(keys).slice(0, random.between(2, 3))
-    // Without results it also runs at cluster version 2.
     const hasResults = random.chance(0.6)
     const write = { op: 'add', value: Buffer.from(isWide ? '1' : '0') } as const
     const items = chosen.map((key, resultIndex): Item => {

@@ -3,7 +3,6 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../server/base/rules.ts'
 import { DEFAULT_SETTINGS } from '../../server/paxos/settings.ts'
 import { dataKey } from '../../server/shardkv/layout.ts'
 import { MemoryStore } from '../../server/storage/memory.ts'
@@ -30,7 +29,6 @@ function healedGroup(replicas, ailment, spares = 1) {
     spares,
     weather: CALM,
     settings: DEFAULT_SETTINGS,
-    rules: RULES.map(row => ({ ...row, changesMembers: true })),
   })
   const { world } = cluster
   cluster.startAll()

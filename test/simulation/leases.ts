@@ -2,7 +2,7 @@
 //
 // Every logged time aligns the replicas' clocks, and a busy leader soon overwrites the slots that
 // its predecessor left open. So these seeds are quiet: clients ask for locks in rare bursts, while
-// leaders stall and return. Some seeds begin at cluster version 5, and are upgraded.
+// leaders stall and return.
 
 import { DEFAULT_SETTINGS } from '../../server/paxos/settings.ts'
 import { Random } from '../support/random.ts'
@@ -22,8 +22,6 @@ const KEYS = ['a/lock', 'b/lock', 'c/lock']
 const BURST_PAUSE_MAX = 9_000 * MS
 const BURST_LASTS_MAX = 1_500 * MS
 const LOOK_EVERY = 100 * MS
-/** Released versions apply a deposed leader's batches, so their leases may end early. */
-const FIRST_SAFE_VERSION = 6
 
 /** Takes the options of a light seed. */
 export function forLeases(options: RunOptions): RunOptions {
@@ -61,7 +59,6 @@ export function forLeases(options: RunOptions): RunOptions {
     },
     weather: random.chance(0.5) ? CALM : options.weather,
     reconfigureEvery: groups > 1 ? 4_000 * MS : 0,
-    upgradesFrom: random.chance(0.3) ? FIRST_SAFE_VERSION - 1 : null,
     faults: [...others.filter(() => random.chance(share)), ...stalls].sort((a, b) => a.at - b.at),
   }
 }
@@ -110,7 +107,7 @@ export class Lessees {
     const { world } = this.cluster
     const key = this.random.pick(KEYS)
     const ttlMs = this.random.between(1_500, 4_000)
-    const safeUntil = this.isUpgraded() ? world.now + ttlMs * MS_AT_LEAST : 0
+    const safeUntil = world.now + ttlMs * MS_AT_LEAST
     const write = { op: 'put', value: Buffer.from(clerk.name), ttlMs } as const
     this.busy.add(clerk)
     clerk.write({ key, write, condition: { type: 'ifAbsent' } }, ended => {
@@ -132,12 +129,5 @@ export class Lessees {
       }
       world.after(LOOK_EVERY, () => this.hold(clerk, lease))
     })
-  }
-
-  private isUpgraded(): boolean {
-    const { cluster } = this
-    const versionOf = (gid: number) =>
-      Math.max(...cluster.group(gid).map(node => node.status()?.rules.current ?? 0))
-    return cluster.nodes.every(({ address }) => versionOf(address.gid) >= FIRST_SAFE_VERSION)
   }
 }

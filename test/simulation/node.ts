@@ -165,7 +165,7 @@ export class SimulatedNode<Request, Reply> {
     this.deliver({ type: 'tick' })
   }
 
-  /** The first release does not start on a marked log: its operator starts this one. */
+  /** An earlier release does not start on a marked log: its operator starts this one. */
   private refuseOlder(records: readonly LogRecord[]): void {
     const marked = records.some(record => record.type === 'marked' && record.rules > this.knows)
     if (!marked) return

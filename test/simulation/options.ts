@@ -1,7 +1,7 @@
 // Everything that one simulated run is made of, drawn from its seed (swarm testing: each seed has
 // some kinds of faults and lacks others, and its own rates), so that a run is told by its seed.
 
-import type { Rules } from '../../server/base/rules.ts'
+import { FLOOR_VERSION, type Rules } from '../../server/base/rules.ts'
 import type { Settings } from '../../server/paxos/settings.ts'
 import type { ShardkvSettings } from '../../server/shardkv/settings.ts'
 import { Random } from '../support/random.ts'
@@ -11,9 +11,6 @@ import { drawFaults, type Fault } from './faults.ts'
 import { forLeases } from './leases.ts'
 import { lighten } from './light.ts'
 import { CALM, type NetworkWeather } from './network.ts'
-
-/** The cluster versions of earlier releases from which seeds are upgraded. */
-const RELEASED = [0, 2, 5]
 
 export type RunOptions = {
   readonly seed: number
@@ -103,7 +100,7 @@ function drawFullOptions(seed: number, shape: RunShape): RunOptions {
   const replicas = random.chance(0.75) ? 3 : 5
   const groups = isSingle ? 1 : random.between(2, 4)
   const release = new Random(seed, 'release')
-  const upgradesFrom = !isSingle && release.chance(0.4) ? release.pick(RELEASED) : null
+  const upgradesFrom = !isSingle && release.chance(0.4) ? FLOOR_VERSION : null
   const spares = upgradesFrom !== null ? 0 : drawSpares(new Random(seed, 'spares'))
   const first = isSingle ? replicas : 3 + groups * replicas
   const nodes = first + spares * (isSingle ? 1 : groups + 1)
@@ -140,8 +137,7 @@ function drawFullOptions(seed: number, shape: RunShape): RunOptions {
     isEncodedMessages: random.chance(0.125),
     settings,
     shardkv: drawShardkvSettings(seed),
-    // A group alone goes by the first rules for ever.
-    rules: drawRules(seed).map(row => (isSingle ? { ...row, changesMembers: true } : row)),
+    rules: drawRules(seed),
     upgradesFrom,
     faults: drawFaults(seed, { nodes, from: warmUp, until: chaosUntil, isSingle, isLeased }),
   }

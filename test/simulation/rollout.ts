@@ -2,15 +2,12 @@
 // back and forth, until the operator finishes the upgrade. Also decides which replicas can talk to
 // each other.
 
-import type { Message } from '../../server/base/contract.ts'
 import { RULES } from '../../server/base/rules.ts'
-import { wireOf } from '../../server/network/messages.ts'
 import type { Random } from '../support/random.ts'
 import type { Cluster } from './cluster.ts'
 import type { AnyNode } from './node.ts'
 import { Violation } from './world.ts'
 
-const FIRST_WIRE = 3
 const NEWEST = RULES.length - 1
 /** µs: how long a replica is down for its new release, and between two words of the operator. */
 const DOWN_MAX = 500_000
@@ -91,9 +88,9 @@ export class Rollout {
   }
 
   /** Whether a message does not get there, since one of both is of a release that is too old for it. */
-  isApart(from: AnyNode, to: AnyNode, message: Message): boolean {
+  isApart(from: AnyNode, to: AnyNode): boolean {
     const isTurnedAway = from.marked > to.knows || to.marked > from.knows
-    if (!isTurnedAway) return wireOf(message.type) > FIRST_WIRE && to.knows === 0
+    if (!isTurnedAway) return false
     this.cluster.world.count('release: turned away')
     const [older] = [from, to].sort((a, b) => a.knows - b.knows)
     if (older !== undefined && !this.givenUp.has(older) && older.isUp) {

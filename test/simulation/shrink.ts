@@ -116,9 +116,9 @@ function claimOf(violation: string): string {
 /** What is left, for people: the schedule first, then what is not usual. */
 export function describeShrunk({ violation, runs, options }: Shrunk): string {
   const { faults, settings, shardkv, rules, weather, clients, keys } = options
-  const usual = { ...DEFAULT_SETTINGS, ...DEFAULT_SHARDKV_SETTINGS, ...RULES[0] }
+  const usual = { ...DEFAULT_SETTINGS, ...DEFAULT_SHARDKV_SETTINGS, ...RULES.at(-1) }
   const kept = new Map(Object.entries(usual))
-  const unusual = Object.entries({ ...settings, ...shardkv, ...rules[0] })
+  const unusual = Object.entries({ ...settings, ...shardkv, ...rules.at(-1) })
     .filter(([name, value]) => JSON.stringify(kept.get(name)) !== JSON.stringify(value))
     .map(([name, value]) => `${name} ${JSON.stringify(value)}`)
   const schedule = faults.map(({ at, lasts, type, ...rest }) => {

@@ -68,10 +68,10 @@ test('a cluster with moving shards keeps every promise under drawn faults', () =
   assert.ok(countOf(totals, 'configuration') >= 5 * totals.seeds, 'five reconfigurations per seed')
 })
 
-test('a cluster is upgraded from version 2 under drawn faults', () => {
-  const { violation, counters } = runSeed({ ...drawOptions(1, CLUSTER), upgradesFrom: 2 })
+test('a cluster is upgraded from version 6 under drawn faults', () => {
+  const { violation, counters } = runSeed({ ...drawOptions(1, CLUSTER), upgradesFrom: 6 })
   assert.is(violation, null)
-  assert.ok(counters.has('release: back to version 2'))
+  assert.ok(counters.has('release: back to version 6'))
 })
 
 test('the same seed gives the same run, also in another process, and another seed a different one', async () => {

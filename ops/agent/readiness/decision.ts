@@ -5,6 +5,7 @@
 // machines out of the load balancer at once.
 
 import { machineProblem } from '../../../server/base/machine-problem.ts'
+import { FLOOR_VERSION } from '../../../server/base/rules.ts'
 import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { AgentState } from '../../../server/shardmaster/fleet/agent-plan.ts'
 import { groupName } from '../../../server/shardmaster/fleet/controller-survey.ts'
@@ -75,12 +76,14 @@ export function isSameWait(one: Wait, other: Wait): boolean {
 
 /** Completes "its replica of group 1 …"; null if the replica votes and has caught up. */
 export function replicaProblem(status: ReplicaStatus): string | null {
-  const { role, leader, isReady, snapshot } = status
+  const { role, leader, isReady, snapshot, rules } = status
   const problem = machineProblem(status)
   if (problem !== null) return `cannot serve: ${problem}`
   if (snapshot !== undefined) return 'is copying the data'
   if (role === 'forming' || role === 'stranger') return 'has no vote yet'
   if (isReady) return null
+  if (rules.current < FLOOR_VERSION && rules.current > 0)
+    return `is at cluster version ${rules.current}; if that lasts, ${leader === null ? 'start this release on all machines' : 'run shardctl upgrade finish'}`
   return leader === null ? 'has no leader' : 'has not caught up'
 }
 

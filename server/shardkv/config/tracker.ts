@@ -4,10 +4,9 @@
 // and one that the shardmasters have rebuilt after losing their state, may skip numbers. Seats
 // and addresses do not wait for the shards (members-config.ts).
 //
-// Every log starts at cluster version 0. A new group first takes the shardmasters' version, and
-// only then adopts a configuration, so it never serves at an older one.
+// A new group first takes the shardmasters' cluster version, and only then adopts a configuration,
+// so it never serves at an older one.
 
-import { assert } from '../../base/assert.ts'
 import type { Sender } from '../../base/contract.ts'
 import { CONFIG_POLL_REPEAT_MS, CONFIG_POLL_TIMEOUT_MS } from '../../base/limits.ts'
 import type { MachineContext, WantedRules } from '../../base/machine.ts'
@@ -75,8 +74,8 @@ export class ConfigTracker {
   private contactAt: number | null = null
   /** The time of the last tick, in µs. */
   private checkedAt = 0
-  /** The shardmasters' cluster version, as they last told this leader. */
-  private clusterVersion = 0
+  /** The shardmasters' cluster version, as they last told this leader; null until they have. */
+  private clusterVersion: number | null = null
 
   /**
    * The shardmasters have another incarnation of this group on record: shardmaster/recovery/incarnations.ts.
@@ -124,7 +123,7 @@ export class ConfigTracker {
     this.quietPolls = 0
     this.wake = Number.POSITIVE_INFINITY
     this.contactAt = null
-    this.clusterVersion = 0
+    this.clusterVersion = null
   }
 
   /** Whether the group has never had a shard. */
@@ -135,6 +134,7 @@ export class ConfigTracker {
   onClusterVersion({ rules, without }: WantedRules, context: MachineContext<ShardkvReply>): void {
     this.clusterVersion = rules
     context.rules.change({ rules, without, isNewGroup: this.isNew })
+    if (this.isNew && this.received.size > 0) this.proposeNext(context)
   }
 
   wakeAt(): number {
@@ -208,21 +208,11 @@ export class ConfigTracker {
     if (this.known < this.state.recovery.config) return
     if (this.awaitsDecision(context)) return
     const rules = context.rules.current
-    if (this.isNew && rules.number < this.clusterVersion) return
+    if (this.isNew && rules.number < (this.clusterVersion ?? context.rules.newest)) return
     const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
-    // Until the shardmasters have named their version, the identity holds a new group back.
-    const config = !this.isNew && cannotStoreIdentity(context) ? belowVersion4(next) : next
-    if (
-      !canAdopt(this.state, config, rules, skipped) ||
-      this.keptCopies?.holdsBack(config, skipped)
-    )
+    if (!canAdopt(this.state, next, rules, skipped) || this.keptCopies?.holdsBack(next, skipped))
       return this.proposeMembers(context)
-    assert(
-      !this.isNew || (rules.number >= this.clusterVersion && config === next),
-      'a new group begins at the cluster version',
-      rules.number,
-    )
-    const command = adoptionOf(this.state.config, { config, skipped: [...skipped] }, rules)
+    const command = adoptionOf(this.state.config, { config: next, skipped: [...skipped] }, rules)
     if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
   }
 
@@ -359,21 +349,6 @@ export class ConfigTracker {
     }
     this.tick(context)
   }
-}
-
-/**
- * Whether a silent or outdated member keeps the group below the cluster version that stores the
- * cluster's identity, as in a group that release 0.5.0 or earlier founded. A majority must still
- * serve, so the group adopts configurations without it.
- */
-function cannotStoreIdentity({ rules }: MachineContext<ShardkvReply>): boolean {
-  if (rules.current.hasIdentity) return false
-  return rules.members().some(({ knows }) => (knows ?? -1) < rules.newest)
-}
-
-/** The configuration without the fields that only cluster version 4 stores. */
-function belowVersion4({ identity: _identity, seats: _seats, ...rest }: Config): Config {
-  return rest
 }
 
 /**

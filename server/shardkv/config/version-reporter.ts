@@ -12,6 +12,8 @@ export class VersionReporter {
   private readonly state: GroupState
   private readonly shardmasters: ShardmasterRotation
   private reportAt = 0
+  /** The version in the last report. A change is reported at once. */
+  private reported = -1
   private responsive: Address | null = null
 
   constructor(state: GroupState, shardmasters: number) {
@@ -33,10 +35,16 @@ export class VersionReporter {
    * ms per group, so that thousands of groups do not overload the shardmasters.
    */
   tick({ now, rules, self, send }: MachineContext<ShardkvReply>): number {
-    if (now.micros < this.reportAt) return this.reportAt
+    if (now.micros < this.reportAt && rules.current.number === this.reported) return this.reportAt
+    this.reported = rules.current.number
     const groups = Object.keys(this.state.config?.groups ?? {}).length
     this.reportAt = nextMultiple(now.micros, (this.state.settings.versionReportMs + groups) * 1000)
-    const report = { gid: self.gid, rules: rules.current.number, members: rules.members() }
+    const report = {
+      gid: self.gid,
+      rules: this.reported,
+      members: rules.members(),
+      ...(this.state.config === null && { isNew: true }),
+    }
     send([this.responsive ?? this.shardmasters.next()], { type: 'groupRules', ...report })
     this.responsive = null
     return this.reportAt

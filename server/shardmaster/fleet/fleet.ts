@@ -201,10 +201,10 @@ export class Fleet {
   private onReport(id: number, request: RequestOf<'machineReport'>, context: Context): void {
     const { report, verification } = request
     const { current, newest, without } = context.rules
-    // A slow shardmaster can leave a new cluster at the oldest version, which admits no machine.
+    // A slow shardmaster can leave a new cluster at the floor.
     // No group has joined yet, so there is no data to keep readable for a rollback.
     const isNew = this.state.history.latestNum === 0
-    if (current.machinesMax === 0 && isNew) context.rules.change({ rules: newest, without })
+    if (current.number < newest && isNew) context.rules.change({ rules: newest, without })
     const doubt = this.doubt(context)
     const last = this.admission.contacts.get(report.id)?.report
     if (this.driver?.rest && this.hasTimer && (doubt !== null || hasNews(last, report))) {

@@ -50,6 +50,9 @@ test('a replica with an emptied disk has no vote, and learns', () => {
   group.pass(21_000, [1, 2])
   assert.is(group.status(1).role, 'stranger')
   assert.ok([1, 2].every(replica => group.status(replica).role !== 'leader'))
+  group.seats = ['', 'another machine', ''] // so that it stays a learner
+  group.restart(0)
+  group.restart(2)
   group.pass(21_000)
   assert.is(group.life(1).machine.log, 'x')
   const leader = [0, 2].find(replica => group.status(replica).role === 'leader') ?? 0

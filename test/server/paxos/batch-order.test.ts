@@ -1,24 +1,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
-import { encodeBatch, encodeVersionChange, openBatch } from '../../../server/paxos/batch.ts'
+import { encodeBatch, encodeVersionChange } from '../../../server/paxos/batch.ts'
 import { DEFAULT_SETTINGS } from '../../../server/paxos/settings.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { MemoryStore } from '../../../server/storage/memory.ts'
-import { AppendMachine, DirectedGroup, elect } from '../../support/core/directed-group.ts'
+import { AppendMachine, elect, ledGroup } from '../../support/core/directed-group.ts'
 
 const test = suite('the order of batches')
-
-/** Replica 0 leads at this cluster version. */
-function groupAt(version) {
-  const group = new DirectedGroup(3, {}, RULES.slice(0, version + 1))
-  group.campaign(0)
-  group.settle()
-  group.request(0, 'rules')
-  group.pass(1_000)
-  assert.is(group.status(2).rules.current, version)
-  return group
-}
 
 /** Replica 0 alone accepts four commands. Replica 1 succeeds it, and then replica 0 leads again. */
 function deposeAndReturn(group, successorRequests) {
@@ -43,7 +31,7 @@ function eventsOf(group, replica, type) {
 }
 
 test("a deposed leader's batches have no effect after its successor's", () => {
-  const group = groupAt(6)
+  const group = ledGroup()
   assert.equal(deposeAndReturn(group, ['N']), ['N.', 'N.', 'N.'])
   const skipped = eventsOf(group, 0, 'batchSkipped')
   assert.equal(
@@ -53,18 +41,11 @@ test("a deposed leader's batches have no effect after its successor's", () => {
 })
 
 test('nor after a successor that has only served reads', () => {
-  assert.equal(deposeAndReturn(groupAt(6), ['read']), ['.', '.', '.'])
-})
-
-test('cluster version 5 applies them, as released', () => {
-  const group = groupAt(5)
-  assert.equal(deposeAndReturn(group, ['N']), ['Nyz.', 'Nyz.', 'Nyz.'])
-  const values = group.life(0).records.flatMap(({ value }) => value ?? [])
-  assert.not(values.some(value => openBatch(value).ballot !== null))
+  assert.equal(deposeAndReturn(ledGroup(), ['read']), ['.', '.', '.'])
 })
 
 test('an inherited batch behind a gap is applied', () => {
-  const group = groupAt(6)
+  const group = ledGroup()
   group.request(0, 'x')
   group.drop(() => true)
   group.request(0, 'y')

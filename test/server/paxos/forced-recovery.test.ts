@@ -2,17 +2,15 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
 import { isSupersededBy } from '../../../server/paxos/forced-recovery.ts'
 import { DirectedGroup, ofType } from '../../support/core/directed-group.ts'
 
 const test = suite('forced recovery')
-const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
 /** Replica 2 is behind by one command, which it has accepted, when the others are lost. */
 function bereft(): DirectedGroup {
   const quick = { electionMax: 900_000, promoteAfter: 0, replaceAfter: 0 }
-  const group = new DirectedGroup(3, quick, CHANGING)
+  const group = new DirectedGroup(3, quick)
   group.pass(3_000)
   const leader = group.lives.findIndex((_, replica) => group.status(replica).role === 'leader')
   for (const letter of 'abc') group.request(leader, letter)

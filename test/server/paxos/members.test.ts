@@ -2,7 +2,6 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
 import { encodeNewMembers, newMembersIn } from '../../../server/paxos/batch.ts'
 import { applyMembers, readChange } from '../../../server/paxos/members.ts'
 import { DEFAULT_SETTINGS, type Settings } from '../../../server/paxos/settings.ts'
@@ -16,14 +15,13 @@ import {
 import { TinyStore } from '../../support/storage/tiny-store.ts'
 
 const test = suite('members of a group')
-const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
 const QUICK = { electionMax: 900_000, promoteAfter: 0, replaceAfter: 0 }
 const { promoteAfter, replaceAfter } = DEFAULT_SETTINGS
 const USUAL_WAITS = { promoteAfter, replaceAfter }
 
 function led(settings: Partial<Settings> = {}): DirectedGroup {
-  const group = new DirectedGroup(3, { ...QUICK, ...settings }, CHANGING)
+  const group = new DirectedGroup(3, { ...QUICK, ...settings })
   group.pass(3_000)
   return group
 }
@@ -256,7 +254,7 @@ test('a removed replica rejoins only on request, and follows the log by polling'
 })
 
 test('a replica that lost an election, was removed and is added again gets its vote', () => {
-  const group = new DirectedGroup(3, QUICK, CHANGING)
+  const group = new DirectedGroup(3, QUICK)
   // Nobody else hears of its promises, which are above all that the others will need.
   for (let election = 0; election < 5; election++) {
     group.campaign(2)
@@ -298,7 +296,7 @@ test('a replica that is left as sole voter stays so, also after a power cut', ()
 })
 
 test('a leader that decides the slot that ends its vote announces the decision', () => {
-  const group = new DirectedGroup(2, { ...QUICK, membersWindow: 4 }, CHANGING)
+  const group = new DirectedGroup(2, { ...QUICK, membersWindow: 4 })
   group.pass(3_000)
   const last = leaderOf(group)
   group.wanted = [last]
@@ -359,15 +357,6 @@ test('a leader that hands over in the step that ends its vote has no vote afterw
   const { events } = group.step(gone, learned, { type: 'handOver' })
   assert.ok(events.some(event => event.type === 'steppedDown' && event.reason === 'handedOver'))
   assert.is(group.status(gone).role, 'stranger')
-})
-
-test('at cluster version 0 no replica regains a vote', () => {
-  const group = new DirectedGroup(3, QUICK, [RULES[0]])
-  group.pass(3_000)
-  const lost = (leaderOf(group) + 1) % 3
-  group.restart(lost, true)
-  group.pass(5_000)
-  assert.is(group.status(lost).role, 'stranger')
 })
 
 test('no voter is removed when another has just died', () => {

@@ -2,17 +2,15 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
 import { DirectedGroup } from '../../support/core/directed-group.ts'
 
 const test = suite('seats of a group')
-const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 const QUICK = { electionMax: 900_000, promoteAfter: 0, replaceAfter: 0 }
 const [RIGHT, WRONG] = ['a', 'b'].map(digit => digit.repeat(16))
 
 /** Replica 0 leads. The seats are in effect, and `replica` is wanted as a voter. */
 function seated(replica, seat) {
-  const group = new DirectedGroup(3, QUICK, CHANGING)
+  const group = new DirectedGroup(3, QUICK)
   group.campaign(0)
   group.settle()
   group.wanted = [...new Set([0, 1, 2, replica])]
@@ -80,7 +78,7 @@ test('a voter that was replaced does not get its vote back with its old director
 for (const learners of [[], [0], [1, 2]]) {
   const outcome = learners.length === 0 ? 'bootstrap a group' : 'bootstrap no second group'
   test(`empty replicas, of which [${learners}] are started as learners, ${outcome}`, () => {
-    const group = new DirectedGroup(3, QUICK, CHANGING)
+    const group = new DirectedGroup(3, QUICK)
     for (const replica of learners) group.managed.set(replica, { isLearner: true })
     for (const replica of [0, 1, 2]) group.restart(replica, true)
     group.pass(2_000)

@@ -17,11 +17,10 @@ import * as fc from '../../support/property.ts'
 const test = suite('chunks of a snapshot')
 
 /** Replica 2 has missed more than the others' logs keep; each entry of their store is a chunk. */
-function farBehind(hasNewerRules: boolean, settings = {}): DirectedGroup {
+function farBehind(settings = {}): DirectedGroup {
   const group = new DirectedGroup(3, { retainedBytes: 1000, snapshotChunkBytes: 1, ...settings })
   group.campaign(0)
   group.settle()
-  if (hasNewerRules) group.request(0, 'rules')
   group.pass(3_000)
   for (let count = 0; count < 50; count++) {
     group.request(0, 'x')
@@ -42,21 +41,15 @@ function caughtUp(group: DirectedGroup): readonly OnWire['message'][] {
 }
 
 test('chunks are packed once their cluster version shows that the source is a later release', () => {
-  const messages = caughtUp(farBehind(true))
+  const messages = caughtUp(farBehind())
   const chunks = messages.filter(message => message.type === 'snapshotChunk')
   assert.is(chunks.at(0)?.packed, undefined)
   assert.ok(chunks.at(-1)?.packed?.length)
   assert.equal(chunks.at(-1)?.entries, [])
 })
 
-test('a source that may be the first release is asked with no field that it would refuse', () => {
-  const fetches = caughtUp(farBehind(false)).filter(({ type }) => type === 'snapshotFetch')
-  assert.ok(fetches.length > 1)
-  for (const fetch of fetches) assert.equal(Object.keys(fetch), ['type', 'slot', 'cursor'])
-})
-
 test('a receiver that requests a chunk again without packing support gets a list', () => {
-  const group = farBehind(true)
+  const group = farBehind()
   const from = { gid: 1, replica: 2, incarnation: group.life(2).incarnation }
   const chunkFor = (more: { readonly takesPacked?: true }) => {
     group.inject({ from, to: 0, message: { type: 'snapshotFetch', slot: 0, cursor: '', ...more } })
@@ -70,7 +63,7 @@ test('a receiver that requests a chunk again without packing support gets a list
 })
 
 test('a transfer whose source has closed its view starts again from the first key', () => {
-  const group = farBehind(true, { snapshotIdle: 100_000 })
+  const group = farBehind({ snapshotIdle: 100_000 })
   const isLaterFetch = ({ message }: OnWire) =>
     message.type === 'snapshotFetch' && message.cursor !== ''
   let cursor = ''
@@ -87,7 +80,7 @@ test('a transfer whose source has closed its view starts again from the first ke
 })
 
 test('a chunk waits for the pacer as repair, unless the receiver asks again', () => {
-  const group = farBehind(true)
+  const group = farBehind()
   const pacer = new Pacer()
   const spent: unknown[] = []
   pacer.spend = (kind, { keys }, now) => {

@@ -2,7 +2,6 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
 import {
   DirectedGroup,
   elect,
@@ -80,8 +79,7 @@ test('a vouched read waits for the slots of earlier leaders', () => {
 })
 
 test('a voucher counts for nothing while the members change', () => {
-  const rules = RULES.map(row => ({ ...row, changesMembers: true }))
-  const group = new DirectedGroup(3, {}, rules)
+  const group = new DirectedGroup(3, {})
   group.campaign(0)
   group.settle()
   group.wanted = [0, 1]

@@ -47,7 +47,7 @@ test('a new cluster version applies from one slot on, on all replicas and after 
   made.restart(1)
   made.pass(1_000)
   for (const replica of [0, 1, 2])
-    assert.is(ranBy(made, replica), `0${NEWEST}`, `replica ${replica}`)
+    assert.is(ranBy(made, replica), `6${NEWEST}`, `replica ${replica}`)
 })
 
 test('a command in flight is applied under the cluster version of its slot', () => {
@@ -58,18 +58,18 @@ test('a command in flight is applied under the cluster version of its slot', () 
   made.request(0, 'c')
   made.pass(100)
   for (const replica of [0, 1, 2])
-    assert.is(ranBy(made, replica), `00${NEWEST}`, `replica ${replica}`)
+    assert.is(ranBy(made, replica), `66${NEWEST}`, `replica ${replica}`)
 })
 
 test('a member that is away is waited for, unless it was given up', () => {
   const made = group()
   made.request(0, 'rules')
   made.pass(5_000, [0, 1])
-  assert.equal(rulesOf(made), [0, 0, 0])
+  assert.equal(rulesOf(made), [6, 6, 6])
   made.request(0, 'rules 2')
   made.pass(1_000, [0, 1])
-  assert.equal(rulesOf(made), [NEWEST, NEWEST, 0])
-  assert.is(made.life(2).core.marked, 0)
+  assert.equal(rulesOf(made), [NEWEST, NEWEST, 6])
+  assert.is(made.life(2).core.marked, 6)
   made.pass(2_000)
   assert.equal(rulesOf(made), [NEWEST, NEWEST, NEWEST], 'it comes back')
   assert.is(made.life(2).core.marked, NEWEST, 'and what it learned has marked its log')
@@ -81,9 +81,9 @@ test('a new group needs a majority for its version, and no more', () => {
   made.restart(1)
   made.request(0, 'rules new')
   made.pass(2_000, [0, 1])
-  assert.is(made.life(0).core.marked, 0, 'its only follower is not turned away')
+  assert.is(made.life(0).core.marked, 6, 'its only follower is not turned away')
   made.pass(2_000, [0, 2])
-  assert.equal(rulesOf(made), [NEWEST, 0, NEWEST])
+  assert.equal(rulesOf(made), [NEWEST, 6, NEWEST])
 })
 
 test('a member that lost its disk does not block an upgrade once its old incarnation is surely gone', () => {
@@ -91,7 +91,7 @@ test('a member that lost its disk does not block an upgrade once its old incarna
   made.restart(2, true)
   made.request(0, 'rules')
   made.pass(1_000)
-  assert.equal(rulesOf(made), [0, 0, 0])
+  assert.equal(rulesOf(made), [6, 6, 6])
   made.pass(3_000)
   assert.equal(rulesOf(made), [NEWEST, NEWEST, NEWEST])
   made.pass(3_000)
@@ -104,9 +104,9 @@ test('a member of an older release is waited for', () => {
   made.restart(1)
   made.request(0, 'rules')
   made.pass(5_000)
-  assert.equal(rulesOf(made), [0, 0, 0])
+  assert.equal(rulesOf(made), [6, 6, 6])
   const marks = [0, 1, 2].map(replica => made.life(replica).core.marked)
-  assert.equal(marks, [0, 0, 0], 'and is not turned away')
+  assert.equal(marks, [6, 6, 6], 'and is not turned away')
   made.older.clear()
   made.restart(1)
   made.pass(5_000)
@@ -124,7 +124,7 @@ test('a marked log is not opened by an older release, and keeps its mark in each
   made.older.add(2)
   assert.throws(
     () => made.restart(2),
-    new RegExp(`this log needs cluster version ${NEWEST}, but this release supports only up to 0`),
+    new RegExp(`this log needs cluster version ${NEWEST}, but this release supports only up to 6`),
   )
 })
 
@@ -134,7 +134,7 @@ test('the next leader goes on with a change that was begun', () => {
   made.drop(() => true)
   elect(made, 1, [2])
   made.pass(2_000, [1, 2])
-  assert.equal(rulesOf(made).slice(1), [0, 0], 'who led before may yet be of another release')
+  assert.equal(rulesOf(made).slice(1), [6, 6], 'who led before may yet be of another release')
   made.pass(2_000)
   assert.equal(rulesOf(made), [NEWEST, NEWEST, NEWEST])
 })

@@ -2,7 +2,6 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
 import { ATTR, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { DirectedGroup } from '../../support/core/directed-group.ts'
 import { SpanCollector } from '../../support/traces/span-collector.ts'
@@ -28,7 +27,7 @@ test('one ballot may lose and then win, and each attempt has a span of its own',
 
 test('a change of members is one span, of the leader that proposed it', () => {
   const quick = { electionMax: 900_000, promoteAfter: 0, replaceAfter: 0 }
-  const group = new DirectedGroup(3, quick, [{ ...RULES[0], changesMembers: true }])
+  const group = new DirectedGroup(3, quick)
   const collectors = [0, 1, 2].map(replica => new SpanCollector(1, replica))
   group.onTold = (replica, events, micros) => collectors[replica]?.tell(events, micros)
   group.pass(3_000)

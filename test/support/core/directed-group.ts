@@ -1,7 +1,7 @@
 // A group of real replicas controlled by a test: no time passes, no record becomes durable and no
 // message arrives unless the test says so. For scenarios that chance would rarely find.
 
-import type { ByteReader } from '../../../server/base/bytes.ts'
+import { type ByteReader, ByteWriter } from '../../../server/base/bytes.ts'
 import type {
   CopiedFrom,
   Event,
@@ -14,11 +14,13 @@ import type {
 } from '../../../server/base/contract.ts'
 import type { Applied, Machine, MachineContext } from '../../../server/base/machine.ts'
 import { type Part, type PartAsked, partOf } from '../../../server/base/part.ts'
-import { RULES, type Rules } from '../../../server/base/rules.ts'
+import { FLOOR_VERSION, RULES } from '../../../server/base/rules.ts'
 import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { StoreReader, StoreTransaction } from '../../../server/base/store.ts'
+import { writeVersionChange } from '../../../server/paxos/batch.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
 import { DEFAULT_SETTINGS, type Settings } from '../../../server/paxos/settings.ts'
+import { RULES_KEY } from '../../../server/paxos/version-marker.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { TinyStore } from '../storage/tiny-store.ts'
 
@@ -140,7 +142,7 @@ export const LEARNED_TIMEOUTS = { electionMin, electionLongest, electionSpread, 
 
 export class DirectedGroup {
   readonly wire: OnWire[] = []
-  /** Replicas of the first release, from their next start on. */
+  /** Replicas of a release that supports only the floor, from their next start on. */
   readonly older = new Set<number>()
   readonly replies = new Map<number, { type: string; log?: string }>()
   readonly lives: Life[] = []
@@ -151,7 +153,8 @@ export class DirectedGroup {
   isHurried = false
   private readonly settings: Settings
   private readonly count: number
-  private readonly rules: readonly Rules[]
+  /** The cluster version of an empty directory, as if the log had begun with it. */
+  private readonly version: number
   private nextId = 1
   /** Who is to vote: noticed with the next command. */
   wanted: readonly number[] | null = null
@@ -160,9 +163,9 @@ export class DirectedGroup {
   /** Options of replicas under an agent, from their next start on. */
   readonly managed = new Map<number, { machineId?: string; isLearner?: boolean }>()
 
-  constructor(count: number, settings: Partial<Settings> = {}, rules: readonly Rules[] = RULES) {
+  constructor(count: number, settings: Partial<Settings> = {}, version = FLOOR_VERSION) {
     this.count = count
-    this.rules = rules
+    this.version = version
     // Nobody campaigns unless told to: elections time out after 10 s of 20.
     const never = Number.POSITIVE_INFINITY
     // And every follower is told of a slot at once, whether its vote is needed or not, and each command
@@ -188,8 +191,15 @@ export class DirectedGroup {
     }))
     for (const { replica } of members) {
       const formed: LogRecord = { type: 'formed', formation: { id: 'test', members } }
-      this.lives.push(this.start(replica, `a${replica}`, [formed], new TinyStore()))
+      this.lives.push(this.start(replica, `a${replica}`, [formed], this.newStore()))
     }
+  }
+
+  private newStore(): TinyStore {
+    const store = new TinyStore()
+    const value = writeVersionChange(new ByteWriter(), { rules: this.version, without: [] }).done()
+    store.transact(transaction => transaction.put(RULES_KEY, value))
+    return store
   }
 
   private start(
@@ -211,10 +221,10 @@ export class DirectedGroup {
       settings: this.settings,
       random: () => 0.5,
       store,
-      records,
+      records: [{ type: 'marked', rules: this.version }, ...records],
       nowMicros: micros,
       machine,
-      rules: this.older.has(replica) ? [RULES[0]] : this.rules,
+      rules: this.older.has(replica) ? RULES.slice(0, FLOOR_VERSION + 1) : RULES,
       ...this.managed.get(replica),
       ...how,
     })
@@ -228,14 +238,14 @@ export class DirectedGroup {
     const life = this.life(replica)
     const kept = isEmptied ? [] : life.records.slice(0, life.durable)
     const incarnation = isEmptied ? `${life.incarnation}x` : life.incarnation
-    this.lives[replica] = this.start(replica, incarnation, kept, new TinyStore())
+    this.lives[replica] = this.start(replica, incarnation, kept, this.newStore())
   }
 
   /** It starts again as another life, which is to go on without the others. */
   leaveAlone(replica: number): void {
     const { incarnation, records, durable } = this.life(replica)
     const kept = records.slice(0, durable)
-    this.lives[replica] = this.start(replica, `${incarnation}b`, kept, new TinyStore(), {
+    this.lives[replica] = this.start(replica, `${incarnation}b`, kept, this.newStore(), {
       isForcedRecovery: true,
     })
   }
@@ -249,14 +259,14 @@ export class DirectedGroup {
   /** A new one with the next id; it votes once the group wants it. */
   add(): number {
     const replica = this.lives.length
-    this.lives.push(this.start(replica, `a${replica}`, [], new TinyStore()))
+    this.lives.push(this.start(replica, `a${replica}`, [], this.newStore()))
     return replica
   }
 
   /** Who votes, as far as the replica knows it for good: a power cut now would leave that. */
   membersAfterCrash(replica: number): ReplicaStatus['members'] {
     const { incarnation, records, durable, micros } = this.life(replica)
-    const { core } = this.start(replica, incarnation, records.slice(0, durable), new TinyStore())
+    const { core } = this.start(replica, incarnation, records.slice(0, durable), this.newStore())
     return core.status({ micros, wallMs: 0 }).members
   }
 

@@ -13,6 +13,7 @@ import type {
   Sender,
 } from '../../../server/base/contract.ts'
 import type { GroupReply, MachineContext } from '../../../server/base/machine.ts'
+import { RULES } from '../../../server/base/rules.ts'
 import { writeVersionChange } from '../../../server/paxos/batch.ts'
 import type { LogRecord } from '../../../server/paxos/record.ts'
 import { DEFAULT_SETTINGS, type Settings } from '../../../server/paxos/settings.ts'
@@ -95,7 +96,7 @@ export class DirectedShards {
   constructor(
     groups: number,
     settings: Partial<Settings> = {},
-    rulesOf: (gid: number) => number = () => 0,
+    rulesOf: (gid: number) => number = () => RULES.length - 1,
   ) {
     // A step is the test's to make: no command waits for another one.
     const directed = {
@@ -221,7 +222,9 @@ export class DirectedShards {
     const latest = this.configs.at(-1)!.num
     const from = { gid: 0, replica: 0, incarnation: 'master' }
     const message = { type: 'configs' as const, after, configs, latest }
-    this.step(gid, { type: 'message', from, message })
+    const { current } = this.life(gid).core.status({ micros: this.micros, wallMs: 0 }).rules
+    const version = { type: 'clusterRules' as const, rules: current, without: [] }
+    this.step(gid, { type: 'message', from, message: version }, { type: 'message', from, message })
   }
 
   /** Delivers, and takes off the wire, what matches; what that causes stays on the wire. */

@@ -37,7 +37,7 @@ export class LoneLeader {
     store: Store = new TinyStore(),
   ) {
     this.store = store
-    this.rules = { ...RULES[0], ...rules }
+    this.rules = { ...RULES.at(-1)!, ...rules }
     const all = { ...DEFAULT_SHARDKV_SETTINGS, ...settings }
     this.machine = createShardkvMachine({ gid: 1, shardmasters: 1, settings: all })
     this.machine.load(this.store)

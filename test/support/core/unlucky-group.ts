@@ -4,7 +4,6 @@
 // shows at a glance whether it is a prefix of all others.
 
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
 import type { Settings } from '../../../server/paxos/settings.ts'
 import { Random } from '../random.ts'
 import { DirectedGroup, type OnWire } from './directed-group.ts'
@@ -19,7 +18,6 @@ const PACES = [
   [1_000, 100_000, 1_000_000],
 ] as const
 /** Members change from the first slot on. */
-const CHANGING = RULES.map(row => ({ ...row, changesMembers: true }))
 
 type Read = { readonly id: number; readonly atLeast: string }
 
@@ -58,7 +56,7 @@ export class UnluckyGroup {
     }
     const changing = { membersWindow: random.pick([1, 2, 4]), promoteAfter: 0, replaceAfter: 0 }
     this.group = isChanging
-      ? new DirectedGroup(this.count, { ...settings, ...changing }, CHANGING)
+      ? new DirectedGroup(this.count, { ...settings, ...changing })
       : new DirectedGroup(this.count, settings)
     this.change()
   }

@@ -121,13 +121,13 @@ test('a new configuration from any shardmaster is adopted once', () => {
   assert.equal(leader.polls.at(-1), { replica: 1, after: 1 })
 })
 
-/** A group at version 0 with a silent member, in a release that supports more than the cluster. */
+/** A group at the floor with a silent member, in a release that supports more than the cluster. */
 function unversioned() {
   const wanted = []
   const members = () => [{ replica: 2, knows: null, marked: 0 }]
   const rules = {
-    ...fixedRules(),
-    newest: RULES.length - 1,
+    ...fixedRules(RULES[6]),
+    newest: 8,
     members,
     change: one => wanted.push(one),
   }
@@ -137,12 +137,19 @@ function unversioned() {
 test('a new group takes the version in force, not its newest, before a configuration', () => {
   const { rules, wanted } = unversioned()
   const leader = new Leader(EMPTY, { rules })
-  leader.tell(5)
-  assert.equal(wanted, [{ rules: 5, without: [], isNewGroup: true }])
+  leader.tell(7)
+  assert.equal(wanted, [{ rules: 7, without: [], isNewGroup: true }])
   leader.answer(0, 0, [{ ...EMPTY, num: 1 }])
   assert.is(leader.proposals, 0)
-  rules.current = RULES[5]
+  rules.current = RULES[7]
   leader.pass(2 * CONFIG_POLL_REPEAT_MS)
+  assert.is(leader.proposals, 1)
+})
+
+test('a new group that is at the version in force adopts a configuration once it hears so', () => {
+  const leader = new Leader(EMPTY, { rules: unversioned().rules })
+  leader.answer(0, 0, [{ ...EMPTY, num: 1 }])
+  leader.tell(6)
   assert.is(leader.proposals, 1)
 })
 
@@ -152,7 +159,7 @@ test('a new group that has not heard the version waits, and asks again', () => {
     if (type === 'groupRules') reports += 1
   }
   const leader = new Leader(EMPTY, { rules: unversioned().rules, send })
-  leader.answer(0, 0, [{ ...EMPTY, num: 1, identity: { id: 'a', bornAt: 1 } }])
+  leader.answer(0, 0, [{ ...EMPTY, num: 1 }])
   reports = 0
   leader.pass(2 * CONFIG_POLL_REPEAT_MS)
   assert.equal([leader.proposals, reports > 0], [0, true])
