@@ -31,6 +31,7 @@ const PROGRAMS = [
 /** The programs that `npm start` runs a dozen times, in ops/. */
 const NODES = ['start-shardmaster', 'start-shardkv']
 const BUNDLED_PACKAGES = [
+  '@exodus/bytes',
   '@hono/node-server',
   '@opentelemetry/api',
   'commander',

@@ -141,9 +141,9 @@ test('shardctl takes a change as HTTP does, also from a file that an editor has 
   assert.match(err, 'the transaction must be JSON')
 })
 
-test('shardctl reads a transaction in UTF-16, and refuses a repeated member', async () => {
+test('shardctl reads a transaction after a byte-order mark, and refuses a repeated member', async () => {
   const run = (members: string) => {
-    const file = Buffer.from(`\ufeff{"ops":[{"op":"put","key":"wide",${members}}]}`, 'utf16le')
+    const file = Buffer.from(`\ufeff{"ops":[{"op":"put","key":"wide",${members}}]}`)
     return runShardctl(['atomic', '-'], cluster.shardctlEnv, file)
   }
   assert.is((await run('"value":"größe"')).code, 0)

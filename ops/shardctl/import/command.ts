@@ -22,8 +22,8 @@ import {
   show,
   UsageError,
 } from '../session.ts'
-import { excerpt, type Pair } from './fields.ts'
-import { type FileOptions, FORMATS, pairsIn } from './files.ts'
+import { excerpt, FORMATS, type Pair } from './fields.ts'
+import type { FileOptions } from './files.ts'
 import { withoutShorterTtls } from './ttls.ts'
 
 type ImportFlags = Omit<FileOptions, 'onNote'> & {
@@ -44,7 +44,7 @@ export function addImportCommand(program: Command, run: Run): void {
     )
     .option('--dry-run', 'check the whole file and show its first keys; write nothing')
     .addOption(new Option('--format <name>', 'default: detected from the content').choices(FORMATS))
-    .option('--encoding <name>', 'if it is not UTF-8 or UTF-16, such as windows-1252')
+    .option('--encoding <name>', 'if it is not UTF-8, such as utf-16 or windows-1252')
     .option('--delimiter <char>', 'of a table; default: comma, semicolon, tab or |')
     .option('--no-header', 'every row of the table is a key and a value')
     .option('--allow-empty-values', 'accept an etcd dump in which no key has a value')
@@ -117,12 +117,14 @@ async function dryRun(output: Output, file: string, flags: ImportFlags): Promise
   return CODE.ok
 }
 
-function read(file: string, flags: ImportFlags): AsyncIterable<Iterable<Pair>> {
+async function* read(file: string, flags: ImportFlags): AsyncIterable<Iterable<Pair>> {
   // A mistake in the flag must not wait for the first key with a lease.
   if (flags.leaseTtl !== undefined) parseLeaseTtl(flags.leaseTtl)
   if (file === '-' && isInputDirectory()) throw new UsageError('standard input is a directory')
   const onNote = (text: string): void => say(`shardctl: note: ${escaped(text)}`)
-  return pairsIn(file === '-' ? invocation().stdin : createReadStream(givenPath(file)), {
+  // Loaded on use, so that other commands start without csv-parse.
+  const { pairsIn } = await import('./files.ts')
+  yield* pairsIn(file === '-' ? invocation().stdin : createReadStream(givenPath(file)), {
     ...flags,
     onNote,
   })

@@ -3,6 +3,8 @@
 import { ambiguityOf, microsIn, SECOND } from '../../../server/base/duration.ts'
 import { UsageError } from '../session.ts'
 
+export const FORMATS = ['json', 'jsonl', 'etcd', 'consul', 'csv', 'tsv'] as const
+
 export type Pair = {
   readonly key: string
   readonly value: string | Uint8Array

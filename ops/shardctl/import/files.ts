@@ -4,18 +4,16 @@
 import type { Readable } from 'node:stream'
 import { UsageError } from '../session.ts'
 import { findColumns } from './columns.ts'
-import type { Pair } from './fields.ts'
+import type { FORMATS, Pair } from './fields.ts'
 import { jsonPairs } from './json.ts'
 import { Notes } from './notes.ts'
 import { tablePairs } from './table.ts'
-import { textOf } from './text.ts'
-
-export const FORMATS = ['json', 'jsonl', 'etcd', 'consul', 'csv', 'tsv'] as const
+import { notText, textOf } from './text.ts'
 
 export type FileOptions = {
   /** The file's format; by default it is detected from the content. */
   readonly format?: (typeof FORMATS)[number]
-  /** The encoding, by its TextDecoder name; by default UTF-8 or UTF-16. */
+  /** The encoding, by its TextDecoder name; by default UTF-8. */
   readonly encoding?: string
   readonly delimiter?: string
   /** If false, every row of a table is data. */
@@ -28,6 +26,8 @@ export type FileOptions = {
 
 /** How much text is read to detect the format: more than the longest row in base64. */
 const PEEK_CHARS = 2 * 1024 * 1024
+/** What a wrong encoding makes of ASCII or of a byte-order mark, without any invalid byte. */
+const GARBLED_START = /^(?:.{0,3}\0|ï»¿|ÿþ|þÿ|\ufffe)/s
 
 /**
  * Yields pairs in batches, since an await costs more than reading a pair. Consume each batch before
@@ -41,6 +41,7 @@ export async function* pairsIn(
   const notes = new Notes()
   try {
     const peeked = await peek(text)
+    if (GARBLED_START.test(peeked.head)) throw notText(options.encoding)
     if (peeked.head.trim() === '' && peeked.isWhole) notes.add('the file is empty')
     else for await (const pairs of read(peeked, options, notes)) yield notes.inspect(pairs)
   } finally {

@@ -57,7 +57,7 @@ export function parseJson(source: string, where: string): unknown {
     return JSON.parse(source)
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error)
-    throw new UsageError(`${where} is not valid JSON: ${reason}`)
+    throw new UsageError(`${where} is not valid JSON: ${reason.replace(/\s+/g, ' ')}`)
   }
 }
 

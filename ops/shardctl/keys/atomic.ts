@@ -8,7 +8,6 @@ import { escaped } from '../../../server/process/log.ts'
 import { jsonValue } from '../../views/export-line.ts'
 import { decodeBase64 } from '../import/fields.ts'
 import { parseJson, refuseRepeatedMembers } from '../import/json-source.ts'
-import { decoderFor } from '../import/text.ts'
 import { CODE, type Session, say, show, UsageError } from '../session.ts'
 import { readInput } from './keys.ts'
 
@@ -75,11 +74,10 @@ async function readText(): Promise<string> {
   if (bytes.length > BATCH_REQUEST_BYTES_MAX) {
     throw new UsageError(`a transaction is limited to ${BATCH_REQUEST_BYTES_MAX} bytes`)
   }
-  const decoder = decoderFor(bytes)
   try {
-    return decoder.decode(bytes)
+    return new TextDecoder('utf-8', { fatal: true }).decode(bytes)
   } catch {
-    throw new UsageError('standard input is not UTF-8 or UTF-16')
+    throw new UsageError('standard input is not UTF-8')
   }
 }
 

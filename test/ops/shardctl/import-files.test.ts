@@ -47,9 +47,9 @@ test('JSON lines are read in any encoding and with any line ending', async () =>
   assert.equal(await read(`[${lines.filter(Boolean).join()}]`), WANTED, 'as one list')
   for (const end of ['\n', '\r\n', '\r']) {
     const text = lines.join(end)
-    for (const file of [text, `\ufeff${text}${end}`, utf16(text), utf16(text, true)]) {
-      assert.equal(await read(file), WANTED)
-    }
+    for (const file of [text, `\ufeff${text}${end}`]) assert.equal(await read(file), WANTED)
+    assert.equal(await read(utf16(text), { encoding: 'utf-16' }), WANTED)
+    assert.equal(await read(utf16(text, true), { encoding: 'utf-16be' }), WANTED)
   }
 })
 
@@ -79,7 +79,7 @@ test('tables are read with columns in any order, any separator, and a title line
   ]
   for (const table of tables) {
     assert.equal(await read(table), WANTED, table)
-    assert.equal(await read(utf16(table)), WANTED, `${table} in UTF-16`)
+    assert.equal(await read(utf16(table), { encoding: 'utf-16' }), WANTED, `${table} in UTF-16`)
     const latin = Buffer.from(table, 'latin1')
     assert.equal(await read(latin, { encoding: 'windows-1252' }), WANTED, `${table} in Latin 1`)
   }
@@ -297,7 +297,11 @@ test('contradictory and ambiguous input is refused with its position', async () 
     ['a\t1,2\n', '--delimiter'],
     ['[]\n[{"key":"a","value":"1"}', 'line 2 is not valid JSON'],
     [Buffer.from('1f8b0800', 'hex'), 'compressed'],
-    ['\ufeffa,ö', 'byte order mark', { encoding: 'latin1' }],
+    ['\ufeffa,ö', 'is not latin1 text', { encoding: 'latin1' }],
+    [utf16('a,1'), '--encoding utf-16'],
+    [Buffer.from('a,1', 'utf16le'), '--encoding utf-16'],
+    [utf16('ключ,1'), 'is not latin1 text', { encoding: 'latin1' }],
+    [utf16('a,1', true), 'is not utf-16 text', { encoding: 'utf-16' }],
     ['[]', 'only to csv', { format: 'json', header: false }],
   ]) {
     assert.match(await refusal(file, options), message)
