@@ -1,7 +1,7 @@
 // The time range of a page, from `from` and `to` in its URL. A time there is in UTC unless it names
 // a zone, or the URL has `zone`.
 
-import { endOf, standardForm, timeOf } from '../../ops/archive/times.ts'
+import { endOf, timeOf, wallTimeOf } from '../../ops/archive/times.ts'
 import { RETENTION_MS } from '../recorder/journal.ts'
 import { time } from '../views/format.ts'
 import { instantOf, type TimeZone, wallOf } from './time-zone.ts'
@@ -32,8 +32,6 @@ export const RECORDED_RANGE: RangeUse = { span: '1h', lengthMsMax: RETENTION_MS 
 export const ARCHIVED_RANGE: RangeUse = { span: ANY_TIME, lengthMsMax: Number.POSITIVE_INFINITY }
 
 const CONTEXT_MS = 60_000
-/** A date, a time of day or both, in standard form and without a zone. */
-const WALL_TIME = /^(?=.)(?:\d{4}-\d\d-\d\d[t ]*)?(?:\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)?$/
 
 export function rangeOf(query: URLSearchParams, now: number, use = RECORDED_RANGE): TimeRange {
   const { span, lengthMsMax } = use
@@ -64,7 +62,7 @@ export function inUtc(query: URLSearchParams, zone: TimeZone, now: number): URLS
   let start = 0
   for (const name of ['from', 'to']) {
     const text = query.get(name) ?? ''
-    const wall = WALL_TIME.test(standardForm(text, 0)) ? endOf(text, start, nowMicros) : null
+    const wall = wallTimeOf(text)?.zone === '' ? endOf(text, start, nowMicros) : null
     if (wall === null || wall <= 0) continue
     converted.set(name, time(instantOf(wall / 1000, zone)))
     start = wall

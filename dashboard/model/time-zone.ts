@@ -1,12 +1,13 @@
 // A viewer's time zone, and the conversions between its clocks and UTC. Models, links and JSON forms
 // are in UTC throughout: only what a viewer reads and types is converted.
 
-import { type Offset, offsetAtWall, offsetOf } from '../../ops/archive/time-zones.ts'
+import { luxon } from '../../ops/archive/times.ts'
 
 export type TimeZone = {
   /** The IANA name, such as `Europe/Berlin`. It has no character that HTML or a cookie escapes. */
   readonly name: string
-  readonly offsetAt: Offset
+  /** The offset from UTC at a given time, in ms. */
+  readonly offsetAt: (atMs: number) => number
 }
 
 export const UTC: TimeZone = { name: 'UTC', offsetAt: () => 0 }
@@ -22,9 +23,9 @@ export function zoneNamed(name: string | null | undefined): TimeZone | null {
   if (!name || !NAME.test(name)) return null
   const cached = known.get(name)
   if (cached !== undefined) return cached
-  const offsetAt = offsetOf(name)
-  if (offsetAt === null) return null
-  const zone = { name, offsetAt }
+  const rules = new (luxon().IANAZone)(name)
+  if (!rules.isValid) return null
+  const zone = { name, offsetAt: (atMs: number) => 60_000 * rules.offset(atMs) }
   if (known.size < KNOWN_MAX) known.set(name, zone)
   return zone
 }
@@ -36,7 +37,8 @@ export function wallOf(ms: number, { offsetAt }: TimeZone): number {
 
 /** The inverse of `wallOf`. Of a time that occurs twice, it gives the first occurrence. */
 export function instantOf(wallMs: number, { offsetAt }: TimeZone): number {
-  return wallMs - offsetAtWall(wallMs, offsetAt)
+  const before = offsetAt(wallMs - DAY_MS)
+  return wallMs - (offsetAt(wallMs - before) === before ? before : offsetAt(wallMs + DAY_MS))
 }
 
 /** Whether the clocks show this time twice, because daylight saving time ends. */

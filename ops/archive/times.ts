@@ -1,77 +1,62 @@
 // Parses times as people type them and as Shardglass prints them, so that any time in a response,
 // table, page or log line can be pasted back. Times are in UTC unless a zone is named.
 
-import { ambiguityOf, DAY, durationOf, HOUR, MINUTE, SECOND } from '../../server/base/duration.ts'
-import { localOffset, offsetAtWall, splitNamedZone, withNumericZone } from './time-zones.ts'
+import { createRequire } from 'node:module'
+import type * as Luxon from 'luxon'
+import { ambiguityOf, DAY, durationOf, SECOND } from '../../server/base/duration.ts'
 
 /** The accepted forms, for help and error messages. */
 export const TIME_FORMS =
-  'a time in UTC (2026-11-25 10:42, 10:42) or with its zone (2026-11-25T10:42+01:00), or ' +
-  'a duration ago (30m, 1h 30min, 2 days)'
+  'a time in UTC (2026-11-25 10:42, 10:42), with an offset or a zone (2026-11-25T10:42+01:00, ' +
+  '10:42 Europe/Berlin), or a duration ago (30m, 1h 30min, 2 days)'
+
+/** A date, a time of day or both, in lower case. A part that was not given is ''. */
+export type WallTime = {
+  readonly date: string
+  readonly clock: string
+  readonly fraction: string
+  readonly zone: string
+}
 
 const TEXT_MAX = 64
-const CLOCK = String.raw`(\d{1,2}):(\d{2})(?::(\d{2})(?:[.,](\d{1,9}))?)?`
-const ZONE = String.raw` *(z|utc|gmt|[+-]\d{2}(?::?\d{2})?)?`
-const MOMENT = new RegExp(String.raw`^(\d{4}-\d{2}-\d{2})(?:[t +]+${CLOCK}${ZONE})?$`)
-const CLOCK_ALONE = new RegExp(`^${CLOCK}${ZONE}$`)
-const MONTHS = 'jan feb mar apr may jun jul aug sep oct nov dec'.split(' ')
-const MONTH = new RegExp(`^(?:${MONTHS.join('|')})[a-z]*$`)
-const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? +/
+const CLOCK = /(?:0?[1-9]|1[0-2])(?::\d\d){0,2} ?[ap]m|\d\d?(?::\d\d){1,2}|(?<=t)\d{6}/.source
+const ZONE = /z|(?:utc|gmt)? ?[+-][01]?\d(?::?[0-5]\d)?|[a-z]+\/[\w/+-]+|[a-z]{3,5}/.source
+const WITH_CLOCK = new RegExp(
+  String.raw`^(?:(.+?)(?:(?<=\d)t|,? (?:at )?))?(${CLOCK})(?:[.,](\d{1,9}))? ?(${ZONE})?$`,
+)
+const DATE_ALONE = new RegExp(String.raw`^(.+\d{4}|\d{4}-\d\d-\d\d)(?: (${ZONE}))?$`)
+const WORDED_DATES = ['MMM d yyyy', 'd MMM yyyy', 'MMMM d yyyy', 'd MMMM yyyy']
+const DATE_FORMATS = [
+  'yyyy-MM-dd',
+  'yyyyMMdd',
+  ...['', 'ccc ', 'cccc '].flatMap(weekday => WORDED_DATES.map(date => weekday + date)),
+]
+const CLOCK_FORMATS = ['H:mm:ss', 'H:mm', 'HHmmss', 'h:mm:ssa', 'h:mma', 'ha']
+export const ABBREVIATION = /^(?!utc|gmt|local)[a-z]{3,5}$/
+/** Each locale knows the abbreviations of its own region's zones only. */
+const ZONE_LOCALES = 'en-US en-GB en-AU en-CA en-IE en-IN en-SG en-ZA ja'.split(' ')
+
+let loaded: typeof Luxon | undefined
+
+/** Loaded on first use, because most runs of the programs that import this file read no time. */
+export function luxon(): typeof Luxon {
+  loaded ??= createRequire(import.meta.url)('luxon') as typeof Luxon
+  return loaded
+}
 
 /**
  * Returns µs since 1970, or null for invalid input. A time without a date means its most recent
- * occurrence. A plus sign between words is read as a space, as in form encoding.
+ * occurrence, and one that the clocks show twice its first.
  */
 export function timeOf(text: string, nowMicros: number): number | null {
-  if (text.trim().length > TEXT_MAX || ambiguityOf(text) !== null) return null
-  const given = standardForm(text, localOffset(nowMicros / 1e3))
-  const zoned = splitNamedZone(given)
-  if (zoned === null) return standardTimeOf(given, nowMicros)
-  const wall = standardTimeOf(zoned.wall, nowMicros + 1e3 * zoned.offsetAt(nowMicros / 1e3))
-  return wall === null ? null : wall - 1e3 * offsetAtWall(wall / 1e3, zoned.offsetAt)
-}
-
-/**
- * Normalizes to lower case, an ISO 8601 date, the 24-hour clock and a numeric zone. `localMs` is
- * the local zone's offset from UTC.
- */
-export function standardForm(text: string, localMs: number): string {
-  const plain = text
-    .trim()
-    .toLowerCase()
-    .replace(/^@(?=\d)/, '')
-    .replace(/(?<![\d:])(0?[1-9]|1[0-2])((?::\d\d){0,2}) *([ap])m\b/, (_, hour, rest, half) => {
-      return `${(hour % 12) + (half === 'p' ? 12 : 0)}${rest || ':00'}`
-    })
-  return withNumericZone(withIsoDate(plain), localMs)
-}
-
-/**
- * Rewrites the dates of `date`, `date -R`, `git log` and HTTP as ISO 8601. These forms differ only
- * in word order.
- */
-function withIsoDate(text: string): string {
-  const words = text.replace(WEEKDAY, '').split(/[\s,]+/)
-  const take = (pattern: RegExp): string | undefined => {
-    const at = words.findIndex(word => pattern.test(word))
-    return at < 0 ? undefined : words.splice(at, 1)[0]
-  }
-  const [month, year, day] = [take(MONTH), take(/^\d{4}$/), take(/^\d\d?$/)]
-  if (month === undefined || year === undefined || day === undefined) return text
-  const number = String(MONTHS.indexOf(month.slice(0, 3)) + 1)
-  return [`${year}-${number.padStart(2, '0')}-${day.padStart(2, '0')}`, ...words].join(' ')
-}
-
-function standardTimeOf(text: string, nowMicros: number): number | null {
-  const plain = text.replace(/\+(?!\d{2}:?(?:\d{2})?$)/g, ' ')
-  if (/^\d{1,19}$|^\d{9,11}\.\d{1,9}$/.test(plain)) return sinceEpoch(plain)
+  const plain = plainOf(text)
+  if (plain.length > TEXT_MAX || ambiguityOf(text) !== null) return null
+  if (/^@?(?:\d{1,19}|\d{9,11}\.\d{1,9})$/.test(plain)) return sinceEpoch(plain.replace('@', ''))
   if (plain === 'now') return nowMicros
-  const ago = durationOf(plain.replace(/^-/, '').replace(/ *ago$/, ''))
+  const ago = ageOf(plain)
   if (ago !== null) return nowMicros - ago
-  const moment = MOMENT.exec(plain)
-  if (moment !== null) return onDate(moment[1] ?? '', moment.slice(2))
-  const clock = CLOCK_ALONE.exec(plain)
-  return clock === null ? null : latestOccurrence(clock.slice(1), nowMicros)
+  const wall = wallTimeOf(text)
+  return wall && (instantsOf(wall, nowMicros)[0] ?? null)
 }
 
 /**
@@ -81,7 +66,86 @@ function standardTimeOf(text: string, nowMicros: number): number | null {
 export function endOf(text: string, startMicros: number, nowMicros: number): number | null {
   const end = timeOf(text, nowMicros)
   const isEarly = end !== null && end < startMicros && end + DAY >= startMicros
-  return isEarly && /^\d\d?:\d\d/.test(standardForm(text, 0)) ? end + DAY : end
+  return isEarly && wallTimeOf(text)?.date === '' ? end + DAY : end
+}
+
+/** Splits a time into its parts, without checking them. Null for an age or a Unix time. */
+export function wallTimeOf(text: string): WallTime | null {
+  const plain = plainOf(text)
+  if (plain.length > TEXT_MAX || /^@?[\d.]+$/.test(plain) || ageOf(plain) !== null) return null
+  const [, date = '', clock, fraction = '', zone = ''] =
+    WITH_CLOCK.exec(withYearInDate(plain)) ?? []
+  if (clock !== undefined) return { date, clock, fraction, zone }
+  const [, day, dayZone = ''] = DATE_ALONE.exec(plain) ?? []
+  return day === undefined ? null : { date: day, clock: '', fraction: '', zone: dayZone }
+}
+
+/**
+ * The times, in µs since 1970 and in order, at which clocks show `wall`: none if it is invalid, and
+ * two in the hour that is repeated when daylight saving time ends. An abbreviation such as CST can
+ * stand for several zones, so it counts only if it names the zone `local` at that time.
+ */
+export function instantsOf(wall: WallTime, nowMicros: number, local = 'system'): readonly number[] {
+  const { DateTime } = luxon()
+  const name = wall.zone.replaceAll(' ', '')
+  const isAbbreviation = ABBREVIATION.test(name)
+  const zone = isAbbreviation || name === 'local' ? local : luxonZone(name)
+  const now = DateTime.fromMillis(nowMicros / 1e3, { zone, locale: 'en-US' })
+  const clock = parsed(wall.clock.replace(' ', '') || '0:00', CLOCK_FORMATS)
+  const fraction = Number(wall.fraction.padEnd(6, '0').slice(0, 6))
+  const on = (day: Luxon.DateTime | undefined): readonly number[] => {
+    if (clock === undefined || day === undefined || !now.isValid) return []
+    const { minute, second } = clock
+    const hour = wall.clock.startsWith('24') ? 24 : clock.hour // the end of that day
+    const fields = { year: day.year, month: day.month, day: day.day, hour, minute, second }
+    return DateTime.fromObject(fields, { zone, locale: 'en-US' })
+      .getPossibleOffsets()
+      .filter(time => !isAbbreviation || abbreviationsOf(time).includes(name))
+      .map(time => time.toMillis() * 1e3 + fraction)
+      .sort((one, other) => one - other)
+  }
+  const yesterday = now.minus({ days: 1 })
+  if (wall.date === 'today') return on(now)
+  if (wall.date === 'yesterday') return on(yesterday)
+  if (wall.date !== '') return on(parsed(wall.date.replaceAll(',', ''), DATE_FORMATS))
+  const today = on(now).filter(micros => micros <= nowMicros)
+  return today.length > 0 ? today : on(yesterday)
+}
+
+function ageOf(text: string): number | null {
+  return durationOf(text.replace(/^-/, '').replace(/ ?ago$/, ''))
+}
+
+/** A plus sign that starts no offset is read as a space, as in form encoding. */
+function plainOf(text: string): string {
+  return text
+    .trim()
+    .toLowerCase()
+    .replace(/(?<!(?:utc|gmt) ?)\+(?!\d\d:?(?:\d\d)?(?: \d{4})?$)|(?<=^[\d-]{10})\+/g, ' ')
+    .replace(/\s+/g, ' ')
+}
+
+/** `date` and `git log` print the year after the time of day. */
+function withYearInDate(text: string): string {
+  return text.replace(/( \d\d?:\d\d.*?)( \d{4})\b/, '$2$1')
+}
+
+/** Luxon takes an offset only as `utc+1` or `utc+01:00`. */
+function luxonZone(name: string): string {
+  if (name.includes('/')) return name
+  return `utc${name.replace(/^(?:utc|gmt|z)/, '').replace(/(?<=\d)(\d\d)$/, ':$1')}`
+}
+
+function abbreviationsOf(time: Luxon.DateTime): readonly (string | undefined)[] {
+  return ZONE_LOCALES.map(locale => time.setLocale(locale).offsetNameShort?.toLowerCase())
+}
+
+function parsed(text: string, formats: readonly string[]): Luxon.DateTime | undefined {
+  for (const format of formats) {
+    const time = luxon().DateTime.fromFormat(text, format, { zone: 'utc', locale: 'en-US' })
+    if (time.isValid) return time
+  }
+  return undefined
 }
 
 /**
@@ -93,38 +157,4 @@ function sinceEpoch(digits: string): number {
   if (digits.length <= 11 || digits.includes('.')) return Math.round(count * SECOND)
   if (digits.length <= 15) return count * 1e3
   return digits.length <= 17 ? count : Math.floor(count / 1e3)
-}
-
-function onDate(date: string, clock: readonly (string | undefined)[]): number | null {
-  const midnight = Date.parse(`${date}T00:00:00Z`)
-  // Date.parse would turn February 30 into a day in March.
-  if (Number.isNaN(midnight) || !new Date(midnight).toISOString().startsWith(date)) return null
-  const after = clock[0] === undefined ? 0 : afterMidnight(clock)
-  return after === null ? null : midnight * 1e3 + after
-}
-
-function latestOccurrence(
-  clock: readonly (string | undefined)[],
-  nowMicros: number,
-): number | null {
-  const after = afterMidnight(clock)
-  if (after === null) return null
-  const today = Math.floor(nowMicros / DAY) * DAY + after
-  return today - Math.ceil((today - nowMicros) / DAY) * DAY
-}
-
-/** µs after midnight UTC; negative if the zone puts the time on the previous UTC day. */
-function afterMidnight(clock: readonly (string | undefined)[]): number | null {
-  const [hours, minutes, seconds] = clock.slice(0, 3).map(part => Number(part ?? 0))
-  if (hours === undefined || minutes === undefined || seconds === undefined) return null
-  if (hours > 24 || minutes > 59 || seconds > 60) return null
-  const fraction = Number((clock[3] ?? '').padEnd(6, '0').slice(0, 6))
-  return hours * HOUR + minutes * MINUTE + seconds * SECOND + fraction - zoneMicros(clock[4])
-}
-
-function zoneMicros(zone: string | undefined): number {
-  const match = /^([+-])(\d{2}):?(\d{2})?$/.exec(zone ?? '')
-  if (match === null) return 0
-  const ahead = Number(match[2]) * HOUR + Number(match[3] ?? 0) * MINUTE
-  return match[1] === '-' ? -ahead : ahead
 }
