@@ -7,7 +7,7 @@ import { type Call, invocation } from '../../server/process/invocation.ts'
 import { versionText } from '../../server/process/version.ts'
 import type { Change } from '../../server/shardmaster/operation.ts'
 import { shardsIn } from '../views/shard-list.ts'
-import { HELP_LAYOUT } from './help.ts'
+import { completeHelp, HELP_STYLE } from './help.ts'
 import { addKeyCommands } from './keys/commands.ts'
 import { addKeyspaceCommands } from './keyspaces/commands.ts'
 import { addMachineCommands } from './machines/commands.ts'
@@ -54,8 +54,7 @@ export function declareCommands(run: Run): Command {
     )
     .addOption(flag('--timeout <seconds>', 'request timeout').default('10'))
     .option('--json', 'print results and errors as JSON')
-    .helpCommand('help [command]', "show a command's arguments, options and examples")
-    .configureHelp(HELP_LAYOUT)
+    .configureHelp(HELP_STYLE)
     .configureOutput({
       outputError: () => undefined, // main.ts reports the error that follows
       writeOut: text => invocation().stdout.write(text),
@@ -213,6 +212,7 @@ export function declareCommands(run: Run): Command {
   addBalancerCommands(program, run)
   addTraceCommands(program, run)
   addAuditCommands(program, run)
+  completeHelp(program)
   return program
 }
 

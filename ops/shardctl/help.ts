@@ -1,4 +1,4 @@
-// The layout of shardctl's help: the headings, and the order of commands, flags and examples.
+// What shardctl adds to commander's help: headings, examples and a footer.
 
 import { type Command, Help, type HelpConfiguration } from 'commander'
 import { EXAMPLES } from './examples.ts'
@@ -27,20 +27,39 @@ and so on, but TRACEPARENT. A key or value that begins with - comes after --.
 A replica goes by its name, such as kv1-m2, or by GROUP/REPLICA, such as 1/2.
 
 Exit codes: 0 done, 1 no such key or a condition does not hold, 2 usage error,
-3 timeout or unknown outcome, 4 refused, 5 the output could not be written.
-`
+3 timeout or unknown outcome, 4 refused, 5 the output could not be written.`
+const COMMAND_FOOTER = 'shardctl --help lists the options of all commands, such as --json.'
 
-type Row = readonly [term: string, text: string]
+const NAMES = Object.values(HEADINGS).flat()
+const NAME_COLUMNS = Math.max(...NAMES.map(name => name.length))
 
-export const HELP_LAYOUT: HelpConfiguration = {
-  formatHelp: (command, help) =>
-    [
-      `Usage: ${help.commandUsage(command)}\n`,
-      ...(command.description() === ''
-        ? []
-        : [`${help.boxWrap(command.description(), help.helpWidth ?? 80)}\n`]),
-      ...(command.parent === null ? programSections(command, help) : sections(command, help)),
-    ].join('\n'),
+/** Subcommands inherit this, so set it before they are declared. */
+export const HELP_STYLE: HelpConfiguration = {
+  subcommandTerm: command => new Help().subcommandTerm(command).replace(' [options]', ''),
+  // A list shows a description up to its first semicolon, and the command's own help all of it.
+  subcommandDescription: command => command.description().replace(/;.*/, ''),
+}
+
+/** Groups the commands and adds the examples. Call it once all commands are declared. */
+export function completeHelp(program: Command): void {
+  program.helpCommand('help [command]', "show a command's arguments, options and examples")
+  for (const [heading, names] of Object.entries(HEADINGS)) {
+    for (const command of listedCommands(program))
+      if (names.includes(command.name())) command.helpGroup(`${heading}:`)
+  }
+  // Commander lists groups and commands in the order of this array.
+  const commands = program.commands as Command[]
+  commands.sort((one, other) => NAMES.indexOf(one.name()) - NAMES.indexOf(other.name()))
+  program.addHelpText('afterAll', ({ command }) => closingText(command))
+  // On the first page each entry takes one line, and the footer names the variables.
+  program.configureHelp({
+    ...HELP_STYLE,
+    subcommandTerm: command => command.name(),
+    optionDescription: ({ description, defaultValue }) =>
+      defaultValue ? `${description} (default: ${defaultValue})` : description,
+    formatItem: (term, width, text, help) =>
+      new Help().formatItem(term, NAMES.includes(term) ? NAME_COLUMNS : width, text, help),
+  })
 }
 
 /** The subcommands that help lists. The others are twins of listed ones, and work all the same. */
@@ -71,56 +90,8 @@ export function pathOf(command: Command): string {
   return command.parent === null ? '' : `${pathOf(command.parent)} ${command.name()}`.trim()
 }
 
-function programSections(program: Command, help: Help): readonly string[] {
-  const summaries = new Map(listedCommands(program).map(one => [one.name(), summaryOf(one)]))
-  const width = Math.max(...[...summaries.keys()].map(({ length }) => length))
-  const commands = Object.entries(HEADINGS).flatMap(([heading, names]) => {
-    const rows = names.map((name): Row => [name.padEnd(width), summaries.get(name) ?? ''])
-    return table(heading, rows, help)
-  })
-  // The footer names the variables, which would double the length of this table.
-  const options = help
-    .visibleOptions(program)
-    .map(
-      ({ flags, description, defaultValue }): Row => [
-        flags,
-        defaultValue ? `${description} (default: ${defaultValue})` : description,
-      ],
-    )
-  return [...commands, ...table('Options', options, help), ...examplesOf(program), FOOTER]
-}
-
-function sections(command: Command, help: Help): readonly string[] {
-  const commands = listedCommands(command).map(
-    (one): Row => [help.subcommandTerm(one).replace(' [options]', ''), summaryOf(one)],
-  )
-  const options = help
-    .visibleOptions(command)
-    .map((one): Row => [one.flags, help.optionDescription(one)])
-  return [
-    ...table('Commands', commands, help),
-    ...table('Options', options, help),
-    ...examplesOf(command),
-    'shardctl --help lists the options of all commands, such as --json.\n',
-  ]
-}
-
-/** A list shows a description up to its first semicolon, and the command's own help all of it. */
-function summaryOf(command: Command): string {
-  return command.description().replace(/;.*/, '')
-}
-
-function table(heading: string, rows: readonly Row[], help: Help): readonly string[] {
-  const width = Math.max(...rows.map(([term]) => term.length))
-  const lines = rows.map(([term, text]) => help.formatItem(term, width, text, help))
-  return section(heading, lines)
-}
-
-function examplesOf(command: Command): readonly string[] {
-  const lines = (EXAMPLES[pathOf(command)] ?? []).map(line => `  shardctl ${line}`)
-  return section('Examples', lines)
-}
-
-function section(heading: string, lines: readonly string[]): readonly string[] {
-  return lines.length === 0 ? [] : [`${heading}:\n${lines.join('\n')}\n`]
+function closingText(command: Command): string {
+  const lines = (EXAMPLES[pathOf(command)] ?? []).map(line => `  shardctl ${line}\n`)
+  const examples = lines.length === 0 ? '' : `\nExamples:\n${lines.join('')}`
+  return `${examples}\n${command.parent === null ? FOOTER : COMMAND_FOOTER}`
 }
