@@ -1,5 +1,8 @@
 // Formats numbers, sizes and times for the pages.
 
+import { bytesText } from '../../server/base/bytes-text.ts'
+import { periodText } from '../../server/base/duration.ts'
+
 const GROUPED = new Intl.NumberFormat('en-US', { maximumFractionDigits: 0 })
 
 export function whole(value: number | null | undefined): string {
@@ -12,17 +15,7 @@ export function plural(count: number, one: string, many = `${one}s`): string {
 
 /** Formats a size in binary units (KiB, MiB, …). */
 export function bytes(value: number | null | undefined): string {
-  if (value === null || value === undefined) return '–'
-  if (value < 1024) return `${Math.round(value)} B`
-  const units = ['KiB', 'MiB', 'GiB', 'TiB']
-  let size = value
-  let unit = 'B'
-  for (const next of units) {
-    if (size < 1024) break
-    size /= 1024
-    unit = next
-  }
-  return `${short(size)} ${unit}`
+  return value === null || value === undefined ? '–' : bytesText(value, short)
 }
 
 /** Formats a duration that is given in µs. */
@@ -34,10 +27,7 @@ export function micros(value: number | null | undefined): string {
 }
 
 export function seconds(value: number): string {
-  if (value < 60) return `${short(value)} s`
-  if (value < 3600) return `${Math.floor(value / 60)} min ${Math.floor(value % 60)} s`
-  if (value < 86_400) return `${Math.floor(value / 3600)} h ${Math.floor((value % 3600) / 60)} min`
-  return `${Math.floor(value / 86_400)} d ${Math.floor((value % 86_400) / 3600)} h`
+  return value < 60 ? `${short(value)} s` : periodText(1000 * Math.floor(value))
 }
 
 /** Rounds to three significant digits, or two below 10. Whole digits are never dropped. */

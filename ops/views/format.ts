@@ -1,6 +1,7 @@
 // Formats durations, sizes, times and counts for terminal output and messages.
 
 import { bytesText, significant } from '../../server/base/bytes-text.ts'
+import { periodText } from '../../server/base/duration.ts'
 
 export { bytesText }
 
@@ -8,12 +9,7 @@ export { bytesText }
 export function durationText(micros: number): string {
   if (micros < 1_000) return `${Math.round(micros)} µs`
   if (micros < 1e6) return `${significant(micros / 1e3)} ms`
-  if (micros < 120e6) return `${significant(micros / 1e6)} s`
-  const seconds = Math.round(micros / 1e6)
-  if (seconds < 7_200) return `${Math.floor(seconds / 60)} min ${seconds % 60} s`
-  const minutes = Math.round(seconds / 60)
-  if (minutes < 2_880) return `${Math.floor(minutes / 60)} h ${minutes % 60} min`
-  return `${Math.round(minutes / 1_440)} days`
+  return micros < 120e6 ? `${significant(micros / 1e6)} s` : periodText(micros / 1e3)
 }
 
 /** `2026-11-25 10:42:01.123456 UTC`. */

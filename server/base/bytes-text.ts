@@ -1,10 +1,12 @@
 // Formats sizes for messages.
 
-export function bytesText(bytes: number): string {
-  if (bytes < 1024) return `${bytes} B`
-  if (bytes < 1024 ** 2) return `${significant(bytes / 1024)} KiB`
-  if (bytes < 1024 ** 3) return `${significant(bytes / 1024 ** 2)} MiB`
-  return `${significant(bytes / 1024 ** 3)} GiB`
+const UNITS = ['KiB', 'MiB', 'GiB', 'TiB']
+
+/** `512 B`, `1.50 KiB`. `digits` formats the number before a larger unit. */
+export function bytesText(bytes: number, digits: (value: number) => string = significant): string {
+  const power = 1 + UNITS.findLastIndex((_, index) => bytes >= 1024 ** (index + 1))
+  if (power === 0) return `${Math.round(bytes)} B`
+  return `${digits(bytes / 1024 ** power)} ${UNITS[power - 1]}`
 }
 
 /** Three significant digits, for a value from 1 on. */

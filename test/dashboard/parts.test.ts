@@ -83,13 +83,8 @@ test('characters that hide or reorder text are shown as escapes', () => {
 
 test('numbers are short, and read the same way everywhere', () => {
   assert.equal([0, 1023, 1536, 5 * 1024 ** 3].map(bytes), ['0 B', '1023 B', '1.5 KiB', '5 GiB'])
-  assert.equal([12, 1234, 2_500_000, 90_000_000].map(micros), [
-    '12 µs',
-    '1.2 ms',
-    '2.5 s',
-    '1 min 30 s',
-  ])
-  assert.equal([59, 3_700, 100_000].map(seconds), ['59 s', '1 h 1 min', '1 d 3 h'])
+  assert.equal([12, 1234, 2_500_000, 90_000_000].map(micros), ['12 µs', '1.2 ms', '2.5 s', '90 s'])
+  assert.equal([59, 3_700, 100_000].map(seconds), ['59 s', '61 min 40 s', '27 h 47 min'])
   assert.is(ranges([5, 1, 2, 3, 9, 8]), '1–3, 5, 8–9')
 })
 

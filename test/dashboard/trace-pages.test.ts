@@ -235,7 +235,7 @@ test('a stuck move shows its age, and its cancellation shows the result', async 
   await hold([COPYING, FROZEN], 30_000)
   assert.match(
     await textOf('/configs'),
-    /2 shards to group 3 began 1 min 30 s ago Cancel this move… Stuck: group 3 has no leader/,
+    /2 shards to group 3 began 90 s ago Cancel this move… Stuck: group 3 has no leader/,
   )
   reconfigure({ op: 'cancel', gid: 3, shards: [], force: false })
   await hold([COPYING, FROZEN])

@@ -88,7 +88,7 @@ test('trace status says how far back each class reaches', async () => {
   assert.match(text, 'of 2.00 GiB used, retention period 7 days')
   assert.match(text, /^rare +3 days /m)
   for (const [name, spans] of Object.entries({ failed: 1, slow: 1, ordinary: INSTANCES })) {
-    assert.match(text, new RegExp(`^${name} +\\d+ min \\d+ s +\\S+ \\S+ +${spans} `, 'm'))
+    assert.match(text, new RegExp(`^${name} +\\d+ min(?: \\d+ s)? +\\S+ \\S+ +${spans} `, 'm'))
   }
 })
 
@@ -101,7 +101,7 @@ test('the Traces page says the same', async () => {
       html = await (await rig.get('/traces', { cookie })).text()
       return html.includes('The archive reaches back')
     })
-    assert.match(html, /rare spans 3 days · failed spans \d+ min .* · ordinary spans \d+ min/)
+    assert.match(html, /rare spans 3 days · failed spans \d+ min.* · ordinary spans \d+ min/)
   } finally {
     await rig.stop()
   }

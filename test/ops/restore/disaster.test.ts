@@ -169,7 +169,7 @@ test('the restore brings back all keys, tokens and revocations, also from a mach
   assert.match(out, /51 records into 8 shards in 2 groups, with 1 token and 2 revocations\n/)
   assert.match(
     err,
-    /clock is (2 h 0 min|1\d\d min \d+ s) ahead[\s\S]*the token of this command is revoked/,
+    /clock is (2 h|1\d\d min( \d+ s)?) ahead[\s\S]*the token of this command is revoked/,
   )
   assert.deepEqual(await contents(), { ...KEYS, session: 's' })
   for (const token of [secrets.leaked, FIRST_ADMIN]) await untilStatus(token, 401)
