@@ -15,11 +15,14 @@ import { init } from './legacy-init/init.ts'
 import { rebuildAdmin } from './legacy-init/rebuild-admin.ts'
 import { renew } from './legacy-init/renew.ts'
 import { run } from './legacy-init/run.ts'
+import { adopt } from './migrations/admin-folder.ts'
+import { adoptionOf } from './migrations/machine-folder.ts'
 import { exportLines } from './provision/machine-env.ts'
 
 const COMMANDS = new Map(
   Object.entries({
     secret,
+    adopt,
     init,
     add,
     replace,
@@ -40,7 +43,7 @@ if (name !== 'run' && name !== 'serve')
 try {
   const command = COMMANDS.get(name)
   if (name === 'run') process.exitCode = await run(argv)
-  else if (name === 'serve') await serve(argv)
+  else if (name === 'serve') await serve(argv, adoptionOf)
   else if (name === 'env') console.log(exportLines(process.cwd()).join('\n'))
   else if (name === 'check-scale') {
     const { code, text } = await checkScale(argv)

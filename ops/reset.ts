@@ -7,11 +7,11 @@ import { parseFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
 import { guardOutput } from '../server/process/standard-output.ts'
 import { agentsOf, MACHINES_FOLDER, servedMachines } from './deploy/local-machines.ts'
-import { initMachines } from './legacy-init/local-machines.ts'
 import { localCluster } from './local/defaults.ts'
 import { LOCAL_CLUSTER_FLAGS } from './local/flags.ts'
 import { answeringNodes } from './local/ports.ts'
 import { applyLocalEnv } from './local/variables.ts'
+import { adoptLocalMachines } from './migrations/admin-folder.ts'
 
 async function main(): Promise<void> {
   for (const warning of applyLocalEnv()) console.error(`reset: warning: ${warning}`)
@@ -19,7 +19,8 @@ async function main(): Promise<void> {
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   const { folder, nodes, services, files } = cluster
-  const agents = agentsOf(initMachines(folder) ?? servedMachines(folder))
+  adoptLocalMachines(folder)
+  const agents = agentsOf(servedMachines(folder))
   const running = await answeringNodes([...nodes, ...services, ...agents])
   if (running.length > 0) {
     const names = running.map(({ name, port }) => `${name} ${port}`).join(', ')

@@ -10,6 +10,7 @@ usage='usage: shardglass start [--data DIR]   run a local cluster with its data 
        shardglass secret --out DIR     write the secret of a new cluster, or rotate it
        shardglass serve --join A,B,C --data DIR --secret-file FILE
                                        run a machine, the same on each; then run shardctl create
+       shardglass adopt --out DIR      write the secret of a deployment from shardglass init, for serve
        shardglass refound --join A,B,C start empty shardmasters after all have lost their data
        shardglass check-scale --keep A,B,C --secret-file FILE
                                        fail unless all other machines are retired; the Helm chart runs it
@@ -61,7 +62,7 @@ case $command in
     unset NODE_EXTRA_CA_CERTS
     exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@"
     ;;
-  secret | serve | check-scale | init | run | add | replace | remove | refresh | convert | renew | evict | refound | rebuild-admin)
+  secret | adopt | serve | check-scale | init | run | add | replace | remove | refresh | convert | renew | evict | refound | rebuild-admin)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   supervise) # for the Procfiles that init writes

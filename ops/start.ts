@@ -28,10 +28,11 @@ async function main(): Promise<void> {
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   if (machines !== undefined) {
-    const { runMachines, servedMachines } = await import('./deploy/local-machines.ts')
-    const { initMachines } = await import('./legacy-init/local-machines.ts')
+    const { runMachines } = await import('./deploy/local-machines.ts')
+    const { adoptLocalMachines } = await import('./migrations/admin-folder.ts')
+    adoptLocalMachines(cluster.folder)
     const options = { data: cluster.folder, count: machines, basePort, isQuiet, logSettings }
-    return runMachines(options, initMachines(cluster.folder) ?? servedMachines(cluster.folder))
+    return runMachines(options)
   }
   if (basePort !== undefined) throw new Error('--base-port needs --machines')
   await refuseIfTaken(cluster, COMMAND)

@@ -23,6 +23,7 @@ export const FILES = {
   tlsCa: 'tls/ca.crt',
   data: 'data',
   state: 'data/agent.json',
+  founding: 'data/founding.json',
   services: 'data/services.json',
 } as const
 

@@ -70,8 +70,9 @@ export class StateFile {
     const saved = existsSync(file) ? readState(file) : null
     this.state = saved ?? initialState(randomBytes(8).toString('hex'), null)
     if (saved !== null) this.written.set(FILES.state, stateText(saved))
+    // An adopted machine has saved orders that name its replicas.
     if (firstStart !== null && this.state.assignment === null)
-      this.state = { ...this.state, firstStart }
+      this.state = { ...this.state, firstStart: (given && this.state.firstStart) ?? firstStart }
     else if (isFromFile)
       log(
         'warn',
@@ -145,7 +146,7 @@ export class StateFile {
   }
 }
 
-function readState(file: string): AgentState {
+export function readState(file: string): AgentState {
   const { format: _, ...state } = readJsonFile(file, STATE_FILE)
   return state
 }
@@ -159,6 +160,6 @@ function idIn(file: string): unknown {
   }
 }
 
-function stateText(state: AgentState): string {
+export function stateText(state: AgentState): string {
   return `${JSON.stringify({ format: 1, ...state }, null, 2)}\n`
 }

@@ -47,15 +47,13 @@ export type MachinesOptions = {
   readonly logSettings: NodeJS.ProcessEnv
 }
 
-export type LocalMachines = {
+type LocalMachines = {
   /** It has `admin/`, and a folder for each machine. */
   readonly path: string
   readonly basePort: number
   readonly machines: readonly MachineAddress[]
   /** The arguments of `shardglass` that boot a machine. */
   readonly argumentsOf: (machine: MachineAddress) => Lines
-  /** Whether the machines found their cluster without `shardctl create`. */
-  readonly areFounders: boolean
 }
 
 /** The machines in the local cluster's folder; null if it has none. */
@@ -70,11 +68,8 @@ export function agentsOf(local: LocalMachines | null): readonly { name: string; 
 }
 
 /** Resolves when a signal has stopped all agents that it started. */
-export async function runMachines(
-  options: MachinesOptions,
-  existing: LocalMachines | null,
-): Promise<void> {
-  const local = existing ?? createFolder(options)
+export async function runMachines(options: MachinesOptions): Promise<void> {
+  const local = servedMachines(options.data) ?? createFolder(options)
   const { path, machines, basePort } = local
   if (machines.length !== options.count || (options.basePort ?? basePort) !== basePort) {
     throw new Error(
@@ -103,7 +98,7 @@ export async function runMachines(
     shardmasters: machines.map(one => urlAt(one, 'api')),
     ...access,
   })
-  const created = local.areFounders ? Promise.resolve() : createCluster(admin, signal)
+  const created = createCluster(admin, signal)
   const welcome = created.then(() => welcomeText(admin, machines, pids))
   await withClient(client, 'follow the cluster', () => follow(client, welcome, signal))
   console.log('\nstopping …')
@@ -125,7 +120,7 @@ function machinesAt(path: string, { count, basePort }: z.infer<typeof SHAPE>): L
     ...['serve', '--join', machines.map(placeText).join(), '--base-port', `${basePort}`],
     ...['--data', join(path, name), '--secret-file', secret],
   ]
-  return { path, basePort, machines, argumentsOf, areFounders: false }
+  return { path, basePort, machines, argumentsOf }
 }
 
 /** The shape is written last, so the next start finishes an interrupted one. */
@@ -136,8 +131,12 @@ function createFolder({ data, count, basePort = BASE_PORT }: MachinesOptions): L
   const shardmasters = local.machines.map(one => urlAt(one, 'api')).join()
   const context = { shardmasters, tokenFile: 'admin.token', tlsCa: 'ca.crt' }
   replaceFile(join(local.path, 'admin/context.json'), `${JSON.stringify(context, null, 2)}\n`)
-  replaceFile(join(local.path, SHAPE_FILE), `${JSON.stringify({ count, basePort })}\n`)
+  writeShape(local.path, { count, basePort })
   return local
+}
+
+export function writeShape(path: string, shape: z.infer<typeof SHAPE>): void {
+  replaceFile(join(path, SHAPE_FILE), `${JSON.stringify(shape)}\n`)
 }
 
 /**
@@ -179,14 +178,14 @@ function inheritedEnv(): NodeJS.ProcessEnv {
 }
 
 function startAgent(
-  { path, argumentsOf, areFounders }: LocalMachines,
+  { path, argumentsOf }: LocalMachines,
   machine: MachineAddress,
   { isQuiet, logSettings }: MachinesOptions,
   stopping: AbortSignal,
 ): ChildProcess {
   const { name } = machine
   const home = join(path, name)
-  if (!areFounders) giveName(home, machine)
+  giveName(home, machine)
   const variables = { NODE: process.execPath, SHARDGLASS_STARTER: `${process.pid}` }
   const agent = spawn('sh', [join(ROOT, 'ops/shardglass.sh'), ...argumentsOf(machine)], {
     env: { ...inheritedEnv(), ...logSettings, ...variables },

@@ -99,7 +99,7 @@ export class SecretFolder {
     return keyOf(token)
   }
 
-  private write(secret: ClusterSecret): void {
+  write(secret: ClusterSecret): void {
     replaceFile(this.at('secret'), `${JSON.stringify(secret)}\n`)
     replaceFile(this.at('ca'), bundleOf(secret), { mode: 0o644 })
     if (this.isNextToken(secret.keys[0])) moveFile(this.at('nextToken'), this.at('token'))

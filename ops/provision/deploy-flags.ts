@@ -134,6 +134,10 @@ export const REPLACE_FLAGS = {
   ),
 }
 
+export const ADOPT_FLAGS = {
+  out: flag('<dir>', 'the folder that shardglass init wrote, or its admin/', path),
+}
+
 export const REFRESH_FLAGS = { out }
 export const CONVERT_FLAGS = { out }
 

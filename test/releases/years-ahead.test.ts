@@ -11,7 +11,9 @@ const test = suite('thirty years ahead')
 const library = fakeClockLibrary()
 const env = { LD_PRELOAD: library, FAKETIME: '+30y', FAKETIME_DONT_FAKE_MONOTONIC: '1' }
 const FILES = [
-  ...['archives', 'backups', 'directories', 'machines', 'volumes'].map(name => `releases/${name}`),
+  ...['archives', 'backups', 'directories', 'adoption', 'machines', 'volumes'].map(
+    name => `releases/${name}`,
+  ),
   ...['archive-routes', 'older-segment', 'open-segments', 'search', 'segment-store'].map(
     name => `ops/archive/${name}`,
   ),

@@ -207,7 +207,7 @@ async function attach(
  * founder's lost volume do so until they reach their cluster version, for which they need this one.
  */
 async function prepareShardmaster(data: string, { state }: AgentOptions['file']): Promise<void> {
-  const [first] = state.firstStart?.replicas ?? []
+  const first = state.firstStart?.replicas.find(({ gid }) => gid === 0)
   const directories = new Directories(data)
   if (first === undefined || directories.inUse(0) !== undefined) return
   await directories.create(0, { owner: state.id, replica: first.replica, since: 0, epoch: 0 })

@@ -13,7 +13,7 @@ import { FILES, readJsonFile } from '../folder.ts'
 import { DataChanged } from '../late-mount.ts'
 import { blankVolume, clusterOf, VOLUME, type Volume } from './volume.ts'
 
-const NAME = 'founding.json'
+const NAME = basename(FILES.founding)
 const VOLUME_FILE = z.object({ format: z.literal(1), volume: VOLUME })
 
 export class VolumeFile {
@@ -33,7 +33,7 @@ export class VolumeFile {
         : blankVolume(randomBytes(8).toString('hex'))
     if (clusterOf(this.saved) === null && hasData(data)) {
       throw new Refusal(
-        `${data} has a machine's data, but no ${NAME} that names its cluster: use an empty folder, or shardglass run for a folder from shardglass init`,
+        `${data} has a machine's data, but no ${NAME} that names its cluster: use an empty folder, or put back the Procfile of a folder from shardglass init`,
       )
     }
   }
@@ -55,7 +55,7 @@ export class VolumeFile {
     const cluster = clusterOf(this.saved)
     assert(cluster === null || cluster.id === clusterOf(volume)?.id, 'a volume keeps its cluster')
     if (this.isStale) throw new DataChanged(`${this.data} has changed since it was read`)
-    const text = `${JSON.stringify({ format: 1, volume }, null, 2)}\n`
+    const text = volumeText(volume)
     try {
       replaceDataFile(this.data, NAME, text)
     } finally {
@@ -64,6 +64,10 @@ export class VolumeFile {
     }
     this.saved = volume
   }
+}
+
+export function volumeText(volume: Volume): string {
+  return `${JSON.stringify({ format: 1, volume }, null, 2)}\n`
 }
 
 function textOf(data: string): string | null {

@@ -16,8 +16,8 @@ export const FOUNDING_MACHINES_MAX = 100
 const list = z.array(z.string()).max(FOUNDING_MACHINES_MAX).readonly()
 
 const FOUNDING = z.object({
-  /** Random, and also the cluster's id. */
-  id: z.string().regex(/^[\w-]{1,64}$/),
+  /** The cluster's id. Random, unless the cluster was adopted. */
+  id: z.string().regex(/^[\w.-]{1,64}$/),
   shards: z.int().min(1),
   /** The agents' base URLs, sorted, and the ids of the volumes that they had. */
   machines: list,

@@ -8,12 +8,14 @@ import { jsonOf } from '../../../server/base/json.ts'
 import { TOKEN_HASH, TOKEN_NAME, type TokenRecord } from '../../../server/base/tokens.ts'
 import { RETIRED_TOKENS_MAX } from '../../../server/credentials/peer-tokens.ts'
 import { isCode, readSecret } from '../../../server/credentials/secrets.ts'
+import { TOKEN_RECORD } from '../../../server/credentials/token-sync.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
 import { transient } from '../../../server/process/transient.ts'
 import { parseKey } from '../../../server/tls/certificates.ts'
 import type { Issued } from '../../provision/x509.ts'
 
-const seed = z.string().regex(/^[\w-]{32,512}$/)
+/** Random, or from `adoptedSeed`. */
+const seed = z.string().regex(/^(?:[\w-]{32,512}|init [\w.-]+ \S+)$/)
 const ca = z.strictObject({ cert: z.string(), key: z.string() }).refine(isKeyPair)
 const key = z.strictObject({
   seed,
@@ -28,6 +30,8 @@ const CLUSTER_SECRET = z.strictObject({
   keys: z.tuple([key], key).refine(all => all.length <= 2),
   /** Newest first. They open nothing, but the history of keys was hashed under their tokens. */
   retiredSeeds: z.array(seed).max(RETIRED_TOKENS_MAX),
+  /** The further tokens of an adopted deployment, such as those of Prometheus and the backup. */
+  tokens: z.array(TOKEN_RECORD).optional(),
 })
 
 export type Phase = 'add' | 'switch' | 'drop'
@@ -84,8 +88,15 @@ export function fingerprintOf(secret: ClusterSecret): string {
   return createHash('sha256').update(JSON.stringify(secret)).digest('hex').slice(0, 16)
 }
 
+/** The seed that yields the peer token which `shardglass init` gave to this cluster. */
+export function adoptedSeed(cluster: string, peerToken: string): string {
+  return `init ${cluster} ${peerToken}`
+}
+
 /** It depends on the cluster's id, so a volume of a former cluster has no access to this one. */
 export function peerTokenOf(seed: string, { cluster }: { readonly cluster: string }): string {
+  const prefix = adoptedSeed(cluster, '')
+  if (seed.startsWith(prefix)) return seed.slice(prefix.length)
   return createHmac('sha256', seed).update(`shardglass: peer of ${cluster}`).digest('base64url')
 }
 
@@ -96,8 +107,10 @@ export function joinTokensOf({ keys }: ClusterSecret): readonly [string, ...stri
   return [tokenOf(keys[0]), ...keys.slice(1).map(tokenOf)]
 }
 
-export function adminTokensOf({ keys }: ClusterSecret): readonly TokenRecord[] {
-  return keys.map(({ admin: { name, hash } }) => ({ name, role: 'admin', hash }))
+/** The content of a machine's tokens file. */
+export function fileTokensOf({ keys, tokens = [] }: ClusterSecret): readonly TokenRecord[] {
+  const admins = keys.map(({ admin: { name, hash } }) => ({ name, role: 'admin', hash }) as const)
+  return [...admins, ...tokens]
 }
 
 /** The trusted CAs in PEM format. */

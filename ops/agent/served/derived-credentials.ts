@@ -16,8 +16,8 @@ import { issuedAt } from '../../provision/x509.ts'
 import { FILES, isManaged, type MachineFile, readMachineFile } from '../folder.ts'
 import { readTlsDir, selfIssued, type TlsFiles, tlsDirFiles } from './certificate-source.ts'
 import {
-  adminTokensOf,
   type ClusterSecret,
+  fileTokensOf,
   fingerprintOf,
   hasReplaced,
   joinTokensOf,
@@ -268,7 +268,7 @@ export class DerivedCredentials {
 
   private tokenFiles(secret: ClusterSecret): Files {
     return {
-      [FILES.tokens]: `${JSON.stringify(adminTokensOf(secret))}\n`,
+      [FILES.tokens]: `${JSON.stringify(fileTokensOf(secret))}\n`,
       ...this.peerFiles(secret),
     }
   }

@@ -10,7 +10,7 @@ import { awaitCluster } from '../founding/await-cluster.ts'
 import type { AgentRun, RunningAgent } from '../late-mount.ts'
 import { listenAddress } from '../programs.ts'
 import { checkAddress, loadTls, prepareData, runAgentProcess, startAgent } from '../start.ts'
-import { readClusterSecret } from './cluster-secret.ts'
+import { type ClusterSecret, readClusterSecret } from './cluster-secret.ts'
 import { blaming, DerivedCredentials } from './derived-credentials.ts'
 import { beginMove, nameIn } from './move.ts'
 import { findOwnAddress, joinPlaces, type OwnAddress } from './own-address.ts'
@@ -26,14 +26,25 @@ type Prepared = {
   readonly credentials: DerivedCredentials
 }
 
+/** The files that make a volume of a folder from an earlier release. Throws a Refusal. */
+export type Adoption = (
+  folder: string,
+  options: ServeOptions & OwnAddress,
+  secret: ClusterSecret,
+) => Promise<Readonly<Record<string, string>>>
+
 /** Runs until it is stopped, and then exits the process. */
-export async function serve(argv: readonly string[]): Promise<void> {
+export async function serve(argv: readonly string[], adoptionOf: Adoption): Promise<void> {
   const options = takeSettings(argv)
-  await runAgentProcess(resolve(options.data), run => start(options, run))
+  await runAgentProcess(resolve(options.data), run => start(options, run, adoptionOf))
 }
 
-async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent> {
-  const { self, volume, credentials } = await run.unlessStopped(prepare(options, run))
+async function start(
+  options: ServeOptions,
+  run: AgentRun,
+  adoptionOf: Adoption,
+): Promise<RunningAgent> {
+  const { self, volume, credentials } = await run.unlessStopped(prepare(options, run, adoptionOf))
   const { folder } = volume
   run.defer(credentials.follow(run, () => run.reload()))
   await loadTls(folder, self, run)
@@ -76,17 +87,24 @@ async function start(options: ServeOptions, run: AgentRun): Promise<RunningAgent
 }
 
 /** Checks the settings against the machine, locks the volume, and writes the credentials. */
-async function prepare(options: ServeOptions, run: AgentRun): Promise<Prepared> {
+async function prepare(
+  options: ServeOptions,
+  run: AgentRun,
+  adoptionOf: Adoption,
+): Promise<Prepared> {
   const { zone, bind } = options
   const secret = await blaming('--secret-file', () => readClusterSecret(options.secretFile))
   const address = await findOwnAddress(options)
-  const volume = await blaming('--data', () => new Volume(resolve(options.data)))
+  const folder = resolve(options.data)
+  const adopted = await adoptionOf(folder, { ...options, ...address }, secret)
+  const volume = await blaming('--data', () => new Volume(folder))
   await blaming('--data', () => prepareData(volume.at(FILES.data), true, run))
   volume.makePrivate()
   const self = { ...address, name: nameIn(volume, address, options), zone, bind }
   await blaming(`${bind === null ? '--host' : '--bind'} or --base-port`, () =>
     checkAddress(listenAddress(self, 'agent'), true),
   )
+  if (await volume.write(adopted)) run.log('info', 'adopted a folder from init', { folder })
   const credentials = new DerivedCredentials(volume, { ...options, host: self.host }, secret)
   await credentials.updateAtStart()
   return { self, volume, credentials }

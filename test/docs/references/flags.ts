@@ -27,6 +27,7 @@ const COMMANDS: Readonly<Record<string, FlagTable | string>> = {
   reset: LOCAL_CLUSTER_FLAGS,
   observe: 'Takes no flags. `SHARDGLASS_DATA` names the folder of the local cluster.',
   secret: deploy.SECRET_FLAGS,
+  adopt: deploy.ADOPT_FLAGS,
   serve: SERVE_FLAGS,
   refound: deploy.REFOUND_FLAGS,
   'check-scale': deploy.SCALE_CHECK_FLAGS,

@@ -67,7 +67,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, imp
   balancer, balancer status, balancer on, balancer off,
   keyspace, keyspace create, keyspace list, keyspace credentials, keyspace set, keyspace import, keyspace delete,
   shardglass add, shardglass replace, shardglass remove, shardglass renew, shardglass convert,
-  shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass check-scale, shardglass refresh, shardglass secret`
+  shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass check-scale, shardglass refresh, shardglass secret, shardglass adopt`
 /** Their output is a log, or that of another program. */
 const OTHERS = `lock, shardglass start, shardglass observe, shardglass run, shardglass supervise, shardglass shardmaster,
   shardglass shardkv, shardglass archive, shardglass front, shardglass dashboard, shardglass dev, shardglass serve, shardglass help`

@@ -45,7 +45,7 @@ export const OPS_ORDER: readonly string[] = [
   ...['build', 'container', 'promql', 'archive', 'views', 'membership'],
   ...['recovery', 'report', 'backup', 'restore', 'keyspaces', 'alerts', 'health'],
   ...['local', 'observe', 'provision', 'agent', 'host', 'dev', 'deploy', 'shardctl'],
-  'legacy-init',
+  ...['migrations', 'legacy-init'],
 ]
 
 const SERVER_FOLDERS = SERVER_ORDER.map(name => `server/${name}/`)

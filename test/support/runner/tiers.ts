@@ -12,6 +12,7 @@ export const STORIES: readonly string[] = [
   'test/ops/local/local-cluster.test.ts',
   'test/ops/package.test.ts',
   'test/ops/restore/disaster.test.ts',
+  'test/releases/adoption.test.ts',
   'test/releases/directories.test.ts',
   'test/releases/programs/side-by-side.test.ts',
   'test/releases/upgrade-by-group.test.ts',
@@ -271,7 +272,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   keyspaces: ['test/etcd/disturbances.test.ts'],
   observers: ['test/cluster/observers/survival.test.ts'],
   upgrades: ['test/releases/machines.test.ts', 'test/releases/upgrade.test.ts'],
-  releases: ['test/releases/years-ahead.test.ts'],
+  releases: ['test/releases/rolling-adoption.test.ts', 'test/releases/years-ahead.test.ts'],
   buckets: ['test/ops/backup/s3/seaweedfs.test.ts'],
   etcd: [
     'test/cluster/etcd/oracle-long.test.ts',
