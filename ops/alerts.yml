@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} uses a certificate ({{ $labels.certificate }}) that has expired"
           description: "Open connections still work, but no client or peer can connect, and the process cannot restart."
-          action: "Run shardglass renew --out DIR --files-only, and copy DIR/MACHINE/tls into each machine's folder; under serve, renew the files in --tls-dir. Restart nothing: processes reload it within 5 s."
+          action: "Renew the files in --tls-dir, or the CA with shardglass secret --rotate and --files-only. Restart nothing: processes reload it within 5 s."
           panel: "runtime-and-tracing: Certificate expiry"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscertificateexpired"
       - alert: ShardglassCertificateExpiring
@@ -23,7 +23,7 @@ groups:
         annotations:
           summary: "{{ if eq $labels.role \"archive\" \"dashboard\" }}The {{ $labels.role }}{{ with $labels.instance }} at {{ . }}{{ end }}{{ else }}{{ if eq $labels.role \"shardmaster\" }}The shardmasters{{ else }}Group {{ $labels.group }}{{ end }}: {{ with printf `shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"} or on () (last_over_time(shardglass_node_info{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q, name!~\".*:[0-9]+\"}[6h]) and on (instance) up{cluster=%[1]q, role=%[2]q, group=%[3]q, replica=%[4]q})` $labels.cluster $labels.role $labels.group $labels.replica | query }}{{ . | first | label \"name\" }}{{ else }}replica {{ $labels.replica }}{{ end }}{{ end }} uses a certificate ({{ $labels.certificate }}) that expires in {{ $value | humanizeDuration }}"
           description: "Once it has expired, no client or peer can connect, and the process cannot restart."
-          action: "Run shardglass renew --out DIR, or replace the files; no restart is needed. Under serve, renew --tls-dir, or the CA with shardglass secret --rotate."
+          action: "Renew the files in --tls-dir, or the CA with shardglass secret --rotate. No restart is needed."
           panel: "runtime-and-tracing: Certificate expiry"
           runbook_url: "http://127.0.0.1:4400/runbook#shardglasscertificateexpiring"
   - name: shardglass-quorum

@@ -26,7 +26,7 @@ function send(message: HostMessage): void {
 }
 
 async function start(run: NodeRun): Promise<Running> {
-  if (!process.connected) throw new Refusal('a host needs its agent: use shardglass run')
+  if (!process.connected) throw new Refusal('a host needs its agent: use shardglass serve')
   // Stop at once, so that the next agent finds the ports and the directories free.
   void once(process, 'disconnect').then(() => process.kill(process.pid, 'SIGTERM'))
   const machine = readMachineFile('.')

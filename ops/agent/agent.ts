@@ -67,7 +67,7 @@ export type AgentOptions = Pick<GateOptions, 'auth' | 'onFault'> & {
   /** Whether a change of the tokens is not on disk yet. */
   readonly hasUnsavedTokens?: () => boolean
   readonly hasStaleCredentials?: (() => boolean) | undefined
-  /** Whether somebody may use a keyspace. Absent on a machine from `init`, which runs no front. */
+  /** Whether somebody may use a keyspace. */
   readonly needsFront?: (() => boolean) | undefined
   /** The id of the data that this process has run on before a mount hid it. */
   readonly hiddenId?: string | undefined

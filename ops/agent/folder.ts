@@ -1,4 +1,4 @@
-// The files of a machine's folder, which `shardglass init` writes and the agent reads.
+// The files of a machine's folder, which is the --data of `shardglass serve`.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
@@ -12,9 +12,6 @@ import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 /** Paths relative to the folder. */
 export const FILES = {
   machine: 'machine.json',
-  firstStart: 'first-start.json',
-  usedFirstStart: 'first-start.used.json',
-  env: '.env',
   tokens: 'tokens.json',
   peerToken: 'peer.token',
   secretRecord: 'secret-record.json',
@@ -69,19 +66,13 @@ export const FIRST_START_FILE = z.strictObject({
 export type MachineFile = z.infer<typeof MACHINE_FILE>
 export type FirstStartFile = z.infer<typeof FIRST_START_FILE>
 
-/** Whether an agent runs the folder. Folders of earlier releases have only a Procfile. */
+/** Whether the folder has a machine's name and address yet. */
 export function isManaged(folder: string): boolean {
   return existsSync(join(folder, FILES.machine))
 }
 
 export function readMachineFile(folder: string): MachineFile {
   return readJsonFile(join(folder, FILES.machine), MACHINE_FILE)
-}
-
-/** Null if the folder has no orders for a first start, or has used them. */
-export function readFirstStart(folder: string): FirstStartFile | null {
-  const file = join(folder, FILES.firstStart)
-  return existsSync(file) ? readJsonFile(file, FIRST_START_FILE) : null
 }
 
 /** Throws a Refusal that names the file and the cause. */

@@ -1,13 +1,11 @@
-// Starts the agent of a machine's folder: checks the folder, locks it, and opens the agent's port.
-// `shardglass run` repeats a step that fails for a transient cause. An exit would not do: the units
-// of release 0.4.0 give up after 20 starts in a minute.
+// Starts the agent of a served machine: locks its data, loads its credentials, and opens its port.
 
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { frontsNeededUntil } from '../../server/base/tokens.ts'
 import { followPeerTokens } from '../../server/credentials/peer-tokens.ts'
-import { isCode, readSecret } from '../../server/credentials/secrets.ts'
+import { isCode } from '../../server/credentials/secrets.ts'
 import { createApp } from '../../server/http/app.ts'
 import { jsonResponse, type Route } from '../../server/http/route.ts'
 import { healthRoutes } from '../../server/http/routes/status-routes.ts'
@@ -17,21 +15,18 @@ import { lockFolder } from '../../server/node/identity-lock.ts'
 import { listenOn } from '../../server/process/address-families.ts'
 import { formatHostPort } from '../../server/process/flag-values.ts'
 import { describe, type Lifecycle, Refusal, runProcess } from '../../server/process/lifecycle.ts'
-import { retryTransient, transient } from '../../server/process/transient.ts'
+import { transient } from '../../server/process/transient.ts'
 import { introductionRoute } from '../../server/runtime/discovery/introductions.ts'
 import { makeDataFolder } from '../../server/runtime/disk/data-folder.ts'
 import type { NodeRun } from '../../server/runtime/node-run.ts'
-import { hasLeftPin, pinFolder } from '../../server/storage/pinned-folder.ts'
+import { pinFolder } from '../../server/storage/pinned-folder.ts'
 import { growReserve, reservedBytes } from '../../server/storage/reserve-file.ts'
 import { processTls, startTls } from '../../server/tls/process-tls.ts'
 import { followCluster } from '../membership/follow-cluster.ts'
 import { Agent, type AgentOptions } from './agent.ts'
-import { credentialRoutes, finishInstall } from './credentials.ts'
-import { readAgentEnv } from './environment.ts'
-import { FILES, type FirstStartFile, type MachineFile, readMachineFile } from './folder.ts'
+import { FILES, type FirstStartFile, type MachineFile } from './folder.ts'
 import {
   type AgentRun,
-  DataChanged,
   type RunningAgent,
   type StartAgent,
   startOnCurrentData,
@@ -49,40 +44,18 @@ const REQUESTS_MS = 200
 type Address = { readonly host: string; readonly port: number }
 
 /** A machine's folder that is locked, and whose TLS files are loaded. */
-export type AgentSetup = Pick<AgentOptions, 'memoryMib'> & {
+export type AgentSetup = Pick<AgentOptions, 'memoryMib' | 'hasStaleCredentials'> & {
   readonly folder: string
   readonly machine: MachineFile
-  /** Takes the place of the folder's first-start.json. */
-  readonly firstStart?: FirstStartFile
-  readonly isSupervised: boolean
-  /** Whether the last update of a served machine's credentials has failed. */
-  readonly hasStaleCredentials?: () => boolean
-  /** Whether the machine runs a front while the cluster has a keyspace token. */
-  readonly mayRunFront?: boolean
-  /** Runs one step of the start. */
-  readonly step: <T>(work: () => T | Promise<T>) => Promise<T>
-  /** Adds what differs between `serve` and `run`. */
+  readonly firstStart: FirstStartFile
+  /** Called before the agent starts. `routes` go on its port. */
   readonly attach: (
     agent: Agent,
     options: AgentOptions,
-  ) => Promise<{ readonly routes: readonly Route[]; readonly stop?: () => void }>
+  ) => Promise<{ readonly routes: readonly Route[]; readonly stop: () => void }>
 }
 
-/**
- * Runs until it is stopped, and then exits the process. `folder` is an absolute path. Under a
- * supervisor it waits for a folder or a port that is in use; a person is told at once.
- */
-export async function runAgent(folder: string, isSupervised: boolean): Promise<void> {
-  const machine = await retryTransient(() => readMachineFile(folder), printWait)
-  const { variables, warnings } = await retryTransient(
-    () => readAgentEnv(folder, machine),
-    printWait,
-  )
-  for (const warning of warnings) console.error(`shardglass run: warning: ${warning}`)
-  Object.assign(process.env, variables)
-  await runAgentProcess(folder, run => startInFolder(folder, isSupervised, run))
-}
-
+/** Runs until it is stopped, and then exits the process. `folder` is an absolute path. */
 export function runAgentProcess(folder: string, start: StartAgent): Promise<void> {
   // npm passes no signal on, so behind npx the end of the parent has to count as one.
   if (process.env.npm_command !== undefined) process.env.SHARDGLASS_STARTER ??= `${process.ppid}`
@@ -93,65 +66,31 @@ export function runAgentProcess(folder: string, start: StartAgent): Promise<void
   return runProcess('agent', run, { stopMsMax: null })
 }
 
-export function printWait(error: Error): void {
-  console.error(`shardglass run: waiting to start: ${describe(error)}`)
-}
-
 /** Refuses an address that cannot be bound. */
-export async function checkAddress(address: Address, isSupervised = false): Promise<void> {
+export async function checkAddress(address: Address): Promise<void> {
   const server = createServer(socket => socket.destroy())
   try {
     await listenOn(server, address)
     await once(server.close(), 'close')
   } catch (error) {
-    throw listenRefusal(address, error, isSupervised)
+    throw listenRefusal(address, error)
   }
 }
 
 /** Explains why an address cannot be bound. */
-export function listenRefusal(address: Address, cause: unknown, isSupervised: boolean): Refusal {
-  if (isCode(cause, 'EADDRINUSE')) return inUse(formatHostPort(address), isSupervised)
+export function listenRefusal(address: Address, cause: unknown): Refusal {
+  if (isCode(cause, 'EADDRINUSE')) return inUse(formatHostPort(address))
   if (!isCode(cause, 'EADDRNOTAVAIL'))
     return new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
   return transient(
     new Refusal(
-      `${address.host} is not an address of this machine: if the network is up, use its own folder or --host, or --bind 0.0.0.0 behind NAT`,
+      `${address.host} is not an address of this machine: if the network is up, correct --host, or use --bind 0.0.0.0 behind NAT`,
     ),
   )
 }
 
-function inUse(what: string, isSupervised: boolean): Refusal {
-  const refusal = new Refusal(`${what} is in use: is this machine running already?`)
-  return isSupervised ? transient(refusal) : refusal
-}
-
-async function startInFolder(
-  folder: string,
-  isSupervised: boolean,
-  run: AgentRun,
-): Promise<RunningAgent> {
-  const { log } = run
-  const data = join(folder, FILES.data)
-  const onWait = (error: Error): void =>
-    log('warn', 'waiting to start', { reason: describe(error) })
-  const step = <T>(work: () => T | Promise<T>): Promise<T> =>
-    run.unlessStopped(
-      retryTransient(() => {
-        if (hasLeftPin(data)) throw new DataChanged()
-        return work()
-      }, onWait),
-    )
-  const machine = await step(() => readMachineFile(folder))
-  await step(() => readSecret(join(folder, FILES.tokens)))
-  await step(() => finishInstall(folder))
-  await step(() => loadTls(folder, machine, run))
-  await step(() => prepareData(data, isSupervised, run))
-  return await startAgent(run, {
-    ...{ folder, machine, isSupervised, step },
-    // A deployment of release 0.4.0 may have a process that needs more than its share.
-    memoryMib: Number.POSITIVE_INFINITY,
-    attach: async (agent, options) => ({ routes: credentialRoutes(options, () => agent.reload()) }),
-  })
+function inUse(what: string): Refusal {
+  return transient(new Refusal(`${what} is in use: is this machine running already?`))
 }
 
 /** Makes this process use and follow the folder's TLS files. */
@@ -166,28 +105,26 @@ export function loadTls(
 }
 
 export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<RunningAgent> {
-  const { folder, machine, isSupervised, step } = setup
+  const { folder, machine } = setup
   const { log } = run
   const at = (name: keyof typeof FILES): string => join(folder, FILES[name])
-  const peerTokens = await step(() => followPeerTokens(at('peerToken'), run, run.signal))
-  const tokens = await step(() => new AcceptedTokens(at('tokens'), peerTokens, run))
+  const peerTokens = followPeerTokens(at('peerToken'), run, run.signal)
+  const tokens = new AcceptedTokens(at('tokens'), peerTokens, run)
   run.defer(() => tokens.stop())
   const tls = processTls()
   if (tls === null) throw new Refusal('the TLS files were not loaded')
-  const file = await step(() => new StateFile(folder, log, setup.firstStart))
+  const file = new StateFile(folder, setup.firstStart)
   const peerToken = (): string => peerTokens()[0]
-  const following = await step(() =>
-    followCluster(`agent ${machine.name}`, tokens, {
-      folder: at('data'),
-      shardmasters: machine.seeds,
-      // Any replica knows where the shardmasters are, even if all seeds have moved.
-      get nodes() {
-        return Object.values(file.state.assignment?.groups ?? {}).flat()
-      },
-      credential: peerToken,
-      log,
-    }),
-  )
+  const following = await followCluster(`agent ${machine.name}`, tokens, {
+    folder: at('data'),
+    shardmasters: machine.seeds,
+    // Any replica knows where the shardmasters are, even if all seeds have moved.
+    get nodes() {
+      return Object.values(file.state.assignment?.groups ?? {}).flat()
+    },
+    credential: peerToken,
+    log,
+  })
   run.defer(() => following.stop())
   const options: AgentOptions = {
     ...{ folder, machine, file, tls, peerToken, log },
@@ -196,15 +133,15 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
     groups: following.groups,
     hasUnsavedTokens: () => !tokens.isSaved,
     hasStaleCredentials: setup.hasStaleCredentials,
-    needsFront: setup.mayRunFront ? followFrontNeed(tokens) : undefined,
+    needsFront: followFrontNeed(tokens),
     hiddenId: run.hiddenId,
     onFault: error => log('error', 'a request failed unexpectedly', { error: describe(error) }),
   }
-  const agent = await step(() => new Agent(options))
+  const agent = new Agent(options)
   const attached = await setup.attach(agent, options)
-  run.defer(() => attached.stop?.())
+  run.defer(() => attached.stop())
   const routes = [...routesOf(agent), ...refoundingRoutes(options, agent), ...attached.routes]
-  const server = await step(() => listen(options, routes, isSupervised))
+  const server = await listen(options, routes)
   log('info', 'serving', { machine: machine.name, id: file.state.id })
   if (file.state.refusal !== null)
     log('error', 'the cluster has refused this machine', { reason: file.state.refusal })
@@ -214,7 +151,7 @@ export async function startAgent(run: AgentRun, setup: AgentSetup): Promise<Runn
     id: file.state.id,
     isOutdated: () => file.isForeign,
     stop: async () => {
-      attached.stop?.()
+      attached.stop()
       following.stop()
       await agent.stop()
       await server.close({ graceMs: REQUESTS_MS })
@@ -254,11 +191,7 @@ function routesOf(agent: Agent): readonly Route[] {
 }
 
 /** Creates, pins and locks the folder. On a full or read-only disk, the port serves as the lock. */
-export async function prepareData(
-  data: string,
-  isSupervised: boolean,
-  run: NodeRun,
-): Promise<void> {
+export async function prepareData(data: string, run: NodeRun): Promise<void> {
   makeDataFolder(data)
   const warn = (error: unknown): undefined =>
     void run.log('warn', `cannot write to ${data}`, { error: describe(error) })
@@ -267,18 +200,14 @@ export async function prepareData(
   const unlock = await lockFolder(data).catch(warn)
   if (unlock === null) {
     unpin()
-    throw inUse(data, isSupervised)
+    throw inUse(data)
   }
   run.defer(unpin)
   run.defer(() => unlock?.())
   if (missing > 0) await growReserve(data, missing).catch(warn)
 }
 
-async function listen(
-  options: AgentOptions,
-  routes: readonly Route[],
-  isSupervised: boolean,
-): Promise<HttpServer> {
+async function listen(options: AgentOptions, routes: readonly Route[]): Promise<HttpServer> {
   const address = listenAddress(options.machine, 'agent')
   const notFoundHint = `this is the agent's port, and clients use ${listenAddress(options.machine, 'api').port}`
   try {
@@ -288,6 +217,6 @@ async function listen(
       isPlainServed: false,
     })
   } catch (cause) {
-    throw listenRefusal(address, cause, isSupervised)
+    throw listenRefusal(address, cause)
   }
 }

@@ -7,22 +7,13 @@ import * as z from 'zod'
 import type { ServicesFile } from '../../server/credentials/services-file.ts'
 import { accessProblem } from '../../server/process/file-access.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
-import type { Log } from '../../server/process/log.ts'
 import { fromJson } from '../../server/shardmaster/config/schema.ts'
 import { type AgentState, initialState } from '../../server/shardmaster/fleet/agent-plan.ts'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
 import { assignment } from '../../server/shardmaster/fleet/report.ts'
-import { moveFile, replaceDataFile, replaceInBackground } from '../../server/storage/atomic-file.ts'
+import { replaceDataFile, replaceInBackground } from '../../server/storage/atomic-file.ts'
 import { hasLeftPin } from '../../server/storage/pinned-folder.ts'
-import {
-  FILES,
-  FIRST_START_FILE,
-  type FirstStartFile,
-  readFirstStart,
-  readJsonFile,
-} from './folder.ts'
-
-const RISK = `Remove it for good once the cluster runs, or it founds a new, empty cluster if every ${FILES.data}/ is ever lost; shardglass serve needs no such file`
+import { FILES, FIRST_START_FILE, type FirstStartFile, readJsonFile } from './folder.ts'
 
 const PLACE = z.object({ host: z.string(), basePort: z.int() })
 
@@ -59,32 +50,23 @@ export class StateFile {
   private readonly written = new Map<string, string>()
 
   /**
-   * Throws a Refusal if the file is damaged, or a new id cannot be saved. `given` takes the place of
-   * the folder's orders for a first start.
+   * Throws a Refusal if the file is damaged, or a new id cannot be saved. `firstStart` applies to a
+   * machine that has no orders: an adopted one has saved its own, which name its replicas.
    */
-  constructor(folder: string, log: Log, given: FirstStartFile | null = null) {
+  constructor(folder: string, firstStart: FirstStartFile | null = null) {
     this.folder = folder
     const file = join(folder, FILES.state)
-    const firstStart = given ?? readFirstStart(folder)
-    const isFromFile = given === null && firstStart !== null
     const saved = existsSync(file) ? readState(file) : null
     this.state = saved ?? initialState(randomBytes(8).toString('hex'), null)
     if (saved !== null) this.written.set(FILES.state, stateText(saved))
-    // An adopted machine has saved orders that name its replicas.
-    if (firstStart !== null && this.state.assignment === null)
-      this.state = { ...this.state, firstStart: (given && this.state.firstStart) ?? firstStart }
-    else if (isFromFile)
-      log(
-        'warn',
-        `ignoring ${FILES.firstStart}: this machine is part of a cluster already. ${RISK}`,
-      )
+    if (this.state.firstStart === null && this.state.assignment === null)
+      this.state = { ...this.state, firstStart }
     try {
       this.saveAtStart()
     } catch (error) {
       const cause = accessProblem(join(folder, FILES.data)) ?? describe(error)
       throw new Refusal(`cannot write ${file}: ${cause}`)
     }
-    if (isFromFile) this.markFirstStartUsed(log)
   }
 
   /** Whether the file is not the one that was read: a volume with a machine's data has appeared. */
@@ -134,15 +116,6 @@ export class StateFile {
       { reserveIn: join(this.folder, FILES.data), check: () => this.checkOwn() },
     )
     this.written.set(path, text)
-  }
-
-  private markFirstStartUsed(log: Log): void {
-    try {
-      moveFile(join(this.folder, FILES.firstStart), join(this.folder, FILES.usedFirstStart))
-    } catch (error) {
-      const text = `cannot mark ${FILES.firstStart} as used. ${RISK}`
-      log('warn', text, { error: describe(error) })
-    }
   }
 }
 

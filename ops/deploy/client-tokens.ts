@@ -1,4 +1,4 @@
-// The client tokens' part of an eviction. Whoever had the peer token could add a token under any
+// The client tokens' part of a rotation after a theft. Whoever had the peer token could add a token under any
 // name, author and date. So every token is revoked, except new ones and those that are vouched for.
 
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
@@ -7,13 +7,13 @@ import { Refusal } from '../../server/process/lifecycle.ts'
 import { poll } from '../../server/process/poll.ts'
 import { RELOAD_WAIT_MS } from './agents.ts'
 
-/** Allows for an election, since the evicted machine may have led the shardmasters. */
+/** Allows for an election, since the stolen machine may have led the shardmasters. */
 export const PATIENT = { timeoutMs: 60_000 }
-/** As many as the client has connections. Each waits 2 s for the evicted machine to confirm. */
+/** As many as the client has connections. Each waits 2 s for the stolen machine to confirm. */
 const REVOCATIONS_AT_ONCE = 4
 
 /** Refuses unless each name can only mean the token that the operator knows by it. */
-export function checkKept(tokens: readonly ListedToken[], names: readonly string[]): void {
+function checkKept(tokens: readonly ListedToken[], names: readonly string[]): void {
   for (const name of names) {
     const [token, ...namesakes] = tokens.filter(one => one.name === name)
     const refuse = (why: string): never => {
@@ -37,7 +37,7 @@ export function doomedNames(
 
 /**
  * Revokes every valid token but those named in `own` and `kept`, and returns the names. Resolves
- * once the agents of `machines` refuse them, since an agent hands the peer token to any admin.
+ * once the agents of `machines` refuse them.
  */
 export async function revokeOthers(
   client: ShardmasterClient,

@@ -20,7 +20,6 @@ import { placeText } from '../agent/served/own-address.ts'
 import { ROOT } from '../local/foreman.ts'
 import { logFileWriter } from '../local/log-file.ts'
 import { takenPorts } from '../local/ports.ts'
-import { quoted } from '../provision/machine-env.ts'
 import { type Lines, readAccess, withClient } from './agents.ts'
 import { SecretFolder } from './secret-folder.ts'
 
@@ -283,6 +282,11 @@ function welcomeText(
     'Ctrl-C stops the cluster.',
     '',
   ].join('\n')
+}
+
+/** Quotes a word for sh. */
+function quoted(word: string): string {
+  return /^[\w.,:/-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }
 
 function say(text: string): void {

@@ -3,7 +3,7 @@
 
 import { GROUP_SERVERS_MAX } from '../../server/base/limits.ts'
 import { ShardmasterClient } from '../../server/client/clerk.ts'
-import { type OptionsOf, parseFlags } from '../../server/process/flags.ts'
+import { parseFlags } from '../../server/process/flags.ts'
 import { describe, Refusal } from '../../server/process/lifecycle.ts'
 import { poll } from '../../server/process/poll.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
@@ -21,34 +21,20 @@ import {
   withClient,
 } from './agents.ts'
 
-/** `gids`: the groups of which it is known to have a replica. */
-export type Machine = MachineAddress & { readonly gids: readonly number[] }
+type Machine = MachineAddress
 
 /** A machine whose agent responds. */
 export type Reached = RefoundingState & { readonly machine: Machine }
 
-/** The machines, from --join or from the folder of --out. */
-export type Source = {
-  readonly machines: readonly Machine[]
-  readonly access: Access
-  readonly folder?: {
-    /** The command that reaches the cluster. */
-    readonly shardctl: string
-    /** Records the new shardmasters, and returns what the operator must know of that. */
-    readonly update: (founders: readonly Machine[]) => Lines
-  }
-}
-type Flags = OptionsOf<typeof REFOUND_FLAGS>
-
 const START_MS = 120_000
 const GROUPS_MS = 45_000
 
-/** `openFolder` reads the folder of --out, which only a deployment from `init` has. */
-export async function refound(argv: Lines, openFolder?: (path: string) => Source): Promise<Lines> {
+export async function refound(argv: Lines): Promise<Lines> {
   const flags = parseFlags('shardglass refound', REFOUND_FLAGS, argv)
-  const { out, join, yes } = flags
-  const source = join === undefined && out && openFolder ? openFolder(out) : joinSource(flags)
-  const { machines, access, folder } = source
+  const machines = joinPlaces({ join: flags.join, basePort: undefined }).map((place, _, all) => {
+    return { ...place, name: machineName(place, all), zone: '' }
+  })
+  const access = readAccess(flags)
   const reached: Reached[] = []
   const silent: string[] = []
   for (const found of await Promise.allSettled(machines.map(one => call(one, access)))) {
@@ -56,12 +42,12 @@ export async function refound(argv: Lines, openFolder?: (path: string) => Source
     else silent.push(`  ${describe(found.reason)}`)
   }
   if (reached.length === 0) throw new Refusal(['no agent responds:', ...silent, DIRECT].join('\n'))
-  if (folder === undefined) refuseUnlisted(machines, reached)
-  const named = flags.machines?.map(({ host }) => machineNamed(machines, host))
-  const urls = chooseShardmasters(source, reached, named)
+  refuseUnlisted(machines, reached)
+  const named = flags.machines?.map(name => machineNamed(machines, name))
+  const urls = chooseShardmasters(reached, named)
   const founders = reached.map(one => one.machine).filter(one => urls.includes(urlAt(one, 0)))
   const names = founders.map(({ name }) => name).join(', ')
-  if (!yes) {
+  if (!flags.yes) {
     return [
       `Empty shardmasters start on ${names}. If their addresses are new, all replicas restart.`,
       ...(silent.length === 0 ? [] : [SWITCH_OFF, ...silent]),
@@ -69,7 +55,6 @@ export async function refound(argv: Lines, openFolder?: (path: string) => Source
     ]
   }
   for (const one of founders) await call(one, access, { shardmasters: urls, restart: false })
-  const changes = folder?.update(founders) ?? []
   // A restarted node looks for the new shardmasters at once, and then only every 30 s.
   const states = () => Promise.all(founders.map(one => call(one, access)))
   if (
@@ -83,20 +68,10 @@ export async function refound(argv: Lines, openFolder?: (path: string) => Source
   const isComplete = await hearAllGroups(urls.filter(Boolean), access)
   return [
     `Empty shardmasters run on ${names}. Make no other change before you rebuild them:`,
-    `  ${folder?.shardctl ?? 'shardctl'} recover`,
+    '  shardctl recover',
     'The backup jobs and their deadlines are forgotten until the next backup of each job.',
     ...(isComplete ? [] : [`warning: ${INCOMPLETE}`]),
-    ...changes,
   ]
-}
-
-function joinSource({ join, tokenFile, tlsCa }: Flags): Source {
-  if (join === undefined || tokenFile === undefined || tlsCa === undefined)
-    throw new Refusal('--out is required, or else --join, --token-file and --tls-ca')
-  const machines = joinPlaces({ join, basePort: undefined }).map((place, _, all) => {
-    return { ...place, name: machineName(place, all), zone: '', gids: [] }
-  })
-  return { machines, access: readAccess({ tokenFile, tlsCa }) }
 }
 
 /** A machine that is not asked cannot object, although it may have a shardmaster's data. */
@@ -118,7 +93,6 @@ const SWITCH_OFF =
  * groups look for no others, and the former machines where those respond.
  */
 export function chooseShardmasters(
-  { machines }: Pick<Source, 'machines'>,
   reached: readonly Reached[],
   named: readonly Machine[] | undefined,
 ): readonly string[] {
@@ -126,14 +100,13 @@ export function chooseShardmasters(
   if (objector) throw new Refusal(`${objector.machine.name} objects: ${objector.objection}`)
   if (!reached.some(({ hasGroupData }) => hasGroupData)) {
     throw new Refusal(
-      "no machine that responds has a group's data: start one that has, or run shardglass init --reuse and restore a backup (under serve: empty all volumes, run shardctl create and restore)",
+      "no machine that responds has a group's data: start one that has, or empty all volumes, run shardctl create and restore a backup",
     )
   }
   const [newest] = reached
     .filter(({ shardmasters }) => shardmasters.length > 0)
     .toSorted((a, b) => Number(b.isFounder) - Number(a.isFounder) || b.revision - a.revision)
-  const listed = machines.filter(({ gids }) => gids.includes(0)).map(one => urlAt(one, 0))
-  const former = newest?.shardmasters ?? listed
+  const former = newest?.shardmasters ?? []
   const usable = reached.flatMap(({ machine, canFound }) => (canFound ? [machine] : []))
   const unusable = named?.find(one => !usable.includes(one))
   if (unusable) throw new Refusal(`${unusable.name} does not respond, or is not admitted`)
@@ -156,16 +129,14 @@ function chooseMachines(usable: readonly Machine[], former: readonly string[]): 
   const count = former.filter(Boolean).length
   if (usable.length < count) {
     throw new Refusal(
-      `${count} shardmasters need ${count} running machines: start more from shardglass add --spare, or name fewer with --machines, which is the way under serve`,
+      `${count} shardmasters need ${count} running machines: name fewer with --machines`,
     )
   }
   const chosen = usable.filter(one => former.includes(urlAt(one, 0)))
   const crowd = ({ zone }: Machine) => chosen.filter(one => zone !== '' && one.zone === zone).length
   while (chosen.length < count) {
     const others = usable.filter(one => !chosen.includes(one))
-    chosen.push(
-      others.reduce((a, b) => ((crowd(b) - crowd(a) || b.gids.length - a.gids.length) < 0 ? b : a)),
-    )
+    chosen.push(others.reduce((a, b) => (crowd(b) < crowd(a) ? b : a)))
   }
   return chosen
 }

@@ -11,7 +11,7 @@ import { SECRET_PATH, SECRET_STATE } from '../agent/served/secret-routes.ts'
 import { SECRET_FLAGS } from '../provision/deploy-flags.ts'
 import { type Access, callAgent, type Lines, readAccess, withClient } from './agents.ts'
 import { doomedNames, PATIENT, revokeOthers } from './client-tokens.ts'
-import { sweepTokens, type Task, takeStep } from './rotation.ts'
+import { onEvery, sweepTokens, type Task } from './rotation.ts'
 import { SecretFolder } from './secret-folder.ts'
 
 type Flags = OptionsOf<typeof SECRET_FLAGS>
@@ -65,7 +65,7 @@ async function rotate(rotation: Rotation, step: number): Promise<Lines> {
   }
   if (step === taken) folder.repeat(current)
   else if (flags.filesOnly) write()
-  else await withMachines(rotation, ({ machines, check }) => takeStep(machines, { check, write }))
+  else await withMachines(rotation, ({ machines, check }) => onEvery(machines, check).then(write))
   return [
     `Step ${step} of ${LAST_STEP}: ${EFFECTS[step - 1]}.`,
     `Give ${folder.at('secret')} to every machine that stays, then run --rotate ${step + 1}.`,
@@ -115,7 +115,7 @@ async function finish(
   { flags, current }: Rotation,
   { client, machines, check }: Cluster,
 ): Promise<Lines> {
-  await takeStep(machines, { check })
+  await onEvery(machines, check)
   const own = [current.keys[0].admin.name]
   const done = `The old secret is refused by ${machines.map(({ name }) => name).join(', ')}.`
   if (!flags.revokeTokens) {

@@ -9,7 +9,7 @@ export const LOCAL_CLUSTER_FLAGS = {
 
 export const START_FLAGS = {
   ...LOCAL_CLUSTER_FLAGS,
-  // Their variables belong to `shardglass init`.
+  // SHARDGLASS_BASE_PORT belongs to `shardglass serve`.
   machines: {
     ...flag(
       '<n>',

@@ -73,9 +73,9 @@ export function startForeman(
 
 /**
  * Stops foreman on a signal, or when the parent process exits. Resolves to the exit code once
- * foreman and its descendants are gone. With `isDaemon`, SIGHUP and the parent's exit are ignored.
+ * foreman and its descendants are gone.
  */
-export function stopOnSignal(foreman: ChildProcess, { isDaemon = false } = {}): Promise<number> {
+export function stopOnSignal(foreman: ChildProcess): Promise<number> {
   return new Promise((resolve, reject) => {
     let isStopping = false
     let killer: NodeJS.Timeout | null = null
@@ -86,11 +86,10 @@ export function stopOnSignal(foreman: ChildProcess, { isDaemon = false } = {}): 
       foreman.kill('SIGINT')
       killer = setTimeout(() => endGroup(foreman), STOP_MS_MAX)
     }
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, stop)
-    process.on('SIGHUP', isDaemon ? () => {} : stop)
+    for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop)
     const parent = process.ppid
     const watch = setInterval(() => {
-      if (!isDaemon && process.ppid !== parent) stop() // npm, or the terminal, is gone
+      if (process.ppid !== parent) stop() // npm, or the terminal, is gone
     }, POLL_MS)
     foreman.on('error', reject)
     foreman.on('close', () => {

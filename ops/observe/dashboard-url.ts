@@ -20,15 +20,6 @@ export function dashboardUrlIn(env: NodeJS.ProcessEnv, fallback: string): string
   return given.replace(/\/+$/, '')
 }
 
-/**
- * A Prometheus template for the URL that a running dashboard of the cluster advertises, so that an
- * alert about a machine does not link to that machine. It fits into a double-quoted YAML string.
- */
-export function liveDashboardUrl(given: { cluster: string; fallback: string }): string {
-  const query = `query \`shardglass_dashboard_info{cluster='${given.cluster}'}\``
-  return `{{ with ${query} }}{{ . | first | label \`url\` }}{{ else }}${given.fallback}{{ end }}`
-}
-
 function parseAdvertised(text: string): string | null {
   if (parseBaseUrl(text) === null) return null
   const { username, password, pathname, href } = new URL(text)

@@ -43,11 +43,6 @@ export function parseHost(text: string): string | null {
   return new URL(url).hostname.replace(/^\[|\]$/g, '')
 }
 
-/** Whether a machine's name is safe as the name of a folder beside `admin`. */
-export function isFolderName(name: string): boolean {
-  return /^[\w:][\w.:-]*$/.test(name) && name !== 'admin'
-}
-
 function parseJoinName(text: string): JoinName | null {
   const [, name = text, port] = /^(\[.*\]|[^:]*):(\d+)$/.exec(text) ?? []
   const host = parseHost(name)

@@ -1,20 +1,10 @@
-// Chooses the machines of new groups that are founded from folders, before the cluster knows them.
+// Chooses the machines of the first shardmasters, before the cluster knows them.
 
-import { Refusal } from '../../server/process/lifecycle.ts'
-import { GROUP_PORTS } from '../../server/shardmaster/fleet/ports.ts'
+import { assert } from '../../server/base/assert.ts'
 import { criticalZones } from '../../server/shardmaster/members/survival.ts'
 
 /** A group's machines, by replica id. */
 export type FoundedGroup<Machine> = { readonly gid: number; readonly members: readonly Machine[] }
-
-/** The next `count` group ids after `lastGid`. */
-export function nextGids(lastGid: number, count: number): readonly number[] {
-  if (lastGid + count > GROUP_PORTS)
-    throw new Refusal(
-      `in a new folder, group ids end at ${GROUP_PORTS}: use add --spare, then shardctl group add`,
-    )
-  return Array.from({ length: count }, (_, index) => lastGid + 1 + index)
-}
 
 /**
  * Gives each replica to a machine that has none of its group: in the zone with the fewest of that
@@ -25,11 +15,7 @@ export function dealReplicas<Machine extends { readonly zone: string }>(
   gids: readonly number[],
   size: number,
 ): readonly FoundedGroup<Machine>[] {
-  if (size > machines.length) {
-    throw new Refusal(
-      `${size} replicas per group need ${size} machines: name more, or set --replicas`,
-    )
-  }
+  assert(size <= machines.length, 'each replica of a group has a machine of its own')
   const loads = new Map<Machine, number>()
   const loadOf = (machine: Machine): number => loads.get(machine) ?? 0
   return gids.map(gid => {

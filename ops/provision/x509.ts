@@ -216,7 +216,7 @@ function commonName(name: string): X509.Name {
 function algorithmOf({ asymmetricKeyType: type }: KeyObject): Algorithm {
   const algorithm = ALGORITHMS[type ?? '']
   if (algorithm !== undefined) return algorithm
-  throw new Refusal(`a CA key of type ${type} cannot sign: make a new CA with renew --ca add`)
+  throw new Refusal(`a CA key of type ${type} cannot sign: give serve a --tls-dir`)
 }
 
 function newKey(): string {

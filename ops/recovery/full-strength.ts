@@ -20,8 +20,7 @@ const LATE_MS = 2 * REPORT_EVERY_MS
 const JOINED_MAX = 3
 
 const UNREAD = 'To get back to full strength, follow shardctl health.'
-const OTHER_FLAGS =
-  "Give a new machine the others' further flags. In a cluster from shardglass init, make its folder with shardglass add --machines HOSTS --spare."
+const OTHER_FLAGS = "Give a new machine the others' further flags."
 const EMPTIED =
   'A machine that runs shardglass serve on an empty volume joins again by itself: neither replace nor decommission it.'
 

@@ -1,4 +1,4 @@
-// `--context DIR`: a cluster's addresses, token and CA, from the folder of `shardglass init`.
+// `--context DIR`: a cluster's addresses, token and CA, from DIR/context.json.
 
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'

@@ -115,7 +115,7 @@ const INSTEAD = new Map([
   ['delete', 'use shardctl del'],
   ['-v', 'use shardctl --version'],
   ['list --prefix', 'use shardctl list PREFIX'],
-  ['machine add', 'a machine joins when it starts: run shardglass serve there, or shardglass add'],
+  ['machine add', 'a machine joins when it starts: run shardglass serve there'],
   ['machine remove', 'use shardctl machine decommission NAME'],
   ['machine undrain', 'use shardctl machine drain NAME --undo'],
   ['group remove', 'use shardctl leave GID'],

@@ -2,7 +2,7 @@
 //
 // A node is called by its process name, as in its log: `kv1a`, `kv1-m2`. A machine is called by its
 // name in the registry, or by its host in a cluster without agents. A dead node cannot report its
-// name, so the name is derived by the rule with which `shardglass init` and the agents assign it.
+// name, so the name is derived by the rule with which the agents assign it.
 
 import type { Address } from '../../server/base/contract.ts'
 import { hostnameOf } from '../../server/network/links/report.ts'

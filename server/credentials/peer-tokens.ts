@@ -117,12 +117,6 @@ export function readRetiredTokens(path: string): readonly string[] {
   }
 }
 
-/** The text of the file of retired tokens once these are added. `path` is the peer token file. */
-export function retiredText(path: string, added: readonly string[]): string {
-  const all = new Set([...added, ...readRetiredTokens(path)])
-  return `${[...all].slice(0, RETIRED_TOKENS_MAX).join('\n')}\n`
-}
-
 /** The token to send, then the other one that is accepted during a rotation. */
 export function readPeerTokens(path: string): ReturnType<PeerTokens> {
   const text = readSecret(path)

@@ -1,7 +1,6 @@
 // Tells a failed start that may succeed later, with the same settings, from a mistake in them. At
 // boot a machine may still lack its address, its clock, a disk or a secret.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { hasCode } from './foreign-errors.ts'
 
 const CODES = [
@@ -11,9 +10,6 @@ const CODES = [
   // A network file system, or one in user space, whose server is not there yet.
   ...['ETIMEDOUT', 'ENOTCONN', 'ENODEV', 'ENETUNREACH', 'EHOSTUNREACH', 'EHOSTDOWN'],
 ]
-const RETRY_MS = 1_000
-/** A wait repeats its reason this often, so that the last lines of a log have it. */
-const REMINDER_MS = 60_000
 
 const marked = new WeakSet<Error>()
 
@@ -36,25 +32,4 @@ export function isTransient(error: unknown): error is Error {
   if (!(error instanceof Error)) return false
   if (marked.has(error) || hasCode(error.message, ...CODES)) return true
   return isTransient(error.cause)
-}
-
-/** Repeats `step` while it fails for a transient cause. A failed step must leave nothing open. */
-export async function retryTransient<T>(
-  step: () => T | Promise<T>,
-  onWait: (error: Error) => void,
-): Promise<T> {
-  let reported = { message: '', at: 0 }
-  for (;;) {
-    try {
-      return await step()
-    } catch (error) {
-      if (!isTransient(error)) throw error
-      const now = { message: error.message, at: performance.now() }
-      if (now.message !== reported.message || now.at - reported.at >= REMINDER_MS) {
-        reported = now
-        onWait(error)
-      }
-    }
-    await sleep(RETRY_MS)
-  }
 }

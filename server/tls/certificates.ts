@@ -71,8 +71,7 @@ export function issuersOf(
 
 export function validityFault(certificate: X509Certificate): string | null {
   const [from, to] = [new Date(certificate.validFrom), new Date(certificate.validTo)]
-  if (Date.now() > to.getTime())
-    return `expired at ${to.toISOString()} (in a deployment from init, run shardglass renew)`
+  if (Date.now() > to.getTime()) return `expired at ${to.toISOString()}`
   return Date.now() < from.getTime() ? `is not valid before ${from.toISOString()}` : null
 }
 

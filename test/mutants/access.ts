@@ -595,11 +595,11 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/dashboard/live.test.ts', test: 'a stream ends with its token' },
   },
   {
-    name: 'served-agent-reveals-its-peer-token',
-    file: 'ops/agent/served/secret-routes.ts',
-    find: "route.role === 'admin'",
-    replace: "route.method === 'PUT'",
-    by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'no route of a served agent' },
+    name: 'adoption-brings-back-a-removed-token',
+    file: 'ops/migrations/machine-folder.ts',
+    find: '[...one, ...other].filter',
+    replace: 'one.filter',
+    by: { file: 'test/ops/migrations/adoption.test.ts', test: 'drop or bring back' },
   },
   {
     name: 'rotation-keeps-the-old-ca',

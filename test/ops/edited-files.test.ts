@@ -4,12 +4,11 @@ import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 import { suite } from 'uvu'
 import { DASHBOARD_FLAGS } from '../../dashboard/options.ts'
-import { DeploymentFolder } from '../../ops/legacy-init/folder.ts'
+import { readEnvFile } from '../../ops/local/env-file.ts'
 import { applyLocalEnv, PROCESS_VARIABLES } from '../../ops/local/variables.ts'
-import { readMachineEnv } from '../../ops/provision/machine-env.ts'
 import { optionsInContext } from '../../ops/shardctl/context.ts'
 import { readPeerTokens } from '../../server/credentials/peer-tokens.ts'
 import { readSecret } from '../../server/credentials/secrets.ts'
@@ -20,10 +19,6 @@ import { followHosts } from '../../server/runtime/discovery/join-hosts.ts'
 const test = suite('files that operators edit')
 const folder = mkdtempSync(join(tmpdir(), 'edited-'))
 mkdirSync(join(folder, 'admin'))
-write(
-  'Procfile',
-  '# --reads\nkv1: shardkv --data data/kv1 --trace-sample-x 1\narchive: archive --data d\n',
-)
 
 test.after(() => rmSync(folder, { recursive: true }))
 
@@ -34,15 +29,9 @@ function write(name, content) {
 
 const pretty = value => `${JSON.stringify(value, null, 2)}\n`
 const TOKENS = [{ name: 'a', role: 'admin', hash: 'a'.repeat(64) }]
-const PLAN = {
-  format: 1,
-  cluster: 'c',
-  basePort: 4100,
-  shards: 1,
-  days: 1,
-  bind: null,
-  lastGid: 0,
-  machines: [],
+const readEnv = () => {
+  const { settings, warnings } = readEnvFile(join(folder, '.env'), PROCESS_VARIABLES)
+  return { variables: Object.fromEntries(settings.map(one => [one.name, one.value])), warnings }
 }
 const hostsIn = path =>
   followHosts(
@@ -58,7 +47,7 @@ const FILES = [
   [
     '.env',
     'TZ=UTC\nSHARDGLASS_READS=lease\n',
-    () => readMachineEnv(folder),
+    readEnv,
     { variables: { TZ: 'UTC', SHARDGLASS_READS: 'lease' }, warnings: [] },
   ],
   ['tokens.json', pretty(TOKENS), readTokens, TOKENS],
@@ -66,7 +55,6 @@ const FILES = [
   ['admin.token', 'one\n', readSecret, 'one'],
   ['hosts', 'a # first\nb, c\n', hostsIn, ['a', 'b', 'c']],
   ['context.json', pretty({ shardmasters: 'http://a' }), contextIn, 'http://a'],
-  ['admin/cluster.json', pretty(PLAN), () => new DeploymentFolder(folder).readPlan(), PLAN],
 ]
 
 const SAVED = {
@@ -86,7 +74,7 @@ test('every file reads the same however it was saved', () => {
   }
 })
 
-test("each line of a machine's .env is applied, or named", () => {
+test('each line of a .env is applied, or named', () => {
   for (const [line, value, warning] of [
     ['export TZ=UTC', 'UTC'],
     ['TZ = UTC', 'UTC'],
@@ -104,11 +92,10 @@ test("each line of a machine's .env is applied, or named", () => {
     ['SHARDGLASS_LOG_LEVLE=debug', undefined, /SHARDGLASS_LOG_LEVLE is not a setting/],
     ['SHARDGLAS_LOG_LEVEL=debug', undefined, /is not a setting/],
     ['shardglass_log_level=debug', undefined, /is not a setting/],
-    ['SHARDGLASS_DATA=/big/disk', undefined, /no effect on kv1, archive: --data .*mount the disk/],
     ['SHARDGLASS_TRACE_SAMPLE=1', undefined],
   ]) {
     write('.env', line)
-    const { variables, warnings } = readMachineEnv(folder)
+    const { variables, warnings } = readEnv()
     assert.equal(variables.TZ, value, line)
     assert.match(warnings.join(), warning ?? /^$/, line)
   }
@@ -131,6 +118,19 @@ test("a clone's .env applies unless the environment overrides it; an application
   assert.deepEqual(installed, { SHARDGLASS_HOME: folder })
   write('.env', 'SHARDGLASS_LISTEN=0.0.0.0:4101')
   assert.match(applyLocalEnv({}, folder).join(), /SHARDGLASS_LISTEN has no effect/)
+})
+
+test("--context overrides another cluster's variables, and flags override it", () => {
+  write('context.json', pretty({ shardmasters: 'http://a', tokenFile: 'a.token', tlsCa: 'ca.crt' }))
+  process.env.OTHER_TOKEN = 'other'
+  const options = (...argv) => {
+    const program = new Command().option('--context <dir>').option('--tls-ca <path>')
+    program.addOption(new Option('--token <token>').env('OTHER_TOKEN'))
+    return optionsInContext(program.parse(argv, { from: 'user' }))
+  }
+  const { token, tokenFile, tlsCa } = options('--context', folder, '--tls-ca', 'mine')
+  assert.deepEqual([token, tokenFile, tlsCa], [undefined, join(folder, 'a.token'), 'mine'])
+  assert.throws(() => options('--context', join(folder, 'admin')), /name the admin folder/)
 })
 
 test.run()

@@ -80,8 +80,6 @@ const BLOCKING: Record<string, readonly string[]> = {
   'an operator asks for that very write, and never under serve': [
     'dashboard/auth/login-link.ts',
     'dashboard/model/token-store.ts',
-    'ops/agent/credentials.ts',
-    'ops/agent/token-files.ts',
   ],
   "it is a command's output": [
     'ops/membership/target-file.ts',

@@ -1,5 +1,5 @@
 // `shardglass serve` adopts the folders of `shardglass init`, and runs on them. The small form takes
-// two of the three layouts. test/ops/migrations/ has the refusals and the crashes.
+// only the last layout. test/ops/migrations/ has the refusals and the crashes.
 
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -65,19 +65,13 @@ async function checkClients(cluster: ServedCluster, old: string, number: number)
   await as('admin/admin.token', 'put', 'colour', 'blue')
 }
 
-for (const release of sized(['78150234', '4c12b669'], Object.keys(INIT_FOLDERS))) {
+for (const release of sized(['4c12b669'], Object.keys(INIT_FOLDERS))) {
   test(`the folders of ${release} are adopted with their keys, tokens, CA and key history`, async () => {
     const { cluster, old } = await unpacked(release)
     try {
       adopt(['--out', cluster.admin])
       for (const number of cluster.founders) cluster.start(number, [], ENV)
       for (const number of cluster.founders) await cluster.untilLive(number)
-      if (release === '78150234')
-        await until(
-          'the upgrade',
-          () => cluster.shardctl('upgrade', 'finish').catch(() => false),
-          WAIT_MS,
-        )
       const { machines } = await cluster.untilFleet(
         'every replica runs under an agent',
         view =>

@@ -46,7 +46,7 @@ export async function beginMove(
   { joinTokens, log }: { readonly joinTokens: PeerTokens; readonly log: Log },
 ): Promise<void> {
   if (!isManaged(volume.folder) || volume.read(FILES.state) === null) return
-  const file = new StateFile(volume.folder, log)
+  const file = new StateFile(volume.folder)
   const state = withMove(file.state, { saved: readMachineFile(volume.folder), own })
   if (state.move === undefined) return
   if (state.assignment === null) {

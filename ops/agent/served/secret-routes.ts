@@ -1,8 +1,7 @@
-// A served machine's routes about its credentials. They come from its secret alone, so no request
+// The one route about a served machine's credentials. They come from its secret alone, so no request
 // changes them, and none reads them: a stolen admin token must not yield the next peer token.
 
 import * as z from 'zod'
-import { problem } from '../../../server/http/gate/problem.ts'
 import { jsonResponse, type Route } from '../../../server/http/route.ts'
 import type { DerivedCredentials } from './derived-credentials.ts'
 
@@ -16,28 +15,16 @@ export const SECRET_STATE = z.object({
   rotatedAt: z.number().optional(),
 })
 
-const REFUSAL =
-  'this machine runs shardglass serve, which takes its credentials from --secret-file and --tls-dir: change them with shardglass secret --rotate'
-
-/** `ofFolder`: the credential routes of a machine from `init`. Those for admins refuse. */
-export function secretRoutes(
-  credentials: DerivedCredentials,
-  ofFolder: readonly Route[],
-): readonly Route[] {
-  return [
-    ...ofFolder.map(route =>
-      route.role === 'admin' ? { ...route, handle: () => problem('conflict', REFUSAL) } : route,
-    ),
-    {
-      method: 'GET',
-      path: SECRET_PATH,
-      role: 'monitor',
-      doc: { summary: 'Which secret the machine uses' },
-      handle: () => {
-        const { fingerprint, revision } = credentials.record
-        const { problem, rotatedAt } = credentials
-        return jsonResponse({ fingerprint, revision, problem, rotatedAt })
-      },
+export function secretRoute(credentials: DerivedCredentials): Route {
+  return {
+    method: 'GET',
+    path: SECRET_PATH,
+    role: 'monitor',
+    doc: { summary: 'Which secret the machine uses' },
+    handle: () => {
+      const { fingerprint, revision } = credentials.record
+      const { problem, rotatedAt } = credentials
+      return jsonResponse({ fingerprint, revision, problem, rotatedAt })
     },
-  ]
+  }
 }

@@ -1,10 +1,10 @@
 // The flags of `shardglass serve`.
 
+import { isIP } from 'node:net'
 import { path, valueKind } from '../../../server/process/flag-values.ts'
 import { flag, type OptionsOf, repeated } from '../../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../../server/shardmaster/fleet/limits.ts'
 import { advertisedUrl } from '../../observe/dashboard-url.ts'
-import { INIT_FLAGS } from '../../provision/deploy-flags.ts'
 import { aliases, basePort, host, joinName, joinNames } from '../../provision/flag-kinds.ts'
 
 export const SERVE_FLAGS = {
@@ -38,7 +38,13 @@ export const SERVE_FLAGS = {
     'former address of this machine and its data, as HOST or HOST:BASE_PORT; ignored after the move',
     joinName.optional(),
   ),
-  bind: INIT_FLAGS.bind,
+  bind: flag(
+    '<ip>',
+    "address to listen on (default: the machine's IP address, or all IPv4 and IPv6 addresses for a name)",
+    valueKind('an IP address', text => (isIP(text) === 0 ? null : text))
+      .nullable()
+      .default(null),
+  ),
   zone: flag(
     '<zone>',
     'machines that fail together have the same zone',

@@ -4,7 +4,6 @@
 import { resolve } from 'node:path'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
 import { memoryLimit } from '../../../server/process/cgroup.ts'
-import { credentialRoutes } from '../credentials.ts'
 import { FILES, type MachineFile } from '../folder.ts'
 import { awaitCluster } from '../founding/await-cluster.ts'
 import type { AgentRun, RunningAgent } from '../late-mount.ts'
@@ -15,7 +14,7 @@ import { blaming, DerivedCredentials } from './derived-credentials.ts'
 import { beginMove, nameIn } from './move.ts'
 import { findOwnAddress, joinPlaces, type OwnAddress } from './own-address.ts'
 import type { SecretRecord } from './secret-record.ts'
-import { secretRoutes } from './secret-routes.ts'
+import { secretRoute } from './secret-routes.ts'
 import type { ServeOptions } from './serve-flags.ts'
 import { takeSettings } from './settings.ts'
 import { Volume } from './volume.ts'
@@ -73,14 +72,14 @@ async function start(
   }
   await credentials.enter(machine)
   return await startAgent(run, {
-    ...{ folder, machine, firstStart, isSupervised: false, memoryMib: memoryLimit() },
+    folder,
+    machine,
+    firstStart,
+    memoryMib: memoryLimit(),
     hasStaleCredentials: () => credentials.problem !== null,
-    mayRunFront: true,
-    step: async work => await work(),
     attach: async (agent, agentOptions) => {
       const attached = await membership.attach(agent, agentOptions)
-      const ofFolder = credentialRoutes(agentOptions, () => agent.reload())
-      const routes = [...attached.routes, ...secretRoutes(credentials, ofFolder)]
+      const routes = [...attached.routes, secretRoute(credentials)]
       return { routes, stop: () => attached.stop() }
     },
   })
@@ -98,11 +97,11 @@ async function prepare(
   const folder = resolve(options.data)
   const adopted = await adoptionOf(folder, { ...options, ...address }, secret)
   const volume = await blaming('--data', () => new Volume(folder))
-  await blaming('--data', () => prepareData(volume.at(FILES.data), true, run))
+  await blaming('--data', () => prepareData(volume.at(FILES.data), run))
   volume.makePrivate()
   const self = { ...address, name: nameIn(volume, address, options), zone, bind }
   await blaming(`${bind === null ? '--host' : '--bind'} or --base-port`, () =>
-    checkAddress(listenAddress(self, 'agent'), true),
+    checkAddress(listenAddress(self, 'agent')),
   )
   if (await volume.write(adopted)) run.log('info', 'adopted a folder from init', { folder })
   const credentials = new DerivedCredentials(volume, { ...options, host: self.host }, secret)

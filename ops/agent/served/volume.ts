@@ -1,5 +1,4 @@
-// The folder of --data. It is laid out as a machine's folder from `shardglass init`, so the agent
-// and its children need not know which of the two they run in.
+// The folder of --data, in which the agent and its children run. agent/folder.ts names its files.
 
 import { chmodSync, existsSync, lstatSync, mkdirSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -147,7 +147,7 @@ export function certificateExpired({ observation: { details, targets } }: Eviden
     return {
       text: 'The CA has expired, so no client or peer can connect.',
       action:
-        "Run shardglass renew --out DIR --files-only with --ca add, then with --ca switch. Copy DIR/MACHINE/tls into each machine's folder, and give DIR/admin/ca.crt to all clients. Under serve, use shardglass secret --rotate with --files-only, or renew --tls-dir.",
+        'Replace it with shardglass secret --rotate and --files-only, or renew --tls-dir. Give the new ca.crt to all clients.',
     }
   }
   const running = targets.filter(

@@ -25,7 +25,7 @@ export const CERTIFICATE_ALERTS: readonly Alert[] = [
     description:
       'Open connections still work, but no client or peer can connect, and the process cannot restart.',
     action:
-      "Run shardglass renew --out DIR --files-only, and copy DIR/MACHINE/tls into each machine's folder; under serve, renew the files in --tls-dir. Restart nothing: processes reload it within 5 s.",
+      'Renew the files in --tls-dir, or the CA with shardglass secret --rotate and --files-only. Restart nothing: processes reload it within 5 s.',
     explain: certificateExpired,
     page: '/machines',
   },
@@ -40,6 +40,6 @@ export const CERTIFICATE_ALERTS: readonly Alert[] = [
     description:
       'Once it has expired, no client or peer can connect, and the process cannot restart.',
     action:
-      'Run shardglass renew --out DIR, or replace the files; no restart is needed. Under serve, renew --tls-dir, or the CA with shardglass secret --rotate.',
+      'Renew the files in --tls-dir, or the CA with shardglass secret --rotate. No restart is needed.',
   },
 ]

@@ -250,7 +250,7 @@ export const MACHINE_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassNoArchive',
-    // While a deployment is converted, its archive may still run without an agent.
+    // An archive may also run without an agent.
     expr: `max by (cluster) (shardglass_service_is_running{service="archive"}) == 0 unless on (cluster) up{role="archive"} == 1 ${UNLESS_STARTING}`,
     forSeconds: 55,
     findingSeconds: 10,

@@ -168,7 +168,7 @@ export class Admission {
     // The dashboard has the highest port.
     if (parseBaseUrl(urlAt(report, 'dashboard')) === null) {
       return refused(
-        `no machine can have the host ${host} with the base port ${basePort}: correct machine.json`,
+        `no machine can have the host ${host} with the base port ${basePort}: correct --host or --base-port`,
       )
     }
     // The agent's record is the newer one if the shardmasters have lost its move.
@@ -295,7 +295,7 @@ export class Admission {
       return `machine ${old.name}, which ${report.name} is to replace, still responds: switch it off, or run shardctl machine decommission ${old.name}`
     }
     if (isElsewhere && silentMs < MACHINE_SILENT_MS) {
-      return `the machine at ${urlAt(old, 'agent')} is called ${old.name} too: change the name in machine.json, or --host`
+      return `the machine at ${urlAt(old, 'agent')} is called ${old.name} too: change --host`
     }
     const { repairAfterMs } = this.fleet.settings
     const waitedMs = Math.min(silentMs, (now.micros - verifiedAt) / 1000)
@@ -317,7 +317,7 @@ function mismatchOf(
     // A copy stays refused while its original is down.
     if (before?.state === 'refused') return refused(before.reason)
     return waiting(
-      `the shardmasters cannot reach machine ${report.name} at ${url} (${verification.cause}): check the host (--host, or machine.json), the firewall and the certificates`,
+      `the shardmasters cannot reach machine ${report.name} at ${url} (${verification.cause}): check --host, the firewall and the certificates`,
     )
   }
   const { id, boot, name } = verification
@@ -325,7 +325,7 @@ function mismatchOf(
   return refused(
     id === report.id
       ? `machine ${name} is running at ${url}, and this is a copy of its folder: stop the copy`
-      : `another machine responds at ${url} (${name}, ${id}): stop this one, or correct the address (--host, or machine.json)`,
+      : `another machine responds at ${url} (${name}, ${id}): stop this one, or correct --host`,
   )
 }
 

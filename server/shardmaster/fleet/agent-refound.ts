@@ -68,7 +68,7 @@ export function adviceOnLoss(state: AgentState, directories: readonly Directory[
   const assigned = state.assignment?.record.replicas.filter(({ order }) => order === 'run')
   const isMissing = ({ gid }: AssignedReplica) => !directories.some(one => one.gid === gid)
   if (directories.length === 0 && !isFounding && assigned?.length !== 0) {
-    return 'this machine has no data, and no shardmaster responds: check the mount of data/, and the network. If all shardmasters have lost their data, run shardglass refound; if all machines have, run shardglass init --reuse (under serve: shardctl create, on empty volumes) and restore a backup'
+    return 'this machine has no data, and no shardmaster responds: check the mount of data/, and the network. If all shardmasters have lost their data, run shardglass refound; if all machines have, run shardctl create on empty volumes, and restore a backup'
   }
   return assigned?.some(entry => entry.gid === 0 && isMissing(entry))
     ? 'data/shardmaster is missing, and no shardmaster responds: run shardctl recover if one still has its data, and otherwise shardglass refound'

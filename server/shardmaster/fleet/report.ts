@@ -139,7 +139,7 @@ export function urlsOf(services: ServiceUrls, service: Service): readonly string
 /** `founders`: the group's base URLs by replica id. */
 const founder = object({ gid: integer(0, GROUP_PORTS), replica: replicaId, founders: servers })
 
-/** The one-time orders in a folder from `init`, `add`, `replace` or `convert`. */
+/** A machine's orders until it is admitted. They come from its founding, or from an adopted folder. */
 export const firstStart = object({
   /** Started without admission. */
   replicas: list(founder, GROUP_PORTS + 1),

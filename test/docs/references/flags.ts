@@ -21,7 +21,7 @@ import { SHARDKV_FLAGS, SHARDMASTER_FLAGS } from '../../../server/runtime/option
 import { code, page, plain, table } from './markdown.ts'
 
 /** Subcommand of `shardglass` → its flags, or a sentence if it has none. */
-const COMMANDS: Readonly<Record<string, FlagTable | string>> = {
+export const PROGRAMS: Readonly<Record<string, FlagTable | string>> = {
   start: START_FLAGS,
   dev: DEV_FLAGS,
   reset: LOCAL_CLUSTER_FLAGS,
@@ -37,21 +37,6 @@ const COMMANDS: Readonly<Record<string, FlagTable | string>> = {
   dashboard: DASHBOARD_FLAGS,
   front: FRONT_FLAGS,
 }
-
-const INIT_COMMANDS: typeof COMMANDS = {
-  init: deploy.INIT_FLAGS,
-  run: "Its one argument is the machine's folder. `--agent-only` is for supervisors: it refuses a folder without `machine.json`, and waits while the folder or its port is in use.",
-  add: deploy.ADD_FLAGS,
-  replace: deploy.REPLACE_FLAGS,
-  remove: deploy.REMOVE_FLAGS,
-  refresh: deploy.REFRESH_FLAGS,
-  convert: deploy.CONVERT_FLAGS,
-  renew: deploy.RENEW_FLAGS,
-  evict: deploy.EVICT_FLAGS,
-  'rebuild-admin': deploy.REBUILD_ADMIN_FLAGS,
-}
-
-export const PROGRAMS = { ...COMMANDS, ...INIT_COMMANDS }
 
 /** A flag of shardctl is explained once if this many commands have it in the same meaning. */
 const SHARING_COMMANDS_MIN = 5
@@ -72,7 +57,7 @@ export function programFlagsPage(): string {
       'repeated flags. `shardctl` has [its own page](shardctl-flags.md).',
     '## Flags of every program that takes flags',
     flagTable(LOG_FLAGS),
-    ...Object.entries(COMMANDS).flatMap(([name, flags]) => [
+    ...Object.entries(PROGRAMS).flatMap(([name, flags]) => [
       `## shardglass ${name}`,
       ...programBlocks(flags),
     ]),
@@ -81,15 +66,6 @@ export function programFlagsPage(): string {
     ...besides('server', SERVER_FLAGS, NODE_FLAGS),
     '## Flags of every server',
     flagTable(SERVER_FLAGS),
-    '## Commands of init',
-    'These are for [deployments from `init`](../operate/folders.md). All but `run` take:',
-    flagTable(deploy.REFRESH_FLAGS),
-    ...Object.entries(INIT_COMMANDS).flatMap(([name, flags]) => [
-      `### shardglass ${name}`,
-      typeof flags === 'string'
-        ? flags
-        : flagTable(without(deploy.REFRESH_FLAGS, flags)) || 'No other flags.',
-    ]),
   ])
 }
 

@@ -5,7 +5,6 @@ import { join, relative } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Directories } from '../../../ops/agent/directories.ts'
-import { readAgentEnv } from '../../../ops/agent/environment.ts'
 import { StateFile } from '../../../ops/agent/state-file.ts'
 import { withOrders } from '../../../server/shardmaster/fleet/agent-plan.ts'
 
@@ -14,14 +13,11 @@ const FIRST = { replicas: [], services: ['archive'], replaces: null, shardmaster
 const NO_SERVICES = { archive: null, dashboard: null }
 const MARKER = { owner: 'a'.repeat(16), replica: 2, since: 5, epoch: 0 }
 let folder = ''
-let logged = []
-const log = (_, text) => logged.push(text)
 const at = (path: string) => join(folder, path)
 
 test.before.each(() => {
   folder = fs.mkdtempSync(join(tmpdir(), 'agent-'))
   fs.mkdirSync(at('data'))
-  logged = []
 })
 test.after.each(() => fs.rmSync(folder, { recursive: true }))
 
@@ -42,60 +38,44 @@ function admit(file: StateFile): void {
 }
 
 test('the id, the orders and a refusal outlast a restart', async () => {
-  const file = new StateFile(folder, log)
+  const file = new StateFile(folder)
   admit(file)
   file.state = withOrders(file.state, { type: 'refused', reason: 'retired' })
   await file.save({ archive: 'https://a:2', dashboard: null })
-  assert.equal(new StateFile(folder, log).state, file.state)
+  assert.equal(new StateFile(folder).state, file.state)
   const services = JSON.parse(fs.readFileSync(at('data/services.json'), 'utf8'))
   assert.equal(services, { archive: 'https://a:2', dashboard: null })
 })
 
-test('a first start is saved with the data, and is gone with it', () => {
-  write('first-start.json', FIRST)
-  const { id } = new StateFile(folder, log).state
-  assert.equal(new StateFile(folder, log).state.firstStart, FIRST)
-  fs.rmSync(at('data/agent.json'))
-  const { state } = new StateFile(folder, log)
-  assert.is(state.firstStart, null)
-  assert.is.not(state.id, id)
-  assert.ok(fs.existsSync(at('first-start.used.json')))
-})
-
-test('a first start that is copied later counts only until the machine is admitted', async () => {
-  await new StateFile(folder, log).save(NO_SERVICES)
-  write('first-start.json', FIRST)
-  const file = new StateFile(folder, log)
+test('a first start is saved with the data, and counts only until the machine is admitted', async () => {
+  new StateFile(folder, FIRST)
+  const file = new StateFile(folder, { ...FIRST, services: [] })
   assert.equal(file.state.firstStart, FIRST)
   admit(file)
   await file.save(NO_SERVICES)
-  write('first-start.json', FIRST)
-  assert.is(new StateFile(folder, log).state.firstStart, null)
-  assert.match(logged.join(), 'ignoring first-start.json')
+  assert.is(new StateFile(folder, FIRST).state.firstStart, null)
 })
 
 test('a disk that takes no writes keeps the id, and the save succeeds later', async () => {
-  const file = new StateFile(folder, log)
+  const file = new StateFile(folder)
   fs.symlinkSync('/dev/full', at('data/agent.json.new'))
   admit(file)
   await rejects(file.save(NO_SERVICES), /ENOSPC/)
-  assert.is(new StateFile(folder, log).state.id, file.state.id)
+  assert.is(new StateFile(folder).state.id, file.state.id)
   fs.rmSync(at('data/agent.json.new'))
   await file.save(NO_SERVICES)
-  assert.equal(new StateFile(folder, log).state, file.state)
+  assert.equal(new StateFile(folder).state, file.state)
 })
 
-test('an id that cannot be saved is not used, and the first start stays', () => {
-  write('first-start.json', FIRST)
+test('an id that cannot be saved is not used', () => {
   fs.mkdirSync(at('data/agent.json.new'))
-  assert.throws(() => new StateFile(folder, log), /cannot write .*agent\.json/)
-  assert.ok(fs.existsSync(at('first-start.json')))
+  assert.throws(() => new StateFile(folder), /cannot write .*agent\.json/)
 })
 
 test('a damaged state is refused, and a vanished one is not written again', async () => {
-  const file = new StateFile(folder, log)
+  const file = new StateFile(folder)
   write('data/agent.json', '{"format": 1')
-  assert.throws(() => new StateFile(folder, log), /cannot read .*agent\.json/)
+  assert.throws(() => new StateFile(folder), /cannot read .*agent\.json/)
   fs.rmSync(at('data/agent.json'))
   admit(file)
   await rejects(file.save(NO_SERVICES), /check the mount/)
@@ -137,35 +117,6 @@ test('deleting a directory keeps what its replica has quarantined', async () => 
     left.sort(),
     quarantined.map(kept => `kept/${name}/${kept}/file`),
   )
-})
-
-test('a setting in .env that a flag overrides is named', () => {
-  write('.env', 'SHARDGLASS_DATA=/disk\nexport SHARDGLASS_READS=lease\nSHARDGLASS_GID=4\n')
-  const machine = { name: 'a', host: 'a', basePort: 4100, bind: null, seeds: [] }
-  const { variables, warnings } = readAgentEnv(folder, machine)
-  assert.is(variables.SHARDGLASS_READS, 'lease')
-  assert.is(warnings.length, 2)
-  assert.match(warnings[0], /\.env:1: SHARDGLASS_DATA has no effect .* mount the disk at data/)
-  assert.match(warnings[1], 'SHARDGLASS_GID has no effect on shardkv: --gid overrides it')
-})
-
-test('a first start that stays or comes back is warned of at every start', async () => {
-  const start = (): StateFile => {
-    logged = []
-    const file = new StateFile(folder, log)
-    assert.match(logged.join(), /new, empty cluster.*shardglass serve/)
-    return file
-  }
-  write('first-start.json', FIRST)
-  // A directory in the way fails the rename even for root.
-  fs.mkdirSync(at('first-start.used.json'))
-  const file = start()
-  assert.equal(file.state.firstStart, FIRST)
-  admit(file)
-  await file.save(NO_SERVICES)
-  start()
-  fs.rmdirSync(at('first-start.used.json'))
-  start()
 })
 
 test.run()

@@ -1,7 +1,6 @@
 // Preloaded into a process, to show it a machine that is still booting. While the file
 // $EARLY_BOOT exists, its content names what is wrong.
 
-const children = require('node:child_process')
 const fs = require('node:fs')
 const net = require('node:net')
 const { syncBuiltinESMExports } = require('node:module')
@@ -29,7 +28,6 @@ for (const [call, original] of Object.entries({ openSync, readFileSync })) {
   fs[call] = (path, ...rest) => {
     if (path === file) return original(path, ...rest)
     const [kind, code, name] = fault()
-    if (kind === 'memory' && String(path).endsWith('/memory.max')) return code
     if (kind === 'file' && String(path).includes(name)) throw failure('open', code)
     return original(path, ...rest)
   }
@@ -45,13 +43,5 @@ fs.accessSync = (path, rights) => {
 fs.mkdirSync = (path, ...rest) => {
   if (isClosed(path) && !existsSync(path)) throw failure('mkdir', 'EACCES')
   return mkdirSync(path, ...rest)
-}
-
-// Under a memory limit, the process prints its first child's options and ends.
-const { spawn } = children
-children.spawn = (program, args, options) => {
-  if (fault()[0] !== 'memory' || program !== '/bin/sh') return spawn(program, args, options)
-  console.log(`options of the child: ${options.env.NODE_OPTIONS}.`)
-  process.exit(0)
 }
 syncBuiltinESMExports()

@@ -58,7 +58,7 @@ async function assertRefused(writes: Record<string, () => unknown>): Promise<voi
 test('an agent changes nothing on it', async () => {
   const volume = new Volume(folder)
   const unpin = pinFolder(at('data'))
-  const [founding, state] = [new VolumeFile(at('data')), new StateFile(folder, log)]
+  const [founding, state] = [new VolumeFile(at('data')), new StateFile(folder)]
   const directories = new Directories(at('data'))
   assert.equal(state.isForeign, false)
   mount(['founding.json', 'agent.json', 'kv1/assigned.json', 'reserve', 'draft'])
@@ -110,14 +110,14 @@ test('an identity that is copied into the same folder is not overwritten either'
   fs.writeFileSync(at('data/founding.json'), 'of the volume')
   await assertRefused({ 'over a founding': accept })
   fs.rmSync(at('data/founding.json'))
-  const state = new StateFile(folder, log)
+  const state = new StateFile(folder)
   fs.writeFileSync(at('data/agent.json'), '{"id":"of the volume"}')
   await assertRefused({ 'beside an id': accept, 'over an id': () => state.save(NO_SERVICES) })
 })
 
 test('an agent keeps its data when an empty volume hides it', async () => {
   const unpin = pinFolder(at('data'))
-  const state = new StateFile(folder, log)
+  const state = new StateFile(folder)
   mount(['lost+found/none'])
   assert.equal(state.isForeign, false)
   await assert.rejects(state.save(NO_SERVICES), /is gone: check the mount/)

@@ -27,7 +27,7 @@ test('it reports on, and acts only when its orders or directories change, or a s
   mkdirSync(join(folder, 'data'))
   const log = () => {}
   const seeds = [`http://127.0.0.1:${server.address().port}`]
-  const file = new StateFile(folder, log)
+  const file = new StateFile(folder)
   const agent = new Agent({
     folder,
     file,

@@ -1,35 +1,34 @@
 // Each cause of a failed start, in the programs that a supervisor runs: exit code 78 is final, so
-// a cause that may pass must never give it.
+// a cause that may pass must never give it. served/command.test.ts has those of `serve`.
 
-import { execFileSync } from 'node:child_process'
-import { once } from 'node:events'
 import fs from 'node:fs'
-import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { SecretFolder } from '../../../ops/deploy/secret-folder.ts'
 import { lockFolder } from '../../../server/node/identity-lock.ts'
-import { built, Child } from '../../support/cluster/child.ts'
+import { built, Child, ROOT } from '../../support/cluster/child.ts'
 import { freeBase, until } from '../../support/cluster/cluster.ts'
 import { prepare } from '../../support/prepare.ts'
 
 const test = suite('a start on a machine that is not ready')
 const folder = fs.mkdtempSync(join(tmpdir(), 'boot-'))
-const home = join(folder, 'prod/127.0.0.1')
-const at = (path: string) => join(home, path)
-const [FAULT, UNIT] = [join(folder, 'fault'), at('systemd/shardglass.service')]
-const OLD_UNIT = fs.readFileSync(join(import.meta.dirname, 'shardglass-0.4.0.service'), 'utf8')
+const at = (path: string) => join(folder, 'machine', path)
+const FAULT = join(folder, 'fault')
+const secrets = new SecretFolder(join(folder, 'prod'))
 const PATIENCE_MS = 120_000
 const children: Child[] = []
 let base = 0
 
 prepare(test, async () => {
   base = await freeBase()
-  shardglass(`init --machines 127.0.0.1 --replicas 1 --base-port ${base} --days 30`)
-  fs.cpSync(home, join(folder, 'founder'), { recursive: true })
-  // Without a first start, the agent runs nothing.
-  fs.rmSync(at('first-start.json'))
+  secrets.create()
+  // The other programs use the TLS files and the tokens that a waiting agent has written.
+  const agent = startAgent()
+  await untilSays(agent, /waiting for a cluster/)
+  await agent.kill()
+  fs.writeFileSync(at('peer.token'), 'peer', { mode: 0o600 })
 })
 
 test.after.each(async () => {
@@ -38,11 +37,6 @@ test.after.each(async () => {
 })
 test.after(() => fs.rmSync(folder, { recursive: true }))
 
-function shardglass(line: string): string {
-  const [node, ...args] = built('ops/deploy.js', [...line.split(' '), '--out', 'prod'])
-  return execFileSync(node, args, { cwd: folder, encoding: 'utf8' })
-}
-
 function start(program: string, flags: readonly string[]): Child {
   const [node, ...args] = built(program, flags)
   const command = [node, '--require', join(import.meta.dirname, 'early-boot.cjs'), ...args]
@@ -50,8 +44,10 @@ function start(program: string, flags: readonly string[]): Child {
   return children.at(-1)
 }
 
-/** As the units start it. */
-const startAgent = () => start('ops/deploy.js', ['run', '--agent-only', home])
+function startAgent(): Child {
+  const files = ['--data', at('.'), '--secret-file', secrets.at('secret')]
+  return start('ops/deploy.js', ['serve', '--join', `127.0.0.1:${base}`, ...files])
+}
 
 function setFault(text: string): void {
   fs.writeFileSync(`${FAULT}.new`, text)
@@ -63,89 +59,19 @@ async function untilSays(child: Child, pattern: RegExp): Promise<void> {
   assert.ok(child.isRunning, `${pattern}: ${child.ended} after ${child.output}`)
 }
 
-test('one agent outwaits every transient cause, names each, serves, and follows a mount', async () => {
-  const simulated = (text: string) => () => setFault(text)
-  const [disk, holder] = [join(folder, 'disk'), createServer().unref()]
-  fs.symlinkSync(disk, at('data'))
-  await once(holder.listen(base, '127.0.0.1'), 'listening')
-  let release = null
-  const mountAndLock = async () => {
-    fs.mkdirSync(`${disk}.new`)
-    release = await lockFolder(`${disk}.new`)
-    fs.renameSync(`${disk}.new`, disk)
+test('each command of init exits with 78, and names the step to take', async () => {
+  const names = 'init run add replace remove refresh convert renew evict rebuild-admin supervise'
+  for (const name of names.split(' ')) {
+    const child = new Child(name).run([
+      'sh',
+      join(ROOT, 'ops/shardglass.sh'),
+      name,
+      '--out',
+      'prod',
+    ])
+    assert.is(await child.gone(), 78, name)
+    assert.match(child.output, /^[^\n]*shardglass serve, after shardglass adopt[^\n]*\n$/)
   }
-  const mountHome = () => {
-    setFault('file EIO machine.json')
-    fs.renameSync(`${home}.away`, home)
-  }
-  // In the order of the start: each change ends one cause and exposes the next.
-  const causes = [
-    [() => fs.renameSync(home, `${home}.away`), /127\.0\.0\.1 is missing or empty/],
-    [mountHome, /cannot read \S+machine\.json: open EIO/],
-    [simulated('file EMFILE tokens.json'), /open EMFILE/],
-    [simulated('file ENOENT node.key'), /node\.key does not exist/],
-    [simulated('clock -3'), /node\.crt is not valid before/],
-    [simulated('clock 31'), /node\.crt expired at/],
-    [simulated('file ENOSPC agent.json'), /data links to \S+disk, which does not exist/],
-    [mountAndLock, /data is in use/],
-    [() => release(), /cannot write \S+agent\.json: open ENOSPC/],
-    [simulated('file EROFS agent.json'), /cannot write \S+agent\.json: open EROFS/],
-    [simulated('listen EADDRNOTAVAIL'), /127\.0\.0\.1 is not an address of this machine/],
-    [simulated('listen EAI_AGAIN'), /cannot listen on .*EAI_AGAIN/],
-    [() => fs.rmSync(FAULT), /127\.0\.0\.1:\d+ is in use/],
-  ]
-  let agent: Child | undefined
-  for (const [change, reason] of causes) {
-    await change()
-    agent ??= startAgent()
-    await untilSays(agent, new RegExp(`waiting to start.*${reason.source}`))
-  }
-  assert.not.match(agent.output, 'serving')
-  holder.close()
-  await untilSays(agent, /info serving/)
-
-  // A volume with another id is mounted over the folder from which it runs.
-  const id = '0123456789abcdef'
-  const state = JSON.parse(fs.readFileSync(at('data/agent.json'), 'utf8'))
-  fs.mkdirSync(join(folder, 'volume'))
-  fs.writeFileSync(join(folder, 'volume/agent.json'), JSON.stringify({ ...state, id }))
-  fs.symlinkSync(join(folder, 'volume'), at('data.new'))
-  fs.renameSync(at('data.new'), at('data'))
-  await untilSays(agent, new RegExp(`data folder has changed.*info serving .*id=${id}`, 's'))
-})
-
-test('a waiting agent stops on request', async () => {
-  setFault('listen EADDRNOTAVAIL')
-  const agent = startAgent()
-  await untilSays(agent, /waiting to start/)
-  await agent.kill('SIGTERM')
-  assert.is(await agent.gone(), 0)
-})
-
-test('under run, a memory limit leaves the heaps as in release 0.4.0', async () => {
-  setFault(`memory ${2 ** 30}`)
-  const agent = start('ops/deploy.js', ['run', '--agent-only', join(folder, 'founder')])
-  await until('a child starts', () => agent.output.includes('options of the child'), PATIENCE_MS)
-  assert.not.match(agent.output, /max-old-space-size=(192|384)\b/)
-})
-
-test('a mistake in the folder ends the agent with 78', async () => {
-  fs.chmodSync(at('peer.token'), 0o644)
-  const code = await startAgent().gone()
-  fs.chmodSync(at('peer.token'), 0o600)
-  assert.is(code, 78)
-})
-
-test('a folder without an agent waits for its address too', async () => {
-  const old = join(folder, 'old')
-  fs.mkdirSync(old)
-  fs.writeFileSync(join(old, 'Procfile'), `kv1: echo started --listen 127.0.0.1:${base}\n`)
-  setFault('listen EADDRNOTAVAIL')
-  const run = start('ops/deploy.js', ['run', old])
-  await untilSays(run, /waiting to start: 127\.0\.0\.1 is not an address/)
-  fs.rmSync(FAULT)
-  await run.gone()
-  assert.match(run.output, 'started')
 })
 
 function startOther(name: string, data: string, more: readonly string[] = []): Child {
@@ -208,25 +134,6 @@ test('the other programs exit once a volume hides their folder', async () => {
     assert.is(await child.gone(), 70)
     assert.match(child.output, 'a mount has changed', `${name}: ${child.output}`)
     if (name === 'shardmaster') assert.equal(fs.readdirSync(volume), [])
-  }
-})
-
-test('the unit gives up only after 78, and leaves the death of a child to the agent', () => {
-  const unit = fs.readFileSync(UNIT, 'utf8')
-  const lines = ['RestartPreventExitStatus=78', 'StartLimitIntervalSec=0', 'OOMPolicy=continue']
-  for (const line of lines) assert.ok(unit.split('\n').includes(line), line)
-})
-
-test('the unit of release 0.4.0 is replaced, unless it was edited', () => {
-  const current = fs.readFileSync(UNIT, 'utf8')
-  for (const [before, after] of [
-    [`${OLD_UNIT}Nice=5\n`, `${OLD_UNIT}Nice=5\n`],
-    [OLD_UNIT, current],
-  ]) {
-    fs.writeFileSync(UNIT, before)
-    const output = shardglass('renew --files-only')
-    assert.is(fs.readFileSync(UNIT, 'utf8'), after)
-    assert.is(/copy the new systemd.* on 127\.0\.0\.1,/.test(output), before !== after)
   }
 })
 

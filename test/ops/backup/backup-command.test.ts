@@ -20,7 +20,6 @@ import * as assert from 'uvu/assert'
 import { ChainWriter, chainsIn } from '../../../ops/backup/folder.ts'
 import { headerOf, isEncrypted } from '../../../ops/backup/inspection.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
-import { BACKUP_UNIT } from '../../../ops/legacy-init/backup-job.ts'
 import { cutsInFiles, cutsInFolder } from '../../lab/history/backup-files.ts'
 import { fill, put, stateOf } from '../../support/backup-files.ts'
 import { TestCluster, until } from '../../support/cluster/cluster.ts'
@@ -320,8 +319,7 @@ test("the chart's and systemd's command lines pass no setting of their own", () 
   const chart = ['templates/backup.yaml', 'values.yaml']
     .map(name => readFileSync(`ops/helm/shardglass/${name}`, 'utf8'))
     .join('')
-  for (const text of [chart, BACKUP_UNIT])
-    assert.not.match(text.replace(/#.*/g, ''), /--(keep|no-encrypt|encrypt-to|alert-after)\b/)
+  assert.not.match(chart.replace(/#.*/g, ''), /--(keep|no-encrypt|encrypt-to|alert-after)\b/)
 })
 
 for (const [flag, cases] of Object.entries(WITHOUT_FLAG)) {

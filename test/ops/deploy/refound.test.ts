@@ -13,7 +13,7 @@ import { freePorts } from '../../../ops/local/ports.ts'
 const test = suite('choosing new shardmasters')
 const machines = ['a@1', 'b@2', 'c@3', 'd@1', 'e@3'].map(text => {
   const [name, zone] = text.split('@')
-  return { name, host: name, basePort: 4100, zone, gids: [] }
+  return { name, host: name, basePort: 4100, zone }
 })
 const named = (names: string) => machines.filter(({ name }) => names.includes(name))
 /** One letter per replica id, and `-` for an unused one. */
@@ -25,7 +25,7 @@ function choose(responding: string, wanted?: string, fields = {}) {
     ...{ machine, shardmasters: urls('a-bc'), revision: 5, objection: null },
     ...{ canFound: true, isFounder: false, hasGroupData: at === 0, ...(at === 0 && fields) },
   }))
-  return chooseShardmasters({ machines }, reached, wanted && named(wanted))
+  return chooseShardmasters(reached, wanted && named(wanted))
 }
 
 test('they keep the ids that the groups know, and the machines that respond', () => {
@@ -48,7 +48,7 @@ test('the newest orders count, and an unfinished founding before them', () => {
 
 test('each refusal names its cause', () => {
   assert.throws(() => choose('abc', undefined, { objection: 'it has data' }), /a objects: it has/)
-  assert.throws(() => choose('abc', undefined, { hasGroupData: false }), /init --reuse/)
+  assert.throws(() => choose('abc', undefined, { hasGroupData: false }), /shardctl create/)
   assert.throws(() => choose('abc', undefined, { canFound: false }), /need 3 running machines/)
   assert.throws(() => choose('abc', 'ad'), /d does not respond/)
 })

@@ -60,10 +60,7 @@ test('a check that completes no handshake is Critical, and gives the command', a
       token: 't',
     })
     assert.deepEqual([status, findings.length], ['critical', 1])
-    assert.match(
-      headline,
-      /^The certificates have expired.* shardglass renew --out DIR --files-only/,
-    )
+    assert.match(headline, /^The certificates have expired.* Renew the files in --tls-dir/)
   }
 })
 

@@ -9,11 +9,7 @@ import { ALERTS } from '../../../ops/alerts/alert-rules.ts'
 const test = suite('warnings of previews')
 
 const FOLDERS = ['server/shardmaster', 'ops/views/model', 'ops/recovery']
-const FILES = [
-  'ops/provision/founding.ts',
-  'ops/legacy-init/evict.ts',
-  'ops/shardctl/members/members.ts',
-]
+const FILES = ['ops/provision/founding.ts', 'ops/shardctl/members/members.ts']
 
 /** A part of a warning → the alerts on the state that it announces. */
 const LASTING = {

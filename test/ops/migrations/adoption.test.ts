@@ -101,8 +101,7 @@ test('a machine of 0.3.0 starts its replicas under their ids, whichever command 
     const machine = deployment('78150234', number)
     machine.adopt()
     await machine.start()
-    const { replicas, services, shardmasters } = new StateFile(machine.home, () => {}, given).state
-      .firstStart
+    const { replicas, services, shardmasters } = new StateFile(machine.home, given).state.firstStart
     assert.is(shardmasters[1], 'https://127.77.3.2:4101')
     started.push([...replicas.map(({ gid, replica }) => `${gid}/${replica}`), ...services].join())
   }

@@ -35,11 +35,7 @@ const STREAMS = [
   { line: 'shardctl export small', isFormat: true },
   { line: 'shardctl backup -', isLarge: true, isFormat: true, isTypical: true },
   { line: 'shardctl backup /dev/stdout --encrypt-to $PUBLIC', isLarge: true, isFormat: true },
-  {
-    line: 'shardglass init --machines 127.0.0.1 --replicas 1 --out d$RANDOM',
-    mayBeCut: true,
-    isTypical: true,
-  },
+  { line: 'shardglass secret --out d$RANDOM', mayBeCut: true, isTypical: true },
   { line: 'shardglass reset --help', mayBeCut: true },
 ]
 /** Commands that write the file or folder `out`. */
@@ -57,7 +53,7 @@ const chosen = cases =>
     cases.filter(({ isTypical }) => isTypical),
     cases,
   )
-/** They print a result for people, or its JSON, as `config` and `init` do. */
+/** They print a result for people, or its JSON, as `config` and `secret` do. */
 const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, import, restore, join, leave, move, balance, cancel, plan, plan join,
   plan leave, plan move, plan cancel, plan balance, history, status, upgrade, upgrade finish, members, members scheme,
   members add, members remove, members replace, members address, recover, reopen, abandon, top, clients, network, health, drain, leader,
@@ -66,10 +62,9 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, imp
   trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
   balancer, balancer status, balancer on, balancer off,
   keyspace, keyspace create, keyspace list, keyspace credentials, keyspace set, keyspace import, keyspace delete,
-  shardglass add, shardglass replace, shardglass remove, shardglass renew, shardglass convert,
-  shardglass evict, shardglass rebuild-admin, shardglass refound, shardglass check-scale, shardglass refresh, shardglass secret, shardglass adopt`
+  shardglass refound, shardglass check-scale, shardglass adopt`
 /** Their output is a log, or that of another program. */
-const OTHERS = `lock, shardglass start, shardglass observe, shardglass run, shardglass supervise, shardglass shardmaster,
+const OTHERS = `lock, shardglass start, shardglass observe, shardglass shardmaster,
   shardglass shardkv, shardglass archive, shardglass front, shardglass dashboard, shardglass dev, shardglass serve, shardglass help`
 
 const KEY = await age.generateX25519Identity()
@@ -169,6 +164,7 @@ test('the table has every command', async () => {
   const commands = [
     ...[...tree].map(([, name]) => name),
     ...[...cases]
+      .filter(([, names]) => !names.startsWith('init ')) // these only name the upgrade step
       .flatMap(([, names]) => names.split(' | ').filter(name => !name.startsWith('-')))
       .map(name => `shardglass ${name}`),
   ]
@@ -268,8 +264,7 @@ test('standard output under any name is -, and standard error is refused', async
 })
 
 test('a file that cannot be written whole is a failure, and does not get its name', async () => {
-  const init = { line: 'shardglass init --machines 127.0.0.1 --replicas 1 --out deployment' }
-  for (const { line } of [...chosen(FILES), init]) {
+  for (const { line } of chosen(FILES)) {
     const { code, err } = await sh(`ulimit -f ${line.includes('targets') ? 0 : 1}; exec ${line}`)
     assert.ok(code >= 2 && err !== '', `${line}: ${code}`)
     assert.deepEqual(

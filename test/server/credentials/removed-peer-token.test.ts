@@ -11,7 +11,6 @@ import {
   followPeerTokens,
   followRetiredTokens,
   RETIRED_TOKENS_MAX,
-  retiredText,
 } from '../../../server/credentials/peer-tokens.ts'
 import { dashboardToken } from '../../../server/http/gate/auth.ts'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
@@ -75,8 +74,8 @@ test('the newest retired tokens are kept for the history, and their file may com
   const levels = []
   const retired = followRetiredTokens(path, level => levels.push(level))
   assert.equal(retired(), [])
-  for (let count = 0; count <= RETIRED_TOKENS_MAX; count++)
-    write('peer.token.retired', retiredText(path, [`token${count}`]))
+  const tokens = Array.from({ length: RETIRED_TOKENS_MAX + 1 }, (_, at) => `token${at}\n`)
+  write('peer.token.retired', tokens.reverse().join(''))
   assert.equal([retired().length, retired().at(-1)], [RETIRED_TOKENS_MAX, 'token1'])
   write('peer.token.retired', '')
   assert.equal([retired(), levels], [[], ['error']])

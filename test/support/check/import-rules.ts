@@ -45,7 +45,7 @@ export const OPS_ORDER: readonly string[] = [
   ...['build', 'container', 'promql', 'archive', 'views', 'membership'],
   ...['recovery', 'report', 'backup', 'restore', 'keyspaces', 'alerts', 'health'],
   ...['local', 'observe', 'provision', 'agent', 'host', 'dev', 'deploy', 'shardctl'],
-  ...['migrations', 'legacy-init'],
+  'migrations',
 ]
 
 const SERVER_FOLDERS = SERVER_ORDER.map(name => `server/${name}/`)
@@ -82,13 +82,6 @@ const EXCLUDED: readonly (readonly [string, readonly string[]])[] = [
   ['dashboard/', ['dashboard/pages/', 'dashboard/pages.ts']],
 ]
 
-/**
- * The commands of `shardglass init` keep released deployments working, and get no features. Only
- * the entry points in ops/ import them, so that nothing else comes to depend on them.
- */
-const LEGACY = 'ops/legacy-init/'
-const LEGACY_IMPORTER = /^(?:ops\/[^/]+$|ops\/legacy-init\/|test\/)/
-
 /** Library → the files by which all others but tests come in. */
 const DOORS: readonly (readonly [string, readonly string[]])[] = [
   ['server/storage/log/', ['log-writer.ts', 'files.ts']],
@@ -106,10 +99,7 @@ export function arrowFindings({ path, text }: Source): readonly string[] {
     return [`${path}: its folder has no place in OPS_ORDER (test/support/check/import-rules.ts)`]
   }
   const allowed = ARROWS.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
-  const excluded = [
-    ...(EXCLUDED.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []),
-    ...(LEGACY_IMPORTER.test(path) ? [] : [LEGACY]),
-  ]
+  const excluded = EXCLUDED.find(([prefix]) => path.startsWith(prefix))?.[1] ?? []
   const targets = importsOf(text)
     .filter(name => name.startsWith('.'))
     .map(name => join(dirname(path), name))

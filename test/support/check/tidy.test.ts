@@ -180,22 +180,6 @@ test("the dashboard's model imports no page, neither directly nor through a view
   assert.equal(importing('pages.ts', './pages/groups.tsx'), [])
 })
 
-test('only the entry points import the commands of init', () => {
-  const importing = (path, target) => found(path, `import type { B } from '${target}'\n`)
-  for (const [path, folder] of [
-    ['ops/deploy/a.ts', '..'],
-    ['ops/shardctl/machines/a.ts', '../..'],
-    ['dashboard/a.ts', '../ops'],
-    ['dashboard/pages/a.tsx', '../../ops'],
-  ]) {
-    assert.equal(importing(path, `${folder}/legacy-init/b.ts`), [
-      `${path}: may not import ops/legacy-init/b.ts`,
-    ])
-  }
-  assert.equal(importing('ops/deploy.ts', './legacy-init/b.ts'), [])
-  assert.equal(importing('ops/legacy-init/a.ts', '../deploy/b.ts'), [])
-})
-
 test('ARCHITECTURE.md shows the orders that are checked', () => {
   const page = readFileSync(new URL('../../../ARCHITECTURE.md', import.meta.url), 'utf8')
   assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/[\w-]+/g), [...SERVER_ORDER, ...OPS_ORDER])

@@ -106,7 +106,6 @@ export const CI: readonly string[] = [
   'test/ops/build.test.ts',
   'test/ops/client-package.test.ts',
   'test/ops/container/chart.test.ts',
-  'test/ops/deploy/folder.test.ts',
   'test/ops/deploy/x509.test.ts',
   'test/ops/dev/cluster.test.ts',
   'test/ops/dev/command.test.ts',

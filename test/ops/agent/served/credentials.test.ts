@@ -4,14 +4,11 @@ import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
-import { credentialRoutes } from '../../../../ops/agent/credentials.ts'
 import { FILES } from '../../../../ops/agent/folder.ts'
 import { DerivedCredentials } from '../../../../ops/agent/served/derived-credentials.ts'
-import { secretRoutes } from '../../../../ops/agent/served/secret-routes.ts'
 import { Volume } from '../../../../ops/agent/served/volume.ts'
 import { secret } from '../../../../ops/deploy/secret.ts'
 import { SecretFolder } from '../../../../ops/deploy/secret-folder.ts'
-import { renew } from '../../../../ops/legacy-init/renew.ts'
 import { altNamesOf, createCa, issueCertificate } from '../../../../ops/provision/x509.ts'
 import { readPeerTokens, readRetiredTokens } from '../../../../server/credentials/peer-tokens.ts'
 import { readSecret } from '../../../../server/credentials/secrets.ts'
@@ -67,7 +64,6 @@ test("the secret has only the admin token's hash, and is never overwritten", asy
   assert.deepEqual([text.includes(token), text.includes(hashToken(token))], [false, true])
   await assert.rejects(command(), /exists already/)
   assert.equal(readSecret(admin.at('secret')), text)
-  await assert.rejects(renew(['--out', join(root, 'admin')]), /folder of shardglass secret/)
 })
 
 test('two clusters from one secret have different peer tokens', async () => {
@@ -173,15 +169,6 @@ test('a rotation skips no step, and switches to no admin token that is lost', as
   for (const step of [3, 4, 5]) await rotate(step)
   const { hashes, adminHash } = await boot()
   assert.ok(hashes.includes(adminHash))
-})
-
-test('no route of a served agent reveals or replaces a credential', async () => {
-  const { volume, credentials } = await boot()
-  const options = { folder: volume.folder, machine: { seeds: [] }, file: { state: {} } }
-  const routes = secretRoutes(credentials, credentialRoutes(options, assert.fail))
-  const guarded = routes.filter(one => one.method === 'PUT' || one.path.endsWith('/settings'))
-  assert.equal(guarded.length, 4)
-  for (const { handle } of guarded) assert.match((await handle({})).detail, /secret --rotate/)
 })
 
 test.run()

@@ -68,7 +68,7 @@ test("a machine objects while it has orders or a shardmaster's directory", () =>
 test('a machine that lacks data says what to do', () => {
   const first = { replicas: [{ gid: 0, replica: 1, founders: URLS }], services: [] }
   for (const state of [initialState(address.id, null), stateWith(0, 1)])
-    assert.match(adviceOnLoss(state, []), /check the mount.*refound.*init --reuse/)
+    assert.match(adviceOnLoss(state, []), /check the mount.*refound.*shardctl create/)
   assert.match(adviceOnLoss(stateWith(0, 1), [directory(1)]), 'shardglass refound')
   assert.is(adviceOnLoss(stateWith(0, 1), [directory(0), directory(1)]), null)
   assert.is(adviceOnLoss(stateWith(), []), null)
