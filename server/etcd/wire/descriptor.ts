@@ -119,7 +119,7 @@ export function setField(target: Fields, field: Field, value: unknown): void {
   else target[field.name] = [value]
 }
 
-export function clamped(value: bigint): number {
+export function clamped(value: bigint | number): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, Number(value)))
 }
 

@@ -1,0 +1,48 @@
+// The binary encoding of etcd's messages, on bytes that are written out here.
+
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { WireError } from '../../../server/etcd/wire/descriptor.ts'
+import * as wire from '../../../server/etcd/wire/messages.ts'
+import { decodeProtobuf, encodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
+
+const test = suite("etcd's protobuf")
+const decode = (descriptor, hex: string) =>
+  decodeProtobuf(descriptor, Buffer.from(hex, 'hex'), wire.REQUEST_BOUNDS)
+
+test('an id keeps all 64 bits, and any other number is clamped', () => {
+  const cases = [
+    ['8080808008', 2n ** 31n, 2 ** 31],
+    ['ffffffffffffff0f', 2n ** 53n - 1n, Number.MAX_SAFE_INTEGER],
+    ['ffffffffffffffff7f', 2n ** 63n - 1n, Number.MAX_SAFE_INTEGER],
+    ['ffffffffffffffffff01', -1n, -1],
+    ['80808080808080808001', -(2n ** 63n), -Number.MAX_SAFE_INTEGER],
+  ]
+  for (const [hex, ID, TTL] of cases) {
+    assert.equal(decode(wire.GRANT_REQUEST, `08${hex}10${hex}`), { TTL, ID })
+    assert.is(encodeProtobuf(wire.GRANT_REQUEST, { ID }).toString('hex'), `10${hex}`)
+  }
+})
+
+test('a packed list is read, and an unknown field is skipped', () => {
+  const { filters, prev_kv } = decode(wire.WATCH_CREATE, '2a020001a2060268693001')
+  assert.equal({ filters, prev_kv }, { filters: [0, 1], prev_kv: true })
+})
+
+test('malformed input is refused with its cause', () => {
+  const cases = [
+    [wire.AUTHENTICATE_REQUEST, '0a0561', 'a field is cut short'],
+    [wire.WATCH_REQUEST, '0a020a02616161', 'a field is cut short'], // ends after its message
+    [wire.PUT_REQUEST, '0801', 'the field key has the wrong wire type'],
+    [wire.PUT_REQUEST, '0001', 'a field has no valid number'],
+    [wire.TXN_REQUEST, '1200'.repeat(50_001), 'it has too many items'],
+  ]
+  for (const [descriptor, hex, text] of cases)
+    assert.throws(
+      () => decode(descriptor, hex),
+      error => error instanceof WireError && error.message === text,
+      text,
+    )
+})
+
+test.run()
