@@ -27,6 +27,7 @@ import { Connections } from '../../server/client/connection/connections.ts'
 import { type FleetView, isSilent } from '../../server/client/shardmaster/fleet.ts'
 import { CLIENTS_READ } from '../recorder/client-sample.ts'
 import { hostOf } from '../views/format.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { FleetReader } from './fleet-reader.ts'
 import { HandoffTracker } from './handoff-tracker.ts'
 import { ClusterHealth, type MachineWitnesses } from './health.ts'
@@ -78,21 +79,6 @@ export type ClusterSource = {
 }
 
 type StatusFailure = Pick<NodeView, 'rejectsToken'> & { readonly error: string }
-
-export type ClusterView = {
-  /** Incremented by every poll. */
-  readonly version: number
-  /** When the poll finished, ms since 1970. */
-  readonly at: number
-  /** The latest configuration seen; null before the first. */
-  readonly config: ConfigView | null
-  /** Why the last query of the configuration failed; null if it succeeded. */
-  readonly configError: string | null
-  /** The newest few configurations, newest first. */
-  readonly recent: readonly ConfigView[]
-  /** All polled nodes: the shardmasters first, then ordered by group and replica id where known. */
-  readonly nodes: readonly NodeView[]
-}
 
 /**
  * How long a poll waits for a status. A node that counts as silent is asked on new connections and

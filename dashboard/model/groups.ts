@@ -6,7 +6,7 @@ import { leaversOf } from '../../ops/views/model/pending-removals.ts'
 import { strengthOf } from '../../ops/views/model/strength.ts'
 import { type HeldShard, keysOf, type Transfer } from '../../ops/views/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import type { NodeView } from './node-status.ts'
 
 export type GroupView = {

@@ -2,10 +2,9 @@
 
 import type { Services } from '../services.ts'
 import { type GroupView, groupsOf } from './groups.ts'
+import { STEPS, type Step } from './guide.ts'
+import type { KeyAccess } from './key-client.ts'
 import type { SampleRun } from './sample-traffic.ts'
-
-export const STEPS = ['write', 'traffic', 'group', 'leader'] as const
-export type Step = (typeof STEPS)[number]
 
 export type StepState = {
   readonly step: Step
@@ -44,6 +43,12 @@ export function guideModel({ reader, guide, clients }: Services): GuideModel {
     result: guide.results.get(step) ?? null,
   }))
   return { steps, spare, traffic: guide.traffic.latest }
+}
+
+/** Reaches keys by the last poll: the guide must not make the cluster count as watched. */
+export function sampleAccess(services: Services, token: string): KeyAccess {
+  const { connections, bulkConnections, keyNodes, reader } = services
+  return { connections, bulkConnections, keyNodes, view: reader.view, token }
 }
 
 /** A group that runs, and has never joined. */

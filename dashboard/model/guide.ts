@@ -2,12 +2,14 @@
 // steps that were taken have led. Only the cluster's keys decide whether the guide is shown, so it
 // outlasts a restart of the dashboard.
 
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { groupsOf } from './groups.ts'
-import type { Step } from './guide-steps.ts'
 import type { KeyAccess } from './key-client.ts'
 import { hasOtherKeys, SAMPLE_KEYS_MAX } from './sample-keys.ts'
 import { SampleTraffic } from './sample-traffic.ts'
+
+export const STEPS = ['write', 'traffic', 'group', 'leader'] as const
+export type Step = (typeof STEPS)[number]
 
 /** How often the keys are listed while their number changes, and while it does not. */
 const LIST_INTERVAL_MS = { changed: 3_000, same: 30_000 }

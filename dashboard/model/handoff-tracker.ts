@@ -2,7 +2,7 @@
 // finished and its counts never decrease, so a progress bar never moves backwards.
 
 import { isRecord } from '../../server/base/json.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import type { ConfigDiff } from './config-diff.ts'
 import { groupsOf } from './groups.ts'
 

@@ -21,7 +21,7 @@ import { withRecorded } from '../../ops/health/recorded.ts'
 import { corrected, MINORITY, type Witnesses } from '../../ops/health/witnesses.ts'
 import type { WaitingMachine } from '../../ops/views/reach/waiting-machines.ts'
 import { hostOf, plural, seconds } from '../views/format.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { groupsOf } from './groups.ts'
 
 /** The severity of a notice or an event, which sets its colour. */

@@ -6,7 +6,7 @@ import type { ListSources } from '../../server/client/bulk/list.ts'
 import { nodesOf } from '../../server/client/clerk.ts'
 import type { Answer, Connections, Exchange } from '../../server/client/connection/connections.ts'
 import { readProblem } from '../../server/client/problem.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { isResponding } from './node-status.ts'
 
 export type KeyLocation = {

@@ -2,7 +2,7 @@
 
 import { isRecord } from '../../server/base/json.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { type GroupView, groupsOf } from './groups.ts'
 import type { TrackedHandoff } from './handoff-tracker.ts'
 

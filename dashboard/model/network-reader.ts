@@ -2,7 +2,7 @@
 
 import type { Names } from '../../ops/views/names.ts'
 import { type Network, type NodeReport, networkOf } from '../../ops/views/network.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { groupsOf } from './groups.ts'
 import { isResponding } from './node-status.ts'
 

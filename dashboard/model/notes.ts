@@ -3,7 +3,7 @@
 
 import { diskFindings } from '../../ops/views/disk-text.ts'
 import { plural } from '../views/format.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import type { GroupView } from './groups.ts'
 import { isResponding } from './node-status.ts'
 

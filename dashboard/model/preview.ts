@@ -18,7 +18,7 @@ import {
 } from '../../server/shardmaster/members/survival.ts'
 import { keepReplaced, replacedBy } from '../../server/shardmaster/members/undo-replace.ts'
 import { changeOf, type PlannedChange, type RequestedChange } from './change-form.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { groupsOf } from './groups.ts'
 import { sentence } from './machines.ts'
 import { isResponding } from './node-status.ts'

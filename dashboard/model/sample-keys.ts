@@ -4,7 +4,6 @@
 import { randomBytes } from 'node:crypto'
 import { decodePage, pagePath } from '../../server/client/bulk/list.ts'
 import { callJson } from '../../server/client/connection/call-node.ts'
-import type { Services } from '../services.ts'
 import { type KeyAccess, type KeyOperation, nodesFor } from './key-client.ts'
 
 export const SAMPLE_PREFIX = 'shardglass-sample/'
@@ -24,12 +23,6 @@ export function samplePut(): KeyOperation {
     condition: '*',
     ttl: `${SAMPLE_TTL_MINUTES}min`,
   }
-}
-
-/** Reaches keys by the last poll: the guide must not make the cluster count as watched. */
-export function sampleAccess(services: Services, token: string): KeyAccess {
-  const { connections, bulkConnections, keyNodes, reader } = services
-  return { connections, bulkConnections, keyNodes, view: reader.view, token }
 }
 
 /** Whether any key is no sample; null if the keys cannot be listed. */

@@ -1,6 +1,6 @@
 // A reconfiguration that an action has started, by which its page and its span follow it.
 
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 
 export type StartedChange =
   | { readonly type: 'decided'; readonly config: number }

@@ -2,7 +2,7 @@
 
 import { stopObstacle } from '../../ops/views/model/stop.ts'
 import type { Names } from '../../ops/views/names.ts'
-import type { ClusterView } from './cluster-reader.ts'
+import type { ClusterView } from './cluster-view.ts'
 import { groupsOf, isOutgoing } from './groups.ts'
 
 /** One sentence for each group that cannot do without the machine. */

@@ -5,7 +5,7 @@ import { type JoinEstimate, joinEstimateOf } from '../../ops/views/join-estimate
 import { readmissionOf } from '../../ops/views/model/readmission.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
 import type { ActionResult } from '../../server/client/shardmaster/fleet.ts'
-import type { ClusterView } from '../model/cluster-reader.ts'
+import type { ClusterView } from '../model/cluster-view.ts'
 import { ACTION_FIELDS, actionText, type FormAction, parseAction } from '../model/fleet-form.ts'
 import { groupsOf } from '../model/groups.ts'
 import { drainEffect, drainNodes } from '../model/machine-drain.ts'

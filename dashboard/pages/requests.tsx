@@ -2,7 +2,7 @@
 
 import { shardOfKey } from '../../ops/views/key-shards.ts'
 import { queryArchive } from '../model/archive-result.ts'
-import type { ClusterView } from '../model/cluster-reader.ts'
+import type { ClusterView } from '../model/cluster-view.ts'
 import { KEY_BYTES_MAX, keyInField, keyOf } from '../model/key-form.ts'
 import { wholeParam } from '../model/params.ts'
 import {

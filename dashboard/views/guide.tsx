@@ -2,7 +2,8 @@
 
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
-import { type GuideModel, guideModel, type Step, type StepState } from '../model/guide-steps.ts'
+import type { Step } from '../model/guide.ts'
+import { type GuideModel, guideModel, type StepState } from '../model/guide-steps.ts'
 import { SAMPLE_PREFIX, SAMPLE_TTL_MINUTES } from '../model/sample-keys.ts'
 import { SAMPLE_REQUESTS_PER_SECOND, type SampleRun } from '../model/sample-traffic.ts'
 import type { PageContext } from '../page.ts'

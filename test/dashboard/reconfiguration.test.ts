@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import type { ClusterView } from '../../dashboard/model/cluster-reader.ts'
+import type { ClusterView } from '../../dashboard/model/cluster-view.ts'
 import { HandoffTracker } from '../../dashboard/model/handoff-tracker.ts'
 import { previewOf } from '../../dashboard/model/preview.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'

@@ -1,5 +1,6 @@
 // Import cycles: files that import values from each other in a circle, so that none can be read,
-// tested or loaded before the others. Imports of types alone are erased, and form no cycle.
+// tested or loaded before the others. Imports of types alone are erased, and count only in
+// dashboard/, whose folders have no order that would keep them apart.
 
 import { dirname, join } from 'node:path'
 
@@ -7,7 +8,7 @@ type Source = { readonly path: string; readonly text: string }
 
 /** One line for each ring, with its shortest way round. */
 export function ringFindings(sources: readonly Source[]): readonly string[] {
-  const arrows = new Map(sources.map(source => [source.path, valueImports(source)]))
+  const arrows = new Map(sources.map(source => [source.path, countedImports(source)]))
   const found: string[] = []
   const inRing = new Set<string>()
   for (const path of arrows.keys()) {
@@ -40,9 +41,10 @@ function wayBack(
 
 const IMPORT = /^(?:import|export)\s+(type\s+)?([^'"=()]*?)\s*\bfrom ['"](\.[^'"]+)['"]/gm
 
-function valueImports({ path, text }: Source): readonly string[] {
+function countedImports({ path, text }: Source): readonly string[] {
+  const countsTypes = path.startsWith('dashboard/')
   return [...text.matchAll(IMPORT)]
-    .filter(([, type, names = '']) => type === undefined && takesValues(names))
+    .filter(([, type, names = '']) => countsTypes || (type === undefined && takesValues(names)))
     .map(([, , , name = '']) => join(dirname(path), name))
 }
 

@@ -197,6 +197,16 @@ test('an import cycle is found, but a cycle of type imports is allowed', () => {
   assert.equal(findings(sources('import { type A, type B }'), RUN), [])
 })
 
+test('in dashboard/ a cycle of type imports is found too', () => {
+  const sources = [
+    { path: 'dashboard/a.ts', text: "// A.\nimport type { B } from './b.ts'\n" },
+    { path: 'dashboard/b.ts', text: "// B.\nimport { type A } from './a.ts'\n" },
+  ]
+  assert.equal(findings(sources, RUN), [
+    'dashboard/a.ts: in a ring of imports: dashboard/a.ts → dashboard/b.ts → dashboard/a.ts',
+  ])
+})
+
 test('a library is imported only through its entry points', () => {
   const text = (file: string): string => `import { a } from '../server/storage/log/${file}.ts'\n`
   assert.equal(found('ops/a.ts', text('log-writer')), [])
