@@ -1,4 +1,4 @@
-// An idle local cluster. `npm run idle` prints what it costs.
+// An idle local cluster.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'

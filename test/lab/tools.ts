@@ -7,7 +7,6 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   promises: ['promises/run-promises.ts', "measure the manual's promises of time and idle CPU"],
   chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
   'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
-  contention: ['run-contention.ts', 'commits on ten hot accounts by number of clients, simulated'],
   size: ['size/run-size.ts', 'load, heal, move, back up and delete gigabytes on four machines'],
   'keyspace-size': [
     'keyspaces/run-keyspace-size.ts',
@@ -22,11 +21,6 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'chaos/run-powercut.ts',
     'cut the power under load; no acknowledged write may be lost',
     '[--cycles 200] [--control-cycles 10] [--load-ms 300] [--groups 1]',
-  ],
-  neighbours: [
-    'chaos/run-neighbours.ts',
-    'a busy or failing replica must cost the others of its host no election',
-    '[--keys 1000000] [--megabytes 200]',
   ],
   crashpoints: [
     'chaos/run-crashpoints.ts',
@@ -72,9 +66,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   screenshots: ['run-screenshots.ts', 'save every dashboard page, under load and in an incident'],
   load: ['load/run-load.ts', 'generate load on a running cluster'],
   compare: ['compare/run-compare.ts', 'benchmark beside etcd, Redis and bare servers'],
-  scaling: ['compare/run-scaling.ts', 'measure how the cost of an operation grows'],
   'scale-out': ['compare/run-scale-out.ts', 'what further groups cost, under load or at rest'],
-  'cold-start': ['compare/run-cold-start.ts', 'load eight new groups; no request may fail'],
   slow: ['slow/run-slow.ts', 'calls under a CPU quota beside etcd, in a crowd, or in a rollout'],
   work: ['work/run-work.ts', 'count calls, allocation and system calls per put and get'],
   handoff: ['load/run-handoff.ts', 'latency while shards move'],
@@ -83,16 +75,4 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'cost, memory and failover time of watches',
     '[--measure cost|memory|failover] [--pairs 3] [--seconds 3] [--watchers 1000]',
   ],
-  idle: ['run-idle.ts', 'CPU and memory of an idle local cluster', '[--seconds 15] [--after 30]'],
-  dashboards: [
-    'run-dashboards.ts',
-    'throughput with and without open dashboards',
-    '[--pairs 8] [--seconds 4] [--open 50]',
-  ],
-  'archive-bench': [
-    'run-archive-bench.ts',
-    'ingest and query speed of the trace archive',
-    '[--spans N] [--gzip] [--sync full]',
-  ],
-  'put-path': ['run-put-path.ts', 'list the files that a put runs through', ''],
 }

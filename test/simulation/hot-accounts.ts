@@ -15,8 +15,6 @@ export type HotAccountsOptions = {
   readonly warmUpMs: number
   readonly measureMs: number
   readonly version?: number
-  /** The accounts in one transfer. */
-  readonly width?: number
   /** Every transfer involves both groups. */
   readonly isAcross?: boolean
 }
@@ -153,7 +151,7 @@ class HotAccounts {
   private async keepTransferring(clerk: Clerk): Promise<void> {
     const { random, scenario, options } = this
     while (!this.isOver) {
-      const keys = random.shuffled(this.keys).slice(0, options.width ?? 2)
+      const keys = random.shuffled(this.keys).slice(0, 2)
       const isAcross = new Set(keys.map(groupOf)).size > 1
       if (options.isAcross && !isAcross) continue
       const since = this.nowMs

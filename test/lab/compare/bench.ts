@@ -48,12 +48,6 @@ export class Bench {
     }
   }
 
-  /** A cluster of this shape runs when it resolves, and nothing else. */
-  async haveOnly(plan: Partial<ShardglassPlan>): Promise<Shardglass> {
-    await this.have([])
-    return this.run('shardglass', () => this.shardglass(plan))
-  }
-
   system(name: SystemName): System {
     const system = this.running.get(name)
     if (system === undefined) throw new Error(`${name} does not run`)

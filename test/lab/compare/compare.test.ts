@@ -8,7 +8,6 @@ import {
   readFileSync,
   readSync,
   rmSync,
-  writeFileSync,
 } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -25,9 +24,8 @@ import { drive, type Figures, httpGenerator } from './drive.ts'
 import { spreadOf } from './pairs.ts'
 import { Program } from './program.ts'
 import { measureQuiet } from './quiet.ts'
-import { growthText, markdownText, writeSection } from './report.ts'
 import { againstOther, ROWS, rowsNamed } from './rows.ts'
-import { linesOf, pageTable, textTable } from './table.ts'
+import { linesOf, textTable } from './table.ts'
 import { WarmUps } from './warm-up.ts'
 
 const test = suite('comparison')
@@ -44,7 +42,6 @@ test('a row is met by the median of its pairs, in the direction that is wanted',
   assert.equal([throughput?.ratio?.median, throughput?.isMet], [4.3, true])
   assert.equal([p99?.isMet, cpu?.isMet], [true, false])
   assert.match(textTable([throughput!]), /43\.0\/s +10\.0\/s +4\.30 \(1\.00–5\.00\) +≥ 4\.2 +ok$/)
-  assert.match(pageTable([throughput!]), '| put-64 | puts | 43.0/s | 10.0/s | 4.30 (1.00–5.00) |')
 })
 
 test('the comparison leads with the default deployment, whose idle CPU is bounded from above', () => {
@@ -82,23 +79,6 @@ test('a row without a target never misses', () => {
   assert.match(textTable([line!]), /0\.50 \(0\.50–0\.50\) +stated$/)
 })
 
-test('the report says which rows had more pairs, and which fell short', () => {
-  const outcomes = rowsNamed(['get-64', 'get-16', 'seen']).map(row => ({
-    row,
-    pairs: [{ ours: figures(5), theirs: figures(5) }],
-  }))
-  const text = markdownText({ machine: ['m', 'n'], outcomes, terms: { pairs: '7', seconds: '2' } })
-  assert.match(text, /^m; n\.\n\nMedians of 7 pairs of 2 s each\. seen-64: 4 times as many/)
-  assert.match(text, 'Below target: get-16 (linearizable gets), get-64 (linearizable gets).')
-  assert.match(text, '| get-64 |')
-  assert.not.match(text, '| get-16 |', 'a row that its neighbours speak for')
-})
-
-test('for a growing series the page shows the ends and the middle', () => {
-  const text = growthText(['m'], ['', 'rate'], [['1', '2', '3', '4', '5'].map(cell => [cell, '9'])])
-  assert.is(text, 'm.\n\n|  | rate |\n| --- | --- |\n| 1 | 9 |\n| 3 | 9 |\n| 5 | 9 |')
-})
-
 test('the median of an even number of values lies between two', () => {
   assert.equal(spreadOf([4, 1, 3, 2]), { median: 2.5, min: 1, max: 4 })
 })
@@ -121,45 +101,29 @@ test('another build takes the place of the others, where a plain cluster is load
   )
 })
 
-test('a section of a file is written between its marks, and nothing else is touched', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'compare-test-'))
-  const path = join(folder, 'a.md')
-  writeFileSync(path, 'head\n<!-- one -->\nold\n<!-- /one -->\n<!-- two -->\nkept\n<!-- /two -->\n')
-  writeSection(path, 'one', 'new\n')
-  const text = 'head\n<!-- one -->\n\nnew\n\n<!-- /one -->\n<!-- two -->\nkept\n<!-- /two -->\n'
-  assert.is(readFileSync(path, 'utf8'), text)
-  rmSync(folder, { recursive: true })
-})
-
 /** What the command printed, and its exit code. */
-function ran(
-  args: readonly string[],
-  name = 'run-compare',
-): Promise<{ readonly output: string; readonly code: number }> {
-  const child = spawn(process.execPath, [...labProgram(`compare/${name}.ts`), ...args])
+function ran(args: readonly string[]): Promise<{ readonly output: string; readonly code: number }> {
+  const child = spawn(process.execPath, [...labProgram('compare/run-compare.ts'), ...args])
   let output = ''
   for (const stream of [child.stdout, child.stderr]) stream.on('data', chunk => (output += chunk))
   return new Promise(done => child.on('close', code => done({ output, code: code ?? -1 })))
 }
 
 test('a wrong flag gets a sentence, and help is there', async () => {
-  for (const name of ['run-compare', 'run-scaling']) {
-    const wrong = await ran(['--rows', 'put'], name)
-    assert.is(wrong.code, 2)
-    assert.match(wrong.output, /^Unknown option '--rows'/)
-    assert.not.match(wrong.output, /^\s+at /m, 'no stack')
-    const help = await ran(['--help'], name)
-    assert.is(help.code, 0)
-    assert.match(help.output, /^npm run \w+ -- \[flags\]/)
-  }
+  const wrong = await ran(['--rows', 'put'])
+  assert.is(wrong.code, 2)
+  assert.match(wrong.output, /^Unknown option '--rows'/)
+  assert.not.match(wrong.output, /^\s+at /m, 'no stack')
+  const help = await ran(['--help'])
+  assert.is(help.code, 0)
+  assert.match(help.output, /^npm run \w+ -- \[flags\]/)
   const unbuilt = await ran(['--against', tmpdir()])
   assert.equal([unbuilt.code, unbuilt.output.includes('there is no build')], [2, true])
   assert.match((await ran(['--pairs', 'x'])).output, /^--pairs is a number above 0, not x/)
 })
 
 test('an interrupted comparison leaves no process or folder, even after several signals', async () => {
-  await interrupted('run-compare', ['--row', 'bare-256'])
-  await interrupted('run-scaling', ['--of', 'replicas'])
+  await interrupted(['--row', 'bare-256'])
 })
 
 test('a bench that is closed twice at once removes its folder only when nothing runs there', async () => {
@@ -173,10 +137,10 @@ test('a bench that is closed twice at once removes its folder only when nothing 
   assert.equal(left, [])
 })
 
-async function interrupted(name: string, terms: readonly string[]): Promise<void> {
+async function interrupted(terms: readonly string[]): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'interrupted-test-'))
   const args = [...terms, '--folder', folder]
-  const child = spawn(process.execPath, [...labProgram(`compare/${name}.ts`), ...args])
+  const child = spawn(process.execPath, [...labProgram('compare/run-compare.ts'), ...args])
   const complaint = textOf(child.stderr)
   const gone = new Promise(done => child.once('close', done)) // its children hold its output, too
   const isLoaded = (): boolean =>

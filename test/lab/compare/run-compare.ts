@@ -25,7 +25,6 @@ import { missingForGo } from './go-load.ts'
 import { busyness, describeMachine } from './machine.ts'
 import { measurePairs, type PairsOptions, type Side } from './pairs.ts'
 import { measureQuiet } from './quiet.ts'
-import { markdownText, writeSection } from './report.ts'
 import { lookAtReplica } from './restarts.ts'
 import { againstOther, FILLED_KEYS, ROWS, type Row, type RowSide, rowsNamed } from './rows.ts'
 import { Shardglass } from './shardglass.ts'
@@ -45,7 +44,7 @@ const HELP = `npm run compare -- [flags]: Shardglass beside other systems, in tu
   --pairs N         measurements of each side (default 5), of --seconds S (3);
                     a deployed-cpu row has one measurement, ten times as long
   --warmup S        of one group by each kind of work, before it is measured (default ${WARM_UP_SECONDS})
-  --markdown FILE   writes the tables into its section; --json FILE: all figures
+  --json FILE       writes all figures
   --generator G     wrk or load (default wrk where it is installed)
   --against DIR     a built checkout of Shardglass in the place of the others: what a change is worth
   --keys N          of the large state (default ${FILLED_KEYS})
@@ -56,7 +55,6 @@ const options = {
   pairs: { type: 'string', default: '5' },
   seconds: { type: 'string', default: '3' },
   warmup: { type: 'string', default: String(WARM_UP_SECONDS) },
-  markdown: { type: 'string' },
   json: { type: 'string' },
   generator: { type: 'string' },
   folder: { type: 'string' },
@@ -185,11 +183,6 @@ async function main(): Promise<number> {
     const lines = outcomes.flatMap(linesOf)
     console.log(`\n${textTable(lines)}\n\n${detailTable(outcomes)}`)
     process.stdout.write(aloneTable(outcomes, alone))
-    const terms = { pairs: values.pairs, seconds: values.seconds }
-    if (values.markdown !== undefined) {
-      const text = markdownText({ machine, outcomes, terms }) + aloneTable(outcomes, alone)
-      writeSection(values.markdown, 'compare', text)
-    }
     if (values.json !== undefined) {
       writeFileSync(values.json, JSON.stringify({ machine, lines, outcomes, alone }, null, 2))
     }

@@ -130,14 +130,6 @@ export function textTable(lines: readonly Line[]): string {
     .join('\n')
 }
 
-/** Without the clients, whose number ends each row's name, and without what the command judges by. */
-export function pageTable(lines: readonly Line[]): string {
-  const rows = lines.map(({ row, work, ours, theirs, ratio }) => {
-    return [row, work, ours, theirs, ratioText(ratio)]
-  })
-  return markdownTable(['row', 'work', 'ours', 'theirs', 'ours ÷ theirs'], rows)
-}
-
 export function markdownTable(
   heads: readonly string[],
   rows: readonly (readonly string[])[],

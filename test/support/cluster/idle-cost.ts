@@ -1,8 +1,6 @@
 // What the local cluster costs while nobody asks for anything: the nodes, their supervisors, foreman
 // and the starter together.
 
-import { readdirSync, statSync } from 'node:fs'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { LocalStart } from './local.ts'
 import { costOf, type ProcessCost, processTree } from './process-cost.ts'
@@ -37,13 +35,6 @@ export async function idleCostOf({ starter }: LocalStart, seconds: number): Prom
   }))
   const percent = processes.reduce((sum, share) => sum + share.percent, 0)
   return { seconds: passed, percent, processes }
-}
-
-/** The sizes of all its files. */
-export function diskBytesOf({ folder }: LocalStart): number {
-  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-  const sizeOf = (name: string) => statSync(join(folder, name), { throwIfNoEntry: false })
-  return names.reduce((sum, name) => sum + (sizeOf(name)?.size ?? 0), 0)
 }
 
 function costsOf(pids: readonly number[]): readonly ProcessCost[] {

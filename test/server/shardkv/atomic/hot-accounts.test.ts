@@ -1,5 +1,5 @@
 // Commits on ten hot accounts do not collapse as clients are added. Time is virtual, so the figures
-// repeat; `npm run lab -- contention` prints them for longer runs.
+// repeat.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
