@@ -10,7 +10,6 @@ export type Form<T> = {
   read(reader: ByteReader, depth: number): T
 }
 
-export type Formed<F> = F extends Form<infer T> ? T : never
 type Fields<T> = { readonly [Name in keyof T]-?: Form<T[Name]> }
 type Variants<T extends { readonly type: string }> = {
   readonly [Type in T['type']]: Fields<Omit<Extract<T, { type: Type }>, 'type'>>

@@ -241,11 +241,6 @@ export function splitByKey(many: MultiKeyRequest): readonly KeyRequest[] {
   })
 }
 
-/** Whether each key of the request has its own outcome. */
-export function hasOutcomePerKey(request: ShardkvRequest): request is KeyRequest | MultiKeyRequest {
-  return ['get', 'write', 'gets', 'writes'].includes(request.type)
-}
-
 /** The requests that wait until a quorum has confirmed the leader. */
 export type ReadRequest = Extract<ShardkvRequest, { type: 'get' | 'gets' | 'list' }>
 

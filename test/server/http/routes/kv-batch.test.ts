@@ -2,11 +2,7 @@ import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ByteReader, ByteWriter } from '../../../../server/base/bytes.ts'
-import {
-  hasOutcomePerKey,
-  type KeyRequest,
-  splitByKey,
-} from '../../../../server/shardkv/kv/operation.ts'
+import { type KeyRequest, splitByKey } from '../../../../server/shardkv/kv/operation.ts'
 import {
   COMPACT_BATCH_TYPE,
   readBatchResults,
@@ -150,7 +146,8 @@ test('operations on one key keep their order; those on others do not wait', asyn
   const waiting: (() => void)[] = []
   const started: string[] = []
   node.backend.submit = (request, done) => {
-    if (!hasOutcomePerKey(request)) throw new Error('nobody asks for it')
+    if (!['get', 'write', 'gets', 'writes'].includes(request.type))
+      throw new Error('nobody asks for it')
     const isAlone = request.type === 'get' || request.type === 'write'
     const all = isAlone ? [request] : splitByKey(request)
     started.push(all.map(contentOf).join(' '))
