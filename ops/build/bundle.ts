@@ -31,9 +31,12 @@ const PROGRAMS = [
 /** The programs that `npm start` runs a dozen times, in ops/. */
 const NODES = ['start-shardmaster', 'start-shardkv']
 const BUNDLED_PACKAGES = [
+  '@aws',
+  '@aws-sdk',
   '@exodus/bytes',
   '@hono/node-server',
   '@opentelemetry/api',
+  '@smithy',
   'commander',
   'hono',
   'prom-client',
@@ -170,6 +173,9 @@ await build({
     js: `import { createRequire as $from } from 'node:module'; const require = $from(import.meta.url)`,
   },
 })
+// The SDK is bundled and not installed, so its licence has to come along.
+const sdkLicense = resolve(dist, '../node_modules/@aws-sdk/client-s3/LICENSE')
+await copyFile(sdkLicense, resolve(dist, 'LICENSE.aws-sdk'))
 // The library also runs on other runtimes, so it shares no chunk with the programs.
 const library = await realpath(resolve(dist, 'ops/build/library'))
 await build({

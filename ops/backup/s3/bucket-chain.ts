@@ -70,13 +70,13 @@ export class BucketChain implements OpenChain {
 
   async close(): Promise<void> {
     clearInterval(this.renewal)
-    await this.client.cleanUp({ path: this.marker })
+    await this.client.cleanUp(this.marker)
   }
 
   /** The chain is whole without its marker, which a bucket that forbids overwriting cannot renew. */
   private async mark(): Promise<void> {
     try {
-      await this.client.send({ method: 'PUT', path: this.marker, body: Buffer.from(this.note) })
+      await this.client.send('PutObject', this.marker, { Body: Buffer.from(this.note) })
       this.isMarkFailing = false
     } catch (error) {
       if (!(error instanceof BucketError)) throw error
@@ -92,8 +92,7 @@ export async function removeMarker(client: S3Client, marker: string): Promise<vo
   const [, sequence, uploadId] = /^(\d+) (\S+)$/.exec(await noteIn(client, marker)) ?? []
   if (uploadId !== undefined) {
     const path = `${dirname(marker)}/${undatedName(Number(sequence))}`
-    if ((await statObject(client, path)) === null)
-      await client.cleanUp({ path, query: { uploadId } })
+    if ((await statObject(client, path)) === null) await client.cleanUp(path, uploadId)
   }
   await deleteObject(client, marker)
 }

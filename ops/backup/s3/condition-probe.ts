@@ -28,7 +28,7 @@ export async function probeIfMatch(
     }
     return 'unsupported'
   } finally {
-    await client.cleanUp({ path })
+    await client.cleanUp(path)
   }
 }
 

@@ -1,166 +1,131 @@
-// Credentials for S3: from variables, a web identity token or a credentials file, in this order.
-// An instance's metadata service is never asked.
+// Credentials for S3: from variables, a web identity token, a profile, or the role of the container
+// or instance. The SDK's own order differs: there AWS_PROFILE overrides keys in the variables.
 
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { reloadedFile } from '../../../server/credentials/reloaded-file.ts'
+import { fromIni } from '@aws-sdk/credential-provider-ini'
+import { defaultProvider } from '@aws-sdk/credential-provider-node'
+import { fromWebToken } from '@aws-sdk/credential-provider-web-identity'
+import { getHomeDir } from '@smithy/core/config'
+import { stampOf } from '../../../server/credentials/reloaded-file.ts'
 import { givenPath } from '../../../server/process/invocation.ts'
 import { readTextFile } from '../../../server/process/text-file.ts'
-import { BucketError } from './bucket-error.ts'
-import { endpointOf, variable } from './endpoint.ts'
+import { BucketError, translated } from './bucket-error.ts'
+import { variable } from './endpoint.ts'
 import type { Transport } from './transport.ts'
-import { textIn } from './xml.ts'
 
-export type Credentials = {
-  readonly accessKeyId: string
-  readonly secretAccessKey: string
-  /** Empty unless the credentials are temporary. */
-  readonly sessionToken: string
+type Identity = Awaited<ReturnType<ReturnType<typeof fromIni>>>
+type Sts = { readonly region: string; readonly endpoint?: string }
+type Options = {
+  readonly env: NodeJS.ProcessEnv
+  readonly sts: Sts
+  readonly transport: Transport
+  readonly warn: (text: string) => void
 }
-
-export type CredentialSource = {
-  current(signal: AbortSignal | undefined): Promise<Credentials>
-  /** Makes the next call of `current` ask for new credentials. */
-  renewSoon?(): void
-  /** Whether the credentials cannot change while the process runs. */
-  readonly isFixed?: true
-}
-
-/** A role's credentials, and their end by `performance.now()`. */
-type Grant = { readonly credentials: Credentials; readonly expiresAt: number }
-
-type Assume = (signal: AbortSignal | undefined) => Promise<Grant>
-type Warn = (text: string) => void
 
 const NAMES = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_SESSION_TOKEN']
-/** A role's credentials last at least this long. */
-const LIFE_MS_MIN = 900_000
 /** A fixed period needs no correct clock. */
 const RENEW_MS = 600_000
 /** The pause after a failed renewal, since a silent STS delays the request that waits for it. */
 const RENEW_AGAIN_MS = 60_000
+const MISSING =
+  's3:// needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or give this machine a role'
 
-export function credentialSourceOf(
-  env: NodeJS.ProcessEnv,
-  transport: Transport,
-  warn: Warn,
-): CredentialSource {
-  const values = NAMES.map(name => variable(env, name))
-  if (values.some(Boolean)) {
-    const fixed = credentialsOf(values, 'the environment')
-    return { current: async () => fixed, isFixed: true }
-  }
-  const tokenFile = variable(env, 'AWS_WEB_IDENTITY_TOKEN_FILE')
-  if (tokenFile !== undefined) {
-    const token = watched(tokenFile, path => readTextFile(path).trim(), warn)
-    return renewed(roleAssumer(env, token, transport), warn)
-  }
-  const profile = variable(env, 'AWS_PROFILE') ?? 'default'
-  const read = watched(credentialsFileOf(env), path => readProfile(path, profile), warn)
-  return { current: async () => read() }
-}
-
-function credentialsFileOf(env: NodeJS.ProcessEnv): string {
-  const given = variable(env, 'AWS_SHARED_CREDENTIALS_FILE')
-  if (given !== undefined) return given
-  const home = variable(env, 'HOME')
-  const usual = home && join(home, '.aws', 'credentials')
-  if (usual && existsSync(usual)) return usual
-  throw new RangeError(
-    's3:// needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_SHARED_CREDENTIALS_FILE, or AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN',
-  )
-}
-
-function watched<Value>(path: string, read: (path: string) => Value, warn: Warn): () => Value {
-  const textOf = (error: unknown): unknown => (error instanceof Error ? error.message : error)
-  try {
-    return reloadedFile(givenPath(path), read, error =>
-      warn(`keeping the bucket's previous credentials: ${textOf(error)}`),
-    )
-  } catch (cause) {
-    throw new RangeError(`cannot read the bucket's credentials: ${textOf(cause)}`, { cause })
-  }
-}
-
-function readProfile(path: string, profile: string): Credentials {
-  const settings = new Map<string, string | undefined>()
-  let section = ''
-  for (const line of readTextFile(path).split('\n')) {
-    section = /^\s*\[(.*?)\]/.exec(line)?.[1]?.trim() ?? section
-    const [, name, value] = /^\s*(\w+)\s*=\s*(\S+)/.exec(line) ?? []
-    if (section === profile && name !== undefined) settings.set(name.toUpperCase(), value)
-  }
-  return credentialsOf(
-    NAMES.map(name => settings.get(name)),
-    `[${profile}] of ${path}`,
-  )
-}
-
-/** `values` are in the order of NAMES. An invalid header would be quoted in Node's own error. */
-function credentialsOf(values: readonly (string | undefined)[], source: string): Credentials {
-  const [accessKeyId, secretAccessKey, sessionToken = ''] = values
-  if (!accessKeyId || !secretAccessKey)
-    throw new RangeError(`${source} lacks ${NAMES[accessKeyId ? 1 : 0]}`)
-  const invalid = values.findIndex(value => /[^\x20-\x7e]/.test(value ?? ''))
-  if (invalid >= 0) throw new RangeError(`${NAMES[invalid]} in ${source} has invalid characters`)
-  return { accessKeyId, secretAccessKey, sessionToken }
-}
-
-/** Keeps a role's credentials fresh. While renewals fail, they are used until they expire. */
-function renewed(assume: Assume, warn: Warn): CredentialSource {
-  let grant: Grant | null = null
-  let renewAt = 0
-  let isFailing = false
+/** The SDK's options for reading the profile. */
+export function profileFilesOf(env: NodeJS.ProcessEnv) {
+  const pathOf = (name: string, usual: string): string =>
+    givenPath(variable(env, name) ?? join(variable(env, 'HOME') ?? getHomeDir(), '.aws', usual))
+  const filepath = pathOf('AWS_SHARED_CREDENTIALS_FILE', 'credentials')
   return {
-    async current(signal) {
-      if (grant !== null && performance.now() < renewAt) return grant.credentials
-      try {
-        grant = await assume(signal)
-        renewAt = performance.now() + RENEW_MS
-        isFailing = false
-      } catch (error) {
-        const now = performance.now()
-        if (!(error instanceof BucketError) || signal?.aborted) throw error
-        if (grant === null || now >= grant.expiresAt) throw error
-        if (!isFailing) warn(`keeping the bucket's previous credentials: ${error.message}`)
-        renewAt = Math.min(now + RENEW_AGAIN_MS, grant.expiresAt)
-        isFailing = true
-      }
-      return grant.credentials
-    },
-    renewSoon() {
-      renewAt = 0
-    },
+    profile: variable(env, 'AWS_PROFILE') ?? 'default',
+    filepath,
+    configFilepath: pathOf('AWS_CONFIG_FILE', 'config'),
+    // A pipe can be read only once.
+    ignoreCache: stampOf(filepath) !== '',
   }
 }
 
-function roleAssumer(env: NodeJS.ProcessEnv, token: () => string, transport: Transport): Assume {
-  const role = variable(env, 'AWS_ROLE_ARN')
-  if (role === undefined) throw new RangeError('AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN')
-  const { url } = endpointOf(env, 'sts')
-  const headers = { 'content-type': 'application/x-www-form-urlencoded' }
-  const form = {
-    Action: 'AssumeRoleWithWebIdentity',
-    Version: '2011-06-15',
-    RoleArn: role,
-    RoleSessionName: variable(env, 'AWS_ROLE_SESSION_NAME') ?? 'shardctl',
+/** Keeps the credentials fresh. While renewals fail, they are used until they expire. */
+export class Credentials {
+  /** Whether the credentials cannot change while the process runs. */
+  readonly isFixed: boolean
+  private readonly options: Options
+  private identity: Identity | null = null
+  /** These two are by `performance.now()`. */
+  private expiresAt = 0
+  private renewAt = 0
+  /** Of the credentials file at the last renewal. */
+  private stamp = ''
+  private isFailing = false
+
+  constructor(options: Options) {
+    this.options = options
+    this.isFixed = NAMES.some(name => variable(options.env, name))
   }
-  return async signal => {
-    const secret = token()
-    const body = Buffer.from(`${new URLSearchParams({ ...form, WebIdentityToken: secret })}`)
-    const call = { method: 'POST', url, headers, body, signal, secrets: [secret] }
-    const { text } = await transport.send(call)
-    const values = ['AccessKeyId', 'SecretAccessKey', 'SessionToken'].map(name =>
-      textIn(text, name).trim(),
-    )
-    if (values.includes('')) {
-      throw new BucketError(
-        'bucket-refused',
-        `${url.origin} gave no credentials: check AWS_ENDPOINT_URL_STS`,
-      )
+
+  /** Makes the next call of `current` ask for new credentials. */
+  renewSoon(): void {
+    this.renewAt = 0
+  }
+
+  /** The first call rejects with a RangeError for a mistake in the settings. */
+  async current(signal: AbortSignal | undefined): Promise<Identity> {
+    const { env, transport, warn } = this.options
+    if (this.isFixed) return identityIn(env)
+    const stamp = stampOf(profileFilesOf(env).filepath)
+    if (this.identity !== null && performance.now() < this.renewAt && stamp === this.stamp)
+      return this.identity
+    try {
+      this.identity = await this.fetch(signal)
+      const endsAt = this.identity.expiration?.getTime() ?? Number.POSITIVE_INFINITY
+      const lifeMs = endsAt - (transport.serverTime ?? Date.now())
+      this.expiresAt = performance.now() + lifeMs
+      this.renewAt = performance.now() + Math.min(RENEW_MS, Math.max(RENEW_AGAIN_MS, lifeMs / 2))
+      this.isFailing = false
+    } catch (cause) {
+      const { message } = cause as Error
+      const isFirst = this.identity === null
+      if (this.identity === null || signal?.aborted || performance.now() >= this.expiresAt) {
+        if (cause instanceof BucketError) throw cause
+        if (isFirst) throw new RangeError(`${MISSING} (${message})`, { cause })
+        throw new BucketError('bucket-refused', `the credentials have expired: ${message}`)
+      }
+      if (!this.isFailing) warn(`keeping the bucket's previous credentials: ${message}`)
+      this.renewAt = Math.min(performance.now() + RENEW_AGAIN_MS, this.expiresAt)
+      this.isFailing = true
     }
-    const lifeMs = Date.parse(textIn(text, 'Expiration')) - (transport.serverTime ?? Number.NaN)
-    const expiresAt = performance.now() + (lifeMs || LIFE_MS_MIN)
-    return { credentials: credentialsOf(values, url.origin), expiresAt }
+    this.stamp = stamp
+    return this.identity
   }
+
+  /** Makes a new provider each time, as each would cache its result. */
+  private async fetch(abortSignal: AbortSignal | undefined): Promise<Identity> {
+    const { env, sts, transport } = this.options
+    const handle: Transport['handle'] = request =>
+      transport.handle(request, abortSignal && { abortSignal })
+    const clientConfig = { ...sts, requestHandler: { handle }, maxAttempts: 1 }
+    const tokenFile = variable(env, 'AWS_WEB_IDENTITY_TOKEN_FILE')
+    if (tokenFile !== undefined) {
+      const roleArn = variable(env, 'AWS_ROLE_ARN')
+      if (roleArn === undefined) throw new Error('AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN')
+      const webIdentityToken = readTextFile(givenPath(tokenFile)).trim()
+      const roleSessionName = variable(env, 'AWS_ROLE_SESSION_NAME') ?? 'shardctl'
+      const provider = fromWebToken({ roleArn, webIdentityToken, roleSessionName, clientConfig })
+      return provider().catch(error => Promise.reject(translated(error, [webIdentityToken])))
+    }
+    // A mistyped profile or file must not fall back on the machine's role.
+    const isNamed = ['AWS_PROFILE', 'AWS_SHARED_CREDENTIALS_FILE'].some(name => variable(env, name))
+    const provider = (isNamed ? fromIni : defaultProvider)({ ...profileFilesOf(env), clientConfig })
+    return provider().catch(error => Promise.reject(translated(error, [])))
+  }
+}
+
+/** An invalid header would be quoted in Node's own error. */
+function identityIn(env: NodeJS.ProcessEnv): Identity {
+  const values = NAMES.map(name => variable(env, name))
+  const [accessKeyId, secretAccessKey, sessionToken] = values
+  if (!accessKeyId || !secretAccessKey)
+    throw new RangeError(`the environment lacks ${NAMES[accessKeyId ? 1 : 0]}`)
+  const invalid = values.findIndex(value => /[^\x20-\x7e]/.test(value ?? ''))
+  if (invalid >= 0) throw new RangeError(`${NAMES[invalid]} has invalid characters`)
+  return { accessKeyId, secretAccessKey, ...(sessionToken && { sessionToken }) }
 }

@@ -3,7 +3,6 @@
 import { addressOf } from './address.ts'
 import { hasStatus, isUnsupported } from './bucket-error.ts'
 import type { S3Client } from './client.ts'
-import { textElement } from './xml.ts'
 
 /** S3's limit for one request. */
 const DELETED_KEYS_MAX = 1_000
@@ -27,8 +26,7 @@ export async function deleteObjects(client: S3Client, paths: readonly string[]):
 /** Resolves to whether the object was only hidden behind a delete marker. */
 export async function deleteObject(client: S3Client, path: string): Promise<boolean> {
   try {
-    const { stream } = await client.send({ method: 'DELETE', path })
-    return stream.headers['x-amz-delete-marker'] === 'true'
+    return (await client.send('DeleteObject', path, {})).DeleteMarker === true
   } catch (error) {
     // AWS responds 204 for a missing object, and Google Cloud Storage 404.
     if (hasStatus(error, 404) && error.reason === 'NoSuchKey') return false
@@ -40,14 +38,10 @@ export async function deleteObject(client: S3Client, path: string): Promise<bool
 async function deleteInBulk(client: S3Client, paths: readonly string[]): Promise<boolean> {
   if (client.lacks.has('bulk deletion')) return false
   const batch = paths.map(addressOf)
-  const objects = batch.map(({ key }) => `<Object>${textElement('Key', key)}</Object>`)
-  const body = Buffer.from(`<Delete><Quiet>true</Quiet>${objects.join('')}</Delete>`)
+  const Objects = batch.map(({ key }) => ({ Key: key }))
   try {
-    await client.send({
-      method: 'POST',
-      path: `s3://${batch[0]?.bucket}`,
-      query: { delete: '' },
-      body,
+    await client.send('DeleteObjects', `s3://${batch[0]?.bucket}`, {
+      Delete: { Objects, Quiet: true },
     })
     return true
   } catch (error) {

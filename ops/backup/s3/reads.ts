@@ -1,13 +1,14 @@
 // Reads objects, their metadata and their listings.
 
+import type { Readable } from 'node:stream'
 import type { Entry, FileInfo } from '../storage/storage.ts'
 import { addressOf } from './address.ts'
 import { BucketError, hasStatus } from './bucket-error.ts'
 import type { S3Client } from './client.ts'
-import { elementsIn, textIn } from './xml.ts'
+import type { Input, Output } from './connection.ts'
 
 /** The metadata by which a writer recognizes its own object. */
-export const WRITE_ID_HEADER = 'x-amz-meta-shardglass-write'
+export const WRITE_ID = 'shardglass-write'
 
 export type ObjectInfo = FileInfo & { readonly etag: string; readonly writeId: string }
 
@@ -15,18 +16,18 @@ export type ObjectInfo = FileInfo & { readonly etag: string; readonly writeId: s
 export async function statObject(client: S3Client, path: string): Promise<ObjectInfo | null> {
   if (addressOf(path).key === '') return null
   try {
-    const { stream } = await client
-      .send({ method: 'GET', path, headers: { range: 'bytes=0-0' } })
-      .catch(error => {
-        if (!hasStatus(error, 416)) throw error
-        return client.send({ method: 'GET', path }) // the object is empty
-      })
-    const { headers } = stream
+    const found = await client.send('GetObject', path, { Range: 'bytes=0-0' }).catch(error => {
+      if (!hasStatus(error, 416)) throw error
+      return client.send('GetObject', path, {}) // the object is empty
+    })
+    // Reading the byte keeps the connection. A server that ignores the range sends all of them.
+    if (Number(found.ContentLength) <= 1) streamOf(found).resume()
+    else streamOf(found).destroy()
     return {
-      bytes: Number(headers['content-range']?.split('/')[1] ?? headers['content-length']),
-      modifiedAt: Date.parse(headers['last-modified'] ?? ''),
-      etag: headers.etag ?? '',
-      writeId: String(headers[WRITE_ID_HEADER] ?? ''),
+      bytes: Number(found.ContentRange?.split('/')[1] ?? found.ContentLength),
+      modifiedAt: Number(found.LastModified),
+      etag: found.ETag ?? '',
+      writeId: found.Metadata?.[WRITE_ID] ?? '',
     }
   } catch (error) {
     if (isMissing(error)) return null
@@ -39,15 +40,14 @@ export async function* readObject(client: S3Client, path: string): AsyncGenerato
   let offset = 0
   let first: { readonly etag: string | undefined; readonly bytes: number } | null = null
   for (let failures = 1; offset !== first?.bytes; failures++) {
-    const headers: Record<string, string> = offset === 0 ? {} : { range: `bytes=${offset}-` }
-    const { stream } = await client
-      .send({ method: 'GET', path, headers, isStreamed: true })
-      .catch(cause => {
-        if (!isMissing(cause)) throw cause
-        throw Object.assign(new Error(`${path} does not exist`, { cause }), { code: 'ENOENT' })
-      })
-    first ??= { etag: stream.headers.etag, bytes: Number(stream.headers['content-length']) }
-    if (stream.headers.etag !== first.etag || (offset > 0 && stream.statusCode !== 206)) {
+    const input: Input<'GetObject'> = offset === 0 ? {} : { Range: `bytes=${offset}-` }
+    const found = await client.send('GetObject', path, input).catch(cause => {
+      if (!isMissing(cause)) throw cause
+      throw Object.assign(new Error(`${path} does not exist`, { cause }), { code: 'ENOENT' })
+    })
+    const stream = streamOf(found)
+    first ??= { etag: found.ETag, bytes: Number(found.ContentLength) }
+    if (found.ETag !== first.etag || (offset > 0 && found.$metadata.httpStatusCode !== 206)) {
       stream.destroy()
       throw new BucketError('bucket-refused', `${path} was replaced while it was read`)
     }
@@ -73,30 +73,25 @@ export async function* readObject(client: S3Client, path: string): AsyncGenerato
 export async function* listObjects(client: S3Client, folder: string): AsyncGenerator<Entry> {
   const { bucket, key } = addressOf(folder)
   const prefix = key === '' ? '' : `${key}/`
-  for (let token = ''; ; ) {
-    const query = {
-      'list-type': '2',
-      delimiter: '/',
-      prefix,
-      ...(token && { 'continuation-token': token }),
-    }
-    const { text } = await client.send({
-      method: 'GET',
-      path: `s3://${bucket}`,
-      query,
-      result: 'ListBucketResult',
-    })
-    for (const xml of elementsIn(text, 'Contents'))
-      yield { name: textIn(xml, 'Key').slice(prefix.length), bytes: Number(textIn(xml, 'Size')) }
-    for (const xml of elementsIn(text, 'CommonPrefixes'))
-      yield { name: textIn(xml, 'Prefix').slice(prefix.length, -1) }
-    if (textIn(text, 'IsTruncated') !== 'true') return
-    const next = textIn(text, 'NextContinuationToken')
+  for (let token: string | undefined; ; ) {
+    const input = { Prefix: prefix, Delimiter: '/', ContinuationToken: token }
+    const page = await client.send('ListObjectsV2', `s3://${bucket}`, input)
+    for (const { Key = '', Size = 0 } of page.Contents ?? [])
+      yield { name: Key.slice(prefix.length), bytes: Size }
+    for (const { Prefix = '' } of page.CommonPrefixes ?? [])
+      yield { name: Prefix.slice(prefix.length, -1) }
+    if (!page.IsTruncated) return
+    const next = page.NextContinuationToken
     // With a part of the listing, a restore would silently take an old cut for the newest.
-    if (next === '' || next === token)
+    if (!next || next === token)
       throw new BucketError('bucket-refused', `the server lists only a part of ${folder}`)
     token = next
   }
+}
+
+/** The SDK's type also covers browsers. */
+function streamOf({ Body }: Output<'GetObject'>): Readable {
+  return Body as Readable
 }
 
 function isMissing(error: unknown): boolean {

@@ -4,9 +4,9 @@
 import { randomUUID } from 'node:crypto'
 import { NO_RETRY, type Retry } from '../sink.ts'
 import { BucketError, hasStatus, isUnsupported, isUploadLost } from './bucket-error.ts'
-import type { S3Client, S3Request } from './client.ts'
-import { statObject, WRITE_ID_HEADER } from './reads.ts'
-import { textElement, textIn } from './xml.ts'
+import type { S3Client } from './client.ts'
+import type { Input } from './connection.ts'
+import { statObject, WRITE_ID } from './reads.ts'
 
 export type Target = {
   readonly path: string
@@ -19,7 +19,12 @@ export type Target = {
 
 export type IfMatchForm = 'quoted' | 'unquoted' | 'unsupported'
 
-type Write = Omit<S3Request, 'path'>
+type Condition = { readonly IfMatch?: string; readonly IfNoneMatch?: '*' }
+
+type Write = {
+  readonly operation: 'PutObject' | 'CompleteMultipartUpload'
+  readonly input: Input<'PutObject'> | Input<'CompleteMultipartUpload'>
+}
 
 export type Multipart = {
   readonly id: string
@@ -33,42 +38,34 @@ export type Multipart = {
 /** Rejects with status 412 if the target's condition does not hold, as does `complete`. */
 export function putObject(client: S3Client, target: Target, body: Uint8Array): Promise<void> {
   const writeId = randomUUID()
-  return commit(client, target, writeId, { method: 'PUT', body, headers: headersOf(writeId) })
+  const input = { ...attributesOf(writeId), Body: body }
+  return commit(client, target, writeId, { operation: 'PutObject', input })
 }
 
 export async function beginMultipart(client: S3Client, target: Target): Promise<Multipart> {
   const { path, retry = NO_RETRY } = target
-  const send = (request: Write) => retry(() => client.send({ ...request, path }))
   const writeId = randomUUID()
-  const headers = headersOf(writeId)
-  const { text } = await send({
-    method: 'POST',
-    query: { uploads: '' },
-    headers,
-    result: 'UploadId',
-  })
-  const query = { uploadId: textIn(text, 'UploadId') }
-  const parts: string[] = []
+  const { UploadId = '' } = await retry(() =>
+    client.send('CreateMultipartUpload', path, attributesOf(writeId)),
+  )
+  const Parts: { PartNumber: number; ETag: string | undefined }[] = []
   return {
-    id: query.uploadId,
-    async send(number, body) {
-      const partNumber = String(number)
-      const { stream } = await send({ method: 'PUT', query: { partNumber, ...query }, body })
-      const etag = textElement('ETag', stream.headers.etag ?? '')
-      parts[number - 1] = `<Part>${textElement('PartNumber', partNumber)}${etag}</Part>`
+    id: UploadId,
+    async send(PartNumber, Body) {
+      const input = { UploadId, PartNumber, Body }
+      const { ETag } = await retry(() => client.send('UploadPart', path, input))
+      Parts[PartNumber - 1] = { PartNumber, ETag }
     },
     complete() {
-      const body = Buffer.from(
-        `<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`,
-      )
-      return commit(client, target, writeId, { method: 'POST', query, body, result: 'ETag' })
+      const input = { UploadId, MultipartUpload: { Parts } }
+      return commit(client, target, writeId, { operation: 'CompleteMultipartUpload', input })
     },
-    abort: () => client.cleanUp({ path, query }),
+    abort: () => client.cleanUp(path, UploadId),
   }
 }
 
-function headersOf(writeId: string): Record<string, string> {
-  return { 'content-type': 'application/octet-stream', [WRITE_ID_HEADER]: writeId }
+function attributesOf(writeId: string): Input<'CreateMultipartUpload'> {
+  return { ContentType: 'application/octet-stream', Metadata: { [WRITE_ID]: writeId } }
 }
 
 export function changedMeanwhile(path: string, cause?: unknown): BucketError {
@@ -99,17 +96,17 @@ function commit(client: S3Client, target: Target, writeId: string, write: Write)
 /** Leaves out a condition that the server does not support. */
 async function sendConditionally(client: S3Client, target: Target, write: Write): Promise<void> {
   const { path, replaces, ifMatch } = target
-  const send = async (condition: Record<string, string>): Promise<void> => {
-    await client.send({ ...write, path, headers: { ...write.headers, ...condition } })
+  const send = async (condition: Condition): Promise<void> => {
+    await client.send(write.operation, path, { ...write.input, ...condition })
   }
   if (replaces !== null) {
     const etag = ifMatch === 'unquoted' ? replaces.replaceAll('"', '') : replaces
-    return send(ifMatch === 'unsupported' ? {} : { 'if-match': etag })
+    return send(ifMatch === 'unsupported' ? {} : { IfMatch: etag })
   }
-  const feature = `If-None-Match on ${write.method}` as const
+  const feature = `If-None-Match on ${write.operation}` as const
   if (client.lacks.has(feature)) return send({})
   try {
-    await send({ 'if-none-match': '*' })
+    await send({ IfNoneMatch: '*' })
   } catch (error) {
     if (!isUnsupported(error)) throw error
     await send({})

@@ -522,6 +522,7 @@ const LOCAL_CLOCK = {
   'ops/backup/housekeeping.ts': [1, 'can only delay pruning'],
   'ops/backup/folder.ts': [1, 'names a directory'],
   'ops/backup/s3/client.ts': [3, "signs requests, until the server's clock corrects it"],
+  'ops/backup/s3/credentials.ts': [1, 'only for credentials that come before any response'],
   'ops/backup/storage/file-system.ts': [1, "the age of another host's unfinished file"],
   'ops/backup/snapshot.ts': [1, 'versions decide'],
   'ops/shardctl/backup/jobs.ts': [1, 'only printed'],

@@ -117,7 +117,7 @@ process.on('exit', () => {
 })
 
 // Through this loader: `node --import` would turn on the assertions of a second copy of the core.
-for (const name of ['strict', 'jitter']) {
+for (const name of ['strict', 'jitter', 'aws-isolation']) {
   const url = `${COMPILED}test/support/${name}.js`
   if (existsSync(new URL(url))) await importModule(url)
 }

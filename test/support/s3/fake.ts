@@ -2,7 +2,6 @@
 // but not its signature: seaweedfs.test.ts runs the same scenarios on a real server.
 
 import { createHash, randomUUID } from 'node:crypto'
-import { elementsIn, textElement, textIn } from '../../../ops/backup/s3/xml.ts'
 import {
   type Answer,
   accessKeyOf,
@@ -12,10 +11,13 @@ import {
   KEYS,
   refusal,
 } from './front.ts'
+import { elementsIn, textElement, textIn } from './xml.ts'
 
 /** Far below S3's 1,000, so that short chains have several pages. */
 export const PAGE_KEYS = 5
 const etagOf = (body: Buffer): string => `"${createHash('md5').update(body).digest('hex')}"`
+const resultOf = (name: string, text: string): string =>
+  `<Result>${textElement(name, text)}</Result>`
 const metadataOf = ({ headers }: Call) =>
   Object.fromEntries(Object.entries(headers).filter(([name]) => name.startsWith('x-amz-meta-')))
 
@@ -32,7 +34,7 @@ export function fakeS3(): Backend {
       body,
       headers: { ...metadata, etag, 'last-modified': new Date().toUTCString() },
     })
-    return { status: 200, headers: { etag }, body: textElement('ETag', etag) }
+    return { status: 200, headers: { etag }, body: resultOf('ETag', etag) }
   }
 
   function get(key: string, { headers: { range } }: Call): Answer {
@@ -63,21 +65,20 @@ export function fakeS3(): Backend {
           ? `<CommonPrefixes>${textElement('Prefix', name)}</CommonPrefixes>`
           : `<Contents>${textElement('Key', name)}<Size>${objects.get(name).body.length}</Size></Contents>`,
       )
+    page.push(textElement('IsTruncated', `${names.length > PAGE_KEYS}`))
     if (names.length > PAGE_KEYS)
-      page.push(
-        textElement('IsTruncated', 'true'),
-        textElement('NextContinuationToken', names[PAGE_KEYS - 1]),
-      )
+      page.push(textElement('NextContinuationToken', names[PAGE_KEYS - 1]))
     return { status: 200, body: `<ListBucketResult>${page.join('')}</ListBucketResult>` }
   }
 
   function onBucket({ url: { searchParams: query }, body }: Call): Answer {
     if (query.has('list-type')) return list(query)
-    if (query.has('uploads'))
-      return {
-        status: 200,
-        body: [...uploads.values()].map(({ key }) => textElement('Key', key)).join(''),
-      }
+    if (query.has('uploads')) {
+      const all = [...uploads.values()].map(
+        ({ key }) => `<Upload>${textElement('Key', key)}</Upload>`,
+      )
+      return { status: 200, body: `<Result>${all.join('')}</Result>` }
+    }
     const deleted = elementsIn(`${body}`, 'Object')
     if (deleted.length > 1000) return refusal(400, 'MalformedXML')
     for (const xml of deleted) objects.delete(textIn(xml, 'Key'))
@@ -119,6 +120,6 @@ export function fakeS3(): Backend {
     }
     const id = randomUUID()
     uploads.set(id, { key, parts: {}, metadata: metadataOf(call) })
-    return { status: 200, body: textElement('UploadId', id) }
+    return { status: 200, body: resultOf('UploadId', id) }
   }
 }

@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { buffer } from 'node:stream/consumers'
+import '../aws-isolation.ts'
 
 export type Call = { method: string; url: URL; headers: IncomingHttpHeaders; body: Buffer }
 /** With `cutAt`, the connection breaks after that many bytes of the body. */
@@ -29,14 +30,12 @@ export function accessKeyOf({ headers }: Call): string | undefined {
   return /Credential=(\w+)/.exec(headers.authorization ?? '')?.[1]
 }
 
-/** Replaces the AWS_* variables of this process, so that no test uses a developer's account. */
+/** Makes this process and its later children use this server. */
 export function useEndpoint(url: string): void {
-  for (const name of Object.keys(process.env)) if (/^(AWS|S3)_/.test(name)) delete process.env[name]
   Object.assign(process.env, {
     AWS_ENDPOINT_URL: url,
     AWS_ACCESS_KEY_ID: 'first',
     AWS_SECRET_ACCESS_KEY: KEYS.first,
-    AWS_SHARED_CREDENTIALS_FILE: '/dev/null',
   })
 }
 

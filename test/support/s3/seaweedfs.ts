@@ -9,7 +9,8 @@ import { request } from 'node:http'
 import { networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { AwsClient } from 'aws4fetch'
+import { S3 } from '@aws-sdk/client-s3'
+import '../aws-isolation.ts'
 import { until } from '../until.ts'
 import { type Backend, BUCKET, KEYS } from './front.ts'
 
@@ -54,22 +55,16 @@ export async function startSeaweedFs() {
     for (const [offset, part] of ['s3', 'filer', 'master', 'volume'].entries())
       rmSync(`/tmp/seaweedfs-${part}-grpc-${PORT + offset + 10_000}.sock`, { force: true })
   })
-  const aws = new AwsClient({
-    accessKeyId: 'first',
-    secretAccessKey: KEYS.first,
-    service: 's3',
-    retries: 0,
+  const s3 = new S3({
+    endpoint: ORIGIN,
+    region: 'us-east-1',
+    credentials: { accessKeyId: 'first', secretAccessKey: KEYS.first },
+    maxAttempts: 1,
   })
-  const put = (path: string, body?: string) =>
-    aws.fetch(`${ORIGIN}/${path}`, { method: 'PUT', body })
-  await until('SeaweedFS stores an object', () =>
-    put(BUCKET)
-      .then(() => put(`${BUCKET}/up`, 'x'))
-      .then(
-        ({ ok }) => ok,
-        () => false,
-      ),
-  )
+  await until('SeaweedFS stores an object', async () => {
+    await s3.createBucket({ Bucket: BUCKET }).catch(() => undefined)
+    return s3.putObject({ Bucket: BUCKET, Key: 'up', Body: 'x' }).then(Boolean, () => false)
+  })
   const backend: Backend = async ({ method, url, headers, body }) => {
     const sent = request(`${ORIGIN}${url.pathname}${url.search}`, { method, headers, agent: false })
     try {

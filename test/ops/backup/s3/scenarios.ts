@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto'
 import { mkdtempSync, renameSync, writeFileSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { S3 } from '@aws-sdk/client-s3'
 import { generateIdentity, identityToRecipient } from 'age-encryption'
 import { suite } from 'uvu'
 import { BackupWriter } from '../../../../ops/backup/file-writer.ts'
@@ -77,7 +78,7 @@ test.after(() => cluster.stop().finally(front.stop))
 const env = more => ({ ...cluster.shardctlEnv, SHARDGLASS_TIMEOUT: '60', ...more })
 const namesIn = async path => (await storageOf(path).list(path)).map(({ name }) => name).sort()
 const restored = async (path, at?) => (await stateOf(await openSnapshot(path, { at, reading }))).k
-const putText = (path, text) => client.send({ method: 'PUT', path, body: Buffer.from(text) })
+const putText = (path, text) => client.send('PutObject', path, { Body: Buffer.from(text) })
 const isCommit = ({ url, headers }) =>
   !url.pathname.includes('.probe-') && Boolean(headers['if-match'] ?? headers['if-none-match'])
 
@@ -88,12 +89,9 @@ async function run(expectedCode, args, more = {}) {
 }
 
 async function hasUploads() {
-  const { text } = await client.send({
-    method: 'GET',
-    path: `s3://${BUCKET}`,
-    query: { uploads: '' },
-  })
-  return text.includes(folder.slice(-8))
+  const s3 = new S3({ region: 'us-east-1', endpoint: front.url })
+  const { Uploads = [] } = await s3.listMultipartUploads({ Bucket: BUCKET })
+  return Uploads.some(({ Key }) => Key.includes(folder.slice(-8)))
 }
 
 async function follow(flags = [], more = {}, Runner = RunningShardctl) {

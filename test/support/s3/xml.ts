@@ -1,4 +1,4 @@
-// Reads and writes the XML of S3 and STS, in which no element that we use contains its own kind.
+// Reads and writes the XML of the fake S3, in which no element contains its own kind.
 
 const ENTITIES: Readonly<Record<string, string>> = {
   amp: '&',
