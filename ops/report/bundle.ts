@@ -1,11 +1,16 @@
 // Collects the files of a support report. A part that fails is listed as missing, and the others
 // continue.
 
+import { createWriteStream } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
+import { pipeline } from 'node:stream/promises'
+import { createGzip } from 'node:zlib'
 import { redactUrls } from './redaction.ts'
-import { writeTarGz } from './tar.ts'
 
 export type MissingPart = { readonly part: string; readonly reason: string }
+
+/** A report does not show who has made it. */
+const ATTRIBUTES = { type: 'file', mode: 0o644, uid: 0, gid: 0 } as const
 
 export class Bundle {
   readonly missing: MissingPart[] = []
@@ -51,8 +56,11 @@ export class Bundle {
   }
 
   /** Writes the .tar.gz, with all files below `folder`. */
-  pack(folder: string): Promise<void> {
-    const entries = [...this.files].map(([name, path]) => [`${folder}/${name}`, path] as const)
-    return writeTarGz(this.path, new Map(entries.sort()))
+  async pack(folder: string): Promise<void> {
+    const { packTar } = await import('modern-tar/fs')
+    const entries = [...this.files]
+      .sort()
+      .map(([name, source]) => ({ ...ATTRIBUTES, source, target: `${folder}/${name}` }))
+    await pipeline(packTar(entries), createGzip(), createWriteStream(this.path))
   }
 }
