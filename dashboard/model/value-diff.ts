@@ -2,6 +2,7 @@
 // after each readable run, which in protobuf is a field.
 
 import { isUtf8 } from 'node:buffer'
+import { diffArrays } from 'diff'
 import { escapedBytes } from '../../server/telemetry/keys/key-text.ts'
 import { formatJson } from './json-format.ts'
 
@@ -9,8 +10,8 @@ import { formatJson } from './json-format.ts'
 export type DiffLine = { readonly mark: ' ' | '-' | '+' | '…'; readonly text: string }
 
 export const DIFF_BYTES_MAX = 128 * 1024
-/** Bounds the table of the comparison. Beyond it, all between the first and last difference differs. */
-const CELLS_MAX = 1_000_000
+/** Bounds the comparison's time. Beyond it, all between the first and last difference differs. */
+const CHANGED_LINES_MAX = 500
 const SHOWN_LINES_MAX = 100
 const CONTEXT_LINES = 2
 /** A longer line is broken, so that a difference near its end is shown too. */
@@ -66,27 +67,12 @@ function compare(old: readonly string[], now: readonly string[]): readonly DiffL
   ]
 }
 
-/** Keeps a longest common subsequence. */
-function align(old: readonly string[], now: readonly string[]): readonly DiffLine[] {
-  if (old.length * now.length > CELLS_MAX) return [...marked('-', old), ...marked('+', now)]
-  const width = now.length + 1
-  const table = new Uint16Array((old.length + 1) * width)
-  const common = (row: number, column: number): number => table[row * width + column] ?? 0
-  for (let row = old.length - 1; row >= 0; row--)
-    for (let column = now.length - 1; column >= 0; column--)
-      table[row * width + column] =
-        old[row] === now[column]
-          ? 1 + common(row + 1, column + 1)
-          : Math.max(common(row + 1, column), common(row, column + 1))
-  const lines: DiffLine[] = []
-  for (let row = 0, column = 0; row < old.length || column < now.length; ) {
-    const isGone = row < old.length && common(row + 1, column) === common(row, column)
-    const mark = old[row] === now[column] ? ' ' : isGone ? '-' : '+'
-    lines.push({ mark, text: (mark === '+' ? now[column] : old[row]) ?? '' })
-    if (mark !== '+') row += 1
-    if (mark !== '-') column += 1
-  }
-  return lines
+function align(old: string[], now: string[]): readonly DiffLine[] {
+  const changes = diffArrays(old, now, { maxEditLength: CHANGED_LINES_MAX })
+  if (changes === undefined) return [...marked('-', old), ...marked('+', now)]
+  return changes.flatMap(({ added, removed, value }) =>
+    marked(added ? '+' : removed ? '-' : ' ', value),
+  )
 }
 
 function marked(mark: DiffLine['mark'], texts: readonly string[]): readonly DiffLine[] {

@@ -38,6 +38,7 @@ const BUNDLED_PACKAGES = [
   '@opentelemetry/api',
   '@smithy',
   'commander',
+  'diff',
   'hono',
   'prom-client',
   'sorted-btree',

@@ -36,6 +36,12 @@ test('a diff of short texts has all lines of both, in their order', () => {
   fc.assert(fc.property(text, text, isFaithful), { numRuns: 1_000 })
 })
 
+test('two edits far apart in a long value are two edits', () => {
+  const middle = Array.from({ length: 5_000 }, (_, line) => line).join('\n')
+  const changed = diff(`a\n${middle}\nb`, `c\n${middle}\nd`).filter(line => /^[-+]/.test(line))
+  assert.deepEqual(changed, ['-a', '+c', '-b', '+d'])
+})
+
 test('long lines, many differences and large values are bounded', () => {
   const long = 'x'.repeat(30_000)
   assert.deepEqual(diff(`${long}a`, `${long}b`).slice(-2), ['-a', '+b'])
