@@ -40,6 +40,7 @@ const BUNDLED_PACKAGES = [
   'commander',
   'diff',
   'hono',
+  'marked',
   'prom-client',
   'sorted-btree',
   'zod',

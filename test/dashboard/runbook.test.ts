@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { Missing, type PageContext } from '../../dashboard/page.ts'
 import { runbook } from '../../dashboard/pages/runbook.tsx'
 import { PAGES } from '../../dashboard/pages.ts'
-import { blocksOf } from '../../dashboard/runbook-text.ts'
+import { htmlOf } from '../../dashboard/runbook-text.ts'
 import { rendered } from '../../dashboard/views/html.ts'
 import { anchorOf } from '../../ops/alerts/alert.ts'
 import { ALERTS } from '../../ops/alerts/alert-rules.ts'
@@ -23,23 +23,13 @@ test('alerts link to the runbook page, which has an anchor for each of them', as
   assert.not.match(html, /\*\*|```|^#|^- /m)
 })
 
-test('headings, lists, code and their inline text are parsed into pieces', () => {
-  const text = '## A & b\n\nSee `x < y`, **now**.\n\n- one\n- *two*\n\n```sh\nls  # all\n```\n'
-  assert.equal(blocksOf(text), [
-    { type: 'heading', level: 2, id: 'a-b', text: 'A & b' },
-    {
-      type: 'paragraph',
-      spans: [
-        { type: 'text', text: 'See ' },
-        { type: 'code', text: 'x < y' },
-        { type: 'text', text: ', ' },
-        { type: 'bold', text: 'now' },
-        { type: 'text', text: '.' },
-      ],
-    },
-    { type: 'list', items: [[{ type: 'text', text: 'one' }], [{ type: 'em', text: 'two' }]] },
-    { type: 'code', text: 'ls  # all' },
-  ])
+test('a heading has an anchor, a link names its page, and HTML stays text', () => {
+  assert.is(htmlOf('## A & b'), '<h2 id="a-b">A &amp; b</h2>')
+  assert.is(htmlOf('[*it*](../docs/a.md)'), '<p><em>it</em> (<code>docs/a.md</code>)</p>\n')
+  assert.is(
+    htmlOf('<script>a<b</script>\n\nsee <pre><i x="y"'),
+    '<p>&lt;script&gt;a&lt;b&lt;/script&gt;</p>\n<p>see &lt;pre&gt;&lt;i x=&quot;y&quot;</p>\n',
+  )
 })
 
 test.run()

@@ -71,9 +71,9 @@ test('source names a page by its path from the project root', () => {
 // shardctl prints a finding's link with the file's path in place of the dashboard's. Findings and
 // ops/alerts.yml derive their anchors from the same alert names.
 test("every runbook link has its heading, on the dashboard and in the runbook's file", () => {
-  const served = readRunbook().flatMap(block => (block.type === 'heading' ? block.id : []))
+  const served = readRunbook()
   const written = anchorsOf(resolve(ROOT, 'ops/RUNBOOK.md'))
-  const isHeading = anchor => served.includes(anchor) && written.includes(anchor)
+  const isHeading = anchor => served.includes(` id="${anchor}"`) && written.includes(anchor)
   assertEach(/\/runbook#([\w-]+)/g, isHeading, [...PAGES, ...SOURCES])
 })
 
