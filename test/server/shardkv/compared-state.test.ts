@@ -13,7 +13,7 @@ import { config, LoneLeader } from '../../support/core/lone-leader.ts'
 const test = suite('compared state')
 
 function leader(): LoneLeader {
-  const made = new LoneLeader({}, { sumsOutcomes: true })
+  const made = new LoneLeader({})
   made.follow(config(0, [0, 0]))
   made.follow(config(1, [1, 1]))
   return made
@@ -64,7 +64,7 @@ test('the compared state includes the outcome of a write that changed nothing', 
 
 test('the records of many shards are compared in turns, and each shard has its turn', () => {
   const shards = Array.from({ length: 1_100 }, () => 1)
-  const many = new LoneLeader({})
+  const many = new LoneLeader({}, { sumsOutcomes: false }) // or a write would change every turn
   const none = shards.map(() => 0)
   many.follow(config(0, none))
   many.follow(config(1, shards))

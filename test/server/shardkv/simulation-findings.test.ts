@@ -83,8 +83,11 @@ test("another leader's expiry commands are not mistaken for the current leader's
   assert.is(leader.waiting, SESSION_EXPIRIES_OPEN_MAX)
 })
 
+/** Adopting a configuration freezes the shards that it moves, as in a log of cluster version 0. */
+const FREEZES_FIRST = { servesWhileCopied: false }
+
 test("a slow destination's response counts though another replica was asked meanwhile", () => {
-  const leader = new LoneLeader({ handoffsParallel: 1, handoffChunkBytes: 1 })
+  const leader = new LoneLeader({ handoffsParallel: 1, handoffChunkBytes: 1 }, FREEZES_FIRST)
   leader.follow(config(0, [0]))
   leader.follow(config(1, [1]))
   leader.write('c', 'a')
@@ -139,7 +142,7 @@ test('a group that accepts no shard does not delay moves to other groups', () =>
 })
 
 test('a follower that has not seen a shard come sends clients to its leader', () => {
-  const leader = new LoneLeader({})
+  const leader = new LoneLeader({}, FREEZES_FIRST)
   leader.follow(config(0, [0]))
   leader.follow(config(1, [2]))
   leader.follow(config(2, [1]))

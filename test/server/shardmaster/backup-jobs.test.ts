@@ -15,8 +15,8 @@ function masters(version) {
   const upgrade = to => {
     group.rules = { ...group.rules, current: RULES[to] }
   }
-  upgrade(version)
   group.begin()
+  upgrade(version)
   const last = () => group.first.machine.status().lastBackup
   return {
     ...{ group, upgrade, last },

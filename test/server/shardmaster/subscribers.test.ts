@@ -170,7 +170,7 @@ test('sizes that groups report to any replica count at the leader, for plans and
   const follower = group.replicas[1]!
   follower.receive({ gid: 1, replica: 0 }, { type: 'configPoll', after: 1, sizes })
   assert.equal(follower.sends, [
-    { to: [{ gid: 0, replica: 0 }], message: { type: 'configPoll', after: 1, sizes } },
+    { to: [{ gid: 0, replica: 0 }], message: { type: 'configPoll', after: 1, sizes, gid: 1 } },
   ])
   group.first.receive({ gid: 0, replica: 1 }, follower.sends[0]!.message)
   assert.equal(group.first.sends, [])

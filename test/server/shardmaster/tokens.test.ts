@@ -12,8 +12,8 @@ const admin = (name, more = {}) => token(name, { role: 'admin', ...more })
 
 function masters(rules = {}) {
   const group = new Group({ replicas: 2 })
-  group.rules = { ...group.rules, current: { ...RULES[3], ...rules } }
   group.begin()
+  group.rules = { ...group.rules, current: { ...RULES[3], ...rules } }
   const ask = action => group.pass(1).ask({ type: 'tokens', action })
   const list = () => group.first.machine.tokens.list()
   const stored = entry => list().entries.find(({ hash }) => hash === entry.hash) ?? entry

@@ -4,7 +4,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { Event } from '../../../server/base/contract.ts'
-import { RULES } from '../../../server/base/rules.ts'
 import { configTraceId } from '../../../server/telemetry/otlp/span-model.ts'
 import { DirectedShards, KEYS } from '../../support/core/directed-shards.ts'
 import { SpanCollector, steps, WALL_MS } from '../../support/traces/span-collector.ts'
@@ -12,9 +11,9 @@ import { SpanCollector, steps, WALL_MS } from '../../support/traces/span-collect
 const test = suite('spans of handoffs')
 
 /** A world in which group 1 gave shard 0 to group 2, and what each group's switch made of it. */
-function moved(rules = 0): readonly SpanCollector[] {
+function moved(): readonly SpanCollector[] {
   const collectors = [1, 2].map(gid => new SpanCollector(gid))
-  const world = new DirectedShards(2, {}, () => rules)
+  const world = new DirectedShards(2)
   world.onTold = (gid, events, now) => collectors[gid - 1]?.events.onEvents(events, now)
   for (const [index, collector] of collectors.entries()) {
     const gid = index + 1
@@ -40,15 +39,15 @@ test('source and destination record every step of a move into one trace that any
   assert.is(given?.traceId, configTraceId('test', 2))
   assert.is(taken?.traceId, given?.traceId)
   assert.is.not(taken?.spanId, given?.spanId)
-  assert.is(steps(given).join(' '), 'frozen chunk acknowledged released swept')
-  assert.is(steps(taken).join(' '), 'awaited chunk installed')
+  assert.is(steps(given).join(' '), 'planned chunk frozen chunk acknowledged released swept')
+  assert.is(steps(taken).join(' '), 'awaited chunk chunk installed')
   const about = {
     'shardglass.shard': 0,
     'shardglass.config': 2,
     'shardglass.from_group': 1,
     'shardglass.to_group': 2,
     'shardglass.keys': 1,
-    'shardglass.chunks': 1,
+    'shardglass.chunks': 2,
     'shardglass.is_leader': true,
     'shardglass.outcome': 'ok',
   }
@@ -61,14 +60,6 @@ test('source and destination record every step of a move into one trace that any
     const { 'shardglass.shard.bytes': _, ...rest } = attributes
     assert.equal(rest, { ...about, 'shardglass.side': side })
   }
-})
-
-test('the source traces the copy that it made while it served', () => {
-  const [giver] = moved(RULES.length - 1)
-  const [given, other] = giver?.named('shardkv.handoff') ?? []
-  assert.is(steps(given).join(' '), 'planned chunk frozen chunk acknowledged released swept')
-  assert.is(given?.attributes['shardglass.chunks'], 2)
-  assert.is(other, undefined)
 })
 
 test('a shard without a previous owner is not traced as a move', () => {

@@ -24,6 +24,16 @@ function settled(groups = 2): DirectedShards {
   return world
 }
 
+/** Begins to move shard 0 to group 2, which has not heard of it. The shard is frozen, and sent whole. */
+function freeze(world: DirectedShards): void {
+  const { num } = world.configure(2, 1, 2, 2)
+  world.settle([1])
+  world.decide(1, { type: 'freeze', config: num, shard: 0, copy: 0 })
+  world.drop()
+  world.restart(1)
+  world.settle([1])
+}
+
 function isMoved(world: DirectedShards): void {
   assert.equal(world.phases(1), ['absent', 'serving', 'absent', 'absent'])
   assert.equal(world.phases(2), ['serving', 'absent', 'serving', 'serving'])
@@ -43,12 +53,12 @@ test('a retry after the shard has moved gets the first answer, and runs once', (
   const first = world.puthash(1, 'd', 'a', session)
   world.settle()
   world.configure(2, 1, 2, 2)
-  world.settle()
+  world.pass(1_000)
   isMoved(world)
   const value = world.read(2, 'd')
   const again = world.puthash(2, 'd', 'a', session)
   world.settle()
-  assert.equal(world.replies.get(again), world.replies.get(first))
+  assert.equal(world.replies.get(again), { ...world.replies.get(first), isReplayed: true })
   assert.is(world.read(2, 'd'), value)
   const next = world.put(2, 'd', 'next')
   world.settle()
@@ -59,11 +69,13 @@ test('a retry after the shard has moved gets the first answer, and runs once', (
 test('a write that is in the log behind the freeze has no effect', () => {
   const world = settled()
   world.configure(2, 1, 2, 2)
-  world.tell(1)
+  world.settle([1])
+  world.life(1).machine.told.push({ type: 'freeze', config: 2, shard: 0, copy: 0 })
+  world.step(1, { type: 'tick' })
   const late = world.put(1, 'd', 'late')
   assert.is(world.said(late), 'nothing', 'it is taken on, while the shard is served')
   world.settle([1])
-  assert.is(world.said(late), 'wrongGroup')
+  assert.is(world.said(late), 'shardMoving')
   world.pass(1_000)
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
@@ -110,8 +122,7 @@ test('after a crash at any step of a move, at most one group serves, and one doe
 
 test('nothing is deleted before the log of the new owner holds the shard', () => {
   const world = settled()
-  world.configure(2, 1, 2, 2)
-  world.settle([1])
+  freeze(world)
   world.tell(2)
   world.sync(2)
   const before = world.held(1, 0)
@@ -124,7 +135,7 @@ test('nothing is deleted before the log of the new owner holds the shard', () =>
   assert.is(world.phases(1)[0], 'leaving')
   assert.is(world.held(1, 0), before)
   world.restart(2)
-  assert.is(world.read(2, 'd'), 'shardMoving')
+  assert.is(world.phases(2)[0], 'awaited')
   world.pass(3_000)
   isMoved(world)
   assert.is(world.read(2, 'd'), 'ok(d old)')
@@ -158,8 +169,7 @@ test('a configuration that leaves one out is not adopted', () => {
 
 test('chunks and releases of an earlier move change nothing when they come late', () => {
   const world = settled()
-  world.configure(2, 1, 2, 2)
-  world.settle([1])
+  freeze(world)
   const [old] = world.wire.filter(ofKind('receiveShard'))
   assert.ok(old)
   world.pass(1_000)
@@ -168,8 +178,7 @@ test('chunks and releases of an earlier move change nothing when they come late'
   world.settle()
   world.configure(1, 1, 2, 2)
   world.pass(1_000)
-  world.configure(2, 1, 2, 2)
-  world.settle([1])
+  freeze(world)
   const parts = world.drop(ofKind('receiveShard'))
   world.decide(1, { type: 'release', config: 2, shard: 0 })
   assert.is(world.phases(1)[0], 'leaving', 'a release of the first move')
@@ -192,8 +201,7 @@ test('a duplicate chunk is applied once', () => {
   const world = settled()
   world.put(1, 'h', 'x'.repeat(HANDOFF_CHUNK_BYTES))
   world.settle()
-  world.configure(2, 1, 2, 2)
-  world.settle([1])
+  freeze(world)
   world.tell(2)
   world.sync(2)
   const [part] = world.drop(ofKind('receiveShard'))
@@ -207,8 +215,7 @@ test('a duplicate chunk is applied once', () => {
 
 test('a shard that has arrived is acknowledged again, and released', () => {
   const world = settled()
-  world.configure(2, 1, 2, 2)
-  world.settle([1])
+  freeze(world)
   world.tell(2)
   world.sync(2)
   world.deliver(ofKind('receiveShard'))
@@ -220,8 +227,7 @@ test('a shard that has arrived is acknowledged again, and released', () => {
 
 test('the late answer to an earlier move releases nothing', () => {
   const world = settled()
-  world.configure(2, 1, 2, 2)
-  world.settle([1])
+  freeze(world)
   world.tell(2)
   world.sync(2)
   world.deliver(ofKind('receiveShard'))
@@ -231,8 +237,7 @@ test('the late answer to an earlier move releases nothing', () => {
   world.pass(1_000)
   world.configure(1, 1, 2, 2)
   world.pass(1_000)
-  world.configure(2, 1, 2, 2)
-  world.settle([1])
+  freeze(world)
   world.drop()
   for (const item of late) world.inject(item)
   world.settle([1])
@@ -289,7 +294,7 @@ test('an older configuration, and the same one again, change nothing', () => {
   const [, first] = world.configs
   assert.ok(first)
   const second = world.configure(2, 1, 2, 2)
-  world.settle()
+  world.pass(1_000)
   isMoved(world)
   world.decide(1, { type: 'config', config: first }, { type: 'config', config: second })
   assert.is(world.adopted(1), 2)
@@ -321,6 +326,7 @@ test('shards that a configuration does not move are served at every step of it',
     assert.is(world.read(1, 'e'), 'ok(e old)')
     assert.is(world.read(2, 'f'), 'ok(f old)')
   }
+  world.pass(1_000)
   isMoved(world)
 })
 
@@ -331,7 +337,7 @@ test('a large shard comes in bounded chunks, and resumes where it was when its s
     world.put(1, `d${count}`, value)
     world.settle()
   }
-  world.configure(2, 1, 2, 2)
+  freeze(world)
   const parts: Passing[] = []
   const move = (turns: number) => {
     for (let turn = 0; turn < turns; turn++) {
@@ -374,13 +380,15 @@ test('a read that was admitted before the shard left is not answered after it', 
   world.put(1, 'd', 'd old')
   world.settle()
   world.configure(2, 1, 2, 2)
-  world.tell(1)
+  world.settle([1])
   const life = world.life(1)
+  life.machine.told.push({ type: 'freeze', config: 2, shard: 0, copy: 0 })
+  world.step(1, { type: 'tick' })
   life.durable = life.records.length
   const request = { type: 'get', key: 'd', consistency: 'linearizable' } as const
   const upTo = life.durable - life.base
   world.step(1, { type: 'request', id: 99, request }, { type: 'durable', upTo })
-  assert.is(world.said('1/99'), 'wrongGroup')
+  assert.is(world.said('1/99'), 'shardMoving')
 })
 
 test.run()

@@ -112,6 +112,7 @@ test('sessions of a shard that is being given away stay as they are', () => {
   world.configure(2, 1, 2, 2)
   world.tell(1)
   world.sync(1)
+  world.decide(1, { type: 'freeze', config: 2, shard: 0, copy: 0 })
   assert.is(world.phases(1)[0], 'leaving')
   const held = world.held(1, 0)
   world.skip(2 * SESSION_FORGET_MS)
