@@ -6,6 +6,7 @@ import { CATCH_UP_MUTANTS } from './catch-up.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
+import { FLOOR_MUTANTS } from './floor.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
 import { GROWTH_MUTANTS } from './growth.ts'
 import { HISTORY_MUTANTS } from './history.ts'
@@ -40,6 +41,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...FOUNDING_MUTANTS,
   ...BALANCER_MUTANTS,
   ...DETERMINISM_MUTANTS,
+  ...FLOOR_MUTANTS,
   ...HISTORY_MUTANTS,
   ...ROWS_MUTANTS,
   ...ACCESS_MUTANTS,

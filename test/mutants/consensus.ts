@@ -151,7 +151,7 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/replica.ts',
     find: 'peer.ordersBatches = this.rules.current.ordersBatches',
     replace: 'peer.ordersBatches = true',
-    by: { file: BATCH_ORDER, test: 'as released' },
+    by: { file: 'test/server/replica/floor.test.ts', test: 'gets no request' },
   },
   {
     name: 'prelude-skipped-with-its-batch',

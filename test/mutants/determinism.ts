@@ -96,9 +96,9 @@ export const DETERMINISM_MUTANTS: readonly Mutant[] = [
     by: { file: GROUP_RULES, test: 'a new group needs a majority' },
   },
   {
-    name: 'new-group-begins-at-version-0',
+    name: 'new-group-begins-at-the-floor',
     file: 'server/shardkv/config/tracker.ts',
-    find: 'if (this.isNew && rules.number < this.clusterVersion) return',
+    find: 'if (this.isNew && rules.number < (this.clusterVersion ?? context.rules.newest)) return',
     replace: '',
     by: { file: 'test/server/shardkv/config/tracker.test.ts', test: 'the version in force' },
   },

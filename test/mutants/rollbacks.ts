@@ -61,7 +61,7 @@ export const ROLLBACK_MUTANTS: readonly Mutant[] = [
   {
     name: 'kept-copy-deleted-unsaved',
     file: 'server/shardkv/config/tracker.ts',
-    find: 'this.keptCopies?.holdsBack(config, skipped)',
+    find: 'this.keptCopies?.holdsBack(next, skipped)',
     replace: 'false',
     by: { file: SAVER, test: 'only once its kept copy is saved' },
   },

@@ -98,10 +98,11 @@ export class Clerk {
   readonly place: number
   /** Longest time that one operation took, µs. */
   longest = 0
+  /** Of the latest request in its session. */
+  number = 0
   private readonly options: ClerkOptions
   private readonly leaders = new Map<number, number>()
   private readonly owners = new Map<number, number>()
-  private number = 0
   /** By group: with one count for all, a circle through two groups would meet the same replicas for ever. */
   private readonly turns = new Map<number, number>()
   private current: Attempted | null = null

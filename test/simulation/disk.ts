@@ -125,6 +125,12 @@ export class Disk {
     this.told = 0
   }
 
+  /** Begins with the log of an earlier run. */
+  load(records: LogRecord[]): void {
+    this.log.append(records)
+    this.told = records.length
+  }
+
   /** Becomes a snapshot of another disk, without the write that is under way there. */
   copyFrom(other: Disk): void {
     this.log.copyFrom(other.log)

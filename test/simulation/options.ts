@@ -82,6 +82,8 @@ export type RunShape = {
   readonly hasLeases?: boolean
   /** See keyspaces/run-seed.ts. */
   readonly hasKeyspaces?: boolean
+  /** See floor/run-seed.ts. */
+  readonly crossesFloor?: boolean
   /** See slow/run-seed.ts. */
   readonly isSlow?: boolean
   readonly hasBackups?: boolean

@@ -3,6 +3,7 @@
 import '../support/strict.ts'
 import { SimulatedAudit } from './audit.ts'
 import { runBackupSeed } from './backup/run-seed.ts'
+import { runFloorSeed } from './floor/run-seed.ts'
 import { runKeyspaceSeed } from './keyspaces/run-seed.ts'
 import { runMachinesSeed } from './machines/run-seed.ts'
 import { runOperatorSeed } from './operator/run-seed.ts'
@@ -31,6 +32,7 @@ export async function playSeed(
 
 function play(options: RunOptions, shape: RunShape, trace?: (line: string) => void) {
   if (shape.hasKeyspaces) return runKeyspaceSeed(options, trace)
+  if (shape.crossesFloor) return runFloorSeed(options, trace)
   if (shape.isSlow) return runSlowSeed(options, trace)
   if (shape.hasBackups && !shape.hasOperator) return runBackupSeed(options, trace)
   return shape.hasOperator ? runOperatorSeed(options, trace) : runSeed(options, trace)

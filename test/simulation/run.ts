@@ -3,7 +3,9 @@
 // seeds or more, anything that must happen sometimes and never did.
 
 import { execFileSync } from 'node:child_process'
+import { FLOOR_VERSION } from '../../server/base/rules.ts'
 import { flagsOf } from '../lab/usage.ts'
+import { AT_THE_FLOOR } from './floor/run-seed.ts'
 import { runElsewhere, runSeeds } from './jobs.ts'
 import { WITH_KEYSPACES } from './keyspaces/run-seed.ts'
 import { LEASE_SECONDS } from './leases.ts'
@@ -25,6 +27,7 @@ const USAGE = `npm run sim -- [flags]
   --machines                    machines that fail, their agents, the controller and an operator
   --leases                      quiet seeds with locks, in which leaders stall and return
   --keyspaces                   etcd's calls, leases and watches, through faults, recoveries and restores
+  --floor                       recorded clusters of versions 0 to 5 raise themselves, and crash at each step
   --slow                        throttled processes under a burst of calls, without other faults
   --backups                     light seeds with backups, each checked as one read of all keys;
                                 with --operator, a continuous backup through its disasters
@@ -43,6 +46,7 @@ const { values } = flagsOf(USAGE, {
     machines: { type: 'boolean', default: false },
     leases: { type: 'boolean', default: false },
     keyspaces: { type: 'boolean', default: false },
+    floor: { type: 'boolean', default: false },
     slow: { type: 'boolean', default: false },
     backups: { type: 'boolean', default: false },
     audit: { type: 'boolean', default: false },
@@ -65,8 +69,17 @@ if (values.machines && (values.single || values.operator || values.backups || va
 if (values.leases && (values.single || values.operator || values.backups || values.machines)) {
   throw new Error('--leases excludes --single, --operator, --backups and --machines')
 }
-const MODES = ['light', 'operator', 'machines', 'backups', 'leases', 'keyspaces', 'slow'] as const
-for (const alone of ['keyspaces', 'slow'] as const) {
+const MODES = [
+  'light',
+  'operator',
+  'machines',
+  'backups',
+  'leases',
+  'keyspaces',
+  'floor',
+  'slow',
+] as const
+for (const alone of ['keyspaces', 'floor', 'slow'] as const) {
   if (values[alone] && (values.single || MODES.some(mode => mode !== alone && values[mode])))
     throw new Error(`--${alone} excludes the other kinds of seeds`)
 }
@@ -81,6 +94,7 @@ const shape = {
   ...(values.machines && { hasMachines: true }),
   ...(values.leases && { hasLeases: true }),
   ...(values.keyspaces && { hasKeyspaces: true }),
+  ...(values.floor && { crossesFloor: true }),
   ...(values.slow && { isSlow: true }),
   ...(values.backups && { hasBackups: true }),
   ...(values.audit && { hasAudit: true }),
@@ -111,6 +125,7 @@ function shrinkSeed(seed: number): boolean {
   if (values.machines) throw new Error('--shrink does not work with --machines: use --replay')
   if (values.backups) throw new Error('--shrink does not work with --backups: use --replay')
   if (values.keyspaces) throw new Error('--shrink does not work with --keyspaces: use --replay')
+  if (values.floor) throw new Error('--shrink does not work with --floor: use --replay')
   if (values.slow) throw new Error('--shrink does not work with --slow: use --replay')
   if (values.audit) throw new Error('--shrink does not work with --audit: use --replay')
   const smallest = shrink(drawOptions(seed, shape))
@@ -147,12 +162,13 @@ async function runLong(): Promise<boolean> {
 }
 
 function sawEverything(totals: Totals): boolean {
-  const own = values.machines ? WITH_MACHINES : values.keyspaces ? WITH_KEYSPACES : null
+  const ofKind = values.machines ? WITH_MACHINES : values.keyspaces ? WITH_KEYSPACES : null
+  const own = values.floor ? AT_THE_FLOOR : ofKind
   if (isLight && own === null) return true
   const never =
     own?.filter(name => countOf(totals, name) === 0) ?? neverSeen(totals, shape.isSingle)
   for (const name of never) console.log(`never seen: ${name}`)
-  return never.length === 0 || totals.seeds < SEEDS_FOR_ALL
+  return never.length === 0 || totals.seeds < (values.floor ? FLOOR_VERSION : SEEDS_FOR_ALL)
 }
 
 /** Runs are the same when the hashes of all that happened in them are. */

@@ -27,6 +27,14 @@ type Seen = {
   readonly shard: number
 }
 
+/** What an earlier run of the same cluster has seen: the oracle's fields of these names. */
+export type ShardHistory = {
+  readonly configs: readonly Config[]
+  readonly serving: readonly (readonly [number, number])[]
+  readonly looked: readonly (readonly [number, number])[]
+  readonly frozen: readonly (readonly [string, number])[]
+}
+
 const ATOMIC_STEPS = new Set<Event['type']>(['atomicHeld', 'atomicDecided', 'atomicFinished'])
 
 export class ShardOracle {
@@ -50,6 +58,13 @@ export class ShardOracle {
 
   constructor(world: World) {
     this.world = world
+  }
+
+  resume({ configs, serving, looked, frozen }: ShardHistory): void {
+    for (const config of configs) this.onConfig(config)
+    for (const [shard, gid] of serving) this.serving.set(shard, gid)
+    for (const [gid, slot] of looked) this.looked.set(gid, slot)
+    for (const [key, hash] of frozen) this.frozen.set(key, hash)
   }
 
   /** I8. */

@@ -4,7 +4,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { FLOOR_VERSION } from '../../../server/base/rules.ts'
-import { encodeBatch, versionIn } from '../../../server/paxos/batch.ts'
+import { encodeBatch, openBatch, versionIn } from '../../../server/paxos/batch.ts'
 import { DirectedGroup, elect, ofType, passLosing } from '../../support/core/directed-group.ts'
 
 const test = suite('the floor')
@@ -77,6 +77,8 @@ test('below the floor, the state machine gets no request, message, tick or leade
   group.step(1, { type: 'message', from, message })
   group.life(2).core.vouchFor('read')
   assert.equal(calls, [])
+  const ballots = group.life(2).records.map(({ value }) => value && openBatch(value).ballot)
+  assert.not(ballots.some(Boolean), 'an earlier release can read what is logged')
   assert.equal([group.status(1).isReady, group.status(2).isReady], [false, false])
 
   group.pass(1_000, [1, 2])

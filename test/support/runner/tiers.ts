@@ -175,6 +175,7 @@ export const CI: readonly string[] = [
   'test/server/node/identity.test.ts',
   'test/server/paxos/agreement-chance.test.ts',
   'test/server/process/crash-streak.test.ts',
+  'test/server/runtime/floor.test.ts',
   'test/server/runtime/options.test.ts',
   'test/server/runtime/quarantine.test.ts',
   'test/server/shardkv/handoff/pacing.test.ts',
