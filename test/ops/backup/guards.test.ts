@@ -521,7 +521,7 @@ const LOCAL_CLOCK = {
   'ops/backup/cluster-clock.ts': [2, 'compared with the nodes'],
   'ops/backup/housekeeping.ts': [1, 'can only delay pruning'],
   'ops/backup/folder.ts': [1, 'names a directory'],
-  'ops/backup/s3/client.ts': [3, "signs requests, until the server's clock corrects it"],
+  'ops/backup/s3/client.ts': [2, "signs requests, until the server's clock corrects it"],
   'ops/backup/s3/credentials.ts': [1, 'only for credentials that come before any response'],
   'ops/backup/storage/file-system.ts': [1, "the age of another host's unfinished file"],
   'ops/backup/snapshot.ts': [1, 'versions decide'],
