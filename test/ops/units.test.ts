@@ -71,7 +71,7 @@ test('a reserve above the size of the disk is named, with both sizes and the uni
   assert.is(logged.length, 1)
   assert.match(
     logged[0],
-    /^error .*DISK_RESERVE\) is 1048576 GiB, but the whole disk has \d.* MiB$/,
+    /^error .*DISK_RESERVE\) is 1024 TiB, but the whole disk has \d.* MiB$/,
   )
 })
 
