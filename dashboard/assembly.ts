@@ -124,7 +124,6 @@ export function createDashboard(options: AssemblyOptions): AssembledDashboard {
     audit,
     defragmenter: new Defragmenter(audit, onFault),
     written: new WrittenSlots(),
-    tokensFile: options.tokensFile,
     grafana: options.grafana,
   }
   const pairing =

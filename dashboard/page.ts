@@ -141,13 +141,6 @@ export function page<Model>(definition: Page<Model>): AnyPage {
   }
 }
 
-/** The JSON form of a page that was merged into another. Its path must be in redirects.ts. */
-export function jsonPage<Model>(
-  definition: Pick<Page<Model>, 'path' | 'role' | 'section' | 'load' | 'json'>,
-): AnyPage {
-  return page({ ...definition, title: () => '', view: () => null })
-}
-
 /** Loads a page, turning a cluster error into `Missing`. */
 export async function loadPage(page: AnyPage, context: PageContext): Promise<LoadedPage | Missing> {
   try {

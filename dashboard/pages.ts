@@ -3,14 +3,13 @@
 import type { Action, AnyPage } from './page.ts'
 import { acknowledgeAction, auditPage } from './pages/audit.tsx'
 import { retireJobAction } from './pages/backup-jobs.tsx'
-import { charts } from './pages/charts.tsx'
 import { clientsPage } from './pages/clients.tsx'
 import { comparePage, configPage, configs } from './pages/configs.tsx'
 import { defragPage, startDefragAction, stopDefragAction } from './pages/defragment.tsx'
 import { electionPage } from './pages/election.tsx'
-import { groupPage, groupsPage, stepDownAction } from './pages/groups.tsx'
+import { groupPage, stepDownAction } from './pages/groups.tsx'
 import { guideAction } from './pages/guide-actions.tsx'
-import { handoffPage, handoffsJson } from './pages/handoffs.tsx'
+import { handoffPage } from './pages/handoffs.tsx'
 import { incidentPage } from './pages/incident.tsx'
 import { instancePage } from './pages/instances.tsx'
 import { joiningPage } from './pages/joining.tsx'
@@ -34,7 +33,7 @@ import { createTokenAction, revokeTokenAction, settings } from './pages/settings
 import { shardPage, shardsPage } from './pages/shards.tsx'
 import { timeline } from './pages/timeline.tsx'
 import { tracePage } from './pages/trace.tsx'
-import { instancesJson, traces } from './pages/traces.tsx'
+import { traces } from './pages/traces.tsx'
 import { undoPage } from './pages/undo.tsx'
 import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
 
@@ -50,7 +49,6 @@ export const PAGES: readonly AnyPage[] = [
   configPage,
   comparePage,
   undoPage,
-  groupsPage,
   groupPage,
   machinesPage,
   machinePage,
@@ -63,15 +61,12 @@ export const PAGES: readonly AnyPage[] = [
   shardPage,
   upgradePage,
   recoveryPage,
-  instancesJson,
   instancePage,
   electionPage,
-  handoffsJson,
   handoffPage,
   traces,
   tracePage,
   auditPage,
-  charts,
   keysPage,
   newKeyPage,
   deletePrefixPage,

@@ -29,8 +29,6 @@ export type Services = {
   readonly audit: Audit
   readonly defragmenter: Defragmenter
   readonly written: WrittenSlots
-  /** The path of the tokens file; null if the dashboard may not change it. */
-  readonly tokensFile: string | null
   readonly nowMs: () => number
   /** Grafana's base URL; null if not configured. */
   readonly grafana: string | null

@@ -533,7 +533,7 @@ groups:
     rules:
       - alert: ShardglassReleasesDiffer
         expr: |
-          count by (cluster) (count by (cluster, version) ((shardglass_build_info{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica, instance) up == 0))) > 1 or max by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0)) > min by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0)) or count by (cluster) ((shardglass_build_info{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica, instance) up == 0)) > count by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0))
+          count by (cluster) (count by (cluster, version) ((shardglass_build_info{role=~"shardmaster|shardkv"} unless on (cluster, role, group, replica, instance) up == 0))) > 1 or max by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0)) > min by (cluster) ((shardglass_rules_newest unless on (cluster, role, group, replica, instance) up == 0))
         for: 86400s
         labels:
           severity: warning
@@ -825,7 +825,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassfsyncslow"
       - alert: ShardglassDiskFull
         expr: |
-          (shardglass_disk_is_full unless on (cluster, role, group, replica, instance) up == 0) == 1 or (shardglass_wal_is_full unless on (cluster, role, group, replica, instance) up == 0) == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless (shardglass_disk_is_full unless on (cluster, role, group, replica, instance) up == 0) unless up == 0)
+          (shardglass_disk_is_full unless on (cluster, role, group, replica, instance) up == 0) == 1 or (shardglass_wal_is_full unless on (cluster, role, group, replica, instance) up == 0) == 1
         for: 0s
         labels:
           severity: critical
@@ -954,7 +954,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassshardnoowner"
       - alert: ShardglassHandoffStuck
         expr: |
-          max by (cluster, group) ((shardglass_handoff_oldest_age_seconds unless on (cluster, role, group, replica, instance) up == 0) unless (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 0) > 20 unless on (cluster) (((shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0)
+          max by (cluster, group) ((shardglass_handoff_oldest_age_seconds unless on (cluster, role, group, replica, instance) up == 0) unless (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 0) > 20 unless on (cluster) (((shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 20)
         for: 40s
         labels:
           severity: critical
@@ -1014,7 +1014,7 @@ groups:
           runbook_url: "http://127.0.0.1:4400/runbook#shardglassrecoverystuck"
       - alert: ShardglassConfigBehind
         expr: |
-          max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) - on (cluster) group_right () max by (cluster, group) ((shardglass_config_number unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) (((shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 20 or sum by (cluster) (increase(shardglass_handoff_bytes_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0 or sum by (cluster) (increase(shardglass_handoffs_total{direction="in"}[1m]) unless on (cluster, group, replica) (shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 0)
+          max by (cluster) ((shardglass_master_config_number unless on (cluster, role, group, replica, instance) up == 0)) - on (cluster) group_right () max by (cluster, group) ((shardglass_config_number unless on (cluster, role, group, replica, instance) up == 0)) > 0 unless on (cluster, group) group:shardglass_left:max unless on (cluster) (((shardglass_handoff_arrival_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) < 20)
         for: 120s
         labels:
           severity: critical
@@ -1204,7 +1204,7 @@ groups:
     rules:
       - alert: ShardglassBackupOverdue
         expr: |
-          (min by (cluster, backup_job) ((shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > max by (cluster, backup_job) ((shardglass_backup_job_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) or ((min by (cluster) ((shardglass_backup_age_seconds unless on (cluster, role, group, replica, instance) up == 0) >= 0) > max by (cluster) ((shardglass_backup_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) unless on (cluster) (shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) or (min by (cluster) ((shardglass_backup_missing_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 86400 and on (cluster) ((shardglass_keys unless on (cluster, role, group, replica, instance) up == 0) > 0 and on (cluster, role, group, replica) (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 1))
+          (min by (cluster, backup_job) ((shardglass_backup_job_age_seconds unless on (cluster, role, group, replica, instance) up == 0)) > max by (cluster, backup_job) ((shardglass_backup_job_alert_after_seconds unless on (cluster, role, group, replica, instance) up == 0) > 0)) or (min by (cluster) ((shardglass_backup_missing_seconds unless on (cluster, role, group, replica, instance) up == 0)) > 86400 and on (cluster) ((shardglass_keys unless on (cluster, role, group, replica, instance) up == 0) > 0 and on (cluster, role, group, replica) (shardglass_paxos_is_leader unless on (cluster, role, group, replica, instance) up == 0) == 1))
         for: 60s
         labels:
           severity: warning

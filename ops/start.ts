@@ -65,7 +65,6 @@ function logSettingsOf(given: GivenFlags): NodeJS.ProcessEnv {
   const settings = {
     SHARDGLASS_LOG_LEVEL: given.get('logLevel')?.text,
     SHARDGLASS_LOG_FORMAT: given.get('logFormat')?.text,
-    SHARDGLASS_LOG: process.env.SHARDGLASS_LOG,
   }
   return Object.fromEntries(Object.entries(settings).filter(([, value]) => value))
 }

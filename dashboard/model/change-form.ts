@@ -89,7 +89,7 @@ function plannedMoves(fields: URLSearchParams): Moves | string {
 
 /**
  * Converts a planned change to the request for the shardmasters. A single move without pinning is
- * sent as `move`, which the first release understands too.
+ * sent as `move`.
  */
 export function changeOf(change: PlannedChange): Change {
   if (change.op !== 'moves' || change.pin !== null) return change

@@ -53,12 +53,7 @@ export async function lockOfKey(
   const { locks } = await readLocks(urls, { key }, call)
   if (locks.length === 0) return null
   const path = `/v1/locks?key=${encodeURIComponent(key)}`
-  const { reports } = await readReports(
-    nodesFor(access).slice(0, 1),
-    { ...call, path },
-    lockQueue,
-    'list locks',
-  )
+  const { reports } = await readReports(nodesFor(access).slice(0, 1), { ...call, path }, lockQueue)
   const [queue] = reports
   if (queue === undefined) return null
   const seen = locks.find(({ version }) => version === null || version === queue.holder?.version)

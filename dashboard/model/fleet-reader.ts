@@ -7,7 +7,7 @@ import type { FleetView } from '../../server/client/shardmaster/fleet.ts'
 const UNMANAGED_MS = 10_000
 
 export class FleetReader {
-  /** The latest view; null before the first, and if the shardmasters' release has no machines. */
+  /** The latest view; null before the first. */
   view: FleetView | null = null
   /** When `view` was read, in ms since 1970. */
   at = Number.NEGATIVE_INFINITY
@@ -40,11 +40,9 @@ export class FleetReader {
       this.view = await this.read(token)
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
-      if (error.status !== 404 || this.isManaged) {
-        this.error = error.detail
-        this.isChanged = true
-        return
-      }
+      this.error = error.detail
+      this.isChanged = true
+      return
     }
     this.at = this.nowMs()
     this.error = null

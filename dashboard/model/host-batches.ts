@@ -1,6 +1,6 @@
 // Sends the reads of one event-loop turn for the replicas of a host process as one request
 // (server/http/host-reads.ts). A replica joins the batches once it has named its host in a direct
-// response, and leaves them when it is missing from one. Lone nodes and earlier releases name none.
+// response, and leaves them when it is missing from one. Lone nodes name none.
 
 import { jsonOf } from '../../server/base/json.ts'
 import { lenient } from '../../server/base/lenient-schema.ts'

@@ -18,7 +18,7 @@ export function effectsOf({ wish, moves, danger }: Preview): unknown {
   return [fieldsOf(wish), routes.sort(), danger]
 }
 
-/** Whether the form confirms other effects. The forms of earlier releases have no digest. */
+/** Whether the form confirms other effects. */
 export function isOutdated(form: URLSearchParams, effects: unknown): boolean {
   return form.has(SHOWN_FIELD) && form.get(SHOWN_FIELD) !== digestOf(effects)
 }

@@ -1,13 +1,9 @@
 // Derives the state of an upgrade from the nodes' statuses.
 
-import { leaderOf } from '../../ops/views/model/leader.ts'
 import type { NodeView } from './node-status.ts'
 import type { Note } from './notes.ts'
 
-/**
- * The highest cluster version that any node uses (`current`) and supports (`newest`). The first
- * release reports neither and counts as 0.
- */
+/** The highest cluster version that any node uses (`current`) and supports (`newest`). */
 export function clusterVersionsOf(nodes: readonly NodeView[]): {
   readonly current: number
   readonly newest: number
@@ -35,10 +31,4 @@ export function upgradeNotes(nodes: readonly NodeView[]): readonly Note[] {
   })
   if (newest === current) return found
   return [...found, { text: `An upgrade to cluster version ${newest} is not finished.`, href }]
-}
-
-/** The shardmasters' leader if it runs the first release, which has no upgrade API. */
-export function firstReleaseLeader(nodes: readonly NodeView[]): NodeView | null {
-  const leader = leaderOf(0, nodes)
-  return leader?.status.rules === null ? leader : null
 }

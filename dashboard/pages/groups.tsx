@@ -15,7 +15,7 @@ import { recentInstances } from '../model/live-instances.ts'
 import { groupNotes } from '../model/notes.ts'
 import { latestChanges, type Observation } from '../model/observations.ts'
 import { wholeParam } from '../model/params.ts'
-import { type Action, jsonPage, Missing, type PageContext, page } from '../page.ts'
+import { type Action, Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { ChangeForm, Changes } from '../views/change-editor.tsx'
 import { ChangeList } from '../views/change-list.tsx'
@@ -27,17 +27,6 @@ import { InstanceTable } from '../views/instance-table.tsx'
 import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { plainTimelineText } from '../views/plain-words.ts'
 import { type Disks, disksOf, ReplicaTable } from '../views/replica-table.tsx'
-
-/** `/groups.json`. The Nodes page shows the groups. */
-export const groupsPage = jsonPage({
-  path: '/groups',
-  role: 'monitor',
-  section: 'nodes',
-  async load({ services }) {
-    const view = await services.reader.current()
-    return { at: view.at, groups: groupsOf(view).map(({ held: _, ...group }) => group) }
-  },
-})
 
 type GroupModel = {
   readonly at: number

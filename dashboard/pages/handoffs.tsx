@@ -9,8 +9,8 @@ import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
 import { type Move, movesOf } from '../model/moves.ts'
 import { wholeParam } from '../model/params.ts'
-import { ignoredOf, type SearchFields, searchOf } from '../model/search.ts'
-import { jsonPage, Missing, type PageContext, page } from '../page.ts'
+import type { SearchFields } from '../model/search.ts'
+import { Missing, type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { bytes, plural, time } from '../views/format.ts'
 import { HandoffList } from '../views/handoff-list.tsx'
@@ -22,19 +22,6 @@ import { SpanFigure, sideText } from '../views/span-figure.tsx'
 import { timed } from '../views/times.tsx'
 
 const LIMIT = 50
-
-export const handoffsJson = jsonPage({
-  path: '/handoffs',
-  role: 'reader',
-  section: 'configs',
-  async load(context) {
-    const { services, query } = context
-    await services.reader.current()
-    const fields = searchOf(query)
-    const open = services.reader.handoffs.list().filter(({ phase }) => phase !== 'arrived')
-    return { fields, open, said: await searchHandoffs(context, fields), ignored: ignoredOf(query) }
-  },
-})
 
 /** Searches the archive for finished handoffs; null if the session's role may not read traces. */
 export async function searchHandoffs(

@@ -1,6 +1,5 @@
 // Changes of the fleet: the shardmasters' preview of an action, and its confirmation.
 
-import { NO_BALANCER_YET } from '../../ops/views/balancer.ts'
 import { type JoinEstimate, joinEstimateOf } from '../../ops/views/join-estimate.ts'
 import { readmissionOf } from '../../ops/views/model/readmission.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
@@ -41,7 +40,7 @@ export const fleetPlanPage = page<PlanModel>({
   async load({ services, session, query }) {
     const asked = parseAction(query)
     if (typeof asked === 'string') return new Missing(400, asked)
-    const refusal = await refusalOf(services, asked)
+    const refusal = await drainRefusal(services, asked)
     if (refusal !== null) return new Missing(409, refusal)
     const { shardmasters } = services.clients.of(session.token)
     try {
@@ -101,14 +100,6 @@ function balancerEffects({ reader }: Services, isOn: boolean): readonly string[]
   return [steps, balancerIn(reader.fleet)?.reason ?? []].flat()
 }
 
-async function refusalOf(services: Services, action: FormAction): Promise<string | null> {
-  if (action.op !== 'balancer') return drainRefusal(services, action)
-  await services.reader.current()
-  const { fleet } = services.reader
-  // Shardmasters of an earlier release would only call the action malformed.
-  return fleet.error === null && balancerIn(fleet) === null ? sentence(NO_BALANCER_YET) : null
-}
-
 function originOf({ op }: FormAction): Origin {
   return op === 'balancer' ? SHARDS : MACHINES
 }
@@ -139,7 +130,7 @@ export const fleetAction: Action = {
     const origin = originOf(asked)
     if (!isConfirmed(form))
       return failure(origin, 400, 'Preview the change first; nothing was changed.')
-    const refusal = await refusalOf(services, asked)
+    const refusal = await drainRefusal(services, asked)
     if (refusal !== null) return failure(origin, 409, refusal)
     const { shardmasters } = services.clients.of(session.token)
     const after = services.reader.view.config?.num ?? 0

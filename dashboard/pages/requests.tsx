@@ -126,8 +126,7 @@ async function search(
     }),
   )
   if (archive === null || found.value === null) {
-    const problem =
-      found.problem ?? 'The archive is of an earlier release: upgrade it to search requests.'
+    const problem = found.problem ?? 'The archive has no such search.'
     return { requests: null, next: null, problem }
   }
   const { requests, next, isPartial } = found.value

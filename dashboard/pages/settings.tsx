@@ -8,8 +8,6 @@ import type { Delivery, ListedToken } from '../../server/client/shardmaster/toke
 import type { AuditEntry } from '../auth/audit.ts'
 import type { Session } from '../auth/session.ts'
 import { usageOf } from '../model/client-reader.ts'
-import { causeText } from '../model/observations.ts'
-import { tokenStore } from '../model/token-store.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { creationText, revocationText } from '../recorder/token-changes.ts'
 import { BackupPanel } from '../views/backup-panel.tsx'
@@ -30,17 +28,14 @@ type SettingsModel = {
   readonly usageNote: string
   /** Why the tokens cannot be listed. */
   readonly tokensError: string | null
-  readonly isFile: boolean
   readonly audit: readonly AuditEntry[]
   readonly lastBackup: LastBackup | null
-  /** Recent configuration changes, only for the released JSON form. */
-  readonly configs: readonly { readonly num: number; readonly at: number; readonly text: string }[]
 }
 
 const TOKENS_SHOWN = 50
 const AUDIT_SHOWN = 100
 const DAY_MS = 86_400_000
-const FILE_ONLY = "before cluster version 3, changes apply only to this machine's tokens file"
+const LIST_MS = 2_000
 
 const ROLE_TEXTS: Readonly<Record<Role, string>> = {
   monitor: 'metrics and status, but no keys',
@@ -61,8 +56,8 @@ export const settings = page<SettingsModel>({
 
 async function modelOf({ services, session, query }: PageContext): Promise<SettingsModel> {
   const view = await services.reader.current()
-  const store = await tokenStore(services, session)
-  const tokens = await store.list().catch(error => {
+  const store = services.clients.of(session.token).shardmasters.tokens
+  const tokens = await store.list({ timeoutMs: LIST_MS }).catch(error => {
     if (!(error instanceof ShardglassError)) throw error
     return errorText(error)
   })
@@ -79,14 +74,8 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
     search,
     usageNote: memoryText(usage, at),
     tokensError: typeof tokens === 'string' ? tokens : null,
-    isFile: store.isFile,
     audit: services.audit.newest(AUDIT_SHOWN),
     lastBackup: lastBackupOf(view.nodes),
-    configs: view.recent.map(config => ({
-      num: config.num,
-      at: config.at,
-      text: causeText(config),
-    })),
   }
 }
 
@@ -108,7 +97,7 @@ function Settings({ model, session, created, problem, draft }: SettingsProps) {
       {created === undefined ? null : <NewToken {...created} />}
       <div class="halves token-panels">
         <Tokens model={model} session={session} />
-        <CreateToken model={model} session={session} draft={draft} />
+        <CreateToken session={session} draft={draft} />
       </div>
       <div class="halves">
         <BackupPanel last={model.lastBackup} nowMs={model.at} session={session} />
@@ -136,11 +125,7 @@ function NewToken({ name, token, unconfirmed }: CreatedToken) {
 
 function Tokens({ model, session }: SettingsProps) {
   return (
-    <Panel
-      title="Tokens"
-      class="tokens"
-      note={model.isFile ? FILE_ONLY : 'changes apply to the whole cluster'}
-    >
+    <Panel title="Tokens" class="tokens" note="changes apply to the whole cluster">
       {model.tokensError !== null && <Notice level="bad">{visible(model.tokensError)}</Notice>}
       {(model.search !== '' || model.tokens.length > TOKENS_SHOWN) && <TokenSearch {...model} />}
       <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
@@ -198,7 +183,7 @@ function TokenSearch({ search, tokens }: SettingsModel) {
   )
 }
 
-function CreateToken({ model, session, draft }: SettingsProps) {
+function CreateToken({ session, draft }: Pick<SettingsProps, 'session' | 'draft'>) {
   const typed = (name: string): string => draft?.get(name) ?? ''
   return (
     <Panel title="Create a token">
@@ -236,15 +221,8 @@ function CreateToken({ model, session, draft }: SettingsProps) {
           />
         </label>
         <label>
-          {`Days until it expires (${model.isFile ? 'needs cluster version 3' : 'empty: never'})`}
-          <input
-            name="days"
-            value={typed('days')}
-            disabled={model.isFile}
-            type="number"
-            min={1}
-            max={3650}
-          />
+          Days until it expires (empty: never)
+          <input name="days" value={typed('days')} type="number" min={1} max={3650} />
         </label>
         <div class="buttons">
           <button class="primary" type="submit">
@@ -289,7 +267,7 @@ export const createTokenAction = tokenAction('/settings/tokens', async (context,
     return refuse(`A token with the role ${role} cannot be restricted: leave the prefix empty.`)
   if (!/^(?:[1-9]\d{0,3})?$/.test(days)) return refuse('The expiry must be a whole number of days.')
   const ttlMs = days === '' ? undefined : Number(days) * DAY_MS
-  const store = await tokenStore(services, session)
+  const store = services.clients.of(session.token).shardmasters.tokens
   const what = creationText({ name, role, prefix })
   const created = await services.audit.around(session.grant.name, what, () =>
     store.create({ name, role, prefix, ttlMs }),
@@ -300,8 +278,8 @@ export const createTokenAction = tokenAction('/settings/tokens', async (context,
 export const revokeTokenAction = tokenAction('/settings/revoke', async (context, form) => {
   const { services, session } = context
   const name = form.get('name') ?? ''
-  const store = await tokenStore(services, session)
-  const named = (await store.list()).filter(token => token.name === name)
+  const store = services.clients.of(session.token).shardmasters.tokens
+  const named = (await store.list({ timeoutMs: LIST_MS })).filter(token => token.name === name)
   const token = named.find(({ state }) => state === 'valid') ?? named[0]
   if (token === undefined)
     return settingsOutcome(context, 404, { problem: 'There is no token of that name.' })
@@ -309,13 +287,13 @@ export const revokeTokenAction = tokenAction('/settings/revoke', async (context,
     const problem = 'You are logged in with this token: revoke it from another session.'
     return settingsOutcome(context, 409, { problem })
   }
-  if (!isConfirmed(form)) return revokeConfirmation(token, session, store.isFile)
+  if (!isConfirmed(form)) return revokeConfirmation(token, session)
   const { unconfirmed } = await services.audit.around(
     session.grant.name,
     revocationText(name),
     () => store.revoke(name),
   )
-  if (unconfirmed.length === 0 || store.isFile) return { type: 'go', to: '/settings' }
+  if (unconfirmed.length === 0) return { type: 'go', to: '/settings' }
   const problem = `${name} is revoked, but these processes may accept it until they reach a shardmaster: ${unconfirmed.join(', ')}.`
   return settingsOutcome(context, 200, { problem })
 })
@@ -333,11 +311,7 @@ function tokenAction(path: string, work: Action['run']): Action {
   return { path, role: 'admin', run }
 }
 
-function revokeConfirmation(
-  { name, role, prefix }: ListedToken,
-  session: Session,
-  isFile: boolean,
-): Outcome {
+function revokeConfirmation({ name, role, prefix }: ListedToken, session: Session): Outcome {
   const keys = prefix === undefined ? '' : `, for keys that begin with ${visible(prefix)}`
   const body = (
     <Confirmation
@@ -352,7 +326,6 @@ function revokeConfirmation(
         <b>{name}</b>
         {`, with the role ${role}${keys}. Every client that uses it will be rejected and will need a new token.`}
       </p>
-      {isFile && <p>{`Remove it on the other machines too: ${FILE_ONLY}.`}</p>}
     </Confirmation>
   )
   return { type: 'show', status: 200, section: 'settings', title: 'Revoke a token', body }

@@ -18,7 +18,7 @@ import {
   rangeOf,
   type TimeRange,
 } from '../model/time-range.ts'
-import { jsonPage, type PageContext, page } from '../page.ts'
+import { type PageContext, page } from '../page.ts'
 import { ArchiveNote } from '../views/archive-note.tsx'
 import { bytes, clock, micros, time, whole } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
@@ -151,13 +151,6 @@ export const traces = page<TracesModel>({
       {retention === null ? null : <Retention {...retention} />}
     </>
   ),
-})
-
-export const instancesJson = jsonPage({
-  path: '/instances',
-  role: 'reader',
-  section: 'traces',
-  load: searchInstances,
 })
 
 function isSearch(query: URLSearchParams): boolean {

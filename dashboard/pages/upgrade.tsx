@@ -5,9 +5,8 @@ import { ShardglassError } from '../../server/client/clerk.ts'
 import { isFinished, type UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
-import type { ClusterView } from '../model/cluster-view.ts'
 import type { NodeView } from '../model/node-status.ts'
-import { firstReleaseLeader, supportedVersionOf } from '../model/upgrade.ts'
+import { supportedVersionOf } from '../model/upgrade.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { plural } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
@@ -26,7 +25,7 @@ export const upgradePage = page<UpgradeModel>({
   title: () => 'Upgrade',
   async load(context) {
     const view = await context.services.reader.current()
-    return { ...(await readProgress(context, view)), nodes: view.nodes }
+    return { ...(await readProgress(context)), nodes: view.nodes }
   },
   json: ({ state, problem }) => ({ state, problem }),
   view: ({ state, nodes }, { session }, part) => (
@@ -48,15 +47,7 @@ export const upgradePage = page<UpgradeModel>({
   },
 })
 
-async function readProgress(
-  { services, session }: PageContext,
-  view: ClusterView,
-): Promise<Progress> {
-  const first = firstReleaseLeader(view.nodes)
-  if (first !== null) {
-    const problem = `${first.name} leads the shardmasters and runs the first release, which does not support cluster versions: start the new release there.`
-    return { state: null, problem }
-  }
+async function readProgress({ services, session }: PageContext): Promise<Progress> {
   try {
     const { shardmasters } = services.clients.of(session.token)
     return { state: await shardmasters.upgrade({ timeoutMs: TIMEOUT_MS }), problem: null }
@@ -133,11 +124,8 @@ function confirmationOf({ newest }: UpgradeState): string {
   return `version ${newest}`
 }
 
-/** Also accepts "rules N", the confirmation that earlier releases asked for. */
 function isConfirmed(form: URLSearchParams, state: UpgradeState): boolean {
-  return [confirmationOf(state), `rules ${state.newest}`].includes(
-    (form.get('confirm') ?? '').trim(),
-  )
+  return form.get('confirm')?.trim() === confirmationOf(state)
 }
 
 function Finish(props: {
@@ -196,7 +184,7 @@ export const finishUpgradeAction: Action = {
   role: 'admin',
   async run(context, form) {
     const { services, session } = context
-    const { state, problem } = await readProgress(context, await services.reader.current())
+    const { state, problem } = await readProgress(context)
     if (state === null) return failed(503, problem ?? '')
     if (!isConfirmed(form, state)) return failed(400, `Type “${confirmationOf(state)}” to confirm.`)
     const without = form.getAll('without')

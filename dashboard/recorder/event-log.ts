@@ -34,7 +34,11 @@ export const EVENT = z.object({
   kind: z.enum(EVENT_KINDS),
   level: z.enum(['note', 'warn', 'bad']),
   text: z.string(),
-  href: z.string().nullable(),
+  /** Events up to release 0.6.0 link to a page that is now part of /configs. */
+  href: z
+    .string()
+    .overwrite(href => href.replace(/^\/handoffs\?/, '/configs?show=handoffs&'))
+    .nullable(),
   /** The groups involved; empty for the whole cluster. */
   gids: z.array(z.number()),
   /** The base URL of the node involved. */

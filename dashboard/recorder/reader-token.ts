@@ -36,7 +36,7 @@ export class ReaderToken {
     if (this.rejecting.length === 0) return null
     const names = this.rejecting.slice(0, NAMES_SHOWN).map(({ name }) => name)
     const more = this.rejecting.length - names.length
-    return `The dashboard's token is rejected by ${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}, so recording is complete only while a user is logged in. Upgrade nodes of earlier releases, or give the dashboard a valid --reader-token-file.`
+    return `The dashboard's token is rejected by ${names.join(', ')}${more > 0 ? ` and ${more} more` : ''}, so recording is complete only while a user is logged in. Check its --peer-token-file or --reader-token-file.`
   }
 
   /** Updates the list of nodes that reject the dashboard's token. Called after each poll. */

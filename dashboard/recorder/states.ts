@@ -58,7 +58,7 @@ export function moves(handoffs: readonly TrackedHandoff[]): readonly State[] {
       kind: 'move',
       level: 'note',
       text: `${what} for configuration ${config}.`,
-      href: `/handoffs?config=${config}`,
+      href: `/configs?show=handoffs&config=${config}`,
       gids: [...new Set(own.flatMap(({ from, to }) => [from, to]))],
     }
   })

@@ -6,7 +6,7 @@ import { keyHash } from '../../server/telemetry/traces/trace-routes.ts'
 import type { NodeAccess } from '../model/live-instances.ts'
 import { isResponding, type NodeView } from '../model/node-status.ts'
 
-/** Several nodes are queried, since some may run an earlier release or have tracing off. */
+/** Several nodes are queried, since some may have tracing off. */
 const NODES_QUERIED = 4
 const TIMEOUT_MS = 3_000
 

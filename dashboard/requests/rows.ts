@@ -27,7 +27,7 @@ export type RequestRow = {
   readonly cause: string
   readonly causeTitle: string
   readonly causeMicros: number
-  /** The name of the client's token; null if the node's release does not record it. */
+  /** The name of the client's token; null if the span does not have it. */
   readonly token: string | null
   /** Set for an etcd call. */
   readonly keyspace?: string

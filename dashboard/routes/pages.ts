@@ -5,7 +5,6 @@ import { Hono } from 'hono'
 import { isInPlace, json, redirect } from '../exchange.ts'
 import { rangeOf } from '../model/time-range.ts'
 import { type AnyPage, type LoadedPage, loadPage, Missing, type PageContext } from '../page.ts'
-import { redirectOf } from '../redirects.ts'
 import { guideBar } from '../views/guide.tsx'
 import { jsonUrl, partOf, streamUrl } from '../views/part.tsx'
 import type { RangeControlProps } from '../views/range-control.tsx'
@@ -88,8 +87,6 @@ async function withModel(
 async function whole(visit: Visit): Promise<Response> {
   const { site, request, page, context, url } = visit
   const { query } = context
-  const moved = redirectOf(page.path, query)
-  if (moved !== null) return redirect(moved)
   const use = page.range?.(query) ?? null
   if (use === null) return framed(visit, null)
   // The range goes into the URL of the live parts, which therefore need no cookie and stay shared.

@@ -17,8 +17,7 @@ export function BackupPanel(props: {
   readonly session?: Session
 }) {
   const { last, nowMs, session } = props
-  // Shardmasters of older releases keep one record for all jobs.
-  const jobs = last === null ? [] : (last.jobs ?? [{ ...last, name: 'Last backup' }])
+  const jobs = last?.jobs ?? []
   return (
     <Panel title="Backups" class="backup-jobs">
       {jobs.length === 0 && (
@@ -30,9 +29,7 @@ export function BackupPanel(props: {
       {jobs.map(job => (
         <div class="upkeep-row">
           <Job job={job} nowMs={nowMs} />
-          {session !== undefined && last?.jobs !== undefined && (
-            <Retire name={job.name} session={session} />
-          )}
+          {session !== undefined && <Retire name={job.name} session={session} />}
         </div>
       ))}
       {session !== undefined && <Commands hasJobs={jobs.length > 0} />}

@@ -65,7 +65,7 @@ function List<Row>(props: {
 }) {
   const { title, all, found, lineOf, none } = props
   if (found.value === null || found.value.length === 0) {
-    const unknown = found.problem ?? 'The archive is of an earlier release, which cannot tell.'
+    const unknown = found.problem ?? none
     return (
       <Panel title={title}>
         <Empty>{found.value === null ? visible(unknown) : none}</Empty>

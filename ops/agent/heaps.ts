@@ -21,10 +21,8 @@ export function heapOptions(
   if (!Number.isFinite(limitMib)) return { host: '', other: '' }
   const option = (mib: number): string =>
     mib < defaultHeapMib ? `--max-old-space-size=${Math.floor(mib)}` : ''
-  // With a host for each replica their number is unknown, and each gets the share of a service.
-  const hostShare = Number.isFinite(hosts) ? HOSTS_SHARE / hosts : OTHER_SHARE
   return {
-    host: option(Math.max(HOST_MIB_MIN, limitMib * hostShare)),
+    host: option(Math.max(HOST_MIB_MIN, (limitMib * HOSTS_SHARE) / hosts)),
     other: option(Math.max(OTHER_MIB_MIN, limitMib * OTHER_SHARE)),
   }
 }

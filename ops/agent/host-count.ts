@@ -8,19 +8,18 @@ export const HOSTS_VARIABLE = 'SHARDGLASS_HOSTS'
 const MIB_PER_HOST = 1_024
 
 /**
- * Infinity stands for one host per replica. By default half of the cores are left to the stores'
- * threads, the kernel and the machine's other processes. Throws a Refusal for a wrong setting.
+ * By default half of the cores are left to the stores' threads, the kernel and the machine's other
+ * processes. Throws a Refusal for a wrong setting.
  */
 export function hostCount(
   setting: string | undefined,
   cores: number = usableCores(),
   limitMib: number = Number.POSITIVE_INFINITY,
 ): number {
-  const text = setting?.trim().toLowerCase() ?? ''
+  const text = setting?.trim() ?? ''
   if (text === '') return Math.max(1, Math.floor(Math.min(cores / 2, limitMib / MIB_PER_HOST)))
-  if (text === 'each') return Number.POSITIVE_INFINITY
   if (/^[1-9]\d{0,2}$/.test(text)) return Number(text)
   throw new Refusal(
-    `${HOSTS_VARIABLE} must be a number of processes from 1 to 999, or "each" for one per replica, not ${JSON.stringify(setting)}`,
+    `${HOSTS_VARIABLE} must be a number of processes from 1 to 999, not ${JSON.stringify(setting)}`,
   )
 }

@@ -77,7 +77,7 @@ export class Hosts {
     const stop = (): Promise<void> => this.remove(gid)
     const replica = { planned, exits: new Exits(), observed: null, seen: null, epoch: 0, stop }
     // Group 1 is in host 0, which then can serve keys on the machine's port by itself.
-    const index = Number.isFinite(count) ? (gid - 1) % count : this.emptyIndex(0)
+    const index = (gid - 1) % count
     this.hostAt(index).replicas.set(gid, replica)
     return replica
   }
@@ -134,11 +134,8 @@ export class Hosts {
     return host
   }
 
-  /** Any host but 0 that has no replicas is on its way out. */
   private emptyIndex(from: number): number {
-    const host = this.hosts.get(from)
-    const isEmpty = host === undefined || (from === 0 && host.replicas.size === 0)
-    return isEmpty ? from : this.emptyIndex(from + 1)
+    return this.hosts.has(from) ? this.emptyIndex(from + 1) : from
   }
 
   private planOf({ index, replicas }: HostProcess): HostPlan {
@@ -195,7 +192,7 @@ export class Hosts {
     const round = host.index === 0 ? Math.floor : Math.ceil
     const leaving = [...host.replicas].slice(round(host.replicas.size / 2))
     if (leaving.length === 0) return
-    const target = this.hostAt(this.emptyIndex(Number.isFinite(count) ? count : 1))
+    const target = this.hostAt(this.emptyIndex(count))
     for (const [gid, replica] of leaving) {
       host.replicas.delete(gid)
       target.replicas.set(gid, replica)

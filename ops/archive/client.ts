@@ -203,10 +203,8 @@ export class ArchiveClient {
     return this.get('/v1/archive/status', shape.archiveStatus, mergeStatus)
   }
 
-  async audit(): Promise<Found<AuditReport>> {
-    const found = await this.get('/v1/audit', auditReport, mergeAudits)
-    const reason = 'the archive runs an earlier release, which has no audit'
-    return found.type === 'absent' ? { type: 'failed', code: 'odd', reason } : found
+  audit(): Promise<Found<AuditReport>> {
+    return this.get('/v1/audit', auditReport, mergeAudits)
   }
 
   /** `id` is from `audit`. Archives that were cut off from each other may number it differently. */

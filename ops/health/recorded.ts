@@ -65,7 +65,7 @@ export async function readRecorded(
     const call = { path: CHANGES_PATH, token, timeoutMs: CALL_MS }
     const { value, error } = await callJson(url, call, RESPONSE)
     if (error === null) return value.findings
-    // A dashboard of an earlier release asks for a login.
+    // The other dashboard would refuse this token too.
     if (error.status !== null && error.status < 500) return []
   }
   return null

@@ -14,8 +14,6 @@ import type { RecoveryPreview, RecoveryRefusal } from './recovery-preview.ts'
 import { byHandLines, lostLines, notLeadingText } from './recovery-text.ts'
 import { previewShardmasters, runShardmasters } from './shardmaster-recovery.ts'
 
-const TOO_OLD =
-  'a shardmaster runs a release before 0.3.0: recover one group at a time, starting with group 0'
 const NOTHING = 'the shardmasters and all groups have a majority: nothing is lost'
 const REPEAT = 'The recovery is incomplete: run shardctl recover again for a new preview.'
 
@@ -24,7 +22,6 @@ export async function clusterProcedure(
   access: ClusterAccess,
 ): Promise<Procedure | RecoveryRefusal> {
   const found = await previewShardmasters(access)
-  if (found === null) return { type: 'refused', detail: TOO_OLD }
   if (found.type === 'refused' && !found.isUnneeded) {
     return { type: 'refused', detail: `the shardmasters come first, but ${found.detail}` }
   }

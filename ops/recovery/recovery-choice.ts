@@ -29,11 +29,10 @@ async function procedureFor(
   gid: number,
   from: string | undefined,
 ): Promise<Procedure | RecoveryRefusal> {
-  const rebuild = gid === 0 ? await shardmasterProcedure(access, from) : null
-  if (rebuild !== null) return rebuild
+  if (gid === 0) return shardmasterProcedure(access, from)
   const preview = await previewGroupRecovery(access, gid, from)
   if (preview.type === 'preview') return forcedProcedure(access, preview)
-  if (preview.isBlocked || gid === 0) return preview
+  if (preview.isBlocked) return preview
   const found =
     (await acceptanceProcedure(access, gid)) ??
     (preview.isEmpty ? await refoundingProcedure(access, gid) : null)

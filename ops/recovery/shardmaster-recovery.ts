@@ -32,13 +32,12 @@ export type ShardmasterRecovery = {
   readonly held: readonly number[]
 }
 
-/** Returns the procedure, or null if a shardmaster runs a release that cannot rebuild. */
 export async function shardmasterProcedure(
   access: ClusterAccess,
   from?: string,
-): Promise<Procedure | RecoveryRefusal | null> {
+): Promise<Procedure | RecoveryRefusal> {
   const recovery = await previewShardmasters(access, from)
-  if (recovery?.type !== 'shardmasters') return recovery
+  if (recovery.type !== 'shardmasters') return recovery
   const { survivor, plan } = recovery
   const rows = plan.groups.map(({ gid, state, config, shards }) =>
     [gid, state, config ?? '-', shards].map(String),
@@ -54,15 +53,13 @@ export async function shardmasterProcedure(
   }
 }
 
-/** Null if a shardmaster runs a release that cannot rebuild. */
 export async function previewShardmasters(
   access: ClusterAccess,
   from?: string,
-): Promise<ShardmasterRecovery | RecoveryRefusal | null> {
+): Promise<ShardmasterRecovery | RecoveryRefusal> {
   const cluster = await readCluster(access, { hasHistory: false })
   const { groups, views } = cluster
   const running = views.flatMap(({ status }) => (status?.gid === 0 ? [status] : []))
-  if (running.some(({ rules }) => (rules?.newest ?? 0) < 3)) return null
   const forced = previewRecovery({ ...cluster, gid: 0, from, places: groups[0] ?? [] })
   if (forced.type === 'refused' && !running.some(({ role }) => role === 'leader')) {
     const isEmpty = running.every(({ formation }) => formation === null)

@@ -1,6 +1,6 @@
 // Adds the status and metrics of each node, the machines, and the archive's data to a support report.
 
-import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
+import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { callNode } from '../../server/client/connection/call-node.ts'
 import { CLIENT_LIMIT_MAX } from '../../server/http/clients/client-report.ts'
 import { FLEET_HISTORY_MAX } from '../../server/shardmaster/fleet/limits.ts'
@@ -64,14 +64,9 @@ export async function addNodes(
 
 /** Adds the view of the fleet, unless the cluster has no agents. */
 export async function addMachines(bundle: Bundle, shardmasters: ShardmasterClient): Promise<void> {
-  try {
-    const fleet = await shardmasters.machines(FLEET_HISTORY_MAX, { isStale: true })
-    if (fleet.machines.length + fleet.applicants.length > 0)
-      await bundle.addJson('machines.json', fleet)
-  } catch (error) {
-    const isOlderRelease = error instanceof ShardglassError && error.status === 404
-    if (!isOlderRelease) throw error
-  }
+  const fleet = await shardmasters.machines(FLEET_HISTORY_MAX, { isStale: true })
+  if (fleet.machines.length + fleet.applicants.length > 0)
+    await bundle.addJson('machines.json', fleet)
 }
 
 export async function addArchive(

@@ -75,8 +75,7 @@ export class HttpTarget implements Target {
     } catch (error) {
       if (!(error instanceof ShardglassError)) throw error
       const { code, outcome, status } = error
-      const cause = status === 404 ? 'it runs a release that cannot restore' : error.detail
-      throw new ShardglassError({ code, outcome, status, detail: `group ${gid}: ${cause}` })
+      throw new ShardglassError({ code, outcome, status, detail: `group ${gid}: ${error.detail}` })
     }
   }
 

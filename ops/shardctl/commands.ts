@@ -279,10 +279,7 @@ function leave(gid: string) {
   return { op: 'leave', gid: wholeNumber(gid, 'GID', 1) } as const
 }
 
-/**
- * Builds the change for `move`. A single shard without pinning uses the `move` operation, which the
- * first release also knows.
- */
+/** Builds the change for `move`. A single shard without pinning uses the `move` operation. */
 function move(text: string, gidText: string, { pin, unpin }: PinFlags): Change {
   const gid = wholeNumber(gidText, 'GID', 1)
   const shards = shardsIn([text], SHARDS_MAX)

@@ -88,12 +88,7 @@ export async function readClients(
   // Ask for extra rows: a client that just misses each node's list may make the summed list.
   const limit = Math.min(query.limit + CLIENT_LIMIT, CLIENT_LIMIT_MAX)
   const path = pathOf('/v1/clients', { ...query, limit })
-  const { reports, ...coverage } = await readReports(
-    urls,
-    { ...call, path },
-    clientsReport,
-    'count clients',
-  )
+  const { reports, ...coverage } = await readReports(urls, { ...call, path }, clientsReport)
   const requests = reports.reduce((sum, report) => sum + report.requests, 0)
   const bytes = reports.reduce((sum, report) => sum + (report.bytes ?? bytesOf(report.clients)), 0)
   const byName = groupsBy(
@@ -130,12 +125,7 @@ export async function readClients(
 
 export async function readUsage(urls: readonly string[], call: Call): Promise<Usage> {
   const path = '/v1/clients/usage'
-  const { reports, ...coverage } = await readReports(
-    urls,
-    { ...call, path },
-    usageReport,
-    'count clients',
-  )
+  const { reports, ...coverage } = await readReports(urls, { ...call, path }, usageReport)
   const lastUsedAt = new Map<string, number>()
   for (const { name, lastUsedAt: at } of reports.flatMap(report => report.clients)) {
     lastUsedAt.set(name, Math.max(at, lastUsedAt.get(name) ?? 0))
@@ -150,12 +140,7 @@ export async function readLocks(
   call: Call,
 ): Promise<LockList> {
   const path = pathOf('/v1/clients/locks', query)
-  const { reports, ...coverage } = await readReports(
-    urls,
-    { ...call, path },
-    locksReport,
-    'list locks',
-  )
+  const { reports, ...coverage } = await readReports(urls, { ...call, path }, locksReport)
   const locks = reports.flatMap(report => report.locks).sort(byUrgency)
   const count = reports.reduce((sum, report) => sum + report.count, 0)
   return { ...coverage, count, locks: locks.slice(0, LOCKS_LISTED_MAX) }

@@ -20,7 +20,6 @@ export async function defragment(
   signal?: AbortSignal,
 ): Promise<StoreSizes> {
   const started = await callJson(url, { method: 'POST', path: '/v1/defrag', token, timeoutMs })
-  if (started.error?.status === 404) throw failed('its release cannot defragment: upgrade it')
   if (started.error !== null) throw started.error
   const read = () => readStatus(url, { token, timeoutMs })
   const { status, error } = await poll(read, isOver, { intervalMs: POLL_MS, signal })

@@ -27,7 +27,6 @@ type Query = {
   readonly limit?: string
 }
 
-const OLD_NODE = 'the node runs a release without key history'
 /** Every node queries the same archive, so after this many such failures the rest are not tried. */
 const UNAVAILABLE_MAX = 2
 
@@ -51,10 +50,9 @@ export async function readKeyHistory(
       return { ...value, entries: joinRecoveries(value.entries), isNewest: query.before === null }
     const { code, status, detail } = error
     if (status === null) continue
-    if (status !== 404) problem = { code, status, detail }
-    else if (problem.status === null) problem = { code, status, detail: OLD_NODE }
+    problem = { code, status, detail }
     if (code === 'not-ready') unavailable += 1
-    if ((status < 500 && status !== 404) || unavailable === UNAVAILABLE_MAX) break
+    if (status < 500 || unavailable === UNAVAILABLE_MAX) break
   }
   return { problem }
 }

@@ -2,9 +2,7 @@
 
 import type { NodeStatus } from './node-status.ts'
 
-/**
- * The time and alert deadline of the last backup, overall and per job. Older releases omit `jobs`.
- */
+/** The time and alert deadline of the last backup, overall and per job. */
 export type LastBackup = NonNullable<NodeStatus['machine']['lastBackup']>
 
 /** Takes the newest report, since a lagging shardmaster reports an older backup. */

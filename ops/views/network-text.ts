@@ -30,8 +30,7 @@ export function summaryText({ machines, links }: Network): string {
       `${faulty || 'None'} of ${plural(all, 'measured link')} ${faulty > 1 ? 'are' : 'is'} faulty.`,
     wrong.length > 0 && `The clock is off on ${listText(wrong)}.`,
     wrong.length === 0 && machines.some(({ clock }) => clock !== null) && 'The clocks agree.',
-    silent.length > 0 &&
-      `No report from ${listText(silent)}: down, on an older release, or refusing this token.`,
+    silent.length > 0 && `No report from ${listText(silent)}: down, or refusing this token.`,
   ]
   return sentences.filter(Boolean).join(' ')
 }

@@ -17,7 +17,7 @@ import {
 import { naturally } from './link-text.ts'
 import type { Names } from './names.ts'
 
-/** `report` is null if the node does not respond, or runs a release that measures nothing. */
+/** `report` is null if the node does not respond. */
 export type NodeReport = { readonly url: string; readonly report: NetworkReport | null }
 
 type Figures = Pick<LinkReport, 'state' | 'roundTripMicros' | 'lossRatio'>

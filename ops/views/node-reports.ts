@@ -11,16 +11,14 @@ export type Coverage = {
   readonly missing: readonly { readonly url: string; readonly error: string }[]
 }
 
-/** Never rejects. `lacking` says what a release without the route does not do. */
+/** Never rejects. */
 export async function readReports<Report extends object>(
   urls: readonly string[],
   call: NodeCall,
   schema: Schema<Report>,
-  lacking: string,
 ): Promise<Coverage & { readonly reports: readonly Report[] }> {
   const read = async (url: string): Promise<Report | string> => {
     const { value, error } = await callJson(url, call, lenient(schema))
-    if (error?.status === 404) return `it runs a release that does not ${lacking}`
     if (error === null) return value
     return error.status === null ? error.detail : error.reason
   }

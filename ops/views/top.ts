@@ -30,7 +30,7 @@ export async function readTop(
   // Ask for extra rows: a key that just misses each node's top list may make the summed list.
   const rows = Math.min(2 * limit, TOP_LIMIT_MAX)
   const path = `/v1/top?limit=${rows}${shard === undefined ? '' : `&shard=${shard}`}`
-  const { reports, missing } = await readReports(urls, { ...call, path }, keyReport, 'sample keys')
+  const { reports, missing } = await readReports(urls, { ...call, path }, keyReport)
   const shards = sumBy(
     reports.flatMap(one => one.shards),
     row => row.shard,

@@ -5,7 +5,6 @@
 import type { Address } from '../../server/base/contract.ts'
 import { isFinished, type UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
 import { columns, type NodeView } from './cluster-view.ts'
-import { leaderOf } from './model/leader.ts'
 
 /** GROUP/REPLICA → the replica's name. One that is missing goes by its id. */
 export type NamesById = ReadonlyMap<string, string>
@@ -126,12 +125,6 @@ export function upgradeLine(
   return newest > rules
     ? `an upgrade to cluster version ${newest} is pending: see shardctl upgrade`
     : null
-}
-
-/** The URL of the shardmasters' leader if it runs the first release, which cannot upgrade. */
-export function oldLeader(views: readonly NodeView[]): string | null {
-  const leader = leaderOf(0, views)
-  return leader?.status?.rules === null ? leader.url : null
 }
 
 function startText(ms: number | null): string {

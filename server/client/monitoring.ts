@@ -5,7 +5,7 @@ import { described, mapping, measured, object, opaque, uint, type ValueOf } from
 
 /** On a hosted replica's status: `HOST/RUN`, two ids that last until the respective restart. */
 export const HOST_HEADER = 'shardglass-host'
-/** On a scrape: the metric families to print, separated by commas. Earlier releases ignore it. */
+/** On a scrape: the metric families to print, separated by commas. */
 export const FAMILIES_HEADER = 'shardglass-families'
 export const HOST_READS_PATH = '/v1/host/reads'
 

@@ -75,20 +75,16 @@ export const SYNC_REQUEST = z.object({
   isSaved: z.boolean(),
   /** The tokens in the sender's tokens file, except those in `jobTokens`. */
   fileTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX),
-  /**
-   * The file's tokens with the roles `monitor` and `backup`. They have their own field because a
-   * shardmaster of an earlier release would reject them in `fileTokens`. The field is absent if the
-   * sender's release does not know these roles.
-   */
+  /** The roles `monitor` and `backup`. Without it, release 0.6.0 withholds such tokens. */
   jobTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX).optional(),
   /** Entries that the sender has and the last response lacked. The shardmaster merges them. */
   missing: z.array(entry),
   /**
    * The shardmaster may show that it is alive by a space before its response's JSON, which costs
-   * both sides less than a new request. Releases up to 0.5.0 ignore this, and respond instead.
+   * both sides less than a new request.
    */
   takesSpaces: z.boolean().optional(),
-  /** Absent if the sender's release cannot decode tokens with the role `keyspace`. */
+  /** Without this, release 0.6.0 withholds the tokens with the role `keyspace`. */
   takesKeyspaces: z.boolean().optional(),
 })
 
@@ -97,7 +93,7 @@ export const SYNC_RESPONSE = z.object({
   position,
   /** The cluster's tokens, or null if they have not changed since the request's position. */
   tokens: TOKEN_LIST.nullable(),
-  /** Absent before release 0.5.0, whose shardmasters need a request for each replica. */
+  /** Without this, release 0.6.0 sends a request for each replica. */
   takesNeighbours: z.boolean().optional(),
 })
 

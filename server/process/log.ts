@@ -37,8 +37,7 @@ export function createLogs(
   output: NodeJS.WritableStream = process.stdout,
 ): Logs {
   const level = logSetting('level', LEVELS, env, argv) ?? 'info'
-  const isJson = env.SHARDGLASS_LOG === 'json' // the variable of earlier releases
-  const format = logSetting('format', LOG_FORMATS, env, argv) ?? (isJson ? 'json' : 'text')
+  const format = logSetting('format', LOG_FORMATS, env, argv) ?? 'text'
   const toText = format === 'json' ? jsonLine : plainLine
   const isShown = (wanted: Level) => LEVELS.indexOf(wanted) <= LEVELS.indexOf(level)
   const always: Log = (of, text, fields = {}) => {

@@ -23,13 +23,13 @@ const backupJob = object({
   isHousekeepingFailing: optional(flag),
 })
 
-/** The last backup of any job. Its deadline is the earliest of all jobs. Older releases omit `jobs`. */
-export const lastBackup = object({ ...deadlineFields, jobs: optional(anyList(backupJob)) })
+/** The last backup of any job. Its deadline is the earliest of all jobs. */
+export const lastBackup = object({ ...deadlineFields, jobs: anyList(backupJob) })
 
 type Deadline = ObjectOf<typeof deadlineFields>
 export type BackupExtent = ValueOf<typeof backupExtent>
 export type BackupJob = ValueOf<typeof backupJob>
-export type LastBackup = Required<ValueOf<typeof lastBackup>>
+export type LastBackup = ValueOf<typeof lastBackup>
 
 /** Reports that the job has just made a backup or, if `alertAfterMs` is null, retires the job. */
 export type JobReport = {

@@ -84,7 +84,7 @@ prepare(test, async () => {
   ])
   rig.dashboard = createDashboard({
     ...{ auth: rig.auth, advertise: 'http://127.0.0.1:4400', shardmasters, nodes: [] },
-    ...{ archive: null, grafana: null, data: rig.folder, tokensFile: null, loginLink: null },
+    ...{ archive: null, grafana: null, data: rig.folder, loginLink: null },
     nowMs: Date.now,
     ownToken: () => TOKEN.admin,
     onFault: error => void rig.faults.push(error),

@@ -4,8 +4,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
 import { ACTIONS, PAGES } from '../../dashboard/pages.ts'
-import { REDIRECTS } from '../../dashboard/redirects.ts'
-import { readTokens } from '../../server/credentials/tokens-file.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { useVirtualTime } from '../support/steady-clock.ts'
 
@@ -138,7 +136,7 @@ test('below a path every address is there, whether a proxy takes the path off or
   const set = response.headers.get('set-cookie') ?? ''
   assert.match(set, /; Path=\/deep\/shards;/)
   const cookie = set.split(';')[0] ?? ''
-  for (const page of PAGES.filter(({ path }) => !REDIRECTS.has(path))) {
+  for (const page of PAGES) {
     const html = await (await rig.get(base + filled(page.path), { cookie })).text()
     const addresses = [...html.matchAll(/\s(?:href|src|action|hx-[\w:]+)="(\/[^"]*)"/g)]
     assert.ok(addresses.length > 10, page.path)
@@ -183,9 +181,9 @@ test('requests of other sites, and forms of other sessions, change nothing', asy
   )
   const json = { cookie, 'content-type': 'application/json' }
   assert.is((await rig.post('/settings/tokens', form, json)).status, 415, 'only forms')
-  assert.is(readTokens(rig.tokensFile).length, 4)
+  assert.is(rig.tokens.length, 4)
   assert.is((await rig.post('/settings/tokens', form, { cookie })).status, 200)
-  assert.is(readTokens(rig.tokensFile).length, 5)
+  assert.is(rig.tokens.length, 5)
 })
 
 test("host names other than the dashboard's own are refused (DNS rebinding)", async () => {
@@ -251,12 +249,12 @@ test('a session ends by logout, by time, and with its token', async () => {
   assert.not(await isOpen(old.cookie))
 
   const revoked = await rig.login(TOKEN.reader)
-  rig.auth.replaceTokens(readTokens(rig.tokensFile).filter(({ name }) => name !== 'r'))
+  rig.auth.replaceTokens(rig.tokens.filter(({ name }) => name !== 'r'))
   assert.not(await isOpen(revoked.cookie))
 })
 
 test('a session ends when its token is given another role, or fewer keys', async () => {
-  const tokens = readTokens(rig.tokensFile)
+  const tokens = rig.tokens
   for (const change of [{ role: 'reader' as const }, { prefix: 'tenant/' }]) {
     rig.auth.replaceTokens(tokens)
     const { cookie } = await rig.login(TOKEN.writer)
@@ -291,7 +289,7 @@ test('the token in use and the last admin token cannot be revoked', async () => 
     await asked.text(),
     /Revoke this token\?.*<b>p<\/b>, with the role writer.*tenant\//s,
   )
-  assert.is(readTokens(rig.tokensFile).length, 4, 'a question changes nothing')
+  assert.is(rig.tokens.length, 4, 'a question changes nothing')
   const revoke = async (name: string) => {
     return (await rig.post('/settings/revoke', { csrf, name, sure: 'yes' }, { cookie })).status
   }
@@ -299,7 +297,7 @@ test('the token in use and the last admin token cannot be revoked', async () => 
   assert.is(await revoke('nobody'), 404)
   assert.is(await revoke('r'), 303)
   assert.equal(
-    readTokens(rig.tokensFile).map(({ name }) => name),
+    rig.tokens.map(({ name }) => name),
     ['boss', 'w', 'p'],
   )
   const made = await rig.post('/settings/tokens', { csrf, name: 'w', role: 'reader' }, { cookie })
@@ -314,7 +312,7 @@ test('the token in use and the last admin token cannot be revoked', async () => 
 test('a route matches whole segments, and its JSON and parts have the guards of its page', async () => {
   const { cookie } = await rig.login(TOKEN.reader)
   const expected = {
-    200: ['/groups/%31', '/groups/1.json', '/groups.json', '/configs/2..2.json', '/overview/-/map'],
+    200: ['/groups/%31', '/groups/1.json', '/configs/2..2.json', '/overview/-/map'],
     400: ['/groups/1?a=%ff', '/groups/1.json?a=%ff'],
     403: ['/settings', '/settings.json', '/settings/-/live', '/settings/-/any'],
     404: ['/groups/', '/groups/1/', '/groups/1/8', '/Groups/1', '/groups/%zz', '/groups/%2531'],

@@ -5,7 +5,6 @@ import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
 import { trafficOf } from '../../dashboard/model/traffic.ts'
-import { REDIRECTS } from '../../dashboard/redirects.ts'
 import { urlAt } from '../../server/shardmaster/fleet/ports.ts'
 import { TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { puts, SimulatedDeployment } from '../support/dashboard/simulated-deployment.ts'
@@ -144,16 +143,6 @@ test('polling the status does not keep a login alive', async () => {
     site.rig.nowMs += 0.6 * SESSION_BOUNDS.idleMs
     assert.equal((await get('/status.json')).status, expected)
   }
-})
-
-test('the address of a merged page redirects with its query', async () => {
-  for (const [old, to] of REDIRECTS) {
-    const location = (await get(`${old}?gid=1&from=2h`)).headers.get('location')
-    assert.equal(location, `${to}${to.includes('?') ? '&' : '?'}gid=1&from=2h`)
-  }
-  await site.run(4, puts(100))
-  assert.equal((await (await get('/groups.json')).json()).groups[1].leader.name, 'kv1-m4')
-  assert.equal((await (await get('/charts.json')).json()).series[1].points.at(-1).requests, 100)
 })
 
 test('load counts for the group that owns the shard, whichever node received it', async () => {

@@ -5,7 +5,7 @@ import { HandoffTracker } from '../../dashboard/model/handoff-tracker.ts'
 import { previewOf } from '../../dashboard/model/preview.ts'
 import type { HeldShard } from '../../ops/views/node-status.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
-import { withPins } from '../../server/client/shardmaster/config-decode.ts'
+import { pinnedBalance } from '../../server/shardmaster/changes/pinned-balance.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { serving, simulated, statusOf, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
@@ -123,7 +123,9 @@ test('a rebalance is planned once, and applied as it was shown', async () => {
     heavy: [{ shard: 3, gid: 2 }],
     explanation: ['shard 3 is hot'],
   }
-  master({ planBalance: async (_, { pin }) => (pin ? withPins(plan) : plan) })
+  master({
+    planBalance: async (_, { pin }) => ({ ...plan, ...(pin && pinnedBalance(change.moves, plan)) }),
+  })
   const pinned = await (await get('/reconfigure/plan?op=balance&by=load&pin=yes')).text()
   assert.match(pinned, /Shard 3 is hot\..*name="moves" value="1:1 3:2".*name="pin" value="yes"/s)
   const page = await (await get('/reconfigure/plan?op=balance&by=load')).text()

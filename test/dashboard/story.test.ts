@@ -262,13 +262,13 @@ let instancePath = ''
 let handoffPath = ''
 
 test('a handoff is opened, and an instance replayed step by step with the keyboard', async () => {
-  await page.goto(`${site.url}/handoffs?config=3`)
+  await page.goto(`${site.url}/configs?show=handoffs&config=3`)
   const handoffs = page.getByRole('region', { name: 'Handoffs', exact: true })
   await follow(handoffs.locator('tbody th a'), /\/handoffs\/3\/\d+/)
   await loads(/clients waited for/)
   await loads(/shard committed by a quorum/)
   handoffPath = new URL(page.url()).pathname
-  await page.goto(`${site.url}/instances?gid=2&origin=own`)
+  await page.goto(`${site.url}/traces?name=paxos.instance&gid=2&origin=own`)
   await follow(page.locator('tbody th a'), /\/groups\/2\/instances\/\d+/)
   instancePath = new URL(page.url()).pathname
   await page.goto(`${site.url}${instancePath}?step=0`)
@@ -422,9 +422,9 @@ const paths = () => [
   '/shards/5',
   '/upgrade',
   '/groups/1/recovery',
-  '/instances',
+  '/traces?name=paxos.instance',
   instancePath,
-  '/handoffs',
+  '/configs?show=handoffs',
   '/audit',
   handoffPath,
   '/traces',
@@ -510,7 +510,13 @@ all('fifty open dashboards all get their updates', async () => {
 
 test('an archive that is away is reported, and blocks nothing', async () => {
   await site.endArchive()
-  for (const path of ['/', '/groups/2', '/handoffs', '/instances', '/traces']) {
+  for (const path of [
+    '/',
+    '/groups/2',
+    '/configs?show=handoffs',
+    '/traces?name=paxos.instance',
+    '/traces',
+  ]) {
     await page.goto(site.url + path)
     // After a query that timed out under load, pages say that instead for a few seconds.
     await until(`${path} reports the archive`, async () => {

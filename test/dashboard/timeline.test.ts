@@ -120,7 +120,7 @@ test('a finding is kept with its remedy and duration, and a new diagnosis is a n
     seen,
   )
   assert.ok(found.every(({ at, endedAt, isCutOff }) => endedAt - at >= 10_000 && !isCutOff))
-  const { series } = JSON.parse(await get('/charts.json'))
+  const { series } = JSON.parse(await get('/timeline.json?view=groups&from=15m'))
   assert.ok(series[0].points.filter(({ at }) => at < rig.nowMs - 600_000).length > 8)
 })
 

@@ -215,20 +215,6 @@ test('Traces opens on what is notable in the time range, and its JSON form stays
   assert.deepEqual([json.fields, json.said.value.spans.length], [{}, 2])
 })
 
-test('merged pages redirect with their query, and keep their JSON forms', async () => {
-  for (const [path, target, list] of [
-    ['/instances', '/traces?name=paxos.instance', 'instances'],
-    ['/handoffs', '/configs?show=handoffs', 'handoffs'],
-  ]) {
-    assert.equal(
-      (await rig.get(`${path}?to=1h`, { cookie })).headers.get('location'),
-      `${target}&to=1h`,
-    )
-    const { said } = await (await rig.get(`${path}.json`, { cookie })).json()
-    assert.equal(said.value[list].length, 1)
-  }
-})
-
 test('a stuck move shows its age, and its cancellation shows the result', async () => {
   await moveToDeadGroup()
   assert.doesNotMatch(await textOf('/configs'), /stuck/i)

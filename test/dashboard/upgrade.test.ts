@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
-import { MASTERS, urlsOf } from '../support/dashboard/simulated-nodes.ts'
+import { urlsOf } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('upgrades on the dashboard')
 let rig: DashboardRig
@@ -88,7 +88,7 @@ test("the page shows each replica's version, and warns before the button what ca
 
 test('an admin finishes the upgrade by typing a word, and the change log records it', async () => {
   assert.is((await finish({})).status, 400)
-  assert.is((await finish({ confirm: 'rules 2', csrf: 'x' })).status, 403)
+  assert.is((await finish({ confirm: 'version 2', csrf: 'x' })).status, 403)
   assert.equal(asked, [])
   const done = await finish({ confirm: ' version 2 ' })
   assert.equal([done.status, done.headers.get('location')], [303, '/upgrade'])
@@ -106,18 +106,9 @@ test('only an unresponsive replica can be given up', async () => {
   rig.cluster.statuses.delete(urlsOf(1)[2] ?? '')
   await look()
   assert.match(await textOf('/upgrade'), /is permanently lost: do not wait for it/)
-  assert.is((await finish({ confirm: 'rules 2' })).status, 503)
-  assert.is((await finish({ confirm: 'rules 2', without: '1/2' })).status, 303)
+  assert.is((await finish({ confirm: 'version 2' })).status, 503)
+  assert.is((await finish({ confirm: 'version 2', without: '1/2' })).status, 303)
   assert.equal(asked, [[], ['1/2']])
-})
-
-test('shardmasters led by the first release are not asked', async () => {
-  setRules(MASTERS[0] ?? '', null)
-  await look()
-  assert.match(
-    await textOf('/upgrade'),
-    /runs the first release, which does not support cluster versions/,
-  )
 })
 
 test.run()

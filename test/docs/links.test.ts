@@ -80,9 +80,8 @@ test("every runbook link has its heading, on the dashboard and in the runbook's 
 test('the index lists every page', () => {
   const index = resolve(ROOT, 'docs/README.md')
   const listed = matches(index, /\]\(([^)#]+)/g).map(path => resolve(ROOT, 'docs', path))
-  const signpost = resolve(ROOT, 'docs/trace-archive.md')
   assert.equal(
-    PAGES.filter(page => ![index, signpost, ...listed].includes(page)),
+    PAGES.filter(page => ![index, ...listed].includes(page)),
     [],
   )
 })

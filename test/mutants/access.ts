@@ -297,13 +297,6 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: KEYSPACE_TOKENS, test: 'the catalog' },
   },
   {
-    name: 'keyspace-tokens-reach-earlier-releases',
-    file: 'server/http/tokens/token-routes.ts',
-    find: 'takesKeyspaces === true',
-    replace: 'true',
-    by: { file: KEYSPACE_TOKENS, test: 'an earlier release' },
-  },
-  {
     name: 'keyspace-tokens-before-their-version',
     file: 'server/shardmaster/tokens.ts',
     find: '!rules.hasKeyspaces && !named.every(isNative)',

@@ -56,7 +56,7 @@ for (const [maker, rootOf] of [
     await start([])
     assert.is(await shardctl('get', 'colour'), 'blue')
     assert.ok(existsSync(join(data, 'machines/admin/cluster.secret')))
-    const { machines, lastGid } = JSON.parse(await shardctl('machines', '--json'))
+    const { machines, lastGid } = JSON.parse(await shardctl('machine', 'list', '--json'))
     assert.equal([machines.map(({ name }) => name).sort(), lastGid], [['m1', 'm2', 'm3'], 2])
     for (const args of [['reset'], ['start', '--machines', '3'], ['start', '--machines', '5']]) {
       const second = run(new Child('second'), args)

@@ -14,7 +14,7 @@ import { isFullSize } from '../support/size.ts'
 
 const test = suite('package')
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../..')
-/** What programs and scripts take from an installed release by its path. No entry is ever removed. */
+/** What programs and scripts take from an installed release by its path. */
 const OFFERED = Object.entries({
   '.': 'Procfile Procfile.observe',
   'dist/dashboard': 'start.js',
@@ -22,8 +22,6 @@ const OFFERED = Object.entries({
     start-front.js start-shardkv.js start-shardmaster.js dev/testing.js dev/testing.cjs observe/start-prometheus.js`,
   'dist/server/client': 'clerk.js clerk.d.ts',
   'docs/examples': 'leader.ts queue.ts rate-limit.ts sessions.ts settings.ts openapi-client.mjs',
-  'docs/examples/go': 'go.mod shardglass.go',
-  'docs/examples/python': 'shardglass.py',
   grafana: 'provisioning/dashboards/shardglass.yml provisioning/datasources/shardglass.yml',
   'grafana/dashboards':
     'overview.json paxos.json runtime-and-tracing.json shards-and-handoff.json storage.json',

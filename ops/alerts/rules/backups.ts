@@ -6,16 +6,13 @@ import { REPLICA_LABELS } from '../recording-rules.ts'
 
 const JOB_OVERDUE =
   'min by (cluster, backup_job) (shardglass_backup_job_age_seconds) > max by (cluster, backup_job) (shardglass_backup_job_alert_after_seconds > 0)'
-/** A fallback for shardmasters of older releases, which have no backup jobs. */
-const LAST_OVERDUE =
-  'min by (cluster) (shardglass_backup_age_seconds >= 0) > max by (cluster) (shardglass_backup_alert_after_seconds > 0)'
 const HAS_KEYS = `shardglass_keys > 0 and on (${REPLICA_LABELS}) shardglass_paxos_is_leader == 1`
 const NEVER_MADE = `min by (cluster) (shardglass_backup_missing_seconds) > 86400 and on (cluster) (${HAS_KEYS})`
 
 export const BACKUP_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassBackupOverdue',
-    expr: `(${JOB_OVERDUE}) or ((${LAST_OVERDUE}) unless on (cluster) shardglass_backup_job_age_seconds) or (${NEVER_MADE})`,
+    expr: `(${JOB_OVERDUE}) or (${NEVER_MADE})`,
     forSeconds: 60,
     findingSeconds: 0,
     kind: 'maintenance',

@@ -279,9 +279,7 @@ const NEWEST_SUPPORTED = 'shardglass_rules_newest'
 export const RELEASE_ALERTS: readonly Alert[] = [
   {
     name: 'ShardglassReleasesDiffer',
-    // The last term detects replicas of the first release, which reports no cluster version and has
-    // the same version string as some later builds.
-    expr: `count by (cluster) (count by (cluster, version) (${BUILDS})) > 1 or max by (cluster) (${NEWEST_SUPPORTED}) > min by (cluster) (${NEWEST_SUPPORTED}) or count by (cluster) (${BUILDS}) > count by (cluster) (${NEWEST_SUPPORTED})`,
+    expr: `count by (cluster) (count by (cluster, version) (${BUILDS})) > 1 or max by (cluster) (${NEWEST_SUPPORTED}) > min by (cluster) (${NEWEST_SUPPORTED})`,
     forSeconds: 86_400,
     findingSeconds: 0,
     kind: 'maintenance',

@@ -163,7 +163,7 @@ export const PROCESS_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassRestarting',
-    // The dashboard and older releases record no crashes, so each of their restarts counts as one.
+    // The dashboard records no crashes, so each of its restarts counts as one.
     expr: `shardglass_recent_crashes >= 3 or (changes(process_start_time_seconds{${OWN_PROCESSES}}[15m]) >= 3 unless changes(shardglass_recent_crashes[15m]))`,
     forSeconds: 0,
     kind: 'fault',
@@ -239,9 +239,7 @@ export const DISK_ALERTS: readonly Alert[] = [
   },
   {
     name: 'ShardglassDiskFull',
-    // The last term covers older releases, which lack the gauge `shardglass_disk_is_full`. Dead
-    // nodes lack it too, hence `unless up == 0`.
-    expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1 or (increase(shardglass_store_full_rounds_total[5m]) > 0 unless shardglass_disk_is_full unless up == 0)',
+    expr: 'shardglass_disk_is_full == 1 or shardglass_wal_is_full == 1',
     forSeconds: 0,
     kind: 'fault',
     severity: 'critical',

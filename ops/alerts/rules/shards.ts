@@ -8,19 +8,12 @@ const STUCK_SECONDS = 20
 const ARRIVAL_AGE = 'shardglass_handoff_arrival_age_seconds'
 
 /**
- * Holds if an incoming-handoff counter rose in the last minute. This is the fallback for nodes of
- * older releases, which lack the ARRIVAL_AGE gauge.
- */
-const arrived = (counter: string): string =>
-  `sum by (cluster) (increase(shardglass_${counter}{direction="in"}[1m]) unless on (cluster, group, replica) ${ARRIVAL_AGE}) > 0`
-
-/**
  * Silences an alert while shard data is still arriving anywhere in the cluster. Shards are copied
  * one by one at a paced rate, so the last of a large move, and any later configuration, may
  * rightly wait for hours. Progress is measured at the destination, because the source's counters
  * include retransmissions.
  */
-const UNLESS_ARRIVING = `unless on (cluster) ((${ARRIVAL_AGE} >= 0) < ${STUCK_SECONDS} or ${arrived('handoff_bytes_total')} or ${arrived('handoffs_total')})`
+const UNLESS_ARRIVING = `unless on (cluster) ((${ARRIVAL_AGE} >= 0) < ${STUCK_SECONDS})`
 
 export const SHARD_ALERTS: readonly Alert[] = [
   {

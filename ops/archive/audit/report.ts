@@ -22,7 +22,7 @@ export const violation = z.object({
 const slotRange = z.object({ from: z.number(), to: z.number() })
 
 export const logCoverage = z.object({
-  id: z.string().optional().describe('absent before 0.6.0'),
+  id: z.string(),
   gid: z.number(),
   firstSlot: z.number().describe('earlier slots were decided before the audit saw this log'),
   lastSlot: z.number(),

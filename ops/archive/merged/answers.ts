@@ -56,9 +56,7 @@ export function mergeAudits(one: AuditReport, other: AuditReport): AuditReport {
   const silenceOf = ({ at, logs }: AuditReport): number =>
     Math.min(...logs.map(({ heardAt }) => at - heardAt))
   const [current, former] = silenceOf(other) < silenceOf(one) ? [other, one] : [one, other]
-  // An archive before 0.6.0 does not name its logs, so only one archive's counts can be used.
-  const isJoint = [...one.logs, ...other.logs].every(({ id }) => id !== undefined)
-  const counts = isJoint ? jointCounts(current, former) : current
+  const counts = jointCounts(current, former)
   const both = [...one.violations, ...other.violations]
   const violations = uniqueBy([...both.filter(found => !isOpen(found)), ...both], identityOf)
   violations.sort((a, b) => Number(isOpen(b)) - Number(isOpen(a)) || b.id - a.id)

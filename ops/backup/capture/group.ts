@@ -116,7 +116,7 @@ export class Group {
     )
     if (isDirect) this.silent[response.type === 'silent' ? 'add' : 'delete'](replica)
     else if (response.type === 'silent' || response.type === 'redirect') {
-      // The relay may be down or of an earlier release, so the direct link gets the next try.
+      // The relay may be down, so the direct link gets the next try.
       this.endDetour()
     }
     return response

@@ -62,8 +62,6 @@ function responseOf(url: string, answer: Answer): Response {
   const silent = (why: string): Response => ({ type: 'silent', cause: `${url}: ${why}` })
   if (answer.type === 'failed') return silent(answer.cause.message || answer.reason)
   const { status, body } = answer
-  if (status === 404)
-    return silent('no backup route; if it runs an older release, see shardctl upgrade')
   if (status === 401 || status === 403) throw errorOf(readProblem(status, body), status, false)
   if (status !== 200) return silent(readProblem(status, body).detail)
   try {

@@ -118,8 +118,7 @@ const versions: readonly Panel[] = [
     kind: 'lines',
     title: 'Cluster version by replica',
     question: 'Which replica holds back an upgrade?',
-    description:
-      'The highest version each replica supports, and the active version of each group. Replicas on the first release report none.',
+    description: 'The highest version each replica supports, and the active version of each group.',
     unit: 'count',
     width: 12,
     page: '/nodes',

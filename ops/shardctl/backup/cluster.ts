@@ -1,7 +1,7 @@
 // Reads from the shardmasters what `shardctl backup` needs besides keys: the cluster's identity,
 // its configuration and its tokens.
 
-import { NO_TOKENS, type TokenList } from '../../../server/base/tokens.ts'
+import type { TokenList } from '../../../server/base/tokens.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
 import type { Connections } from '../../../server/client/connection/connections.ts'
 import { noGroup } from '../../../server/client/problem.ts'
@@ -30,7 +30,6 @@ export class HttpSourceCluster implements SourceCluster {
   private readonly session: Session
   private readonly parts: Parts
   private readonly calls: AdminCalls
-  private lacksExport = false
 
   constructor(session: Session, parts: Parts) {
     this.session = session
@@ -60,19 +59,11 @@ export class HttpSourceCluster implements SourceCluster {
 
   async tokens(origin: Origin, signal: AbortSignal): Promise<TokenList> {
     const { 0: urls = [] } = await this.session.shardmasters.members({ signal })
-    try {
-      const response = await this.calls.post(urls, () => jsonPost('/v1/tokens/export', {}))
-      const { cluster, identity, tokens, keyspaceTokens = [] } = fromJson(tokenExport, response)
-      const all = { ...tokens, entries: [...tokens.entries, ...keyspaceTokens] }
-      if (isStill(origin, { cluster, ...(identity && { identity }) })) return all
-      throw new Error('the shardmasters belong to another cluster now')
-    } catch (error) {
-      if (!(error instanceof ShardglassError && error.status === 404)) throw error
-      if (!this.lacksExport)
-        this.parts.onWarning('tokens are not backed up: a shardmaster runs a release before 0.4.0')
-      this.lacksExport = true
-      return NO_TOKENS
-    }
+    const response = await this.calls.post(urls, () => jsonPost('/v1/tokens/export', {}))
+    const { cluster, identity, tokens, keyspaceTokens = [] } = fromJson(tokenExport, response)
+    const all = { ...tokens, entries: [...tokens.entries, ...keyspaceTokens] }
+    if (isStill(origin, { cluster, ...(identity && { identity }) })) return all
+    throw new Error('the shardmasters belong to another cluster now')
   }
 
   close(): Promise<void> {

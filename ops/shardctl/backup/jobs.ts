@@ -19,16 +19,11 @@ import {
 export async function record(session: Session, flags: JobFlags): Promise<number> {
   const job = withEarlierDeadline(jobOf(flags), flags, await recordedJobs(session))
   const calls = new AdminCalls(session)
-  const isNamed = await recordBackup(session, calls, job).finally(() => calls.close())
-  const alertAfterMs = isNamed ? job.alertAfterMs : job.unnamedAfterMs
-  const whose = isNamed ? `of job ${job.job}` : 'without its job, which needs cluster version 4'
+  await recordBackup(session, calls, job).finally(() => calls.close())
+  const { alertAfterMs } = job
   const due =
     alertAfterMs === 0 ? 'no deadline' : `the next is due within ${spanText(alertAfterMs)}`
-  show(
-    session,
-    { job: isNamed ? job.job : null, alertAfterMs },
-    `recorded a backup ${whose}; ${due}`,
-  )
+  show(session, { job: job.job, alertAfterMs }, `recorded a backup of job ${job.job}; ${due}`)
   return CODE.ok
 }
 

@@ -2,7 +2,6 @@
 // does not fail the backup, and a slow one does not delay the next cut.
 
 import { durationOf } from '../../../server/base/duration.ts'
-import { ShardglassError } from '../../../server/client/clerk.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import {
   type BackupExtent,
@@ -25,20 +24,11 @@ export type JobFlags = {
   readonly every?: string
 }
 
-/**
- * A backup job and its deadline (0 for none). `unnamedAfterMs` is sent instead to an older cluster
- * that keeps one deadline for all backups, which a manual backup must not switch off.
- */
-type Job = { readonly job: string; readonly alertAfterMs: number; readonly unnamedAfterMs: number }
+/** A backup job and its deadline (0 for none). */
+type Job = { readonly job: string; readonly alertAfterMs: number }
 
 const SCHEDULED_DEADLINE_MS = 26 * 3_600_000
 const FOLLOW_DEADLINE_MS = 15 * 60_000
-
-/** The statuses that mean "no backup jobs": from an older release, or below cluster version 4. */
-const NO_JOBS_STATUSES = [404, 409]
-
-/** The statuses with which a cluster below version 6 refuses `isHousekeepingFailing`. */
-const NO_HOUSEKEEPING_STATUSES = [400, 409]
 
 type Details = { readonly extent?: BackupExtent | null; readonly isHousekeepingFailing?: boolean }
 
@@ -124,10 +114,10 @@ export class BackupReporter {
 export function jobOf(flags: JobFlags, isAtTerminal = invocation().stdin.isTTY === true): Job {
   const isFollowing = flags.follow !== undefined
   const { job = isFollowing ? 'follow' : isAtTerminal ? 'manual' : 'scheduled' } = flags
-  const unnamedAfterMs =
+  const deadlineMs =
     flags.alertAfter === undefined ? defaultDeadlineMs(flags) : alertAfterMsOf(flags.alertAfter)
   const hasDeadline = job !== 'manual' || flags.alertAfter !== undefined
-  return { job: jobName(job), alertAfterMs: hasDeadline ? unnamedAfterMs : 0, unnamedAfterMs }
+  return { job: jobName(job), alertAfterMs: hasDeadline ? deadlineMs : 0 }
 }
 
 /** Only `--alert-after` makes a job's deadline later, or `--every` if the job could not meet it. */
@@ -164,30 +154,21 @@ export function jobName(text: string): string {
   throw new UsageError(`the name of a job must be ${JOB_NAME_RULE}, not "${text}"`)
 }
 
-/** Reports a backup to the shardmasters. Resolves to whether they recorded it under its job. */
+/** Reports a backup to the shardmasters. */
 export async function recordBackup(
   session: Pick<Session, 'shardmasters'>,
   calls: AdminCalls,
-  { job, alertAfterMs, unnamedAfterMs }: Job,
+  { job, alertAfterMs }: Job,
   { extent = null, isHousekeepingFailing = false }: Details = {},
-): Promise<boolean> {
+): Promise<void> {
   const { 0: urls = [] } = await session.shardmasters.members()
-  const isTaken = async (body: object, refusals: readonly number[]): Promise<boolean> => {
-    try {
-      await calls.post(urls, () => jsonPost('/v1/backup-jobs', body))
-      return true
-    } catch (error) {
-      if (error instanceof ShardglassError && refusals.includes(error.status ?? 0)) return false
-      throw error
-    }
+  const report = {
+    job,
+    alertAfterMs,
+    ...(extent && { extent }),
+    ...(isHousekeepingFailing && { isHousekeepingFailing }),
   }
-  const report = { job, alertAfterMs, ...(extent && { extent }) }
-  const refusals = [...NO_HOUSEKEEPING_STATUSES, ...NO_JOBS_STATUSES]
-  if (isHousekeepingFailing && (await isTaken({ ...report, isHousekeepingFailing }, refusals)))
-    return true
-  if (await isTaken(report, NO_JOBS_STATUSES)) return true
-  await calls.post(urls, () => jsonPost('/v1/last-backup', { alertAfterMs: unnamedAfterMs }))
-  return false
+  await calls.post(urls, () => jsonPost('/v1/backup-jobs', report))
 }
 
 function alertAfterMsOf(text: string): number {

@@ -26,11 +26,6 @@ export function addMachineCommands(program: Command, run: Run): void {
     )
     .action(run(create))
 
-  program
-    .command('machines', { hidden: true })
-    .description('the same as machine list')
-    .action(run(machines))
-
   const machine = program.command('machine').description('list, drain and decommission machines')
   machine
     .command('list')

@@ -24,7 +24,7 @@ import { warn } from '../confirmation.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { waitUntilSettled } from '../shards/config.ts'
 import { WaitTimeout } from '../wait-timeout.ts'
-import { conflict, readFleet } from './fleet.ts'
+import { conflict } from './fleet.ts'
 
 export type CreateFlags = {
   readonly shards?: string
@@ -129,7 +129,7 @@ async function addGroups(
   const { shardmasters } = session
   const absent = machines.flatMap(({ name, isLive }) => (isLive ? [] : name))
   if (absent.length > 0) return `the shardmasters have sent no orders to ${absent.join(', ')}`
-  const fleet = await readFleet(session)
+  const fleet = await session.shardmasters.machines(0)
   if (fleet.lastGid === 0)
     await shardmasters.changeMachines({ op: 'balancer', isOn: true, holdMs: null })
   const gids = gidsIn(fleet).filter(gid => gid > 0)

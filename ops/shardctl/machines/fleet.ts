@@ -21,21 +21,8 @@ const POLL_MS = 500
 const FLEET_VERSION = 4
 const NAMES_LISTED = 20
 
-/** Reads the fleet. Shardmasters of an earlier release lack the route. */
-export function readFleet(
-  session: Session,
-  historyLimit = 0,
-  ifTooOld = NO_FLEET_YET,
-): Promise<FleetView> {
-  return session.shardmasters.machines(historyLimit).catch((error: unknown) => {
-    throw error instanceof ShardglassError && error.code === 'not-found'
-      ? conflict(ifTooOld)
-      : error
-  })
-}
-
 /**
- * Like `readFleet`, but rejects if no machine is registered. `instead`: the command that does the
+ * Reads the fleet, and rejects if no machine is registered. `instead`: the command that does the
  * same without agents.
  */
 export async function managedFleet(
@@ -43,7 +30,7 @@ export async function managedFleet(
   { historyLimit = 0, instead }: { readonly historyLimit?: number; readonly instead?: string } = {},
 ): Promise<FleetView> {
   const advice = instead === undefined ? '' : `. Without agents, use shardctl ${instead}`
-  const fleet = await readFleet(session, historyLimit, NO_FLEET_YET + advice)
+  const fleet = await session.shardmasters.machines(historyLimit)
   if (fleet.machines.length === 0) throw conflict((await whyNoMachines(session)) + advice)
   return fleet
 }
@@ -92,7 +79,7 @@ export async function followController(
   let printed: readonly string[] = []
   const last = await timeout.until(POLL_MS, async () => {
     try {
-      const fleet = await readFleet(session)
+      const fleet = await session.shardmasters.machines(0)
       if (await isOver(fleet)) return fleet
       const isStill = fleet.pausedBy !== null || fleet.standstill !== null
       const lines = isStill ? [controllerText(fleet)] : workLines(fleet)

@@ -16,12 +16,12 @@ import {
   workLines,
 } from '../../views/machine-text.ts'
 import { CODE, type Session, show } from '../session.ts'
-import { readFleet, whyNoMachines } from './fleet.ts'
+import { whyNoMachines } from './fleet.ts'
 
 const HEAD = ['NAME', 'ZONE', 'STATE', 'CONTACT', 'REPLICAS', 'SERVICES', 'FREE', 'CERTIFICATE']
 
 export async function machines(session: Session): Promise<number> {
-  const fleet = await readFleet(session)
+  const fleet = await session.shardmasters.machines(0)
   const text =
     fleet.machines.length === 0
       ? [await whyNoMachines(session), ...applicantLines(fleet).map(escaped)].join('\n')

@@ -11,7 +11,6 @@ import {
   type NamesById,
   NO_ROLLBACK,
   nextLines,
-  oldLeader,
   progressText,
   upgradeText,
   waitingLines,
@@ -110,13 +109,6 @@ async function untilFinished(
 
 async function readUpgrade(session: Session): Promise<Reading> {
   const { views } = await allNodes(session)
-  const old = oldLeader(views)
-  if (old !== null) {
-    const detail =
-      `the shardmaster leader ${old} runs the first release, which does not support ` +
-      'upgrades: start this release there'
-    throw new ShardglassError({ code: 'conflict', detail, outcome: 'not_applied', status: 409 })
-  }
   return { state: await session.shardmasters.upgrade(), views }
 }
 

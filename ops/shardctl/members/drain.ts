@@ -108,10 +108,7 @@ async function mark(
   const headers = isTimed ? { [DRAIN_MS_HEADER]: String(Math.ceil(forMs)) } : {}
   for (const replica of replicas.filter(({ status }) => status !== null)) {
     const error = await postTo(session, replica, path, headers)
-    if (error === null) continue
-    if (error.status !== 404) throw error
-    // Earlier releases cannot be marked as drained, but can step down.
-    if (forMs > 0) await postTo(session, replica, '/v1/leader/step-down')
+    if (error !== null) throw error
   }
 }
 

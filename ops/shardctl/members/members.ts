@@ -25,7 +25,7 @@ import {
 } from '../../views/cluster-view.ts'
 import { leaderOf } from '../../views/model/leader.ts'
 import { confirm, warn } from '../confirmation.ts'
-import { machineNamed, readFleet } from '../machines/fleet.ts'
+import { machineNamed } from '../machines/fleet.ts'
 import { namesIn } from '../names.ts'
 import { CODE, type Session, say, show, UsageError } from '../session.ts'
 import { type ChangeFlags, change } from '../shards/config.ts'
@@ -257,7 +257,7 @@ async function editedServers(
  */
 async function onMachine(session: Session, gid: number, edit: MemberEdit): Promise<MemberEdit> {
   if (edit.op === 'remove') return edit
-  const fleet = await readFleet(session)
+  const fleet = await session.shardmasters.machines(0)
   const portIndex = findPortIndex(gid, fleet.machines)
   if (!edit.url.includes('://')) {
     const machine = machineNamed(fleet, edit.url)

@@ -4,7 +4,7 @@
 import { poll } from '../../../server/process/poll.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
 import { nodeViews } from '../../views/cluster-view.ts'
-import { machineNamed, managedFleet, readFleet, showResult } from '../machines/fleet.ts'
+import { machineNamed, managedFleet, showResult } from '../machines/fleet.ts'
 import { CODE, type Session, say, sayFailure } from '../session.ts'
 
 const START_MS = 60_000
@@ -41,7 +41,7 @@ export async function readmit(
 }
 
 async function hasStarted(session: Session, name: string): Promise<boolean> {
-  const machine = machineNamed(await readFleet(session), name)
+  const machine = machineNamed(await session.shardmasters.machines(0), name)
   const urls = machine.replicas.flatMap(entry =>
     entry.order === 'run' ? urlAt(machine, portIndexOf(entry)) : [],
   )

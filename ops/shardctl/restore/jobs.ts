@@ -22,8 +22,8 @@ export async function restoreJobs(
   try {
     const known = new Set((await recordedJobs(session)).map(({ name }) => name))
     for (const { name: job, alertAfterMs } of saved.filter(({ name }) => !known.has(name))) {
-      const report = { job, alertAfterMs, unnamedAfterMs: alertAfterMs }
-      if (await recordBackup(session, calls, report)) added.push(job)
+      await recordBackup(session, calls, { job, alertAfterMs })
+      added.push(job)
     }
   } catch (error) {
     const cause = error instanceof Error ? error.message : String(error)

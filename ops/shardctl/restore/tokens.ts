@@ -38,12 +38,10 @@ export async function importTokens(
   try {
     for (const batch of batchesOf(entries)) await target.importTokens(batch)
   } catch (error) {
-    if (!(error instanceof ShardglassError && (error.status === 404 || error.status === 409)))
-      throw error
-    const cause = error.status === 404 ? 'a shardmaster runs a release before 0.4.0' : error.detail
+    if (!(error instanceof ShardglassError && error.status === 409)) throw error
     throw new RestoreError(
       'conflict',
-      `the tokens cannot be restored (${cause}); --no-tokens leaves them out`,
+      `the tokens cannot be restored (${error.detail}); --no-tokens leaves them out`,
     )
   }
 }

@@ -5,7 +5,7 @@ import { escaped } from '../../../server/process/log.ts'
 import { HOLD_MS_MAX } from '../../../server/shardmaster/balancer/settings.ts'
 import { FLEET_HISTORY_MAX } from '../../../server/shardmaster/fleet/limits.ts'
 import { type BalancerReport, balancerOf, NO_BALANCER_YET } from '../../views/balancer.ts'
-import { conflict, readFleet, showResult } from '../machines/fleet.ts'
+import { conflict, showResult } from '../machines/fleet.ts'
 import { historyLines, periodIn } from '../machines/repair.ts'
 import { CODE, type Run, type Session, show, wholeNumber } from '../session.ts'
 
@@ -31,8 +31,6 @@ export function addBalancerCommands(program: Command, run: Run): void {
 
 async function turn(session: Session, isOn: boolean, hold?: string): Promise<number> {
   const holdMs = hold === undefined ? null : periodIn(hold, '--hold', 0, HOLD_MS_MAX)
-  // Shardmasters of an earlier release would only call the action malformed.
-  await read(session, 0)
   showResult(session, await session.shardmasters.changeMachines({ op: 'balancer', isOn, holdMs }))
   return CODE.ok
 }
@@ -47,7 +45,7 @@ async function status(session: Session, flags: { readonly limit: string }): Prom
 }
 
 async function read(session: Session, limit: number): Promise<BalancerReport> {
-  const fleet = await readFleet(session, limit === 0 ? 0 : FLEET_HISTORY_MAX, NO_BALANCER_YET)
+  const fleet = await session.shardmasters.machines(limit === 0 ? 0 : FLEET_HISTORY_MAX)
   const balancer = balancerOf(fleet, limit)
   if (balancer === null) throw conflict(NO_BALANCER_YET)
   return balancer

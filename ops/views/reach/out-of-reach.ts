@@ -1,5 +1,5 @@
 // Tells the processes that an observer cannot reach from those that are down. An observer with only
-// a load balancer may have no way to them: only API ports relay, and releases before 0.5.0 have none.
+// a load balancer may have no way to them: only API ports relay.
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { callNode } from '../../../server/client/connection/call-node.ts'
@@ -21,7 +21,7 @@ export type Observer = {
 export type Sighting = { readonly url: string; readonly isSilent: boolean }
 
 export const REACH_ADVICE =
-  'Check the network from here, or run shardctl on a machine of the cluster. One address is enough if it leads to an API port, which machines have from release 0.5.0 on.'
+  'Check the network from here, or run shardctl on a machine of the cluster. One address is enough if it leads to an API port.'
 
 const CALL_MS = 3_000
 /** Agents report every second. Their reports then describe a time after the process fell silent. */

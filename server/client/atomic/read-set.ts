@@ -12,9 +12,6 @@ import type { Transaction } from './transaction.ts'
 export type Prefetched = ReadonlyMap<string, Entry | null>
 type Fetch = (keys: readonly string[]) => Promise<readonly OperationResult[]>
 
-/** An older release, an older cluster version, or values beyond the size of a snapshot. */
-const UNAVAILABLE = new Set<string>(['bad-request', 'conflict', 'too-large'])
-
 export class ReadSet {
   private readonly fetch: Fetch
   private keys: readonly string[] = []
@@ -39,7 +36,8 @@ export class ReadSet {
         results.map(({ key, value, version }) => [key, value ? { value, version } : null]),
       )
     } catch (error) {
-      if (!(error instanceof ShardglassError && UNAVAILABLE.has(error.code))) throw error
+      // The values may exceed the size of a snapshot.
+      if (!(error instanceof ShardglassError && error.code === 'too-large')) throw error
       this.isAvailable = false
       return new Map()
     }

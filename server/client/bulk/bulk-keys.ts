@@ -13,7 +13,7 @@ export type BulkKeys = Pick<Clerk, 'list' | 'batch' | 'config'> & {
   page(options: ListOptions): Promise<Page>
 }
 
-/** The header that makes leaders pace a list or a batch. Releases before 0.5.0 ignore it. */
+/** The header that makes leaders pace a list or a batch. */
 export function pacedHeader(kind: PacedKind | undefined): Readonly<Record<string, string>> {
   return kind === undefined ? {} : { 'shardglass-paced': kind }
 }

@@ -1,6 +1,6 @@
 // Deletes all keys with a prefix: lists them, and deletes each page as one batch. The leaders size
 // the pages and pace the requests. It does not call `DELETE /v1/keys`, because its own batches take
-// effect at most once, which keeps the count exact, and because older nodes lack that route.
+// effect at most once, which keeps the count exact.
 
 import { Fifo } from '../../base/fifo.ts'
 import { ArgumentError, CALL_OPTIONS, checkOptions, isBoolean, isText } from '../arguments.ts'

@@ -9,7 +9,7 @@ import { CALL_OPTIONS, checkOptions, isCount, isText } from '../arguments.ts'
 import { type Attempt, abortedRead, type CallOptions, CallTime, untilDone } from '../calls/retry.ts'
 import { timeHeaders } from '../calls/time-headers.ts'
 import { type Answer, type Connections, failure } from '../connection/connections.ts'
-import { errorOf, noGroup, notUnderstood, readProblem, ShardglassError } from '../problem.ts'
+import { errorOf, noGroup, notUnderstood, readProblem } from '../problem.ts'
 import type { NodesOptions } from '../routing/router.ts'
 import { decodeOrNull } from '../shardmaster/config-decode.ts'
 
@@ -181,7 +181,6 @@ export function pagePath({
   readonly delimiter?: string
   readonly skipLost?: boolean
 }): string {
-  // Send these flags only if they are true: nodes of earlier releases reject the parameters.
   const flags = { ...(skipLost && { skipLost }), ...(reverse && { reverse }) }
   return `/v1/keys?${queryOf({ ...parameters, ...flags })}`
 }
@@ -203,20 +202,17 @@ type PageCall = {
   readonly shard: number | undefined
   /** The request takes seconds, and is too costly to be copied or to be given up at a rejection. */
   readonly isLong?: boolean
-  /** The error text with which the call ends once no node has known the route. */
-  readonly ifUnknown?: string
 }
 
 /** Gets a path from any node, and tries the next one after a failure. */
 export function fetchPage<T>(
-  { path, shard, isLong = false, ifUnknown }: PageCall,
+  { path, shard, isLong = false }: PageCall,
   sources: ListSources,
   time: CallTime,
   decode: (json: unknown) => T | null,
 ): Promise<T> {
   const { connections, headers } = sources
   let turn = firstTurn
-  let unknowing = 0
   return untilDone(time, async (): Promise<Attempt<T>> => {
     const nodes = await sources.nodes({ ...time.remaining(), shard })
     const timeoutMs = Math.max(1, time.leftMs())
@@ -233,14 +229,6 @@ export function fetchPage<T>(
     const answer = await connections.exchange(base, request, limits)
     const step = interpret(answer, base, decode)
     if (step.type !== 'again') return step
-    if (step.error.code === 'not-found') unknowing += 1
-    if (ifUnknown !== undefined && unknowing >= nodes.length) {
-      const { code, outcome, status } = step.error
-      return {
-        type: 'failed',
-        error: new ShardglassError({ code, outcome, status, detail: ifUnknown }),
-      }
-    }
     turn += 1
     firstTurn = turn
     sources.refresh()
@@ -261,7 +249,7 @@ function interpret<T>(
   if (status !== 200) {
     const problem = readProblem(status, body)
     const error = errorOf(problem, status, false)
-    // A node of the first release has no such route, but another node may.
+    // After a 404, the address may have passed to another kind of process.
     if (!RETRIED.has(status) && status !== 404) return { type: 'failed', error }
     const waitMs = status === 429 ? RETRY_AFTER_MS_MAX : (problem.retryAfterMs ?? 0)
     return { type: 'again', error, waitMs }

@@ -63,7 +63,7 @@ export async function readSizes(options: SizesOptions, sources: ListSources): Pr
   checkOptions(options, SIZES_OPTIONS)
   const { prefix = '', delimiter = '', from = '', to = '', limit = '' } = options
   const path = `/v1/sizes?${queryOf({ prefix, delimiter, from, to, limit })}`
-  const request = { path, shard: undefined, isLong: true, ifUnknown: SIZES_NEED_UPGRADE }
+  const request = { path, shard: undefined, isLong: true }
   const time = new CallTime(options.timeoutMs ?? sources.timeoutMs, options.signal)
   return fetchPage(request, sources, time, json => decodeOrNull(sizes, json))
 }

@@ -31,9 +31,9 @@ export const NODE_CONNECTIONS = LANES.length * (REQUESTS_MAX + STALLED_REQUESTS_
 const URGENT_TRANSIT_SHARE = 1 / 3
 /**
  * Statuses after which a batch's calls are resent one by one, because a single operation may have
- * caused the rejection. A 415 comes from an earlier release that lacks the binary batch format.
+ * caused the rejection.
  */
-const SPLIT_STATUSES = new Set([400, 403, 413, 415])
+const SPLIT_STATUSES = new Set([400, 403, 413])
 
 const NOT_RESPONDING = 'the node is not responding to other requests'
 

@@ -243,7 +243,6 @@ function pathOf(operation: Operation): string {
   const query = isPlain ? [] : [`key=${key}`]
   if (op === 'get' && operation.consistency === 'stale') query.push('consistency=stale')
   if ('ttlMs' in operation && operation.ttlMs !== undefined) {
-    // Send the TTL in seconds: nodes of older releases accept at most nine digits before the point.
     query.push(`ttl=${operation.ttlMs / 1000}s`)
   }
   if (op === 'put' && operation.keepTtl === true) query.push('keepTtl=true')

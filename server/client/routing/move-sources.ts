@@ -62,7 +62,7 @@ export class MoveSources {
         this.formerOwners.onFound({ gid, servers }, shards, performance.now())
       }
     } catch (error) {
-      // Ignore a failed lookup. Shardmasters of earlier releases always reject the request.
+      // Ignore a failed lookup.
       if (!(error instanceof ShardglassError)) throw error
     } finally {
       // When a group is simply down, all its clients look in vain.

@@ -50,7 +50,6 @@ import {
   decodeOrNull,
   decodePlan,
   type PlanView,
-  withPins,
 } from './config-decode.ts'
 import { type ConfigWatchOptions, watchConfigs } from './config-watch.ts'
 import { ShardmasterDiscovery } from './discovery.ts'
@@ -91,8 +90,6 @@ const MACHINES_PATH = '/v1/machines'
 const MACHINES_OPTIONS = new Map([...CALL_OPTIONS, ['isStale', isBoolean]])
 const ACTION_OPTIONS = new Map([...CALL_OPTIONS, ['isPreview', isBoolean]])
 const MEMBERS_PATH = '/v1/members'
-/** Routes that shardmasters of the first release lack. */
-const NEW_PATHS = [UPGRADE_PATH, BALANCE_PATH, MEMBERS_PATH]
 const FIND_NODES_MAX = 9
 const CONNECTIONS = 4
 /** Statuses worth a retry elsewhere or later: they mean no leader, overload, or a timeout. */
@@ -194,9 +191,8 @@ export class ShardmasterClient {
     options: CallOptions & { readonly pin?: boolean } = NO_OPTIONS,
   ): Promise<PlanView> {
     checkOptions(options, BALANCE_OPTIONS)
-    const path = `${BALANCE_PATH}?by=${encodeURIComponent(by)}`
-    const plan = await this.call({ method: 'GET', path, headers: {} }, options, decodePlan)
-    return options.pin === true ? withPins(plan) : plan
+    const path = `${BALANCE_PATH}?by=${encodeURIComponent(by)}${options.pin ? '&pin=true' : ''}`
+    return this.call({ method: 'GET', path, headers: {} }, options, decodePlan)
   }
 
   /** Applies any change. Resolves to the new configuration, or to the latest if nothing changed. */
@@ -381,7 +377,7 @@ export class ShardmasterClient {
       const urls = decodeMembers(value)?.['0']?.filter(Boolean) ?? []
       return urls.length > 0 ? urls : null
     }
-    const step = interpret(answer, { isWrite: false, isNew: true, base, decode })
+    const step = interpret(answer, { isWrite: false, isLearned: true, base, decode })
     if (step.type === 'done') this.places.setAddresses(step.value)
     return step
   }
@@ -428,9 +424,8 @@ export class ShardmasterClient {
       }
       const base = places.current
       const answer = await this.exchange(base, sent, time, copy, options.isLong)
-      const isNew = NEW_PATHS.some(path => request.path.startsWith(path))
       const isLearned = places.isLearned(base)
-      const step = interpret(answer, { isWrite, isNew, isLearned, base, decode })
+      const step = interpret(answer, { isWrite, isLearned, base, decode })
       if (step.type === 'again') this.outage = moreInformative(this.outage, step.error, time)
       else if (answer.type === 'answer') this.outage = null
       if (step.type !== 'again') {
@@ -459,13 +454,12 @@ function interpret<T>(
   answer: Answer,
   context: {
     isWrite: boolean
-    isNew: boolean
     isLearned?: boolean
     base: string
     decode: (value: unknown) => T | null
   },
 ): Attempt<T> {
-  const { isWrite, isNew, base, decode } = context
+  const { isWrite, base, decode } = context
   if (answer.type === 'failed') {
     const error = failure(answer, isWrite, base)
     return { type: answer.reason === 'aborted' ? 'failed' : 'again', error }
@@ -479,7 +473,7 @@ function interpret<T>(
   const error = errorOf(readProblem(status, answer.body), status, isWrite)
   if (status === 421) return { type: 'again', error, isImmediate: true }
   const isStranger = context.isLearned === true && rejectionCode(error.detail) === 'no-route'
-  if (status === 404 && (isNew || isStranger)) return { type: 'again', error }
+  if (status === 404 && isStranger) return { type: 'again', error }
   return RETRIED.has(status) ? { type: 'again', error } : { type: 'failed', error }
 }
 

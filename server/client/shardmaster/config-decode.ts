@@ -3,7 +3,6 @@
 import { DecodeError } from '../../base/bytes.ts'
 import { isRecord } from '../../base/json.ts'
 import type { Schema } from '../../base/schema.ts'
-import { pinnedBalance } from '../../shardmaster/changes/pinned-balance.ts'
 import type { Config, ShardMove } from '../../shardmaster/config/config.ts'
 import {
   addresses,
@@ -57,15 +56,6 @@ export function decodePlan(value: unknown): PlanView | null {
 /** The moves in a plan's `change`, including entries that only pin a shard to its current group. */
 export function movesOfChange({ change }: PlanView): readonly ShardMove[] {
   return (isRecord(change) ? decodeOrNull(shardMoves, change.moves) : null) ?? []
-}
-
-/**
- * Turns a balancing plan into the plan that `?pin=true` would return, which also pins shards to
- * their groups. The client computes this itself because older shardmasters reject the parameter.
- */
-export function withPins(plan: PlanView): PlanView {
-  const heavy = decodeOrNull(shardMoves, plan.heavy ?? []) ?? []
-  return { ...plan, ...pinnedBalance(movesOfChange(plan), { heavy, warnings: plan.warnings }) }
 }
 
 export function decodeOrNull<T>(schema: Schema<T>, value: unknown): T | null {

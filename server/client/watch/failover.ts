@@ -21,11 +21,6 @@ const MISSES_PER_DOUBLING = 4
 const PING_MS = 1_000
 /** How long a calm stream with pings may stay silent: two missed pings. */
 const PING_SILENCE_MS = 2 * PING_MS + OPEN_MS_MIN
-/**
- * How long a stream without pings may stay silent. Nodes of earlier releases send something only
- * every 15 s.
- */
-const SILENCE_MS = 40_000
 /** How long a node's failure is remembered. */
 const FAILURE_KEPT_MS = 600_000
 /** Failing for this long is reported as a stall; anything shorter is an ordinary failover. */
@@ -52,9 +47,6 @@ export class Failover {
   tries = 0
   /** Events received in all attempts. */
   eventCount = 0
-  /** Every known node has been chosen at least once. */
-  hasTriedAll = false
-  private readonly tried = new Set<string | null>()
   private readonly connections: Connections
   private readonly signal: AbortSignal
   private readonly failedAt: Map<string, number>
@@ -123,10 +115,7 @@ export class Failover {
     this.openMs = Math.min(OPEN_MS_MAX, firstMs * 2 ** doublings + this.extraMs)
     const byFailure = (one: string, other: string): number =>
       (failedAt.get(one) ?? 0) - (failedAt.get(other) ?? 0)
-    const chosen = [...bases].sort(byFailure)[0] ?? null
-    this.tried.add(chosen)
-    this.hasTriedAll = bases.every(base => this.tried.has(base))
-    return chosen
+    return [...bases].sort(byFailure)[0] ?? null
   }
 
   /**
@@ -164,19 +153,17 @@ export class Failover {
     try {
       if (this.isOver) return
       const chunks = await this.open(base, request, ending.signal)
-      // Nodes of every release send the first chunk at once, so a short timeout suffices for it.
+      // Nodes send the first chunk at once, so a short timeout suffices for it.
       let silenceMs = Math.max(this.openMs, PING_SILENCE_MS)
-      let hasPings = false
       for (;;) {
         const pingAt = performance.now() + PING_MS
         const next = await within(silenceMs, chunks.next())
         if (next === null) throw new Error(`silent for ${silenceMs} ms`)
         if (next.done === true) return
         this.misses = 0
-        if (hasPings) this.lateness.onWaited(pingAt, performance.now())
-        hasPings ||= next.value.includes(': ping\n')
-        this.isAlive = hasPings
-        silenceMs = hasPings ? PING_SILENCE_MS + this.extraMs : SILENCE_MS
+        if (this.isAlive) this.lateness.onWaited(pingAt, performance.now())
+        this.isAlive ||= next.value.includes(': ping\n')
+        silenceMs = PING_SILENCE_MS + this.extraMs
         yield next.value
       }
     } finally {

@@ -1,5 +1,5 @@
 // Waits until a key has another version. It uses a watch rather than a waiting GET: a watch's pings
-// reveal a frozen node within seconds, and nodes of earlier releases serve it too.
+// reveal a frozen node within seconds.
 
 import { clearTimeout, setTimeout } from 'node:timers'
 import { CALL_OPTIONS, checkArgument, checkOptions, isCount, isMs } from '../arguments.ts'

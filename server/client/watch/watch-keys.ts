@@ -2,7 +2,6 @@
 // the next node resumes from the last cursor.
 
 import { isRecord } from '../../base/json.ts'
-import { rejectionCode } from '../../base/released-texts.ts'
 import { checkOptions, isFunction, isSignal, isText, TRACE_OPTIONS } from '../arguments.ts'
 import { decodeKey, type ListSources, queryOf } from '../bulk/list.ts'
 import { keyBytes } from '../calls/operation.ts'
@@ -87,8 +86,7 @@ export async function* watchKeys(
 ): AsyncGenerator<KeyEvent> {
   checkOptions(options, OPTIONS)
   if (options.key !== undefined) keyBytes(options.key)
-  // Stalls go to `onStalled` and are never yielded: programs written for earlier releases would
-  // take an unknown event for a change.
+  // Stalls go to `onStalled` and are never yielded, so that no program takes one for a change.
   let isStalled = false
   const watch = new KeyWatch(options, sources)
   for await (const batch of watch.batches()) {
@@ -109,8 +107,6 @@ class KeyWatch {
   private readonly sources: ListSources
   private readonly signal: AbortSignal
   readonly failover: Failover
-  /** Nodes of an earlier release that have refused a POST. */
-  private readonly getOnly = new Set<string>()
   private after: string
 
   constructor(options: KeyWatchOptions, sources: ListSources) {
@@ -146,7 +142,7 @@ class KeyWatch {
 
   private async *batchesFrom(base: string): AsyncGenerator<readonly (KeyEvent | Stall)[]> {
     let stalls = 0
-    for await (const event of this.failover.events(base, this.requestTo(base))) {
+    for await (const event of this.failover.events(base, this.request())) {
       yield [...keyEventsOf(event)]
       this.after = event.id ?? this.after
       if (event.name === 'current' || event.name === 'keys') stalls = 0
@@ -155,14 +151,13 @@ class KeyWatch {
     }
   }
 
-  private requestTo(base: string): Exchange {
+  private request(): Exchange {
     const { prefix = '', key = '', list = true } = this.options
     const { after } = this
     const { headers } = this.sources
     const query = { prefix, key, list: list ? '' : 'false' }
     const path = `/v1/watch?${queryOf({ ...query, after })}`
-    if (path.length <= PATH_LENGTH_MAX || this.getOnly.delete(base))
-      return { method: 'GET', path, headers }
+    if (path.length <= PATH_LENGTH_MAX) return { method: 'GET', path, headers }
     const typed = { ...headers, 'content-type': 'text/plain' }
     return { method: 'POST', path: `/v1/watch?${queryOf(query)}`, headers: typed, body: after }
   }
@@ -172,13 +167,6 @@ class KeyWatch {
     if (this.sources.isPartial !== true) this.failover.throwIfUntrusted(error, base)
     if (!(error instanceof ShardglassError))
       return error instanceof Error ? error.message : String(error)
-    if (error.status === 405 && base !== null) this.getOnly.add(base)
-    if (this.options.list === false && rejectionCode(error.detail) === 'unknown-parameter') {
-      const detail = 'this node runs an earlier release, which cannot watch without the listing'
-      const mayFindNewer = this.failover.eventCount > 0 || !this.failover.hasTriedAll
-      if (mayFindNewer) return detail
-      throw new ShardglassError({ ...error, detail: `${base}: ${detail}` })
-    }
     throwIfFinal(error)
     return error.message
   }

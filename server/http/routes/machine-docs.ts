@@ -28,12 +28,6 @@ export const MACHINES_DOC: OperationDoc = {
       description: 'without a leader, respond with what this shardmaster has applied',
       schema: { type: 'boolean' },
     },
-    {
-      name: 'Shardglass-Group-Ids',
-      in: 'header',
-      description: 'list groups above 99 in `replicas` too, and not in `replicasAbove99`',
-      schema: { enum: ['all'] },
-    },
   ],
   responses: {
     200: {

@@ -15,7 +15,6 @@ import type { RequestId } from '../../replica/session.ts'
 import { pinnedBalance } from '../../shardmaster/changes/pinned-balance.ts'
 import { parseBaseUrl } from '../../shardmaster/config/base-url.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
-import { GROUP_IDS_HEADER, withHighGroupsApart } from '../../shardmaster/fleet/view.ts'
 import type {
   AnyChange,
   ShardmasterReply,
@@ -374,10 +373,8 @@ function responseOf(
       return jsonResponse(upgradeJson(reply.upgrade), trace)
     case 'orders':
       return jsonResponse(reply.orders, trace)
-    case 'fleet': {
-      const takesAll = exchange.header(GROUP_IDS_HEADER) === 'all'
-      return jsonResponse(takesAll ? reply.view : withHighGroupsApart(reply.view), trace)
-    }
+    case 'fleet':
+      return jsonResponse(reply.view, trace)
     case 'actionResult':
       return jsonResponse(reply.result, trace)
     default:

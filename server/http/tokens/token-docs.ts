@@ -49,7 +49,7 @@ export const tokenExport = object({
   cluster: anyText,
   identity: nullable(opaque(identitySchema)),
   tokens: opaque(tokenList),
-  /** Kept apart, because the backups of earlier releases would reject them in `tokens`. */
+  /** Kept apart, because a backup of format 1 cannot hold them in `tokens`. */
   keyspaceTokens: optional(opaque(anyList(tokenEntry))),
 })
 

@@ -35,7 +35,7 @@ type Poll = { readonly summary: string; readonly cancels: (() => void)[] }
 type Progress = Pick<SyncRequest, 'position' | 'missing'>
 
 const RETRY_MS = 500
-/** The pause after a 4xx response, including the 404 of an earlier release. */
+/** The pause after a 4xx response. */
 const REJECTED_RETRY_MS = 5_000
 const RESPONSE_MS = 3_000
 const FIRST_SYNC_MS = 1_000
@@ -45,8 +45,6 @@ const SAVE_MS = 1_000
 export class TokenFollower {
   private readonly options: FollowerOptions
   private readonly connections = new Connections({ perNode: NAMES_MAX })
-  /** The base URLs of shardmasters of earlier releases. */
-  private readonly earlier = new Set<string>()
   /** By base URL. Null until the loop's first request. */
   private readonly loops = new Map<string, Poll | null>()
   private stopChecks: (() => void) | null = null
@@ -90,8 +88,7 @@ export class TokenFollower {
     this.loops.set(url, null)
     while (!this.connections.isClosed && this.options.shardmasters().includes(url)) {
       const result = await this.poll(url, progress)
-      if (result !== null) this.earlier.delete(url)
-      const next = result?.value ? await this.accept(url, result.value) : null
+      const next = result?.value ? await this.accept(result.value) : null
       onTried()
       progress = next ?? progress
       if (next === null) await sleep(this.pauseAfter(result?.error), null, { ref: false })
@@ -106,7 +103,7 @@ export class TokenFollower {
     if (credential === null || process === undefined) return null
     const reported = tokens.fromFile.slice(0, REPORTED_TOKENS_MAX)
     const request: SyncRequest = {
-      ...{ process, usesArchive, ...progress },
+      ...{ process, neighbours, usesArchive, ...progress },
       cluster: tokens.cluster ?? cluster,
       isSaved: tokens.isSaved,
       // Each response retries a failed save.
@@ -124,16 +121,11 @@ export class TokenFollower {
       onStart: (end: () => void) => cancels.push(end),
       connections: this.connections,
     }
-    const send = (json: SyncRequest) => callJson(url, { ...call, json }, SYNC_RESPONSE)
-    // These only confirm. They end with the main request, and get the same response.
-    if (this.earlier.has(url))
-      for (const name of neighbours) void send({ ...request, process: name })
-    return send({ ...request, neighbours })
+    return callJson(url, { ...call, json: request }, SYNC_RESPONSE)
   }
 
-  private async accept(url: string, response: Synced): Promise<Progress> {
+  private async accept(response: Synced): Promise<Progress> {
     const { tokens } = this.options
-    if (!response.takesNeighbours) this.earlier.add(url)
     const saved = tokens.merge(response.cluster, response.tokens)
     if (!tokens.isSaved) await Promise.race([saved, sleep(SAVE_MS, null, { ref: false })])
     const missing = response.tokens ? newsFor(response.tokens, tokens.fromCluster.entries) : []
@@ -143,8 +135,8 @@ export class TokenFollower {
   private pauseAfter(error?: CallError | null): number {
     if (error?.fault === 'aborted') return 0
     if (!error?.status || error.status < 400 || error.status >= 500) return RETRY_MS
-    const { status, detail } = error
-    if (status !== 404 && detail !== this.lastRejection) {
+    const { detail } = error
+    if (detail !== this.lastRejection) {
       this.lastRejection = detail
       const fields = { event: 'tokenSyncRefused', reason: detail }
       this.options.log('warn', "cannot fetch the cluster's tokens", fields)

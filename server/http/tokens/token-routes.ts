@@ -180,7 +180,7 @@ const sync: Handler = async (options, exchange) => {
 /** The body of the response to a process's poll. */
 export async function* nextChange(
   options: TokenRoutesOptions,
-  { position, missing, jobTokens, takesSpaces, takesKeyspaces }: SyncRequest,
+  { position, missing, takesSpaces }: SyncRequest,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const { roster, gateway, cluster } = options
@@ -197,15 +197,11 @@ export async function* nextChange(
     if (isChanged) break
     if (holds > 1) yield ' '
   }
-  const list = isAhead || hasNews() ? roster.table.list() : null
-  const tokens = list && {
-    ...list,
-    entries: decodable(list.entries, jobTokens !== undefined, takesKeyspaces === true),
-  }
+  const tokens = isAhead || hasNews() ? roster.table.list() : null
   yield JSON.stringify({ cluster, position: roster.position, tokens, takesNeighbours: true })
 }
 
-/** The entries that a release or cluster version with these features can decode. */
+/** The entries that a cluster version with these features can decode. */
 function decodable(
   entries: readonly TokenEntry[],
   takesJobRoles: boolean,

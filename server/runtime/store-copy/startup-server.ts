@@ -66,7 +66,6 @@ async function open(
   details: () => Partial<NodeStatus>,
 ): Promise<Running> {
   const { auth, onFault, options, identity, log, host } = startupServer
-  // Without this gauge, the alerts take the node for one of the first release.
   const sources = { ...host.processMetrics, rules_newest: () => statusOf(identity).rules.newest }
   const registry = registryOfSome(identity.kind, sources)
   const status = () => jsonResponse({ ...statusOf(identity), ...details() })

@@ -17,7 +17,6 @@ import { balancerView } from '../balancer/settings.ts'
 import { gid, words } from '../config/schema.ts'
 import { growth } from './growth.ts'
 import { APPLICANTS_MAX, FLEET_HISTORY_MAX, LISTED_MAX } from './limits.ts'
-import { GROUP_PORTS } from './ports.ts'
 import { bars, machineId, machineName, recordFields } from './registry.ts'
 import { conditionFields } from './report.ts'
 import { historyEntry, purpose } from './step.ts'
@@ -87,21 +86,8 @@ export const fleetView = object({
 export type FleetView = ValueOf<typeof fleetView>
 export type ControllerStatus = Pick<FleetView, 'standstill' | 'work'>
 
-/** A header rather than a query parameter, which shardmasters of release 0.4.0 would reject. */
+/** Without this header, shardmasters of release 0.6.0 omit the groups above 99 from `replicas`. */
 export const GROUP_IDS_HEADER = 'shardglass-group-ids'
-
-/** For a request without that header: the clients of release 0.4.0 reject a group id above 99. */
-export function withHighGroupsApart(view: FleetView): FleetView {
-  const apart = <Holder extends { readonly replicas: readonly { readonly gid: number }[] }>(
-    holder: Holder,
-  ): Holder => {
-    const replicas = holder.replicas.filter(({ gid }) => gid <= GROUP_PORTS)
-    const replicasAbove99 = holder.replicas.filter(({ gid }) => gid > GROUP_PORTS)
-    return replicasAbove99.length === 0 ? holder : { ...holder, replicas, replicasAbove99 }
-  }
-  const machines = view.machines.map(one => ({ ...apart(one), last: one.last && apart(one.last) }))
-  return { ...view, machines }
-}
 
 export function isSilent({ silentMs }: MachineView): boolean {
   return silentMs >= MACHINE_SILENT_MS

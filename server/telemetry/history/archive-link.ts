@@ -87,7 +87,6 @@ export class ArchiveLink {
     const { value, error } = await callJson(url, call, archivedHistory)
     if (error === null) return value
     if (error.status === null) return 'the trace archive does not respond'
-    if (error.status === 404) return 'the trace archive runs a release without key history'
     if (error.status === 200) return "the trace archive's response is malformed"
     return `the trace archive refused: ${error.reason}`
   }

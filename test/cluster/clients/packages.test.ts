@@ -157,12 +157,4 @@ test('both packages trust the CA of SSL_CERT_FILE, and keep their connection', a
   }
 })
 
-test('programs that import the clients from docs/examples get the packages', async () => {
-  if (!isInstalled('python3') || !isInstalled('go')) return
-  const python = 'python3 -c "from shardglass import compare_and_set, request"'
-  await shell(python, folder, { PYTHONPATH: join(ROOT, 'docs/examples/python') })
-  const replace = `go mod edit -replace shardglass=${join(ROOT, 'docs/examples/go')}`
-  await shell(`${replace}; go build -mod=mod ./...`, join(folder, 'app'))
-})
-
 test.run()

@@ -175,7 +175,6 @@ for (const [slowness, behaviour, setting] of [
 
 for (const [name, behaviour] of [
   ['a frozen node', never],
-  // As of an earlier release.
   ['a cut-off node that ignores Shardglass-Retry-Ms', ({ isProbe }) => isProbe || never()],
 ]) {
   const setting = { wasQuick: true, addresses: 3 }

@@ -33,7 +33,7 @@ async function assertKeys(): Promise<void> {
 }
 
 async function stateOf(number: number): Promise<string> {
-  const { machines } = JSON.parse(await shardctl(0, 'machines', '--json'))
+  const { machines } = JSON.parse(await shardctl(0, 'machine', 'list', '--json'))
   return machines.find(({ name }) => name === cluster.host(number)).state
 }
 
@@ -58,7 +58,7 @@ test("the chart's check refuses to do without a machine in service", async () =>
 test('a drained machine may reboot, and a second one may not', async () => {
   assert.match(await shardctl(0, 'machine', 'drain', cluster.host(1)), 'is safe to reboot')
   for (const gid of [0, 1]) assert.is.not((await statusAt(1, gid)).role, 'leader')
-  assert.match(await shardctl(0, 'machines'), 'active, drained for')
+  assert.match(await shardctl(0, 'machine', 'list'), 'active, drained for')
   const second = await shardctl(1, 'machine', 'drain', cluster.host(2), '--timeout', '3')
   assert.match(second, 'must not stop')
   // The newer period replaces the older, and once it has expired the next machine may go.

@@ -3,7 +3,6 @@
 
 import { errorCodesPage } from './errors.ts'
 import { programFlagsPage, shardctlFlagsPage } from './flags.ts'
-import { goCopy } from './go-copy.ts'
 import { metricsPage } from './metrics.ts'
 
 /** Path in the project → content. */
@@ -13,6 +12,5 @@ export function referencePages(): ReadonlyMap<string, string> {
     ['docs/reference/shardctl-flags.md', shardctlFlagsPage()],
     ['docs/reference/metrics.md', metricsPage()],
     ['docs/reference/error-codes.md', errorCodesPage()],
-    ...goCopy(),
   ])
 }

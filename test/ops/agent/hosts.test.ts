@@ -42,7 +42,6 @@ function hostsOf(count: number, gids: readonly number[]) {
 test('replicas are spread by group id, or get a host each', () => {
   assert.equal(hostsOf(1, [1, 2, 9]).boot(), { host0: [1, 2, 9] })
   assert.equal(hostsOf(2, [1, 2, 9]).boot(), { host0: [1, 9], host1: [2] })
-  assert.equal(hostsOf(Infinity, [4, 2, 9]).boot(), { host0: [4], host1: [2], host2: [9] })
 })
 
 test('a replica that crashes its host ends up alone, outside host 0, and no replica is lost', () => {
@@ -113,15 +112,16 @@ test('the number of hosts is half of the cores, unless it is set', () => {
     [1, 1, 1, 2, 8],
   )
   assert.equal(
-    ['', ' 3 ', 'Each'].map(text => hostCount(text, 4, Infinity)),
-    [2, 3, Infinity],
+    ['', ' 3 '].map(text => hostCount(text, 4, Infinity)),
+    [2, 3],
   )
-  for (const text of ['0', '-1', '1.5', 'a,b', '1000'])
+  for (const text of ['0', '-1', '1.5', 'each', '1000'])
     assert.throws(() => hostCount(text, 4), /SHARDGLASS_HOSTS must be a number/)
 })
 
 test('a memory limit bounds the number of hosts, and is divided among the heaps', () => {
-  const sized = (limitMib, hosts = hostCount(undefined, 16, limitMib)) => {
+  const sized = limitMib => {
+    const hosts = hostCount(undefined, 16, limitMib)
     const { host, other } = heapOptions(hosts, { limitMib, defaultHeapMib: 4_096 })
     return [hosts, host, other].join().replaceAll('--max-old-space-size=', '')
   }
@@ -129,7 +129,6 @@ test('a memory limit bounds the number of hosts, and is divided among the heaps'
     [512, 1_024, 4_096, 65_536, Infinity].map(limit => sized(limit)),
     ['1,256,192', '1,384,192', '4,384,512', '8,3072,', '8,,'],
   )
-  assert.is(sized(8_192, Infinity), 'Infinity,1024,1024')
 })
 
 test('the tightest limits of any enclosing cgroup bound the cores and the memory', () => {

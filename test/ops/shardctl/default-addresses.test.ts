@@ -27,7 +27,7 @@ const COMMANDS = [
   'status',
   'health',
   'members',
-  'machines',
+  'machine list',
   'clients',
   'network',
   'upgrade',

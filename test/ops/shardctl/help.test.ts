@@ -20,7 +20,7 @@ test('every listed command is under one heading, and only twins are not listed',
   const unlisted = allBelow(program).filter(
     one => one.parent && !listedCommands(one.parent).includes(one),
   )
-  assert.deepEqual(unlisted.map(pathOf), ['machines', 'drain'])
+  assert.deepEqual(unlisted.map(pathOf), ['drain'])
 })
 
 test('no line is wider than 80 columns, and no entry of the first page takes two', async () => {

@@ -87,7 +87,6 @@ test('every command says why a cluster has no machines, and changes nothing', as
   const clusters = [
     [fleetOf([]), 4, 'has no agents'],
     [fleetOf([]), 3, 'cluster version 4'],
-    [failure('not-found', 404), 3, 'cluster version 4'],
   ]
   for (const [view, rules, why] of clusters) {
     const { made, session } = cluster([view], { upgrade: async () => ({ rules }) })

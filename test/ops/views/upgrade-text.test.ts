@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import type { NodeView } from '../../../ops/views/cluster-view.ts'
-import { oldLeader, upgradeLine, upgradeText } from '../../../ops/views/upgrade-text.ts'
+import { upgradeLine, upgradeText } from '../../../ops/views/upgrade-text.ts'
 import type { UpgradeState } from '../../../server/client/shardmaster/upgrade-state.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
@@ -77,11 +77,6 @@ test('shardctl status has a line for a release that is too old, and for an upgra
   assert.is(upgradeLine([]), null)
   const named = upgradeLine([node(0, 0, [1, 1]), node(1, 0, null)], () => 'kv1a')
   assert.match(named ?? '', /^kv1a runs a release/)
-})
-
-test('shardmasters led by the first release cannot be asked', () => {
-  assert.is(oldLeader([node(0, 1, [0, 1]), node(0, 0, null)]), 'http://0-0')
-  assert.is(oldLeader([node(0, 0, [0, 1]), node(0, 1, null), node(1, 0, null)]), null)
 })
 
 test.run()

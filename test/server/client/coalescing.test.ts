@@ -240,17 +240,6 @@ test('a batch that is refused for one of its operations refuses no other', async
   assert.equal(outcomes, ['ok', 'forbidden not_applied', 'ok'])
 })
 
-test('a node without compact batches gets each operation alone', async () => {
-  const kv = await node(request =>
-    request.target === '/v1/batch'
-      ? refusal(415, 'unsupported-media-type', { outcome: 'not_applied' })
-      : answered(request, done),
-  )
-  const clerk = await clerkOf(kv.url)
-  const outcomes = await Promise.all(['a', 'b', 'c'].map(key => codeOf(clerk.put(key, 'v'))))
-  assert.equal(outcomes, ['ok', 'ok', 'ok'])
-})
-
 test('conditions on versions travel in batches, others alone', async () => {
   const kv = await node(request =>
     answered(request, one =>

@@ -82,15 +82,14 @@ test('a refusal is final and keeps its reason', async () => {
   assert.is(master.got.length, 1)
 })
 
-test('shardmasters of the first release are skipped where one knows of upgrades', async () => {
+test('the state of an upgrade is read without unknown fields, and finished', async () => {
   const state = { rules: 0, newest: 1, groups: [], isHeld: false, startsInMs: null }
   const body = JSON.stringify({ ...state, waitsFor: ['1/2'], without: [], later: true })
-  const first = await node(() => refusal(404, 'not-found'))
-  const second = await node(() => ({ status: 200, body }))
-  const client = clientOf(first, second)
+  const master = await node(() => ({ status: 200, body }))
+  const client = clientOf(master)
   assert.equal(await client.upgrade(), { ...state, waitsFor: ['1/2'], without: [] })
   await client.finishUpgrade(['1/2'])
-  const { target, body: sent } = second.got[1]!
+  const { target, body: sent } = master.got[1]!
   assert.equal([target, sent], ['/v1/upgrade/finish', '{"without":["1/2"]}'])
 })
 

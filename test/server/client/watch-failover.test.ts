@@ -1,4 +1,4 @@
-// Watches of the client against nodes that freeze, stall or belong to an earlier release.
+// Watches of the client against nodes that freeze or stall.
 
 import '../../support/steady-clock.ts'
 import { once } from 'node:events'
@@ -65,14 +65,12 @@ test('a watch leaves a frozen group within 5 s, and the next watch avoids it', a
   assert.equal(nodes[3].requests, ['GET /v1/watch?after=1', 'GET /v1/watch?'])
 })
 
-test('neither a slow consumer nor a node that never pings causes a failover', async () => {
-  const late = first => response => {
-    response.write(first)
+test('a slow consumer causes no failover', async () => {
+  const { clerk } = await clerkOf(response => {
+    response.write(PING + current(1))
     setTimeout(() => response.write(current(2)), 2_800)
-  }
-  const [slow, old] = [await clerkOf(late(PING + current(1))), await clerkOf(late(current(1)))]
-  const all = [cursors(slow.clerk, 2, { onEvent: () => pause(2_700) }), cursors(old.clerk, 2)]
-  for (const heard of await Promise.all(all)) assert.equal(heard, ['1', '2'])
+  })
+  assert.equal(await cursors(clerk, 2, { onEvent: () => pause(2_700) }), ['1', '2'])
 })
 
 test('a stall is reported once and is no event; if it lasts, another node is tried', async () => {
@@ -90,24 +88,11 @@ test('a watch that reaches no node reports it, and ends with what its callback t
   assert.match(await cursors(clerk, 1, { onStalled }).catch(String), `gave up: ${nodes[0].url}`)
 })
 
-test('a long cursor travels as a body, or in the URL for an older node; a refusal of both is thrown', async () => {
+test('a long cursor travels as a body', async () => {
   const after = 'a'.repeat(5_000)
-  const older =
-    serve =>
-    (response, { method }) =>
-      (method === 'POST' ? refuses(405) : serve)(response)
-  const { clerk, nodes } = await clerkOf(older(sends(current(1))))
+  const { clerk, nodes } = await clerkOf(sends(current(1)))
   assert.equal(await cursors(clerk, 1, { after }), ['1'])
-  assert.equal(nodes[0].requests, [`POST /v1/watch? ${after}`, `GET /v1/watch?after=${after}`])
-  const proxied = await clerkOf(older(refuses(414)))
-  assert.is(await cursors(proxied.clerk, 1, { after }).catch(error => error.status), 414)
-})
-
-test('a watch without the listing skips older nodes, and fails if there are no others', async () => {
-  const older = refuses(400, 'unknown query parameter (known here: prefix, key, after)')
-  const [mixed, old] = [await clerkOf(older, sends(current(1))), await clerkOf(older, older)]
-  assert.equal(await cursors(mixed.clerk, 1, { list: false }), ['1'])
-  assert.match(await cursors(old.clerk, 1, { list: false }).catch(String), 'an earlier release')
+  assert.equal(nodes[0].requests, [`POST /v1/watch? ${after}`])
 })
 
 test('a watch of configurations leaves a frozen shardmaster, and throws if its token is refused', async () => {

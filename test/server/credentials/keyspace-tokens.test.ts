@@ -6,9 +6,7 @@ import { ROLES } from '../../../server/base/tokens.ts'
 import { decodeTokens } from '../../../server/credentials/tokens-file.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { AcceptedTokens } from '../../../server/http/tokens/accepted-tokens.ts'
-import { Roster } from '../../../server/http/tokens/roster.ts'
 import { CREATE_BODY, IMPORT_BODY } from '../../../server/http/tokens/token-docs.ts'
-import { nextChange } from '../../../server/http/tokens/token-routes.ts'
 
 const test = suite('keyspace tokens')
 
@@ -53,21 +51,6 @@ test('no token can list the catalog, and no tokens file can have the role', () =
   }
   const file = JSON.stringify([{ name: 'a', role: 'keyspace', hash: hashToken('a') }])
   assert.throws(() => decodeTokens(file), /role/)
-})
-
-test('a process of an earlier release is sent no keyspace token', async () => {
-  const roster = new Roster(
-    { revision: 1, list: () => list },
-    () => ({}),
-    () => null,
-  )
-  const sent = async more => {
-    const request = { position: null, missing: [], jobTokens: [], ...more }
-    const { value } = await nextChange({ roster }, request, new AbortController().signal).next()
-    return JSON.parse(value).tokens.entries
-  }
-  assert.equal(await sent({}), ROLES.map(native))
-  assert.equal(await sent({ takesKeyspaces: true }), entries)
 })
 
 test.run()

@@ -7,8 +7,7 @@ import * as assert from 'uvu/assert'
 import { PAGES } from '../../../dashboard/pages.ts'
 import { freePorts } from '../../../ops/local/ports.ts'
 import { ROLES } from '../../../server/base/tokens.ts'
-import { SYNC_PATH } from '../../../server/credentials/token-sync.ts'
-import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
+import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 
 const test = suite('roles')
@@ -164,24 +163,6 @@ test('shardctl does the job of each role, and refuses an export', async () => {
     assert.equal([code, out.length], [4, 0])
     assert.match(err, `the role reader, not ${role}`)
   }
-})
-
-test('a process of an earlier release is sent only roles that it knows, and all revocations', async () => {
-  await cluster.shardmasters().tokens.create({ name: 'gone', role: 'monitor' })
-  await cluster.shardmasters().tokens.revoke('gone')
-  const request = { process: 'archive', cluster: null, usesArchive: false, position: null }
-  const response = await fetch(cluster.shardmasterUrls[0] + SYNC_PATH, {
-    method: 'POST',
-    headers: { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' },
-    body: JSON.stringify({ ...request, isSaved: true, fileTokens: [], missing: [] }),
-  })
-  const { entries } = (await response.json()).tokens
-  assert.equal(entries.map(({ name, role, revoked }) => [name, role, !!revoked].join()).sort(), [
-    'admin,admin,false',
-    'gone,reader,true',
-    'reader,reader,false',
-    'writer,writer,false',
-  ])
 })
 
 test.run()

@@ -34,8 +34,11 @@ test('the level and the format come from a flag, or else from the environment', 
   assert.is(shown({}), 'ttt')
   assert.is(shown({ SHARDGLASS_LOG_LEVEL: 'error' }), 't')
   assert.is(shown({ SHARDGLASS_LOG_LEVEL: 'error' }, '--log-level', 'debug'), 'tttt')
-  assert.is(shown({ SHARDGLASS_LOG_LEVEL: '', SHARDGLASS_LOG: 'json' }, '--log-level=warn'), 'jj')
-  assert.is(shown({ SHARDGLASS_LOG: 'json' }, '--log-format', 'text'), 'ttt')
+  assert.is(
+    shown({ SHARDGLASS_LOG_LEVEL: '', SHARDGLASS_LOG_FORMAT: 'json' }, '--log-level=warn'),
+    'jj',
+  )
+  assert.is(shown({ SHARDGLASS_LOG_FORMAT: 'json' }, '--log-format', 'text'), 'ttt')
   assert.is(shown({ SHARDGLASS_LOG_FORMAT: 'json' }), 'jjj')
 })
 

@@ -48,31 +48,24 @@ test('batches of spans leave together up to 1 MiB, and each rejected span counts
   assert.is(stamps.join(''), 'ssss')
 })
 
-test('one token poll speaks for all replicas, except at a shardmaster of an earlier release', async () => {
-  for (const [takesNeighbours, senders] of [
-    [true, ['1/0']],
-    [undefined, ['1/0', '2/0']],
-  ]) {
-    const position = { run: 'r', revision: 1 }
-    const body = JSON.stringify({ cluster: 'c', position, tokens: null, takesNeighbours })
-    const master = await scriptedNode(() => ({ status: 200, body }))
-    const follower = new TokenFollower({
-      names: () => ['1/0', '2/0'],
-      tokens: { fromFile: [], fromCluster: NO_TOKENS, merge() {} },
-      shardmasters: () => [master.url],
-      credential: () => 'peer',
-    })
-    const seen = () => [...new Set(master.got.map(one => JSON.parse(one.body).process))]
-    try {
-      await follower.start()
-      await until('several polls', () => master.got.length > 5 && seen().length >= senders.length)
-    } finally {
-      follower.stop()
-      await master.close()
-    }
-    assert.equal(seen(), senders)
-    assert.equal(JSON.parse(master.got[0].body).neighbours, ['2/0'])
+test('one token poll speaks for all replicas', async () => {
+  const body = JSON.stringify({ cluster: 'c', position: { run: 'r', revision: 1 }, tokens: null })
+  const master = await scriptedNode(() => ({ status: 200, body }))
+  const follower = new TokenFollower({
+    names: () => ['1/0', '2/0'],
+    tokens: { fromFile: [], fromCluster: NO_TOKENS, merge() {} },
+    shardmasters: () => [master.url],
+    credential: () => 'peer',
+  })
+  try {
+    await follower.start()
+    await until('several polls', () => master.got.length > 5)
+  } finally {
+    follower.stop()
+    await master.close()
   }
+  for (const { process, neighbours } of master.got.map(one => JSON.parse(one.body)))
+    assert.equal([process, neighbours], ['1/0', ['2/0']])
 })
 
 test.run()

@@ -324,7 +324,7 @@ test('no value can forge a log line or speak to the terminal', () => {
   }
   try {
     createLog('n', {})('info', 'x\ny', { key: '\r' })
-    createLog('n', { SHARDGLASS_LOG: 'json' })('warn', 'x\ny', { key: 1 })
+    createLog('n', { SHARDGLASS_LOG_FORMAT: 'json' })('warn', 'x\ny', { key: 1 })
   } finally {
     process.stdout.write = original
   }

@@ -108,20 +108,6 @@ test("without --alert-after, a job's deadline gets no later than it must", () =>
   }
 })
 
-test('an older cluster gets the report without the job, and a manual one keeps its alert on', async () => {
-  const session = { shardmasters: { members: async () => ({ 0: [] }) } }
-  for (const status of [404, 409]) {
-    const posted = []
-    const post = async (_, request) => {
-      const { path, json } = request()
-      if (path === '/v1/backup-jobs') throw new ShardglassError({ code: 'x', detail: '', status })
-      posted.push([path, json])
-    }
-    assert.equal(await recordBackup(session, { post }, jobOf({}, true)), false)
-    assert.deepEqual(posted, [['/v1/last-backup', { alertAfterMs: 26 * HOUR }]])
-  }
-})
-
 test("a job's extent survives a restart, and ends with a report that has none", () => {
   const { group, report, last } = masters(4)
   const extent = { bytes: 2 ** 41, from: 1_700_000_000_000, to: 1_700_000_900_000 }

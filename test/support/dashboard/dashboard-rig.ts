@@ -10,7 +10,8 @@ import {
 } from '../../../dashboard/assembly.ts'
 import { LoginLink } from '../../../dashboard/auth/login-link.ts'
 import type { KnownNode } from '../../../dashboard/model/cluster-reader.ts'
-import { readTokens } from '../../../server/credentials/tokens-file.ts'
+import type { TokenRecord } from '../../../server/base/tokens.ts'
+import { ShardglassError } from '../../../server/client/clerk.ts'
 import { type Auth, createAuth, hashToken } from '../../../server/http/gate/auth.ts'
 import { MASTERS, type Simulated, simulated } from './simulated-nodes.ts'
 
@@ -26,7 +27,13 @@ const HOST = '127.0.0.1:4400'
 
 export class DashboardRig {
   readonly folder = mkdtempSync(join(tmpdir(), 'dashboard-'))
-  readonly tokensFile = join(this.folder, 'tokens.json')
+  /** The cluster's tokens, which the admin can list, create and revoke. */
+  readonly tokens: TokenRecord[] = [
+    { name: 'boss', role: 'admin', hash: hashToken(TOKEN.admin) },
+    { name: 'w', role: 'writer', hash: hashToken(TOKEN.writer) },
+    { name: 'r', role: 'reader', hash: hashToken(TOKEN.reader) },
+    { name: 'p', role: 'writer', hash: hashToken(TOKEN.prefixed), prefix: 'tenant/' },
+  ]
   readonly linkFile = join(this.folder, 'login.link')
   readonly auth: Auth
   readonly cluster: Simulated
@@ -46,21 +53,14 @@ export class DashboardRig {
     more: Partial<AssemblyOptions> = {},
   ) {
     this.cluster = cluster
-    const tokens = [
-      { name: 'boss', role: 'admin', hash: hashToken(TOKEN.admin) },
-      { name: 'w', role: 'writer', hash: hashToken(TOKEN.writer) },
-      { name: 'r', role: 'reader', hash: hashToken(TOKEN.reader) },
-      { name: 'p', role: 'writer', hash: hashToken(TOKEN.prefixed), prefix: 'tenant/' },
-    ]
-    writeFileSync(this.tokensFile, JSON.stringify(tokens), { mode: 0o600 })
     const tokenFile = join(this.folder, 'admin.token')
     writeFileSync(tokenFile, TOKEN.admin, { mode: 0o600 })
-    this.auth = createAuth({ tokens: readTokens(this.tokensFile), peerTokens: () => [] })
+    this.auth = createAuth({ tokens: [...this.tokens], peerTokens: () => [] })
     this.create = () =>
       withoutSimulatedAddresses(
         createDashboard({
           ...{ auth: this.auth, advertise, shardmasters: MASTERS, nodes },
-          ...{ archive, grafana: null, data: this.folder, tokensFile: this.tokensFile },
+          ...{ archive, grafana: null, data: this.folder },
           nowMs: () => this.nowMs,
           peerTokens: this.peerTokens,
           ownToken: () => this.ownToken,
@@ -71,6 +71,8 @@ export class DashboardRig {
         }),
       )
     this.dashboard = this.create()
+    const { shardmasters } = this.dashboard.services.clients.of(TOKEN.admin)
+    Object.assign(shardmasters, { tokens: simulatedTokens(this.tokens) })
   }
 
   /** A new dashboard on the same folder. */
@@ -122,6 +124,25 @@ export class DashboardRig {
 
   private async send(request: Request): Promise<Response> {
     return this.dashboard.app.hono.fetch(request)
+  }
+}
+
+function simulatedTokens(tokens: TokenRecord[]) {
+  const delivery = { confirmed: [], unconfirmed: [] }
+  return {
+    list: async () => tokens.map(({ hash: _, ...one }) => ({ ...one, state: 'valid' })),
+    async create(wanted: Omit<TokenRecord, 'hash'>) {
+      const refusal = { code: 'conflict', status: 409, outcome: 'not_applied' } as const
+      if (tokens.some(({ name }) => name === wanted.name))
+        throw new ShardglassError({ ...refusal, detail: 'the name is taken' })
+      const token = `${wanted.name}-token-0123456789`
+      tokens.push({ ...wanted, hash: hashToken(token) })
+      return { token, ...delivery }
+    },
+    async revoke(name: string) {
+      tokens.splice(0, tokens.length, ...tokens.filter(one => one.name !== name))
+      return delivery
+    },
   }
 }
 

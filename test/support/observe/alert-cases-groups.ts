@@ -190,8 +190,13 @@ export const RELEASE_CASES: readonly AlertCase[] = [
     alert: 'ShardglassReleasesDiffer',
     stepSeconds: 60,
     fires: {
-      what: 'one of two is of the first release, which tells nothing of rules',
-      series: { ...build(0, '0.1.0'), ...build(1, '0.1.0'), ...knows(0, '1x1500') },
+      what: 'one of two supports a newer cluster version',
+      series: {
+        ...build(0, '0.1.0'),
+        ...build(1, '0.1.0'),
+        ...knows(0, '1x1500'),
+        ...knows(1, '2x1500'),
+      },
       at: '1442m',
     },
     spares: {

@@ -245,7 +245,7 @@ export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassRestarting',
     fires: {
-      what: 'one node crashed before the first scrape, and one of an older release keeps restarting',
+      what: 'one node crashed before the first scrape, and a process that records no crashes keeps restarting',
       series: {
         [of('recent_crashes')]: '6x100',
         [of('process_start_time_seconds', { replica: 1 })]: '0+5x100',
@@ -327,18 +327,17 @@ export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassDiskFull',
     fires: {
-      what: 'the log of one, the store of another, the reserve of a third',
+      what: 'the log of one, the reserve of another',
       series: {
         [of('wal_is_full')]: '1x20',
-        [of('store_full_rounds_total', { replica: 1 })]: '0+1x20',
         [of('disk_is_full', { replica: 2 })]: '1x20',
       },
       at: '1m',
-      firing: 3,
+      firing: 2,
     },
     spares: {
       what: 'there is room again',
-      series: { [of('wal_is_full')]: '1x3 0x20', [of('store_full_rounds_total')]: '7x20' },
+      series: { [of('wal_is_full')]: '1x3 0x20' },
       at: '1m',
     },
   },

@@ -19,10 +19,6 @@ const inCluster = (cluster: string, series: Record<string, string>) =>
   Object.fromEntries(
     Object.entries(series).map(([name, values]) => [name.replace('"c"', `"${cluster}"`), values]),
   )
-const backup = (ages: string, alertAfter: number, replica = 0) => ({
-  [of('backup_age_seconds', shardmaster(replica))]: ages,
-  [of('backup_alert_after_seconds', shardmaster(replica))]: `${alertAfter}x100`,
-})
 /** The follower counts a deleted keyspace's rows as keys. */
 const neverBackedUp = (cluster: string, age: number, keys: number) =>
   inCluster(cluster, {
@@ -73,11 +69,10 @@ export const SHARD_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassHandoffStuck',
     fires: {
-      what: 'under way, and the giver repeats itself',
+      what: 'under way, and nothing arrives',
       series: {
         [of('handoff_oldest_age_seconds')]: '0+5x100',
-        [of('handoff_bytes_total', {}, 'direction="out"')]: '0+1000x100',
-        [of('handoff_bytes_total', { group: 2 }, 'direction="in"')]: '0+1000x4 4000x100',
+        [of('handoff_arrival_age_seconds', { group: 2 })]: '0+5x100',
       },
       at: '2m',
     },
@@ -90,7 +85,7 @@ export const SHARD_CASES: readonly AlertCase[] = [
       what: 'a large move, of which parts arrive',
       series: {
         [of('handoff_oldest_age_seconds')]: '0+5x100',
-        [of('handoff_bytes_total', { group: 2 }, 'direction="in"')]: '0+1000x100',
+        [of('handoff_arrival_age_seconds', { group: 2 })]: '1x100',
       },
       at: '2m',
     },
@@ -171,7 +166,7 @@ export const SHARD_CASES: readonly AlertCase[] = [
       series: {
         [of('master_config_number', master)]: '4x100',
         [of('config_number')]: '3x100',
-        [of('handoffs_total', {}, 'direction="in"')]: '0+1x100',
+        [of('handoff_arrival_age_seconds')]: '1x100',
       },
       at: '3m',
     },
@@ -261,20 +256,18 @@ export const TRACE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassBackupOverdue',
     fires: {
-      what: 'one job has stopped while another makes backups; so have those of an older cluster; a third has keys and never had one',
+      what: 'one job has stopped while another makes backups; another cluster has keys and never had one',
       series: {
-        ...backup('900+5x100', 1),
         ...backupJob('follow', '900+5x100', 900),
         ...backupJob('nightly', '3x100', 93_600),
-        ...inCluster('other', backup('900+5x100', 900)),
-        ...neverBackedUp('third', 90_000, 1),
+        ...neverBackedUp('other', 90_000, 1),
       },
       at: '5m',
-      firing: 3,
+      firing: 2,
     },
     spares: {
       what: 'none was made on the first day',
-      series: { ...backup('-1x100', 0), ...neverBackedUp('c', 80_000, 1) },
+      series: neverBackedUp('c', 80_000, 1),
       at: '5m',
     },
     sparesToo: [
@@ -286,12 +279,6 @@ export const TRACE_CASES: readonly AlertCase[] = [
       {
         what: 'only a job without a deadline is old',
         series: { ...backupJob('follow', '3x100', 900), ...backupJob('manual', '99000+5x100', 0) },
-        at: '5m',
-      },
-      { what: 'the alert is turned off', series: backup('900+5x100', 0), at: '5m' },
-      {
-        what: 'one shardmaster is behind',
-        series: { ...backup('900+5x100', 900), ...backup('3x100', 900, 1) },
         at: '5m',
       },
     ],

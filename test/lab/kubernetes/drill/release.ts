@@ -97,7 +97,7 @@ export class Release {
   }
 
   async machines(): Promise<readonly MachineView[]> {
-    const { machines } = JSON.parse(await this.shardctl('machines --json'))
+    const { machines } = JSON.parse(await this.shardctl('machine list --json'))
     return machines.filter(({ state }) => state !== 'retired')
   }
 
@@ -128,7 +128,7 @@ export class Release {
   async untilSettled(): Promise<void> {
     await this.untilAll('isReady')
     await eventually(async () =>
-      deepEqual(JSON.parse(await this.shardctl('machines --json')).work, []),
+      deepEqual(JSON.parse(await this.shardctl('machine list --json')).work, []),
     )
   }
 }

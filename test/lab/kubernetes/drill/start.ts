@@ -28,6 +28,6 @@ try {
 } catch (error) {
   console.error(error)
   console.error(await run('kubectl get pods,pvc').catch(String))
-  console.error(await release.shardadmin('machines').catch(String))
+  console.error(await release.shardadmin('machine list').catch(String))
   process.exit(1)
 }

@@ -1,6 +1,5 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { rejectionCode } from '../../../../server/base/released-texts.ts'
 import {
   checkedKey,
   keyInPath,
@@ -114,7 +113,6 @@ test('an unknown parameter is named, unless its name may be a token or part of a
   )
   for (const query of ['secret', 'c2VjcmV0Cg==', `${'a'.repeat(40)}=`, '<b>=1'])
     assert.is(detailOf(query), `unknown query parameter ${known}${tokenHint}`)
-  assert.is(rejectionCode(detailOf('limt=5')), 'unknown-parameter')
 })
 
 test.run()

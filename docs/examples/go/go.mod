@@ -1,3 +1,0 @@
-module shardglass
-
-go 1.19
