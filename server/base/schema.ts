@@ -338,16 +338,6 @@ export type CallSchema<Request, Reply> = {
   /** A cheaper binary encoding of the frequent requests and replies, used on peer connections. */
   readonly form?: CallForm<Request, Reply>
   /**
-   * The request types added in version 4 of the wire protocol. They are never sent to the first
-   * release, which speaks version 3.
-   */
-  readonly since4?: readonly string[]
-  /**
-   * Returns the request without the optional fields that the first release would reject, or null if
-   * it has no such fields.
-   */
-  readonly forWire3?: (request: Request) => Request | null
-  /**
    * Returns a rejection if the request uses options that a peer at this cluster version would
    * silently ignore; otherwise null.
    */

@@ -120,7 +120,7 @@ export const statusFields = {
   cluster: anyText,
   version: textOrEmpty,
   commit: textOrEmpty,
-  /** Absent while the node copies a store, and in older releases. */
+  /** Absent while the node copies a store. */
   name: optional(described(anyText, 'the name of the process, as in its log')),
   uptimeSeconds: orElse(measured, 0),
   storage: openOneOf('disk', 'memory'),
@@ -130,7 +130,6 @@ export const statusFields = {
   peers: optional(
     described(anyList(object(peerFields)), 'replicas to which this one has opened a connection'),
   ),
-  /** Absent before release 0.4.0. */
   links: optional(
     described(
       anyList(object({ replica: uint, state: anyText })),

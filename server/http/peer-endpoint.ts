@@ -49,7 +49,7 @@ export type PeerEndpoint = { readonly handlers: PeerHandlers; readonly shared: E
 
 export function isChannelRequest(request: IncomingMessage): boolean {
   const protocol = request.headers.upgrade?.toLowerCase()
-  // A POST is a probe, which asks for an upgrade only for the sake of earlier releases.
+  // A POST is a probe, even if it asks for an upgrade, as that of release 0.6.0 does.
   const isRelayed = request.url === RELAY_PATH && request.method !== 'POST'
   const isDirect = request.url === CHANNEL_PATH || request.url === CONNECTION_PATH
   return (isDirect || isRelayed) && protocol === CHANNEL_PROTOCOL

@@ -1,10 +1,9 @@
-// Encodes calls (requests that one replica forwards to another) and their replies as binary frames,
-// for peers that have wire version 5:
+// Encodes calls (requests that one replica forwards to another) and their replies as binary frames:
 //
 //   u32 length of the rest | u32 0 | u8 kind | call id | the request or reply (CallForm)
 //
-// From wire version 6 on, a call of its own kind has the requester before the request. The
-// requester's callers, if any, follow the request, where earlier releases skip them.
+// A call of its own kind has the requester before the request, and the requester's callers, if any,
+// after it.
 // The kind numbers continue those of the Paxos messages in frame.ts.
 
 import type { Requester } from '../base/backend.ts'
@@ -12,8 +11,6 @@ import { ByteReader, ByteWriter } from '../base/bytes.ts'
 import type { CallForm, Form } from '../base/schema.ts'
 import type { OnSkipped } from './frame.ts'
 import { readRequester, writeRequester } from './requester.ts'
-
-export const CALL_FRAMES_WIRE = 5
 
 const CALL = 5
 const CALL_REPLY = 6

@@ -5,17 +5,11 @@
 import { assert } from '../base/assert.ts'
 import type { Requester, Unreachable } from '../base/backend.ts'
 import type { Sender } from '../base/contract.ts'
-import { isRecord } from '../base/json.ts'
 import { PEER_CALLS_MAX } from '../base/limits.ts'
 import { DeadlineList, type Timed } from '../client/calls/deadline-list.ts'
 import type { PeerLink } from './link.ts'
 
 export const WITHOUT_EFFECT: Unreachable = { type: 'unreachable', isDefinite: true }
-
-/** Whether a call ended before it was given to a socket. */
-export function wasNotSent(reply: unknown): boolean {
-  return isRecord(reply) && reply.type === 'unreachable' && reply.isDefinite === true
-}
 
 /** The connection that a call was written to, or `self` for a call to the local replica. */
 type Carrier = PeerLink | 'self'

@@ -1,5 +1,5 @@
 // What carries the frames of one link (link.ts): a stream of a shared connection
-// (shared/stream.ts), or a socket of its own, to an earlier release or through a relay.
+// (shared/stream.ts), or a socket of its own, through a relay.
 
 import type { Duplex } from 'node:stream'
 import { PEER_WINDOW_BYTES } from '../base/limits.ts'

@@ -4,7 +4,6 @@
 
 import type { Requester } from '../base/backend.ts'
 import type { Address } from '../base/contract.ts'
-import { isRecord } from '../base/json.ts'
 import {
   MESSAGE_BYTES_MAX,
   PEER_CHANNELS_PER_PEER_MAX,
@@ -13,7 +12,7 @@ import {
 import type { Schema } from '../base/schema.ts'
 import { monotonicMicros } from '../process/clock.ts'
 import { BULK_TYPES, BulkChannels } from './bulk.ts'
-import { CALL_FRAMES_WIRE, type CallFrame, decodeCallFrame, encodeCallFrame } from './call-frame.ts'
+import { type CallFrame, decodeCallFrame, encodeCallFrame } from './call-frame.ts'
 import { type PeerCalls, WITHOUT_EFFECT } from './calls.ts'
 import type { Carrier } from './carrier.ts'
 import { PeerChannel, type PeerState } from './channel.ts'
@@ -23,11 +22,10 @@ import { decodeFrame, encodeFrame } from './frame.ts'
 import { addressKey } from './identity.ts'
 import { type LinkHandlers, type Outgoing, PeerLink, PeerQueue } from './link.ts'
 import { LinkMonitor } from './links/monitor.ts'
-import { type PeerFrame, type Ping, PONG, peerFrameSchema, pingFrame, wireOf } from './messages.ts'
+import { type PeerFrame, type Ping, PONG, peerFrameSchema, pingFrame } from './messages.ts'
 import { Paths, relaysBetween } from './paths.ts'
 import { Relay } from './relay.ts'
 import { isRepeated, Repeats } from './repeats.ts'
-import { REQUESTER_WIRE } from './requester.ts'
 import type { Presence } from './starts.ts'
 import type { TransportContext } from './transport.ts'
 
@@ -71,11 +69,7 @@ export class PeerChannels<Request, Reply> {
     const { context, calls } = this
     const { counters, starts } = context
     return {
-      isWanted({ wire, call }, { presence }) {
-        const isKnown = presence.versions.wire >= wire
-        if (!isKnown && call !== null) calls.fail(call)
-        return isKnown && (call === null || calls.isOpen(call))
-      },
+      isWanted: ({ call }) => call === null || calls.isOpen(call),
       onWritten(item, link) {
         countSent(counters, item.type, item.size)
         if (item.call !== null) calls.onWritten(item.call, link)
@@ -125,11 +119,10 @@ export class PeerChannels<Request, Reply> {
 
   /** Encodes a frame. Returns null, and counts a failure, if it is too large to send. */
   encode(frame: PeerFrame<Request, Reply>, call: number | null): Outgoing | null {
-    const wire = wireOf(frame.type, frame.type === 'call' && this.isLater(frame.request))
     const bytes = isRepeated(frame)
       ? this.sent.frameOf(frame, () => encodeFrame(this.schema, frame))
       : encodeFrame(this.schema, frame)
-    return this.outgoing(bytes, frame.type, wire, call)
+    return this.outgoing(bytes, frame.type, call)
   }
 
   /** The usual route: an open channel to the peer's current URL, with nothing to check. */
@@ -163,16 +156,8 @@ export class PeerChannels<Request, Reply> {
       this.context.counters.failures[route === null ? 'noRoute' : 'unreachable'] += 1
       return false
     }
-    const link = route instanceof PeerChannel ? route.link : route
-    // While dialling, rely on the cluster version: from 4 on, every accepted peer knows requesters.
-    const hasRequester =
-      requester &&
-      (link === null
-        ? this.context.leastRules() >= 4
-        : link.presence.versions.wire >= REQUESTER_WIRE)
     const item = this.encodeCall(
-      hasRequester ? { type: 'call', id, request, requester } : { type: 'call', id, request },
-      link,
+      requester ? { type: 'call', id, request, requester } : { type: 'call', id, request },
     )
     if (item !== null) this.push(route, item)
     return item !== null
@@ -276,26 +261,16 @@ export class PeerChannels<Request, Reply> {
     return [...this.dialled.values()].filter(({ to }) => to.url === url)
   }
 
-  /** Encodes a call or a reply, in binary if the peer on this connection supports that. */
-  private encodeCall(frame: CallFrame<Request, Reply>, link: PeerLink | null): Outgoing | null {
+  /** Encodes a call or a reply, in binary if it has such a form. */
+  private encodeCall(frame: CallFrame<Request, Reply>): Outgoing | null {
     const { form } = this.context.calls
     const call = frame.type === 'call' ? frame.id : null
-    const isBinarySupported = link !== null && link.presence.versions.wire >= CALL_FRAMES_WIRE
-    const binary = isBinarySupported && form !== undefined ? encodeCallFrame(form, frame) : null
-    // A queued frame may outlive its connection, and the next one may lead to an older release.
-    if ('requester' in frame)
-      return this.outgoing(binary ?? encodeFrame(this.schema, frame), 'call', REQUESTER_WIRE, call)
-    if (binary === null) return this.encode(frame, call)
-    return this.outgoing(binary, frame.type, CALL_FRAMES_WIRE, call)
+    const binary = form === undefined ? null : encodeCallFrame(form, frame)
+    return binary === null ? this.encode(frame, call) : this.outgoing(binary, frame.type, call)
   }
 
-  private outgoing(
-    frame: Buffer,
-    type: string,
-    wire: number,
-    call: number | null,
-  ): Outgoing | null {
-    if (frame.length <= MESSAGE_BYTES_MAX) return { frame, size: frame.length, type, wire, call }
+  private outgoing(frame: Buffer, type: string, call: number | null): Outgoing | null {
+    if (frame.length <= MESSAGE_BYTES_MAX) return { frame, size: frame.length, type, call }
     this.context.counters.failures.tooLarge += 1
     return null
   }
@@ -312,13 +287,6 @@ export class PeerChannels<Request, Reply> {
     if (frame !== null && isRepeated(frame) && !counters.skipped.has(frame.type))
       link.repeats.keep(frame, bytes)
     return frame
-  }
-
-  /** Whether the request needs wire version 4 or later. */
-  private isLater(request: Request | null): boolean {
-    const { since4 = [], forWire3 } = this.context.calls
-    if (request !== null && forWire3?.(request)) return true
-    return isRecord(request) && since4.includes(String(request.type))
   }
 
   routeTo({ address, url }: Destination): Route | null {
@@ -409,7 +377,7 @@ export class PeerChannels<Request, Reply> {
 
   private reply(link: PeerLink, id: number, reply: Reply | null): void {
     if (!link.isOpen) return
-    const item = this.encodeCall({ type: 'callReply', id, reply }, link)
+    const item = this.encodeCall({ type: 'callReply', id, reply })
     const { lostReply } = this.context.calls
     // The caller would wait for a dropped reply until its deadline.
     if (item !== null && (item.size < LARGE_REPLY_BYTES || lostReply === undefined))

@@ -2,8 +2,7 @@
 // connection carries frames. One deadline covers connecting and the response. While there is no
 // response, further attempts start in parallel, since a network partition may have swallowed the
 // earlier ones; the first response wins. The DNS lookup and the TLS handshake have deadlines of
-// their own. A dial with a `lane` offers to share the connection (shared/); an earlier release
-// ignores the offer.
+// their own. A dial with a `lane` offers to share the connection (shared/).
 //
 // A busy process accepts one connection per turn of its event loop, abandoned ones included. Parallel
 // attempts can then keep its accept queue longer than the deadline for good. So after a dial that

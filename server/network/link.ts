@@ -38,8 +38,6 @@ export type Outgoing = {
   readonly size: number
   /** The message type, for counters. */
   readonly type: string
-  /** The first wire version that has this message. */
-  readonly wire: number
   /** The id of the call in this frame, if a local caller waits for its reply. */
   readonly call: number | null
   /** Set only on a ping, and called when the pong for that ping arrives. */
@@ -50,7 +48,7 @@ export type Outgoing = {
 
 export type LinkHandlers = {
   /** Returns false for a frame that is no longer worth sending. */
-  isWanted(item: Outgoing, link: PeerLink): boolean
+  isWanted(item: Outgoing): boolean
   onWritten(item: Outgoing, link: PeerLink): void
   /** Handles a received frame. If it throws a DecodeError, the connection is closed. */
   onFrame(frame: Buffer, link: PeerLink): void
@@ -176,7 +174,7 @@ export class PeerLink {
     let room = carrier.room()
     while (room > 0 && queue.length > 0) {
       const item = queue.shift()
-      if (item === undefined || !this.handlers.isWanted(item, this)) continue
+      if (item === undefined || !this.handlers.isWanted(item)) continue
       carrier.add(item)
       room -= item.size
       this.onWritten(item)

@@ -30,8 +30,9 @@ import type { Outgoing, Pong } from './link.ts'
 import { requesterSchema } from './requester.ts'
 import { VOTE_MESSAGES } from './vote-history.ts'
 
-/** Messages from wire version 4 on, which the first release does not know. */
-const SINCE_4 = {
+const MESSAGES = {
+  ...PAXOS_MESSAGES,
+  ...SHARDKV_MESSAGES,
   ...COMPARE_MESSAGES,
   ...DISK_MESSAGES,
   ...BALANCER_MESSAGES,
@@ -45,17 +46,8 @@ const SINCE_4 = {
   ...RECOVERY_MESSAGES,
   ...ROLLBACK_MESSAGES,
 }
-const MESSAGES = { ...PAXOS_MESSAGES, ...SHARDKV_MESSAGES, ...SINCE_4 }
 
 export const messageSchema: Schema<Message> = messagesOf(MESSAGES)
-
-/**
- * The first wire version that has this message type. `isLaterCall` is true for a forwarded request
- * that the first release does not know.
- */
-export function wireOf(type: string, isLaterCall = false): number {
-  return isLaterCall || Object.hasOwn(SINCE_4, type) ? 4 : 3
-}
 
 /**
  * The message types that may be returned in the response to a POST of this type. Most have none.
@@ -70,8 +62,6 @@ export type PeerFrame<Request, Reply> = Message | CallFrame<Request, Reply> | Pi
 export type Ping = { readonly isExamining?: boolean; readonly padding?: string }
 type PingFrame = ({ readonly type: 'ping' } & Ping) | ({ readonly type: 'pong' } & Pong)
 
-/** The first wire version whose pings and pongs have fields. */
-export const MEASURING_WIRE = 6
 /** Fills an Ethernet packet, to expose a link that passes only small ones. */
 const PADDING = ' '.repeat(1_500)
 
@@ -102,15 +92,15 @@ export function peerFrameSchema<Request, Reply>(
   return schema as Schema<PeerFrame<Request, Reply>>
 }
 
-export const PING = pingFrame({ type: 'ping' }, wireOf('ping'))
-export const PONG = pingFrame({ type: 'pong' }, wireOf('pong'))
+export const PING = pingFrame({ type: 'ping' })
+export const PONG = pingFrame({ type: 'pong' })
 export const CLOCK_PING = pingFrame({ type: 'ping', isExamining: false })
 export const PADDED_PING = pingFrame({ type: 'ping', isExamining: false, padding: PADDING })
 export const EXAMINING_PING = pingFrame({ type: 'ping', isExamining: true })
 
-export function pingFrame(ping: PingFrame, wire = MEASURING_WIRE): Outgoing {
+export function pingFrame(ping: PingFrame): Outgoing {
   const frame = encodeFrameOf(pingSchema, ping)
-  return { frame, size: frame.length, type: ping.type, wire, call: null }
+  return { frame, size: frame.length, type: ping.type, call: null }
 }
 
 /** The frames that never change, without their length prefix, and what they decode to. */

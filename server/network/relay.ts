@@ -3,8 +3,8 @@
 // The dialler sends its usual handshake to the relay's `/peer/relay`, with the peer's URL in a
 // header. The relay repeats the handshake at that URL and then copies bytes in both directions,
 // without reading them. The two ends therefore check each other's identity, version and start count
-// as on a direct channel, and the peer may run a release without relays. A relay connects only to
-// nodes of its cluster, and never through another relay.
+// as on a direct channel. A relay connects only to nodes of its cluster, and never through
+// another relay.
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { Socket } from 'node:net'
@@ -14,7 +14,7 @@ import { REQUEST_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
 import { createAgent, requestFor } from '../client/connection/connect.ts'
 import { type Answer, Connections } from '../client/connection/connections.ts'
 import { TlsError } from '../client/connection/tls-error.ts'
-import { CHANNEL_PATH, RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from './dial.ts'
+import { CHANNEL_PATH, RELAY_PATH, RELAY_TO } from './dial.ts'
 import { checkPeer, type PeerHeaders, peerHeaders } from './identity.ts'
 import { type PostAnswer, refusal } from './post/receiver.ts'
 import type { SingleRequest } from './shared/requests.ts'
@@ -24,7 +24,6 @@ import type { LinkContext } from './transport.ts'
 export const VIA = 'shardglass-via'
 export const HEALTH_PATH = '/healthz'
 /** Asks the relay only whether it reaches the peer. */
-const PROBE = 'shardglass-probe'
 /** The most channels and probes that one node relays at a time. Each takes two sockets. */
 export const RELAYED_MAX = 256
 /** Probes in flight to one node. */
@@ -59,7 +58,7 @@ export class Relay {
       return answer.type === 'answer' ? answer.status < 500 : answer.cause instanceof TlsError
     }
     const own = peerHeaders(this.context.identity, null)
-    const headers = { ...own, ...UPGRADE_HEADERS, [RELAY_TO]: encodeURI(peer), [PROBE]: '1' }
+    const headers = { ...own, [RELAY_TO]: encodeURI(peer) }
     return isOk(await this.exchange(relay, { method: 'POST', path: RELAY_PATH, headers }, peer))
   }
 
@@ -92,12 +91,7 @@ export class Relay {
     const url = this.targetOf(headers)
     if (url === null || this.diallers.size >= RELAYED_MAX) return void socket.destroy()
     track(this.diallers, socket)
-    if (headers[PROBE] === undefined) return this.connect(url, headers, socket)
-    // Release 0.4.0 probes by an upgrade.
-    void this.getHealth(url).then(answer => {
-      if (!isOk(answer)) socket.destroy()
-      else socket.end('HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n', () => socket.destroy())
-    })
+    this.connect(url, headers, socket)
   }
 
   close(): void {

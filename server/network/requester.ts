@@ -6,8 +6,6 @@ import { type ByteReader, type ByteWriter, DecodeError } from '../base/bytes.ts'
 import { object, optional, type Schema, text, uint } from '../base/schema.ts'
 import { CALLERS_BYTES_MAX } from '../client/trace/callers.ts'
 
-/** The first wire version whose frames carry a requester. */
-export const REQUESTER_WIRE = 6
 export const REQUESTER_HEADER = 'shardglass-requester'
 export const REQUESTER_CALLERS_HEADER = 'shardglass-requester-callers'
 const NAME_LENGTH_MAX = 64

@@ -44,7 +44,7 @@ export function admits(
   startCounts: StartCounts,
   { from, start, count, votes }: PeerHello,
 ): boolean {
-  // The peer counts no starts: it runs the first release, or has no disk.
+  // The peer counts no starts: it has no disk.
   if (count === 0) return true
   if (startCounts.witness?.admits(from, votes) === false) return false
   const known = startCounts.recall(from.replica)

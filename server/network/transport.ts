@@ -10,7 +10,7 @@ import { PEER_RESPONSE_MS_MIN } from '../base/limits.ts'
 import type { CallSchema } from '../base/schema.ts'
 import type { TlsSessions } from '../client/connection/tls-sessions.ts'
 import { type Applicant, socketApplicant, streamApplicant } from './applicant.ts'
-import { PeerCalls, WITHOUT_EFFECT, wasNotSent } from './calls.ts'
+import { PeerCalls, WITHOUT_EFFECT } from './calls.ts'
 import type { PeerState } from './channel.ts'
 import { PeerChannels } from './channels.ts'
 import { createPeerCounters, failureOfStatus, type PeerCounters } from './counters.ts'
@@ -38,7 +38,6 @@ import {
 } from './identity.ts'
 import type { Outgoing } from './link.ts'
 import type { LinkMonitor, Measuring } from './links/monitor.ts'
-import { wireOf } from './messages.ts'
 import { PeerPosts } from './post/posts.ts'
 import { type PostAnswer, PostReceiver, refusal } from './post/receiver.ts'
 import { type PeerNote, Reachability, type Refused, refusedNote } from './reachability.ts'
@@ -140,10 +139,6 @@ const OTHER_FRAMES = {
   detail: `this node supports frames of version ${FRAMES_VERSION}`,
 }
 const POST_PATH = /^\/peer\/([A-Za-z]{1,40})$/
-/** The wire version that every release accepts by POST. */
-const POSTED_WIRE = 3
-/** A peer that supports this cluster version is sent every message by POST. */
-const ALL_POSTED_RULES = 5
 
 export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   /** Live counters. Callers must only read them. */
@@ -245,7 +240,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     if (this.dropIfTooOld(address)) return false
     if (this.receiver.answer(address, message)) return true
     // A peer without a known URL may still have a channel open to this process.
-    const url = mode === 'post' && this.acceptsByPost(address, message) ? resolve(address) : null
+    const url = mode === 'post' ? resolve(address) : null
     if (url !== null) this.posts.send(address, url, message)
     return url !== null
   }
@@ -267,31 +262,10 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     timeoutMs: number,
     requester?: Requester,
   ): Promise<Reply | Unreachable> {
-    const { leastRules, calls, mode } = this.context
     // Reject a request that the cluster version does not allow yet. A stopping node forwards
     // requests that its own replica has not checked.
-    const refusal = calls.refusalAt?.(leastRules(), request) ?? null
+    const refusal = this.context.calls.refusalAt?.(this.context.leastRules(), request) ?? null
     if (refusal !== null) return Promise.resolve(refusal)
-    // At cluster version 0 a peer may run the first release, so prepare an equivalent request that
-    // it understands.
-    const plain = leastRules() === 0 ? (calls.forWire3?.(request) ?? null) : null
-    if (plain === null) return this.callOnce(target, request, timeoutMs, requester)
-    if (mode === 'post') return this.callOnce(target, plain, timeoutMs, requester)
-    // Try the original first: a channel knows its peer's version, and fails a call that is too new
-    // without sending it.
-    const endsAt = performance.now() + timeoutMs
-    return this.callOnce(target, request, timeoutMs, requester).then(reply => {
-      const leftMs = endsAt - performance.now()
-      return wasNotSent(reply) && leftMs >= 1 ? this.callOnce(target, plain, leftMs) : reply
-    })
-  }
-
-  private callOnce(
-    target: Address | { readonly url: string },
-    request: Request,
-    timeoutMs: number,
-    requester?: Requester,
-  ): Promise<Reply | Unreachable> {
     if (this.isClosed) return Promise.resolve(WITHOUT_EFFECT)
     const { calls, channels, counters, posts } = this
     const { self, mode, onCall, resolve } = this.context
@@ -446,12 +420,6 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     if (rules === null || rules.to >= leastRules()) return false
     starts.disconnect(address, 'tooOld')
     return true
-  }
-
-  /** If not, the message needs a channel, whose handshake tells whether the peer supports it. */
-  private acceptsByPost(address: Address, { type }: Message): boolean {
-    const rules = this.rulesOf(address)?.to ?? this.context.leastRules()
-    return wireOf(type) <= POSTED_WIRE || rules >= ALL_POSTED_RULES
   }
 
   /**

@@ -80,14 +80,6 @@ export function duration(
 
 export const boolean = valueKind(BOOLEAN_WORDS, parseBoolean)
 
-/** The beginnings of words such as n, never, f and disabled, and of misspelt ones. */
-const NEGATIVE = /^\W*(?:[nf0]|dis|of)/i
-
-export const lenientBoolean = valueKind(
-  BOOLEAN_WORDS,
-  text => parseBoolean(text) ?? (NEGATIVE.test(text) ? null : true),
-)
-
 export const path: z.ZodType<string, string> = z.string().superRefine((text, context) => {
   const expected = expectedPath(text)
   if (expected !== null) context.addIssue(expected)

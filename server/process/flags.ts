@@ -7,7 +7,7 @@ import type * as z from 'zod'
 import { BOOLEAN_WORDS } from '../base/boolean.ts'
 import { brokenArgument } from './arguments.ts'
 import { type Repetition, recordOptions, reviewOptions } from './command-line.ts'
-import { boolean, lenientBoolean, oneOf } from './flag-values.ts'
+import { boolean, oneOf } from './flag-values.ts'
 import { Refusal } from './lifecycle.ts'
 import { LEVELS, LOG_FORMATS } from './log.ts'
 import { versionText } from './version.ts'
@@ -51,14 +51,6 @@ export function repeated<Value>(repetition: Repetition, one: Flag<Value>): Flag<
 /** A flag without a value, off by default. */
 export function toggle(help: string): Flag<boolean> {
   return flag('', help, boolean.default(false))
-}
-
-/**
- * A toggle of the first releases, whose variable was on whatever its value. Any word that does not
- * look like a no still means yes.
- */
-export function lenientToggle(help: string): Flag<boolean> {
-  return flag('', help, lenientBoolean.default(false))
 }
 
 /** The flags of every process. They are only validated here: log.ts has already read them. */

@@ -1,6 +1,6 @@
 // How an agent asks its shardmaster, services and front for their state: over Node's IPC channel, which
 // costs both sides a fraction of an HTTPS request. The answer has the shape of the route that the
-// agent calls otherwise: while the process starts, or if it is of an earlier release.
+// agent calls while the process starts.
 
 import type { ChildProcess } from 'node:child_process'
 

@@ -23,7 +23,6 @@ import {
 import {
   checkFlags,
   flag,
-  lenientToggle,
   type OptionsOf,
   parseFlags,
   readFlags,
@@ -134,13 +133,13 @@ const NODE_FLAGS = {
     'always trace requests slower than this; ms without a unit (default: 250ms)',
     duration('a duration such as 1.5s, or a number of milliseconds', 1e3).default(250),
   ),
-  deepTrace: lenientToggle('record a span for every response of this acceptor'),
+  deepTrace: toggle('record a span for every response of this acceptor'),
   metricsListen: flag(
     '<host:port>',
     'also serve /metrics here, without authentication; use a private address',
     hostPort.optional(),
   ),
-  holdUpgrade: lenientToggle(
+  holdUpgrade: toggle(
     'raise the cluster version only on `shardctl upgrade finish`, not after an hour',
   ),
 }
@@ -167,7 +166,7 @@ export const SHARDKV_FLAGS = {
     'base URLs of the shardmasters in order of replica id, or with ids: 1=http://…,3=http://…',
     valueKind(`${URLS}, or ${URLS_BY_ID}`, text => parseUrls(text) ?? parseUrlsById(text)),
   ),
-  autoJoin: lenientToggle('add the group to the cluster, unless it has been a member before'),
+  autoJoin: toggle('add the group to the cluster, unless it has been a member before'),
   beginEmpty: toggle("accept that the group's data is lost, and serve its shards empty; acts once"),
 }
 

@@ -52,21 +52,6 @@ const SINCE_VERSION_4: Partial<Record<ShardmasterRequest['type'], string>> = {
 }
 
 export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> = {
-  // These requests exist from wire version 4 on, and are never sent to the first release.
-  since4: [
-    'upgrade',
-    'finishUpgrade',
-    'balance',
-    'backupMade',
-    'backupJob',
-    'planRebuild',
-    'rebuild',
-    'handoffs',
-    'tokens',
-    'machineReport',
-    'fleet',
-    'fleetAction',
-  ] satisfies ShardmasterRequest['type'][],
   // Reject a request locally if the leader is of an older release, which would not respond.
   refusalAt: (version, request) => {
     const isBalancer = request.type === 'fleetAction' && request.action.op === 'balancer'

@@ -6,8 +6,10 @@ import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 const test = suite('backup panel and token form')
 
 test('the backup panel says when the next backup is due', () => {
-  const shown = alertAfterMs =>
-    String(BackupPanel({ last: { at: 1_000, alertAfterMs }, nowMs: 31_000 }))
+  const shown = alertAfterMs => {
+    const last = { at: 1_000, alertAfterMs, jobs: [{ name: 'a', at: 1_000, alertAfterMs }] }
+    return String(BackupPanel({ last, nowMs: 31_000 }))
+  }
   assert.match(shown(40_000), /30 s ago.*due within 10 s.*00:00:01 UTC.*unknown/)
   assert.match(shown(10_000), 'overdue by 20 s')
   assert.not.match(shown(0), 'due')

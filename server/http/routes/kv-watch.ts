@@ -18,7 +18,7 @@ import { keyEvents, shardToFollow, type Watched, type WatchSources } from '../wa
 import { KeyListener } from '../watch/key-listener.ts'
 import { lingering } from '../watch/linger.ts'
 import { Permits, permitsByNumber } from '../watch/permits.ts'
-import { pingFor, TICK_MS } from '../watch/ticks.ts'
+import { pingFor } from '../watch/ticks.ts'
 import { feedProblem, waitMsOf } from '../watch/wait.ts'
 import { type Page, rangeOf, readPage } from './key-pages.ts'
 import type { KvRoutesOptions } from './kv-replies.ts'
@@ -32,8 +32,6 @@ const PAGES_MAX = 4
  * that they never queue behind listings.
  */
 const KEY_READS_MAX = 16
-/** From this cluster version on, every node accepts cursors that name cluster and epoch. */
-const CURSOR_CLUSTER_VERSION = 3
 
 type Result = HttpResponse | Problem
 type Handler = (
@@ -79,8 +77,6 @@ export class Watches {
   private readonly keyPermits = permitsByNumber(KEY_READS_MAX)
   private readonly linger: ReturnType<typeof lingering>
   private name: string | null = null
-  private clusterVersion = 0
-  private versionReadAt = Number.NEGATIVE_INFINITY
 
   constructor(feed: ClusterFeed) {
     this.feed = feed
@@ -140,27 +136,11 @@ export class Watches {
           (isExact ? pageOfKey : pageOfPrefix)(counted, prefix, after),
         ),
       permits: isExact ? this.keyPermits(shardOf(prefix)) : this.pagePermits,
-      hasOldNodes: () => this.hasOldNodes(options),
       onReset: reason => {
         watchResets.set(reason, (watchResets.get(reason) ?? 0) + 1)
         exchange.note(`watch-${reason}`)
       },
     }
-  }
-
-  /**
-   * Whether the cluster may have nodes that accept only the old cursor format. This is called for
-   * every event and building the status is costly, so the cluster version is cached.
-   */
-  private hasOldNodes(options: KvRoutesOptions): boolean {
-    if (
-      this.clusterVersion < CURSOR_CLUSTER_VERSION &&
-      performance.now() - this.versionReadAt > TICK_MS
-    ) {
-      this.clusterVersion = options.status().rules.current
-      this.versionReadAt = performance.now()
-    }
-    return this.clusterVersion < CURSOR_CLUSTER_VERSION
   }
 }
 

@@ -16,7 +16,6 @@ export type LeaderRoutesOptions = {
   readonly drain: (forMs: number) => void
 }
 
-/** A header, which nodes of earlier releases ignore. They would reject a query parameter. */
 export const DRAIN_MS_HEADER = 'shardglass-drain-ms'
 
 /** The first cluster version at which all followers understand a transfer to a named replica. */

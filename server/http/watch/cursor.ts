@@ -1,8 +1,8 @@
 // A cursor is a position in the changes of a cluster: the version of each watched shard, as opaque
 // text.
 //
-//   b<cluster>.<epoch>.<first shard>.<versions>[.<last listed key>]  since cluster version 3
-//   a<version>.<version>…  the old format, the only one that earlier releases accept
+//   b<cluster>.<epoch>.<first shard>.<versions>[.<last listed key>]
+//   a<version>.<version>…  the old format, which clients may have stored
 
 import { createHash } from 'node:crypto'
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib'
@@ -43,7 +43,6 @@ export class VersionVector {
   readonly first: number
   readonly versions: readonly number[]
   private packed: string | null = null
-  private old: string | null = null
 
   constructor(versions: readonly number[], first = 0) {
     this.first = first
@@ -59,12 +58,6 @@ export class VersionVector {
     this.packed ??= pack(this.versions)
     const key = listedTo === null ? '' : `.${Buffer.from(listedTo, 'latin1').toString('base64url')}`
     return `b${cluster}.${epoch}.${this.first}.${this.packed}${key}`
-  }
-
-  /** Formats a cursor in the old format, which is valid only if the vector covers all shards. */
-  oldCursor(): string {
-    this.old ??= `a${this.versions.map(version => Math.max(0, version).toString(36)).join('.')}`
-    return this.old
   }
 }
 

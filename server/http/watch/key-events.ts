@@ -22,8 +22,6 @@ export type WatchSources = ListingSources & {
   readonly feed: ClusterFeed
   /** The cluster's tag in cursors: see `clusterTag`. */
   readonly cluster: string
-  /** The cluster may still have nodes that accept only the old format of cursors. */
-  readonly hasOldNodes: () => boolean
   readonly onReset: (reason: ResetReason) => void
   /** The set of open watches, read by metrics. */
   readonly open?: Set<Pick<Subscription, 'backlog'>>
@@ -85,9 +83,9 @@ export function watchOutput(
   )
 }
 
-/** The one shard that a watch needs from the feed; null if it needs all, as an old cursor does. */
+/** The one shard that a watch needs from the feed; null if it needs all. */
 export function shardToFollow(sources: WatchSources, { prefix, isExact }: Watched): number | null {
-  return isExact && !sources.hasOldNodes() ? sources.shardOf(prefix) : null
+  return isExact ? sources.shardOf(prefix) : null
 }
 
 class Watch {
@@ -212,13 +210,6 @@ class Watch {
    * after `subscription.take()`, so that the position covers no change that is still buffered.
    */
   private cursorNow(subscription: Subscription, origin: Origin): CursorAt {
-    // Only the new cursor format can express an unfinished listing. A client that resumed with such
-    // a cursor proves that the cluster has been upgraded.
-    const isUpgraded = this.watched.after?.origin?.cluster === origin.cluster
-    if (!isUpgraded && this.sources.hasOldNodes()) {
-      const { vector } = subscription
-      return listedTo => (listedTo === null ? vector.oldCursor() : null)
-    }
     const { shard } = subscription
     const vector =
       shard === null

@@ -24,7 +24,7 @@ export type ListingSources = {
  * Builds the cursor for a fixed vector and the last listed key. Null if the format cannot express
  * it.
  */
-export type CursorAt = (listedTo: ByteString | null) => string | null
+export type CursorAt = (listedTo: ByteString | null) => string
 
 /**
  * An event (or ''), and the last key listed so far (null: the listing is complete).

@@ -5,7 +5,7 @@
 
 import type { PeerChannel } from '../channel.ts'
 import type { PeerLink, Pong } from '../link.ts'
-import { CLOCK_PING, EXAMINING_PING, MEASURING_WIRE, PADDED_PING, PING } from '../messages.ts'
+import { CLOCK_PING, EXAMINING_PING, PADDED_PING } from '../messages.ts'
 import { gapMs, offsetOf, refine } from './clock-offset.ts'
 import { LinkQuality, SAMPLES_MAX } from './quality.ts'
 import type { ReadDelay } from './read-delay.ts'
@@ -144,8 +144,7 @@ export class LinkProbe {
   private examine(): void {
     if (this.sweeps < this.restsUntil) return
     if (!this.isExamining) this.hasFinding = false
-    // A peer that has sent no clock runs an older release, and cannot time its stalls.
-    if (this.clock !== null) this.examinedUntil = this.sweeps + EXAMINATION_SWEEPS
+    this.examinedUntil = this.sweeps + EXAMINATION_SWEEPS
   }
 
   private age(since: number | null): number {
@@ -189,7 +188,7 @@ export class LinkProbe {
       const isFollowed = count > (this.unsettled === null ? 1 : 0)
       if (isFollowed && channel.suspectSince === null) this.ping(channel, link, count - 1)
     }
-    link.ping(onPong, link.presence.versions.wire >= MEASURING_WIRE ? measuring : PING)
+    link.ping(onPong, measuring)
   }
 
   /** `localMicros` bounds this process's share of the round trip; null if that is unknown. */

@@ -31,7 +31,6 @@ const linkReport = object({
   relay: described(nullable(anyText), 'base URL of the node that carries the traffic'),
   /** The shortest of the recent round trips on the direct link. */
   roundTripMicros: nullable(measured),
-  /** Null for a peer of an older release. */
   lossRatio: described(nullable(measured), 'share of recent pings that were resent'),
   clock: described(nullable(clockOffset), "how far the peer's clock is ahead of this node's"),
 })

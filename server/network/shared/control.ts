@@ -11,9 +11,8 @@
 // shardmasters.
 //
 // To offer such a connection, the dialler adds `Shardglass-Lane: main` or `bulk` to its upgrade of
-// `/peer/channel`. Releases up to 0.4.0 ignore the header and open a single channel. Later ones
-// respond with two random ids: `Shardglass-Process`, and `Shardglass-Endpoint` for the run of the
-// replica behind that port. `/peer/connection` does the same, but earlier releases refuse it.
+// `/peer/channel`. The peer responds with two random ids: `Shardglass-Process`, and
+// `Shardglass-Endpoint` for the run of the replica behind that port. `/peer/connection` does the same.
 
 import { DecodeError } from '../../base/bytes.ts'
 import { isRecord } from '../../base/json.ts'

@@ -20,7 +20,7 @@ export class SharedRequests {
     this.dialler = dialler
   }
 
-  /** Tries to get a connection to the URL. An earlier release declines without opening a channel. */
+  /** Tries to get a connection to the URL. */
   connect(url: string, timeoutMs: number, lane: Lane = 'main'): Promise<void> {
     const target = { address: null, url, lane, path: CONNECTION_PATH } as const
     return this.within<void>(

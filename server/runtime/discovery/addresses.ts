@@ -34,7 +34,6 @@ import { type Config, placesOf } from '../../shardmaster/config/config.ts'
 import { type ClusterIdentity, identitySchema } from '../../shardmaster/config/identity.ts'
 import { addresses } from '../../shardmaster/config/schema.ts'
 
-/** A header rather than a query parameter, which nodes of earlier releases would reject. */
 export const KNOWN_CONFIG_HEADER = 'shardglass-known-config'
 const KNOWN_CONFIG_PARAMETER = {
   name: 'Shardglass-Known-Config',

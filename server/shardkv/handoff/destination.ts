@@ -11,7 +11,6 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Address, Sender } from '../../base/contract.ts'
 import { COPY_WINDOW_BYTES, COPY_WINDOW_CHUNKS } from '../../base/limits.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
-import { RATE_MIN } from '../../base/pacer.ts'
 import { asBytes, type StoreTransaction } from '../../base/store.ts'
 import { countChange, matchesTotal } from '../kv/shard-counts.ts'
 import { decodeVersioned, isData, isSession, isTransactionEntry, shardPrefix } from '../layout.ts'
@@ -401,8 +400,7 @@ export class HandoffDestination {
       window: Math.ceil(COPY_WINDOW_BYTES / Math.max(1, this.requesters.size)),
       waitMicros: Math.max(0, Math.ceil(this.paidAt - context.now.micros) - OWN_BACKLOG_MICROS),
     }
-    const copied = { type: 'copied', copy, place: { cursor, upTo }, credit } as const
-    return credit.rate <= RATE_MIN ? { ...copied, hasClients: true } : copied
+    return { type: 'copied', copy, place: { cursor, upTo }, credit }
   }
 }
 

@@ -3,7 +3,7 @@
 
 import { GIVE_PARTS_MAX, HANDOFF_RETRY_MS, WHOLE_SHARD_BYTES } from '../../base/limits.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { paidAt, RATE_MAX, RATE_MIN, STEP_COST_MIN, stepCostAt } from '../../base/pacer.ts'
+import { paidAt, RATE_MAX, STEP_COST_MIN, stepCostAt } from '../../base/pacer.ts'
 import { type ResponseTimeout, type Sent, sentAgain } from '../response-timeout.ts'
 import {
   COPY_END,
@@ -184,11 +184,8 @@ export class Transfer {
     return isSamePosition(this.position, position)
   }
 
-  onCredit(
-    { credit, hasClients }: Extract<ReceiveResult, { type: 'copied' }>,
-    micros: number,
-  ): void {
-    this.credit = credit ?? { rate: hasClients ? RATE_MIN : RATE_MAX, window: 0, waitMicros: 0 }
+  onCredit({ credit }: Extract<ReceiveResult, { type: 'copied' }>, micros: number): void {
+    this.credit = credit
     const waitMicros = Math.min(this.credit.waitMicros, CREDIT_WAIT_MICROS_MAX)
     this.pacedUntil = Math.max(this.pacedUntil, micros + waitMicros)
   }

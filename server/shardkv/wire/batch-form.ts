@@ -8,10 +8,7 @@ import { namesByCode, OPERATIONS, type OperationName } from '../../base/operatio
 import type { Condition, Write } from '../kv/operation.ts'
 
 export const COMPACT_BATCH_TYPE = 'application/vnd.shardglass.batch'
-/**
- * The media type by which a client states in `Accept` that it can read results with a TTL. Older
- * clients cannot, and older nodes ignore the parameter.
- */
+/** The media type by which a client states in `Accept` that it can read results with a TTL. */
 export const COMPACT_BATCH_WITH_TTL = `${COMPACT_BATCH_TYPE};ttl=true`
 
 const OPS = namesByCode('batchCode')

@@ -51,7 +51,6 @@ import {
   type Write,
 } from '../kv/operation.ts'
 import { restoreRequest, restoreStatus } from '../restore/batch.ts'
-import { labelledOf, unlabelled } from '../sessions/labelled-requests.ts'
 import { snapshotRequest, snapshotResult } from '../snapshot/protocol.ts'
 import type { Change } from '../watch/recent.ts'
 import { shardkvCallForm } from './call-form.ts'
@@ -174,24 +173,7 @@ function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | nul
   return { type: 'each', replies }
 }
 
-/** The request without the fields that the first release rejects; null if it has none. */
-function forWire3(request: ShardkvRequest): ShardkvRequest | null {
-  if (!('pacedAs' in request)) return labelledOf(request) === null ? null : unlabelled(request)
-  const { pacedAs: _, ...unpaced } = request
-  return unlabelled(unpaced)
-}
-
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
-  since4: [
-    'list',
-    'changes',
-    'atomic',
-    'restore',
-    'backup',
-    'snapshot',
-    'keyspace',
-  ] satisfies ShardkvRequest['type'][],
-  forWire3,
   refusalAt,
   lostReply: { type: 'unknown' },
   form: shardkvCallForm,

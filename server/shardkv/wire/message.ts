@@ -86,16 +86,12 @@ export type CopyCredit = {
 export type ReceiveResult =
   /** The destination has logged a frozen shard up to `cursor`. */
   | { readonly type: 'progress'; readonly cursor: ByteString }
-  /**
-   * The destination has logged a copy up to `place`. Releases before 0.5.0 know no `credit`: they
-   * take one chunk at a time, and slow a copy down by `hasClients`.
-   */
+  /** The destination has logged a copy up to `place`. */
   | {
       readonly type: 'copied'
       readonly copy: number
       readonly place: CopyPosition
-      readonly hasClients?: boolean
-      readonly credit?: CopyCredit
+      readonly credit: CopyCredit
     }
   /** The destination's cluster version cannot copy a shard that is still served. */
   | { readonly type: 'freezeFirst' }
@@ -142,7 +138,7 @@ const place = object<CopyPosition>({ cursor: storeKey, upTo: uint })
 const credit = object<CopyCredit>({ rate: uint, window: uint, waitMicros: uint })
 const receiveResult = union<ReceiveResult, 'type'>('type', {
   progress: variant({ cursor: storeKey }),
-  copied: variant({ copy: uint, place, hasClients: optional(flag), credit: optional(credit) }),
+  copied: variant({ copy: uint, place, credit }),
   freezeFirst: variant({}),
   installed: variant({ sum: optional(uint32), wordSum: optional(uint32) }),
   notReady: variant({ config: uint, isUnexpected: optional(flag) }),

@@ -170,7 +170,7 @@ test('a body is written one chunk ahead of its reader, and is counted once for a
 })
 
 function watching({ feed, permits }) {
-  const sources = { feed, permits, cluster: ORIGIN.cluster, hasOldNodes: () => false }
+  const sources = { feed, permits, cluster: ORIGIN.cluster }
   const watched = { prefix: 'a', after: parseCursor(cursorAt(0, 0)), hasListing: false, ping: '' }
   return [{ ...sources, open: new Set() }, watched]
 }

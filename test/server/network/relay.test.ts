@@ -4,7 +4,7 @@ import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Connections } from '../../../server/client/connection/connections.ts'
-import { RELAY_PATH, RELAY_TO, UPGRADE_HEADERS } from '../../../server/network/dial.ts'
+import { RELAY_PATH, RELAY_TO } from '../../../server/network/dial.ts'
 import { peerHeaders } from '../../../server/network/identity.ts'
 import { FaultyProxy } from '../../support/network/faulty-proxy.ts'
 import { startPeer, until } from '../../support/network/peer-node.ts'
@@ -126,14 +126,13 @@ test('a relay serves only peers, and connects only to nodes of its cluster', asy
       count: 0,
       peerTokens: () => [token],
     }
-    const wanted = { [RELAY_TO]: url, 'shardglass-probe': '1' }
-    const headers = { ...peerHeaders(own, null), ...UPGRADE_HEADERS, ...wanted }
-    const request = { method: 'GET', path: RELAY_PATH, headers }
-    return (await connections.exchange(relay.url, request, { timeoutMs: 2_000 })).type
+    const headers = { ...peerHeaders(own, null), [RELAY_TO]: url }
+    const request = { method: 'POST', path: RELAY_PATH, headers }
+    return (await connections.exchange(relay.url, request, { timeoutMs: 2_000 })).status
   }
-  assert.is(await probe(urls[1], 'secret'), 'answer')
-  assert.is(await probe(urls[1], 'wrong'), 'failed')
-  for (const url of [outsider.url, '', '%']) assert.is(await probe(url, 'secret'), 'failed')
+  assert.is(await probe(urls[1], 'secret'), 200)
+  assert.is.not(await probe(urls[1], 'wrong'), 200)
+  for (const url of [outsider.url, '', '%']) assert.is(await probe(url, 'secret'), 404)
 })
 
 test.run()

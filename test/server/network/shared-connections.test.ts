@@ -391,7 +391,7 @@ test('a stream needs the token although its connection had it', async () => {
 test('an invalid message closes its stream, and an invalid control frame its connection', async () => {
   const { near, far, reachAll } = await startHosts()
   await reachAll()
-  const item = { frame: rawFrame('no JSON'), size: 15, type: 'hello', wire: 3, call: null }
+  const item = { frame: rawFrame('no JSON'), size: 15, type: 'hello', call: null }
   const { channels, flush } = near[0].transport
   channels.send(channels.readyTo(far[0].self), item)
   flush()

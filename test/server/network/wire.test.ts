@@ -10,8 +10,6 @@ import * as limits from '../../../server/base/limits.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { SKIPPED_TYPES_MAX } from '../../../server/network/counters.ts'
 import { checkPeer, type Range } from '../../../server/network/identity.ts'
-import { Transport } from '../../../server/network/transport.ts'
-import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'
 import { encodeFrame } from '../../support/network/message-frames.ts'
 import { introduce, type PeerNode, startPeer, until } from '../../support/network/peer-node.ts'
 import { dialRaw, rawFrame, startRaw } from '../../support/network/raw-peer.ts'
@@ -34,23 +32,8 @@ const LATER = { 'shardglass-wire': '4-7', 'shardglass-rules': '0-12' }
 
 const messagesOf = (node: PeerNode) => node.received.map(({ message }) => message)
 
-test('the first release, which states no version, is not sent what it does not know', async () => {
-  const node = await startPeer({ replica: 0 })
-  const first = await startRaw('open')
-  node.urls.set('1/1', first.url)
-  for (const message of [NEW, OLD, NEW]) node.transport.send(TO, message)
-  const came = () => Buffer.concat(first.chunks).toString('latin1')
-  await until(() => came().includes('fetch'), 'the message')
-  node.transport.send(TO, OLD)
-  await until(() => came().split('fetch').length > 2, 'the message')
-  assert.not.match(came(), /compare/)
-  await node.close()
-  await first.close()
-})
-
-test('a session label reaches a current peer, and is left out for the first release', async () => {
+test('a session label reaches the peer', async () => {
   const [node, peer] = [await startPeer({ replica: 0 }), await startPeer({ replica: 1 })]
-  const first = await startRaw('open')
   introduce(node, peer)
   peer.onCall = (_, done) => done({ type: 'overloaded' })
   const session = { client: 'worker', number: 1, acked: 0, label: '#all' }
@@ -62,34 +45,8 @@ test('a session label reaches a current peer, and is left out for the first rele
     session,
   } as const
   await node.transport.call(peer.self, write, 60_000)
-  void node.transport.call({ url: first.url }, write, 60_000)
-  const came = () => Buffer.concat(first.chunks).toString('latin1')
-  await until(() => came().includes('worker'), 'the request')
-  await Promise.all([node.close(), peer.close(), first.close()])
+  await Promise.all([node.close(), peer.close()])
   assert.equal(peer.requests, [write])
-  assert.not.match(came(), /label/)
-})
-
-test('a request that the first release does not know has no effect, and costs no connection', async () => {
-  const first = await startRaw('open')
-  const transport = new Transport({
-    self: { gid: 1, replica: 0, incarnation: 'aa' },
-    cluster: 'test',
-    peerTokens: () => ['secret'],
-    mode: 'channel',
-    calls: shardmasterCalls,
-    resolve: () => first.url,
-    onMessage: () => {},
-    onCall: () => {},
-  })
-  const asked = transport.call({ gid: 1, replica: 1 }, { type: 'upgrade' }, 60_000)
-  assert.equal(await asked, { type: 'unreachable', isDefinite: true })
-  transport.send(TO, OLD)
-  await until(() => first.chunks.length > 0, 'the message')
-  assert.not.match(Buffer.concat(first.chunks).toString('latin1'), /upgrade/)
-  assert.is(transport.counters.dials, 1)
-  transport.close()
-  await first.close()
 })
 
 test('options of cluster version 3 are not sent while a peer might skip them', async () => {

@@ -100,15 +100,9 @@ test('the variable of a switch is true, false or refused, and the flag wins', ()
         assert.equal([read(), read(`--${flag}`)], [false, true], `${name}=${text}`),
       )
     }
-    for (const text of ['flase', 'n', 'disabled', '"false"']) {
+    for (const text of ['flase', 'n', 'disabled', '"false"', 'y', '2']) {
       withVariable(name, text, () =>
         assert.throws(() => read(), new RegExp(`${name} must be true`)),
-      )
-    }
-    // The first releases took any value for yes. Only a switch that gives up data insists.
-    for (const text of ['y', 'enabled', '2', '"true"']) {
-      withVariable(name, text, () =>
-        flag === 'begin-empty' ? assert.throws(() => read()) : assert.is(read(), true, text),
       )
     }
   }

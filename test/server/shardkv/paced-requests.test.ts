@@ -153,11 +153,9 @@ test('a paced page ends with the step of the pacer', () => {
   assert.deepEqual(requests.map(lengthOf), [40, 31, 7])
 })
 
-test('a forwarded write keeps its mark, except for the first release', () => {
-  const { pacedAs: _, ...plain } = write(1)
+test('a forwarded write keeps its mark', () => {
   assert.equal(shardkvCalls.form.request.has(write(1)), false)
   assert.equal(shardkvCalls.request.encode(write(1), () => 0).pacedAs, 'restore')
-  assert.deepEqual(shardkvCalls.forWire3(write(1)), plain)
 })
 
 test.run()

@@ -14,7 +14,7 @@ const test = suite('change page')
 /** Requests the changes under `a`. `expire` ends the request as its deadline would. */
 function request({ feed, permits }) {
   const control = new AbortController()
-  const sources = { feed, permits, cluster: ORIGIN.cluster, tickMs: 5, hasOldNodes: () => false }
+  const sources = { feed, permits, cluster: ORIGIN.cluster, tickMs: 5 }
   const watched = { prefix: 'a', after: parseCursor(cursorAt(0, 0)), hasListing: false, ping: '' }
   const limits = { waitMs: 0, deadlineMs: 60_000, signal: control.signal }
   const page = readChanges(sources, watched, limits).then(

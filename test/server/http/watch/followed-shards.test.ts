@@ -167,10 +167,4 @@ test('a resumed watch gets its changes from a former owner that was down earlier
   assert.equal((await groups.caughtUp({ key: 'a', after: cursorAt(0, 0) })).texts, ['a=missed'])
 })
 
-test('beside older nodes, the cursor of one key has the versions of all shards', async () => {
-  const groups = new CountedGroups()
-  groups.write('b', '1')
-  assert.is((await groups.caughtUp({ key: 'a', hasOldNodes: () => true })).cursor, 'a0.1')
-})
-
 test.run()

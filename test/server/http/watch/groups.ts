@@ -97,7 +97,7 @@ export class Groups {
   async *events({ key, prefix = key ?? '', after = 'start', list = true, ...more }, signal) {
     const sources = {
       ...{ feed: this.feed, permits: this.permits, shardOf, cluster: ORIGIN.cluster, tickMs: 10 },
-      ...{ page: last => this.page(prefix, last), hasOldNodes: () => false, onReset() {} },
+      ...{ page: last => this.page(prefix, last), onReset() {} },
       ...more,
     }
     const isExact = key !== undefined

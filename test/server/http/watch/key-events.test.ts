@@ -70,15 +70,6 @@ test('a new epoch resets open watches and cursors of the old format', async () =
   assert.equal((await caughtUp(groups, { after: open.cursor })).texts, [])
 })
 
-test('beside older nodes, only cursors that they accept are handed out', async () => {
-  const groups = new Groups()
-  groups.write('a', '1')
-  groups.down.add(2)
-  const ids = []
-  await caughtUp(groups, { key: 'a', hasOldNodes: () => true, onEvent: ({ id }) => ids.push(id) })
-  assert.equal(ids, ['start', undefined, 'a1.0'])
-})
-
 test('a client that comes from a quicker node gets nothing twice, and its cursor never goes back', async () => {
   const groups = new Groups()
   const other = await caughtUp(groups)

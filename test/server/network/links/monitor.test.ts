@@ -172,17 +172,4 @@ test('a healthy idle link to another group costs one ping in 12 s, and no new co
   assert.is(counters.dials, 2)
 })
 
-test('a peer of an older release gets only plain pings, which give its round trip', async () => {
-  const { links, nodes, first } = await triangle()
-  for (const [own, peer] of [nodes.slice(0, 2), nodes.slice(0, 2).reverse()])
-    own.transport.context.starts.presenceOf(peer.self).versions.wire = 3
-  const sizes = new Set()
-  links.delayMs = (from, to, bytes) => {
-    if (isHit(from, to)) sizes.add(bytes % (CONTROL_BYTES + 8 + '{"type":"ping"}'.length))
-    return 0
-  }
-  await sleep(7_000)
-  assert.equal([[...sizes], first().state], [[0], 'ok'])
-})
-
 test.run()

@@ -26,7 +26,7 @@ function afterDelays(place: number): { state: string; pings: number } {
     readDelay.micros = 30_000 + at(4)
     onPong(pong, 300 + delay)
   }
-  const link = { ping, carriedBytes: 0, presence: { versions: { wire: 6 } } }
+  const link = { ping, carriedBytes: 0 }
   const channel = { link, relay: null, suspectSince: null, openToMeasure: () => undefined }
   const probe = new LinkProbe({
     ...{ peer: {}, intervalSweeps: 1, firstSweep: 0, readDelay },

@@ -64,15 +64,6 @@ test('a lost chunk costs one window, and the changes in that window still arrive
   assert.ok(sent > BYTES && sent < 1.02 * BYTES + COPY_WINDOW_BYTES, `${sent} bytes`)
 })
 
-test('a destination of an older release gets one chunk at a time', () => {
-  const { mostChunks } = moved(message => {
-    if (message.result?.type !== 'copied') return [[message, 0]]
-    const { credit: _, ...result } = message.result
-    return [[{ ...message, result }, 0]]
-  })
-  assert.is(mostChunks, 1)
-})
-
 test("the source's next leader continues the copy", () => {
   const groups = new TimedGroups().fill(KEYS, VALUE_BYTES)
   groups.delayMicros = 10_000
