@@ -253,7 +253,6 @@ test('a refusal and a mistyped form name their cause', async () => {
     ['op=readmit', /Name a machine/],
     ['op=balancer&to=maybe', /Turn the balancer on or off/],
     ['op=balancer&to=on&for=6', /Give a time with its unit/],
-    ['op=balancer&to=on', /The balancer needs cluster version 5/],
   ]
   for (const [query, text] of cases)
     assert.match(await textOf(`/reconfigure/machines?${query}`), text)

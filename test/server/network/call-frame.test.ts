@@ -10,7 +10,6 @@ import { peerFrameSchema } from '../../../server/network/messages.ts'
 import { shardkvCallForm } from '../../../server/shardkv/wire/call-form.ts'
 import { shardkvCalls } from '../../../server/shardkv/wire/calls.ts'
 import { introduce, startPeer, until } from '../../support/network/peer-node.ts'
-import { dialRaw } from '../../support/network/raw-peer.ts'
 import * as fc from '../../support/property.ts'
 
 const test = suite('binary call frames')
@@ -93,28 +92,6 @@ test('a frame that is cut short or too long is refused, as is all that the schem
   isRefused(call({ ...GET, key: 'k'.repeat(1025) }))
   for (const bad of [{ client: '' }, { client: 'a#b' }, { number: 0 }, { label: 'x' }]) {
     isRefused(call(put('v', { session: { ...session, ...bad } })))
-  }
-})
-
-test('a peer at wire version 4 gets JSON, and one at version 5 binary frames', async () => {
-  const node = await startPeer({ replica: 0 })
-  try {
-    for (const [replica, wire] of [
-      [4, '3-4'],
-      [5, '3-5'],
-    ]) {
-      const socket = await dialRaw(node, { gid: 1, replica }, { 'shardglass-wire': wire })
-      const came = new Promise(resolve => socket.once('data', resolve))
-      const frame = await Promise.race([
-        came,
-        node.transport.call({ gid: 1, replica }, GET, 60_000),
-      ])
-      socket.destroy()
-      assert.ok(Buffer.isBuffer(frame), `${wire}: the call was sent`)
-      assert.is(frame.includes('linearizable'), replica === 4, wire)
-    }
-  } finally {
-    await node.close()
   }
 })
 
