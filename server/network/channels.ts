@@ -277,7 +277,7 @@ export class PeerChannels<Request, Reply> {
 
   private decode(bytes: Buffer, link: PeerLink): PeerFrame<Request, Reply> | null {
     const { calls, counters } = this.context
-    link.onSkipped ??= skippingOf(counters, link.presence.versions)
+    link.onSkipped ??= skippingOf(counters)
     const { onSkipped } = link
     const call = calls.form && decodeCallFrame(calls.form, bytes, onSkipped)
     const known = call ?? link.repeats.messageOf(bytes)

@@ -1,7 +1,6 @@
 // The transport's counters, as plain numbers that are read when metrics are scraped.
 
 import type { OnSkipped } from './frame.ts'
-import type { Versions } from './identity.ts'
 
 /** The reasons why a message was not sent or received. The names are metric labels. */
 const NO_FAILURES = {
@@ -88,20 +87,11 @@ export function countReceived(counters: PeerCounters, type: string, bytes: numbe
   counters.receivedBytes += bytes
 }
 
-/** From this wire version on, unknown messages and fields are skipped instead of rejected. */
-const SKIPPING_WIRE = 4
-
 /**
- * Returns a callback that counts skipped parts of a peer's messages, or null if decoding must be
- * strict. Unless `type` is given, the metric label is the type that the peer sent, so the number
- * and length of labels are bounded.
+ * Returns a callback that counts skipped parts of a peer's messages. Unless `type` is given, the
+ * metric label is the type that the peer sent, so the number and length of labels are bounded.
  */
-export function skippingOf(
-  { skipped }: PeerCounters,
-  peer: Versions | null,
-  type?: string,
-): OnSkipped | null {
-  if (peer === null || peer.wire < SKIPPING_WIRE) return null
+export function skippingOf({ skipped }: PeerCounters, type?: string): OnSkipped {
   return sentType => {
     const named = type ?? sentType
     const hasOwnLabel = skipped.has(named) || (skipped.size < SKIPPED_TYPES_MAX && TYPE.test(named))

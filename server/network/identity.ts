@@ -98,11 +98,9 @@ export function speaksFrames(headers: PeerHeaders): boolean {
 }
 
 /** The wire versions that this build supports. */
-const WIRES: Range = { from: 3, to: 6 }
+const WIRES: Range = { from: 6, to: 6 }
 const NUMBERS = RULES.map(({ number }) => number)
 const OWN_RULES: Range = { from: Math.min(...NUMBERS), to: Math.max(...NUMBERS) }
-/** The versions assumed for the first release, which sends no version headers. */
-const FIRST = { wires: { from: 3, to: 3 }, rules: { from: 0, to: 0 } }
 const RANGE = /^(\d{1,4})-(\d{1,4})$/
 
 export const VERSION_HEADERS = {
@@ -112,10 +110,9 @@ export const VERSION_HEADERS = {
 
 /** Parses a peer's version headers. Returns null if the two sides share no wire version. */
 export function versionsOf(headers: PeerHeaders): Versions | null {
-  const header = headers['shardglass-wire']
-  const wires = header === undefined ? FIRST.wires : rangeIn(header)
-  const rules = rangeIn(headers['shardglass-rules']) ?? FIRST.rules
-  if (wires === null) return null
+  const wires = rangeIn(headers['shardglass-wire'])
+  const rules = rangeIn(headers['shardglass-rules'])
+  if (wires === null || rules === null) return null
   const wire = Math.min(WIRES.to, wires.to)
   return wire >= Math.max(WIRES.from, wires.from) ? { wire, wires, rules } : null
 }

@@ -211,9 +211,9 @@ export class PeerPosts<Request, Reply> {
     onMessage(answer.from, answer.message)
   }
 
-  private decode<T>(schema: Schema<T>, { headers, body }: Answered, type: string): T | null {
+  private decode<T>(schema: Schema<T>, { body }: Answered, type: string): T | null {
     const { counters } = this.context
-    const onSkipped = skippingOf(counters, versionsOf(headers), type)
+    const onSkipped = skippingOf(counters, type)
     try {
       return decodeJson(schema, body.toString('utf8'), onSkipped)
     } catch (error) {

@@ -96,7 +96,7 @@ export class PostReceiver<Request, Reply> {
 
   private async onPosted(hello: PeerHello, type: string, text: string): Promise<PostAnswer> {
     const { identity, counters, onMessage } = this.context
-    const message = decodeJson(messageSchema, text, skippingOf(counters, hello.versions, type))
+    const message = decodeJson(messageSchema, text, skippingOf(counters, type))
     if (message === null) return NO_CONTENT
     if (message.type !== type) throw new DecodeError(`a ${message.type} posted as ${type}`)
     countReceived(counters, type, text.length)
@@ -117,7 +117,7 @@ export class PostReceiver<Request, Reply> {
     text: string,
   ): Promise<PostAnswer> {
     const { calls: schema, counters, onCall } = this.context
-    const request = decodeJson(schema.request, text, skippingOf(counters, hello.versions, 'call'))
+    const request = decodeJson(schema.request, text, skippingOf(counters, 'call'))
     if (request === null) return refusal(400, 'this request needs a newer release')
     countReceived(counters, 'call', text.length)
     const timeoutMs = timeoutOf(headers['shardglass-timeout'])

@@ -326,7 +326,6 @@ test('a peer with another frame format is rejected, and its frames are ignored',
 const GARBAGE: readonly (readonly [string, Buffer])[] = [
   ['a length above the maximum', Buffer.from([255, 255, 255, 255])],
   ['no JSON', Buffer.from([8, 0, 0, 0, 4, 0, 0, 0, 1, 2, 3, 4])],
-  ['an unknown type', rawFrame('{"type":"gossip"}')],
   ['an invalid ballot', rawFrame('{"type":"handOver","ballot":{"round":-1}}')],
   ['an HTTP request', Buffer.from('GET / HTTP/1.1\r\nhost: x\r\n\r\n')],
 ]

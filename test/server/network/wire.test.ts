@@ -28,6 +28,8 @@ const BEAT = {
   confirm: 2,
   sentAt: 3,
 } as const
+/** A peer at the floor, which lacks the newest cluster version. */
+const EARLIER = { 'shardglass-wire': '3-6', 'shardglass-rules': '0-6' }
 const LATER = { 'shardglass-wire': '4-7', 'shardglass-rules': '0-12' }
 
 const messagesOf = (node: PeerNode) => node.received.map(({ message }) => message)
@@ -181,7 +183,7 @@ test('a request that only a later release knows is answered at once, as without 
   await node.close()
 })
 
-test('unknown messages by POST are treated alike, and a person is told of a wrong field', async () => {
+test('unknown messages by POST are treated alike', async () => {
   const node = await startPeer({ replica: 0 })
   const from = {
     authorization: 'Bearer secret',
@@ -198,7 +200,6 @@ test('unknown messages by POST are treated alike, and a person is told of a wron
   const further = '{"type":"handOver","ballot":{"round":1,"replica":0,"incarnation":"a"},"by":1}'
   assert.is(await post('handOver', further, LATER), 204)
   assert.is(node.received.length, 1)
-  assert.is(await post('handOver', further), 400)
   assert.is(await post('request', '{"type":"scan"}', LATER), 400)
   assert.equal(Object.fromEntries(node.transport.counters.skipped), {
     other: 0,
@@ -213,8 +214,8 @@ test("the cluster version that each peer's build supports is known", async () =>
   const node = await startPeer({ replica: 0, onRules: (peer, rules) => told.push([peer, rules]) })
   const peer = { gid: 1, replica: 4 }
   assert.is(node.transport.rulesOf(peer), null)
-  const first = await dialRaw(node, peer)
-  assert.equal(node.transport.rulesOf(peer), { from: 0, to: 0 })
+  const first = await dialRaw(node, peer, EARLIER)
+  assert.equal(node.transport.rulesOf(peer), { from: 0, to: 6 })
   first.destroy()
   const second = await dialRaw(node, peer, { ...LATER, 'shardglass-incarnation': 'ff' })
   assert.equal(node.transport.rulesOf(peer), { from: 0, to: 12 })
@@ -223,7 +224,7 @@ test("the cluster version that each peer's build supports is known", async () =>
   assert.equal(
     told.map(([{ replica }, { to }]) => [replica, to]),
     [
-      [4, 0],
+      [4, 6],
       [4, 12],
     ],
   )
@@ -241,7 +242,7 @@ test('a dial or a POST exchanges the supported cluster versions in both directio
     await until(() => one.transport.rulesOf(other.self) !== null, 'the answer')
     assert.equal([one.transport.rulesOf(other.self), other.transport.rulesOf(one.self)], [own, own])
     const [state] = one.transport.peers()
-    const versions = { wire: 6, wires: { from: 3, to: 6 }, rules: own }
+    const versions = { wire: 6, wires: { from: 6, to: 6 }, rules: own }
     assert.equal(state?.versions, mode === 'channel' ? versions : undefined)
     await one.close()
     await other.close()
@@ -286,7 +287,7 @@ test('a peer that lacks the current cluster version is rejected, even if it was 
   node.transport.send(TO, OLD)
   await until(() => first.chunks.length > 0, 'the message')
   const { length } = first.chunks
-  least = 1
+  least = RULES.length
   node.transport.send(TO, OLD)
   node.transport.flush()
   const { failures } = node.transport.counters
@@ -307,11 +308,11 @@ test('a peer that was upgraded since it was last seen is reached, whatever becam
     for (const isClosed of [true, false]) {
       let least = 0
       const node = await startPeer({ replica: 0, mode, leastRules: () => least })
-      const old = await dialRaw(node, TO[0])
+      const old = await dialRaw(node, TO[0], EARLIER)
       if (isClosed) old.destroy()
       const upgraded = await startPeer({ replica: 1, incarnation: 'ee' })
       node.urls.set('1/1', upgraded.url)
-      least = 1
+      least = 7
       try {
         await until(() => {
           node.transport.send(TO, OLD)
@@ -342,15 +343,16 @@ test('a peer without a common wire version is rejected, with both ranges', () =>
       'shardglass-gid': '1',
       'shardglass-replica': '1',
       'shardglass-incarnation': 'bb',
+      ...EARLIER,
       'shardglass-wire': wire,
     })
-  for (const wire of ['3-3', '4-9', '2-3']) assert.is(answerTo(wire).type, 'sender', wire)
-  for (const wire of ['7-8', '1-2', 'x', '4']) {
+  for (const wire of ['3-6', '6-6', '4-9']) assert.is(answerTo(wire).type, 'sender', wire)
+  for (const wire of ['7-8', '3-5', 'x', '4']) {
     const answer = answerTo(wire)
     assert.is(answer.type === 'refused' && answer.status, 426, wire)
   }
   const refused = answerTo('7-8')
-  assert.match(refused.type === 'refused' ? refused.detail : '', /7-8, the receiver 3 to 6/)
+  assert.match(refused.type === 'refused' ? refused.detail : '', /7-8, the receiver 6 to 6/)
 })
 
 test.run()

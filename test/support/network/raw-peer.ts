@@ -3,7 +3,7 @@
 import { createServer, request } from 'node:http'
 import { connect } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { FRAMES_VERSION } from '../../../server/network/identity.ts'
+import { FRAMES_VERSION, VERSION_HEADERS } from '../../../server/network/identity.ts'
 import { keepSockets, listen, type PeerNode } from './peer-node.ts'
 
 /** A listener that is no replica. */
@@ -33,7 +33,8 @@ export async function startRaw(
     const head =
       'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: shardglass-peer'
     const life = `Shardglass-Incarnation: ff\r\nShardglass-Frames: ${frames}`
-    const handshake = `${head}\r\n${headers}\r\n${life}\r\n\r\n`
+    const versions = Object.entries(VERSION_HEADERS).map(([name, value]) => `${name}: ${value}\r\n`)
+    const handshake = `${head}\r\n${headers}\r\n${life}\r\n${versions.join('')}\r\n`
     socket.write(Buffer.concat([Buffer.from(handshake), greeting]))
     if (kind === 'open') socket.on('data', (chunk: Buffer) => chunks.push(chunk))
     else socket.pause()
@@ -91,6 +92,7 @@ function headersOf(from: { readonly gid: number; readonly replica: number }) {
     'shardglass-replica': String(from.replica),
     'shardglass-incarnation': 'ee',
     'shardglass-frames': FRAMES_VERSION,
+    ...VERSION_HEADERS,
   }
 }
 

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import type { Message } from '../../../../server/base/contract.ts'
 import { PEER_POST_ANSWER_MS, PEER_POSTS_MAX } from '../../../../server/base/limits.ts'
 import { FailureMonitor } from '../../../../server/network/failure-monitor.ts'
+import { VERSION_HEADERS } from '../../../../server/network/identity.ts'
 import { POST_BODY_BYTES_MAX } from '../../../../server/network/post/posts.ts'
 import {
   introduce,
@@ -220,12 +221,9 @@ test('a request that never left is definite, one that did is not', async () => {
 })
 
 const BAD: readonly (readonly [string, number, string, string, Record<string, string>])[] = [
-  ['an unknown type', 400, 'gossip', '{"type":"gossip"}', {}],
   ['a type that is not that of its route', 400, 'prepare', JSON.stringify(HAND_OVER), {}],
   ['no JSON', 400, 'prepare', '{', {}],
   ['no body', 400, 'prepare', '', {}],
-  ['a field too many', 400, 'fetch', '{"type":"fetch","from":1,"x":1}', {}],
-  ['a request of another kind of replica', 400, 'request', '{"type":"query","num":1}', {}],
   ['no token', 401, 'fetch', '{"type":"fetch","from":1}', { authorization: '' }],
   ['a wrong token', 401, 'fetch', '{"type":"fetch","from":1}', { authorization: 'Bearer x' }],
   ['another cluster', 403, 'fetch', '{"type":"fetch","from":1}', { 'shardglass-cluster': 'x' }],
@@ -265,6 +263,7 @@ test('a POST that is too large is refused', async () => {
     'shardglass-gid': '1',
     'shardglass-replica': '0',
     'shardglass-incarnation': 'aa',
+    ...VERSION_HEADERS,
   }
   const answer = await b.transport.handlePost(
     'fetch',
@@ -347,6 +346,7 @@ function curl(
         'shardglass-gid': '1',
         'shardglass-replica': '0',
         'shardglass-incarnation': 'aa',
+        ...VERSION_HEADERS,
         ...headers,
       },
     })
