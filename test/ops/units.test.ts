@@ -38,7 +38,6 @@ const PROGRAM_FLAGS = {
   keepDays: [{ 7: 7, 0.5: 0.5, '36h': 1.5, '2w': 14 }, ['0', '0h', '101y', '6M', '2mo'], 'days'],
   keepBytes: [{ 33554432: 32 * MIB, '500MB': 500 * MIB, '16777216B': 16 * MIB }, ['500'], 'bytes'],
   bodyBytes: [{ 1048576: MIB, '64MiB': 64 * MIB }, ['64', '1GB'], 'bytes'],
-  days: [{ 400: 400, '90d': 90, '1y': 365, '48h': 2 }, ['0', '36h', '11y', '3M'], 'days'],
 }
 const PROGRAM_COUNTS =
   'machines groups replicas shards replica gid port etcdPort basePort traceSample rotate'
