@@ -45,7 +45,7 @@ type PageRequest = ListView & {
 
 type ReadPage = ListPage & {
   /** Set if nothing could be read. */
-  readonly failure?: 'refused' | 'unavailable'
+  readonly hasFailed?: true
   readonly search?: Search
 }
 
@@ -54,7 +54,7 @@ export const PAGE_KEYS = 50
 /** How long one page of a search reads names: briefly at first, and longer when asked to go on. */
 const SCAN_MS = { first: 1_000, further: 5_000 }
 
-/** `delimiter` applies if the query names none, and the cluster can list folders. */
+/** `delimiter` applies if the query names none. */
 export async function listKeys(
   query: URLSearchParams,
   access: KeyAccess,
@@ -70,12 +70,9 @@ export async function listKeys(
   }
   if (typeof prefix !== 'string')
     return { ...request, root, search: null, keys: [], next: null, problem: prefix.problem }
-  const { failure, ...page } = await (query.get('q')
+  const { hasFailed: _, ...page } = await (query.get('q')
     ? search(access, request, query)
     : readList(access, request))
-  // A cluster below version 4 refuses a delimiter.
-  if (failure === 'refused' && !query.has('delimiter') && delimiter !== '')
-    return listKeys(query, access, root)
   return { ...request, root, search: null, ...page }
 }
 
@@ -113,7 +110,7 @@ async function scan(
   }
   for (let { after } = request; ; ) {
     const page = await readList(access, { ...request, after, delimiter: '', limit: LIST_KEYS_MAX })
-    if (page.failure) return upTo(after === '' ? null : after, page.problem)
+    if (page.hasFailed) return upTo(after === '' ? null : after, page.problem)
     for (const entry of page.keys) {
       if (keys.length === PAGE_KEYS) return upTo(after, page.problem)
       scanned += 1
@@ -145,7 +142,6 @@ export async function readList(access: KeyAccess, page: PageRequest): Promise<Re
       continue
     }
     if (code === 'timeout') break
-    if (code === 'conflict' || code === 'bad-request') return failed(detail, 'refused')
     if (code !== 'shard-lost' || page.skipLost) return failed(detail)
     const rest = await readList(access, { ...page, skipLost: true })
     return { ...rest, problem: rest.problem ?? detail }
@@ -153,8 +149,8 @@ export async function readList(access: KeyAccess, page: PageRequest): Promise<Re
   return failed(timeout ?? 'no shardkv node is responding')
 }
 
-function failed(problem: string, failure: 'refused' | 'unavailable' = 'unavailable'): ReadPage {
-  return { keys: [], next: null, problem, failure }
+function failed(problem: string): ReadPage {
+  return { keys: [], next: null, problem, hasFailed: true }
 }
 
 /** The folder in which keys with this prefix are listed: the prefix up to its last delimiter. */

@@ -47,10 +47,6 @@ export async function acceptanceProcedure(
   const urls = (placesOf(latest, gid) ?? []).filter(Boolean)
   const leaderStatus = leaderOf(String(gid), await nodeViews(urls, token))?.status
   if (!leaderStatus?.machine.isDataMissing || leaderStatus.formation === null) return null
-  if ((leaderStatus.rules?.current ?? 0) < 3) {
-    const detail = `group ${gid} runs without its data, below cluster version 3: mount its directories, or start it with --begin-empty`
-    return { type: 'refused', detail }
-  }
   const leaders = await leadersIn(latest, access)
   const isEmpty = (leaderStatus.machine.config ?? 0) === 0
   const configs = isEmpty ? [] : (await shardmasters.history(HISTORY_MAX)).toReversed()

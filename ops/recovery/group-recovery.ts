@@ -47,7 +47,7 @@ export async function previewGroupRecovery(
 ): Promise<RecoveryPreview | RecoveryRefusal> {
   const { token } = access
   const cluster = await readCluster(access, { hasHistory: gid !== 0 })
-  const { groups, views } = cluster
+  const { groups } = cluster
   const places = groups[gid]
   if (places === undefined) return { type: 'refused', detail: `there is no group ${gid}` }
   const preview = previewRecovery({ ...cluster, gid, from, places })
@@ -62,9 +62,7 @@ export async function previewGroupRecovery(
   if (preview.type === 'refused' || gid === 0) return preview
   // The shardmasters know a survivor only by the address that `confirmGroupRecovery` gives it.
   if (!isListed(preview)) return preview
-  const survivor = views.find(({ url }) => url === preview.chosen.url)
-  const knowsDryRun = (survivor?.status?.rules?.newest ?? 0) >= 3
-  return (knowsDryRun ? await post(token, preview.chosen, '&dryRun=true') : null) ?? preview
+  return (await post(token, preview.chosen, '&dryRun=true')) ?? preview
 }
 
 /**
@@ -80,7 +78,7 @@ export async function confirmGroupRecovery(
     onLeading,
   }: RunOptions & { readonly onLeading?: () => Promise<unknown> } = {},
 ): Promise<RecoveryResult | RecoveryRefusal> {
-  const { gid, places, chosen, reconciles, shards } = preview
+  const { gid, places, chosen, shards } = preview
   const why = reason || `recovered from ${gid}/${chosen.replica}`
   if (!isListed(preview)) {
     await shardmasters.address(gid, withReplica(places, chosen.replica, chosen.url), {
@@ -88,11 +86,7 @@ export async function confirmGroupRecovery(
     })
     onDecided?.()
   }
-  const rejection = await post(
-    token,
-    chosen,
-    reconciles ? `&reason=${encodeURIComponent(why)}` : '',
-  )
+  const rejection = await post(token, chosen, gid === 0 ? '' : `&reason=${encodeURIComponent(why)}`)
   if (rejection !== null) return rejection
   onDecided?.()
   const read = async () => (await nodeViews([chosen.url], token))[0]?.status ?? null
@@ -102,7 +96,7 @@ export async function confirmGroupRecovery(
   if (!leads(await poll(read, leads, { timeoutMs: RESTART_MS })))
     return { ...result, isLeading: false }
   await onLeading?.()
-  if (!reconciles) {
+  if (gid === 0) {
     // Record the group's addresses, so that the survivor promotes replicas that come back empty.
     await shardmasters.address(gid, places, { reason: why })
     return result

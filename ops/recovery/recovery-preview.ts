@@ -53,12 +53,6 @@ export type RecoveryPreview = {
   readonly waitsFor: readonly number[]
   /** Shards, of any group, with transactions in progress. */
   readonly unfinished: readonly number[]
-  /**
-   * Whether the group will reconcile its shards with the other groups. False for the shardmasters,
-   * and below cluster version 3, where key versions may be issued again and lost shards stay
-   * awaited.
-   */
-  readonly reconciles: boolean
 }
 
 export type RecoveryRefusal = {
@@ -128,7 +122,6 @@ export function previewRecovery(inputs: RecoveryInputs): RecoveryPreview | Recov
     isManaged: machines.some(machine => groupUrlAt(machine, gid, machines) === best.survivor.url),
     ...shardOutcomes({ survivor: best.status, leaders, configs }),
     unfinished: [...new Set(held.flatMap(({ shard, unfinished }) => (unfinished ? [shard] : [])))],
-    reconciles: gid !== 0 && statuses.some(({ rules }) => (rules?.current ?? 0) >= 3),
   }
 }
 

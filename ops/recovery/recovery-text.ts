@@ -82,14 +82,7 @@ export function shardLines({ shards, waitsFor }: RecoveryPreview): readonly Para
 const WAITING_HINT =
   'Start or recover that group. If it is gone for good: shardctl leave GID, then abandon GID for shards from it, and cancel --to GID --force for shards to it.'
 
-export function effectLines({ reconciles, unfinished }: RecoveryPreview): readonly string[] {
-  if (!reconciles) {
-    return [
-      'The cluster is below version 3: versions may be issued again, watchers must be restarted, ' +
-        'and dropped shards may be served here for a moment. Lost shards block moves until ' +
-        'the upgrade is finished.',
-    ]
-  }
+export function effectLines({ unfinished }: RecoveryPreview): readonly string[] {
   const open =
     unfinished.length === 0 ? '' : ` Some are unfinished in shards ${ranges(unfinished)}.`
   return [

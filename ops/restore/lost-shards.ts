@@ -4,7 +4,7 @@
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { probe } from '../../server/shardkv/restore/batch.ts'
 import { isoOf } from '../backup/snapshot.ts'
-import { checkVersion, confirmed, type Pace, replay, type Source, sendInOrder } from './replay.ts'
+import { confirmed, type Pace, replay, type Source, sendInOrder } from './replay.ts'
 import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
 
 /** The subset of `shards` that is lost. */
@@ -26,7 +26,6 @@ export async function restoreLostShards(
 ): Promise<void> {
   const config = await target.query()
   const owners = ownersOf(config, [...shards])
-  await checkVersion(target, source, owners)
   const positions = await byGroup(owners, gid => cleared(target, gid, config, shards))
   const loaded = await replay(target, source, { ...pace, config, since: 0, positions, shards })
   const latest = await confirmed(target, 0, loaded)

@@ -20,7 +20,7 @@ import type { Snapshot } from '../backup/snapshot.ts'
 import { BatchWindow } from './batch-window.ts'
 import { byGroup, displaced, RestoreError, type Target } from './target.ts'
 
-export type Source = Pick<Snapshot, 'id' | 'origin' | 'cut' | 'hasKeyspaces' | 'writes'>
+export type Source = Pick<Snapshot, 'id' | 'origin' | 'cut' | 'writes'>
 
 export type Pace = {
   /** Called with the number of bytes just read from the backup. */
@@ -50,21 +50,6 @@ const BUFFERED_BYTES = 16 * 1024 * 1024
 const LIVE_SHARE = 1 / 4
 /** A batch's buffer has this much room for its last entry, as a share of its size. */
 const SPARE_SHARE = 1 / 8
-
-/** Throws unless each of the groups can load what the backup holds. */
-export async function checkVersion(
-  target: Target,
-  { hasKeyspaces }: Pick<Source, 'hasKeyspaces'>,
-  gids: Iterable<number>,
-): Promise<void> {
-  if (!hasKeyspaces) return
-  for (const [gid, status] of await byGroup(gids, gid => target.send(gid, () => probe(0)))) {
-    if (status.takesKeyspaces) continue
-    const cause = `group ${gid} is below cluster version 6`
-    const detail = `the backup has keyspaces, and ${cause}: see shardctl upgrade`
-    throw new RestoreError('conflict', detail)
-  }
-}
 
 /** Sends the backup's records. Returns each group's final position, by gid. */
 export async function replay(

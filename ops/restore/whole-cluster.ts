@@ -7,7 +7,7 @@ import type { RestoreStatus } from '../../server/shardkv/restore/batch.ts'
 import { isRestoring, type RestoreChange } from '../../server/shardmaster/recovery/restore.ts'
 import { clusterKey } from '../backup/origin.ts'
 import { isoOf } from '../backup/snapshot.ts'
-import { checkVersion, confirmed, type Pace, replay, type Source } from './replay.ts'
+import { confirmed, type Pace, replay, type Source } from './replay.ts'
 import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
 
 export type Restored = { readonly config: ConfigView; readonly isResumed: boolean }
@@ -30,7 +30,7 @@ export async function restoreCluster(
         step,
         backup: source.id,
         version: source.cut.version,
-        // Shardmasters below cluster version 4, which have no identity, reject `source`.
+        // An upgraded cluster may have no identity yet, and then rejects `source`.
         ...(step === 'begin' && identity && { source: clusterKey(source.origin) }),
       },
       { ifConfig: num, reason: `backup of ${isoOf(source.cut.at)}` },
@@ -60,10 +60,7 @@ export async function restoreCluster(
  * Throws if the restore would be refused, and disturbs no client. Returns the configuration that it
  * checked.
  */
-export async function checkTarget(
-  target: Target,
-  source: Pick<Source, 'id' | 'hasKeyspaces'>,
-): Promise<ConfigView> {
+export async function checkTarget(target: Target, source: Pick<Source, 'id'>): Promise<ConfigView> {
   const { id } = source
   const config = await target.query()
   const { restore } = config
@@ -82,7 +79,6 @@ export async function checkTarget(
       throw new RestoreError('conflict', `group ${gid} has lost shards: ${hint}`)
     }
   }
-  await checkVersion(target, source, config.shards)
   return config
 }
 

@@ -33,9 +33,8 @@ export async function liveKeyspaces(catalog: Catalog): Promise<LiveKeyspaces> {
     return { keyspaces, unread, problems, isForbidden: false }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
-    // A conflict: the cluster is below version 6, and has no keyspaces.
-    const isExpected = error.status === 403 || error.code === 'conflict'
-    const problems = isExpected ? [] : [`Keyspaces are missing: ${error.detail}`]
-    return { keyspaces: [], unread: [], problems, isForbidden: error.status === 403 }
+    const isForbidden = error.status === 403
+    const problems = isForbidden ? [] : [`Keyspaces are missing: ${error.detail}`]
+    return { keyspaces: [], unread: [], problems, isForbidden }
   }
 }

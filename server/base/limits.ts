@@ -332,11 +332,6 @@ export const COMPARE_IDLE_MS = 10_000
 /** How often a leader polls its members' cluster versions and reports them to the shardmasters. */
 export const RULES_ASK_MS = 10_000
 /**
- * The time that a new group is given to adopt the cluster version, counted from its first
- * configuration.
- */
-export const VERSION_CATCH_UP_MS = 5_000
-/**
  * A newer cluster version starts automatically once all replicas have supported it for this long.
  */
 export const UPGRADE_WAIT_MS = 3_600_000

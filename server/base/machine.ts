@@ -153,7 +153,7 @@ export interface Machine<Request, Reply> {
    */
   redirect?(request: Request, context: MachineContext<Reply>): Reply | null
   /** Adds the result of `issue` to a request that can carry a voucher. Returns others unchanged. */
-  withVoucher?(request: Request, issue: () => Voucher | null, rules: Rules): Request
+  withVoucher?(request: Request, issue: () => Voucher | null): Request
   /** Runs a confirmed read. The state includes everything decided before the read arrived. */
   read(request: unknown, context: MachineContext<Reply>): Reply
   /**
@@ -221,7 +221,7 @@ export interface Machine<Request, Reply> {
    * The shards that this group serves, for the audit. Null while the machine has no configuration
    * or refuses all requests.
    */
-  ownership?(rules: Rules): Ownership | null
+  ownership?(): Ownership | null
   /** The machine's part of `/v1/status`, as a small JSON object. */
   status(): Readonly<Record<string, unknown>>
 }

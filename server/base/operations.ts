@@ -12,8 +12,6 @@ import type { Role } from './tokens.ts'
 type Code = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7
 
 type OperationSpec = {
-  /** The first cluster version that has the operation. */
-  readonly since: number
   /** The lowest role that may run it. */
   readonly role: Role
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE'
@@ -43,7 +41,6 @@ type OperationSpec = {
 
 export const OPERATIONS = {
   get: {
-    since: 0,
     role: 'reader',
     method: 'GET',
     path: '/v1/kv',
@@ -59,7 +56,6 @@ export const OPERATIONS = {
   },
   /** Sets the value. Without a TTL or `keepTtl`, it removes the key's expiry. */
   put: {
-    since: 0,
     role: 'writer',
     method: 'PUT',
     path: '/v1/kv',
@@ -77,7 +73,6 @@ export const OPERATIONS = {
    * Sets the value to the 32-bit FNV-1a hash, in decimal, of the previous value and the operand.
    */
   puthash: {
-    since: 0,
     role: 'writer',
     method: 'POST',
     path: '/v1/puthash',
@@ -92,7 +87,6 @@ export const OPERATIONS = {
     hasEagerHistogram: true,
   },
   delete: {
-    since: 0,
     role: 'writer',
     method: 'DELETE',
     path: '/v1/kv',
@@ -108,7 +102,6 @@ export const OPERATIONS = {
   },
   /** Sets the key's TTL. Its value and version stay. */
   touch: {
-    since: 2,
     role: 'writer',
     method: 'POST',
     path: '/v1/touch',
@@ -124,7 +117,6 @@ export const OPERATIONS = {
   },
   /** Adds to a decimal counter. The TTL applies only if the key has no expiry yet. */
   add: {
-    since: 2,
     role: 'writer',
     method: 'POST',
     path: '/v1/add',

@@ -400,7 +400,7 @@ export class Clerk {
 
   /**
    * The keys and bytes of the largest folders below a prefix. A large prefix is estimated, and takes
-   * a few seconds. Needs cluster version 5.
+   * a few seconds.
    */
   sizes(options: SizesOptions = NO_OPTIONS): Promise<Sizes> {
     return readSizes(options, this.sources(options))

@@ -202,7 +202,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
 
   vouchFor(request: Request): Request {
     if (this.rules.isBelowFloor) return request
-    return this.machine.withVoucher?.(request, this.issueVoucher, this.rules.current) ?? request
+    return this.machine.withVoucher?.(request, this.issueVoucher) ?? request
   }
 
   private readonly issueVoucher = (): Voucher | null => issueVoucher(this.peer)
@@ -582,7 +582,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   attest(): Attestation | null {
-    return attest(this.peer, () => this.machine.ownership?.(this.rules.current) ?? null)
+    return attest(this.peer, () => this.machine.ownership?.() ?? null)
   }
 
   status(now: Now): ReplicaStatus {

@@ -4,7 +4,7 @@
 // while. Neither affects safety.
 
 import type { ReplicaStatus } from '../base/status.ts'
-import { canLead, TRANSFER_VERSION } from '../http/routes/leader-routes.ts'
+import { canLead } from '../http/routes/leader-routes.ts'
 import type { Config } from '../shardmaster/config/config.ts'
 import { preferredLeaders } from '../shardmaster/config/preferred-leaders.ts'
 
@@ -56,14 +56,14 @@ export class LeaderPlacement {
 
   check(nowMs: number): void {
     const status = this.options.status()
-    const { role, isReady, leader, gid, replica, rules } = status
+    const { role, isReady, leader, gid, replica } = status
     if (this.isDraining(nowMs)) {
       this.claimAt = nowMs + HEALTHY_MS
       this.transferIfLeading(status)
     } else if (role === 'leader') {
       this.claimAt = nowMs + AFTER_LEADING_MS
       this.retryMs = HEALTHY_MS
-    } else if (!isReady || leader === null || rules.current < TRANSFER_VERSION) {
+    } else if (!isReady || leader === null) {
       this.claimAt = Math.max(this.claimAt, nowMs + HEALTHY_MS)
     } else if (nowMs >= this.claimAt) {
       const isPreferred = preferredLeaders(this.options.groups?.() ?? {}).get(gid) === replica

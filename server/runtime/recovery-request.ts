@@ -3,8 +3,6 @@
 // so that the simulation can run it.
 
 import { isRecord } from '../base/json.ts'
-import { rejectionCode } from '../base/released-texts.ts'
-import { RULES } from '../base/rules.ts'
 import type { ReplicaStatus } from '../base/status.ts'
 import type { RecoveryTicket } from '../paxos/forced-recovery.ts'
 import { ticketOf } from '../shardkv/recovery/ticket.ts'
@@ -30,7 +28,7 @@ export type RecoveryRequest = {
 export type RecoveryDecision =
   /**
    * The recovery may proceed. The ticket is the shardmasters' record of that decision. It is null
-   * for a dry run, for a recovery of the shardmasters, and below cluster version 3.
+   * for a dry run, and for a recovery of the shardmasters.
    */
   | { readonly type: 'granted'; readonly ticket: RecoveryTicket | null }
   | { readonly type: 'refused'; readonly detail: string }
@@ -50,9 +48,9 @@ export async function requestRecovery(
   const { status, formation, isDryRun, actor, reason, client } = request
   const { gid, replica } = status
   if (gid === 0) return WITHOUT_TICKET
+  // If this read gets no reply, the shardmasters have certainly decided nothing.
   const cluster = await call({ type: 'upgrade' })
   if (cluster?.type !== 'upgrade') return { type: 'unreachable', isDefinite: true }
-  if (RULES[cluster.upgrade.newest]?.recovers === false) return WITHOUT_TICKET
   const change = { op: 'recover', gid, replica, formation } as const
   const session = { client, number: 1, acked: 0 }
   const reply = await call(
@@ -63,9 +61,7 @@ export async function requestRecovery(
   if (reply?.type === 'plan') return WITHOUT_TICKET
   if (reply?.type === 'config') return { type: 'granted', ticket: ticketOf(reply.config) }
   if (reply?.type !== 'refused') return { type: 'unreachable', isDefinite: isDryRun }
-  return rejectionCode(reply.detail) === 'needs-version-3'
-    ? WITHOUT_TICKET
-    : { type: 'refused', detail: reply.detail }
+  return { type: 'refused', detail: reply.detail }
 }
 
 function localObjection({ status, reached, formation }: RecoveryRequest): string | null {

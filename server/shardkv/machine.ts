@@ -8,7 +8,6 @@ import type { Address, Message, Sender } from '../base/contract.ts'
 import type { Applied, LowerLayerMessage, Machine, MachineContext } from '../base/machine.ts'
 import type { Ownership } from '../base/ownership.ts'
 import type { Part, PartAsked } from '../base/part.ts'
-import type { Rules } from '../base/rules.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { type Config, idsOf } from '../shardmaster/config/config.ts'
 import { seatsOf } from '../shardmaster/config/seats.ts'
@@ -324,10 +323,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   }
 
   onRequest(id: number, request: ShardkvRequest, context: Context): void {
-    const { missing } = this.configs
-    // Report the missing data. Below cluster version 3, only an empty group does so: a recovery may
-    // have replaced this log, and clients must then try the other replicas.
-    if (missing.isMissing && (missing.isEmpty || context.rules.current.recovers)) {
+    if (this.configs.missing.isMissing) {
       const config = this.state.config?.num ?? 0
       return context.reply(id, { type: 'noGroup', config, missing: this.state.gid })
     }
@@ -619,9 +615,8 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     return servers?.[replica] ?? null
   }
 
-  ownership({ recovers }: Rules): Ownership | null {
-    const { isMissing, isEmpty } = this.configs.missing
-    return isMissing && (isEmpty || recovers) ? null : ownershipOf(this.state)
+  ownership(): Ownership | null {
+    return this.configs.missing.isMissing ? null : ownershipOf(this.state)
   }
 
   status(): ShardkvStatus {

@@ -11,37 +11,22 @@ import type { LockWaits } from './atomic/lock-waits.ts'
 import type { Transactions } from './atomic/transactions.ts'
 import type { Backups } from './backup/backups.ts'
 import type { ConfigTracker } from './config/tracker.ts'
-import { VersionLag } from './config/version-lag.ts'
 import { HeldRequests } from './handoff/held-requests.ts'
 import type { HandoffSource } from './handoff/source.ts'
 import { isKeyspaceRequest, type KeyspaceRequest } from './keyspaces/calls.ts'
 import type { Keyspaces } from './keyspaces/keyspaces.ts'
-import {
-  addsData,
-  admitsWrite,
-  diskFullReply,
-  UnadmittedWrite,
-  type WritingRequest,
-} from './kv/admission.ts'
+import { addsData, admitsWrite, UnadmittedWrite, type WritingRequest } from './kv/admission.ts'
 import { withCounterTtl } from './kv/counter-ttl.ts'
 import { onList } from './kv/list.ts'
 import {
   type AtomicRequest,
-  asksForSizes,
   fingerprintOf,
-  hasGet,
   isRead,
-  isSupported,
-  isTouch,
   type KeyRequest,
-  type ListRequest,
   type MultiKeyRequest,
-  needsVersion3,
-  needsVersion4,
   type ShardkvRequest,
   splitByKey,
   ttlOf,
-  withoutExtension,
 } from './kv/operation.ts'
 import { isBlocked, Reads } from './kv/reads.ts'
 import { storedReply } from './kv/write.ts'
@@ -52,7 +37,7 @@ import type { RestoreLoader } from './restore/loader.ts'
 import { labelledOf, unlabelled } from './sessions/labelled-requests.ts'
 import type { OpenSessions } from './sessions/open-sessions.ts'
 import { isFrozenForHandoff, isServed } from './shard.ts'
-import { isSnapshotRequest, type SnapshotRequest } from './snapshot/protocol.ts'
+import { isSnapshotRequest } from './snapshot/protocol.ts'
 import type { SnapshotViews } from './snapshot/views.ts'
 import type { WritePauses } from './snapshot/write-pauses.ts'
 import type { GroupState } from './state.ts'
@@ -85,7 +70,6 @@ const HELD_TIMEOUTS = 5
 export class Requests {
   private readonly dependencies: Dependencies
   private readonly held = new HeldRequests()
-  private readonly versionLag = new VersionLag()
   private readonly reads: Reads
   readonly paced: PacedRequests
 
@@ -105,31 +89,24 @@ export class Requests {
   }
 
   private run(id: number, received: ShardkvRequest, context: Context): void {
-    if (this.dependencies.state.config !== null) this.versionLag.onConfigured(context.now.micros)
-    const request = this.asLogged(received, context)
+    const request = asLogged(received)
     if (request.type === 'backup')
       return this.dependencies.backups.onRequest(id, request, this.paced, context)
-    if (request.type === 'restore') {
-      if (context.rules.current.restores)
-        return this.dependencies.loader.onRequest(id, request, context)
-      return context.reply(id, this.versionLag.refusal(context))
-    }
+    if (request.type === 'restore') return this.dependencies.loader.onRequest(id, request, context)
     const { state, feeds } = this.dependencies
     if (state.isRestoring) return context.reply(id, { type: 'restoring' })
     if (request.type === 'changes') return feeds.onRequest(id, request, context)
     if (request.type === 'keyspace') return this.onKeyspace(id, request, context)
     if (!isBulk(request)) timeClient(id, request, context)
-    if (request.type === 'list') return this.onList(id, request, context)
-    if (request.type === 'snapshot') return this.onSnapshot(id, request, context)
+    if (request.type === 'list') return onList(id, request, state, context)
+    if (request.type === 'snapshot') return this.dependencies.views.onRequest(id, request, context)
     if (request.type === 'gets' || request.type === 'writes') {
       return this.onMany(id, request, context)
     }
     if (request.type === 'atomic') return this.onAtomic(id, request, context)
     const refusal = this.refusalOf(request, context)
     if (refusal !== null) {
-      // A request that waits for a move is forwarded afterwards, perhaps to an older release.
-      const mayWait = refusal.type !== 'olderRules'
-      if (mayWait && this.holdDuringHandoff(id, state.shardOfKey(request.key), context)) return
+      if (this.holdDuringHandoff(id, state.shardOfKey(request.key), context)) return
       return context.reply(id, this.refuse(refusal, request, context))
     }
     if (request.type === 'get' && request.consistency === 'stale') {
@@ -144,14 +121,9 @@ export class Requests {
     else context.reply(id, this.storedReply(request, context) ?? notLeader(context))
   }
 
-  /**
-   * The redirect for a get or write that belongs to another group or leader; null if there is none.
-   * Below cluster version 3 it is always null, because `handle` must first reject writes that an
-   * older release could not read.
-   */
+  /** The redirect for a get or write that belongs to another group or leader; null if there is none. */
   redirect(request: ShardkvRequest, context: Context): RefusedReply | null {
     if (request.type !== 'get' && request.type !== 'write') return null
-    if (!context.rules.current.extendsWrites) return null
     const refusal = this.refusalIn(this.dependencies.state.shardOfKey(request.key), context)
     if (refusal !== null) return refusal.type === 'wrongGroup' ? refusal : null
     const { leader, self } = context
@@ -160,27 +132,9 @@ export class Requests {
     return isStale ? null : { type: 'notLeader', leader }
   }
 
-  /** The request as it is logged. Its session label is kept only from cluster version 3 on. */
-  private asLogged(request: ShardkvRequest, { rules }: Context): ShardkvRequest {
-    const client = labelledOf(request)
-    if (client === null) return request
-    const isKept = rules.current.labelsSessions
-    return isKept ? unlabelled(request, client) : unlabelled(request)
-  }
-
-  /** At an older cluster version, another group's leader might ignore an option of the list. */
-  private onList(id: number, request: ListRequest, context: Context): void {
-    const { number } = context.rules.current
-    const isTooNew = (number < 4 && needsVersion4(request)) || (number < 5 && asksForSizes(request))
-    if (isTooNew) context.reply(id, this.versionLag.refusal(context))
-    else onList(id, request, this.dependencies.state, context)
-  }
-
   /** Starts a transaction, if this replica leads the group of its coordinator, the lowest shard. */
   private onAtomic(id: number, request: AtomicRequest, context: Context): void {
     const { state, transactions } = this.dependencies
-    if (!isTransactionSupported(request, context))
-      return context.reply(id, this.versionLag.refusal(context))
     const shards = request.items.map(({ key }) => state.shardOfKey(key))
     const home = shards.includes(null) ? null : Math.min(...shards.map(Number))
     const refusal = this.refusalIn(home, context)
@@ -196,8 +150,6 @@ export class Requests {
 
   private onKeyspace(id: number, request: KeyspaceRequest, context: Context): void {
     const { state, keyspaces } = this.dependencies
-    if (!context.rules.current.hasKeyspaces)
-      return context.reply(id, this.versionLag.refusal(context))
     const shard = state.shardOfKey(rowPrefix(request.id))
     const refusal = this.refusalIn(shard, context)
     if (refusal !== null) {
@@ -207,11 +159,6 @@ export class Requests {
     }
     if (request.kind !== 'poll') timeClient(id, request, context)
     rejectUnlessTaken(id, keyspaces.submit(id, request, shard ?? 0, context), context)
-  }
-
-  private onSnapshot(id: number, request: SnapshotRequest, context: Context): void {
-    if (context.rules.current.readsAtOnce) this.dependencies.views.onRequest(id, request, context)
-    else context.reply(id, this.versionLag.refusal(context))
   }
 
   /** A write waits for snapshot reads first, so that it does not lose its turn at a lock. */
@@ -245,7 +192,7 @@ export class Requests {
       // The next transaction may have been proposed together with the release, before this write
       // arrived. No further one can be, so one more wait is enough.
       const isReleased = !locks.some(lock => this.dependencies.held.has(lock, later.store))
-      const mayWait = isFirst && isReleased && later.isLeader && later.rules.current.wakesWaiters
+      const mayWait = isFirst && isReleased && later.isLeader
       if (mayWait && this.waitsForLocks(id, request, later, false)) return
       rejectUnlessTaken(id, this.propose(id, request, later), later)
     }
@@ -273,7 +220,7 @@ export class Requests {
       return context.read(id, new UnadmittedWrite(request), 0)
     }
     const time = this.dependencies.state.time.at(context.now.micros)
-    return context.propose(encodeCommand(commandOf(request, time, context)), id)
+    return context.propose(encodeCommand(commandOf(request, time)), id)
   }
 
   /**
@@ -288,8 +235,7 @@ export class Requests {
     const [shard = null, other] = new Set(
       requests.map(({ key }) => this.dependencies.state.shardOfKey(key)),
     )
-    const mayWait = isEachSupported(many, context) && other === undefined
-    if (mayWait && this.holdDuringHandoff(id, shard, context)) return
+    if (other === undefined && this.holdDuringHandoff(id, shard, context)) return
     const replies = requests.map(request => {
       const refusal = this.refusalOf(request, context)
       if (refusal !== null) return this.refuse(refusal, request, context)
@@ -300,9 +246,7 @@ export class Requests {
 
   private isForHere(many: MultiKeyRequest, context: Context): boolean {
     if (many.type === 'gets') return many.keys.some(key => this.isServed(key, context))
-    return (
-      isEachSupported(many, context) && many.writes.some(({ key }) => this.isServed(key, context))
-    )
+    return many.writes.some(({ key }) => this.isServed(key, context))
   }
 
   private submitMany(id: number, many: MultiKeyRequest, context: Context): Taken {
@@ -315,8 +259,6 @@ export class Requests {
   }
 
   private refusalOf(request: KeyRequest, context: Context): RefusedReply | null {
-    const isNew = request.type === 'write' && !isSupported(request.write, context.rules.current)
-    if (isNew) return this.versionLag.refusal(context)
     return this.refusalIn(this.dependencies.state.shardOfKey(request.key), context)
   }
 
@@ -330,9 +272,8 @@ export class Requests {
 
   /** Holds a request for a shard in transit until the shard has arrived. False: it is not held. */
   private holdDuringHandoff(id: number, shard: number | null, context: Context): boolean {
-    const { isLeader, now, rules } = context
-    if (shard === null || !isLeader || !rules.current.servesWhileCopied) return false
-    if (!this.isInTransit(shard)) return false
+    const { isLeader, now } = context
+    if (shard === null || !isLeader || !this.isInTransit(shard)) return false
     const waitMicros = this.dependencies.state.handoffTimeout.micros(context, HELD_TIMEOUTS)
     return this.held.add(id, shard, now.micros + waitMicros)
   }
@@ -344,7 +285,6 @@ export class Requests {
   }
 
   respondToHeld(context: Context): void {
-    if (this.dependencies.state.config !== null) this.versionLag.onConfigured(context.now.micros)
     if (this.held.wakeAt === Number.POSITIVE_INFINITY) return
     const isGone = (shard: number) => !context.isLeader || !this.isInTransit(shard)
     for (const { id, shard } of this.held.take(context.now.micros, isGone)) {
@@ -386,7 +326,7 @@ export class Requests {
     const session = sessions.peek(shard, request.session.client, context.store)
     const known = session.lookUp(request.session, fingerprintOf(request))
     if (known.type === 'repeated') return this.storedReply(request, context) ?? known.reply
-    if (known.type === 'new') return diskFullReply(context)
+    if (known.type === 'new') return { type: 'diskFull' }
     return { type: known.type === 'mismatch' ? 'requestMismatch' : 'sessionExpired' }
   }
 
@@ -412,24 +352,15 @@ export class Requests {
   }
 }
 
-function commandOf(request: WritingRequest, time: number, { rules }: Context): Command {
+/** In the log, a session's label is part of its client's name. */
+function asLogged(request: ShardkvRequest): ShardkvRequest {
+  const client = labelledOf(request)
+  return client === null ? request : unlabelled(request, client)
+}
+
+function commandOf(request: WritingRequest, time: number): Command {
   if (request.type === 'writes') return { type: 'writes', request, time }
-  const logged = rules.current.extendsLeases ? request : withoutExtension(request)
-  return { type: 'write', request: logged, time }
-}
-
-function isEachSupported(many: MultiKeyRequest, { rules }: Context): boolean {
-  return many.type === 'gets' || many.writes.every(({ write }) => isSupported(write, rules.current))
-}
-
-function isTransactionSupported(request: AtomicRequest, { rules: { current } }: Context): boolean {
-  if (!current.touchesInTransactions && request.items.some(isTouch)) return false
-  if (!current.readsAtOnce && request.items.some(hasGet)) return false
-  const hasTransactions = current.extendsWrites || (current.keysExpire && !needsVersion3(request))
-  return (
-    hasTransactions &&
-    request.items.every(({ write }) => write === null || isSupported(write, current))
-  )
+  return { type: 'write', request, time }
 }
 
 function hasTtl(request: WritingRequest): boolean {

@@ -28,7 +28,7 @@ import { seatsOf } from './config/seats.ts'
 import { Fleet } from './fleet/fleet.ts'
 import type { Registry } from './fleet/registry.ts'
 import type { FleetView } from './fleet/view.ts'
-import { jobOfUnnamed, NO_HOUSEKEEPING_YET, NO_JOBS_YET } from './last-backup.ts'
+import { jobOfUnnamed } from './last-backup.ts'
 import type { ShardmasterReply, ShardmasterRequest } from './operation.ts'
 import { DepartedGroups } from './polls/departed-groups.ts'
 import { Holdings } from './polls/holdings.ts'
@@ -40,7 +40,7 @@ import { isOtherIncarnation, LastContacts } from './recovery/incarnations.ts'
 import { onWritesLost } from './recovery/rollback.ts'
 import { refuseAsFollower, refuseUnlessTaken } from './refusals.ts'
 import { ShardmasterState } from './state.ts'
-import { type TokenAction, versionRefusal } from './tokens.ts'
+import type { TokenAction } from './tokens.ts'
 import { Upgrade } from './upgrade.ts'
 
 /** The settings of a shardmaster. `shardCount` and `partitioner` apply only to a new cluster. */
@@ -244,7 +244,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     context: Context,
   ): void {
     const gid = from.gid === context.self.gid ? (message.gid ?? 0) : from.gid
-    const { latest, latestNum } = this.state.history
+    const { latest } = this.state.history
     this.sizes.take(gid, message, latest?.shards.length ?? 0)
     this.holdings.onPoll(gid, message.sizes, context.now.micros)
     this.guard.onPoll(gid, message, context)
@@ -256,13 +256,10 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     if (isTrusted && !isUnknown) this.fleet.balancer?.onPoll(gid, message, context.now)
     // A poll that another shardmaster has forwarded needs no response: that shardmaster responds.
     if (from.gid === context.self.gid) return
-    const { leader, self, rules } = context
-    const isForLeader =
-      message.sizes.length > 0 || message.isNew === true || message.after > latestNum
-    if (!context.isLeader && leader !== null && (isForLeader || rules.current.recovers)) {
+    const { leader, self } = context
+    if (!context.isLeader && leader !== null) {
       // A group polls any shardmaster, but the leader needs the reports to plan and check changes.
-      const passed = rules.current.movesMany ? { ...message, gid } : message
-      context.send([{ gid: self.gid, replica: leader }], passed)
+      context.send([{ gid: self.gid, replica: leader }], { ...message, gid })
     }
     if (!isTrusted) return
     if (isUnknown) return this.subscribers.rejectPoll(from, message, context)
@@ -270,8 +267,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
   }
 
   private onCancelled(report: CancelReport, context: Context): void {
-    const { isLeader, rules } = context
-    if (!isLeader || !rules.current.cancelsMoves) return
+    if (!context.isLeader) return
     const { latestNum, first } = this.state.history
     if (report.base !== latestNum || this.rebuild.refusal(context) !== null) return
     // Ignore moves from before the last rebuild of the history, which has already voided them.
@@ -411,30 +407,14 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { latest } = this.state.history
     if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
     if (action === null) return refuseUnlessTaken(id, context.read(id, this.tokens), context)
-    const detail = versionRefusal(action, context.rules.current)
-    if (detail !== null) {
-      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-    }
     refuseUnlessTaken(id, context.propose(encodeCommand({ type: 'tokens', action }), id), context)
   }
 
   private onBackupReport(id: number, request: BackupReport, context: Context): void {
     const { latest } = this.state.history
     if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
-    const { restores, backupJobsMax, recordsHousekeeping } = context.rules.current
-    const isUnnamed = request.type === 'backupMade'
-    if (isUnnamed ? !restores : backupJobsMax === 0) {
-      const detail = isUnnamed
-        ? 'backups need cluster version 3: see shardctl upgrade'
-        : NO_JOBS_YET
-      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-    }
-    if (!isUnnamed && request.isHousekeepingFailing && !recordsHousekeeping) {
-      const detail = NO_HOUSEKEEPING_YET
-      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-    }
     const command: BackupReport =
-      isUnnamed && backupJobsMax > 0
+      request.type === 'backupMade'
         ? { ...request, type: 'backupJob', job: jobOfUnnamed(request.alertAfterMs) }
         : request
     refuseUnlessTaken(id, context.propose(encodeCommand(command), id), context)

@@ -2,12 +2,9 @@
 // `t` alone. Every action is idempotent, so none needs a session.
 
 import type { Applied } from '../base/machine.ts'
-import type { Rules } from '../base/rules.ts'
 import { flag, list, object, text, uint, union, variant } from '../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../base/store.ts'
 import {
-  hasJobRole,
-  isNative,
   newsFor,
   TOKEN_BATCH_MAX,
   type TokenEntry,
@@ -46,16 +43,6 @@ export const JOB_ROLES_REFUSAL =
   'the roles monitor and backup need cluster version 4: see shardctl upgrade'
 
 export const KEYSPACES_REFUSAL = 'keyspaces need cluster version 6: see shardctl upgrade'
-
-/** Why the action must not enter the log at this cluster version; null if it may. */
-export function versionRefusal(action: TokenAction, rules: Rules): string | null {
-  if (rules.validTokensMax === 0) {
-    return 'managing tokens needs cluster version 3: see shardctl upgrade'
-  }
-  const named = action.op === 'create' ? [action.entry] : action.entries
-  if (!rules.hasKeyspaces && !named.every(isNative)) return KEYSPACES_REFUSAL
-  return !rules.hasJobRoles && named.some(hasJobRole) ? JOB_ROLES_REFUSAL : null
-}
 
 /**
  * The table's revision, and the latest creation time among the invalid entries that were dropped.

@@ -76,13 +76,11 @@ async function exportOf(prefix: string) {
   return (await once(sent, 'response'))[0]
 }
 
-test('the page has folders by default, unless the cluster refuses them; its JSON form has none', async () => {
+test('the page has folders by default; its JSON form has none', async () => {
   assert.deepEqual(namesIn(await get('/keys?prefix=store/')), ['a', 'b/'])
   assert.match(textOf(await get('/keys?prefix=store/&sizes=true')), /b\/ folder 1 10 B/)
   const { list } = JSON.parse(await get('/keys.json?prefix=store/'))
   assert.equal(list.keys.map(({ key }) => key).join(), 'store/a,store/b/c')
-  intercept = ({ path }) => (path.includes('delimiter') ? refusal(409, 'conflict') : null)
-  assert.deepEqual(namesIn(await get('/keys?prefix=store/')), ['store/a', 'store/b/c'])
 })
 
 test('the largest folders come first on request', async () => {

@@ -229,13 +229,6 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     by: { file: AUTH, test: 'roles include' },
   },
   {
-    name: 'job-roles-before-their-version',
-    file: 'server/shardmaster/tokens.ts',
-    find: '!rules.hasJobRoles && named.some(hasJobRole)',
-    replace: 'false',
-    by: { file: TOKENS, test: 'only from cluster version 4' },
-  },
-  {
     name: 'client-keeps-its-first-token',
     file: 'server/client/connection/client-access.ts',
     find: 'if (check(next) === null) value = next',
@@ -295,13 +288,6 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     find: 'z.int().min(1).max(KEYSPACE_ID_MAX)',
     replace: 'z.int().min(0)',
     by: { file: KEYSPACE_TOKENS, test: 'the catalog' },
-  },
-  {
-    name: 'keyspace-tokens-before-their-version',
-    file: 'server/shardmaster/tokens.ts',
-    find: '!rules.hasKeyspaces && !named.every(isNative)',
-    replace: 'false',
-    by: { file: TOKENS, test: 'only from cluster version 6' },
   },
   {
     name: 'tokens-outlive-their-keyspace',

@@ -69,8 +69,8 @@ export const BALANCER_MUTANTS: readonly Mutant[] = [
   {
     name: 'tight-disk-holds-a-frozen-shard',
     file: 'server/shardkv/handoff/source.ts',
-    find: "phase === 'copying' && context.rules",
-    replace: 'context.rules',
+    find: "phase === 'copying' && { isServed",
+    replace: '{ isServed',
     by: { file: DISKS, test: 'a frozen shard arrives' },
   },
   // Shards stay where people put them, and do not go back and forth.

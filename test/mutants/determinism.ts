@@ -157,24 +157,7 @@ export const DETERMINISM_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/kv/write.ts',
     find: 'rules.addsExactly &&',
     replace: 'rules.keysExpire &&',
-    by: { file: 'test/server/shardkv/kv/exact-replies.test.ts', test: 'rounds as it was released' },
-  },
-  {
-    name: 'expiry-by-older-rules',
-    file: 'server/shardkv/kv/operation.ts',
-    find: 'if (rules.number < OPERATIONS[write.op].since) return false',
-    replace: 'if (!keepsTtl(write)) return true',
-    by: { file: 'test/server/shardkv/kv/expiry.test.ts', test: 'older cluster versions refuse' },
-  },
-  {
-    name: 'keep-ttl-at-version-2',
-    file: 'server/shardkv/kv/operation.ts',
-    find: '? rules.extendsWrites',
-    replace: '? rules.keysExpire',
-    by: {
-      file: 'test/server/shardkv/kv/extended-writes.test.ts',
-      test: 'cluster version 2 refuses',
-    },
+    by: { file: 'test/server/shardkv/kv/old-rules.test.ts', test: 'an add rounds' },
   },
   {
     name: 'expiry-skips-locks-at-version-2',

@@ -50,13 +50,6 @@ export const ROWS_MUTANTS: readonly Mutant[] = [
     by: { file: RESTORE, test: 'keys of any bytes' },
   },
   {
-    name: 'rows-logged-below-version-6',
-    file: 'server/shardkv/restore/loader.ts',
-    find: 'isTooNew ? probe(request.since) : request',
-    replace: 'request',
-    by: { file: RESTORE, test: 'no row is logged' },
-  },
-  {
     name: 'restore-deletes-live-keyspace',
     file: 'server/shardkv/restore/remains.ts',
     find: 'isNext &&',

@@ -472,8 +472,8 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   {
     name: 'rebuild-ignores-reservations',
     file: 'server/shardmaster/rebuild/rebuild.ts',
-    find: 'hasReported(report) && supportsRebuild(report)',
-    replace: 'false',
+    find: 'all.filter(hasReported)',
+    replace: 'all.filter(() => false)',
     by: { file: REBUILD, test: 'a second rebuild' },
   },
   {
@@ -512,12 +512,5 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     find: 'Math.max(latest.epoch ?? 0, version)',
     replace: 'latest.epoch ?? 0',
     by: { file: WHOLE_CLUSTER, test: 'versions are far above' },
-  },
-  {
-    name: 'sweeps-flood-the-log',
-    file: 'server/shardkv/handoff/sweeps.ts',
-    find: 'Math.min(wanted, COMMANDS_MAX)',
-    replace: 'wanted',
-    by: { file: PACING, test: 'do not flood the log' },
   },
 ]

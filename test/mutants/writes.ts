@@ -477,29 +477,15 @@ export const WRITES_MUTANTS: readonly Mutant[] = [
   {
     name: 'lease-renewed-by-plain-touch',
     file: 'server/http/locks/gateway-keys.ts',
-    find: 'ttlMs: Math.max(extendMs, held.ttlMs ?? 0), extendMs }',
+    find: 'ttlMs: extendMs, extendMs }',
     replace: 'ttlMs: extendMs }',
     by: { file: LEASES, test: 'no lease ends early or never' },
-  },
-  {
-    name: 'lease-shortened-below-version-5',
-    file: 'server/http/locks/gateway-keys.ts',
-    find: 'Math.max(extendMs, held.ttlMs ?? 0)',
-    replace: 'extendMs',
-    by: { file: LEASES, test: 'shortens no lease at version' },
   },
   {
     name: 'lease-shortened-by-slow-acquire',
     file: 'server/http/locks/acquisition.ts',
     find: 'if (key !== this.request.name) return this.keys.touch',
     replace: 'if (true) return this.keys.touch',
-    by: { file: LEASES, test: 'shortens no lease at version' },
-  },
-  {
-    name: 'lease-extension-logged-below-version-5',
-    file: 'server/shardkv/requests.ts',
-    find: 'rules.current.extendsLeases ? request : withoutExtension(request)',
-    replace: 'request',
-    by: { file: 'test/server/shardkv/kv/extension.test.ts', test: 'turns a TTL of' },
+    by: { file: LEASES, test: 'shortens no lease' },
   },
 ]

@@ -46,7 +46,7 @@ async function du(session: Session, prefix: string | undefined, flags: DuFlags):
   return CODE.ok
 }
 
-/** The largest first. There are none for a token that is no admin's, or below cluster version 6. */
+/** The largest first. There are none for a token that is no admin's. */
 async function keyspaceSizes(session: Session): Promise<readonly KeyspaceSize[]> {
   const { keyspaces, problems } = await liveKeyspaces(catalogOf(session))
   if (!session.isJson) for (const problem of problems) say(escaped(problem))

@@ -15,7 +15,6 @@ import { Comparison, type Difference, type Selection } from '../../restore/diffe
 import type { HttpTarget } from '../../restore/http-target.ts'
 import { type Applied, applyDifferences, type Policy } from '../../restore/live-keys.ts'
 import { lostAmong, restoreLostShards } from '../../restore/lost-shards.ts'
-import { checkVersion } from '../../restore/replay.ts'
 import { RestoreError, type Target } from '../../restore/target.ts'
 import { plural } from '../../views/format.ts'
 import { keyspacesJson, keyspacesText } from '../../views/inventory-text.ts'
@@ -87,7 +86,7 @@ export async function restorePart(
 ): Promise<number> {
   const { session, target, snapshot, progress } = job
   checkCoverage(snapshot, selection, flags)
-  await checkKeyspaces(job, selection, inShards)
+  warnOfKeyspaces(job, selection, inShards)
   const keys = session.clerk[BULK_KEYS]('restore')
   const listed = await shardByShard(job, selection)
   const comparison = new Comparison(keys, snapshot, listed, () => target.now())
@@ -144,14 +143,12 @@ function withText(keyspaces: readonly KeyspaceEntry[]): string {
   return text === null ? '' : `, with ${text}`
 }
 
-async function checkKeyspaces(
-  { session, target, snapshot }: RestoreJob,
+function warnOfKeyspaces(
+  { session, snapshot }: RestoreJob,
   { shards }: Selection,
   { staying }: ShardKeyspaces,
-): Promise<void> {
+): void {
   if (!snapshot.hasKeyspaces || shards === null) return
-  const owners = [...shards.lost].map(shard => shards.config.shards[shard] ?? 0)
-  await checkVersion(target, snapshot, owners)
   const names = keyspacesText(staying)
   if (names !== null)
     sayWarning(session, `this leaves out ${names}: only --keyspace replaces one that has keys`)

@@ -26,7 +26,7 @@ export type OperationResult = {
   readonly value?: Buffer | null
   /** For an add: the counter's new value. */
   readonly sum?: number
-  /** For a get or add on a key that expires: the remaining TTL. Needs cluster version 4. */
+  /** For a get or add on a key that expires: the remaining TTL. */
   readonly ttlMs?: number
   /** For a delete: whether the key existed. */
   readonly existed?: boolean

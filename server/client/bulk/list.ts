@@ -22,16 +22,16 @@ export type ListOptions = CallOptions & {
   readonly to?: string
   /** Only what is listed after this key or folder. Pass the last one received to resume. */
   readonly after?: string
-  /** List from the highest key down. Needs cluster version 4. */
+  /** List from the highest key down. */
   readonly reverse?: boolean
   /**
    * List keys that contain this text after the prefix as folders: one entry for all keys that are
-   * equal up to the delimiter. Needs cluster version 4.
+   * equal up to the delimiter.
    */
   readonly delimiter?: string
   /**
    * `snapshot` reads the whole range at one instant. It fails with `too-large` beyond 10,000 keys
-   * or 8 MiB, and needs cluster version 4. By default each key is read at its own moment.
+   * or 8 MiB. By default each key is read at its own moment.
    */
   readonly consistency?: 'linearizable' | 'snapshot'
   /** Only keys of this shard. */

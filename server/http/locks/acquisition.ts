@@ -64,7 +64,7 @@ export class Acquisition {
     if (holder === null || holder.value.toString() !== value) return null
     const { version } = holder
     const sinceSent = stopwatch()
-    const isRenewed = await this.keys.extend(name, holder, ttlMs)
+    const isRenewed = await this.keys.extend(name, holder.version, ttlMs)
     const remainingMs = ttlMs - sinceSent()
     return isRenewed && remainingMs > 0 ? { version, remainingMs } : null
   }
@@ -99,7 +99,7 @@ export class Acquisition {
   private async renew(key: string, version: number, ttlMs: number): Promise<boolean> {
     if (key !== this.request.name) return this.keys.touch(key, version, ttlMs)
     const holder = await this.keys.get(key)
-    return holder?.version === version && this.keys.extend(key, holder, ttlMs)
+    return holder?.version === version && this.keys.extend(key, version, ttlMs)
   }
 
   private async delete(key: string, version: number): Promise<boolean> {

@@ -62,12 +62,11 @@ export class GatewayKeys {
 
   /**
    * Makes a lock last at least `extendMs` more, and resolves to whether it is still held. Other
-   * requests may have been granted a longer lease, which must not end early. `held` is a fresh read
-   * of the lock: below cluster version 5, only its TTL protects that lease.
+   * requests may have been granted a longer lease, which must not end early.
    */
-  async extend(key: string, held: Entry, extendMs: number): Promise<boolean> {
-    const write = { op: 'touch', ttlMs: Math.max(extendMs, held.ttlMs ?? 0), extendMs } as const
-    return (await this.write(key, write, { type: 'ifVersion', version: held.version })) !== null
+  async extend(key: string, version: number, extendMs: number): Promise<boolean> {
+    const write = { op: 'touch', ttlMs: extendMs, extendMs } as const
+    return (await this.write(key, write, { type: 'ifVersion', version })) !== null
   }
 
   /** Resolves to whether the key still had the version. */

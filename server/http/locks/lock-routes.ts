@@ -123,7 +123,7 @@ async function renew({ exchange, name, keys }: LockCall): Promise<Result> {
     )
   }
   const sinceSent = stopwatch()
-  if (holder?.version !== version || !(await keys.extend(name, holder, ttlMs))) {
+  if (holder?.version !== version || !(await keys.extend(name, version, ttlMs))) {
     exchange.ending = 'lock-lost'
     return problem('condition-failed', 'the lock is lost: it has expired or was released')
   }

@@ -41,7 +41,7 @@ const extent = {
 }
 const isHousekeepingFailing = {
   type: 'boolean',
-  description: 'the job cannot delete old chains or begin a new one; needs cluster version 6',
+  description: 'the job cannot delete old chains or begin a new one',
 }
 const RECORDED = {
   description: 'recorded',

@@ -77,7 +77,7 @@ const TTL = {
 const KEEP_TTL = {
   name: 'keepTtl',
   in: 'query',
-  description: "keep the key's current expiry; excludes ttl. Needs cluster version 3",
+  description: "keep the key's current expiry; excludes ttl",
   schema: { type: 'boolean' },
 }
 const BODY_LIMIT = `The body is limited to ${BATCH_REQUEST_BYTES_MAX / 2 ** 20} MiB.`
@@ -162,14 +162,14 @@ export const LIST_DOC: OperationDoc = {
     {
       name: 'reverse',
       in: 'query',
-      description: 'list from the highest key down. Needs cluster version 4',
+      description: 'list from the highest key down',
       schema: { type: 'string', enum: ['true', 'false'] },
     },
     {
       name: 'delimiter',
       in: 'query',
       description:
-        'list keys that contain this text after the prefix as folders, such as a/ for a/1 and a/2. Needs cluster version 4',
+        'list keys that contain this text after the prefix as folders, such as a/ for a/1 and a/2',
       schema: STRING,
     },
     {
@@ -188,7 +188,7 @@ export const LIST_DOC: OperationDoc = {
       name: 'consistency',
       in: 'query',
       description:
-        'snapshot reads the whole range at one instant, and needs cluster version 4. A range of more than ' +
+        'snapshot reads the whole range at one instant. A range of more than ' +
         `${SNAPSHOT_KEYS_MAX} keys or ${SNAPSHOT_BYTES_MAX >> 20} MiB causes 413 too-large`,
       schema: { type: 'string', enum: ['linearizable', 'snapshot'] },
     },
@@ -293,7 +293,7 @@ export const ADD_DOC: OperationDoc = {
   operationId: 'add',
   summary: 'Add to a counter; returns the sum',
   description:
-    'An absent key counts as 0. An existing expiry is kept: ttl applies only if the key has none, and needs cluster version 3.',
+    'An absent key counts as 0. An existing expiry is kept: ttl applies only if the key has none.',
   parameters: [TTL, ...CONDITIONS, ...NUMBERING, ...ROUTING],
   requestBody: {
     required: false,
@@ -312,11 +312,11 @@ export const ATOMIC_DOC: OperationDoc = {
   summary: `Run a transaction on up to ${ATOMIC_KEYS_MAX} keys, in any groups`,
   description:
     'If every check and condition holds (version 0: the key is absent), all ops are applied atomically; ' +
-    'otherwise none is. A touch needs its key to exist, and cluster version 4. ' +
+    'otherwise none is. A touch needs its key to exist. ' +
     'A retry with the same Idempotency-Key is applied once and gets the same response. ' +
-    'A get returns its key as it was before the writes, and needs cluster version 4. Gets without writes ' +
+    'A get returns its key as it was before the writes. Gets without writes ' +
     'are read at one instant without locks, and anew on a retry. ' +
-    `results: true returns new versions and sums, and needs cluster version 3. ${BODY_LIMIT}`,
+    `results: true returns new versions and sums. ${BODY_LIMIT}`,
   parameters: [...NUMBERING, ...ROUTING],
   requestBody: {
     required: true,

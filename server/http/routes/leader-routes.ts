@@ -18,8 +18,6 @@ export type LeaderRoutesOptions = {
 
 export const DRAIN_MS_HEADER = 'shardglass-drain-ms'
 
-/** The first cluster version at which all followers understand a transfer to a named replica. */
-export const TRANSFER_VERSION = 3
 const LAG_SLOTS_MAX = 1_000
 
 /** Whether a follower, as its leader sees it, could take over without delay. */
@@ -81,13 +79,10 @@ function transferRoute(): Route<LeaderRoutesOptions> {
       },
     },
     handle: ({ query }, { status, handOver }) => {
-      const { role, leader, ballot, members, rules } = status()
+      const { role, leader, ballot, members } = status()
       const to = query.get('to') ?? ''
       if (!/^\d$/.test(to)) return problem('bad-request', 'to must be a replica id')
       if (role !== 'leader') return notLeader(leader)
-      if (rules.current < TRANSFER_VERSION) {
-        return problem('conflict', 'choosing the leader needs cluster version 3')
-      }
       if (!members.some(member => member.replica === Number(to) && canLead(member))) {
         return problem('conflict', `replica ${to} is not a voting follower that is up to date`)
       }

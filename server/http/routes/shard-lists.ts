@@ -4,7 +4,6 @@
 // queried again.
 
 import { setTimeout as pause } from 'node:timers/promises'
-import { SIZES_NEED_UPGRADE } from '../../client/bulk/sizes.ts'
 import { missingDataText } from '../../shardkv/config/missing-data.ts'
 import type { ListRequest } from '../../shardkv/kv/operation.ts'
 import type { ListedReply } from '../../shardkv/wire/reply.ts'
@@ -14,7 +13,6 @@ import { KEY_LOCKED, type KvRoutesOptions, RESTORING, shedProblem } from './kv-r
 type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster' | 'retryMs'>
 type Query = Omit<ListRequest, 'gid' | 'asOf'>
 
-const NEEDS_UPGRADE = 'reverse and delimiter need cluster version 4: see shardctl upgrade'
 const RETRY_MS = 20
 /** How long a round waits for an unresponsive group, whose shards may have moved to the others. */
 const ROUND_MS = 500
@@ -38,7 +36,6 @@ export class ShardLists {
    */
   private readonly locked = new Map<number, number>()
   private isRestoring = false
-  private needsUpgrade = false
   /** The error text for a group whose data is missing. */
   private missing: string | null = null
   /** Set once a group's admission has refused the request. */
@@ -65,8 +62,6 @@ export class ShardLists {
     for (let hasAskedAll = false; !this.isCovered; hasAskedAll = true) {
       // A retry could mix responses from before and after the restore.
       if (this.isRestoring) return problem('restoring', RESTORING)
-      if (this.needsUpgrade)
-        return problem('conflict', this.query.sizes ? SIZES_NEED_UPGRADE : NEEDS_UPGRADE)
       if (this.retryAfterMs !== undefined) return shedProblem(this.retryAfterMs)
       if (performance.now() + RETRY_MS >= this.deadlineAt) return this.failure()
       // After the last retry, only the calls in flight are awaited.
@@ -114,7 +109,6 @@ export class ShardLists {
     const { reply } = await this.sources.gateway.call(request, routing)
     this.pending.delete(gid)
     this.isRestoring ||= reply?.type === 'restoring'
-    this.needsUpgrade ||= reply?.type === 'olderRules' && reply.isPending !== true
     if (reply?.type === 'noGroup' && reply.missing !== undefined) {
       this.missing = missingDataText(reply.missing, reply.config === 0)
     }

@@ -36,7 +36,7 @@ const DOC: OperationDoc = {
   summary: 'Keys and bytes of the largest folders',
   description:
     'Bytes are the lengths of keys and values, in one copy. A large prefix is estimated from a sample ' +
-    'of the shards, as are the shards of a group that does not respond. Needs cluster version 5.',
+    'of the shards, as are the shards of a group that does not respond.',
   parameters: [
     ...Object.entries(TEXT_PARAMETERS).map(([name, description]) => {
       return { name, in: 'query', description, schema: { type: 'string' } }

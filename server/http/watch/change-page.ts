@@ -109,9 +109,6 @@ class ChangePage {
       const tail = `],${JSON.stringify({ cursor, current }).slice(1)}`
       return { ...jsonResponse(null), body: textBody([head, ...withCommas(changes), tail]) }
     }
-    if (this.length >= PAGE_LENGTH) {
-      return problem('conflict', 'a listing of several pages needs cluster version 3')
-    }
     return problem('timeout', this.stall ?? 'the groups did not respond in time')
   }
 }

@@ -2,7 +2,6 @@
 // through the group's leader, which knows best whether the group can spare a replica.
 
 import type { Address, Message, Sender } from '../../base/contract.ts'
-import { RULES } from '../../base/rules.ts'
 import type { ReplicaStatus } from '../../base/status.ts'
 import {
   DEFRAG_ORDER_MS,
@@ -48,8 +47,8 @@ export class DiskReporter {
     if (this.isStopped) return
     const { send, shardmasters } = this.options
     const status = this.options.status()
-    const { gid, role, leader, rules } = status
-    if (gid === 0 || !RULES[rules.current]?.balances) return
+    const { gid, role, leader } = status
+    if (gid === 0) return
     if (role === 'leader') {
       const to = shardmasters().map(replica => ({ gid: 0, replica }))
       send(to, { type: 'groupDisks', ...this.groupOf(status) })

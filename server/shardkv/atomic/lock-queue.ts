@@ -1,6 +1,6 @@
 // The order in which transactions get their locks. A claim is a transaction's place in the queues of
 // its keys (key-queues.ts), from its reservation or first attempt until its command is applied.
-// Each key is first come, first served, with these exceptions from cluster version 4 on:
+// Each key is first come, first served, with these exceptions:
 //
 // - A transaction that already holds other keys goes first. Otherwise those keys would stay blocked
 //   for the length of a whole queue, and commits would fall as clients are added.
@@ -142,7 +142,7 @@ export class LockQueue {
     const claim = this.claimOf(task, context)
     claim.waiter = waiter
     claim.expiresAt = context.now.micros + this.timeouts(WAITER_TIMEOUTS, context)
-    const checks = context.rules.current.wakesWaiters ? task.items.filter(hasCondition) : []
+    const checks = task.items.filter(hasCondition)
     const failing = checks.filter(({ key, condition }) => this.failsOn(key, context)(condition))
     if (failing.some(({ key }) => this.isSettled(key, context))) {
       this.remove(claim)
@@ -245,7 +245,7 @@ export class LockQueue {
       if (!isServed(this.state.shard(part.shard))) return true
       // A retry must not queue behind transactions that wait for its own locks.
       if (this.isLockedBy(claim.txn, part, context)) return true
-      if (part.state === 'outside') this.queues.join(part, priorityOf(claim, index, context))
+      if (part.state === 'outside') this.queues.join(part, priorityOf(claim, index))
       const isFree = (key: ByteString) =>
         this.queues.first(key) === part && this.forecast.lockOn(part.shard, key, context) === null
       if (!part.keys.every(isFree)) return false
@@ -354,8 +354,8 @@ function hasCondition({ condition }: Item): boolean {
 }
 
 /** The priority with which the claim queues for its part number `index`. */
-function priorityOf({ waiter }: Claim, index: number, { rules }: Context): Priority {
-  if (waiter === null || !rules.current.wakesWaiters) return 'ordinary'
+function priorityOf({ waiter }: Claim, index: number): Priority {
+  if (waiter === null) return 'ordinary'
   const { task } = waiter
   if (task.type === 'precheck') return 'optimistic'
   const hasLocks = task.type === 'decide' ? task.others.length > 0 : task.hasLocks === true

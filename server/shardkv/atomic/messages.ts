@@ -60,7 +60,7 @@ const NAME_LENGTH_MAX = 200
 /** A transaction waits in one shard at a time. */
 const names = list(text(NAME_LENGTH_MAX), ATOMICS_MAX)
 
-/** The token that began the transaction, for the history of keys. From cluster version 4 on. */
+/** The token that began the transaction, for the history of keys. */
 const tokenName = optional(text(64))
 
 export const ATOMIC_MESSAGES = {

@@ -1,5 +1,5 @@
 // The coordinator's own keys come last in the lock order. On busy keys their checks would mostly
-// fail only after the participants had been locked for nothing. So from cluster version 4 on, a
+// fail only after the participants had been locked for nothing. So a
 // `precheck` task tests them before the prepare, and watches them until the decision.
 //
 // The task also reserves the keys that the transaction both checks and changes. Of all transactions
@@ -36,7 +36,7 @@ export class Precheck {
 
   run({ parts, onPassed, onDecided }: Run, context: Context): void {
     const checked = parts.flatMap(({ items }) => items.filter(one => one.condition.type !== 'none'))
-    if (checked.length === 0 || !context.rules.current.wakesWaiters) return onPassed(context)
+    if (checked.length === 0) return onPassed(context)
     this.task = {
       type: 'precheck',
       txn: this.txn,

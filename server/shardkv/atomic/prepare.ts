@@ -5,7 +5,7 @@
 // So a round first reserves the remaining shards in their leaders' memory (lock-queue.ts), which
 // costs no log write and can be undone. It then locks, in parallel, all shards down to the first
 // that it could not reserve, and withdraws the reservations below. Without contention that is one
-// round; below cluster version 3 each round has one shard.
+// round.
 
 import { assert, isStrict } from '../../base/assert.ts'
 import { ATOMIC_MS } from '../../base/limits.ts'
@@ -58,7 +58,7 @@ export class Prepare {
   /** Runs one round, which locks at least the first of its parts. */
   run(round: Round, context: Context): void {
     if (isStrict) assert(this.pending.size === 0, 'a transaction runs one round of locks at a time')
-    const parts = round.parts.slice(0, context.rules.current.queuesLocks ? this.width : 1)
+    const parts = round.parts.slice(0, this.width)
     for (const { shard } of parts) this.tasks.drop({ type: 'withdraw', txn: this.txn, shard })
     if (parts.length === 1) this.lock({ ...round, parts }, context)
     else this.reserve({ ...round, parts }, context)
@@ -118,7 +118,7 @@ export class Prepare {
     assert(round.parts.length > 0, 'a round locks at least one shard')
     if (isStrict) assertLockOrder(round.parts)
     const tasks = round.parts.map((part, index): AnyTask => {
-      const hasLocks = context.rules.current.wakesWaiters && this.locked + index > 0
+      const hasLocks = this.locked + index > 0
       return { type: 'hold', txn: this.txn, ...part, ...(hasLocks && { hasLocks }) }
     })
     for (const task of tasks) this.pending.add(task)
@@ -145,7 +145,6 @@ export class Prepare {
   }
 
   private withdraw(shard: number, context: Context): void {
-    if (!context.rules.current.queuesLocks) return
     const task = { type: 'withdraw', txn: this.txn, shard } as const
     this.tasks.submit(task, () => undefined, context, this.shortDeadlines(context))
   }

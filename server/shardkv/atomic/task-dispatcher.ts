@@ -173,7 +173,7 @@ export class TaskDispatcher {
     context.send([{ gid, replica }, ...(isUnreachable ? possibleReplicas(gid).slice(count) : [])], {
       type: 'task',
       task,
-      ...this.tokenFor(task, context),
+      ...this.tokenFor(task),
     })
     this.retryAfter(pending, this.timeout.afterMisses(pending.sends, context), context)
     pending.sent = sentAgain(pending.sent, context.now.micros)
@@ -191,12 +191,11 @@ export class TaskDispatcher {
     pending.source = isDue ? previousOwners.of(task.shard, [own, owner]) : null
     if (pending.source === null) return
     const replicas = possibleReplicas(pending.source).slice(0, servers.get(pending.source)?.length)
-    context.send(replicas, { type: 'task', task, ...this.tokenFor(task, context) })
+    context.send(replicas, { type: 'task', task, ...this.tokenFor(task) })
   }
 
-  /** Older releases do not know the field. */
-  private tokenFor({ txn }: AnyTask, { rules }: Context): { readonly tokenName?: string } {
-    const tokenName = rules.current.number < 4 ? null : this.state.writeFeed.tokenOf(txn)
+  private tokenFor({ txn }: AnyTask): { readonly tokenName?: string } {
+    const tokenName = this.state.writeFeed.tokenOf(txn)
     return tokenName === null ? {} : { tokenName }
   }
 
@@ -204,8 +203,6 @@ export class TaskDispatcher {
     pending.gid = null
     pending.responder = this.state.gid
     pending.nextAt = Number.POSITIVE_INFINITY
-    // At cluster versions without lock queues, only a retry finds a released key: do not back off.
-    if (!context.rules.current.queuesLocks) pending.pause = BUSY_MICROS
     const result = this.run(pending.task, null, context)
     if (result !== null) this.onResult(name, result, context)
   }

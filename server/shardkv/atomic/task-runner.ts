@@ -6,8 +6,7 @@
 import { assert, isStrict } from '../../base/assert.ts'
 import type { Address } from '../../base/contract.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { admitsTask, diskFullReply } from '../kv/admission.ts'
-import { hasGet, isNewInVersion3, isTouch } from '../kv/operation.ts'
+import { admitsTask } from '../kv/admission.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -33,7 +32,7 @@ export type Renewal = { readonly queued: readonly string[]; readonly lost: reado
 const QUEUED: TaskResult = { type: 'queued' }
 const RESERVED: TaskResult = { type: 'reserved' }
 const NO_EFFECTS: Effects = { releases: [], commits: [] }
-const BUSY: TaskResult = { type: 'busy' }
+const DISK_FULL: TaskResult = { type: 'refused', reply: { type: 'diskFull' } }
 const NONE: readonly Outcome[] = []
 
 export class TaskRunner {
@@ -73,26 +72,23 @@ export class TaskRunner {
   }
 
   /**
-   * Returns the result, or null if the task was proposed. After `queued` or `busy` the task
+   * Returns the result, or null if the task was proposed. After `queued` the task
    * may still be proposed in its turn, unless it is withdrawn.
    */
   run(task: AnyTask, requester: Address | null, context: Context): TaskResult | null {
     this.queue.expire(context.now.micros)
-    if (task.type === 'reserve') {
-      return context.rules.current.queuesLocks ? this.queue.reserve(task, context) : BUSY
-    }
+    if (task.type === 'reserve') return this.queue.reserve(task, context)
     if (task.type === 'withdraw') {
       this.queue.withdraw(task)
       return { type: 'finished' }
     }
-    if (!admitsTask(task, context)) return diskFullResult(context)
+    if (!admitsTask(task, context)) return DISK_FULL
     const name = nameOf(task)
     const proposal = this.proposed.get(name)
     if (proposal !== undefined) {
       if (requester !== null) proposal.requesters.push(requester)
       return null
     }
-    if (isTooNew(task, context)) return BUSY
     if (needsKeys(task)) return this.admit({ task, requester }, context)
     // An abort needs no keys. Its `finish` may have overtaken the `withdraw`.
     if (task.type === 'decide' || task.type === 'finish') this.queue.withdraw(task)
@@ -134,13 +130,11 @@ export class TaskRunner {
 
   private admit(waiter: Waiter, context: Context): TaskResult | null {
     const { task } = waiter
-    const { queuesLocks, wakesWaiters } = context.rules.current
-    const turn = queuesLocks ? this.queue.admit(waiter, context) : null
+    const turn = this.queue.admit(waiter, context)
     if (turn !== null) return this.onTurn(waiter, turn, context)
     const lock = this.applier.blockerOf(task.txn, task.items, context.store)
     if (lock !== null) this.waits.onChecked(task, lock, context)
-    else if (!queuesLocks) return this.onTurn(waiter, 'granted', context)
-    return wakesWaiters ? QUEUED : BUSY
+    return QUEUED
   }
 
   private onTurn({ task, requester }: Waiter, turn: Turn, context: Context): TaskResult | null {
@@ -170,7 +164,6 @@ export class TaskRunner {
     this.proposed.set(nameOf(task), { releases, commits, requesters })
     const time = this.state.time.at(context.now.micros)
     context.propose(encodeCommand({ type: 'task', task, time }), null)
-    if (!context.rules.current.wakesWaiters) return
     this.forecast.onProposed(effects)
     for (const { item } of releases) this.queue.onChanged(item.key)
     for (const { key } of commits) this.queue.onChanged(key)
@@ -219,32 +212,7 @@ export class TaskRunner {
   }
 }
 
-/**
- * The result of a task that a full disk keeps out of the log. Below cluster version 3 it is `busy`:
- * an older coordinator does not abort on `refused`, but gives up on a participant that stays busy.
- */
-function diskFullResult(context: Context): TaskResult {
-  const reply = diskFullReply(context)
-  return reply.type === 'diskFull' ? { type: 'refused', reply } : BUSY
-}
-
 function needsKeys(task: Task): task is Waiter['task'] & { readonly failure?: null } {
   if (task.type === 'decide') return task.failure === null
   return task.type === 'hold' || task.type === 'precheck'
-}
-
-/**
- * The coordinator's group may upgrade first. Until this group has, its replicas may not be able to
- * decode the task.
- */
-function isTooNew(task: Task, { rules }: Context): boolean {
-  if (!rules.current.extendsWrites && needsVersion3(task)) return true
-  if (task.type === 'precheck') return !rules.current.wakesWaiters
-  if (task.type !== 'hold' && task.type !== 'decide') return false
-  if (!rules.current.touchesInTransactions && task.items.some(isTouch)) return true
-  return !rules.current.readsAtOnce && task.items.some(hasGet)
-}
-
-function needsVersion3(task: Task): boolean {
-  return task.type === 'report' || ('items' in task && task.items.some(isNewInVersion3))
 }

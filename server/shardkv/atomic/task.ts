@@ -92,7 +92,7 @@ export type TaskResult =
   | { readonly type: 'refused'; readonly reply: RefusedReply }
   /** Another transaction has locked one of the keys, or is ahead in its queue. */
   | { readonly type: 'busy' }
-  /** From cluster version 4 on: the task waits for its keys, and its result will follow unasked. */
+  /** The task waits for its keys, and its result will follow unasked. */
   | { readonly type: 'queued' }
   /** The shard is served by another group (`gid`, if known), or is being handed off. */
   | { readonly type: 'elsewhere'; readonly gid: number | null }

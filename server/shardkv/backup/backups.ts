@@ -91,9 +91,7 @@ export class Backups {
     if (this.state.recovery.isFenced) return refused('was replaced by a recovery')
     if (this.state.isRestoring) return refused('is being restored')
     if (this.state.config === null) return refused('has no configuration yet')
-    const { takesBackups, number } = context.rules.current
-    if (takesBackups) return null
-    return refused(`is at cluster version ${number}, and backups need 3: see shardctl upgrade`)
+    return null
   }
 
   apply(command: BackupCommand, store: StoreReader, context: Context): BackupReply {

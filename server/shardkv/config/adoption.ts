@@ -1,7 +1,6 @@
 // The log commands that adopt a configuration, whole or as a delta (shardmaster/config/delta.ts).
 
 import { assert } from '../../base/assert.ts'
-import type { Rules } from '../../base/rules.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
 import { applyDelta, deltaOf, isBaseOf } from '../../shardmaster/config/delta.ts'
 import type { Command } from '../wire/command.ts'
@@ -13,9 +12,8 @@ export type Adoption = WholeAdoption | Extract<Command, { type: 'configDelta' }>
 export function adoptionOf(
   adopted: Config | null,
   { config, skipped }: { readonly config: Config; readonly skipped: readonly number[] },
-  rules: Rules,
 ): Adoption {
-  const delta = rules.hasConfigDeltas ? deltaOf(adopted, config) : null
+  const delta = deltaOf(adopted, config)
   if (delta !== null) return { type: 'configDelta', delta, skipped }
   return skipped.length === 0
     ? { type: 'config', config }

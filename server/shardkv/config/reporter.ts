@@ -51,7 +51,7 @@ export class Reporter {
   }
 
   tick(context: Context): void {
-    const { now, isLeader, leaderSilentMicros, life, rules } = context
+    const { now, isLeader, leaderSilentMicros, life } = context
     if (now.micros < this.wakeAt) return
     // Two checks in a row stay apart, so that a stall of this process cannot pass for both.
     this.wakeAt = nextMultiple(now.micros + LEADERLESS_MICROS / 2, LEADERLESS_MICROS)
@@ -60,7 +60,7 @@ export class Reporter {
     this.wasLeaderless = isLeaderless
     this.isSurveyed = false
     if (!isDue || life === null) return
-    if (isLeader && rules.current.rebuildsHistory) this.reserve(context)
+    if (isLeader) this.reserve(context)
     this.sentAt = now.micros
     context.send(possibleReplicas(0), { type: 'groupReport', ...this.report(life, context) })
   }

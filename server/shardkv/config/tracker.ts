@@ -209,10 +209,10 @@ export class ConfigTracker {
     if (this.awaitsDecision(context)) return
     const rules = context.rules.current
     if (this.isNew && rules.number < (this.clusterVersion ?? context.rules.newest)) return
-    const skipped = voidedIn(next.num, rules.cancelsMoves ? this.received.values() : [])
+    const skipped = voidedIn(next.num, this.received.values())
     if (!canAdopt(this.state, next, rules, skipped) || this.keptCopies?.holdsBack(next, skipped))
       return this.proposeMembers(context)
-    const command = adoptionOf(this.state.config, { config: next, skipped: [...skipped] }, rules)
+    const command = adoptionOf(this.state.config, { config: next, skipped: [...skipped] })
     if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
   }
 
@@ -244,10 +244,8 @@ export class ConfigTracker {
     }
     this.openPoll = { after, at: micros }
     this.wake = micros + this.pollTimeoutMicros(context)
-    // Shardmasters of the first release reject a poll with unknown fields.
-    const isNew = context.rules.current.movesMany
-    const sizes = this.sizes(isNew ? this.sources.loads.at(micros) : null)
-    const extended = isNew ? this.extendedFields(after, context) : {}
+    const sizes = this.sizes(this.sources.loads.at(micros))
+    const extended = this.extendedFields(after, context)
     const recipients =
       this.silentMicros < LOST_MICROS ? [this.shardmasters.current] : possibleReplicas(0)
     context.send(recipients, { type: 'configPoll', after, sizes, ...extended })
@@ -255,11 +253,11 @@ export class ConfigTracker {
 
   private extendedFields(
     after: number,
-    { life, now, answerMicros, rules, pacer }: MachineContext<ShardkvReply>,
+    { life, now, answerMicros, pacer }: MachineContext<ShardkvReply>,
   ): object {
     const { rates } = this.sources.source
     rates.noteRoundTrip(answerMicros)
-    const takesDeltas = rules.current.hasConfigDeltas && canBeBase(this.newest) && !this.needsWhole
+    const takesDeltas = canBeBase(this.newest) && !this.needsWhole
     return {
       pace: rates.at(pacer.hasBusyClients(now.micros) ? 'busy' : 'idle'),
       ...(this.newest === null ? {} : { at: this.newest.at }),
@@ -285,14 +283,14 @@ export class ConfigTracker {
     return Math.min(CONFIG_POLL_TIMEOUT_MS * MS, micros)
   }
 
-  private sizes(loads: ReadonlyMap<number, number> | null): ShardSize[] {
+  private sizes(loads: ReadonlyMap<number, number>): ShardSize[] {
     const sizes: ShardSize[] = []
     for (const [shard, state] of this.state.shards) {
       const { phase, keys, bytes } = state
       if (!isServed(state) && phase !== 'leaving') continue
       const clientKeys = keysOf({ keys, ...this.sources.keyCounts.of(shard) })
       const size = { shard, keys, bytes, ...(clientKeys !== keys && { clientKeys }) }
-      sizes.push(loads === null ? size : { ...size, load: Math.round(loads.get(shard) ?? 0) })
+      sizes.push({ ...size, load: Math.round(loads.get(shard) ?? 0) })
     }
     return sizes
   }
@@ -324,7 +322,7 @@ export class ConfigTracker {
       return
     }
     this.isSuperseded = message.isSuperseded === true
-    if (this.isSuperseded && context.rules.current.recovers) return
+    if (this.isSuperseded) return
     if (message.data === 'other') return this.onDataMismatch(context)
     this.missing.announce(false, context)
     if (message.data === 'lost') this.decidedBy = message.latest

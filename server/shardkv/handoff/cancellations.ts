@@ -73,7 +73,6 @@ export class Cancellations {
     this.wakeAt = NEVER
     const { config, moving } = this.state
     if (config === null || moving.size + this.progressAt.size === 0) return false
-    if (!context.rules.current.cancelsMoves) return false
     if (this.state.recovery.isFenced) return false
     if (this.queued > 0) return true
     const later = [...coming.values()].filter(({ num }) => num > config.num)

@@ -125,9 +125,6 @@ export class HandoffDestination {
     if (early !== null) return respond(from, chunk, early, context)
     const { config, shard, copy } = chunk
     const state = this.state.shard(shard)
-    if (!context.rules.current.servesWhileCopied) {
-      return respond(from, chunk, { type: 'freezeFirst' }, context)
-    }
     if (copy < state.copy) return respond(from, chunk, { type: 'notReady', config }, context)
     // The source has restarted the copy. Discard the old one, or keys deleted since would survive.
     if (copy > state.copy && state.cursor !== '') {

@@ -118,11 +118,10 @@ export class HandoffSource {
       const state = this.state.shard(shard)
       if (isSending(state) && state.config === config) continue
       this.transfers.delete(shard)
-      const isCompared = state.phase === 'releasing' && context.rules.current.servesWhileCopied
       const replica = this.leaders.get(gid) ?? 0
       // Skip the comparison for a shard that a forced recovery has suspended: the data here may be
       // older than what the destination got.
-      if (isCompared && !state.isSuspended)
+      if (state.phase === 'releasing' && !state.isSuspended)
         this.departures.begin(shard, config, { gid, replica }, context)
     }
   }
@@ -225,8 +224,7 @@ export class HandoffSource {
 
   private sendChunk(shard: number, transfer: Transfer, context: Context): void {
     const chunk = this.nextMessage(shard, transfer, context)
-    const { cancelsMoves, number: rules } = context.rules.current
-    const message = cancelsMoves ? { ...chunk, rules } : chunk
+    const message = { ...chunk, rules: context.rules.current.number }
     const to: Address = { gid: transfer.to, replica: transfer.replica }
     const unknown = transfer.isUnreachable
       ? possibleReplicas(to.gid).slice(this.replicasOf(to.gid))
@@ -306,7 +304,7 @@ export class HandoffSource {
     const hasMore = !isWhole && (phase === 'leaving' || !transfer.hasStoppedGaining)
     transfer.window.add({ next, cost, sentAt: micros, hasMore })
     const total = phase === 'leaving' && isWhole ? this.totalOf(shard, transfer, context) : null
-    const served = phase === 'copying' && context.rules.current.movesInBulk && { isServed: true }
+    const served = phase === 'copying' && { isServed: true }
     return { type: 'copyPart', config, shard, copy, at, next, entries, deleted, total, ...served }
   }
 
@@ -319,9 +317,7 @@ export class HandoffSource {
       )
     const { keys, bytes, version, counting, sample, isLost } = this.state.shard(shard)
     const total = { keys, bytes, version, sample: counting === 'sample' ? sample : 1 }
-    const rules = context.rules.current
-    if (!rules.keysExpire) return total
-    const epoch = rules.hasKeyspaces ? this.state.epochOf(shard) : 0
+    const epoch = this.state.epochOf(shard)
     const clock = this.clockOf(shard, transfer, context)
     return { ...total, ...clock, ...(isLost && { isLost }), ...(epoch > 0 && { epoch }) }
   }
@@ -410,10 +406,6 @@ export class HandoffSource {
         this.windows.set(transfer.to, transfer.window.size)
         return
       }
-      case 'freezeFirst':
-        if (this.state.shard(shard).phase !== 'copying') return
-        this.propose(transfer, 'freeze', { type: 'freeze', config, shard, copy: 0 }, context)
-        return
       case 'notReady':
         if (this.state.rebase.canReclaim(this.state.shard(shard), result.config)) {
           const step = { type: 'reclaim', shard, config, reached: result.config } as const

@@ -1,7 +1,6 @@
 // Proposes the `sweep` commands that delete a released shard or a discarded copy, a few keys at a
 // time. The steps of all shards take turns, at the group's rate (move-pace.ts).
 
-import { assert } from '../../base/assert.ts'
 import type { MachineContext } from '../../base/machine.ts'
 import { costOf, paidAt, stepCostAt } from '../../base/pacer.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -10,12 +9,9 @@ import type { MovePace } from './move-pace.ts'
 
 type Context = MachineContext<ShardkvReply>
 
-/** Bounds the commands of one turn, which the group's other commands wait behind. */
-const COMMANDS_MAX = 10
-
 export class Sweeps {
-  /** The sweeps in the log's queue: their shard, and how many remain. */
-  private proposed: { readonly shard: number; commands: number } | null = null
+  /** The shard whose sweep is in the log's queue. */
+  private proposed: number | null = null
   private latestShard: number | null = null
   private nextAt = 0
   private readonly pace: MovePace
@@ -40,22 +36,18 @@ export class Sweeps {
     if (this.proposed !== null) return null
     const { micros } = context.now
     if (micros < this.nextAt) return this.nextAt
-    const { sweepKeys, movesInBulk } = context.rules.current
+    const { sweepKeys } = context.rules.current
     const rate = this.pace.rate(context)
     // Sessions are not among `keys`, so a shard that outlasts its first sweep is charged in full.
     const isFirst = shard !== this.latestShard
     this.latestShard = shard
     const fitting = Math.floor(stepCostAt(rate) / costOf({ bytes: 0, keys: sweepKeys }))
     const wanted = isFirst ? Math.min(fitting, Math.ceil(keys / sweepKeys)) : fitting
-    const steps = Math.max(1, movesInBulk ? wanted : Math.min(wanted, COMMANDS_MAX))
+    const steps = Math.max(1, wanted)
     // Each command scans the store's unflushed changes, so one large command is cheaper than many.
-    const sweeps = movesInBulk
-      ? [{ shard, steps }]
-      : Array.from({ length: steps }, () => ({ shard }))
-    assert(sweeps.length <= COMMANDS_MAX, 'the queued sweeps are bounded', shard)
-    for (const sweep of sweeps)
-      if (context.propose(encodeCommand({ type: 'sweep', ...sweep }), null) !== 'taken') return null
-    this.proposed = { shard, commands: sweeps.length }
+    const command = encodeCommand({ type: 'sweep', shard, steps })
+    if (context.propose(command, null) !== 'taken') return null
+    this.proposed = shard
     const work = {
       bytes: 0,
       keys: Math.min(isFirst ? keys : Number.POSITIVE_INFINITY, steps * sweepKeys),
@@ -68,8 +60,6 @@ export class Sweeps {
   }
 
   onApplied(shard: number): void {
-    if (this.proposed?.shard !== shard) return
-    this.proposed.commands -= 1
-    if (this.proposed.commands === 0) this.proposed = null
+    if (this.proposed === shard) this.proposed = null
   }
 }

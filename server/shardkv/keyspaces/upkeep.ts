@@ -111,7 +111,7 @@ export class Upkeep {
     const { state } = this
     const { micros } = context.now
     this.wakeAt = NEVER
-    if (!context.rules.current.hasKeyspaces || state.isRestoring) return
+    if (state.isRestoring) return
     if (!this.search(context)) {
       this.wakeAt = micros
       return

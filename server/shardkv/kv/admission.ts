@@ -8,7 +8,6 @@ import { OPERATIONS } from '../../base/operations.ts'
 import type { Task } from '../atomic/task.ts'
 import type { GroupState } from '../state.ts'
 import { COPY_END } from '../wire/message.ts'
-import type { RefusedReply } from '../wire/reply.ts'
 import type { ShardkvRequest, Write } from './operation.ts'
 
 type Context = Pick<MachineContext<unknown>, 'space' | 'hasTightDisk' | 'rules'>
@@ -60,13 +59,5 @@ export function admitsMessage(message: Message, state: GroupState, context: Cont
   if (context.space !== 'free') return false
   // A small shard is frozen only after the response to a probe.
   const canWait = message.type === 'copyPart' ? message.isServed : message.after === COPY_END
-  return !(canWait && context.hasTightDisk && context.rules.current.movesInBulk)
-}
-
-/**
- * The rejection of a write for lack of space. Below cluster version 3 it is `overloaded`, since the
- * request may have come through a node that cannot decode `diskFull`.
- */
-export function diskFullReply({ rules }: Context): RefusedReply {
-  return { type: rules.current.number >= 3 ? 'diskFull' : 'overloaded' }
+  return !(canWait && context.hasTightDisk)
 }

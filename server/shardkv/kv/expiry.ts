@@ -102,7 +102,6 @@ export class DueKeys {
   /** Proposes a `lapse` command when one is due. Called only on the leader. */
   tick(context: Context): void {
     this.wake = Number.POSITIVE_INFINITY
-    if (!context.rules.current.keysExpire) return
     const { micros } = context.now
     if (this.state.newlyServed.size > 0) this.scanNewShards(context.store, micros)
     if (this.firstDueAt.size === 0 || this.isProposed) return

@@ -16,7 +16,6 @@ import {
   type TransactionalName,
   type WriteName,
 } from '../../base/operations.ts'
-import type { Rules } from '../../base/rules.ts'
 import type { RequestId } from '../../replica/session.ts'
 import type { BackupRequest } from '../backup/protocol.ts'
 import type { KeyspaceRequest } from '../keyspaces/calls.ts'
@@ -64,9 +63,7 @@ export function ttlOf(write: Write): number {
   return 'ttlMs' in write ? (write.ttlMs ?? 0) : 0
 }
 
-/**
- * Whether an expiry that the key already has overrides the write's own. Needs cluster version 3.
- */
+/** Whether an expiry that the key already has overrides the write's own. */
 export function keepsTtl(write: Write): boolean {
   return write.op === 'add' ? ttlOf(write) > 0 : 'keepTtl' in write && write.keepTtl === true
 }
@@ -75,20 +72,8 @@ function extendMsOf(write: Write): number | undefined {
   return write.op === 'touch' ? write.extendMs : undefined
 }
 
-/** The write as a group below cluster version 5 logs it. */
-export function withoutExtension<Request extends Content>(request: Request): Request {
-  if (extendMsOf(request.write) === undefined) return request
-  return { ...request, write: { op: 'touch', ttlMs: ttlOf(request.write) } }
-}
-
 export function bytesOf(write: Write): Uint8Array {
   return 'value' in write ? write.value : EMPTY
-}
-
-/** Whether a group at this cluster version can apply the write. */
-export function isSupported(write: Write, rules: Rules): boolean {
-  if (rules.number < OPERATIONS[write.op].since) return false
-  return keepsTtl(write) ? rules.extendsWrites : rules.keysExpire || ttlOf(write) === 0
 }
 
 /** The kinds of bulk work that consist of ordinary lists and writes. */
@@ -150,7 +135,7 @@ export type ListRequest = ListOrder & {
    */
   readonly asOf?: number
   readonly pacedAs?: PacedKind
-  /** Asks for sizes in shard `first`, in place of keys. Needs cluster version 5. */
+  /** Asks for sizes in shard `first`, in place of keys. */
   readonly sizes?: SizesQuery
 }
 
@@ -186,7 +171,7 @@ export type Item = {
 
 /**
  * Returns the key as it was before the transaction's write, as the result `index`. A value of more
- * than `bytesMax` fails like a check. Needs cluster version 4.
+ * than `bytesMax` fails like a check.
  */
 export type ItemGet = { readonly index: number; readonly bytesMax: number }
 

@@ -58,7 +58,7 @@ export class Locator {
 
   tick(context: Context): void {
     const { state } = this
-    if (state.moving.size === 0 || !context.rules.current.recovers) return this.clear()
+    if (state.moving.size === 0) return this.clear()
     const { micros } = context.now
     if (micros >= this.wakeAt) this.query(context)
     else if (this.wakeAt !== Number.POSITIVE_INFINITY) return

@@ -51,7 +51,7 @@ export class Reconciler {
   }
 
   tick(context: Context): void {
-    if (this.isProposed || !context.rules.current.recovers) return
+    if (this.isProposed) return
     const step = this.decisionStep(context) ?? this.resumeStep()
     if (step === null) return
     this.isProposed = context.propose(encodeCommand({ type: 'recovery', step }), null) === 'taken'

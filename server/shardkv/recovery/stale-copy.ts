@@ -7,18 +7,18 @@ import { encodeCommand } from '../wire/command.ts'
 import { report } from './apply.ts'
 
 /**
- * Finishes the handoff without sending anything. These commands exist from cluster version 1 on.
+ * Finishes the handoff without sending anything.
  */
 export function dropStaleCopy(
   shard: number,
   record: ShardState,
-  context: Pick<MachineContext<never>, 'propose' | 'rules' | 'event' | 'isLeader'>,
+  context: Pick<MachineContext<never>, 'propose' | 'event' | 'isLeader'>,
 ): void {
   const { config, keys } = record
   context.propose(encodeCommand({ type: 'freeze', config, shard, copy: 0 }), null)
   context.propose(encodeCommand({ type: 'release', config, shard }), null)
   // Keep the data of a shard that was served until now: it may have writes that exist nowhere else.
-  if (context.rules.current.recovers && isServed(record) && keys > 0) {
+  if (isServed(record) && keys > 0) {
     context.propose(encodeCommand({ type: 'retain', config, shard }), null)
   }
   report('dropped', [shard], context)

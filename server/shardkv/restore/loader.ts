@@ -4,7 +4,6 @@
 
 import { assert, isStrict } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import { isRow } from '../../base/keyspace-rows.ts'
 import type { Applied, MachineContext } from '../../base/machine.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
 import type { DueKeys } from '../kv/expiry.ts'
@@ -17,7 +16,6 @@ import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { ShardkvReply } from '../wire/reply.ts'
 import {
-  probe,
   type RestoreBatch,
   type RestoreCommand,
   type RestoreEntry,
@@ -51,11 +49,8 @@ export class RestoreLoader {
     this.dueKeys = dueKeys
   }
 
-  onRequest(id: number, request: RestoreRequest, context: Context): void {
-    // A replica of an earlier release would put a row into another shard, so none may be logged.
-    const isTooNew = !context.rules.current.hasKeyspaces && hasRows(request)
-    const batch = isTooNew ? probe(request.since) : request
-    const refusal = refusalOf(request, this.state)
+  onRequest(id: number, batch: RestoreRequest, context: Context): void {
+    const refusal = refusalOf(batch, this.state)
     if (refusal !== null) return context.reply(id, refusal)
     const notLeader = { type: 'notLeader', leader: context.leader } as const
     if (!context.isLeader) return context.reply(id, notLeader)
@@ -244,10 +239,6 @@ export class RestoreLoader {
       lost: lost.map(([shard, { keys }]) => ({ shard, isEmpty: keys === 0 })),
     }
   }
-}
-
-function hasRows({ entries }: RestoreBatch): boolean {
-  return readEntries(entries)?.some(({ key }) => isRow(key)) === true
 }
 
 function hasExpired(ttlMs: number, elapsedMs: number): boolean {

@@ -93,8 +93,6 @@ export type ReceiveResult =
       readonly place: CopyPosition
       readonly credit: CopyCredit
     }
-  /** The destination's cluster version cannot copy a shard that is still served. */
-  | { readonly type: 'freezeFirst' }
   /**
    * The destination's log holds the whole shard, so the source may release it. `sum`: the checksum
    * of the received data (handoff/shard-checksum.ts), if the destination knows it. `wordSum`
@@ -139,7 +137,6 @@ const credit = object<CopyCredit>({ rate: uint, window: uint, waitMicros: uint }
 const receiveResult = union<ReceiveResult, 'type'>('type', {
   progress: variant({ cursor: storeKey }),
   copied: variant({ copy: uint, place, credit }),
-  freezeFirst: variant({}),
   installed: variant({ sum: optional(uint32), wordSum: optional(uint32) }),
   notReady: variant({ config: uint, isUnexpected: optional(flag) }),
   notLeader: variant({ leader: nullable(uint) }),
@@ -193,7 +190,7 @@ type CopyChunk = Chunk & {
   readonly at: CopyPosition
   readonly next: CopyPosition
   readonly deleted: readonly ByteString[]
-  /** From cluster version 5 on: the source still serves the shard, so the chunk can wait. */
+  /** The source still serves the shard, so the chunk can wait. */
   readonly isServed?: boolean
 }
 

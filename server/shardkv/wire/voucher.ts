@@ -2,12 +2,9 @@
 
 import { type ByteReader, type ByteWriter, DecodeError } from '../../base/bytes.ts'
 import type { Voucher } from '../../base/contract.ts'
-import type { Rules } from '../../base/rules.ts'
 import { object, optional, text, uint } from '../../base/schema.ts'
 import type { ShardkvRequest } from '../kv/operation.ts'
 
-/** From this cluster version on, every replica of the group can decode a voucher. */
-const VOUCHERS_VERSION = 5
 const INCARNATION_LENGTH_MAX = 64
 
 const member = { replica: uint, incarnation: text(INCARNATION_LENGTH_MAX) }
@@ -20,14 +17,10 @@ export const voucher = optional(
 )
 
 /** Adds a voucher to a linearizable get, or to a batch of them. */
-export function withVoucher(
-  request: ShardkvRequest,
-  issue: () => Voucher | null,
-  rules: Rules,
-): ShardkvRequest {
+export function withVoucher(request: ShardkvRequest, issue: () => Voucher | null): ShardkvRequest {
   if (request.type !== 'get' && request.type !== 'gets') return request
   const isStale = request.type === 'get' && request.consistency === 'stale'
-  const issued = isStale || rules.number < VOUCHERS_VERSION ? null : issue()
+  const issued = isStale ? null : issue()
   return issued === null ? request : { ...request, voucher: issued }
 }
 

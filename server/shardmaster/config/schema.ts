@@ -147,12 +147,7 @@ const placementFields = {
   ),
   /** The groups that have left, and for whose shards the cluster has given up waiting. */
   abandoned: optional(described(abandoned, 'gid to the configuration that abandoned it')),
-  identity: optional(
-    described(
-      identitySchema,
-      'tells this cluster from others of the same name; from cluster version 4',
-    ),
-  ),
+  identity: optional(described(identitySchema, 'tells this cluster from others of the same name')),
 }
 
 export const placement = object(placementFields)

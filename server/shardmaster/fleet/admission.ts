@@ -17,7 +17,7 @@ import { parseBaseUrl } from '../config/base-url.ts'
 import { predecessorsOf, relabel } from './admit.ts'
 import { isSamePlace } from './agent-move.ts'
 import type { FleetCommand, Relocation } from './command.ts'
-import { APPLICANT_SILENT_MS, APPLICANTS_MAX, NO_FLEET_YET, NO_MOVES_YET } from './limits.ts'
+import { APPLICANT_SILENT_MS, APPLICANTS_MAX } from './limits.ts'
 import { isNewer, needsMerge, wasRetired } from './merge.ts'
 import { endpointOf, urlAt } from './ports.ts'
 import type { MachineRecord } from './registry.ts'
@@ -48,8 +48,6 @@ export type Circumstances = {
   readonly doubt: string | null
   /** Whether the shardmasters were ever rebuilt. */
   readonly isRebuilt: boolean
-  /** No group has ever joined, so the cluster moves to the newest version by itself. */
-  readonly isNew: boolean
 }
 
 type Application = Applicant & {
@@ -96,7 +94,7 @@ export class Admission {
     this.expire(micros)
     const before = this.applications.get(key)
     let verifiedAt = before?.verifiedAt ?? null
-    let verdict: Verdict | null = this.objectionTo(report, at)
+    let verdict: Verdict | null = this.objectionTo(report)
     if (verdict === null && verifiedAt === null && this.contacts.get(id)?.report.boot !== boot) {
       if (verification === null) return { type: 'unverified' }
       verdict = mismatchOf(report, verification, before)
@@ -155,9 +153,8 @@ export class Admission {
   }
 
   /** What can be held against a report without connecting to its address. */
-  private objectionTo(report: MachineReport, { rules, isNew }: Circumstances): Rejection | null {
+  private objectionTo(report: MachineReport): Rejection | null {
     const { id, name, host, basePort } = report
-    if (rules.machinesMax === 0) return waiting(isNew ? 'the cluster is starting' : NO_FLEET_YET)
     if (wasRetired(report, this.fleet) && actionOnReturn(report, this.fleet) === null) {
       // Only a machine whose record is still kept can come back with its data.
       const first = this.fleet.get(id) === undefined ? 'move its data folder away and ' : ''
@@ -247,10 +244,9 @@ export class Admission {
   private objectionToMove(
     known: MachineRecord,
     verifiedAt: number,
-    { rules, now }: Circumstances,
+    { now }: Circumstances,
   ): Rejection | null {
     const subject = `machine ${known.name} at ${urlAt(known, 'agent')}`
-    if (!rules.movesMachines) return waiting(NO_MOVES_YET)
     if ((this.contacts.get(known.id)?.at ?? 0) > verifiedAt + LAST_REPORT_MICROS) {
       return refused(
         `${subject} still runs, and this is a copy of its data: stop the copy, or stop that machine and copy its data again`,

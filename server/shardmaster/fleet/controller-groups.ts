@@ -1,7 +1,6 @@
 // Carries out what operators have ordered for groups, which goes on while the controller is paused:
 // joins a founded group, and lets the assignments follow a change of members.
 
-import { RULES } from '../../base/rules.ts'
 import { machineIdsOf, machineName } from './controller-move.ts'
 import type { Round } from './controller-round.ts'
 import {
@@ -59,9 +58,7 @@ export function join(round: Round, gid: number, entries: readonly Entry[]): void
   const waited = round.heldFor(`founding ${gid}`)
   const isComplete = !seats.includes('') || waited >= round.repairAfter
   const leader = leaderAmong(entries)
-  // A group starts at version 0, which cannot replace a member, and needs all members to leave it.
-  const isBehind = present === undefined && RULES[leader?.clusterVersion ?? -1]?.machinesMax === 0
-  if (isComplete && leader !== null && !isBehind) {
+  if (isComplete && leader !== null) {
     return round.take(
       { op: 'join', gid, servers, seats },
       'group',

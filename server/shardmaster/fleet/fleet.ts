@@ -9,7 +9,6 @@ import type { Rules } from '../../base/rules.ts'
 import type { StoreReader } from '../../base/store.ts'
 import { Balancer } from '../balancer/balancer.ts'
 import type { GroupDisks } from '../balancer/messages.ts'
-import { NO_BALANCER_YET } from '../balancer/settings.ts'
 import type { Guards } from '../changes/gate.ts'
 import { encodeCommand } from '../command.ts'
 import type { Config } from '../config/config.ts'
@@ -23,14 +22,7 @@ import type { FleetCommand } from './command.ts'
 import type { ControllerInputs } from './controller.ts'
 import { hasNews } from './controller-rest.ts'
 import { Driver } from './driver.ts'
-import {
-  FLEET_HISTORY_MAX,
-  NO_BARS_YET,
-  NO_FLEET_YET,
-  NO_GROWTH_YET,
-  NO_HIGH_GIDS_YET,
-} from './limits.ts'
-import { GROUP_PORTS } from './ports.ts'
+import { FLEET_HISTORY_MAX, NO_GROWTH_YET } from './limits.ts'
 import type { Bar, MachineRecord } from './registry.ts'
 import { type Orders, REPORT_EVERY_MS } from './report.ts'
 import type { FleetView, MachineView } from './view.ts'
@@ -167,7 +159,7 @@ export class Fleet {
     const isBack = (bar: Bar): boolean =>
       fleet.named(bar.name).some(({ state, host }) => state === 'active' && host === bar.host)
     const barred = fleet.bars(rules.current).filter(bar => !isBack(bar))
-    const balancer = rules.current.balances && this.balancer?.view(now)
+    const balancer = this.balancer?.view(now)
     return {
       ...this.view(now, historyLimit),
       ...(barred.length > 0 && { barred }),
@@ -217,7 +209,6 @@ export class Fleet {
       rules: current,
       doubt,
       isRebuilt: this.state.history.first > 0,
-      isNew,
     })
     if (verdict.type !== 'accepted') return context.reply(id, { type: 'orders', orders: verdict })
     if (verdict.command?.op === 'act') {
@@ -251,18 +242,8 @@ export class Fleet {
     context: Context,
   ): void {
     const { now, rules } = context
-    const { machinesMax, barredMachinesKept } = rules.current
-    if (wanted.op === 'balancer' && !rules.current.balances) {
-      const detail = NO_BALANCER_YET
-      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-    }
     if (wanted.op === 'grow' && !rules.current.growsGroups) {
       const detail = NO_GROWTH_YET
-      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-    }
-    // Replicas of earlier releases cannot decode `admit`.
-    if (machinesMax === 0 || (wanted.op === 'admit' && barredMachinesKept === 0)) {
-      const detail = machinesMax === 0 ? NO_FLEET_YET : NO_BARS_YET
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
     const needsReports = ['drain', 'decommission', 'addGroup', 'readmit'].includes(wanted.op)
@@ -282,11 +263,6 @@ export class Fleet {
     })
     if (plan.type === 'refused') return context.reply(id, { ...plan, latest: latest.num })
     const { action, machines, reason, result } = plan
-    const needsPort = machines.length > 0 && (result.gid ?? 0) > GROUP_PORTS
-    if (needsPort && !rules.current.recordsPorts) {
-      const detail = NO_HIGH_GIDS_YET
-      return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
-    }
     if (isPreview) return context.reply(id, { type: 'actionResult', result })
     propose(id, { op: 'act', action, actor, machines, reason, result }, context)
   }
@@ -304,10 +280,7 @@ export class Fleet {
       registry: this.state.fleet.registry,
       config,
       shardmasters: this.peers,
-      formerServers: gid =>
-        context.rules.current.separatesMembers
-          ? this.state.history.formerServers(context.store, gid)
-          : null,
+      formerServers: gid => this.state.history.formerServers(context.store, gid),
       hostsOf: service => this.state.fleet.hostsOf(service),
       serviceCopies: context.rules.current.serviceCopies,
       growth: context.rules.current.growsGroups ? (this.state.fleet.settings.growth ?? {}) : null,

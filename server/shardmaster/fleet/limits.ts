@@ -1,12 +1,8 @@
 // The limits of the fleet. Those that decide how a command is applied are in base/rules.ts.
 
 export const NO_FLEET_YET = 'machines need cluster version 4: see shardctl upgrade'
-export const NO_BARS_YET =
-  'below cluster version 5, a retired machine joins again once its data folder is empty'
 export const NO_HIGH_GIDS_YET =
   'on machines, a group id above 99 needs cluster version 5: see shardctl upgrade'
-export const NO_MOVES_YET =
-  'a change of address needs cluster version 6: see shardctl upgrade, or restore the former address'
 export const NO_GROWTH_YET =
   'groups grow by themselves from cluster version 7 on: see shardctl upgrade, or use shardctl members add'
 export const NO_FREE_PORT =

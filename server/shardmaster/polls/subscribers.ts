@@ -91,9 +91,7 @@ export class Subscribers {
   rejectPoll(requester: Address, { after, life }: Poll, context: Context): void {
     if (life === undefined) return
     const latest = this.history.latestNum
-    const isSuperseded =
-      context.rules.current.recovers &&
-      isSupersededBy(life, readIncarnation(context.store, requester.gid).id)
+    const isSuperseded = isSupersededBy(life, readIncarnation(context.store, requester.gid).id)
     const why = { data: 'other', ...(isSuperseded && { isSuperseded }) } as const
     context.send([requester], { type: 'configs', after, configs: [], latest, ...why })
   }

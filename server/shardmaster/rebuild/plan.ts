@@ -1,7 +1,6 @@
 // Computes the preview of a rebuild, which restores the shardmasters' lost history from the groups'
 // reports, and the configurations with which the history then continues.
 
-import { RULES } from '../../base/rules.ts'
 import { gidsOf } from '../changes/change.ts'
 import { countShards } from '../changes/rebalance.ts'
 import type { Config, ShardMove } from '../config/config.ts'
@@ -57,19 +56,10 @@ function warningsOf({ duplicates }: Placement, reports: Reports): readonly strin
   const warnings = [...duplicates].map(
     ([gid, count]) => `group ${gid} has outdated copies of ${count} shards: they will be deleted`,
   )
-  if ([...reports.values()].some(report => hasData(report) && !supportsRebuild(report))) {
-    warnings.push(
-      'groups below cluster version 3 will be upgraded: there is no rollback afterwards',
-    )
-  }
   if (![...reports.values()].some(hasData)) {
     warnings.push('no group with data has reported: if there is one, start it first')
   }
   return warnings
-}
-
-export function supportsRebuild({ rules }: GroupReport): boolean {
-  return RULES[rules]?.rebuildsHistory ?? true
 }
 
 function movesOf({ newest, holders }: Placement): readonly ShardMove[] {

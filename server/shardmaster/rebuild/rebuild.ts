@@ -20,7 +20,7 @@ import { readIncarnation } from '../recovery/incarnations.ts'
 import { Witnesses } from '../recovery/witnesses.ts'
 import type { GroupReport, RebuildPlan } from './messages.ts'
 import { hasData, hasReported, locateShards } from './placement.ts'
-import { formationsOf, nextNumber, previewOf, rebuiltConfigs, supportsRebuild } from './plan.ts'
+import { formationsOf, nextNumber, previewOf, rebuiltConfigs } from './plan.ts'
 import { SURVEY_MICROS, Survey } from './survey.ts'
 
 type Context = MachineContext<ShardmasterReply>
@@ -164,13 +164,12 @@ export class Rebuild {
   }
 
   private advance(context: Context): void {
-    const { isLeader, now, rules } = context
+    const { isLeader, now } = context
     const { latest } = this.history
     this.review(context)
     const isActive = isLeader && (this.pending !== null || this.isStale(context))
     this.wakeAt = isActive ? now.micros + TICK_MICROS : NEVER
     if (!isActive || latest === null) return
-    if (!rules.current.rebuildsHistory) return this.continueUnchanged(latest, context)
     if (this.pending !== null && now.micros >= this.pending.until) {
       this.respond(this.isProposed ? { type: 'unknown' } : RETRY, context)
       this.isProposed = false
@@ -181,27 +180,6 @@ export class Rebuild {
     const request = this.pending?.request ?? (isUnattended ? UNATTENDED : null)
     const reply = request === null ? null : this.attempt(request, latest, context)
     if (reply !== null) this.respond(reply, context)
-  }
-
-  /**
-   * Takes the place of a rebuild below cluster version 3, which has none. A forcibly recovered
-   * shardmaster keeps its history, unless a group shows that the history is behind.
-   */
-  private continueUnchanged(latest: Config, context: Context): void {
-    const { now, rules, store, life } = context
-    if (this.isStale(context) && rules.members().length === 1) {
-      this.survey.open(null, context)
-      const ahead = [...this.survey.reports(now.micros).values()].find(supportsRebuild)
-      // A group is at a newer cluster version: this replica has missed the upgrade, and adopts it.
-      if (ahead !== undefined) return rules.change({ rules: ahead.rules, without: [] })
-      if (now.micros - this.leadsSince < SURVEY_MICROS) return
-    }
-    if (this.witnesses.first(store) !== null) return this.respond(this.conflict(TOO_OLD), context)
-    if (!this.isStale(context) || life === null) {
-      return this.respond({ type: 'config', config: latest, isNew: false }, context)
-    }
-    const before = readIncarnation(store, 0).id
-    context.propose(encodeCommand({ type: 'meet', gid: 0, before, life }), null)
   }
 
   private assess(latest: Config, { now, life }: Context) {
@@ -228,7 +206,7 @@ export class Rebuild {
     if (isBlind || witnessed >= num) return this.conflict(NO_REPORTS)
     const by = context.life ?? ''
     this.survey.open({ num, by }, context)
-    const voters = all.filter(report => hasReported(report) && supportsRebuild(report))
+    const voters = all.filter(hasReported)
     if (!voters.every(({ reservation }) => reservation?.num === num && reservation.by === by)) {
       return null
     }
@@ -260,8 +238,6 @@ export class Rebuild {
 const UNFINISHED = 'the forced recovery of the shardmasters is unfinished: run `shardctl recover 0`'
 const NO_REPORTS =
   'no group with the newest data has reported: start the groups, and check that they reach these shardmasters'
-const TOO_OLD =
-  'rebuilding the shardmasters needs cluster version 3: run `shardctl upgrade finish` first'
 
 function missing({ gid, config }: { readonly gid: number; readonly config: number }): string {
   return (

@@ -47,9 +47,9 @@ export class EmptyStarts {
     { after, life, isNew, hasFlag = false, settled }: Poll,
     context: Context,
   ): void {
-    const { isLeader, rules, store, now } = context
+    const { isLeader, store, now } = context
     const { latest } = this.history
-    if (!isLeader || !rules.current.recovers || life === undefined || latest === null) return
+    if (!isLeader || life === undefined || latest === null) return
     if (after > 0)
       this.settled.set(gid, { num: settled ?? Number.POSITIVE_INFINITY, at: now.micros })
     if (!(isNew || hasFlag) || !isPresent(latest, gid)) return

@@ -10,7 +10,6 @@ import type { Config } from '../config/config.ts'
 import type { AnyChange, ShardmasterReply } from '../operation.ts'
 import { isRecoveryChange, type RecoveryChange } from './change.ts'
 import { readIncarnation, UNKNOWN_INCARNATION } from './incarnations.ts'
-import { NEEDS_VERSION_3 } from './recovery.ts'
 
 type Context = Pick<MachineContext<never>, 'now' | 'store' | 'rules'>
 
@@ -54,7 +53,6 @@ export class RecoveryGuard {
     if (change.op !== 'reopen' && !(change.gid > 0 && change.gid < 2 ** 31)) return null
     const alive = change.op === 'reopen' ? null : this.signOfLife(change.gid, context)
     if (alive !== null) return `${alive}; ${RETRY_HINT}`
-    if (!context.rules.current.recovers) return NEEDS_VERSION_3
     if (change.op !== 'recover' || change.replica === null) return null
     const { id } = readIncarnation(context.store, change.gid)
     if (id === '' || id === UNKNOWN_INCARNATION || rootLogId(id) === rootLogId(change.formation))

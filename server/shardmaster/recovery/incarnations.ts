@@ -51,11 +51,11 @@ type PollContext = Pick<Context, 'rules' | 'store' | 'isLeader' | 'now' | 'propo
  */
 export function isOtherIncarnation(
   gid: number,
-  { after, life, isNew = false }: Poll,
+  { after, life }: Poll,
   latest: Config | null,
   { lastContacts, ...context }: PollContext,
 ): boolean {
-  if (!context.rules.current.knowsLives || latest === null || !isPresent(latest, gid)) return false
+  if (latest === null || !isPresent(latest, gid)) return false
   const { id: before } = readIncarnation(context.store, gid)
   // A poll at cluster version 0 names no incarnation. If it also shows that the group has no
   // configuration although one is on record, the group has just bootstrapped again.
@@ -72,8 +72,7 @@ export function isOtherIncarnation(
   // Accept an incarnation that a forced recovery made from the recorded one, unless the recorded
   // one still polls: then the recovery was a mistake.
   const isSurvivor = isSupersededBy(before, life) && !lastContacts.has(gid, micros)
-  const mayBegin = isNew && !context.rules.current.recovers
-  if (context.isLeader && (before === '' || mayBegin || isSurvivor)) {
+  if (context.isLeader && (before === '' || isSurvivor)) {
     context.propose(encodeCommand({ type: 'meet', gid, before, life }), null)
   }
   return before !== '' && !isSurvivor

@@ -16,7 +16,7 @@ import { type Config, placesOf } from '../config/config.ts'
 import { nextEpoch } from '../config/epoch.ts'
 import type { RecoveryChange } from './change.ts'
 
-export const NEEDS_VERSION_3 = 'this needs cluster version 3: see shardctl upgrade'
+const NEEDS_VERSION_3 = 'this needs cluster version 3: see shardctl upgrade'
 
 /** Why the change is invalid regardless of the current groups; null if it is valid. */
 export function problemOfRecovery(change: RecoveryChange, shardCount: number): string | null {

@@ -113,7 +113,7 @@ export const FLEET_FAMILIES = {
   ),
   service_copies: gauge(
     MASTERS,
-    'Running copies of the service that have its history; absent below cluster version 5, and on one machine',
+    'Running copies of the service that have its history; absent on one machine',
     { service: SERVICES },
   ),
   service_is_running: gauge(MASTERS, '1 if a responding machine runs the service', {

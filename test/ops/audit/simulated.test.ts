@@ -1,9 +1,8 @@
-// The audit beside simulated clusters: silent through faults and repairs, and not through the forced
-// recoveries of cluster version 2, which reconcile nothing before they serve.
+// The audit beside simulated clusters: silent through faults and repairs, and not through a forced
+// recovery without a ticket, which reconciles nothing before it serves.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../server/base/rules.ts'
 import { Admin } from '../../simulation/admin.ts'
 import { SimulatedAudit } from '../../simulation/audit.ts'
 import { Cluster, newIncarnation } from '../../simulation/cluster.ts'
@@ -16,7 +15,7 @@ import { sized } from '../../support/size.ts'
 const test = suite('the audit of simulated clusters')
 const LIGHT = { isSingle: false, isLight: true, seconds: 4 }
 
-/** Two groups at cluster version 2, with shard 0 in group 1. Only the audit watches them. */
+/** Two groups, with shard 0 in group 1. Only the audit watches them. */
 function startCluster(seed: number, audit: SimulatedAudit) {
   const ignore = () => {}
   const hooks = [
@@ -34,7 +33,6 @@ function startCluster(seed: number, audit: SimulatedAudit) {
     {
       ...drawOptions(seed, LIGHT),
       ...{ kind: 'sharded', groups: 2, shardmasters: 3, weather: CALM, audit },
-      rules: RULES.slice(0, 3),
     },
     {
       watcher: Object.fromEntries(hooks.map(name => [name, ignore])),
@@ -68,7 +66,7 @@ function startCluster(seed: number, audit: SimulatedAudit) {
   for (const node of cluster.nodes) node.clock.jumpWall(random.between(-3_600_000, 3_600_000))
   cluster.startAll()
   for (const gid of [1, 2]) change({ op: 'join', gid, servers: cluster.servers(gid) })
-  return { cluster, change, recoverStale }
+  return { cluster, recoverStale }
 }
 
 const summaries = (audit: SimulatedAudit) => audit.finish().violations.map(({ summary }) => summary)
@@ -77,14 +75,6 @@ test('a survivor that missed a move is found serving the shard beside its new ow
   const audit = new SimulatedAudit(1, 0)
   startCluster(1, audit).recoverStale(1)
   assert.equal(summaries(audit), ['Groups 1 and 2 served shard 0 at the same time.'])
-})
-
-test('a surviving shardmaster that missed a change is found reusing its number', () => {
-  const audit = new SimulatedAudit(1, 0)
-  const { recoverStale, change } = startCluster(1, audit)
-  recoverStale(0)
-  change({ op: 'move', shard: 1, gid: 2 })
-  assert.equal(summaries(audit), ['Configuration 3 has two different contents.'])
 })
 
 test('a cluster that is reset under the same archive is no fork', () => {

@@ -1,7 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { holdersOf } from '../../../ops/backup/capture/holders.ts'
-import { RULES } from '../../../server/base/rules.ts'
 import { FENCE_MS_MAX } from '../../../server/shardkv/backup/protocol.ts'
 import { encodeShardTable } from '../../../server/shardkv/backup/shard-table.ts'
 import { DEFAULT_SHARDKV_SETTINGS } from '../../../server/shardkv/settings.ts'
@@ -321,15 +320,6 @@ scenario(
     assert.equal(listed(await s.backup().cut()), { k: 'v' })
   },
   { groups: 1, replicas: 1, shardCount: 5_000 },
-)
-
-scenario(
-  'below cluster version 3 a backup is refused',
-  async s => {
-    const failure = await failureOf(s.backup({ stallMsMax: 100 }).cut())
-    assert.is(failure, 'group 1 is at cluster version 2, and backups need 3: see shardctl upgrade')
-  },
-  { groups: 1, rules: RULES.slice(0, 3) },
 )
 
 scenario(

@@ -10,8 +10,6 @@ import { suite } from 'uvu'
 import { chainsIn } from '../../../ops/backup/folder.ts'
 import { readRecords, writeRecord } from '../../../ops/backup/records.ts'
 import { openSnapshot } from '../../../ops/backup/snapshot.ts'
-import { restoreLostShards } from '../../../ops/restore/lost-shards.ts'
-import { restoreCluster } from '../../../ops/restore/whole-cluster.ts'
 import { ByteWriter } from '../../../server/base/bytes.ts'
 import { ROW_LIMITS, rowPrefix } from '../../../server/base/keyspace-rows.ts'
 import { KEYSPACE_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
@@ -23,7 +21,6 @@ import { leaseForm, leaseKey } from '../../../server/shardkv/keyspaces/rows.ts'
 import { fromJson } from '../../../server/shardmaster/config/schema.ts'
 import { put, stateOf, writeBackup } from '../../support/backup-files.ts'
 import { RunningShardctl } from '../../support/cluster/running-shardctl.ts'
-import { RestoreRig } from '../../support/core/restore-rig.ts'
 import {
   EVERY_KEY,
   entriesIn,
@@ -240,20 +237,6 @@ test('a lost shard gets its keyspace back, at a higher revision, and so does an 
   assert.deepEqual(await entriesIn(keyspace), [])
   assert.match(await ctl(['restore', file, '--shard', '0-1', '--yes']), both)
   assert.deepEqual([await entriesIn(keyspace), await entriesIn(created)], [saved, orders])
-})
-
-test('below cluster version 6 a backup with rows is refused, and no row is logged', async () => {
-  const rig = new RestoreRig()
-  const source = await openSnapshot(
-    await writeBackup(join(folder, 'new.backup'), [put('a', ''), row('h')]),
-  )
-  const refusal = /has keyspaces, and group 1 is below cluster version 6/
-  const { num } = rig.latest
-  await assert.rejects(restoreCluster(rig, source), refusal)
-  await assert.rejects(restoreLostShards(rig, source, new Set([1])), refusal)
-  assert.deepEqual([rig.latest.num, rig.batches], [num, []])
-  await assert.rejects(restoreCluster(rig, { ...source, hasKeyspaces: false }), /is not where/)
-  assert.equal(rig.held(1, 1), 0)
 })
 
 test('rows have record kinds and limits of their own', () => {

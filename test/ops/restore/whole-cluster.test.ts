@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { abandonRestore, restoreCluster } from '../../../ops/restore/whole-cluster.ts'
-import { BATCH_BYTES, probe } from '../../../server/shardkv/restore/batch.ts'
+import { BATCH_BYTES } from '../../../server/shardkv/restore/batch.ts'
 import { del, put, stateOf } from '../../support/backup-files.ts'
-import { DirectedShards, KEYS } from '../../support/core/directed-shards.ts'
+import { KEYS } from '../../support/core/directed-shards.ts'
 import { RestoreRig } from '../../support/core/restore-rig.ts'
 
 const test = suite('restore of a cluster')
@@ -232,14 +232,6 @@ test('time since the cut counts against TTLs, and expired keys stay gone', async
   assert.deepEqual(rig.contents(), { d: 'x', g: 'old' })
   rig.pass(3_000)
   assert.deepEqual(rig.contents(), { g: 'old' })
-})
-
-test('a group below version 3 logs no batch, and a new one asks for a retry', () => {
-  const groups = new DirectedShards(1)
-  const ask = () => groups.replies.get(groups.request(1, { type: 'restore', gid: 1, ...probe(0) }))
-  assert.deepEqual(ask(), { type: 'olderRules', isPending: true })
-  groups.pass(6_000)
-  assert.deepEqual(ask(), { type: 'olderRules' })
 })
 
 test.run()

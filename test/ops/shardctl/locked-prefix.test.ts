@@ -13,7 +13,7 @@ const test = suite('prefix commands after a transaction')
 
 /** Group 2 has acknowledged a transaction; its commit is still on the way to group 1, which serves `g/new`. */
 function afterCommit(): DirectedShards {
-  const world = new DirectedShards(2, {}, () => 3)
+  const world = new DirectedShards(2)
   world.configure(2, 1, 1, 1)
   world.settle()
   const write = { op: 'put', value: Buffer.from('v') }

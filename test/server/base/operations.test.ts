@@ -2,9 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { namesByCode, OPERATIONS } from '../../../server/base/operations.ts'
-import { RULES } from '../../../server/base/rules.ts'
-import { isSupported } from '../../../server/shardkv/kv/operation.ts'
+import { namesByCode } from '../../../server/base/operations.ts'
 
 const test = suite('operations')
 
@@ -19,13 +17,5 @@ for (const [column, names] of Object.entries(RELEASED_CODES)) {
     assert.equal(namesByCode(column).slice(0, names.length), names)
   })
 }
-
-test('a released cluster version accepts exactly the writes that it was released with', () => {
-  const writes = Object.keys(OPERATIONS).filter(op => OPERATIONS[op].logCode !== null)
-  const accepted = RULES.slice(0, 4).map(rules => writes.filter(op => isSupported({ op }, rules)))
-  const first = ['put', 'puthash', 'delete']
-  const later = [...first, 'touch', 'add']
-  assert.equal(accepted, [first, first, later, later])
-})
 
 test.run()

@@ -48,11 +48,9 @@ function groupOf(version = 5) {
   return Object.assign(group, { report, order })
 }
 
-test('the leader reports all voters, from cluster version 5 on', () => {
-  const [old, group] = [groupOf(4), groupOf()]
-  old.report()
+test('the leader reports all voters', () => {
+  const group = groupOf()
   group.report()
-  assert.deepEqual(old.reports, [])
   assert.deepEqual(
     group.reports.map(({ voters, replicas }) => [voters, replicas.length]),
     [[3, 3]],

@@ -33,7 +33,6 @@ function replica(id: number, groups = () => ({ 0: on('abc'), 1: on('abc') })) {
 test('only the preferred replica claims, when healthy, with backoff', () => {
   assert.equal(replica(2).run(200), [])
   assert.equal(replica(1, null).run(200), [])
-  assert.equal(replica(1).run(200, { rules: { current: 2 } }), [])
   const { run } = replica(1)
   assert.equal(run(100, { isReady: false }), [])
   assert.equal(run(200, { isReady: true }), ['claim at 130', 'claim at 160', 'claim at 220'])

@@ -191,12 +191,6 @@ test('the leader knows of a single tight or full disk while it is reported', () 
   assert.not.ok(isTightAfter(4_000), 'a report expires')
 })
 
-test('below cluster version 3 the refusal is one that older nodes can forward', () => {
-  const { world, result } = cluster(2)
-  world.step(1, FULL)
-  assert.is(result(world.put(1, 'd', 'new')), 'overloaded')
-})
-
 test('a group is full when its reachable voters with space are no majority', () => {
   const group = ledGroup()
   const isFullAfter = (ms, among?) => {

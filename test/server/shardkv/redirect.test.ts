@@ -60,11 +60,4 @@ test('a follower names its leader, but serves stale reads itself', () => {
   assert.is(machine.redirect(get('d', 'stale'), at(2)), null)
 })
 
-test('a write that an older release may not know is refused here, not redirected', () => {
-  const world = twoGroups(0)
-  const touch = write('f', { op: 'touch', ttlMs: 5 })
-  assert.is(world.life(1).core.redirect(touch), null)
-  assert.is(world.said(world.request(1, touch)), 'olderRules')
-})
-
 test.run()

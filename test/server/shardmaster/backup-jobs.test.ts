@@ -3,7 +3,7 @@ import { suite } from 'uvu'
 import { jobOf, recordBackup, withEarlierDeadline } from '../../../ops/shardctl/backup/report.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
-import { shardmasterCalls } from '../../../server/shardmaster/calls.ts'
+import { encodeCommand } from '../../../server/shardmaster/command.ts'
 import { Group } from './group.ts'
 
 const test = suite('backup jobs')
@@ -64,18 +64,6 @@ test('the number of jobs is limited, and known ones still report at the limit', 
   assert.equal(report('job-7', HOUR).type, 'backupRecorded')
 })
 
-test('version 3 logs and stores nothing of jobs, and its deadline survives the upgrade', () => {
-  const { group, upgrade, report, unnamed, left } = masters(3)
-  const slots = group.log.length
-  assert.deepEqual([report('nightly', HOUR).kind, group.log.length], ['conflict', slots])
-  assert.equal(shardmasterCalls.refusalAt(3, { type: 'backupJob' }).kind, 'conflict')
-  unnamed(15 * MINUTE)
-  assert.ok(!group.first.dump().some(entry => entry.includes('backupJobs')))
-  upgrade(4)
-  unnamed(26 * HOUR)
-  assert.deepEqual(left(), { follow: 15 * MINUTE, scheduled: 26 * HOUR })
-})
-
 test('a job is named by how it runs, and a manual one has no deadline unless it is given one', () => {
   for (const [flags, isAtTerminal, expected] of [
     [{}, false, ['scheduled', 26 * HOUR]],
@@ -122,18 +110,25 @@ test("a job's extent survives a restart, and ends with a report that has none", 
   assert.equal(last().jobs[0].extent, undefined)
 })
 
-test('failing housekeeping is recorded from version 6, until a report without it', () => {
-  const { group, upgrade, report, last } = masters(5)
+test('the deadline that cluster version 3 logged becomes that of a job', () => {
+  const { group, upgrade, unnamed, left } = masters(3)
+  const command = encodeCommand({ type: 'backupMade', alertAfterMs: 15 * MINUTE })
+  group.queue.push({ command, by: 0, waiter: null })
+  group.settle()
+  assert.ok(!group.first.dump().some(entry => entry.includes('backupJobs')))
+  upgrade(6)
+  unnamed(26 * HOUR)
+  assert.deepEqual(left(), { follow: 15 * MINUTE, scheduled: 26 * HOUR })
+})
+
+test('failing housekeeping is recorded until a report without it', () => {
+  const { group, report, last } = masters(6)
   const failing = {
     type: 'backupJob',
     job: 'follow',
     alertAfterMs: HOUR,
     isHousekeepingFailing: true,
   }
-  const slots = group.log.length
-  assert.deepEqual([group.ask(failing).kind, group.log.length], ['conflict', slots])
-  assert.equal(shardmasterCalls.refusalAt(5, failing).kind, 'conflict')
-  upgrade(6)
   for (const extent of [undefined, { bytes: 0, from: 0, to: 0 }]) {
     group.ask({ ...failing, extent })
     const [job] = group.replicas[1].restart().machine.status().lastBackup.jobs

@@ -47,16 +47,6 @@ test('a group that comes back without its data is told of no configuration', () 
   assert.is(masters.poll({ life: 'one', after: 1 }), '2')
 })
 
-test('a group begins with the latest configuration if its operator says that the data is lost', () => {
-  const masters = known()
-  masters.rules = fixedRules(RULES[2])
-  assert.is(masters.poll({ life: 'two', isNew: true }), 'other')
-  assert.is(masters.poll({ life: 'two', isNew: true }), '2 lost')
-  masters.join(3)
-  assert.is(masters.poll({ life: 'two' }), '2 3 lost')
-  assert.is(masters.poll({ life: 'one', after: 2 }), 'other', 'its old data is not wanted any more')
-})
-
 test('a replica recovered by force is recognised once the others are silent', () => {
   const masters = known()
   masters.poll({ life: 'one', after: 2, sizes: SIZES })
@@ -86,12 +76,6 @@ test('a group that has left may join again with other disks', () => {
   masters.join(1)
   assert.is(masters.poll({ life: 'two', sizes: SIZES }), '3 4')
   assert.is(masters.poll({ life: 'one' }), 'other')
-})
-
-test('at cluster version 0 a group is known by its gid alone', () => {
-  const masters = known()
-  masters.rules = fixedRules()
-  assert.is(masters.poll({}), '0 1 2')
 })
 
 test('shardmasters that lack what a group knows change nothing, and say why', () => {

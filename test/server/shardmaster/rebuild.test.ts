@@ -22,17 +22,12 @@ function rebuild(cluster, without = []) {
   return cluster.ask(0, { type: 'rebuild', without, servers: [], actor: 'ada', reason: 'fire' })
 }
 
-/** All nodes support version 3, and the upgrade is not finished. */
-function atVersion2() {
-  const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 3) })
+/** All nodes support version 7, and the upgrade is not finished. */
+function atVersion6() {
+  const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 7) })
   cluster.rules = RULES
   for (const gid of [0, 1, 2, 3]) cluster.start(gid)
   return cluster
-}
-
-function finishUpgrade(cluster): void {
-  const finish = () => cluster.ask(0, { type: 'finishUpgrade', without: [] })
-  cluster.until('it is upgraded', () => finish().upgrade?.rules === RULES.length - 1)
 }
 
 /** Moves shard 0 to group 2 until group 1 has frozen it, and drops the messages that `isLost` names. */
@@ -192,42 +187,15 @@ test('a rolled-back shardmaster that has reused a number is detected, and tells 
   cluster.assertHealthy()
 })
 
-test('at cluster version 2 a survivor that lacks nothing continues, and the upgrade rebuilds nothing', () => {
-  const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 3) })
-  cluster.start(0, { isForcedRecovery: true })
-  assert.is(cluster.move(0, 2).config.num, 3)
-  cluster.rules = RULES
-  for (const gid of [0, 1, 2, 3]) cluster.start(gid)
-  finishUpgrade(cluster)
-  assert.is(cluster.move(0, 1).config.num, 4)
-})
-
-test('at cluster version 2 a survivor that is behind changes nothing', () => {
-  const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 3) })
-  const stale = cluster.copyOf(0)
-  cluster.move(0, 2)
-  cluster.settle()
-  cluster.startOn(0, stale, { isForcedRecovery: true })
-  assert.is(cluster.move(3, 1).type, 'refused')
-  assert.match(rebuild(cluster).detail, /needs cluster version 3/)
-})
-
-test('a survivor that missed the upgrade takes the cluster version from the groups', () => {
-  const cluster = atVersion2()
-  const stale = cluster.copyOf(0)
-  finishUpgrade(cluster)
-  cluster.move(0, 2)
-  cluster.settle()
-  cluster.startOn(0, stale, { isForcedRecovery: true })
-  assert.is(rebuild(cluster).config.num, 2000)
-  cluster.assertHealthy()
-})
-
 test('empty shardmasters upgrade the groups only once they are rebuilt', () => {
-  const cluster = atVersion2()
+  const cluster = atVersion6()
   cluster.startOn(0, null)
   cluster.pass(15_000)
-  assert.match(preview(cluster).warnings.join(), /below cluster version 3 will be upgraded/)
+  for (const gid of [1, 2, 3])
+    assert.is(
+      cluster.nodes.get(gid).core.status({ micros: cluster.ms * 1000, wallMs: 0 }).rules.current,
+      6,
+    )
   rebuild(cluster)
   cluster.assertHealthy()
 })

@@ -38,16 +38,12 @@ function request(masters, { formation = 'one', replica = 1, ...more } = {}) {
   )
 }
 
-test('a recovery is refused while the group is in contact, below cluster version 3 too', async () => {
-  for (const masters of [heard(3), heard(2)]) {
-    for (const isDryRun of [true, false]) {
-      assert.match(
-        (await request(masters, { isDryRun })).detail,
-        'still hear a majority of group 1',
-      )
-    }
-    assert.is(masters.query().num, 2)
+test('a recovery is refused while the group is in contact', async () => {
+  const masters = heard(6)
+  for (const isDryRun of [true, false]) {
+    assert.match((await request(masters, { isDryRun })).detail, 'still hear a majority of group 1')
   }
+  assert.is(masters.query().num, 2)
 })
 
 test('a new leader of the shardmasters listens before it decides', async () => {
@@ -77,10 +73,6 @@ test('the decision is in the history, and supersedes the old log', async () => {
   )
   assert.is(poll(masters, ticket.formation).isSuperseded, true)
   assert.ok(masters.query().epoch > epoch)
-})
-
-test('below cluster version 3 a silent group recovers without a decision', async () => {
-  assert.equal(await request(heard(2).pass(GROUP_SILENT_MS)), { type: 'granted', ticket: null })
 })
 
 test('mistakes are refused with their cause', async () => {

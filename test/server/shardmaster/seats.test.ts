@@ -62,11 +62,6 @@ function seat(cluster, gid, machine) {
   return cluster.change({ op: 'address', gid, servers, seats: [machine] })
 }
 
-test('seats need cluster version 4', () => {
-  const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 4) })
-  assert.match(seat(cluster, 1, A).detail, 'needs cluster version 4')
-})
-
 test("groups store the seats, from which a rebuild recovers all but the shardmasters' own", () => {
   const cluster = VirtualCluster.filled()
   seat(cluster, 0, B)
@@ -76,20 +71,6 @@ test("groups store the seats, from which a rebuild recovers all but the shardmas
   cluster.startOn(0, null)
   const rebuild = { type: 'rebuild', without: [], servers: [], actor: '', reason: '' }
   assert.equal(cluster.ask(0, rebuild).config.seats, { 1: [A] })
-})
-
-test('a group below cluster version 4 waits for that version before it stores seats', () => {
-  const cluster = VirtualCluster.filled({ rules: RULES.slice(0, 4) })
-  cluster.rules = [...RULES]
-  for (const gid of [0, 1, 2, 3]) cluster.start(gid)
-  cluster.isCut = (_from, to, { type }) => to === 2 && type === 'clusterRules'
-  const finish = () => cluster.ask(0, { type: 'finishUpgrade', without: [] })
-  cluster.until('it is upgraded', () => finish().upgrade?.rules === RULES.length - 1)
-  const { num } = seat(cluster, 1, A).config
-  cluster.pass(30_000)
-  assert.equal([cluster.status(1).config, cluster.status(2).config], [num, num - 1])
-  cluster.isCut = () => false
-  cluster.until('it is adopted', () => cluster.status(2).config === num)
 })
 
 test('from version 5 on, a group that has left keeps its seats and may change them', () => {

@@ -85,33 +85,8 @@ test('the limit counts valid tokens only', () => {
   assert.is(create(token('b')).type, 'tokens')
 })
 
-test('nothing enters the log before cluster version 3', () => {
-  const { create, group } = masters(RULES[2])
-  const { length } = group.log
-  assert.match(create(token('a')).detail, 'cluster version 3')
-  assert.is(group.log.length, length)
-})
-
-test('the roles monitor and backup enter the log only from cluster version 4', () => {
-  for (const role of ['monitor', 'backup']) {
-    const entry = token('job', { role })
-    const { create, revoke, ask, group } = masters()
-    const { length } = group.log
-    for (const reply of [create(entry), revoke(entry), ask({ op: 'merge', entries: [entry] })]) {
-      assert.match(reply.detail, 'cluster version 4')
-    }
-    assert.is(group.log.length, length)
-    assert.is(masters(RULES[4]).create(entry).revision, 1)
-  }
-})
-
-test('keyspace tokens enter the log only from cluster version 6, and never gain a keyspace', () => {
+test('a keyspace token never gains a keyspace', () => {
   const entry = token('etcd', { role: 'keyspace', keyspaces: [{ name: 'shop', id: 70 }] })
-  const { create, revoke, ask, group } = masters(RULES[5])
-  const { length } = group.log
-  for (const reply of [create(entry), revoke(entry), ask({ op: 'merge', entries: [entry] })])
-    assert.match(reply.detail, 'cluster version 6')
-  assert.is(group.log.length, length)
   const current = masters(RULES[6])
   assert.equal([current.create(entry).revision, current.create(entry).revision], [1, 1])
   assert.equal(current.list().entries[0].keyspaces, entry.keyspaces)

@@ -1,7 +1,7 @@
 // DirectedShards in which a group can lose the end of its log and be recovered from what is left.
 
 import { shardOutcomes } from '../../../ops/recovery/shard-outcomes.ts'
-import { RULES } from '../../../server/base/rules.ts'
+import { FLOOR_VERSION, RULES } from '../../../server/base/rules.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { ShardkvMachine } from '../../../server/shardkv/machine.ts'
 import { ticketOf } from '../../../server/shardkv/recovery/ticket.ts'
@@ -11,7 +11,7 @@ import { DirectedShards, KEYS } from './directed-shards.ts'
 
 export class RecoveringShards extends DirectedShards {
   /** Three groups. Shards 0 and 1 (`d`, `e`) are in group 1, 2 and 3 (`f`, `g`) in group 2, each with the value `old`. */
-  static filled(rules = 3): RecoveringShards {
+  static filled(rules = FLOOR_VERSION): RecoveringShards {
     const world = new RecoveringShards(3, {}, () => rules)
     world.move(1, 1, 2, 2)
     for (const [shard, key] of KEYS.entries()) world.written(shard < 2 ? 1 : 2, key, 'old')
@@ -45,10 +45,10 @@ export class RecoveringShards extends DirectedShards {
     return config
   }
 
-  /** It leads afterwards, and has heard nobody. Below cluster version 3 nothing is decided. */
+  /** It leads afterwards, and has heard nobody. */
   recover({ gid, entries, records, status }): void {
     const change = { op: 'recover', gid, replica: 0, formation: status.formation }
-    const recovery = status.rules.current < 3 ? null : ticketOf(this.order(change))
+    const recovery = ticketOf(this.order(change))
     const store = new MemoryStore()
     store.transact(transaction => {
       for (const [key, value] of entries) transaction.put(key, value)

@@ -18,7 +18,7 @@ export class RestoreRig extends DirectedShards implements Target {
   readonly batches: (RestoreBatch & { readonly type: 'restore'; readonly gid: number })[] = []
 
   constructor() {
-    super(2, {}, () => 3)
+    super(2)
     this.configure(1, 1, 2, 2)
     this.settle()
   }

@@ -22,8 +22,8 @@ export class LeaseWorld {
   private owner = 1
   private tickedAt = performance.now()
 
-  constructor(clusterVersion: number) {
-    this.groups = new DirectedShards(2, {}, () => clusterVersion)
+  constructor() {
+    this.groups = new DirectedShards(2)
     this.groups.configure(1, 1, 2, 2)
     this.groups.settle()
     const { backend } = this.node

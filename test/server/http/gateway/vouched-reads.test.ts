@@ -2,23 +2,21 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { RULES } from '../../../../server/base/rules.ts'
 import { withVoucher } from '../../../../server/shardkv/wire/voucher.ts'
 import { TestCluster, TOKEN, until } from '../../../support/cluster/cluster.ts'
 
 const test = suite('vouched reads')
 
-test('only linearizable gets carry a voucher, and only from cluster version 5 on', () => {
-  const carries = (request, version) =>
-    'voucher' in withVoucher(request, () => ({}), RULES[version])
+test('only linearizable gets carry a voucher', () => {
+  const carries = request => 'voucher' in withVoucher(request, () => ({}))
   for (const request of [{ type: 'get', consistency: 'linearizable' }, { type: 'gets' }])
-    assert.equal([carries(request, 4), carries(request, 5)], [false, true])
+    assert.ok(carries(request))
   for (const request of [
     { type: 'get', consistency: 'stale' },
     { type: 'list' },
     { type: 'write' },
   ])
-    assert.not(carries(request, 5))
+    assert.not(carries(request))
 })
 
 test('the leader counts the gets that a follower forwards, alone or in a batch', async () => {

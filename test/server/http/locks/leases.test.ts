@@ -19,8 +19,8 @@ test.before(() => {
 })
 test.after(() => endVirtualTime())
 
-async function inWorld(clusterVersion, work) {
-  const world = new LeaseWorld(clusterVersion)
+async function inWorld(work) {
+  const world = new LeaseWorld()
   return work(world).finally(() => world.stop())
 }
 
@@ -57,13 +57,9 @@ const LATE_RENEWALS = {
 }
 
 for (const [name, start] of Object.entries(LATE_RENEWALS)) {
-  for (const [clusterVersion, kind] of [
-    [5, 'get'],
-    [5, 'touch'],
-    [4, 'get'],
-  ]) {
-    test(`${name} that is stuck at its ${kind} shortens no lease at version ${clusterVersion}`, () =>
-      inWorld(clusterVersion, async world => {
+  for (const kind of ['get', 'touch']) {
+    test(`${name} that is stuck at its ${kind} shortens no lease`, () =>
+      inWorld(async world => {
         const { version, response } = await start(world, kind)
         assert.is((await world.renew(version, LONG)).status, 200)
         assert.equal(await response, { status: 200, version })
@@ -74,7 +70,7 @@ for (const [name, start] of Object.entries(LATE_RENEWALS)) {
 }
 
 test('a short renewal that is stuck does not prolong a long lease either', () =>
-  inWorld(5, async world => {
+  inWorld(async world => {
     const { version } = await world.acquire(LONG, 'a')
     await (await stuck(world, 'touch', () => world.renew(version, SHORT))).response
     assert.ok((await world.remainingMs()) <= LONG - STUCK)
@@ -85,7 +81,7 @@ for (const [end, endIt] of Object.entries({
   'been released': (world, version) => world.release(version),
 })) {
   test(`a renewal does not revive a lock that has ${end} since its read`, () =>
-    inWorld(5, async world => {
+    inWorld(async world => {
       const { version } = await world.acquire(STUCK / 2, 'a')
       const { response } = await stuck(world, 'touch', () => world.renew(version, LONG))
       await endIt(world, version)
@@ -94,7 +90,7 @@ for (const [end, endIt] of Object.entries({
 }
 
 test("a release that is stuck spares the next holder's lock", () =>
-  inWorld(5, async world => {
+  inWorld(async world => {
     const { version } = await world.acquire(STUCK / 3, 'a')
     const { response } = await stuck(world, 'delete', () => world.release(version))
     while ((await world.acquire(LONG, 'b')).status === 409) await sleep(10)
@@ -140,7 +136,7 @@ async function contend(world, seed) {
 
 test('no lease ends early or never when renewals are delayed, duplicated and reordered', async () => {
   for (let seed = FIRST_SEED; seed < FIRST_SEED + 3; seed++) {
-    await inWorld(5, async world => {
+    await inWorld(async world => {
       await contend(world, seed)
       assert.equal(leaseViolations(world.history), [], `seed ${seed}`)
       const holders = new Set(world.history.map(({ version }) => version))
@@ -152,13 +148,5 @@ test('no lease ends early or never when renewals are delayed, duplicated and reo
     })
   }
 })
-
-test('below version 5 the checker finds the documented race', () =>
-  inWorld(4, async world => {
-    const { version, response } = await LATE_RENEWALS['a renewal'](world, 'touch')
-    await Promise.all([world.renew(version, LONG), response])
-    while ((await world.acquire(SHORT, 'b')).status === 409) await sleep(50)
-    assert.is(leaseViolations(world.history).length, 1)
-  }))
 
 test.run()

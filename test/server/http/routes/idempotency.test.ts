@@ -4,8 +4,8 @@
 import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { VERSION_CATCH_UP_MS } from '../../../../server/base/limits.ts'
 import { createAuth, hashToken } from '../../../../server/http/gate/auth.ts'
+import { unlabelled } from '../../../../server/shardkv/sessions/labelled-requests.ts'
 import { DirectedShards } from '../../../support/core/directed-shards.ts'
 import { KvNode } from '../../../support/http/kv-node.ts'
 import { runInVirtualTime } from '../../../support/steady-clock.ts'
@@ -24,13 +24,15 @@ class Site {
   readonly world: DirectedShards
   /** The group that gets the requests. */
   gid = 1
+  /** As leaders did below cluster version 3. */
+  dropsLabels = false
 
-  constructor(versionOf: (gid: number) => number = () => 3) {
-    const world = new DirectedShards(2, {}, versionOf)
+  constructor() {
+    const world = new DirectedShards(2)
     this.world = world
     this.move(1, 1, 1, 2)
     this.node.backend.submit = (request, done) => {
-      const id = world.request(this.gid, request)
+      const id = world.request(this.gid, this.dropsLabels ? unlabelled(request) : request)
       world.settle()
       done(world.replies.get(id)!)
     }
@@ -40,14 +42,6 @@ class Site {
     this.world.configure(...owners)
     this.world.pass(500)
     this.gid = owners[0]!
-  }
-
-  upgrade() {
-    const from = { gid: 0, replica: 0, incarnation: 'master' }
-    const message = { type: 'clusterRules', rules: 3, without: [] } as const
-    for (const gid of this.world.gids) this.world.step(gid, { type: 'message', from, message })
-    this.world.pass(500)
-    assert.ok(this.world.events.some(({ event }) => event.type === 'rulesChanged'))
   }
 
   /** The sum, or the status of an error. */
@@ -92,17 +86,9 @@ test('tenants that choose the same client name do not disturb each other', async
   assert.is(site.world.read(2, 'h/a'), 'ok(2)')
 })
 
-test('a retry runs once at a destination that adopts version 3 late', async () => {
-  const site = new Site(gid => (gid === 1 ? 3 : 2))
-  await site.add('d', 'd/n', 'w/1')
-  await site.add('h', 'h/n', 'w/2')
-  site.move(2, 1, 1, 2)
-  site.upgrade()
-  assert.equal([await site.add('d', 'd/n', 'w/1'), await site.add('h', 'h/n', 'w/2')], ['1', '1'])
-})
-
 test('retries across the upgrade run once, and version 2 keeps its shared names', async () => {
-  const site = new Site(() => 2)
+  const site = new Site()
+  site.dropsLabels = true
   const round = async () => [
     await site.add('d', 'd/n', 'w/500'),
     await site.add('h', 'h/n', 'w/501'),
@@ -112,7 +98,7 @@ test('retries across the upgrade run once, and version 2 keeps its shared names'
   ]
   const expected = ['1', '1', 410, ['1', '1'], 'applied']
   assert.equal(await round(), expected)
-  site.upgrade()
+  site.dropsLabels = false
   assert.equal(await round(), expected)
   assert.equal([site.world.read(1, 'f'), site.world.read(2, 'g')], ['ok(1)', 'ok(1)'])
   assert.equal([await site.add('d', 'd/n', 'v/500'), await site.add('h', 'h/n', 'v/1')], ['2', '2'])
@@ -128,17 +114,6 @@ test('a changed batch under the same UUID is refused by every shard that saw the
   assert.is((await site.addAll('atomic', ['e', 'g'], UUID)).status, 422)
   assert.equal(await site.batch(['f', 'e']), ['1', 422], 'the shard of f cannot know')
   assert.equal(await site.batch(['d', 'e']), ['1', '1'])
-})
-
-test('a group that has just joined asks for a retry; a cluster that stays old says 409', async () => {
-  const site = new Site(() => 0)
-  const { status, type } = await site.addAll('atomic', ['d', 'e'], UUID)
-  assert.equal([status, type], [503, 'urn:shardglass:not-ready'])
-  assert.equal(await site.batch(['d', 'e']), [503, 503])
-  site.world.pass(VERSION_CATCH_UP_MS)
-  assert.is((await site.addAll('atomic', ['d', 'e'], UUID)).status, 409)
-  site.upgrade()
-  assert.is((await site.addAll('atomic', ['d', 'e'], UUID)).outcome, 'applied')
 })
 
 test('not_applied says that it covers one attempt where there may have been others', async () => {

@@ -321,14 +321,6 @@ test('one list more than a node sends at once is refused', async () => {
   })
 })
 
-test('a list that needs a newer cluster version says so at once', async () => {
-  const node = new KvNode()
-  node.backend.submit = (_, done) => done({ type: 'olderRules' })
-  const { status, detail } = await (await node.request('GET', '/v1/keys?reverse=true')).json()
-  assert.is(status, 409)
-  assert.match(detail, 'cluster version 4')
-})
-
 test('a folder is kept from a reply that repeats a moving shard', async () => {
   assert.is(named(await page(foldersOf([0], [0, 1]), '?delimiter=/')), 'both/ of1/ of2/ | null')
 })

@@ -3,11 +3,9 @@
 import '../../../support/steady-clock.ts'
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { Clerk } from '../../../../server/client/clerk.ts'
 import { SURVEYS_MAX } from '../../../../server/http/sizes/sizes-route.ts'
 import { KvNode, TOKENS } from '../../../support/http/kv-node.ts'
 import { until } from '../../../support/until.ts'
-import { refusal, scriptedNode } from '../../client/scripted-node.ts'
 import { GeneratedShards } from './generated-shards.ts'
 
 const test = suite('route of sizes')
@@ -94,19 +92,6 @@ test('a node runs a bounded number of surveys', async () => {
   for (const resume of waiting) resume()
   await Promise.all(running)
   assert.equal((await sizes()).status, 200)
-})
-
-test('an older group or node asks for the upgrade', async () => {
-  const { status, detail } = await nodeWith(request =>
-    request.gid === 2 ? { type: 'olderRules' } : served(request),
-  )()
-  assert.equal(status, 409)
-  assert.match(detail, /cluster version 5/)
-  const node = await scriptedNode(() => refusal(404, 'not-found'))
-  const clerk = new Clerk({ endpoints: [node.url], token: 't' })
-  await assert
-    .rejects(clerk.sizes(), { detail })
-    .finally(() => Promise.all([clerk.close(), node.close()]))
 })
 
 test.run()

@@ -345,13 +345,6 @@ test('a key whose TTL ends while it is locked expires once it is unlocked', () =
   assert.is(world.read(2, 'g'), 'noSuchKey')
 })
 
-test('older cluster versions refuse transactions', () => {
-  const world = new DirectedShards(1, {}, () => 1)
-  world.configure(1, 1, 1, 1)
-  world.settle()
-  assert.is(world.said(change(world, 1, [add('d', 1), add('e', 1)])), 'olderRules')
-})
-
 test('a late retry that the coordinator refuses does not undo the commit in other shards', () => {
   const world = settled()
   const items = [add('g', 5), add('d', -5)]

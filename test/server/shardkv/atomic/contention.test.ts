@@ -88,22 +88,17 @@ test('a transaction that a participant rejects is not decided again by its prech
   )
 })
 
-test('a failed check does not queue for another key, except at version 3', () => {
-  for (const [version, expected] of [
-    [4, 'checkFailed'],
-    [3, 'nothing'],
-  ]) {
-    const world = cluster(undefined, () => version)
-    lock(world, 2, put('g'))
-    lock(world, 2, check('e', 1))
-    const ids = [
-      begin(world, 1, 'participant', put('d'), put('g'), check('g2', STALE)),
-      begin(world, 1, 'checked', put('d'), put('e', STALE)),
-      begin(world, 2, 'local', put('f', STALE), put('g')),
-    ]
-    world.settle()
-    for (const id of ids) assert.is(world.said(id), expected)
-  }
+test('a failed check does not queue for another key', () => {
+  const world = cluster()
+  lock(world, 2, put('g'))
+  lock(world, 2, check('e', 1))
+  const ids = [
+    begin(world, 1, 'participant', put('d'), put('g'), check('g2', STALE)),
+    begin(world, 1, 'checked', put('d'), put('e', STALE)),
+    begin(world, 2, 'local', put('f', STALE), put('g')),
+  ]
+  world.settle()
+  for (const id of ids) assert.is(world.said(id), 'checkFailed')
 })
 
 test('a queued transaction fails and unlocks once any write breaks one of its checks', () => {
@@ -339,12 +334,11 @@ test('an overdue key expires before its lock is passed on', () => {
 })
 
 test('a lease can be renewed, but not released, while a transaction that checks it is in doubt', () => {
-  for (const [version, item, expected] of [
-    [4, check('g', 1), 'ok()'],
-    [4, put('g', 1), 'keyHeld'],
-    [3, check('g', 1), 'keyHeld'],
+  for (const [item, expected] of [
+    [check('g', 1), 'ok()'],
+    [put('g', 1), 'keyHeld'],
   ]) {
-    const world = cluster(undefined, () => version)
+    const world = cluster()
     const touch = () =>
       world.write(2, 'g', { op: 'touch', ttlMs: 600 }, { condition: conditionOf(1) })
     touch()
@@ -363,7 +357,7 @@ test('a lease can be renewed, but not released, while a transaction that checks 
     }
     world.settle()
     assert.is(world.said(guarded), 'ok()')
-    if (item.write === null) assert.is(world.read(2, 'g'), version === 4 ? 'ok(old)' : 'noSuchKey')
+    if (item.write === null) assert.is(world.read(2, 'g'), 'ok(old)')
   }
 })
 

@@ -181,18 +181,16 @@ test('the locks of an abandoned transaction are released together', () => {
   assert.is(lockedIn(world), '')
 })
 
-test('a transaction commits without reservations: unanswered, or refused at version 2', () => {
-  for (const version of [2, 3]) {
-    const world = cluster(undefined, gid => (gid === 1 ? 3 : version))
-    const id = begin(world, 1, 'wide', 'defg')
-    for (let turn = 0; turn < 120; turn++) {
-      world.skip(10)
-      if (version === 3) world.drop(({ message }) => message.task?.type === 'reserve')
-      world.deliver()
-      for (const gid of world.gids) world.sync(gid)
-    }
-    assert.is(world.said(id), 'ok()')
+test('a transaction commits although its reservations are lost', () => {
+  const world = cluster()
+  const id = begin(world, 1, 'wide', 'defg')
+  for (let turn = 0; turn < 120; turn++) {
+    world.skip(10)
+    world.drop(({ message }) => message.task?.type === 'reserve')
+    world.deliver()
+    for (const gid of world.gids) world.sync(gid)
   }
+  assert.is(world.said(id), 'ok()')
 })
 
 test.run()

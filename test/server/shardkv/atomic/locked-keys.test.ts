@@ -215,31 +215,24 @@ function expired(world: DirectedShards): number {
 }
 
 test('an overdue key expires on release, before the next transaction locks it', () => {
-  for (const rules of [2, 3]) {
-    const world = cluster(rules)
-    world.write(2, 'g1', BRIEF)
-    world.decide(2, lock('a', check('g1')))
-    wait(world, 150)
-    assert.equal([world.read(2, 'g1'), expired(world)], ['ok(brief)', 0])
-    world.decide(2, commit('a'))
-    world.decide(2, lock('b', check('g1')))
-    assert.equal([world.read(2, 'g1'), expired(world)], ['noSuchKey', 1])
-  }
+  const world = cluster()
+  world.write(2, 'g1', BRIEF)
+  world.decide(2, lock('a', check('g1')))
+  wait(world, 150)
+  assert.equal([world.read(2, 'g1'), expired(world)], ['ok(brief)', 0])
+  world.decide(2, commit('a'))
+  world.decide(2, lock('b', check('g1')))
+  assert.equal([world.read(2, 'g1'), expired(world)], ['noSuchKey', 1])
 })
 
-test('from cluster version 3 on, many locked keys do not keep others from expiring', () => {
-  for (const [rules, expected] of [
-    [2, 'ok(brief)'],
-    [3, 'noSuchKey'],
-  ] as const) {
-    const world = cluster(rules)
-    const keys = Array.from({ length: RULES[rules].expiredKeys }, (_, index) => `g${index}`)
-    for (const key of [...keys, 'gz']) world.write(2, key, BRIEF)
-    world.settle()
-    world.decide(2, lock('a', ...keys.map(check)))
-    wait(world, 400)
-    assert.is(world.read(2, 'gz'), expected)
-  }
+test('many locked keys do not keep others from expiring', () => {
+  const world = cluster()
+  const keys = Array.from({ length: RULES.at(-1).expiredKeys }, (_, index) => `g${index}`)
+  for (const key of [...keys, 'gz']) world.write(2, key, BRIEF)
+  world.settle()
+  world.decide(2, lock('a', ...keys.map(check)))
+  wait(world, 400)
+  assert.is(world.read(2, 'gz'), 'noSuchKey')
 })
 
 const folders = { prefix: '', delimiter: '/' }
@@ -258,14 +251,6 @@ test('a reverse page and a page of folders wait for the writes that could change
     world.settle()
     world.decide(2, lock('a', put(locked, 'new')))
     assert.is(said(world, list(world, bounds)), expected, `${locked} ${JSON.stringify(bounds)}`)
-  }
-})
-
-test('cluster version 3 refuses to list in reverse or as folders, for any group', () => {
-  const world = cluster(3)
-  for (const order of [{ isReverse: true }, { folders }]) {
-    assert.is(said(world, list(world, order)), 'olderRules')
-    assert.is(said(world, world.request(1, { type: 'list', gid: 2, ...order })), 'olderRules')
   }
 })
 

@@ -46,19 +46,6 @@ test('200 keys commit in under five syncs, in two groups or five', async () => {
   }
 })
 
-test('at cluster version 2 they commit shard by shard, without new messages', async () => {
-  await onSlowDisks({ groups: 2, syncMs, version: 2 }, async scenario => {
-    const sent = new Set()
-    scenario.cluster.onTransmit = (_from, _to, { task }) => sent.add(task?.type)
-    const { outcome } = await increment(scenario, await patientClerk(scenario, KEYS[0]), KEYS)
-    assert.is(outcome, 'ok')
-    assert.equal(
-      ['hold', 'reserve', 'withdraw'].filter(type => sent.has(type)),
-      ['hold'],
-    )
-  })
-})
-
 test('wide transactions of different coordinators take turns, and none is aborted', async () => {
   await onSlowDisks({ groups: 3, syncMs }, async scenario => {
     const keySets = [1, 2, 3].map(gid => KEYS.slice(scenario.shardOf(gid), 64))

@@ -89,9 +89,8 @@ test('a damaged delta or base gives no configuration', () => {
   }
 })
 
-test('a first, recovered or rebuilt configuration is logged whole, as is any below version 4', () => {
-  const typeOf = (adopted, next, version = 4) =>
-    adoptionOf(adopted, { config: next, skipped: [] }, RULES[version]).type
+test('a first, recovered or rebuilt configuration is logged whole', () => {
+  const typeOf = (adopted, next) => adoptionOf(adopted, { config: next, skipped: [] }).type
   assert.is(typeOf(FIRST, SECOND), 'configDelta')
   const types = [
     typeOf(null, SECOND),
@@ -99,9 +98,8 @@ test('a first, recovered or rebuilt configuration is logged whole, as is any bel
     typeOf({ ...FIRST, identity: undefined }, SECOND),
     typeOf(FIRST, { ...SECOND, cause: REBUILD }),
     typeOf(FIRST, { ...SECOND, cause: { op: 'recover' } }),
-    typeOf(FIRST, SECOND, 3),
   ]
-  assert.equal(types, Array(6).fill('config'))
+  assert.equal(types, Array(5).fill('config'))
 })
 
 test('a shardmaster sends deltas only to groups that ask, and not across a rebuild', () => {
@@ -145,12 +143,11 @@ function sendDeltas(leader: LoneLeader, ...deltas: Uint8Array[]): void {
 }
 
 function logDelta(leader: LoneLeader, base, next, skipped = []): void {
-  leader.propose(encodeCommand(adoptionOf(base, { config: next, skipped }, RULES[4])))
+  leader.propose(encodeCommand(adoptionOf(base, { config: next, skipped })))
   leader.turn()
 }
 
-test('a group at version 4 asks for deltas, logs them, and stores the whole configuration', () => {
-  assert.equal(lastPoll(leaderAt(FIRST, 3)), [1, 'whole'])
+test('a group asks for deltas, logs them, and stores the whole configuration', () => {
   const leader = leaderAt(FIRST)
   leader.restart()
   assert.equal(lastPoll(leader), [1, 'deltas'])

@@ -153,11 +153,11 @@ test('a destination that left, joined again and then started receives its shard'
 })
 
 test('a source serves on until its destination has reached its cluster version', () => {
-  const world = moving(gid => (gid === 3 ? 2 : 3))
+  const world = moving(gid => (gid === 3 ? 6 : 7))
   world.pass(1_000)
   assert.equal([world.read(1, 'd'), world.held(3, 0)], ['ok(old)', 0])
   const from = { gid: 0, replica: 0, incarnation: 'master' }
-  world.step(3, { type: 'message', from, message: { type: 'clusterRules', rules: 3, without: [] } })
+  world.step(3, { type: 'message', from, message: { type: 'clusterRules', rules: 7, without: [] } })
   assertOnlyAt(world, 3)
 })
 

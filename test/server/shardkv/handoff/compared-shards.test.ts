@@ -60,17 +60,6 @@ test('the source deletes a shard once the checksums match', () => {
   assert.is(world.held(1, 0), 0)
 })
 
-test('checksums are compared at an older cluster version, but never across algorithms', () => {
-  for (const [destination, expected] of [
-    [4, [true]],
-    [NEWEST, []],
-  ] as const) {
-    const world = leaving(gid => (gid === 1 ? 4 : destination))
-    world.pass(3_000)
-    assert.equal([compared(world).map(({ isEqual }) => isEqual), world.held(1, 0)], [expected, 0])
-  }
-})
-
 test('a late response to a chunk does not end the comparison', () => {
   const world = leaving()
   released(world)

@@ -276,14 +276,6 @@ test('a shard that is frozen after all is sent from its beginning', () => {
   assert.is(world.read(2, 'd'), 'ok(d new)')
 })
 
-test('a group at an older cluster version gets the shard frozen', () => {
-  const world = settled(gid => (gid === 1 ? 2 : 0))
-  world.configure(2, 1, 2, 2)
-  world.pass(3_000)
-  assertArrived(world)
-  assert.is(world.read(2, 'd'), 'ok(d old)')
-})
-
 test("a batch waits for a shard's last changes to be sent, as a single request does", () => {
   const world = settled()
   copied(world)
@@ -307,13 +299,12 @@ test('a late query from when the shard was small does not end its copy', () => {
   assert.is(world.read(2, 'd'), 'ok(d old)')
 })
 
-for (const [way, rules, wholeShardBytes] of [
-  ['frozen', 0, 0],
-  ['whole', NEWEST, 1_000],
-  ['while it is served', NEWEST, 0],
+for (const [way, wholeShardBytes] of [
+  ['whole', 1_000],
+  ['while it is served', 0],
 ] as const) {
   test(`both sides count the keys, and no sessions, of a shard that is sent ${way}`, () => {
-    const world = settled(() => rules)
+    const world = settled()
     world.wholeShardBytes = wholeShardBytes
     for (const gid of [1, 2]) world.restart(gid)
     for (const client of ['a', 'b', 'c']) world.put(1, 'd', client, { client, number: 1 })

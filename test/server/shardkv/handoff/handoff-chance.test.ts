@@ -167,8 +167,4 @@ test('under random faults in moves, each write runs once and each shard reaches 
   playAll(RULES.length - 1)
 })
 
-test('moves of frozen shards survive random faults at cluster version 0', () => {
-  playAll(0)
-})
-
 test.run()

@@ -4,7 +4,6 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LOG_RETAINED_BYTES } from '../../../../server/base/limits.ts'
 import { KEY_COST, RATE_MAX, RATE_MIN } from '../../../../server/base/pacer.ts'
-import { Sweeps } from '../../../../server/shardkv/handoff/sweeps.ts'
 import { bytesOf, TimedGroups, type TimedNode } from '../../../support/core/timed-groups.ts'
 
 const test = suite('pacing of moves')
@@ -61,18 +60,6 @@ test('checksums and sweeps are paced too', () => {
   const { sum, sweep } = groups.move()
   const ms = msAtFloor(4_000 * KEY_COST)
   assert.ok(sum > ms / 5 && sweep > 0.8 * ms, `${sum} and ${sweep} ms`)
-})
-
-test('small sweeps of an older cluster version do not flood the log', () => {
-  let proposed = 0
-  const context = {
-    now: { micros: 0 },
-    rules: { current: { sweepKeys: 1, movesInBulk: false } },
-    pacer: { spend: () => 0 },
-    propose: () => ++proposed && 'taken',
-  }
-  new Sweeps({ rate: () => RATE_MAX }).tick({ shard: 0, keys: 5_000 }, context)
-  assert.is(proposed, 10)
 })
 
 test('busy clients that do not wait let the rate rise', () => {

@@ -1,4 +1,4 @@
-// Cluster version 4: an add never rounds, and a stored reply says that it is one.
+// An add never rounds, and a stored reply says that it is one.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -7,8 +7,8 @@ import { DirectedShards } from '../../../support/core/directed-shards.ts'
 const test = suite('exact replies')
 
 /** `d` is in group 1, `g` in group 2. */
-function cluster(version: number): DirectedShards {
-  const world = new DirectedShards(2, {}, () => version)
+function cluster(): DirectedShards {
+  const world = new DirectedShards(2)
   world.configure(1, 1, 2, 2)
   world.settle()
   return world
@@ -41,36 +41,29 @@ function run(world: DirectedShards, [gid, request]) {
 }
 
 for (const [way, requestOf] of Object.entries(WAYS)) {
-  const added = (version, stored, amount) => {
-    const world = cluster(version)
+  const added = (stored, amount) => {
+    const world = cluster()
     world.put(2, 'g', stored)
     world.settle()
     return `${run(world, requestOf(add(amount))).type} ${world.read(2, 'g')}`
   }
 
   test(`an add is exact or refused, ${way}`, () => {
-    assert.is(added(4, '9007199254740993', -10), 'notNumber ok(9007199254740993)')
-    assert.is(added(4, '-9007199254740993', 10), 'notNumber ok(-9007199254740993)')
-    assert.is(added(4, '9007199254740991', -10), 'ok ok(9007199254740981)')
-    assert.is(added(4, '9007199254740991', 1), 'notNumber ok(9007199254740991)')
-    assert.is(added(4, '', 1), 'ok ok(1)')
+    assert.is(added('9007199254740993', -10), 'notNumber ok(9007199254740993)')
+    assert.is(added('-9007199254740993', 10), 'notNumber ok(-9007199254740993)')
+    assert.is(added('9007199254740991', -10), 'ok ok(9007199254740981)')
+    assert.is(added('9007199254740991', 1), 'notNumber ok(9007199254740991)')
+    assert.is(added('', 1), 'ok ok(1)')
   })
 
-  test(`cluster version 3 rounds as it was released, ${way}`, () => {
-    assert.is(added(3, '9007199254740993', -10), 'ok ok(9007199254740982)')
-  })
-
-  test(`only a repeated write is marked as replayed, from cluster version 4 on, ${way}`, () => {
-    const marks = [3, 4].map(version => {
-      const world = cluster(version)
-      const replies = [run(world, requestOf(add(1))), run(world, requestOf(add(1)))]
-      assert.is(world.read(2, 'g'), 'ok(1)')
-      return replies.map(({ isReplayed }) => isReplayed === true)
-    })
-    assert.equal(marks, [
-      [false, false],
+  test(`only a repeated write is marked as replayed, ${way}`, () => {
+    const world = cluster()
+    const replies = [run(world, requestOf(add(1))), run(world, requestOf(add(1)))]
+    assert.is(world.read(2, 'g'), 'ok(1)')
+    assert.equal(
+      replies.map(({ isReplayed }) => isReplayed === true),
       [false, true],
-    ])
+    )
   })
 }
 

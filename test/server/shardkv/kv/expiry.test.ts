@@ -128,19 +128,6 @@ test('a new leader knows which keys will expire, and counts no unmeasured time',
   assert.not.ok(isThere(leader, 'k'))
 })
 
-test('older cluster versions refuse TTL operations', () => {
-  const leader = new LoneLeader({}, RULES[1])
-  leader.follow(config(0, [0, 0]))
-  leader.follow(config(1, [1, 1]))
-  const writes: readonly Write[] = [
-    put(1_000),
-    { op: 'touch', ttlMs: 1 },
-    { op: 'add', value: Buffer.from('1') },
-  ]
-  for (const write of writes) assert.is(leader.write('a', 'k', write)?.type, 'olderRules')
-  assert.is(leader.write('a', 'k', put())?.type, 'ok')
-})
-
 test('add works only on integers in the exact range', () => {
   const leader = leading()
   let client = 0

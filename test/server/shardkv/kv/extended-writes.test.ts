@@ -86,12 +86,6 @@ for (const [way, write] of Object.entries(WAYS)) {
     world.pass(900)
     assert.is(world.read(2, 'g'), 'noSuchKey')
   })
-
-  test(`cluster version 2 refuses a counter's TTL and keepTtl, ${way}`, () => {
-    const world = cluster(() => 2)
-    for (const one of [KEEP, add(1, { ttlMs: 1 })])
-      assert.is(world.said(write(world, one)), 'olderRules')
-  })
 }
 
 test('the TTL is kept in a shard so large that plain puts skip the lookup', () => {
@@ -165,33 +159,6 @@ test('a commit whose results cannot be collected is unknown, never aborted', () 
   assert.equal(resultsOf(world, retry), TRANSFERRED)
 })
 
-test('a participant still at cluster version 2 logs nothing of version 3', () => {
-  const world = cluster(gid => (gid === 1 ? 3 : 2))
-  const id = transact(world, TRANSFER)
-  world.pass(ATOMIC_MS + 500)
-  assert.equal([world.said(id), world.held(2, 3)], ['givenUp', 0])
-})
-
-test('at cluster version 2 a new write does not follow its moving shard, whose next leader may be older', () => {
-  const world = cluster(() => 2)
-  world.configure(1, 1, 2, 1)
-  for (let turn = 0; turn < 500 && world.phases(2)[3] !== 'leaving'; turn++) {
-    world.skip(2)
-    world.deliver()
-    for (const gid of world.gids) {
-      world.sync(gid)
-      world.tell(gid)
-    }
-  }
-  const writes = [{ number: 1, key: 'g', write: KEEP, condition }]
-  const batch = world.request(2, { type: 'writes', client: 'c', acked: 0, writes })
-  const [plain, single] = [put(), KEEP].map(write => world.write(2, 'g', write))
-  assert.is(world.said(plain), 'nothing', 'waits for the move')
-  world.pass(500)
-  assert.equal([world.said(plain), world.said(single)], ['wrongGroup', 'olderRules'])
-  assert.equal(world.replies.get(batch), { type: 'each', replies: [{ type: 'olderRules' }] })
-})
-
 const TOUCH = { op: 'touch', ttlMs: 5_000 }
 
 /** A cluster in which `d` and `g` expire in a second. */
@@ -237,27 +204,14 @@ test('a committed touch outlasts the old TTL, restarts and a move while its key 
   assert.is(world.read(1, 'g'), 'noSuchKey')
 })
 
-test('no group at cluster version 3 logs a touch of a transaction', () => {
-  const world = leased(gid => (gid === 1 ? 4 : 3))
-  const own = transact(world, { g: TOUCH }, { gid: 2, client: 'own' })
-  const across = transact(world, { e: put(), g: TOUCH })
-  world.pass(ATOMIC_MS + 500)
-  assert.equal([world.said(own), world.said(across)], ['olderRules', 'givenUp'])
-})
-
-test('the result of an add has the remaining TTL from cluster version 4 on', () => {
-  const ttls = [3, 4].map(version => {
-    const world = leased(() => version)
-    world.pass(400)
-    const id = transact(world, { d: add(1), e: add(1), g: add(1, { ttlMs: 9_000 }) })
-    world.settle()
-    const results = decodeResults(world.replies.get(id).value)
-    return results.toSorted((one, other) => one.index - other.index).map(({ ttlMs }) => ttlMs)
-  })
-  assert.equal(ttls, [
-    [undefined, undefined, undefined],
-    [600, undefined, 600],
-  ])
+test('the result of an add has the remaining TTL', () => {
+  const world = leased()
+  world.pass(400)
+  const id = transact(world, { d: add(1), e: add(1), g: add(1, { ttlMs: 9_000 }) })
+  world.settle()
+  const results = decodeResults(world.replies.get(id).value)
+  const ttls = results.toSorted((one, other) => one.index - other.index).map(({ ttlMs }) => ttlMs)
+  assert.equal(ttls, [600, undefined, 600])
 })
 
 test.run()

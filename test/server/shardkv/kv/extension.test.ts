@@ -1,4 +1,4 @@
-// The touch that only extends a lease, from cluster version 5.
+// The touch that only extends a lease.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -6,8 +6,8 @@ import { DirectedShards } from '../../../support/core/directed-shards.ts'
 
 const test = suite('extension of a lease')
 
-function holding(version: number, ttlMs?: number): DirectedShards {
-  const world = new DirectedShards(1, {}, () => version)
+function holding(ttlMs?: number): DirectedShards {
+  const world = new DirectedShards(1)
   world.configure(1, 1, 1, 1)
   world.settle()
   world.write(1, 'd', { op: 'put', value: Buffer.from('held'), ttlMs })
@@ -17,17 +17,15 @@ function holding(version: number, ttlMs?: number): DirectedShards {
 
 const ttlOf = world => world.replies.get(world.get(1, 'd')).ttlMs
 
-for (const [version, before, touch, after] of [
-  [5, 5_000, { ttlMs: 7_000, extendMs: 1_000 }, 5_000],
-  [5, 5_000, { ttlMs: 7_000, extendMs: 6_000 }, 6_000],
-  [5, undefined, { ttlMs: 1_000, extendMs: 1_000 }, undefined],
-  [5, 5_000, { ttlMs: 1_000 }, 1_000],
-  [4, 5_000, { ttlMs: 7_000, extendMs: 1_000 }, 7_000],
-  [2, 5_000, { ttlMs: 2_000, extendMs: 1_000 }, 2_000],
+for (const [before, touch, after] of [
+  [5_000, { ttlMs: 7_000, extendMs: 1_000 }, 5_000],
+  [5_000, { ttlMs: 7_000, extendMs: 6_000 }, 6_000],
+  [undefined, { ttlMs: 1_000, extendMs: 1_000 }, undefined],
+  [5_000, { ttlMs: 1_000 }, 1_000],
 ]) {
-  const name = `at version ${version}, ${JSON.stringify(touch)} turns a TTL of ${before} into ${after}`
+  const name = `${JSON.stringify(touch)} turns a TTL of ${before} into ${after}`
   test(name, () => {
-    const world = holding(version, before)
+    const world = holding(before)
     world.write(1, 'd', { op: 'touch', ...touch })
     world.settle()
     assert.is(ttlOf(world), after)
@@ -38,7 +36,7 @@ for (const [version, before, touch, after] of [
 }
 
 test('a retry is recognised whether or not a peer has skipped the extension', () => {
-  const world = holding(5, 5_000)
+  const world = holding(5_000)
   const session = { client: 'c', number: 1 }
   const ids = [{}, { extendMs: 1_000 }].map(more =>
     world.write(1, 'd', { op: 'touch', ttlMs: 6_000, ...more }, { session }),

@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { RULES } from '../../../../server/base/rules.ts'
 import { SHARDKV_ADMISSION } from '../../../../server/node/admission/shardkv-policy.ts'
-import { shardkvCalls } from '../../../../server/shardkv/wire/calls.ts'
 import { config, LoneLeader } from '../../../support/core/lone-leader.ts'
 
 const test = suite('sizes of a shard')
@@ -49,17 +48,6 @@ test('pages are paced and limited per step, apart from the reads of clients', ()
   assert.deepEqual(begun, [])
   made.machine.onTick({ ...repairing, read, now: { micros: 1e6, wallMs: 1e3 } })
   assert.deepEqual(begun, [7])
-})
-
-test('below cluster version 5, sizes are neither served nor forwarded', () => {
-  const made = leader(4)
-  const replies = []
-  made.machine.onRequest(1, REQUEST, { ...made.context(), reply: (_, one) => replies.push(one) })
-  assert.deepEqual(replies, [{ type: 'olderRules' }])
-  assert.deepEqual(
-    [4, 5].map(at => shardkvCalls.refusalAt(at, REQUEST)),
-    [replies[0], null],
-  )
 })
 
 test.run()

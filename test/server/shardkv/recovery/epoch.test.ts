@@ -38,11 +38,4 @@ test('versions continue above the epoch, also after a restart and a move', () =>
   assert.is(versionOfPut(shards, 2, 'g'), epoch + 1)
 })
 
-test('a group below cluster version 3 does not adopt a configuration with an epoch', () => {
-  const shards = new DirectedShards(1, {}, () => 2)
-  Object.assign(shards.configure(1, 1, 1, 1), { epoch })
-  shards.settle()
-  assert.is(shards.adopted(1), 0)
-})
-
 test.run()

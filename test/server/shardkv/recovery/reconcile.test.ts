@@ -62,14 +62,6 @@ test('a shard that was installed elsewhere is never served again, while the othe
   assert.is(world.held(1, 0), 0)
 })
 
-test('below cluster version 3 a shard installed elsewhere is dropped when its owner responds', () => {
-  const { world, survivor } = stopped(2)
-  world.move(2, 1, 2, 2)
-  world.recover(survivor)
-  world.pass(1_000)
-  assert.is(world.served(), '2:ok(old) 1:ok(old) 2:ok(old) 2:ok(old)')
-})
-
 test('the shard is also dropped if the group that took it has passed it on and is gone', () => {
   const { world, survivor } = stopped()
   world.move(3, 1, 2, 2)

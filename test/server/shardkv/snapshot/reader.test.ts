@@ -3,7 +3,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { SNAPSHOT_PAUSE_MS } from '../../../../server/base/limits.ts'
-import { RULES } from '../../../../server/base/rules.ts'
 import { Scenario } from '../../../simulation/backup/scenario.ts'
 import { ALL_KEYS, SnapshotClient, selectionOf } from '../../../simulation/snapshot-client.ts'
 import { Random } from '../../../support/random.ts'
@@ -272,16 +271,5 @@ test('overlapping readers that die in their pause delay a write by one pause', (
     assert.ok(load.done >= 9 && load.done < 30, `${load.done} writes`)
     assert.ok(load.longestMs < SNAPSHOT_PAUSE_MS + 10, `${load.longestMs} ms`)
   }))
-
-test('groups at cluster version 3 refuse snapshots and gets, and commit as before', () =>
-  play(
-    async ({ scenario, tasks, a, read, putBoth }) => {
-      assert.is(await read(), 'olderRules')
-      const item = { key: a, condition, write: put('1'), get: { index: 0, bytesMax: 9 } }
-      assert.is(await tasks.promise(done => scenario.newClerk([]).change([item], done)), null)
-      assert.is((await putBoth('2')).type, 'ok')
-    },
-    { rules: RULES.slice(0, 4) },
-  ))
 
 test.run()

@@ -59,9 +59,8 @@ test('a small cluster, one heavy shard and a brief skew cause no move and no fin
   }
 })
 
-test('it is refused below cluster version 5, with too many shards, and with too long a hold', () => {
+test('it is refused with too many shards, and with too long a hold', () => {
   const on = { op: 'balancer', isOn: true }
-  assert.match(new ModelCluster({ version: 4 }).act(on).detail, /cluster version 5/)
   assert.match(new ModelCluster({ shardCount: 4_097 }).act(on).detail, /at most 4096 shards/)
   assert.match(new ModelCluster().act({ ...on, holdMs: 8_000 * DAY }).detail, /at most 7 days/)
 })

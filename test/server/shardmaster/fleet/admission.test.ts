@@ -323,27 +323,22 @@ test('a retired machine stays refused after its record has been dropped', () => 
   assert.is(newDisk().report(masters).type, 'assigned')
 })
 
-test('machines wait above the limit, and below cluster version 4', () => {
+test('machines wait above the limit', () => {
   const full = new Shardmasters({ machinesMax: 2 })
   full.admit(2)
   assert.match(new Agent(3).report(full).reason, '2 machines, which is the limit')
-  const old = new Shardmasters(RULES[3])
-  assert.is(new Agent(1).report(old).reason, 'the cluster is starting')
-  old.change({ op: 'join', gid: 1, servers: FOUNDERS })
-  assert.match(new Agent(1).report(old).reason, 'cluster version 4: see shardctl upgrade')
-  assert.match(old.act({ op: 'pause' }).detail, 'cluster version 4')
-  assert.equal([old.view().machines, old.log.length], [[], 2])
 })
 
 test('a report raises the cluster version of a cluster that has had no group, and of no other', () => {
-  const masters = new Shardmasters(RULES[3])
+  const masters = new Shardmasters(RULES[6])
   const requested = []
-  masters.rules = { ...masters.rules, newest: 4, change: ({ rules }) => requested.push(rules) }
+  masters.rules = { ...masters.rules, newest: 7, change: ({ rules }) => requested.push(rules) }
   new Agent(1).report(masters)
-  assert.equal(requested, [4])
+  assert.equal([...new Set(requested)], [7])
   masters.change({ op: 'join', gid: 1, servers: FOUNDERS })
+  requested.length = 0
   new Agent(1).report(masters)
-  assert.equal([masters.query().num, requested], [1, [4]])
+  assert.equal(requested, [])
 })
 
 test('applicants are bounded, and disappear once they are silent', () => {

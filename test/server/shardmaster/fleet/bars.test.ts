@@ -122,7 +122,6 @@ test('cluster version 4 bars nobody, and version 5 bars those who left before it
   const { masters, agents } = cluster(RULES[4])
   for (const agent of agents.slice(0, 2)) retire(masters, agent)
   assert.is(emptied().report(masters).type, 'assigned')
-  assert.match(masters.act({ op: 'admit', name: 'm2' }).detail, 'below cluster version 5')
   masters.act({ op: 'decommission', name: 'm2' })
   assert.not.match(masters.first.dump().join(), 'bars')
   masters.rules = fixedRules(RULES[5])

@@ -28,16 +28,13 @@ function seated() {
   return { masters, agents }
 }
 
-test('below cluster version 5, an id above 99 is refused by the leader and by the log', () => {
+test('below cluster version 5, an id above 99 is refused by the log', () => {
   const masters = new Shardmasters(RULES[4])
   const [agent] = masters.admit(1)
-  for (const isPreview of [true, false])
-    assert.match(add(masters, 150, isPreview).detail, 'needs cluster version 5')
   masters.take({ op: 'found', gid: 150, seats: [agent.id] })
   assert.equal(indexesOn(masters, agent), [])
   add(masters, 99)
   assert.not.match(JSON.stringify(agent.report(masters)), 'portIndex')
-  assert.match(add(masters, null, true).detail, 'needs cluster version 5')
 })
 
 test('each group gets a port of its own, until all 99 are taken', () => {
