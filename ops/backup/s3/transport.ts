@@ -55,7 +55,8 @@ export class Transport {
   private handlerFor(proxy: string): NodeHttpHandler {
     if (proxy !== '' && !(/^https?:/.test(proxy) && URL.canParse(proxy)))
       throw new RangeError('HTTPS_PROXY must be http(s)://HOST[:PORT]')
-    const options = { keepAlive: true, ca: this.ca }
+    // The handler's deadlines do not close a connection to a silent proxy.
+    const options = { keepAlive: true, ca: this.ca, timeout: SILENCE_MS }
     const httpsAgent = proxy === '' ? new Agent(options) : new HttpsProxyAgent(proxy, options)
     // A proxy's agent applies its own options to the proxy alone, and these to the server.
     httpsAgent.options.ca = this.ca
