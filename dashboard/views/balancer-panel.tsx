@@ -1,7 +1,7 @@
 // The balancer: its state with the reason, its recent steps, and its switch.
 
 import type { Child } from 'hono/jsx'
-import { type BalancerReport, balancerOf, NO_BALANCER_YET } from '../../ops/views/balancer.ts'
+import { type BalancerReport, balancerOf } from '../../ops/views/balancer.ts'
 import { periodText } from '../../server/base/duration.ts'
 import type { FleetReader } from '../model/fleet-reader.ts'
 import { sentence } from '../model/machines.ts'
@@ -23,7 +23,7 @@ const STATES: Readonly<Record<BalancerReport['state'], readonly [text: string, t
 
 type Fleet = Pick<FleetReader, 'view' | 'at' | 'error'>
 
-/** Null until the shardmasters have responded, and below cluster version 5. */
+/** Null until the shardmasters have responded. */
 export function balancerIn({ view }: Fleet): BalancerReport | null {
   return view && balancerOf(view, STEPS_SHOWN)
 }
@@ -54,10 +54,7 @@ export function BalancerPanel(props: {
 
 export function BalancerState({ fleet, nowMs }: { readonly fleet: Fleet; readonly nowMs: number }) {
   const balancer = balancerIn(fleet)
-  if (balancer === null) {
-    const isRead = fleet.error === null && Number.isFinite(fleet.at)
-    return <Empty>{isRead ? sentence(NO_BALANCER_YET) : 'No shardmaster has responded.'}</Empty>
-  }
+  if (balancer === null) return <Empty>No shardmaster has responded.</Empty>
   const [text, tone] = STATES[balancer.state]
   const skew = skewText(balancer)
   return (

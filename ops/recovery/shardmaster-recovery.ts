@@ -27,7 +27,6 @@ export type ShardmasterRecovery = {
   /** Null if no forced recovery comes before the rebuild. */
   readonly survivor: RecoveryPreview | null
   readonly plan: RebuildPlan
-  readonly canRebuild: boolean
   /** The shards of `plan.unlocated` that a replica of a group without a leader holds. */
   readonly held: readonly number[]
 }
@@ -72,7 +71,6 @@ export async function previewShardmasters(
     type: 'shardmasters',
     survivor: forced.type === 'preview' ? forced : null,
     plan,
-    canRebuild: running.some(({ rules }) => (rules?.current ?? 0) >= 3),
     held: heldWithoutLeader(plan, views),
   }
 }
@@ -122,11 +120,8 @@ export function rebuildLines(
   recovery: ShardmasterRecovery,
   following: readonly number[] = [],
 ): readonly Paragraph[] {
-  const { survivor, plan, canRebuild } = recovery
-  return [
-    ...(survivor === null ? withoutSurvivor(plan) : []),
-    ...(canRebuild ? planLines(recovery, following) : [belowVersion3(plan)]),
-  ]
+  const { survivor, plan } = recovery
+  return [...(survivor === null ? withoutSurvivor(plan) : []), ...planLines(recovery, following)]
 }
 
 function withoutSurvivor({ need, own, newest }: RebuildPlan): readonly Paragraph[] {
@@ -168,12 +163,4 @@ function planLines(
         'returns, and are marked as lost if no group listed here has them.',
     ...warnings.map(warning => `Warning: ${warning}.`),
   ].filter(line => line !== false)
-}
-
-function belowVersion3({ own, newest }: RebuildPlan): string {
-  return newest > own
-    ? `The groups know configuration ${newest}, and the cluster is below version 3. Changes stay refused ` +
-        'until you run shardctl upgrade finish, and then this recovery again.'
-    : 'The cluster is below version 3: the number of a configuration that no running group has seen ' +
-        'may be used again. Start all groups first, and restart clients afterwards.'
 }

@@ -4,7 +4,6 @@
 /** The `detail` of a rejection, by the file that words it. */
 const REJECTIONS = [
   ['group-alive', /if it has just failed, retry in 5 s$/], // shardmaster/recovery/guard.ts
-  ['needs-version-3', /^this needs cluster version 3: see /], // shardmaster/recovery/recovery.ts
   ['restoring', /^a restore is in progress: finish it /], // shardmaster/recovery/restore.ts
   ['no-route', /^there is no such resource/], // http/route-table.ts
   ['tls', /^TLS: /], // client/connection/tls-error.ts

@@ -42,32 +42,14 @@ export function takesPrefix(role: TokenRole): boolean {
   return role === 'reader' || role === 'writer'
 }
 
-/**
- * Whether the token has a *job role*: `monitor` or `backup`. Releases before cluster version 4
- * cannot decode such a token.
- */
+/** Whether the token has a *job role*: `monitor` or `backup`. */
 export function hasJobRole({ role }: Pick<TokenEntry, 'role'>): boolean {
   return role === 'monitor' || role === 'backup'
 }
 
-/** Releases before cluster version 6 cannot decode the other entries, and never need them. */
+/** Whether the token is for the native API, and not for a keyspace. */
 export function isNative(entry: TokenEntry): entry is TokenEntry & TokenRecord {
   return entry.role !== 'keyspace'
-}
-
-/**
- * Returns the entries that a release without job roles can decode. Revocations must still reach
- * that release, so revoked job tokens are kept as readers; a revoked token's role grants nothing.
- */
-export function withoutJobRoles(entries: readonly TokenEntry[]): readonly TokenEntry[] {
-  return entries.flatMap(entry => {
-    if (!hasJobRole(entry)) return entry
-    return entry.revoked === undefined ? [] : asReader(entry)
-  })
-}
-
-export function asReader(entry: TokenEntry): TokenEntry {
-  return hasJobRole(entry) ? { ...entry, role: 'reader' } : entry
 }
 
 export const TOKEN_NAME = /^[A-Za-z0-9._@-]{1,64}$/

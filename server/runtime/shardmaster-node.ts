@@ -101,14 +101,13 @@ export async function startShardmaster(
       found,
       createApp: (common, { gatewayOptions }) => {
         const gateway = createShardmasterGateway(gatewayOptions)
-        const clusterVersion = () => common.status().rules.current
         return appOf(shardmasterTable(), {
           ...common,
           gateway,
           allowedHosts,
           backend: gatewayOptions.backend,
           numbering: new Numbering(LANE_OUTSTANDING_MAX),
-          tokens: { cluster, roster, gateway, config, clusterVersion },
+          tokens: { cluster, roster, gateway, config },
           probeAgent: url => probeAgent(url, options),
         })
       },

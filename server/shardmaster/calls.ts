@@ -17,18 +17,12 @@ import {
 } from '../base/schema.ts'
 import type { RequestId } from '../replica/session.ts'
 import { LABEL_LENGTH_MAX, LABEL_PATTERN } from '../replica/session-label.ts'
-import { NO_BALANCER_YET } from './balancer/settings.ts'
 import { config, gid, pendingHandoffs, servers, words } from './config/schema.ts'
-import { NO_FLEET_YET, NO_GROWTH_YET } from './fleet/limits.ts'
+import { NO_GROWTH_YET } from './fleet/limits.ts'
 import { machineReport, orders, verification } from './fleet/report.ts'
 import { actionResult, fleetAction } from './fleet/step.ts'
 import { fleetView } from './fleet/view.ts'
-import {
-  backupExtent,
-  JOB_NAME_CHARS_MAX,
-  NO_HOUSEKEEPING_YET,
-  NO_JOBS_YET,
-} from './last-backup.ts'
+import { backupExtent, JOB_NAME_CHARS_MAX } from './last-backup.ts'
 import { addresses } from './message.ts'
 import { change, plan, type ShardmasterReply, type ShardmasterRequest } from './operation.ts'
 import { rebuildPlan } from './rebuild/messages.ts'
@@ -41,28 +35,12 @@ export const label = optional(text(LABEL_LENGTH_MAX, new RegExp(`^${LABEL_PATTER
 export const session = object<RequestId>({ client, number, acked: uint, label })
 export const leader = nullable(uint)
 
-/** The requests that need cluster version 4, with their rejections. */
-const SINCE_VERSION_4: Partial<Record<ShardmasterRequest['type'], string>> = {
-  backupJob: NO_JOBS_YET,
-  // A new cluster, too, is at version 0 for a moment.
-  machineReport:
-    'the cluster is starting, or is below cluster version 4: if this lasts, see shardctl upgrade',
-  fleet: NO_FLEET_YET,
-  fleetAction: NO_FLEET_YET,
-}
-
 export const shardmasterCalls: CallSchema<ShardmasterRequest, ShardmasterReply> = {
   // Reject a request locally if the leader is of an older release, which would not respond.
   refusalAt: (version, request) => {
-    const isBalancer = request.type === 'fleetAction' && request.action.op === 'balancer'
-    const since5 = version < 5 && isBalancer ? NO_BALANCER_YET : undefined
-    const isHousekeeping = request.type === 'backupJob' && request.isHousekeepingFailing
-    const since6 = version < 6 && isHousekeeping ? NO_HOUSEKEEPING_YET : undefined
     const isGrowth = request.type === 'fleetAction' && request.action.op === 'grow'
-    const since7 = version < 7 && isGrowth ? NO_GROWTH_YET : undefined
-    const detail =
-      since7 ?? since6 ?? since5 ?? (version < 4 ? SINCE_VERSION_4[request.type] : undefined)
-    return detail === undefined ? null : { type: 'refused', kind: 'conflict', detail, latest: 0 }
+    if (version >= 7 || !isGrowth) return null
+    return { type: 'refused', kind: 'conflict', detail: NO_GROWTH_YET, latest: 0 }
   },
   request: union<ShardmasterRequest, 'type'>('type', {
     change: variant({ change, actor: words, reason: words, ifConfig: nullable(uint), session }),

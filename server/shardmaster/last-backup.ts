@@ -43,9 +43,6 @@ export type JobReport = {
 export const JOB_NAME_CHARS_MAX = 64
 export const JOB_NAME = new RegExp(`^[A-Za-z0-9][\\w.-]{0,${JOB_NAME_CHARS_MAX - 1}}$`)
 export const JOB_NAME_RULE = `up to ${JOB_NAME_CHARS_MAX} letters, digits and ._-, beginning with a letter or digit`
-export const NO_JOBS_YET = 'backup jobs need cluster version 4: see shardctl upgrade'
-export const NO_HOUSEKEEPING_YET =
-  'isHousekeepingFailing needs cluster version 6: see shardctl upgrade'
 
 const KEY = 'backup'
 const JOBS_KEY = 'backupJobs'

@@ -39,11 +39,6 @@ export const tokenAction = union<TokenAction, 'op'>('op', {
   merge: variant({ entries }),
 })
 
-export const JOB_ROLES_REFUSAL =
-  'the roles monitor and backup need cluster version 4: see shardctl upgrade'
-
-export const KEYSPACES_REFUSAL = 'keyspaces need cluster version 6: see shardctl upgrade'
-
 /**
  * The table's revision, and the latest creation time among the invalid entries that were dropped.
  */

@@ -3,7 +3,6 @@
 
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
-import { NO_FLEET_YET } from '../../../server/shardmaster/fleet/limits.ts'
 import type { ActionResult } from '../../../server/shardmaster/fleet/step.ts'
 import type { FleetView, MachineView } from '../../../server/shardmaster/fleet/view.ts'
 import { controllerText, NO_AGENTS, workLines } from '../../views/machine-text.ts'
@@ -18,7 +17,6 @@ export type WaitFlags = {
 }
 
 const POLL_MS = 500
-const FLEET_VERSION = 4
 const NAMES_LISTED = 20
 
 /**
@@ -31,13 +29,8 @@ export async function managedFleet(
 ): Promise<FleetView> {
   const advice = instead === undefined ? '' : `. Without agents, use shardctl ${instead}`
   const fleet = await session.shardmasters.machines(historyLimit)
-  if (fleet.machines.length === 0) throw conflict((await whyNoMachines(session)) + advice)
+  if (fleet.machines.length === 0) throw conflict(NO_AGENTS + advice)
   return fleet
-}
-
-export async function whyNoMachines(session: Session): Promise<string> {
-  const { rules } = await session.shardmasters.upgrade()
-  return rules < FLEET_VERSION ? NO_FLEET_YET : NO_AGENTS
 }
 
 export function conflict(detail: string): ShardglassError {

@@ -10,13 +10,13 @@ import {
   contactText,
   controllerText,
   freeSpaceText,
+  NO_AGENTS,
   replicasText,
   servicesText,
   stateText,
   workLines,
 } from '../../views/machine-text.ts'
 import { CODE, type Session, show } from '../session.ts'
-import { whyNoMachines } from './fleet.ts'
 
 const HEAD = ['NAME', 'ZONE', 'STATE', 'CONTACT', 'REPLICAS', 'SERVICES', 'FREE', 'CERTIFICATE']
 
@@ -24,7 +24,7 @@ export async function machines(session: Session): Promise<number> {
   const fleet = await session.shardmasters.machines(0)
   const text =
     fleet.machines.length === 0
-      ? [await whyNoMachines(session), ...applicantLines(fleet).map(escaped)].join('\n')
+      ? [NO_AGENTS, ...applicantLines(fleet).map(escaped)].join('\n')
       : machineTable(invocation().stdout.isTTY ? withEachNameOnce(fleet) : fleet, Date.now())
   show(session, fleet, text)
   return CODE.ok

@@ -4,7 +4,7 @@ import type { Command } from 'commander'
 import { escaped } from '../../../server/process/log.ts'
 import { HOLD_MS_MAX } from '../../../server/shardmaster/balancer/settings.ts'
 import { FLEET_HISTORY_MAX } from '../../../server/shardmaster/fleet/limits.ts'
-import { type BalancerReport, balancerOf, NO_BALANCER_YET } from '../../views/balancer.ts'
+import { type BalancerReport, balancerOf } from '../../views/balancer.ts'
 import { conflict, showResult } from '../machines/fleet.ts'
 import { historyLines, periodIn } from '../machines/repair.ts'
 import { CODE, type Run, type Session, show, wholeNumber } from '../session.ts'
@@ -47,6 +47,6 @@ async function status(session: Session, flags: { readonly limit: string }): Prom
 async function read(session: Session, limit: number): Promise<BalancerReport> {
   const fleet = await session.shardmasters.machines(limit === 0 ? 0 : FLEET_HISTORY_MAX)
   const balancer = balancerOf(fleet, limit)
-  if (balancer === null) throw conflict(NO_BALANCER_YET)
+  if (balancer === null) throw conflict('the shardmasters report no balancer')
   return balancer
 }

@@ -47,9 +47,6 @@ export type Sizes = ValueOf<typeof sizes>
 export type Size = Sizes['total']
 export type FolderSize = Sizes['folders'][number]
 
-export const SIZES_NEED_UPGRADE =
-  'the sizes of folders need release 0.5.0 and cluster version 5: see shardctl upgrade'
-
 const SIZES_OPTIONS = new Map([
   ...CALL_OPTIONS,
   ['prefix', isText],

@@ -340,18 +340,7 @@ export class Catalog {
   ): Promise<FinalResult> {
     const { link, environment } = this.options
     const client = new KeyspaceClient({ ...keyspace, caller: null, link, environment })
-    try {
-      return await client.call(call, { deadlineAt: environment.nowMs() + timeoutMs })
-    } catch (error) {
-      // An earlier release lacks the route.
-      if (!(error instanceof ShardglassError && ['not-found', 'conflict'].includes(error.code)))
-        throw error
-      throw refusal(
-        'conflict',
-        409,
-        `keyspaces need cluster version 6: see shardctl upgrade (${error.detail})`,
-      )
-    }
+    return client.call(call, { deadlineAt: environment.nowMs() + timeoutMs })
   }
 }
 

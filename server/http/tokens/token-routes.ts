@@ -1,17 +1,4 @@
-// A shardmaster's routes for tokens. Changes go through the leader's log. The replica that received
-// the request then waits until the cluster's processes confirm the change.
-
-import { RULES } from '../../base/rules.ts'
-import {
-  asReader,
-  hasJobRole,
-  isNative,
-  TOKEN_BATCH_MAX,
-  type TokenEntry,
-  takesPrefix,
-  tokenState,
-  withoutJobRoles,
-} from '../../base/tokens.ts'
+import { isNative, TOKEN_BATCH_MAX, takesPrefix, tokenState } from '../../base/tokens.ts'
 import {
   SYNC_HOLD_MS,
   SYNC_HOLDS_MAX,
@@ -20,12 +7,7 @@ import {
   type SyncRequest,
 } from '../../credentials/token-sync.ts'
 import type { Config } from '../../shardmaster/config/config.ts'
-import {
-  isFullAdmin,
-  JOB_ROLES_REFUSAL,
-  KEYSPACES_REFUSAL,
-  type TokenAction,
-} from '../../shardmaster/tokens.ts'
+import { isFullAdmin, type TokenAction } from '../../shardmaster/tokens.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
 import { hashToken, newToken } from '../gate/auth.ts'
 import { CHANGE_BYTES_MAX } from '../gate/bounds.ts'
@@ -43,7 +25,6 @@ export type TokenRoutesOptions = {
   readonly roster: Roster
   readonly gateway: ShardmasterGateway
   readonly config: () => Config | null
-  readonly clusterVersion: () => number
 }
 
 type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<HttpResponse | Problem>
@@ -103,8 +84,6 @@ const create: Handler = async (options, exchange) => {
     return problem('bad-request', 'the role keyspace needs keyspaces, and no other role takes them')
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
-  if (hasJobRole(record) && !hasJobRoles(options)) return problem('conflict', JOB_ROLES_REFUSAL)
-  if (record.keyspaces && !hasKeyspaces(options)) return problem('conflict', KEYSPACES_REFUSAL)
   const inFiles = options.roster.tokens().filter(({ created, revoked }) => !created && !revoked)
   const taken = inFiles.find(other => other.name === record.name || other.hash === hash)
   if (taken) return problem('conflict', `a tokens file already has the token ${taken.name}`)
@@ -123,7 +102,6 @@ const revoke: Handler = async (options, exchange) => {
   if (named.length === 0) return problem('not-found', `there is no token named ${body.name}`)
   const entries = named
     .filter(({ revoked }) => revoked === undefined)
-    .map(entry => (hasJobRoles(options) ? entry : asReader(entry)))
     .sort((one, other) => (other.created?.at ?? Infinity) - (one.created?.at ?? Infinity))
   // Only a token that the shardmasters accept can manage tokens afterwards.
   const others = roster.tokens(process => process.startsWith('0/'))
@@ -156,8 +134,6 @@ const exportAll: Handler = async (options, exchange) => {
 const importSome: Handler = async (options, exchange) => {
   const body = await readJson(exchange, docs.IMPORT_BODY, IMPORT_BYTES_MAX)
   if (isProblem(body)) return body
-  if (!body.entries.every(isNative) && !hasKeyspaces(options))
-    return problem('conflict', KEYSPACES_REFUSAL)
   const response = await change(options, exchange, { op: 'merge', entries: body.entries })
   if (!isProblem(response)) exchange.record('importTokens', { count: body.entries.length })
   return response
@@ -187,8 +163,7 @@ export async function* nextChange(
   const hasNews = (): boolean => !roster.includes(position, roster.table.revision)
   const isAhead = missing.length > 0
   if (isAhead && !(await roster.until(hasNews, LAG_MS, signal)) && !signal.aborted) {
-    const entries = decodable(missing, hasJobRoles(options), hasKeyspaces(options))
-    const action = { op: 'merge', entries: entries.slice(0, TOKEN_BATCH_MAX) } as const
+    const action = { op: 'merge', entries: missing.slice(0, TOKEN_BATCH_MAX) } as const
     await gateway.call({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
   }
   for (let holds = takesSpaces && !isAhead ? SYNC_HOLDS_MAX : 1; holds > 0; holds--) {
@@ -199,16 +174,6 @@ export async function* nextChange(
   }
   const tokens = isAhead || hasNews() ? roster.table.list() : null
   yield JSON.stringify({ cluster, position: roster.position, tokens, takesNeighbours: true })
-}
-
-/** The entries that a cluster version with these features can decode. */
-function decodable(
-  entries: readonly TokenEntry[],
-  takesJobRoles: boolean,
-  takesKeyspaces: boolean,
-): readonly TokenEntry[] {
-  const known = takesKeyspaces ? entries : entries.filter(isNative)
-  return takesJobRoles ? known : withoutJobRoles(known)
 }
 
 async function change(
@@ -249,18 +214,6 @@ async function callLeader(
   const outcome = isDefinite || action === null ? 'not_applied' : 'unknown'
   if (reply?.type === 'refused') return problem('conflict', reply.detail, { outcome })
   return problem('no-leader', 'no leader of the shardmasters could be reached', { outcome })
-}
-
-/**
- * Whether the cluster version allows the roles `monitor` and `backup`. This is checked before a
- * request goes to the leader, whose release may be unable to decode them.
- */
-function hasJobRoles({ clusterVersion }: TokenRoutesOptions): boolean {
-  return RULES[clusterVersion()]?.hasJobRoles === true
-}
-
-function hasKeyspaces({ clusterVersion }: TokenRoutesOptions): boolean {
-  return RULES[clusterVersion()]?.hasKeyspaces === true
 }
 
 function actorOf({ grant }: Exchange): string {

@@ -169,8 +169,8 @@ export class Addresses {
   }
 
   /**
-   * The cluster's identity. A group that a silent replica keeps below cluster version 4 cannot store
-   * it, and takes it from another node's report.
+   * The cluster's identity. A configuration that was adopted below cluster version 4 lacks it, so
+   * its group takes it from another node's report.
    */
   get identity(): ClusterIdentity | undefined {
     return this.sources.config()?.identity ?? this.reportedIdentity

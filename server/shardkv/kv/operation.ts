@@ -179,10 +179,6 @@ export function hasGet({ get }: Item): boolean {
   return get !== undefined
 }
 
-export function isNewInVersion3({ write, resultIndex }: Item): boolean {
-  return resultIndex !== undefined || (write !== null && keepsTtl(write))
-}
-
 export function isTouch({ write }: Item): boolean {
   return write?.op === 'touch'
 }
@@ -197,18 +193,6 @@ export type ShardkvRequest =
   | BackupRequest
   | SnapshotRequest
   | KeyspaceRequest
-
-export function needsVersion3(request: ShardkvRequest): boolean {
-  if (request.type === 'write') return keepsTtl(request.write)
-  if (request.type === 'writes') return request.writes.some(({ write }) => keepsTtl(write))
-  return request.type === 'atomic' && request.items.some(isNewInVersion3)
-}
-
-export function needsVersion4(request: ShardkvRequest): boolean {
-  if (request.type === 'snapshot') return true
-  if (request.type === 'list') return request.isReverse === true || request.folders !== undefined
-  return request.type === 'atomic' && request.items.some(item => isTouch(item) || hasGet(item))
-}
 
 /** Whether the request measures folders, which is bulk work and not a client's load. */
 export function asksForSizes(request: ShardkvRequest): boolean {

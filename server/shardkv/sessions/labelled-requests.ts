@@ -1,5 +1,5 @@
 // Converts a request with a session label (replica/session-label.ts): the label becomes part of the
-// client's name in the log, or is dropped for replicas that do not support labels.
+// client's name in the log.
 
 import type { ShardkvRequest } from '../kv/operation.ts'
 

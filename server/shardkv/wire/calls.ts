@@ -38,14 +38,10 @@ import { backupResult, backupStep } from '../backup/protocol.ts'
 import { CALL_KINDS } from '../keyspaces/calls.ts'
 import type { Folders } from '../kv/list-order.ts'
 import {
-  asksForSizes,
   type Condition,
   type Item,
   type ItemGet,
-  keepsTtl,
   type NumberedWrite,
-  needsVersion3,
-  needsVersion4,
   PACED_KINDS,
   type ShardkvRequest,
   type Write,
@@ -158,23 +154,7 @@ const CHANGES_MAX = LIST_BYTES_MAX + 1
 
 const many = <T>(inner: Schema<T>): Schema<readonly T[]> => list(inner, BATCH_REQUEST_OPS_MAX)
 
-/** The rejection of a request that a peer at cluster `version` would misread; otherwise null. */
-function refusalAt(version: number, request: ShardkvRequest): ShardkvReply | null {
-  if (version < 6 && request.type === 'keyspace') return { type: 'olderRules' }
-  if (version < 5 && asksForSizes(request)) return { type: 'olderRules' }
-  if (version < 4 && needsVersion4(request)) return { type: 'olderRules' }
-  if (version >= 3 || !needsVersion3(request)) return null
-  if (request.type !== 'writes') return { type: 'olderRules' }
-  // The other writes of a batch are retried on their own.
-  const replies = request.writes.map(
-    ({ write }): KeyReply =>
-      keepsTtl(write) ? { type: 'olderRules' } : { type: 'notLeader', leader: null },
-  )
-  return { type: 'each', replies }
-}
-
 export const shardkvCalls: CallSchema<ShardkvRequest, ShardkvReply> = {
-  refusalAt,
   lostReply: { type: 'unknown' },
   form: shardkvCallForm,
   request: union<ShardkvRequest, 'type'>('type', {

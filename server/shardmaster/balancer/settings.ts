@@ -12,8 +12,6 @@ import {
 } from '../../base/schema.ts'
 import { words } from '../config/schema.ts'
 
-export const NO_BALANCER_YET = 'the balancer needs cluster version 5: see shardctl upgrade'
-
 export const HOLD_MS_DEFAULT = 3_600_000
 export const HOLD_MS_MAX = 7 * 86_400_000
 

@@ -84,23 +84,18 @@ test('every command says why a cluster has no machines, and changes nothing', as
     session => decommission(session, 'm1', {}),
     session => addGroup(session, undefined, {}),
   ]
-  const clusters = [
-    [fleetOf([]), 4, 'has no agents'],
-    [fleetOf([]), 3, 'cluster version 4'],
-  ]
-  for (const [view, rules, why] of clusters) {
-    const { made, session } = cluster([view], { upgrade: async () => ({ rules }) })
-    for (const command of commands) {
-      const { error } = await printed(() => command(session))
-      assert.match(error.detail, why)
-      assert.is(codeOf(error), CODE.refused)
-    }
-    const drained = await printed(() => drainMachine(session, 'kv1a', { for: '30min' }))
-    assert.match(drained.error.detail, 'Without agents, use shardctl drain kv1a')
-    const { out, error } = await printed(() => machines(session))
-    assert.match(error?.detail ?? out, why)
-    assert.equal(made, [])
+  const why = 'has no agents'
+  const { made, session } = cluster([fleetOf([])])
+  for (const command of commands) {
+    const { error } = await printed(() => command(session))
+    assert.match(error.detail, why)
+    assert.is(codeOf(error), CODE.refused)
   }
+  const drained = await printed(() => drainMachine(session, 'kv1a', { for: '30min' }))
+  assert.match(drained.error.detail, 'Without agents, use shardctl drain kv1a')
+  const { out, error } = await printed(() => machines(session))
+  assert.match(error?.detail ?? out, why)
+  assert.equal(made, [])
 })
 
 test('a delay is read with its unit, and must lie within its limits', async () => {

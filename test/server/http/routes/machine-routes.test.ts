@@ -122,7 +122,6 @@ test('requests and replies survive the way between shardmasters', async () => {
     const reply = node.group.ask(request)
     assert.equal(sent(shardmasterCalls.request, request), request)
     assert.equal(sent(shardmasterCalls.reply, reply), reply)
-    assert.match(shardmasterCalls.refusalAt(3, request).detail, 'cluster version 4')
   }
 })
 
