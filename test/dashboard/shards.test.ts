@@ -28,9 +28,9 @@ test('the pages add up the replicas, escape keys, and stay small with 10,000 sha
     }
   }))
 
-test('older and dead nodes make the figures partial or unknown, not zero', () =>
+test('nodes without a report make the figures partial or unknown, not zero', () =>
   withDashboard([busyNode(), new KvNode()], async ({ get, stop }) => {
-    assert.match((await get('/shards/9999')).text, /leave out 1 node.* does not sample keys/)
+    assert.match((await get('/shards/9999')).text, /leave out 1 node/)
     await stop(0)
     const { text } = await get('/shards/9999')
     assert.match(

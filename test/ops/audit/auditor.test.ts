@@ -300,7 +300,7 @@ test('an audit without recent reports is unknown, not clean', () => {
 test('two archives together have seen what either has, and each slot counts once', () => {
   const both = [auditor, new Auditor('other', 0)]
   const leader = new Leader(1)
-  // More changes of archive than a report of 0.5.0 listed. Slot 20 is lost, and 21 is sent to both.
+  // Many changes of archive. Slot 20 is lost, and 21 is sent to both.
   for (let slot = 1; slot <= 40; slot++) {
     const evidence = leader.decide(slot).evidence()
     const receivers = { 20: [], 21: both }[slot] ?? [both[(slot >> 1) % 2]]
@@ -326,8 +326,6 @@ test('two archives together have seen what either has, and each slot counts once
     assert.equal(merged.logs.map(unseenText), ['1 slot missing (20)'])
     assert.not(summaryOf(merged).isPartial)
   }
-  const older = { ...reports[1], logs: reports[1].logs.map(({ id: _, ...log }) => log) }
-  assert.equal(mergeAudits(reports[0], older).logs, reports[0].logs)
 })
 
 test('malformed spans are no evidence', () => {

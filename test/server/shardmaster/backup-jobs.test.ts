@@ -1,8 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { jobOf, recordBackup, withEarlierDeadline } from '../../../ops/shardctl/backup/report.ts'
+import { jobOf, withEarlierDeadline } from '../../../ops/shardctl/backup/report.ts'
 import { RULES } from '../../../server/base/rules.ts'
-import { ShardglassError } from '../../../server/client/clerk.ts'
 import { encodeCommand } from '../../../server/shardmaster/command.ts'
 import { Group } from './group.ts'
 
@@ -135,20 +134,6 @@ test('failing housekeeping is recorded until a report without it', () => {
     assert.deepEqual([job.isHousekeepingFailing, job.extent], [true, extent])
     report('follow', HOUR)
     assert.equal(last().jobs[0].isHousekeepingFailing, undefined)
-  }
-})
-
-test('a cluster that knows nothing of housekeeping still records the backup', async () => {
-  const session = { shardmasters: { members: async () => ({ 0: [] }) } }
-  for (const status of [400, 409]) {
-    const posted = []
-    const post = async (_, request) => {
-      const { json } = request()
-      if (json.isHousekeepingFailing) throw new ShardglassError({ code: 'x', detail: '', status })
-      posted.push(json)
-    }
-    await recordBackup(session, { post }, jobOf({}, true), { isHousekeepingFailing: true })
-    assert.deepEqual(posted, [{ job: 'manual', alertAfterMs: 0 }])
   }
 })
 

@@ -63,7 +63,8 @@ test('the source deletes a shard once the checksums match', () => {
 test('a late response to a chunk does not end the comparison', () => {
   const world = leaving()
   released(world)
-  const result = { type: 'copied', copy: 1, place: { cursor: 'dd', upTo: 0 } } as const
+  const credit = { rate: 1_000_000, window: 0, waitMicros: 0 }
+  const result = { type: 'copied', copy: 1, place: { cursor: 'dd', upTo: 0 }, credit } as const
   const message = { type: 'receiveShardReply', config: 2, shard: 0, result } as const
   for (let turn = 0; turn < 10; turn++) {
     world.pass(50, [1])

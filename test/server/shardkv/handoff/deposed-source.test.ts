@@ -61,7 +61,8 @@ test('a deposed source sends nothing more, and a leader with a quorum starts the
   const world = copying()
   const { from, to, message } = takePart(world)
   const { config, shard, copy } = message
-  const result = { type: 'copied', copy, place: { cursor: 'dh', upTo: 7 } } as const
+  const credit = { rate: 1_000_000, window: 0, waitMicros: 0 }
+  const result = { type: 'copied', copy, place: { cursor: 'dh', upTo: 7 }, credit } as const
   const reply = { type: 'receiveShardReply', config, shard, result } as const
   world.inject({ from: { ...from, ...to }, to: from, message: reply })
   assert.equal(world.drop(ofKind('copyPart')), [])
