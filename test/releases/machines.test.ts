@@ -80,7 +80,7 @@ for (const release of releasesSince(6)) {
   })
 
   step('all machines are upgraded and rolled back under load', async () => {
-    writers = new Writers(cluster.clerk(), 2)
+    writers = new Writers(cluster.routingClerk(), 2)
     await restartFrom(ROOT, 1)
     await until(
       'a shardmaster of that release confirms a token at every replica',

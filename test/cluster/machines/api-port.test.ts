@@ -72,7 +72,7 @@ steps.add('HTTP, the Clerk and shardctl need only that port', async cluster => {
       await served(cluster, url, path, 401, { headers: {} })
     const ports = number === SPARE ? 'has no replica' : `kv1 on ${cluster.basePort + 101}`
     assert.match(await served(cluster, url, '/v1/status', 404), ports)
-    await cluster.clerk({ endpoints: [url] }).put('port', `clerk ${number}`)
+    await cluster.routingClerk({ shardmasters: [url] }).put('port', `clerk ${number}`)
     assert.match(await shardctlAt(cluster, number, 'get', 'port'), `clerk ${number}`)
   }
 })

@@ -43,7 +43,7 @@ async function untilServed(cluster: ServedCluster, url: string, path: string): P
 // The number of connections that the Clerks open is not checked here. That count
 // depends on the machine's speed, so server/tls/slow-nodes.test.ts bounds it in virtual time.
 steps.add('many new Clerks at once are all served', async cluster => {
-  assert.equal(await callFromNewClerks(sized(30, 100), () => cluster.clerk()), [])
+  assert.equal(await callFromNewClerks(sized(30, 100), () => cluster.routingClerk()), [])
 })
 
 if (isFullSize) {
@@ -130,9 +130,7 @@ steps.add('the dead machine boots, takes no seat back, and deletes its old data'
 steps.add('programs and bookmarks that name its old ports keep working', async cluster => {
   const { number } = dead
   await untilServed(cluster, cluster.url(number, 'dashboard'), '/login')
-  await cluster
-    .clerk({ endpoints: undefined, shardmasters: [cluster.url(number, 0)] })
-    .put('forwarded', 'yes')
+  await cluster.routingClerk({ shardmasters: [cluster.url(number, 0)] }).put('forwarded', 'yes')
   assert.is(await untilServed(cluster, cluster.url(number, 1), '/v1/kv/forwarded'), 'yes')
   assert.is((await cluster.request(cluster.url(number, 0), '/v1/status')).status, 503)
 })

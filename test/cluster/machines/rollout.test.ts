@@ -66,7 +66,7 @@ async function overrideThroughOneAddress(cluster: ServedCluster): Promise<void> 
 
 steps.add('a rolling restart goes on only when the replicas are back', async cluster => {
   for (const number of ALL) await untilProbe(cluster, number)
-  const writers = new Writers(cluster.clerk(), 1)
+  const writers = new Writers(cluster.routingClerk(), 1)
   for (const number of ALL) {
     await restart(cluster, number)
     await untilProbe(cluster, number)

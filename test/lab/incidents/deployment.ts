@@ -125,7 +125,10 @@ export class Deployment extends ServedCluster {
 
   /** A Clerk with a new token of that name. */
   async application(name: string, ttlMs?: number): Promise<Clerk> {
-    return this.clerk({ token: await this.createToken(name, ttlMs), timeoutMs: CLIENT_TIMEOUT_MS })
+    return this.routingClerk({
+      token: await this.createToken(name, ttlMs),
+      timeoutMs: CLIENT_TIMEOUT_MS,
+    })
   }
 
   /** The numbers of a group's machines, the leader's first. */

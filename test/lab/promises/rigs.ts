@@ -49,7 +49,7 @@ async function linkRig(): Promise<Rig> {
 
 async function rolloutRig(): Promise<Rig> {
   const system = await Deployed.start()
-  const clerk = system.cluster.clerk()
+  const clerk = system.cluster.routingClerk()
   const measure = async (): Promise<number> => {
     await system.untilReady()
     const writers = new Writers(clerk, 1)

@@ -47,13 +47,13 @@ export class Bench {
   async deploy(): Promise<void> {
     await this.stop()
     this.deployment = await Deployment.start(this.options.root)
-    this.loader = this.deployment.cluster.clerk()
+    this.loader = this.deployment.cluster.routingClerk()
   }
 
   /** The client has a Clerk's default timeout. It puts at a steady rate and checks random keys. */
   async startClient(): Promise<void> {
     const { data, rate } = this.options
-    const clerk = this.deployment.cluster.clerk({ timeoutMs: undefined })
+    const clerk = this.deployment.cluster.routingClerk({ timeoutMs: undefined })
     const puts = await OpenPuts.begin(clerk, { keys: CLIENT_KEYS, value: 'v'.repeat(1_000), rate })
     const onError = (error: unknown): void => {
       if (this.puts === puts) this.failures.push(`a get failed: ${error}`)

@@ -10,18 +10,22 @@ import { Writers } from './writers.ts'
 
 /** `run` adds a last test: no request of the Clerk has failed, and no write is lost. */
 export function servedSteps(title: string, options: ServedOptions) {
-  return stepsUnderLoad(title, () => ServedCluster.start(options))
+  return stepsUnderLoad(title, () => ServedCluster.start(options), 'routingClerk')
 }
 
 /** Like `servedSteps`, with a start of its own. */
-export function stepsUnderLoad(title: string, start: () => Promise<ServedCluster>) {
+export function stepsUnderLoad(
+  title: string,
+  start: () => Promise<ServedCluster>,
+  client: 'clerk' | 'routingClerk' = 'clerk',
+) {
   const test = suite(title)
   let cluster: ServedCluster
   let writers: Writers
   let hasFailed = false
   prepare(test, async () => {
     cluster = await start()
-    writers = new Writers(cluster.clerk(), 1)
+    writers = new Writers(cluster[client](), 1)
   })
   test.after(async () => {
     const stopping = writers?.stop().catch(() => undefined)

@@ -35,7 +35,7 @@ const POLL_MS = 300
 export type ServedOptions = {
   /** How many machines --join names. Default: 3. */
   readonly machines?: number
-  /** Default: 1. */
+  /** At least this many. `shardctl create` makes one for every three machines. */
   readonly groups?: number
   /** Further flags of every `shardglass serve`. */
   readonly flags?: readonly string[]
@@ -184,8 +184,9 @@ export class ServedCluster {
     const create = [...this.access, 'create', ...createFlags]
     if (this.root === ROOT) await shardctlSays(create, {})
     else await runIn(this.root, 'shardctl', ['--timeout', '60', ...create])
-    const gids = numbersTo(groups)
-    for (const gid of gids.slice(1))
+    const created = Math.max(1, Math.floor(this.founders.length / 3))
+    const gids = numbersTo(Math.max(groups, created))
+    for (const gid of gids.slice(created))
       await this.shardmasters.changeMachines({ op: 'addGroup', gid, size: null })
     await this.settled(gids, Math.min(3, this.founders.length))
   }
@@ -262,11 +263,17 @@ export class ServedCluster {
     return JSON.parse(body)
   }
 
-  /** Knows only `address`, or else the founders' API ports. */
+  /** Knows only `address`, or else the founders' API ports, which forward its calls. */
   clerk(options: object = {}): Clerk {
     const endpoints = this.address ? [this.address] : this.founders.map(one => this.url(one, 'api'))
     const access = { token: this.token, ca: () => this.ca, timeoutMs: PATIENCE_MS }
     return this.keep(new Clerk({ endpoints, ...access, ...options }))
+  }
+
+  /** Reads the configuration at the founders' API ports, and calls each group's leader itself. */
+  routingClerk(options: object = {}): Clerk {
+    const shardmasters = this.founders.map(one => this.url(one, 'api'))
+    return this.clerk({ endpoints: undefined, shardmasters, ...options })
   }
 
   /** Finds the shardmasters on whichever machines they are. */
