@@ -21,7 +21,8 @@ function oldGroup(version: number): DirectedGroup {
     const value = encodeBatch({ wallMs: 1, commands: [Buffer.from(letter)] })
     return { type: 'accept', slot, ballot: OLD_BALLOT, value, decided: 0 } as const
   }
-  const [a, b] = [accept(1, 'a'), accept(2, 'b')]
+  const a = accept(1, 'a')
+  const b = accept(2, 'b')
   const logs = [[a, { ...b, decided: 1 }], [a, b], []]
   for (const replica of ALL) {
     const life = group.life(replica)
