@@ -118,7 +118,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/shard.ts',
     find: "return { ...state, phase: 'leaving', config, gid: to }",
     replace: 'return { ...state, config, gid: to }',
-    by: { file: OWNERSHIP, test: 'a write that is in' },
+    by: { simulation: '--floor --quiet --from 6 --seeds 1' },
   },
   {
     name: 'config-adopted-too-early',

@@ -52,7 +52,7 @@ test('a retry after the shard has moved gets the first answer, and runs once', (
   const session = { client: 'c', number: 1 }
   const first = world.puthash(1, 'd', 'a', session)
   world.settle()
-  world.configure(2, 1, 2, 2)
+  freeze(world)
   world.pass(1_000)
   isMoved(world)
   const value = world.read(2, 'd')
