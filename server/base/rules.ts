@@ -2,6 +2,7 @@
 // decides how a command is applied and stored. Replicas on different releases must reach the same
 // state, so a released row never changes, even if limits.ts does. Each release adds a row, and a
 // group uses one row at a time.
+// Below the floor no leader serves, so those rows have switches only for what applying a slot tests.
 
 export type Rules = {
   readonly number: number
@@ -36,34 +37,16 @@ export type Rules = {
    * has left may join again.
    */
   readonly movesMany: boolean
-  /** The shardmasters identify a group by the id of its log as well as by its gid. */
-  readonly knowsLives: boolean
   /** Replicas may move to other addresses. */
   readonly changesAddresses: boolean
   /** Members of a group may change. */
   readonly changesMembers: boolean
   /** A group keeps a checksum of the outcomes of its writes. */
   readonly sumsOutcomes: boolean
-  /** Keys can have a TTL, and `add` and transactions exist. */
-  readonly keysExpire: boolean
   /** Expired keys that one command deletes. */
   readonly expiredKeys: number
-  /**
-   * An add can set a TTL, a put can keep one, and a transaction can return the results of its
-   * writes.
-   */
-  readonly extendsWrites: boolean
   /** Keys that a transaction has locked do not count against `expiredKeys`. */
   readonly expirySkipsLocked: boolean
-  /**
-   * Leaders queue and reserve keys for transactions, which then lock shards in parallel. This does
-   * not change the log's format.
-   */
-  readonly queuesLocks: boolean
-  /**
-   * A client's name in the log may carry a label that separates tenants (replica/session-label.ts).
-   */
-  readonly labelsSessions: boolean
   /** Backups can be restored, and the shardmasters record when the last one was made. */
   readonly restores: boolean
   /** The history of configurations may continue after a gap: shardmaster/rebuild/. */
@@ -82,16 +65,10 @@ export type Rules = {
    * after a forced recovery (shardkv/recovery/).
    */
   readonly recovers: boolean
-  /** The log may contain the commands that take a backup (shardkv/backup/). */
-  readonly takesBackups: boolean
-  /** The cluster's tokens may have the roles `monitor` and `backup`. */
-  readonly hasJobRoles: boolean
   /** The cluster has a random identity, which tells it from an earlier one of the same name. */
   readonly hasIdentity: boolean
   /** How many backup jobs the shardmasters keep separate deadlines for; 0 if all share one. */
   readonly backupJobsMax: number
-  /** A backup job can report that its housekeeping fails. */
-  readonly recordsHousekeeping: boolean
   /** A machine can change its address. */
   readonly movesMachines: boolean
   /** A configuration that carries out an operator's order has that operator as its actor. */
@@ -103,8 +80,6 @@ export type Rules = {
    * log's format.
    */
   readonly marksReplays: boolean
-  /** A transaction may contain a touch. */
-  readonly touchesInTransactions: boolean
   /** The result of an add, alone or in a transaction, includes the counter's remaining TTL. */
   readonly resultsHaveTtl: boolean
   /**
@@ -114,10 +89,6 @@ export type Rules = {
   readonly wakesWaiters: boolean
   /** A touch does not wait for a transaction that only checks its key. */
   readonly touchPassesChecks: boolean
-  /** Leaders serve snapshot reads (shardkv/snapshot/), and a transaction may contain a get. */
-  readonly readsAtOnce: boolean
-  /** Groups receive and log configurations as deltas (shardmaster/config/delta.ts). */
-  readonly hasConfigDeltas: boolean
   /** The most machines in the registry (shardmaster/fleet/); 0 if there is none, and no seats. */
   readonly machinesMax: number
   /** Beyond this many retired machines, the registry forgets the oldest. */
@@ -126,8 +97,6 @@ export type Rules = {
   readonly fleetHistoryKept: number
   /** The names of retired machines that stay barred (shardmaster/fleet/bars.ts); 0 if none does. */
   readonly barredMachinesKept: number
-  /** Groups report their disks, and the balancer can be turned on (shardmaster/balancer/). */
-  readonly balances: boolean
   /** How many of the balancer's defragmentations the shardmasters remember. */
   readonly defragsKept: number
   /** A touch can ask never to shorten its key's TTL. Locks over HTTP are renewed that way. */
@@ -190,42 +159,30 @@ const VERSION_0 = {
   keepsRefusalWords: true,
   servesWhileCopied: false,
   movesMany: false,
-  knowsLives: false,
   changesAddresses: false,
   changesMembers: false,
   sumsOutcomes: false,
-  keysExpire: false,
   expiredKeys: 1_000,
-  extendsWrites: false,
   expirySkipsLocked: false,
-  queuesLocks: false,
-  labelsSessions: false,
   restores: false,
   rebuildsHistory: false,
   cancelsMoves: false,
   validTokensMax: 0,
   tokenEntriesKept: 0,
   recovers: false,
-  takesBackups: false,
-  hasJobRoles: false,
   hasIdentity: false,
   backupJobsMax: 0,
-  recordsHousekeeping: false,
   movesMachines: false,
   namesOperators: false,
   addsExactly: false,
   marksReplays: false,
-  touchesInTransactions: false,
   resultsHaveTtl: false,
   wakesWaiters: false,
   touchPassesChecks: false,
-  readsAtOnce: false,
-  hasConfigDeltas: false,
   machinesMax: 0,
   retiredMachinesKept: 0,
   fleetHistoryKept: 0,
   barredMachinesKept: 0,
-  balances: false,
   defragsKept: 0,
   extendsLeases: false,
   recordsPorts: false,
@@ -253,44 +210,36 @@ const VERSION_1 = {
   keepsRefusalWords: false,
   servesWhileCopied: true,
   movesMany: true,
-  knowsLives: true,
   changesAddresses: true,
   changesMembers: true,
   sumsOutcomes: true,
 } as const
 
-const VERSION_2 = { ...VERSION_1, number: 2, keysExpire: true } as const
+/** Its commands, for TTLs and transactions, occur in no earlier log, and so need no switch. */
+const VERSION_2 = { ...VERSION_1, number: 2 } as const
 
 const VERSION_3 = {
   ...VERSION_2,
   number: 3,
-  extendsWrites: true,
   expirySkipsLocked: true,
-  queuesLocks: true,
-  labelsSessions: true,
   restores: true,
   rebuildsHistory: true,
   cancelsMoves: true,
   validTokensMax: 1_000,
   tokenEntriesKept: 5_000,
   recovers: true,
-  takesBackups: true,
 } as const
 
 const VERSION_4 = {
   ...VERSION_3,
   number: 4,
-  hasJobRoles: true,
   hasIdentity: true,
   backupJobsMax: 32,
   addsExactly: true,
   marksReplays: true,
-  touchesInTransactions: true,
   resultsHaveTtl: true,
   wakesWaiters: true,
   touchPassesChecks: true,
-  readsAtOnce: true,
-  hasConfigDeltas: true,
   machinesMax: 1_000,
   retiredMachinesKept: 100,
   fleetHistoryKept: 1_000,
@@ -300,7 +249,6 @@ const VERSION_5 = {
   ...VERSION_4,
   number: 5,
   barredMachinesKept: 1_000,
-  balances: true,
   defragsKept: 1_000,
   extendsLeases: true,
   recordsPorts: true,
@@ -314,7 +262,6 @@ const VERSION_6 = {
   ...VERSION_5,
   number: 6,
   ordersBatches: true,
-  recordsHousekeeping: true,
   movesMachines: true,
   namesOperators: true,
   hasKeyspaces: true,

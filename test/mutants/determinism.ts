@@ -156,7 +156,7 @@ export const DETERMINISM_MUTANTS: readonly Mutant[] = [
     name: 'exact-add-at-version-3',
     file: 'server/shardkv/kv/write.ts',
     find: 'rules.addsExactly &&',
-    replace: 'rules.keysExpire &&',
+    replace: 'rules.recovers &&',
     by: { file: 'test/server/shardkv/kv/old-rules.test.ts', test: 'an add rounds' },
   },
   {

@@ -50,7 +50,7 @@ test('at every step of a move, a redirect is what the replica would have respond
 
 test('a follower names its leader, but serves stale reads itself', () => {
   const { machine } = twoGroups(3).life(1)
-  const rules = { current: { extendsWrites: true, servesWhileCopied: true } }
+  const rules = { current: { servesWhileCopied: true } }
   const at = leader => ({ rules, leader, self: { gid: 1, replica: 0 } })
   for (const request of [get('d'), write('d')]) {
     assert.equal(machine.redirect(request, at(2)), { type: 'notLeader', leader: 2 })

@@ -55,10 +55,10 @@ export class DrawnCommands {
   next(): void {
     const { random, cluster } = this
     const drawn = random.next()
-    if (cluster.rules.machinesMax > 0 && random.chance(0.2)) drawFleetCommand(cluster, random)
-    else if (cluster.rules.recovers && random.chance(0.08)) this.administer()
-    else if (cluster.rules.hasKeyspaces && random.chance(0.25)) this.callKeyspace()
-    else if (drawn < 0.15 && cluster.rules.keysExpire) this.transaction()
+    if (random.chance(0.2)) drawFleetCommand(cluster, random)
+    else if (random.chance(0.08)) this.administer()
+    else if (random.chance(0.25)) this.callKeyspace()
+    else if (drawn < 0.15) this.transaction()
     else if (drawn < 0.5) this.write()
     else if (drawn < 0.7) this.writes(random.between(1, BATCH_MOST))
     else if (drawn < 0.84) this.change()
@@ -156,8 +156,8 @@ export class DrawnCommands {
       this.change({ ...this.joinOf(gid), op: 'address' })
     }
     random.pick([
-      ...(cluster.rules.hasJobRoles ? ofVersion4 : []),
-      ...(cluster.rules.separatesMembers ? [changeMembersDuringMove] : []),
+      ...ofVersion4,
+      changeMembersDuringMove,
       () => tokens({ op: 'create', entry, actor: 'operator' }),
       () => tokens({ ...revoke, entries: [entry] }),
       () => tokens({ op: 'merge', entries: [entry] }),
@@ -198,24 +198,21 @@ export class DrawnCommands {
   }
 
   private label(): { label?: string } {
-    const { random, cluster } = this
-    if (!cluster.rules.labelsSessions || random.chance(0.9)) return {}
+    const { random } = this
+    if (random.chance(0.9)) return {}
     return { label: random.pick(['#one', '#other']) }
   }
 
   private transaction(): void {
-    const { rules } = this.cluster
     const client = this.random.pick(this.clients)
     const session = { client: client.name, number: this.numberOf(client), acked: client.acked }
     const keys = new Set(Array.from({ length: this.random.between(1, 4) }, () => this.key()))
     const items = [...keys].map((key, resultIndex) => {
       const write = this.drawWrite()
-      const isCheck =
-        write.op === 'puthash' || (write.op === 'touch' && !rules.touchesInTransactions)
-      const hasResult = !isCheck && rules.extendsWrites && this.random.chance(0.5)
+      const isCheck = write.op === 'puthash'
+      const hasResult = !isCheck && this.random.chance(0.5)
       const item = { key, condition: this.condition(), write: isCheck ? null : write }
-      if (isCheck && rules.readsAtOnce)
-        return { ...item, get: { index: resultIndex, bytesMax: 200 } }
+      if (isCheck) return { ...item, get: { index: resultIndex, bytesMax: 200 } }
       return hasResult ? { ...item, resultIndex } : item
     })
     // All but the coordinator refuse it.
@@ -259,7 +256,7 @@ export class DrawnCommands {
 
   private drawWrite(): Write {
     const { random } = this
-    if (this.cluster.rules.keysExpire && random.chance(0.5)) {
+    if (random.chance(0.5)) {
       const [value, ttlMs] = [
         Buffer.from(`${random.between(0, 20) - 10}`),
         random.between(1, 9_000),
@@ -269,8 +266,8 @@ export class DrawnCommands {
         { op: 'put', value, keepTtl: true },
       ]
       return random.pick<Write>([
-        ...(this.cluster.rules.extendsWrites ? extended : []),
-        ...(this.cluster.rules.extendsLeases ? [{ op: 'touch', ttlMs, extendMs: ttlMs }] : []),
+        ...extended,
+        { op: 'touch', ttlMs, extendMs: ttlMs },
         { op: 'add', value },
         { op: 'put', value, ttlMs },
         { op: 'touch', ttlMs },
@@ -333,7 +330,7 @@ export class DrawnCommands {
     }
     if (drawn < 0.3) return this.joinOf(known)
     if (drawn < 0.45) return { op: 'leave', gid: known }
-    if (drawn < 0.6 && this.cluster.rules.movesMany) {
+    if (drawn < 0.6) {
       const moves = random
         .shuffled([...shards.keys()])
         .slice(0, 3)

@@ -17,9 +17,8 @@ export function drawFleetCommand(cluster: TwinCluster, random: Random): void {
     const bytes = cluster.masters.stored(key)
     return bytes === undefined ? null : JSON.parse(Buffer.from(bytes).toString())
   }
-  const { balances, recordsPorts } = cluster.rules
   const [id, name] = [random.pick(IDS), random.pick(NAMES)]
-  const gid = recordsPorts ? random.between(98, 101) : random.between(90, 93)
+  const gid = random.between(98, 101)
   const record = stored(`mr${id}`)
   const others = IDS.filter(() => random.chance(0.3))
   const firstStart = { replicas: [], services: ['archive'], replaces: random.pick(NAMES) }
@@ -40,7 +39,7 @@ export function drawFleetCommand(cluster: TwinCluster, random: Random): void {
     { op: 'admit', name },
   ]
   const step = random.pick<Step>([
-    ...(balances ? stepsOfVersion5() : []),
+    ...stepsOfVersion5(),
     { op: 'retire', machine: id },
     { op: 'serve', service: 'dashboard', machine: id },
     { op: 'found', gid, seats: [id] },
@@ -53,7 +52,7 @@ export function drawFleetCommand(cluster: TwinCluster, random: Random): void {
     },
   ])
   const action = random.pick<FleetAction>([
-    ...(balances ? actionsOfVersion5() : []),
+    ...actionsOfVersion5(),
     { op: random.pick(['pause', 'resume']) },
     { op: 'repairAfter', ms: 60_000 },
     { op: 'drain', name, forMs: 60_000 },

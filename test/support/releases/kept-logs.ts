@@ -50,8 +50,8 @@ export function runTwins(
   const commands = new DrawnCommands(cluster, random)
   // Large shards and sessions take most of the time.
   const isLarge = seed % 5 === 1
-  if (given.rules.hasIdentity) commands.found()
-  if (given.rules.restores) commands.restore()
+  commands.found()
+  commands.restore()
   for (let step = 0; step < STEPS; step++) {
     commands.next()
     if (isLarge && step === 100) commands.fillShard()

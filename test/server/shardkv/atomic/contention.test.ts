@@ -1,4 +1,4 @@
-// Doomed transactions, wake-ups and the handover of locks at cluster version 4, step by step.
+// Doomed transactions, wake-ups and the handover of locks, step by step.
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -241,16 +241,13 @@ test('a waiter commits after a lost wake-up, a restart or a move, at either vers
     'coordinator moves': moves([3, 2, 2, 2], 2),
   }
   for (const [name, mishap] of Object.entries(mishaps)) {
-    // A shard does not move to a group at an older version.
-    for (const older of name.includes('lost') ? [0, 1, 2] : [0]) {
-      const world = cluster(undefined, gid => (gid === older ? 3 : 4))
-      const finish = lock(world, 2, put('g'))
-      const id = begin(world, 1, 'waiter', put('d', 1), put('g', 1))
-      world.settle()
-      mishap(world, finish)
-      world.pass(name === 'lost renewals' ? 800 : 200)
-      assert.equal([world.said(id), commitsIn(world)], ['ok()', ['waiter']], `${name}, ${older}`)
-    }
+    const world = cluster()
+    const finish = lock(world, 2, put('g'))
+    const id = begin(world, 1, 'waiter', put('d', 1), put('g', 1))
+    world.settle()
+    mishap(world, finish)
+    world.pass(name === 'lost renewals' ? 800 : 200)
+    assert.equal([world.said(id), commitsIn(world)], ['ok()', ['waiter']], name)
   }
 })
 

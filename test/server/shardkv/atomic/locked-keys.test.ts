@@ -24,8 +24,8 @@ const put = (key: string, value: string): Item => {
 const check = (key: string): Item => ({ key, condition, write: null })
 
 /** Group 1 coordinates. Group 2 serves `f…` and `g…`, and has `g1` and `g3`. */
-function cluster(rules = RULES.length - 1): DirectedShards {
-  const world = new DirectedShards(2, {}, () => rules)
+function cluster(): DirectedShards {
+  const world = new DirectedShards(2)
   world.configure(1, 1, 2, 2)
   world.settle()
   for (const key of ['g1', 'g3']) world.put(2, key, 'old')
@@ -184,7 +184,7 @@ test('a slow transaction keeps its locks while it advances, and loses them when 
     [1_000, 'ok()'],
     [2_000, 'givenUp'],
   ] as const) {
-    const world = cluster(2) // locks one shard in each step
+    const world = cluster()
     world.configure(1, 2, 2, 2)
     world.pass(500)
     const items = [...'defg'].map(key => put(key, 'new'))
@@ -195,6 +195,8 @@ test('a slow transaction keeps its locks while it advances, and loses them when 
     })
     for (let ms = 10; ms <= 4 * stepMs; ms += 10) {
       world.skip(10)
+      // Without reservations, each step locks one shard.
+      world.drop(({ message }) => message.task?.type === 'reserve')
       world.deliver(
         ({ message }) =>
           ms % stepMs === 0 || message.type !== 'task' || message.task.type !== 'hold',

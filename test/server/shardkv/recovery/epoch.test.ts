@@ -23,7 +23,7 @@ test('an epoch rises whatever the clock says, and leaves room for versions', () 
 })
 
 test('versions continue above the epoch, also after a restart and a move', () => {
-  const shards = new DirectedShards(2, {}, () => 3)
+  const shards = new DirectedShards(2)
   shards.configure(1, 1, 2, 0)
   shards.settle()
   assert.is(versionOfPut(shards, 1, 'd'), 1)
