@@ -155,7 +155,7 @@ test('shardctl does the job of each role, and refuses an export', async () => {
   assert.not.match(backup.err, /forbidden|role/)
   for (const command of ['status', 'health']) {
     const { out, err } = await ctl('monitor', command, '--archive', archive)
-    assert.not.match(`${out}${err}`, /forbidden|rejected|\b403\b|needs a token/)
+    assert.not.match(`${out}${err}`, /forbidden|rejected|\b403\b|needs a token/, out + err)
     assert.ok(out.length > 0, err)
   }
   for (const role of ['monitor', 'backup']) {

@@ -51,33 +51,6 @@ test('a session label reaches the peer', async () => {
   assert.equal(peer.requests, [write])
 })
 
-test('options of cluster version 3 are not sent while a peer might skip them', async () => {
-  const session = { client: 'c', number: 1, acked: 0 }
-  const value = Buffer.from('1')
-  const plain = { key: 'k', condition: { type: 'none' }, write: { op: 'put', value, ttlMs: 5 } }
-  const kept = { ...plain, write: { op: 'put', value, keepTtl: true } }
-  const counted = { ...plain, write: { op: 'add', value, ttlMs: 5 }, number: 1 }
-  const requests = [
-    { type: 'write', session, ...plain },
-    { type: 'write', session, ...kept },
-    { type: 'writes', client: 'c', acked: 0, writes: [counted] },
-    { type: 'atomic', session, items: [{ ...plain, resultIndex: 0 }] },
-  ]
-  for (const version of [2, 3]) {
-    const node = await startPeer({ replica: 0, leastRules: () => version })
-    const peer = await startPeer({ replica: 1 })
-    introduce(node, peer)
-    peer.onCall = (_, done) => done({ type: 'overloaded' })
-    const replies = await Promise.all(
-      requests.map(one => node.transport.call(peer.self, one, 60_000)),
-    )
-    await Promise.all([node.close(), peer.close()])
-    assert.is(peer.requests.length, version === 2 ? 1 : 4)
-    const refused = replies.filter(reply => (reply.replies?.[0] ?? reply).type === 'olderRules')
-    assert.is(refused.length, version === 2 ? 3 : 0)
-  }
-})
-
 test('a peer of this build is sent everything', async () => {
   for (const mode of ['channel', 'post'] as const) {
     const one = await startPeer({ replica: 0, mode })

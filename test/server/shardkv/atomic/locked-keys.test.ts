@@ -195,12 +195,11 @@ test('a slow transaction keeps its locks while it advances, and loses them when 
     })
     for (let ms = 10; ms <= 4 * stepMs; ms += 10) {
       world.skip(10)
-      // Without reservations, each step locks one shard.
-      world.drop(({ message }) => message.task?.type === 'reserve')
-      world.deliver(
-        ({ message }) =>
-          ms % stepMs === 0 || message.type !== 'task' || message.task.type !== 'hold',
-      )
+      world.deliver(({ message }) => {
+        // If no reservation is granted, each step locks one shard.
+        if (message.result?.type === 'reserved') message.result = { type: 'busy' }
+        return ms % stepMs === 0 || message.task?.type !== 'hold'
+      })
       for (const gid of world.gids) world.sync(gid)
     }
     assert.is(world.said(id), expected)
