@@ -1,5 +1,5 @@
-// Three machines from `init` of release 0.6.0 are adopted one at a time under load, and their
-// secret is then rotated.
+// Three machines from `init` of release 0.6.0 are adopted one at a time under load. The first is
+// also rolled back once. Their secret is then rotated.
 
 import { execFileSync } from 'node:child_process'
 import { cpSync, rmSync } from 'node:fs'
@@ -31,8 +31,12 @@ function initAndRun(cluster: ServedCluster): void {
   cpSync(join(out, 'admin'), cluster.admin, { recursive: true })
   for (const number of cluster.founders) {
     cpSync(join(out, cluster.host(number)), cluster.home(number), { recursive: true })
-    cluster.agent(number).run(oldCommand('run', cluster.home(number)), { SHARDGLASS_HOSTS: '1' })
+    runOld(cluster, number)
   }
+}
+
+function runOld(cluster: ServedCluster, number: number): void {
+  cluster.agent(number).run(oldCommand('run', cluster.home(number)), { SHARDGLASS_HOSTS: '1' })
 }
 
 test('no call fails, and key history outlasts a rotation of the adopted secret', async () => {
@@ -44,9 +48,10 @@ test('no call fails, and key history outlasts a rotation of the adopted secret',
     await cluster.shardctl('put', 'greeting', 'hello')
     writers = new Writers(cluster.clerk(), 1)
     adopt(['--out', cluster.admin])
-    for (const number of cluster.founders) {
+    for (const [at, number] of [1, 1, 1, 2, 3].entries()) {
       await cluster.shutDown(number)
-      cluster.start(number)
+      if (at === 1) runOld(cluster, number)
+      else cluster.start(number)
       await cluster.untilLive(number)
       await cluster.settled()
     }
