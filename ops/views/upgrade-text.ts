@@ -3,6 +3,7 @@
 // highest one supported.
 
 import type { Address } from '../../server/base/contract.ts'
+import { FLOOR_VERSION } from '../../server/base/rules.ts'
 import { isFinished, type UpgradeState } from '../../server/client/shardmaster/upgrade-state.ts'
 import { columns, type NodeView } from './cluster-view.ts'
 
@@ -117,10 +118,12 @@ export function upgradeLine(
   const known = views.filter(({ status }) => status !== null)
   const rules = Math.max(0, ...known.map(view => clusterVersionsOf(view).current))
   const newest = Math.max(0, ...known.map(view => clusterVersionsOf(view).newest))
-  const old = known.filter(view => clusterVersionsOf(view).newest < rules).map(({ url }) => url)
+  // A node that supports the floor refuses those that do not, also before it has reached it.
+  const needed = newest > FLOOR_VERSION ? Math.max(rules, FLOOR_VERSION) : rules
+  const old = known.filter(view => clusterVersionsOf(view).newest < needed).map(({ url }) => url)
   if (old.length > 0) {
     const verb = old.length === 1 ? 'runs a release' : 'run releases'
-    return `${old.map(url => label(url)).join(', ')} ${verb} without support for cluster version ${rules}: start a newer one there`
+    return `${old.map(url => label(url)).join(', ')} ${verb} without support for cluster version ${needed}: start a newer one there`
   }
   return newest > rules
     ? `an upgrade to cluster version ${newest} is pending: see shardctl upgrade`

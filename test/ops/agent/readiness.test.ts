@@ -152,7 +152,7 @@ test('an empty machine that was overridden waits for its copies once it learns o
 })
 
 test('a replica counts once it votes and has caught up', () => {
-  const voter = { role: 'follower', leader: 1, isReady: true, machine: {} }
+  const voter = { rules: { current: 6 }, role: 'follower', leader: 1, isReady: true, machine: {} }
   const cases = [
     [{}, null],
     [{ role: 'stranger' }, 'has no vote yet'],
@@ -160,6 +160,14 @@ test('a replica counts once it votes and has caught up', () => {
     [{ snapshot: { from: 1, bytes: 9 } }, 'is copying the data'],
     [{ isReady: false }, 'has not caught up'],
     [{ isReady: false, leader: null }, 'has no leader'],
+    [
+      { isReady: false, rules: { current: 5 } },
+      'is at cluster version 5; if that lasts, run shardctl upgrade finish',
+    ],
+    [
+      { isReady: false, leader: null, rules: { current: 5 } },
+      'is at cluster version 5; if that lasts, start this release on all machines',
+    ],
     [{ machine: { problem: 'data is missing' } }, 'cannot serve: data is missing'],
   ]
   for (const [fields, problem] of cases) assert.is(replicaProblem({ ...voter, ...fields }), problem)

@@ -75,6 +75,8 @@ test('shardctl status has a line for a release that is too old, and for an upgra
   assert.match(late, 'http://1-0 runs a release without support for cluster version 1')
   assert.is(upgradeLine([node(0, 0, [1, 1]), node(1, 0, [1, 1])]), null)
   assert.is(upgradeLine([]), null)
+  const refused = upgradeLine([node(0, 0, [5, 7]), node(1, 0, [5, 5])]) ?? ''
+  assert.match(refused, 'http://1-0 runs a release without support for cluster version 6')
   const named = upgradeLine([node(0, 0, [1, 1]), node(1, 0, null)], () => 'kv1a')
   assert.match(named ?? '', /^kv1a runs a release/)
 })
