@@ -8,7 +8,7 @@ import { checkOpened } from '../../../server/network/dial.ts'
 import { checkPeer, peerHeaders } from '../../../server/network/identity.ts'
 import { nodeWalFiles } from '../../../server/storage/log/files.ts'
 import { readPayloads } from '../../../server/storage/log/log-writer.ts'
-import { TestCluster } from '../../support/cluster/cluster.ts'
+import { TestCluster, until } from '../../support/cluster/cluster.ts'
 import { unpackData } from '../../support/releases/kept-data.ts'
 
 const test = suite('a node at the floor')
@@ -56,8 +56,11 @@ test('a held upgrade admits a new cluster, and refuses older data without loggin
         renameSync(join(folder, name), data)
         const logged = () => readPayloads(nodeWalFiles(join(data, 'log')))
         const before = await logged()
-        const { code, output } = await cluster.startWith(name, [])
-        assert.is(code, 78)
+        cluster.restartFrom(name)
+        const hasStarted = async () => (await cluster.status(name)) !== null
+        await until('it ends or starts', () => cluster.node(name).ended !== null || hasStarted())
+        const { ended, output } = cluster.node(name)
+        assert.is(ended, 'code 78')
         assert.match(output, /held at cluster version [05], .* shardctl upgrade finish/)
         assert.equal(await logged(), before)
       }

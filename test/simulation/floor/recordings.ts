@@ -2,7 +2,6 @@
 // and what the clients and the checkers had seen.
 
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import type { Operation } from '../../lab/history/history.ts'
 import type { ShardHistory } from '../shard-oracle.ts'
@@ -27,7 +26,8 @@ export type Recording = {
 
 /** What all recorded clusters share. */
 export const RECORDED = { groups: 3, shardCount: 5, keys: ['a1', 'b1', 'c1', 'd1', 'e1'] } as const
-export const RECORDINGS_FILE = join(import.meta.dirname, 'recordings.json.br')
+/** From the project's root, since the workers of a long run are bundled elsewhere (jobs.ts). */
+export const RECORDINGS_FILE = 'test/simulation/floor/recordings.json.br'
 
 export function readRecordings(): readonly Recording[] {
   return JSON.parse(brotliDecompressSync(readFileSync(RECORDINGS_FILE)).toString())

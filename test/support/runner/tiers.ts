@@ -271,7 +271,11 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   ],
   keyspaces: ['test/etcd/disturbances.test.ts'],
   observers: ['test/cluster/observers/survival.test.ts'],
-  upgrades: ['test/releases/machines.test.ts', 'test/releases/upgrade.test.ts'],
+  upgrades: [
+    'test/releases/machines.test.ts',
+    'test/releases/unfinished-upgrade.test.ts',
+    'test/releases/upgrade.test.ts',
+  ],
   releases: ['test/releases/rolling-adoption.test.ts', 'test/releases/years-ahead.test.ts'],
   buckets: ['test/ops/backup/s3/seaweedfs.test.ts'],
   etcd: [
