@@ -45,12 +45,15 @@ function shardctlAt(cluster: ServedCluster, number: number, ...args: string[]): 
 }
 
 steps.add('a machine opens the port once another program has left it', async cluster => {
+  // The new machine stays without replicas. While its volume is empty, it needs the port to start.
+  await cluster.shardctl('repair', 'pause')
+  cluster.start(SPARE)
+  await cluster.untilFleet('it is admitted', ({ machines }) => Boolean(machines[SPARE - 1]?.last))
+  await cluster.shutDown(SPARE)
   const holder = createServer()
     .listen(cluster.basePort + 100, cluster.host(SPARE))
     .unref()
   await once(holder, 'listening')
-  // The new machine stays without replicas.
-  await cluster.shardctl('repair', 'pause')
   const agent = cluster.start(SPARE)
   await until('the log line', () => agent.output.includes('cannot open the API port'), PATIENCE_MS)
   const isReported = ({ machines }) => machines.some(({ last }) => last?.isApiPortClosed)

@@ -22,7 +22,9 @@ prepare(test, async () => {
   const clerk = cluster.clerk()
   for (const key of KEYS) await clerk.put(key, key)
   const hasOrders = (number: number): boolean =>
-    readFileSync(join(cluster.home(number), 'data/agent.json'), 'utf8').includes('preferences')
+    new RegExp(`"repairAfterMs": ?${REPAIR_AFTER_MS}\\b`).test(
+      readFileSync(join(cluster.home(number), 'data/agent.json'), 'utf8'),
+    )
   await until('the agents know the setting', () => [1, 2, 3].every(hasOrders), PATIENCE_MS)
 })
 test.after(() => cluster?.stop())
