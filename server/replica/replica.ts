@@ -547,8 +547,13 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       read: (id, request, count, voucher) => this.enqueueRead(id, request, count, voucher),
       timeRequest: (id, rounds) => this.delays.onRequest(id, rounds),
       reply: (id, reply) => this.replies.push({ id, reply }),
-      send: (to, message) => this.sends.push({ to, message }),
+      send: (to, message) => this.send({ to, message }),
     })
+  }
+
+  /** Below the floor a message is dropped, such as a follower's report after an old slot. */
+  private send(send: Send): void {
+    if (!this.rules.isBelowFloor) this.sends.push(send)
   }
 
   private enqueue(command: Uint8Array, waiter: number | null): Taken {

@@ -65,7 +65,10 @@ test('below the floor, the state machine gets no request, message, tick or leade
     for (const name of ['onRequest', 'onMessage', 'onTick', 'onLeadership', 'withVoucher'])
       machine[name] = () => void calls.push(name)
     machine.wakeAt = () => 0
-    machine.onApplied = ({ isLeader }) => isLeader && calls.push('onApplied as leader')
+    machine.onApplied = ({ isLeader, send }) => {
+      if (isLeader) calls.push('onApplied as leader')
+      send([{ gid: 1, replica: 0 }], { type: 'moveRate', rate: 1 })
+    }
   }
   leadBelowFloor(group)
   const replies = [1, 2].map(replica => group.replies.get(group.request(replica, 'read')))
