@@ -1,3 +1,6 @@
+// A shardmaster's routes for tokens. Changes go through the leader's log. The replica that received
+// the request then waits until the cluster's processes confirm the change.
+
 import { isNative, TOKEN_BATCH_MAX, takesPrefix, tokenState } from '../../base/tokens.ts'
 import {
   SYNC_HOLD_MS,
