@@ -10,7 +10,7 @@ export const FLOOR_MUTANTS: readonly Mutant[] = [
     file: 'server/replica/group-rules.ts',
     find: "this.refuseUnknown(this.active.rules, 'this store')",
     replace: 'this.active = merged(this.active, { rules: FLOOR_VERSION, without: [] })',
-    by: { file: FLOOR, test: 'from version 0' },
+    by: { file: FLOOR, test: 'a majority settles the old slots' },
   },
   {
     name: 'floor-raised-outside-the-log',
