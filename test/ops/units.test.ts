@@ -68,10 +68,7 @@ test('a reserve above the size of the disk is named, with both sizes and the uni
   for (const mib of [undefined, 0, (blocks * bsize) / MIB - 1, 2 ** 30])
     checkReserve(tmpdir(), mib, (level, text) => logged.push(`${level} ${text}`))
   assert.is(logged.length, 1)
-  assert.match(
-    logged[0],
-    /^error .*DISK_RESERVE\) is 1024 TiB, but the whole disk has \d.* MiB$/,
-  )
+  assert.match(logged[0], /^error .*DISK_RESERVE\) is 1024 TiB, but the whole disk has \d.* MiB$/)
 })
 
 /** What a command needs besides the flag, so that it gets as far as reading it. */
