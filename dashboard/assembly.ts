@@ -2,7 +2,7 @@
 
 import { createHash, randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { readStatus } from '../ops/views/cluster-view.ts'
+import { readStatus } from '../ops/cluster-state/cluster-view.ts'
 import type { TokenEntry } from '../server/base/tokens.ts'
 import { Connections } from '../server/client/connection/connections.ts'
 import { createOnce } from '../server/credentials/secrets.ts'

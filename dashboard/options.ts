@@ -2,9 +2,9 @@
 // (`--tokens-file`: SHARDGLASS_TOKENS_FILE), and a flag wins.
 
 import { join } from 'node:path'
-import { localCluster } from '../ops/local/defaults.ts'
-import { ensureSecrets } from '../ops/local/setup.ts'
-import { advertisedUrl } from '../ops/observe/dashboard-url.ts'
+import { localCluster } from '../ops/machine/local/defaults.ts'
+import { ensureSecrets } from '../ops/machine/local/setup.ts'
+import { advertisedUrl } from '../ops/monitoring/generators/dashboard-url.ts'
 import { SERVER_FLAGS } from '../server/http/server-flags.ts'
 import {
   formatHostPort,

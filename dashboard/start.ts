@@ -1,7 +1,7 @@
 // The entry point of the dashboard process. Configured by flags or environment variables: see
 // --help.
 
-import { type Following, followCluster } from '../ops/membership/follow-cluster.ts'
+import { type Following, followCluster } from '../ops/cluster-state/membership/follow-cluster.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { reloadedFile } from '../server/credentials/reloaded-file.ts'
 import { readSecret } from '../server/credentials/secrets.ts'

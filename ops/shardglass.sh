@@ -36,7 +36,7 @@ case $command in
     # The data lies where the command was called, never in node_modules.
     SHARDGLASS_HOME=$PWD
     export SHARDGLASS_HOME
-    [ "$command" != observe ] || command=observe/start-prometheus
+    [ "$command" != observe ] || command=start-prometheus
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
     ;;
   dev)

@@ -26,8 +26,8 @@ import { createArchiveApp } from './archive/archive-app.ts'
 import { ArchiveMetrics } from './archive/archive-metrics.ts'
 import { archiveOptions } from './archive/archive-options.ts'
 import { Copier } from './archive/copies/copier.ts'
-import { expandLocal } from './local/setup.ts'
-import { followCluster } from './membership/follow-cluster.ts'
+import { followCluster } from './cluster-state/membership/follow-cluster.ts'
+import { expandLocal } from './machine/local/setup.ts'
 
 const argv = process.argv.slice(2)
 const DAY_MS = 86_400_000

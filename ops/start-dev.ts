@@ -4,10 +4,10 @@
 import { checkFlags, readFlags } from '../server/process/flags.ts'
 import { describe, EXIT, Refusal } from '../server/process/lifecycle.ts'
 import { createLogs, type Log } from '../server/process/log.ts'
-import { DevCluster } from './dev/cluster.ts'
-import { DEV_FLAGS } from './dev/flags.ts'
-import { openServicePort } from './dev/service-port.ts'
-import type { ClusterAccess } from './dev/testing.ts'
+import { DevCluster } from './machine/dev/cluster.ts'
+import { DEV_FLAGS } from './machine/dev/flags.ts'
+import { openServicePort } from './machine/dev/service-port.ts'
+import type { ClusterAccess } from './machine/dev/testing.ts'
 
 const COMMAND = 'shardglass dev'
 
@@ -35,7 +35,7 @@ async function main(argv: readonly string[]): Promise<void> {
 
 /** Resolves to the front's URL. gRPC is loaded only here, since that slows the start. */
 async function serveEtcd(cluster: DevCluster, port: number, log: Log): Promise<string> {
-  const { openFront } = await import('./dev/front.ts')
+  const { openFront } = await import('./machine/dev/front.ts')
   return (await openFront(cluster.access, { port, log })).url
 }
 

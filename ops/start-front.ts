@@ -20,8 +20,8 @@ import { keepToDataFolder } from '../server/runtime/disk/data-folder.ts'
 import { nameOf } from '../server/runtime/options.ts'
 import { processTls, startTls } from '../server/tls/process-tls.ts'
 import { schemeOf } from '../server/tls/tls-flags.ts'
-import { expandLocal } from './local/setup.ts'
-import { followCluster } from './membership/follow-cluster.ts'
+import { followCluster } from './cluster-state/membership/follow-cluster.ts'
+import { expandLocal } from './machine/local/setup.ts'
 
 const argv = process.argv.slice(2)
 

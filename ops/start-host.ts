@@ -10,15 +10,15 @@ import { nameOf } from '../server/runtime/options.ts'
 import { urlAt } from '../server/shardmaster/fleet/ports.ts'
 import { startTls } from '../server/tls/process-tls.ts'
 import { TLS_FLAGS } from '../server/tls/tls-flags.ts'
-import { FILES, readMachineFile } from './agent/folder.ts'
+import { FILES, readMachineFile } from './machine/agent/folder.ts'
 import {
   API_DRAIN,
   HOST_PROTOCOL,
   type HostMessage,
   type HostOrder,
-} from './agent/host-protocol.ts'
-import { MachineApi } from './host/api-start.ts'
-import { ReplicaHost } from './host/replica-host.ts'
+} from './machine/agent/host-protocol.ts'
+import { MachineApi } from './machine/host/api-start.ts'
+import { ReplicaHost } from './machine/host/replica-host.ts'
 
 /** The agent may have gone, which the `disconnect` event handles. */
 function send(message: HostMessage): void {

@@ -7,7 +7,7 @@ import { NodeRun } from '../server/runtime/node-run.ts'
 import { nameOf, shardkvOptions } from '../server/runtime/options.ts'
 import { setUpProcess } from '../server/runtime/process-setup.ts'
 import { startShardkv } from '../server/runtime/shardkv-node.ts'
-import { expandLocal } from './local/setup.ts'
+import { expandLocal } from './machine/local/setup.ts'
 
 const argv = process.argv.slice(2)
 

@@ -2,9 +2,9 @@
 // The dashboard's supervisor starts this program, which exits once it has printed the screen.
 
 import { describe, isAlive } from '../server/process/lifecycle.ts'
-import { announce } from './local/announce.ts'
-import { localCluster } from './local/defaults.ts'
-import { ensureSecrets } from './local/setup.ts'
+import { announce } from './machine/local/announce.ts'
+import { localCluster } from './machine/local/defaults.ts'
+import { ensureSecrets } from './machine/local/setup.ts'
 
 const WATCH_MS = 250
 

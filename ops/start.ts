@@ -5,14 +5,14 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { checkFlags, type GivenFlags, readFlags } from '../server/process/flags.ts'
 import { describe } from '../server/process/lifecycle.ts'
-import { refuseIfTaken } from './local/conflicts.ts'
-import { type LocalCluster, localCluster } from './local/defaults.ts'
-import { START_FLAGS } from './local/flags.ts'
-import { ROOT, startForeman, stopOnSignal } from './local/foreman.ts'
-import { logFileWriter } from './local/log-file.ts'
-import type { OutputLine } from './local/output.ts'
-import { ensureSecrets } from './local/setup.ts'
-import { applyLocalEnv, mayUseTls } from './local/variables.ts'
+import { refuseIfTaken } from './machine/local/conflicts.ts'
+import { type LocalCluster, localCluster } from './machine/local/defaults.ts'
+import { START_FLAGS } from './machine/local/flags.ts'
+import { ROOT, startForeman, stopOnSignal } from './machine/local/foreman.ts'
+import { logFileWriter } from './machine/local/log-file.ts'
+import type { OutputLine } from './machine/local/output.ts'
+import { ensureSecrets } from './machine/local/setup.ts'
+import { applyLocalEnv, mayUseTls } from './machine/local/variables.ts'
 
 /** The folder in which the `shardglass` command was called; undefined under `npm start`. */
 const SHARDGLASS_HOME = process.env.SHARDGLASS_HOME || undefined
@@ -28,7 +28,7 @@ async function main(): Promise<void> {
   if (typeof data === 'string') process.env.SHARDGLASS_DATA = data
   const cluster = localCluster()
   if (machines !== undefined) {
-    const { runMachines } = await import('./deploy/local-machines.ts')
+    const { runMachines } = await import('./machine/deploy/local-machines.ts')
     const { adoptLocalMachines } = await import('./migrations/admin-folder.ts')
     adoptLocalMachines(cluster.folder)
     const options = { data: cluster.folder, count: machines, basePort, isQuiet, logSettings }
@@ -50,10 +50,10 @@ async function main(): Promise<void> {
   const stopped = stopOnSignal(foreman)
   const isOver = (): boolean => foreman.exitCode !== null || foreman.signalCode !== null
   // These are imported only now, so that the nodes need not wait for them.
-  const { untilFirstGroupsServe } = await import('./local/first-groups.ts')
+  const { untilFirstGroupsServe } = await import('./machine/local/first-groups.ts')
   await untilFirstGroupsServe(cluster, isOver)
   rmSync(cluster.loading, { force: true })
-  const { announce } = await import('./local/announce.ts')
+  const { announce } = await import('./machine/local/announce.ts')
   await Promise.race([stopped, announce(cluster, { isOver, command: COMMAND, isQuiet })])
   process.exitCode = await stopped
 }

@@ -19,7 +19,7 @@ if [ $# -eq 0 ]; then
     archive) set -- nice -n 10 sh "$folder/node.sh" "$folder/../dist/ops/start-archive.js" --local "$name" ;;
     front) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-front.js" --local "$name" ;;
     dashboard) set -- sh "$folder/node.sh" "$folder/../dist/dashboard/start.js" --local ;;
-    prometheus) set -- sh "$folder/node.sh" "$folder/../dist/ops/observe/start-prometheus.js" ;;
+    prometheus) set -- sh "$folder/node.sh" "$folder/../dist/ops/start-prometheus.js" ;;
     *) echo "$name: no such process of the local cluster" >&2; exit 64 ;;
   esac
 fi

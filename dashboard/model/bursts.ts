@@ -1,7 +1,7 @@
 // Folds the like events of many groups into one line. A host or machine that fails causes an event
 // in each of its groups, which would fill a short list.
 
-import { hostnameOf } from '../../ops/views/names.ts'
+import { hostnameOf } from '../../ops/cluster-state/names.ts'
 import type { EventKind, TimelineEvent } from '../recorder/event-log.ts'
 import { around, linkTo } from './time-range.ts'
 

@@ -1,7 +1,7 @@
 // Parses a configuration change from a form or URL, and writes it back as text and form fields.
 
-import { cancellationText } from '../../ops/views/change-details.ts'
-import { shardsIn } from '../../ops/views/shard-list.ts'
+import { cancellationText } from '../../ops/cluster-state/change-details.ts'
+import { shardsIn } from '../../ops/cluster-state/shard-list.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { plural, ranges } from '../views/format.ts'
 import { groupName } from './groups.ts'

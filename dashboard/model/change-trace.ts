@@ -1,7 +1,7 @@
 // Summarizes the trace of a configuration: the click, the change, each group, and one row for each
 // shard. The phases of a handoff are on its own page.
 
-import { lengthOf } from '../../ops/views/time-scale.ts'
+import { lengthOf } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import type { Phase } from './phases.ts'

@@ -10,8 +10,8 @@ import {
   readLocks,
   readUsage,
   type Usage,
-} from '../../ops/views/clients.ts'
-import { type Coverage, readReports } from '../../ops/views/node-reports.ts'
+} from '../../ops/cluster-state/clients.ts'
+import { type Coverage, readReports } from '../../ops/cluster-state/node-reports.ts'
 import type { ValueOf } from '../../server/base/schema.ts'
 import type { NodeCall } from '../../server/client/connection/call-node.ts'
 import type { LockRow } from '../../server/telemetry/clients/lock-report.ts'

@@ -3,17 +3,26 @@
 // marked with an error, and keeps its last status together with that status's age.
 
 import { EventEmitter } from 'node:events'
-import { type ScrapeResult, scrape, selecting, type Target } from '../../ops/alerts/scrape.ts'
-import { type ClientList, readClients } from '../../ops/views/clients.ts'
-import { readStatus } from '../../ops/views/cluster-view.ts'
-import { decodeLoggedLines, LOGGED_PATH, type LoggedLines } from '../../ops/views/logged-lines.ts'
-import { leaversIn } from '../../ops/views/model/pending-removals.ts'
-import { hostnameOf, Names } from '../../ops/views/names.ts'
-import { type NodeReport, readLinks } from '../../ops/views/network.ts'
-import type { NodeStatus } from '../../ops/views/node-status.ts'
-import { agentsAmong } from '../../ops/views/reach/agent-states.ts'
-import { registeredMachines } from '../../ops/views/reach/registered-machines.ts'
-import { waitingAmong } from '../../ops/views/reach/waiting-machines.ts'
+import { type ClientList, readClients } from '../../ops/cluster-state/clients.ts'
+import { readStatus } from '../../ops/cluster-state/cluster-view.ts'
+import {
+  decodeLoggedLines,
+  LOGGED_PATH,
+  type LoggedLines,
+} from '../../ops/cluster-state/logged-lines.ts'
+import { leaversIn } from '../../ops/cluster-state/model/pending-removals.ts'
+import { hostnameOf, Names } from '../../ops/cluster-state/names.ts'
+import { type NodeReport, readLinks } from '../../ops/cluster-state/network.ts'
+import type { NodeStatus } from '../../ops/cluster-state/node-status.ts'
+import { agentsAmong } from '../../ops/cluster-state/reach/agent-states.ts'
+import { registeredMachines } from '../../ops/cluster-state/reach/registered-machines.ts'
+import { waitingAmong } from '../../ops/cluster-state/reach/waiting-machines.ts'
+import {
+  type ScrapeResult,
+  scrape,
+  selecting,
+  type Target,
+} from '../../ops/monitoring/alerts/scrape.ts'
 import { LearnedTimeout } from '../../server/base/learned-timeout.ts'
 import {
   type ConfigView,

@@ -1,6 +1,6 @@
 // Computes the differences between two configurations.
 
-import { replicaDifferences } from '../../ops/views/change-details.ts'
+import { replicaDifferences } from '../../ops/cluster-state/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { ranges } from '../views/format.ts'
 

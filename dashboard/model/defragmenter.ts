@@ -1,7 +1,7 @@
 // Defragments replicas one after the other, as `shardctl defrag` does. A run can take hours, so it
 // outlasts the request that starts it. It ends with this process; a copy that has begun goes on.
 
-import { defragment } from '../../ops/views/defragmentation.ts'
+import { defragment } from '../../ops/cluster-state/defragmentation.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Audit } from '../auth/audit.ts'
 import { bytes, plural } from '../views/format.ts'

@@ -2,8 +2,8 @@
 // has only the times at which prepares left and promises arrived, so the turn is put halfway.
 
 import type { ArchiveClient } from '../../ops/archive/client.ts'
-import { plural } from '../../ops/views/format.ts'
-import type { ReplicaNames } from '../../ops/views/replica-names.ts'
+import { plural } from '../../ops/cluster-state/format.ts'
+import type { ReplicaNames } from '../../ops/cluster-state/replica-names.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { queryArchive } from './archive-result.ts'

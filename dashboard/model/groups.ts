@@ -1,10 +1,10 @@
 // Combines the configuration and the nodes' statuses into one view per group: its leader, its
 // responding replicas and its shards. The pages' JSON exposes these field names.
 
-import { leaderOf, newestStatusOf, respondingIn } from '../../ops/views/model/leader.ts'
-import { leaversOf } from '../../ops/views/model/pending-removals.ts'
-import { strengthOf } from '../../ops/views/model/strength.ts'
-import { type HeldShard, keysOf, type Transfer } from '../../ops/views/node-status.ts'
+import { leaderOf, newestStatusOf, respondingIn } from '../../ops/cluster-state/model/leader.ts'
+import { leaversOf } from '../../ops/cluster-state/model/pending-removals.ts'
+import { strengthOf } from '../../ops/cluster-state/model/strength.ts'
+import { type HeldShard, keysOf, type Transfer } from '../../ops/cluster-state/node-status.ts'
 import { type ConfigView, placesOf } from '../../server/client/clerk.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { NodeView } from './node-status.ts'
@@ -208,4 +208,4 @@ export function appliedOf(node: NodeView): number {
   return node.status?.slots.applied ?? 0
 }
 
-export { isOutgoing } from '../../ops/views/model/change.ts'
+export { isOutgoing } from '../../ops/cluster-state/model/change.ts'

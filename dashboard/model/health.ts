@@ -1,13 +1,14 @@
-// Scrapes the metrics of the cluster's processes, evaluates the alert rules of ops/health/, and
+// Scrapes the metrics of the cluster's processes, evaluates the alert rules of ops/monitoring/health/, and
 // keeps the verdict: the overall status with its findings.
 
-import type { TopClient } from '../../ops/alerts/findings/client-findings.ts'
+import type { WaitingMachine } from '../../ops/cluster-state/reach/waiting-machines.ts'
+import type { TopClient } from '../../ops/monitoring/alerts/findings/client-findings.ts'
 import {
   type Finding,
   unknown,
   type Verdict,
   verdictOf,
-} from '../../ops/alerts/findings/verdict.ts'
+} from '../../ops/monitoring/alerts/findings/verdict.ts'
 import {
   archiveTargets,
   roleOf,
@@ -15,11 +16,10 @@ import {
   type ScrapeResult,
   serviceTarget,
   type Target,
-} from '../../ops/alerts/scrape.ts'
-import { HealthMonitor, type NodeFigures } from '../../ops/health/monitor.ts'
-import { withRecorded } from '../../ops/health/recorded.ts'
-import { corrected, MINORITY, type Witnesses } from '../../ops/health/witnesses.ts'
-import type { WaitingMachine } from '../../ops/views/reach/waiting-machines.ts'
+} from '../../ops/monitoring/alerts/scrape.ts'
+import { HealthMonitor, type NodeFigures } from '../../ops/monitoring/health/monitor.ts'
+import { withRecorded } from '../../ops/monitoring/health/recorded.ts'
+import { corrected, MINORITY, type Witnesses } from '../../ops/monitoring/health/witnesses.ts'
 import { hostOf, plural, seconds } from '../views/format.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { groupsOf } from './groups.ts'

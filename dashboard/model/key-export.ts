@@ -3,7 +3,7 @@
 // So every piece but the last ends inside a line, and a failure adds a line that is not JSON.
 // `shardctl import` refuses both.
 
-import { exportLine } from '../../ops/views/export-line.ts'
+import { exportLine } from '../../ops/cluster-state/export-line.ts'
 import { type ListSources, listKeys } from '../../server/client/bulk/list.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 

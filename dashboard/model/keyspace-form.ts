@@ -1,7 +1,7 @@
 // Passes a keyspace's keys, which have any bytes, through URLs and forms, which carry only text.
 
-import { percentEncoded } from '../../ops/views/key-history.ts'
-import type { Position } from '../../ops/views/keyspace-keys.ts'
+import { percentEncoded } from '../../ops/cluster-state/key-history.ts'
+import type { Position } from '../../ops/cluster-state/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
 import { type Fields, KEY_BYTES_MAX } from './key-form.ts'
 import { wholeParam } from './params.ts'

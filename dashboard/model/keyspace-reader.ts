@@ -1,12 +1,12 @@
 // Reaches keyspaces with the viewer's token, and reads a page of a key's revisions with their writers.
 
-import { readKeyHistory } from '../../ops/views/key-history.ts'
+import { readKeyHistory } from '../../ops/cluster-state/key-history.ts'
 import {
   type PastChange,
   type Position,
   readPast,
   resultsIn,
-} from '../../ops/views/keyspace-keys.ts'
+} from '../../ops/cluster-state/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
 import { timeHeaders } from '../../server/client/calls/time-headers.ts'
 import { callNode } from '../../server/client/connection/call-node.ts'

@@ -1,7 +1,7 @@
 // Each machine with its replicas and its state in a few words. Without agents, a machine is a host.
 
-import type { Finding } from '../../ops/alerts/findings/verdict.ts'
-import { stateText } from '../../ops/views/machine-text.ts'
+import { stateText } from '../../ops/cluster-state/machine-text.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { isSilent, type MachineView } from '../../server/client/shardmaster/fleet.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import type { GroupView } from './groups.ts'

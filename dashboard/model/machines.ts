@@ -1,6 +1,6 @@
 // Puts the fleet into words: the first line of the Machines page, and what is wrong with a machine.
 
-import { distinctWork } from '../../ops/views/machine-text.ts'
+import { distinctWork } from '../../ops/cluster-state/machine-text.ts'
 import { periodText } from '../../server/base/duration.ts'
 import {
   type FleetView,

@@ -1,10 +1,10 @@
 // Derives the chart series (requests, latency, Paxos instances) from scrapes of the nodes'
 // `/metrics`. Keeps one point per group and scrape in memory, for 15 minutes.
 
-import { machineOf, type Scraped } from '../../ops/alerts/scrape.ts'
-import type { EndingClass } from '../../ops/views/clients.ts'
-import { leadersIn } from '../../ops/views/model/leader.ts'
-import { keysOf } from '../../ops/views/node-status.ts'
+import type { EndingClass } from '../../ops/cluster-state/clients.ts'
+import { leadersIn } from '../../ops/cluster-state/model/leader.ts'
+import { keysOf } from '../../ops/cluster-state/node-status.ts'
+import { machineOf, type Scraped } from '../../ops/monitoring/alerts/scrape.ts'
 import { GAP_MS } from '../views/svg.ts'
 import { peakUsage, type UsageRow, usageOf } from './machine-usage.ts'
 import { isResponding, type NodeView } from './node-status.ts'

@@ -1,7 +1,7 @@
 // Reads the nodes' link reports, only while somebody looks at them. All viewers share one reading.
 
-import type { Names } from '../../ops/views/names.ts'
-import { type Network, type NodeReport, networkOf } from '../../ops/views/network.ts'
+import type { Names } from '../../ops/cluster-state/names.ts'
+import { type Network, type NodeReport, networkOf } from '../../ops/cluster-state/network.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { groupsOf } from './groups.ts'
 import { isResponding } from './node-status.ts'

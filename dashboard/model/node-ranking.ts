@@ -1,8 +1,8 @@
 // Lists every node with the findings that blame it, worst first. The order follows the findings and
 // has no thresholds of its own, so it agrees with the overview and healthy rows keep their place.
 
-import type { Finding } from '../../ops/alerts/findings/verdict.ts'
-import type { Target } from '../../ops/alerts/scrape.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
+import type { Target } from '../../ops/monitoring/alerts/scrape.ts'
 import type { GroupView } from './groups.ts'
 import { isResponding, type NodeView } from './node-status.ts'
 

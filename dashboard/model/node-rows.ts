@@ -1,6 +1,6 @@
 // Builds the rows of the Nodes page. Measurements of an unresponsive node are left out as stale.
 
-import type { NodeFigures } from '../../ops/health/monitor.ts'
+import type { NodeFigures } from '../../ops/monitoring/health/monitor.ts'
 import type { Services } from '../services.ts'
 import type { NodeProblem, RankedNode } from './node-ranking.ts'
 import { isResponding } from './node-status.ts'

@@ -1,6 +1,6 @@
 // A node with its last known status, which stays on the pages while the node is down.
 
-import type { NodeStatus } from '../../ops/views/node-status.ts'
+import type { NodeStatus } from '../../ops/cluster-state/node-status.ts'
 
 /** One node as the dashboard last saw it. */
 export type NodeView = {

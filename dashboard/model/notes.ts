@@ -1,7 +1,7 @@
 // Builds the notes shown below the health findings: about an unreadable configuration, spare and
 // departed groups, and defragmentation.
 
-import { diskFindings } from '../../ops/views/disk-text.ts'
+import { diskFindings } from '../../ops/cluster-state/disk-text.ts'
 import { plural } from '../views/format.ts'
 import type { ClusterView } from './cluster-view.ts'
 import type { GroupView } from './groups.ts'

@@ -1,6 +1,6 @@
 // The latest changes, as the overview and a group's page list them. The timeline has all events.
 
-import { cancellationText } from '../../ops/views/change-details.ts'
+import { cancellationText } from '../../ops/cluster-state/change-details.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { concerns, type EventKind, type TimelineEvent } from '../recorder/event-log.ts'
 import { plural } from '../views/format.ts'

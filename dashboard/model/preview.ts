@@ -1,11 +1,11 @@
 // Previews a configuration change: the shardmasters' plan, plus blockers and warnings that follow
 // from which nodes respond.
 
-import { type Risks, risksOf } from '../../ops/views/model/change.ts'
-import { strengthOf, survivalAfter } from '../../ops/views/model/strength.ts'
-import { Names } from '../../ops/views/names.ts'
-import type { NodeStatus } from '../../ops/views/node-status.ts'
-import { type PlanDetail, planOf } from '../../ops/views/plan.ts'
+import { type Risks, risksOf } from '../../ops/cluster-state/model/change.ts'
+import { strengthOf, survivalAfter } from '../../ops/cluster-state/model/strength.ts'
+import { Names } from '../../ops/cluster-state/names.ts'
+import type { NodeStatus } from '../../ops/cluster-state/node-status.ts'
+import { type PlanDetail, planOf } from '../../ops/cluster-state/plan.ts'
 import { warningCode } from '../../server/base/released-texts.ts'
 import type { ShardmasterClient } from '../../server/client/clerk.ts'
 import { movesOfChange, type PlanView } from '../../server/client/shardmaster/config-decode.ts'

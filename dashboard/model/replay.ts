@@ -2,9 +2,9 @@
 // durations measured on their own clocks. To place those on the leader's clock, the rest of the
 // round trip is assumed to split equally between request and response.
 
-import { plural } from '../../ops/views/format.ts'
-import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
-import { type DurationFormat, durationFormat } from '../../ops/views/time-scale.ts'
+import { plural } from '../../ops/cluster-state/format.ts'
+import { NO_NAMES, type ReplicaNames } from '../../ops/cluster-state/replica-names.ts'
+import { type DurationFormat, durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT } from '../../server/telemetry/otlp/span-model.ts'
 

@@ -1,8 +1,8 @@
 // Extracts from a node's `/metrics` the few metric families that the pages draw. They are declared
 // in server/telemetry/metrics/metric-catalog.ts.
 
-import { parseLabels, sampleParser } from '../../ops/alerts/exposition.ts'
-import { classOf, type EndingClass, isEnding } from '../../ops/views/clients.ts'
+import { classOf, type EndingClass, isEnding } from '../../ops/cluster-state/clients.ts'
+import { parseLabels, sampleParser } from '../../ops/monitoring/alerts/exposition.ts'
 import type { Usage } from '../../server/process/system-usage.ts'
 import { FAILURE_CODES, REFUSAL_CODES } from '../../server/telemetry/metrics/families-requests.ts'
 

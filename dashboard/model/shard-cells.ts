@@ -1,6 +1,6 @@
 // Each shard with its owner, the group that holds its data, its size and its load.
 
-import { keysOf } from '../../ops/views/node-status.ts'
+import { keysOf } from '../../ops/cluster-state/node-status.ts'
 import type { GroupView } from './groups.ts'
 import { rateOf, type ShardLoad } from './shard-load.ts'
 import { outagesOf } from './shard-outages.ts'

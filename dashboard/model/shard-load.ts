@@ -1,7 +1,7 @@
 // The operations per second of each shard. Nodes count them by shard only in a cluster with few
 // shards. In a larger one, the leaders are asked for their busiest.
 
-import { readTop } from '../../ops/views/top.ts'
+import { readTop } from '../../ops/cluster-state/top.ts'
 import {
   KEY_WINDOW_SECONDS,
   operationsOf,

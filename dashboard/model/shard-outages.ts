@@ -1,7 +1,7 @@
 // Determines which shards cannot be served now, and why. A replica without a quorum still lists its
 // shards as serving, so the state of the whole group is checked too.
 
-import type { HeldShard } from '../../ops/views/node-status.ts'
+import type { HeldShard } from '../../ops/cluster-state/node-status.ts'
 import type { GroupView } from './groups.ts'
 
 /**

@@ -1,7 +1,7 @@
 // Checks whether a machine may stop, as of the last poll.
 
-import { stopObstacle } from '../../ops/views/model/stop.ts'
-import type { Names } from '../../ops/views/names.ts'
+import { stopObstacle } from '../../ops/cluster-state/model/stop.ts'
+import type { Names } from '../../ops/cluster-state/names.ts'
 import type { ClusterView } from './cluster-view.ts'
 import { groupsOf, isOutgoing } from './groups.ts'
 

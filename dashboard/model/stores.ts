@@ -1,6 +1,6 @@
 // The replicas' stores on disk, and what a defragmentation of each would free.
 
-import type { NodeStatus } from '../../ops/views/node-status.ts'
+import type { NodeStatus } from '../../ops/cluster-state/node-status.ts'
 import type { ClusterReader } from './cluster-reader.ts'
 import { groupsOf } from './groups.ts'
 import { isResponding } from './node-status.ts'

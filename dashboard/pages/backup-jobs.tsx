@@ -1,7 +1,7 @@
 // Retires a backup job, after a confirmation.
 
-import { retireJob } from '../../ops/restore/job-retirement.ts'
-import { lastBackupOf } from '../../ops/views/last-backup.ts'
+import { lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
+import { retireJob } from '../../ops/procedures/restore/job-retirement.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import { type Action, errorText } from '../page.ts'
 import { RETIRE_JOB_PATH } from '../views/backup-panel.tsx'

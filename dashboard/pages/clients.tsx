@@ -1,17 +1,17 @@
 // The clients of the cluster by the name of their token: load, refusals, watches and locks. With
 // `?token=NAME`, the details of one client.
 
-import type { Finding } from '../../ops/alerts/findings/verdict.ts'
-import { RECORDED } from '../../ops/health/recorded.ts'
 import {
   causeText,
   loadText,
   memoryText,
   percentText,
   refusalText,
-} from '../../ops/views/client-text.ts'
-import type { Client, ClientList, ClientQuery, LockList } from '../../ops/views/clients.ts'
-import { CLIENT_ORDERS, failuresOf } from '../../ops/views/clients.ts'
+} from '../../ops/cluster-state/client-text.ts'
+import type { Client, ClientList, ClientQuery, LockList } from '../../ops/cluster-state/clients.ts'
+import { CLIENT_ORDERS, failuresOf } from '../../ops/cluster-state/clients.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
+import { RECORDED } from '../../ops/monitoring/health/recorded.ts'
 import { hasRole } from '../auth/gate.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'
 import { linkTo, RECORDED_RANGE, rangeOf, type TimeRange } from '../model/time-range.ts'

@@ -1,9 +1,9 @@
 // Configurations with the handoffs that they caused: the history, one configuration with its
 // progress, and the comparison of two.
 
-import { cancellationText, replicaChanges } from '../../ops/views/change-details.ts'
-import type { Names } from '../../ops/views/names.ts'
-import { lengthOf } from '../../ops/views/time-scale.ts'
+import { cancellationText, replicaChanges } from '../../ops/cluster-state/change-details.ts'
+import type { Names } from '../../ops/cluster-state/names.ts'
+import { lengthOf } from '../../ops/cluster-state/time-scale.ts'
 import { HISTORY_MAX } from '../../server/base/limits.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { HandoffsAnswer } from '../../server/telemetry/otlp/archive-responses.ts'

@@ -1,8 +1,8 @@
 // The step-by-step replay of one election.
 
 import { timelineText } from '../../ops/archive/timeline-text.ts'
-import { replicaNames } from '../../ops/views/replica-names.ts'
-import { durationFormat } from '../../ops/views/time-scale.ts'
+import { replicaNames } from '../../ops/cluster-state/replica-names.ts'
+import { durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { queryArchive } from '../model/archive-result.ts'
 import { electionIn, electionPhases, electionReplay, isWon } from '../model/election.ts'

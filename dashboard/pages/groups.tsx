@@ -1,8 +1,8 @@
 // The page of one group: its replicas, shards, recent instances and events.
 
-import type { Finding } from '../../ops/alerts/findings/verdict.ts'
-import type { HeldShard } from '../../ops/views/node-status.ts'
-import { replicaNames } from '../../ops/views/replica-names.ts'
+import type { HeldShard } from '../../ops/cluster-state/node-status.ts'
+import { replicaNames } from '../../ops/cluster-state/replica-names.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { type CallResult, callJson } from '../../server/client/connection/call-node.ts'
 import type { FleetView } from '../../server/client/shardmaster/fleet.ts'
 import type { InstanceLine, TimelineAnswer } from '../../server/telemetry/otlp/archive-responses.ts'

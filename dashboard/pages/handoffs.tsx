@@ -1,7 +1,7 @@
 // One shard's handoff, with its phases at the source and at the destination.
 
 import { pauseOf } from '../../ops/archive/pause.ts'
-import { durationFormat, lengthOf } from '../../ops/views/time-scale.ts'
+import { durationFormat, lengthOf } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan, HandoffsAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR } from '../../server/telemetry/otlp/span-model.ts'
 import { hasRole } from '../auth/gate.ts'

@@ -1,6 +1,6 @@
 // One incident in five lines, and the events behind them. It needs only the recorded history.
 
-import { LEVEL_WORDS } from '../../ops/alerts/findings/verdict.ts'
+import { LEVEL_WORDS } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import {
   eventsAround,
   type Incident,

@@ -1,7 +1,7 @@
 // The step-by-step replay of one Paxos instance.
 
-import { replicaNames } from '../../ops/views/replica-names.ts'
-import { durationFormat } from '../../ops/views/time-scale.ts'
+import { replicaNames } from '../../ops/cluster-state/replica-names.ts'
+import { durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'

@@ -1,6 +1,6 @@
 // Deletes all keys with a prefix: a preview of what would go, and then rounds until none is left.
 
-import { keysText, marked } from '../../ops/views/sizes-text.ts'
+import { keysText, marked } from '../../ops/cluster-state/sizes-text.ts'
 import { queryOf } from '../../server/client/bulk/list.ts'
 import type { Session } from '../auth/session.ts'
 import { sentence } from '../model/key-client.ts'

@@ -1,6 +1,6 @@
 // The Keys page: lists a folder, or shows one key's value, place and history, and a form to edit it.
 
-import { type HistoryResult, readKeyHistory } from '../../ops/views/key-history.ts'
+import { type HistoryResult, readKeyHistory } from '../../ops/cluster-state/key-history.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'

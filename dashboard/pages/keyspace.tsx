@@ -1,6 +1,6 @@
 // The keyspaces on the Keys page: picks one, lists a folder, shows a key's revisions, and reverts one.
 
-import { percentEncoded } from '../../ops/views/key-history.ts'
+import { percentEncoded } from '../../ops/cluster-state/key-history.ts'
 import {
   callFor,
   type Folder,
@@ -10,7 +10,7 @@ import {
   readSums,
   type Sum,
   writeIfUnchanged,
-} from '../../ops/views/keyspace-keys.ts'
+} from '../../ops/cluster-state/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
 import { KEYSPACE_NAME } from '../../server/base/tokens.ts'
 import { Catalog } from '../../server/client/keyspaces/catalog.ts'

@@ -1,7 +1,7 @@
 // Changes of the fleet: the shardmasters' preview of an action, and its confirmation.
 
-import { type JoinEstimate, joinEstimateOf } from '../../ops/views/join-estimate.ts'
-import { readmissionOf } from '../../ops/views/model/readmission.ts'
+import { type JoinEstimate, joinEstimateOf } from '../../ops/cluster-state/join-estimate.ts'
+import { readmissionOf } from '../../ops/cluster-state/model/readmission.ts'
 import { ShardglassError, type ShardmasterClient } from '../../server/client/clerk.ts'
 import type { ActionResult } from '../../server/client/shardmaster/fleet.ts'
 import type { ClusterView } from '../model/cluster-view.ts'

@@ -1,7 +1,7 @@
 // The machines of a cluster with agents, the controller's work and its history; and one machine.
 
-import { distinctWork } from '../../ops/views/machine-text.ts'
-import { lockedOut } from '../../ops/views/model/readmission.ts'
+import { distinctWork } from '../../ops/cluster-state/machine-text.ts'
+import { lockedOut } from '../../ops/cluster-state/model/readmission.ts'
 import { periodText } from '../../server/base/duration.ts'
 import type { FleetView, HistoryEntry, MachineView } from '../../server/client/shardmaster/fleet.ts'
 import { fleetTraceId } from '../../server/telemetry/otlp/span-model.ts'

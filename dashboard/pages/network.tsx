@@ -1,10 +1,10 @@
 // The links between the machines and their clocks: findings, then the faulty links, then a matrix.
 // A large cluster shows the machines with problems, and each machine has a list of all its links.
 
-import type { Finding } from '../../ops/alerts/findings/verdict.ts'
-import { naturally } from '../../ops/views/link-text.ts'
-import { isFaulty, type Network } from '../../ops/views/network.ts'
-import { FAULTS_MAX, MATRIX_MAX, summaryText } from '../../ops/views/network-text.ts'
+import { naturally } from '../../ops/cluster-state/link-text.ts'
+import { isFaulty, type Network } from '../../ops/cluster-state/network.ts'
+import { FAULTS_MAX, MATRIX_MAX, summaryText } from '../../ops/cluster-state/network-text.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { Missing, page } from '../page.ts'
 import { Findings } from '../views/findings.tsx'
 import { visible } from '../views/html.ts'

@@ -1,6 +1,6 @@
 // The groups with their nodes, worst first, and the measurements that findings are based on.
 
-import type { Finding } from '../../ops/alerts/findings/verdict.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { DefragRun } from '../model/defragmenter.ts'
 import { type GroupView, groupName, groupsOf } from '../model/groups.ts'

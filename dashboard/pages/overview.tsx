@@ -1,9 +1,9 @@
 // The overview answers "are clients well?": the verdict, the clients' traffic, and then the machines
 // and groups that serve it.
 
-import type { TopClient } from '../../ops/alerts/findings/client-findings.ts'
-import type { Verdict } from '../../ops/alerts/findings/verdict.ts'
-import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
+import { type LastBackup, lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
+import type { TopClient } from '../../ops/monitoring/alerts/findings/client-findings.ts'
+import type { Verdict } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import type { ClusterView } from '../model/cluster-view.ts'

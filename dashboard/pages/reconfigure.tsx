@@ -1,7 +1,7 @@
 // Configuration changes: the forms, the preview of a change, and the action that applies it. A plan
 // is applied only to the configuration that it was made for, so nothing changes unseen.
 
-import { readStatus } from '../../ops/views/cluster-view.ts'
+import { readStatus } from '../../ops/cluster-state/cluster-view.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import {
   changeOf,

@@ -2,16 +2,16 @@
 // group's lost shards. Nothing here can be undone, so each action needs a typed confirmation.
 
 import { createHash } from 'node:crypto'
-import type { ClusterAccess } from '../../ops/recovery/cluster-state.ts'
-import { lostIn, reopenShards } from '../../ops/recovery/group-recovery.ts'
+import type { ClusterAccess } from '../../ops/procedures/recovery/cluster-state.ts'
+import { lostIn, reopenShards } from '../../ops/procedures/recovery/group-recovery.ts'
 import {
   type Paragraph,
   type Procedure,
   type ProcedureResult,
   plainText,
-} from '../../ops/recovery/procedure.ts'
-import { chooseRecovery } from '../../ops/recovery/recovery-choice.ts'
-import type { RecoveryRefusal } from '../../ops/recovery/recovery-preview.ts'
+} from '../../ops/procedures/recovery/procedure.ts'
+import { chooseRecovery } from '../../ops/procedures/recovery/recovery-choice.ts'
+import type { RecoveryRefusal } from '../../ops/procedures/recovery/recovery-preview.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Session } from '../auth/session.ts'
 import { wholeParam } from '../model/params.ts'

@@ -3,8 +3,12 @@
 import { type FileHandle, mkdtemp, open, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { verdictText } from '../../ops/health/verdict-text.ts'
-import { type ReportSources, reportName, writeReport } from '../../ops/report/contents.ts'
+import { verdictText } from '../../ops/monitoring/health/verdict-text.ts'
+import {
+  type ReportSources,
+  reportName,
+  writeReport,
+} from '../../ops/procedures/report/contents.ts'
 import type { Action, Outcome, PageContext } from '../page.ts'
 import { isDiskFull } from '../recorder/journal.ts'
 import { failure } from '../views/failure.tsx'

@@ -1,6 +1,6 @@
 // Slow and failed requests by time, key or shard, grouped by cause.
 
-import { shardOfKey } from '../../ops/views/key-shards.ts'
+import { shardOfKey } from '../../ops/cluster-state/key-shards.ts'
 import { queryArchive } from '../model/archive-result.ts'
 import type { ClusterView } from '../model/cluster-view.ts'
 import { KEY_BYTES_MAX, keyInField, keyOf } from '../model/key-form.ts'

@@ -1,7 +1,7 @@
 // The Settings page: tokens, backup jobs, the support report, and the audit log of changes.
 
-import { memoryText } from '../../ops/views/client-text.ts'
-import { type LastBackup, lastBackupOf } from '../../ops/views/last-backup.ts'
+import { memoryText } from '../../ops/cluster-state/client-text.ts'
+import { type LastBackup, lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
 import { ROLES, type Role, TOKEN_NAME, takesPrefix } from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken } from '../../server/client/shardmaster/token-calls.ts'

@@ -1,9 +1,9 @@
 // The shard map, the busiest shards and keys, and a page for each shard. Key names are fetched with
 // the viewer's token, and are never recorded.
 
-import type { BalancerReport } from '../../ops/views/balancer.ts'
-import { keysOf } from '../../ops/views/node-status.ts'
-import { readTop, type Top } from '../../ops/views/top.ts'
+import type { BalancerReport } from '../../ops/cluster-state/balancer.ts'
+import { keysOf } from '../../ops/cluster-state/node-status.ts'
+import { readTop, type Top } from '../../ops/cluster-state/top.ts'
 import { SHARD_EXACT_KEYS } from '../../server/base/limits.ts'
 import {
   emptyStats,

@@ -1,8 +1,12 @@
 // One trace as a waterfall, with the Paxos instances and transactions that it links to.
 
-import { replicaNames } from '../../ops/views/replica-names.ts'
-import { type DurationFormat, durationFormat, lengthOf } from '../../ops/views/time-scale.ts'
-import { mainRequest } from '../../ops/views/trace-text.ts'
+import { replicaNames } from '../../ops/cluster-state/replica-names.ts'
+import {
+  type DurationFormat,
+  durationFormat,
+  lengthOf,
+} from '../../ops/cluster-state/time-scale.ts'
+import { mainRequest } from '../../ops/cluster-state/trace-text.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { queryArchive } from '../model/archive-result.ts'

@@ -1,8 +1,8 @@
 // Opens on the notable traces, and searches all spans. Paxos instances get columns of their own, and
 // are read from the leaders while the archive is down.
 
-import { type ReplicaNames, replicaNames } from '../../ops/views/replica-names.ts'
-import { retentionRows, usageText } from '../../ops/views/retention.ts'
+import { type ReplicaNames, replicaNames } from '../../ops/cluster-state/replica-names.ts'
+import { retentionRows, usageText } from '../../ops/cluster-state/retention.ts'
 import type { InstancesAnswer, SpansAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'

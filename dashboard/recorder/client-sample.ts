@@ -1,12 +1,12 @@
 // The memory of each client: its row in a sample, and which clients get one.
 
-import { causeText, refusalText } from '../../ops/views/client-text.ts'
+import { causeText, refusalText } from '../../ops/cluster-state/client-text.ts'
 import {
   type Client,
   type ClientList,
   failuresOf,
   UNKNOWN_CLIENT,
-} from '../../ops/views/clients.ts'
+} from '../../ops/cluster-state/clients.ts'
 import { PAST_MS } from './change/detector.ts'
 
 /** The stored order, so only append. Latencies are in seconds, and all but `watches` per second. */

@@ -1,6 +1,6 @@
 // Converts the health check's findings into timeline states (episodes.ts) and into log lines.
 
-import type { Finding, Verdict } from '../../ops/alerts/findings/verdict.ts'
+import type { Finding, Verdict } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import type { Log } from '../../server/process/log.ts'
 import { type State, withoutNumbers } from './episodes.ts'
 

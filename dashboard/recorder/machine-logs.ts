@@ -1,13 +1,13 @@
 // Collects the warnings and errors that the agents keep into the timeline, and tells which of them
 // explain a fault that no metric does.
 
-import { type Finding, unknown } from '../../ops/alerts/findings/verdict.ts'
 import {
   agentUrlOf,
   LOG_PAGE,
   type LoggedLine,
   type LoggedLines,
-} from '../../ops/views/logged-lines.ts'
+} from '../../ops/cluster-state/logged-lines.ts'
+import { type Finding, unknown } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { groupsBy } from '../../server/base/group-by.ts'
 import type { MachineView } from '../../server/client/shardmaster/fleet.ts'
 import { summaryOf } from '../model/incidents.ts'

@@ -1,7 +1,7 @@
 // Reads through every group as a client would, so that an outage counts even if no node is left to
 // report it. A probe is a linearizable read of an absent key: it needs a quorum and writes nothing.
 
-import { probeKeyIn, shardOfKey } from '../../ops/views/key-shards.ts'
+import { probeKeyIn, shardOfKey } from '../../ops/cluster-state/key-shards.ts'
 import type { ConfigView } from '../../server/client/clerk.ts'
 import { TlsError } from '../../server/client/connection/tls-error.ts'
 import { readProblem } from '../../server/client/problem.ts'

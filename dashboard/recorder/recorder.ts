@@ -1,8 +1,8 @@
 // Records the cluster's history (timeline events and metric samples) after every poll, whether or
 // not anybody is logged in. A standby only stores what it copies (standby/failover.ts).
 
-import type { Finding } from '../../ops/alerts/findings/verdict.ts'
-import { lastBackupOf } from '../../ops/views/last-backup.ts'
+import { lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import type { Log } from '../../server/process/log.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import { groupsOf } from '../model/groups.ts'

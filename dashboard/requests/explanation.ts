@@ -1,7 +1,7 @@
 // Says in one sentence where a request's time went. It splits the request's span by the client's
 // retries, the node's attempts and the phases of the deciding instance, and names the largest part.
 
-import { awaitedText } from '../../ops/views/trace-text.ts'
+import { awaitedText } from '../../ops/cluster-state/trace-text.ts'
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import type { Phase } from '../model/phases.ts'

@@ -1,7 +1,7 @@
 // The routes that programs poll: the dashboard's metrics, and the cluster's status.
 
 import { type Context, Hono } from 'hono'
-import { CHANGES_PATH } from '../../ops/health/recorded.ts'
+import { CHANGES_PATH } from '../../ops/monitoring/health/recorded.ts'
 import { CONTENT_TYPES } from '../../server/telemetry/metrics/metric-registry.ts'
 import { json } from '../exchange.ts'
 import { refusalOfMonitor } from '../recorder/own-metrics.ts'

@@ -3,7 +3,7 @@
 
 import type { RequestListener } from 'node:http'
 import type { Hono } from 'hono'
-import { type Call, ClientProxy } from '../../ops/agent/client-proxy.ts'
+import { type Call, ClientProxy } from '../../ops/machine/agent/client-proxy.ts'
 import { Connections } from '../../server/client/connection/connections.ts'
 import type { Auth } from '../../server/http/gate/auth.ts'
 import { every } from '../../server/process/aligned-timer.ts'

@@ -1,6 +1,6 @@
 // How far back the backups reach, and each job with its age, its size and its restore points.
 
-import type { LastBackup } from '../../ops/views/last-backup.ts'
+import type { LastBackup } from '../../ops/cluster-state/last-backup.ts'
 import type { Session } from '../auth/session.ts'
 import { ago, bytes, seconds, time } from './format.ts'
 import { visible } from './html.ts'

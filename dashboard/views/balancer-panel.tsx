@@ -1,7 +1,7 @@
 // The balancer: its state with the reason, its recent steps, and its switch.
 
 import type { Child } from 'hono/jsx'
-import { type BalancerReport, balancerOf } from '../../ops/views/balancer.ts'
+import { type BalancerReport, balancerOf } from '../../ops/cluster-state/balancer.ts'
 import { periodText } from '../../server/base/duration.ts'
 import type { FleetReader } from '../model/fleet-reader.ts'
 import { sentence } from '../model/machines.ts'

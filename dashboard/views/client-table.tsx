@@ -1,6 +1,6 @@
 // The table of clients, whose headings sort it.
 
-import { percentText } from '../../ops/views/client-text.ts'
+import { percentText } from '../../ops/cluster-state/client-text.ts'
 import {
   type Client,
   type ClientOrder,
@@ -8,7 +8,7 @@ import {
   failuresOf,
   reasonOf,
   WATCH_BEHIND_SECONDS,
-} from '../../ops/views/clients.ts'
+} from '../../ops/cluster-state/clients.ts'
 import { ago, bytes, short, whole } from './format.ts'
 import { Time } from './layout.tsx'
 

@@ -1,10 +1,14 @@
 // Shows the result of the health check: each root cause with what to do about it and a collapsed
 // list of its symptoms, then the notes.
 
-import { type Finding, LEVEL_WORDS, type Verdict } from '../../ops/alerts/findings/verdict.ts'
-import { summedSymptoms } from '../../ops/health/symptoms.ts'
-import { momentText } from '../../ops/views/client-text.ts'
-import { logPageFor } from '../../ops/views/logged-lines.ts'
+import { momentText } from '../../ops/cluster-state/client-text.ts'
+import { logPageFor } from '../../ops/cluster-state/logged-lines.ts'
+import {
+  type Finding,
+  LEVEL_WORDS,
+  type Verdict,
+} from '../../ops/monitoring/alerts/findings/verdict.ts'
+import { summedSymptoms } from '../../ops/monitoring/health/symptoms.ts'
 import type { Note } from '../model/notes.ts'
 import { plural } from './format.ts'
 import { visible } from './html.ts'

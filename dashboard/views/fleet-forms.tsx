@@ -1,7 +1,7 @@
 // The forms that lead to the preview of a change of the fleet.
 
 import type { Child } from 'hono/jsx'
-import type { JoinEstimate } from '../../ops/views/join-estimate.ts'
+import type { JoinEstimate } from '../../ops/cluster-state/join-estimate.ts'
 import type { FormAction } from '../model/fleet-form.ts'
 import { ChangeForm } from './change-editor.tsx'
 import { bytes, plural, seconds } from './format.ts'

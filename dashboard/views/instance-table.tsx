@@ -1,8 +1,8 @@
 // A table of Paxos instances.
 
-import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
-import { acceptorName } from '../../ops/views/steps.ts'
-import { durationFormat } from '../../ops/views/time-scale.ts'
+import { NO_NAMES, type ReplicaNames } from '../../ops/cluster-state/replica-names.ts'
+import { acceptorName } from '../../ops/cluster-state/steps.ts'
+import { durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import type { InstanceLine } from '../../server/telemetry/otlp/archive-responses.ts'
 import { bytes, clock, time, whole } from './format.ts'
 import { visible } from './html.ts'

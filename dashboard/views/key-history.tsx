@@ -8,7 +8,7 @@ import {
   reachText,
   summaryText,
   tokenText,
-} from '../../ops/views/key-history.ts'
+} from '../../ops/cluster-state/key-history.ts'
 import type { HistoryGap, HistoryWrite } from '../../server/telemetry/history/history-model.ts'
 import { keyUrl } from '../model/key-form.ts'
 import { visible } from './html.ts'

@@ -1,6 +1,6 @@
 // Shows one page of the key list, with its search and what can be done with its keys.
 
-import { caveatsOf, keysText, marked } from '../../ops/views/sizes-text.ts'
+import { caveatsOf, keysText, marked } from '../../ops/cluster-state/sizes-text.ts'
 import { queryOf } from '../../server/client/bulk/list.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'

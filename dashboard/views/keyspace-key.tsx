@@ -1,6 +1,6 @@
 // Shows a keyspace's key: its value, and its revisions as diffs, each with its writer.
 
-import { millisecondText, percentEncoded } from '../../ops/views/key-history.ts'
+import { millisecondText, percentEncoded } from '../../ops/cluster-state/key-history.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
 import { keyText } from '../../server/telemetry/keys/key-text.ts'
 import type { Session } from '../auth/session.ts'

@@ -1,6 +1,6 @@
 // Shows the keyspaces, or one page of a folder in one of them, in the style of the key list.
 
-import type { Folder, Sum } from '../../ops/views/keyspace-keys.ts'
+import type { Folder, Sum } from '../../ops/cluster-state/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
 import type { ListedKeyspace } from '../../server/client/keyspaces/catalog.ts'
 import { keyText } from '../../server/telemetry/keys/key-text.ts'

@@ -1,7 +1,7 @@
 // Draws an instance or an election as a sequence diagram: one lane for the proposer and one per
 // acceptor, time to the right, and messages as arrows. Steps after the selected one are dimmed.
 
-import { durationFormat } from '../../ops/views/time-scale.ts'
+import { durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import type { Phase } from '../model/phases.ts'
 import type { Replay, Step, StepKind } from '../model/replay.ts'
 import { plural } from './format.ts'

@@ -1,7 +1,7 @@
 // The list of locks on the Clients page, and one lock on the page of its key.
 
-import { heldText } from '../../ops/views/client-text.ts'
-import type { LockList } from '../../ops/views/clients.ts'
+import { heldText } from '../../ops/cluster-state/client-text.ts'
+import type { LockList } from '../../ops/cluster-state/clients.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'
 import type { KeyLock } from '../model/client-reader.ts'
 import { keyUrl } from '../model/key-form.ts'

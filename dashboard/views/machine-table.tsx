@@ -1,6 +1,6 @@
 // Machines as a table, zone by zone.
 
-import { certificateText, contactText, stateText } from '../../ops/views/machine-text.ts'
+import { certificateText, contactText, stateText } from '../../ops/cluster-state/machine-text.ts'
 import {
   type FleetView,
   isSilent,

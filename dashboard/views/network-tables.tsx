@@ -1,13 +1,18 @@
 // The tables of the Network page. A faulty link is always named in words, and not by colour alone.
 
-import { lossText, roundTripText, STATE_WORDS } from '../../ops/views/link-text.ts'
+import { lossText, roundTripText, STATE_WORDS } from '../../ops/cluster-state/link-text.ts'
 import {
   isFaulty,
   type MachineLink,
   type Network,
   type NetworkMachine,
-} from '../../ops/views/network.ts'
-import { cellText, clockText, faultsText, linkFinder } from '../../ops/views/network-text.ts'
+} from '../../ops/cluster-state/network.ts'
+import {
+  cellText,
+  clockText,
+  faultsText,
+  linkFinder,
+} from '../../ops/cluster-state/network-text.ts'
 import { visible } from './html.ts'
 import { Empty, Table } from './layout.tsx'
 

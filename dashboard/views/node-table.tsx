@@ -1,7 +1,7 @@
 // The table of nodes. Findings link to a row as `#node-GID-REPLICA`, and the measurement behind
 // each finding is highlighted.
 
-import type { NodeFigures } from '../../ops/health/monitor.ts'
+import type { NodeFigures } from '../../ops/monitoring/health/monitor.ts'
 import type { GroupView } from '../model/groups.ts'
 import { conditionLabel } from '../model/node-ranking.ts'
 import type { NodeRow } from '../model/node-rows.ts'

@@ -1,7 +1,7 @@
 // Rewords stored texts, and those of JSON forms and the archive, for display. Programs read the
 // originals, which keep their released wording. A text of an unknown form is shown as it is.
 
-import type { Names } from '../../ops/views/names.ts'
+import type { Names } from '../../ops/cluster-state/names.ts'
 import { SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { theGroup } from '../recorder/states.ts'
 import { hostOf } from './format.ts'

@@ -1,6 +1,6 @@
 // Steps through the replay of an instance or an election: its diagram, its controls and its steps.
 
-import { durationFormat } from '../../ops/views/time-scale.ts'
+import { durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { wholeParam } from '../model/params.ts'
 import type { Replay } from '../model/replay.ts'

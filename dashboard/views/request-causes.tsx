@@ -1,6 +1,6 @@
 // Slow and failed requests, grouped by the cause that took most of their time.
 
-import { durationFormat } from '../../ops/views/time-scale.ts'
+import { durationFormat } from '../../ops/cluster-state/time-scale.ts'
 import { around, linkTo } from '../model/time-range.ts'
 import { byCause, type RequestRow } from '../requests/rows.ts'
 import { plural, time } from './format.ts'

@@ -1,6 +1,6 @@
 // Shows how far back the archive reaches: a summary line that expands into a table.
 
-import type { RetentionRow } from '../../ops/views/retention.ts'
+import type { RetentionRow } from '../../ops/cluster-state/retention.ts'
 import { bytes, time, whole } from './format.ts'
 import { Table, Time } from './layout.tsx'
 

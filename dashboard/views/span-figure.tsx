@@ -1,8 +1,8 @@
 // Draws spans as a waterfall on one time axis. Below each span are its phases, then its children.
 
 import { pauseOf } from '../../ops/archive/pause.ts'
-import { NO_NAMES, type ReplicaNames } from '../../ops/views/replica-names.ts'
-import { durationFormat, lengthOf } from '../../ops/views/time-scale.ts'
+import { NO_NAMES, type ReplicaNames } from '../../ops/cluster-state/replica-names.ts'
+import { durationFormat, lengthOf } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { type ChangeRow, changeRows } from '../model/change-trace.ts'

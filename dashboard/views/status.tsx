@@ -1,6 +1,6 @@
 // The cluster's status in the header of every page. dashboard.js keeps it current from /status.json.
 
-import type { Verdict } from '../../ops/alerts/findings/verdict.ts'
+import type { Verdict } from '../../ops/monitoring/alerts/findings/verdict.ts'
 
 export type Status = Verdict['status']
 

@@ -1,8 +1,8 @@
 // The parts that the figures of traces share. Their SVGs have no viewBox and give x in per cent, so
 // a figure fills any width while its text keeps its size.
 
-import { clockNote } from '../../ops/views/clock-note.ts'
-import { ticksOf } from '../../ops/views/time-scale.ts'
+import { clockNote } from '../../ops/cluster-state/clock-note.ts'
+import { ticksOf } from '../../ops/cluster-state/time-scale.ts'
 import type { ArchivedSpan } from '../../server/telemetry/otlp/archive-responses.ts'
 import { visible } from './html.ts'
 

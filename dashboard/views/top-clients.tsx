@@ -1,6 +1,6 @@
 // The overview's short list of clients: those with errors, then the busiest.
 
-import type { TopClient } from '../../ops/alerts/findings/client-findings.ts'
+import type { TopClient } from '../../ops/monitoring/alerts/findings/client-findings.ts'
 import { linkTo } from '../model/time-range.ts'
 import { micros, short } from './format.ts'
 import { visible } from './html.ts'

@@ -1,6 +1,6 @@
 // The tables of the hottest and the most contended keys, and what to do about them.
 
-import type { Top } from '../../ops/views/top.ts'
+import type { Top } from '../../ops/cluster-state/top.ts'
 import {
   contentionOf,
   figureText,

@@ -1,6 +1,6 @@
 // The overview's answer to "are clients well?": requests, errors and latency, each with its trend.
 
-import { FAILURE_CLASSES } from '../../ops/views/clients.ts'
+import { FAILURE_CLASSES } from '../../ops/cluster-state/clients.ts'
 import type { TrafficPoint } from '../model/traffic.ts'
 import { micros, short } from './format.ts'
 import { Chart, peakOf } from './plot.tsx'

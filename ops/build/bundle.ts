@@ -21,7 +21,7 @@ const PROGRAMS = [
   'ops/start-welcome',
   'ops/reset',
   'ops/deploy',
-  'ops/observe/start-prometheus',
+  'ops/start-prometheus',
   'ops/shardctl',
   'ops/archive/reader-thread',
   'ops/archive/writer-thread',
@@ -189,7 +189,7 @@ await build({
   plugins: [realTimers(library), ...common.plugins],
 })
 // `shardglass/testing` is also CommonJS, which Jest needs by default.
-const testing = resolve(dist, 'ops/dev/testing')
+const testing = resolve(dist, 'ops/machine/dev/testing')
 await build({
   entryPoints: [`${testing}.js`],
   outfile: `${testing}.cjs`,

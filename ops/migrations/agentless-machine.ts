@@ -10,7 +10,7 @@ import { Refusal } from '../../server/process/lifecycle.ts'
 import { readTextFile } from '../../server/process/text-file.ts'
 import { portOf } from '../../server/shardmaster/fleet/ports.ts'
 import { SERVICES } from '../../server/shardmaster/fleet/registry.ts'
-import { replicaName } from '../agent/directories.ts'
+import { replicaName } from '../machine/agent/directories.ts'
 import {
   FILES,
   FIRST_START_FILE,
@@ -18,8 +18,8 @@ import {
   type MachineFile,
   readJsonFile,
   readMachineFile,
-} from '../agent/folder.ts'
-import { parseHost } from '../provision/flag-kinds.ts'
+} from '../machine/agent/folder.ts'
+import { parseHost } from '../machine/provision/flag-kinds.ts'
 
 type Line = { readonly name: string; readonly flag: (name: string) => string | undefined }
 

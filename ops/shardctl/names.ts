@@ -3,9 +3,9 @@
 import { ShardglassError } from '../../server/client/problem.ts'
 import { invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
-import { localCluster } from '../local/defaults.ts'
-import { type NamedMachine, Names } from '../views/names.ts'
-import type { NodeStatus } from '../views/node-status.ts'
+import { type NamedMachine, Names } from '../cluster-state/names.ts'
+import type { NodeStatus } from '../cluster-state/node-status.ts'
+import { localCluster } from '../machine/local/defaults.ts'
 import { type Session, say } from './session.ts'
 
 type Polled = { readonly url: string; readonly gid?: number; readonly status: NodeStatus | null }

@@ -20,7 +20,7 @@ import { givenPath, invocation } from '../../server/process/invocation.ts'
 import { escaped } from '../../server/process/log.ts'
 import { EXIT_UNWRITTEN } from '../../server/process/standard-output.ts'
 import { readCertificates, toPem } from '../../server/tls/certificates.ts'
-import { type LocalCluster, localCluster } from '../local/defaults.ts'
+import { type LocalCluster, localCluster } from '../machine/local/defaults.ts'
 
 /** The exit codes, as documented in `--help`. */
 export const CODE = {

@@ -1,5 +1,5 @@
 // The line by which a process shows its supervisor that its event loop turns. The supervisor reads
-// the process's output anyway, and takes these lines out of it (ops/local/watchdog.ts).
+// the process's output anyway, and takes these lines out of it (ops/machine/local/watchdog.ts).
 
 /** Set by a supervisor that wants heartbeats. Any other would pass them on to the log. */
 export const HEARTBEAT_VARIABLE = 'SHARDGLASS_HEARTBEAT'

@@ -4,7 +4,7 @@
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freePorts } from '../../ops/local/ports.ts'
+import { freePorts } from '../../ops/machine/local/ports.ts'
 import { placesOf } from '../../server/shardmaster/config/config.ts'
 import { built, Child } from '../support/cluster/child.ts'
 import { TestCluster, until } from '../support/cluster/cluster.ts'

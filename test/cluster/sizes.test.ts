@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { suite } from 'uvu'
-import { freePorts } from '../../ops/local/ports.ts'
+import { freePorts } from '../../ops/machine/local/ports.ts'
 import { whileShardsMove } from '../support/cluster/churn.ts'
 import { TestCluster, TOKEN } from '../support/cluster/cluster.ts'
 import { settled } from '../support/cluster/settled.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { lastBackupOf } from '../../ops/views/last-backup.ts'
-import { decodeStatus } from '../../ops/views/node-status.ts'
+import { lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
+import { decodeStatus } from '../../ops/cluster-state/node-status.ts'
 import { MASTERS, simulated } from '../support/dashboard/simulated-nodes.ts'
 
 const test = suite('backups on the overview')

@@ -3,7 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { createDashboard } from '../../dashboard/assembly.ts'
-import { DevCluster } from '../../ops/dev/cluster.ts'
+import { DevCluster } from '../../ops/machine/dev/cluster.ts'
 import { Clerk, ShardmasterClient } from '../../server/client/clerk.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
 import { until } from '../support/cluster/cluster.ts'

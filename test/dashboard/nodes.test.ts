@@ -2,7 +2,7 @@ import '../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { NODE_COLUMNS } from '../../dashboard/views/node-table.tsx'
-import { ALERTS } from '../../ops/alerts/alert-rules.ts'
+import { ALERTS } from '../../ops/monitoring/alerts/alert-rules.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { MASTERS, simulated, urlsOf } from '../support/dashboard/simulated-nodes.ts'
 

@@ -7,7 +7,7 @@ import {
   plainReplicaChange,
   plainTimelineText,
 } from '../../dashboard/views/plain-words.ts'
-import { Names } from '../../ops/views/names.ts'
+import { Names } from '../../ops/cluster-state/names.ts'
 
 const test = suite('stored texts in plain words')
 

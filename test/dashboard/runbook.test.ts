@@ -7,8 +7,8 @@ import { runbook } from '../../dashboard/pages/runbook.tsx'
 import { PAGES } from '../../dashboard/pages.ts'
 import { htmlOf } from '../../dashboard/runbook-text.ts'
 import { rendered } from '../../dashboard/views/html.ts'
-import { anchorOf } from '../../ops/alerts/alert.ts'
-import { ALERTS } from '../../ops/alerts/alert-rules.ts'
+import { anchorOf } from '../../ops/monitoring/alerts/alert.ts'
+import { ALERTS } from '../../ops/monitoring/alerts/alert-rules.ts'
 
 const test = suite('page of the runbook')
 const nowhere = null as unknown as PageContext

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freePorts } from '../../ops/local/ports.ts'
+import { freePorts } from '../../ops/machine/local/ports.ts'
 import { TestCluster, TOKEN, until } from '../support/cluster/cluster.ts'
 import {
   axeFindings,

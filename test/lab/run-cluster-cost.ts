@@ -1,6 +1,6 @@
 // How the traffic between replicas grows with the number of groups, by simulation (test/simulation/traffic.ts).
 
-import { columns } from '../../ops/views/cluster-view.ts'
+import { columns } from '../../ops/cluster-state/cluster-view.ts'
 import { ALL, measureTraffic, SHARDMASTERS } from '../simulation/traffic.ts'
 import { flagsOf } from './usage.ts'
 

@@ -12,8 +12,8 @@ const REMOVED_PEER_TOKEN = 'test/server/credentials/removed-peer-token.test.ts'
 const LISTENER = 'test/server/tls/listener.test.ts'
 const SLOW_NODES = 'test/server/tls/slow-nodes.test.ts'
 const SESSIONS = 'test/server/tls/sessions.test.ts'
-const ENCRYPTION = 'test/ops/backup/encryption.test.ts'
-const OLDER_CREDENTIALS = 'test/ops/agent/served/older-credentials.test.ts'
+const ENCRYPTION = 'test/ops/procedures/backup/encryption.test.ts'
+const OLDER_CREDENTIALS = 'test/ops/machine/agent/served/older-credentials.test.ts'
 const KEYSPACE_TOKENS = 'test/server/credentials/keyspace-tokens.test.ts'
 const KEYSPACE_COMMANDS = 'test/ops/shardctl/keyspaces.test.ts'
 const GATE = 'test/dashboard/gate.test.ts'
@@ -25,30 +25,30 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
     file: 'server/http/gate/auth.ts',
     find: 'peerTokens().some(isSignedBy) ? address : null',
     replace: 'address',
-    by: { file: 'test/ops/host/api-port.test.ts', test: 'only from a signed header' },
+    by: { file: 'test/ops/machine/host/api-port.test.ts', test: 'only from a signed header' },
   },
 
   // A relay adds no rights, and repeats no write.
   {
     name: 'relay-dials-any-address',
-    file: 'ops/host/api-nodes.ts',
+    file: 'ops/machine/host/api-nodes.ts',
     find: 'return found ?? null',
     replace: "return found ?? 'https://' + host",
-    by: { file: 'test/ops/host/api-port.test.ts', test: 'that the cluster lists' },
+    by: { file: 'test/ops/machine/host/api-port.test.ts', test: 'that the cluster lists' },
   },
   {
     name: 'relay-lends-its-certificate',
-    file: 'ops/agent/client-proxy.ts',
+    file: 'ops/machine/agent/client-proxy.ts',
     find: 'hop.path === undefined && ',
     replace: '',
-    by: { file: 'test/ops/host/api-port.test.ts', test: 'and no certificate' },
+    by: { file: 'test/ops/machine/host/api-port.test.ts', test: 'and no certificate' },
   },
   {
     name: 'relay-passes-peer-routes',
-    file: 'ops/host/api-relay.ts',
+    file: 'ops/machine/host/api-relay.ts',
     find: 'path.startsWith(PEER_PREFIX)',
     replace: 'false',
-    by: { file: 'test/ops/host/api-port.test.ts', test: 'nor a second hop' },
+    by: { file: 'test/ops/machine/host/api-port.test.ts', test: 'nor a second hop' },
   },
   {
     name: 'client-takes-any-relay',
@@ -89,38 +89,50 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'plain-backup-follows-encrypted',
-    file: 'ops/backup/settings.ts',
+    file: 'ops/procedures/backup/settings.ts',
     find: '!isPlainSince && (await isEncrypted(path))',
     replace: 'false',
-    by: { file: 'test/ops/backup/guards.test.ts', test: 'nothing from encrypted backups' },
+    by: {
+      file: 'test/ops/procedures/backup/guards.test.ts',
+      test: 'nothing from encrypted backups',
+    },
   },
   {
     name: 'restore-revives-token',
-    file: 'ops/backup/lineage.ts',
+    file: 'ops/procedures/backup/lineage.ts',
     find: '[chosen, ...successors]',
     replace: '[chosen]',
-    by: { file: 'test/ops/backup/guards.test.ts', test: 'comes with the revocations' },
+    by: { file: 'test/ops/procedures/backup/guards.test.ts', test: 'comes with the revocations' },
   },
   {
     name: 'bucket-write-is-unconditional',
-    file: 'ops/backup/s3/writes.ts',
+    file: 'ops/procedures/backup/s3/writes.ts',
     find: ', ...condition }',
     replace: ' }',
-    by: { file: 'test/ops/backup/s3/client.test.ts', test: 'a writer whose request is lost' },
+    by: {
+      file: 'test/ops/procedures/backup/s3/client.test.ts',
+      test: 'a writer whose request is lost',
+    },
   },
   {
     name: 'bucket-writer-does-not-look-again',
-    file: 'ops/backup/s3/bucket-storage.ts',
+    file: 'ops/procedures/backup/s3/bucket-storage.ts',
     find: 'throw changedMeanwhile(path)',
     replace: 'return',
-    by: { file: 'test/ops/backup/s3/servers.test.ts', test: 'replaces only the examined object' },
+    by: {
+      file: 'test/ops/procedures/backup/s3/servers.test.ts',
+      test: 'replaces only the examined object',
+    },
   },
   {
     name: 'bucket-writer-claims-any-object',
-    file: 'ops/backup/s3/writes.ts',
+    file: 'ops/procedures/backup/s3/writes.ts',
     find: 'found?.writeId === writeId',
     replace: 'found !== null',
-    by: { file: 'test/ops/backup/s3/client.test.ts', test: 'a writer whose request is lost' },
+    by: {
+      file: 'test/ops/procedures/backup/s3/client.test.ts',
+      test: 'a writer whose request is lost',
+    },
   },
   {
     name: 'replaced-token-goes-on',
@@ -475,21 +487,21 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   // Encrypted backups.
   {
     name: 'encrypted-backup-read-as-empty',
-    file: 'ops/backup/file-reader.ts',
+    file: 'ops/procedures/backup/file-reader.ts',
     find: 'summary === null || reading.acceptsSummary !== true',
     replace: 'summary === null',
     by: { file: ENCRYPTION, test: 'never read as an empty one' },
   },
   {
     name: 'encrypted-backup-summary-trusted',
-    file: 'ops/backup/file-reader.ts',
+    file: 'ops/procedures/backup/file-reader.ts',
     find: '!isDeepStrictEqual({ ...summary, ...found }, summary)',
     replace: 'false',
     by: { file: ENCRYPTION, test: 'does not describe the content' },
   },
   {
     name: 'encrypted-backup-payload-unchecked',
-    file: 'ops/backup/encryption/decrypt.ts',
+    file: 'ops/procedures/backup/encryption/decrypt.ts',
     find: "hash.digest('hex') === summary.payloadSha256",
     replace: 'true',
     by: { file: ENCRYPTION, test: 'found without the key' },
@@ -582,42 +594,45 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rotation-keeps-the-old-ca',
-    file: 'ops/agent/served/cluster-secret.ts',
+    file: 'ops/machine/agent/served/cluster-secret.ts',
     find: "{ ca: 'drop', key: 'add' }",
     replace: "{ key: 'add' }",
-    by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'machines one step apart' },
+    by: {
+      file: 'test/ops/machine/agent/served/credentials.test.ts',
+      test: 'machines one step apart',
+    },
   },
   {
     name: 'volume-takes-any-secret',
-    file: 'ops/agent/served/derived-credentials.ts',
+    file: 'ops/machine/agent/served/derived-credentials.ts',
     find: '!inUse || derived.includes(inUse)',
     replace: 'true',
-    by: { file: 'test/ops/agent/served/credentials.test.ts', test: 'a volume that missed' },
+    by: { file: 'test/ops/machine/agent/served/credentials.test.ts', test: 'a volume that missed' },
   },
   {
     name: 'volume-takes-a-lower-revision',
-    file: 'ops/agent/served/derived-credentials.ts',
+    file: 'ops/machine/agent/served/derived-credentials.ts',
     find: 'revision < this.record.revision && ',
     replace: 'false && ',
     by: { file: OLDER_CREDENTIALS, test: 'any earlier secret' },
   },
   {
     name: 'volume-takes-a-retired-key',
-    file: 'ops/agent/served/derived-credentials.ts',
+    file: 'ops/machine/agent/served/derived-credentials.ts',
     find: 'if (hasTokenIn(FILES.peerToken + RETIRED_SUFFIX)) return true',
     replace: '',
     by: { file: OLDER_CREDENTIALS, test: 'a volume of 0.6.0' },
   },
   {
     name: 'machine-ignores-the-others-revision',
-    file: 'ops/agent/served/derived-credentials.ts',
+    file: 'ops/machine/agent/served/derived-credentials.ts',
     find: 'given.revision < this.clusterRevision',
     replace: 'false',
     by: { file: OLDER_CREDENTIALS, test: 'an empty volume' },
   },
   {
     name: 'removed-ca-returns',
-    file: 'ops/agent/served/secret-record.ts',
+    file: 'ops/machine/agent/served/secret-record.ts',
     find: 'removal !== undefined && ',
     replace: 'false && ',
     by: { file: OLDER_CREDENTIALS, test: 'a CA in --tls-dir' },

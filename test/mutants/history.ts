@@ -115,7 +115,7 @@ export const HISTORY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'revert-without-condition',
-    file: 'ops/views/keyspace-keys.ts',
+    file: 'ops/cluster-state/keyspace-keys.ts',
     find: "relation: 'equal'",
     replace: "relation: 'any'",
     by: { file: 'test/dashboard/keyspaces.test.ts', test: 'fails if the key has changed' },

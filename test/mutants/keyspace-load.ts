@@ -80,14 +80,14 @@ export const KEYSPACE_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restore-overwrites-leased-keys',
-    file: 'ops/keyspaces/differences.ts',
+    file: 'ops/procedures/keyspaces/differences.ts',
     find: 'present !== null && present.lease !== 0n',
     replace: 'false',
     by: LOADS,
   },
   {
     name: 'restore-revives-released-lock',
-    file: 'ops/keyspaces/differences.ts',
+    file: 'ops/procedures/keyspaces/differences.ts',
     find: 'entry === null || entry.lease === 0n',
     replace: 'true',
     by: LOADS,
@@ -101,7 +101,7 @@ export const KEYSPACE_LOAD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'import-overlooks-slow-renewals',
-    file: 'ops/keyspaces/etcd-import.ts',
+    file: 'ops/procedures/keyspaces/etcd-import.ts',
     find: 'Math.min(500 * seconds, leaseWaitMs)',
     replace: '0',
     by: LOADS,

@@ -5,7 +5,7 @@ import type { Mutant } from './mutant.ts'
 const SEATS = 'test/server/paxos/seats.test.ts'
 const MEMBERS = 'test/server/shardkv/config/members-config.test.ts'
 const ADMISSION = 'test/server/shardmaster/fleet/admission.test.ts'
-const READINESS = 'test/ops/agent/readiness.test.ts'
+const READINESS = 'test/ops/machine/agent/readiness.test.ts'
 const PORTS = 'test/server/shardmaster/fleet/ports.test.ts'
 const CONTROLLER = 'test/server/shardmaster/fleet/controller.test.ts'
 const SERVICES = 'test/server/shardmaster/fleet/services.test.ts'
@@ -27,7 +27,7 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
   // A rollout passes a machine only when its groups can spare the next one.
   {
     name: 'ready-between-two-copies',
-    file: 'ops/agent/readiness/decision.ts',
+    file: 'ops/machine/agent/readiness/decision.ts',
     find: 'assignment.awaited ?? []',
     replace: '[]',
     by: { file: READINESS, test: 'is to get back' },
@@ -41,7 +41,7 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'ready-by-an-outdated-override',
-    file: 'ops/agent/readiness/decision.ts',
+    file: 'ops/machine/agent/readiness/decision.ts',
     find: 'one.type === other.type && ',
     replace: '',
     by: { file: READINESS, test: 'once it learns of them' },
@@ -255,7 +255,7 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     file: 'server/runtime/quarantine.ts',
     find: 'name.startsWith(LOST_WRITES_PREFIX) ||',
     replace: '',
-    by: { file: 'test/ops/agent/disk.test.ts', test: 'has quarantined' },
+    by: { file: 'test/ops/machine/agent/disk.test.ts', test: 'has quarantined' },
   },
   {
     name: 'refound-ignores-a-log',
@@ -336,7 +336,7 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/fleet/controller-silence.ts',
     find: '!disks.every(isGivenUp)',
     replace: 'disks.length > 0',
-    by: { file: 'test/ops/recovery/full-strength.test.ts', test: 'after every loss' },
+    by: { file: 'test/ops/procedures/recovery/full-strength.test.ts', test: 'after every loss' },
   },
   {
     name: 'standstill-ended-by-any-decommission',
@@ -364,7 +364,7 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
     file: 'server/shardmaster/fleet/controller-cleanup.ts',
     find: 'leader === null && !isAbandoned',
     replace: 'false',
-    by: { file: 'test/ops/health/controller.test.ts', test: 'has left, and then lost' },
+    by: { file: 'test/ops/monitoring/health/controller.test.ts', test: 'has left, and then lost' },
   },
   // A recovery loses no more than it must.
   {
@@ -376,9 +376,12 @@ export const MACHINES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silent-former-group-taken-for-empty',
-    file: 'ops/recovery/former-groups.ts',
+    file: 'ops/procedures/recovery/former-groups.ts',
     find: 'silent.length === 0',
     replace: 'true',
-    by: { file: 'test/ops/recovery/cluster-recovery.test.ts', test: 'a silent former group' },
+    by: {
+      file: 'test/ops/procedures/recovery/cluster-recovery.test.ts',
+      test: 'a silent former group',
+    },
   },
 ]

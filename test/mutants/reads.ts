@@ -6,7 +6,7 @@ const STALE_READS = 'test/server/paxos/stale-reads.test.ts'
 const VOUCHER = 'test/server/paxos/voucher.test.ts'
 const APPLY_LAG = 'test/server/paxos/apply-lag.test.ts'
 const READER = 'test/server/shardkv/snapshot/reader.test.ts'
-const CAPTURE = 'test/ops/backup/capture.test.ts'
+const CAPTURE = 'test/ops/procedures/backup/capture.test.ts'
 const RECENT_CHANGES = 'test/server/shardkv/recent-changes.test.ts'
 const KEY_EVENTS = 'test/server/http/watch/key-events.test.ts'
 
@@ -215,7 +215,7 @@ export const READS_MUTANTS: readonly Mutant[] = [
   // A backup is one instant.
   {
     name: 'capture-groups-one-by-one',
-    file: 'ops/backup/capture/cut.ts',
+    file: 'ops/procedures/backup/capture/cut.ts',
     find: 'const fences = await Promise.all(groups.map(fence))\n  const at = port.wallMs()\n  const localAt = port.localWallMs?.() ?? at\n  const releases = await Promise.all(fences.map(release))',
     replace:
       'const releases = []\n  let at = 0\n  const localAt = 0\n  for (const group of groups) {\n    const fenced = await fence(group)\n    at = port.wallMs()\n    releases.push(await release(fenced))\n  }',
@@ -230,14 +230,14 @@ export const READS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'capture-committed-transaction-left-out',
-    file: 'ops/backup/capture/cut.ts',
+    file: 'ops/procedures/backup/capture/cut.ts',
     find: '!committed.has(transaction)',
     replace: 'true',
     by: { file: CAPTURE, test: 'each cut beside writes' },
   },
   {
     name: 'capture-undecided-transaction-included',
-    file: 'ops/backup/capture/cut.ts',
+    file: 'ops/procedures/backup/capture/cut.ts',
     find: '!committed.has(transaction)',
     replace: 'false',
     by: { file: CAPTURE, test: 'each cut beside writes' },
@@ -258,14 +258,14 @@ export const READS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'capture-destination-read-before-source',
-    file: 'ops/backup/capture/shard-copies.ts',
+    file: 'ops/procedures/backup/capture/shard-copies.ts',
     find: 'copy.gid !== source || copy.frozenFor !== config || ',
     replace: '',
     by: { file: CAPTURE, test: 'moves back and forth' },
   },
   {
     name: 'capture-frozen-shard-trusted',
-    file: 'ops/backup/capture/holders.ts',
+    file: 'ops/procedures/backup/capture/holders.ts',
     find: 'reports.has(row.peer)',
     replace: 'true',
     by: { file: CAPTURE, test: 'a frozen shard counts only' },

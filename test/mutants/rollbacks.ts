@@ -74,7 +74,7 @@ export const ROLLBACK_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rollback-unknown-to-a-replaced-witness',
-    file: 'ops/agent/last-witness.ts',
+    file: 'ops/machine/agent/last-witness.ts',
     find: 'responses.some(',
     replace: 'responses.every(',
     by: { file: VOLUMES, test: 'whose witness was replaced' },

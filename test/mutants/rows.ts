@@ -3,8 +3,8 @@
 import type { Mutant } from './mutant.ts'
 
 const HIDDEN = 'test/server/http/routes/hidden-rows.test.ts'
-const GUARDS = 'test/ops/backup/guards.test.ts'
-const RESTORE = 'test/ops/restore/keyspaces.test.ts'
+const GUARDS = 'test/ops/procedures/backup/guards.test.ts'
+const RESTORE = 'test/ops/procedures/restore/keyspaces.test.ts'
 
 export const ROWS_MUTANTS: readonly Mutant[] = [
   {
@@ -44,7 +44,7 @@ export const ROWS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rows-restored-as-native-keys',
-    file: 'ops/restore/differences.ts',
+    file: 'ops/procedures/restore/differences.ts',
     find: '        if (isRow(key)) continue\n',
     replace: '',
     by: { file: RESTORE, test: 'keys of any bytes' },
@@ -65,7 +65,7 @@ export const ROWS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'half-loaded-keyspace-replaces-backup',
-    file: 'ops/backup/replacement.ts',
+    file: 'ops/procedures/backup/replacement.ts',
     find: "return state !== 'open'",
     replace: "return state === 'deleted'",
     by: { file: GUARDS, test: 'the same beside other keys' },
@@ -79,7 +79,7 @@ export const ROWS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pruning-ignores-unfinished-restore',
-    file: 'ops/backup/pruning.ts',
+    file: 'ops/procedures/backup/pruning.ts',
     find: 'cut?.holdings.restoringFrom ?? ',
     replace: '',
     by: { file: GUARDS, test: 'is interrupted beside other keys' },

@@ -13,7 +13,7 @@ const SHARDMASTER_CANCEL = 'test/server/shardmaster/cancel.test.ts'
 const RECONCILE = 'test/server/shardkv/recovery/reconcile.test.ts'
 const REBUILD = 'test/server/shardmaster/rebuild.test.ts'
 const DELTAS = 'test/server/shardkv/config/deltas.test.ts'
-const WHOLE_CLUSTER = 'test/ops/restore/whole-cluster.test.ts'
+const WHOLE_CLUSTER = 'test/ops/procedures/restore/whole-cluster.test.ts'
 const MOVES = 'test/server/shardmaster/moves.test.ts'
 
 export const SHARDS_MUTANTS: readonly Mutant[] = [
@@ -62,7 +62,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/restore/loader.ts',
     find: '({ isLost }) => isLost',
     replace: '() => true',
-    by: { file: 'test/ops/restore/lost-shards.test.ts', test: 'takes no batch' },
+    by: { file: 'test/ops/procedures/restore/lost-shards.test.ts', test: 'takes no batch' },
   },
   {
     name: 'bulk-batch-logged-early',
@@ -87,24 +87,24 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'bulk-batch-not-resent',
-    file: 'ops/restore/batch-window.ts',
+    file: 'ops/procedures/restore/batch-window.ts',
     find: 'await this.send(batch)',
     replace: '',
-    by: { file: 'test/ops/restore/batch-window.test.ts', test: 'is sent again' },
+    by: { file: 'test/ops/procedures/restore/batch-window.test.ts', test: 'is sent again' },
   },
   {
     name: 'bulk-batch-of-another-restore',
-    file: 'ops/restore/batch-window.ts',
+    file: 'ops/procedures/restore/batch-window.ts',
     find: ' && position <= this.sent',
     replace: '',
-    by: { file: 'test/ops/restore/batch-window.test.ts', test: 'taken over' },
+    by: { file: 'test/ops/procedures/restore/batch-window.test.ts', test: 'taken over' },
   },
   {
     name: 'bulk-pages-out-of-order',
-    file: 'ops/backup/capture/page-reader.ts',
+    file: 'ops/procedures/backup/capture/page-reader.ts',
     find: 'pages.sort(bySlot)',
     replace: 'pages',
-    by: { file: 'test/ops/backup/capture.test.ts', test: 'order of their slots' },
+    by: { file: 'test/ops/procedures/backup/capture.test.ts', test: 'order of their slots' },
   },
   {
     name: 'bulk-write-sets-no-timer',

@@ -191,10 +191,10 @@ export const WRITES_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'agent-forwards-request-twice',
-    file: 'ops/agent/client-proxy.ts',
+    file: 'ops/machine/agent/client-proxy.ts',
     find: 'mayHaveRun = !isRead',
     replace: '',
-    by: { file: 'test/ops/agent/network.test.ts', test: 'may have arrived' },
+    by: { file: 'test/ops/machine/agent/network.test.ts', test: 'may have arrived' },
   },
 
   // Transactions are atomic and serializable.

@@ -6,7 +6,7 @@ import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
-import { AddressBook } from '../../ops/membership/address-book.ts'
+import { AddressBook } from '../../ops/cluster-state/membership/address-book.ts'
 import { runInVirtualTime } from '../support/steady-clock.ts'
 import { until } from '../support/until.ts'
 

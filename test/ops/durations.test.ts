@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { operationOf } from '../../dashboard/model/key-form.ts'
-import { momentOf } from '../../ops/restore/moment.ts'
+import { momentOf } from '../../ops/procedures/restore/moment.ts'
 import { readTtlMs } from '../../ops/shardctl/import/fields.ts'
 import { microsOf } from '../../ops/shardctl/session.ts'
 import { durationOf } from '../../server/base/duration.ts'

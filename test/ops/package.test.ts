@@ -19,7 +19,8 @@ const OFFERED = Object.entries({
   '.': 'Procfile Procfile.observe',
   'dist/dashboard': 'start.js',
   'dist/ops': `shardctl.js start.js reset.js deploy.js start-archive.js start-dev.js start-host.js
-    start-front.js start-shardkv.js start-shardmaster.js dev/testing.js dev/testing.cjs observe/start-prometheus.js`,
+    start-front.js start-shardkv.js start-shardmaster.js start-prometheus.js
+    machine/dev/testing.js machine/dev/testing.cjs`,
   'dist/server/client': 'clerk.js clerk.d.ts',
   'docs/examples': 'leader.ts queue.ts rate-limit.ts sessions.ts settings.ts openapi-client.mjs',
   grafana: 'provisioning/dashboards/shardglass.yml provisioning/datasources/shardglass.yml',

@@ -13,11 +13,11 @@ import { json } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { suite } from 'uvu'
 import { Audit } from '../../dashboard/auth/audit.ts'
-import { Directories } from '../../ops/agent/directories.ts'
-import { DiskProbe } from '../../ops/agent/disk-probe.ts'
-import { Volume } from '../../ops/agent/served/volume.ts'
-import { StateFile } from '../../ops/agent/state-file.ts'
-import { AddressBook } from '../../ops/membership/address-book.ts'
+import { AddressBook } from '../../ops/cluster-state/membership/address-book.ts'
+import { Directories } from '../../ops/machine/agent/directories.ts'
+import { DiskProbe } from '../../ops/machine/agent/disk-probe.ts'
+import { Volume } from '../../ops/machine/agent/served/volume.ts'
+import { StateFile } from '../../ops/machine/agent/state-file.ts'
 import { hashToken } from '../../server/http/gate/auth.ts'
 import { AcceptedTokens, COPY_FILE } from '../../server/http/tokens/accepted-tokens.ts'
 import { TokenFollower } from '../../server/http/tokens/token-follower.ts'
@@ -54,8 +54,8 @@ const BLOCKING: Record<string, readonly string[]> = {
   ],
   'it gives the data its identity or its lock, before the process serves': [
     'dashboard/assembly.ts',
-    'ops/agent/founding/volume-file.ts',
-    'ops/agent/state-file.ts',
+    'ops/machine/agent/founding/volume-file.ts',
+    'ops/machine/agent/state-file.ts',
     'server/node/identity-lock.ts',
     'server/node/identity.ts',
     'server/runtime/discovery/join.ts',
@@ -63,7 +63,7 @@ const BLOCKING: Record<string, readonly string[]> = {
   ],
   'it prepares a folder at the start': [
     'dashboard/auth/audit.ts',
-    'ops/agent/served/volume.ts',
+    'ops/machine/agent/served/volume.ts',
     'server/runtime/disk/data-folder.ts',
   ],
   'it is at a start or a stop, and its failure is only logged': [
@@ -82,7 +82,7 @@ const BLOCKING: Record<string, readonly string[]> = {
     'dashboard/model/token-store.ts',
   ],
   "it is a command's output": [
-    'ops/membership/target-file.ts',
+    'ops/cluster-state/membership/target-file.ts',
     'server/process/standard-output.ts',
   ],
 }

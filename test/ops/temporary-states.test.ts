@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Readiness } from '../../ops/agent/readiness/readiness.ts'
+import { Readiness } from '../../ops/machine/agent/readiness/readiness.ts'
 import { DRAIN_MS_HEADER, leaderRoutes } from '../../server/http/routes/leader-routes.ts'
 import { LeaderPlacement } from '../../server/runtime/leader-placement.ts'
 import { Shardmasters } from '../server/shardmaster/fleet/agents.ts'

@@ -17,7 +17,7 @@ const FILES = [
   ...['archive-routes', 'older-segment', 'open-segments', 'search', 'segment-store'].map(
     name => `ops/archive/${name}`,
   ),
-  'ops/backup/format',
+  'ops/procedures/backup/format',
   'ops/shardctl/machines',
   'dashboard/routine',
   'server/client/every-call',

@@ -1,8 +1,8 @@
 // Backup files with given contents, made without a cluster.
 
-import { BackupWriter } from '../../ops/backup/file-writer.ts'
-import type { BackupRecord, Cut, Origin } from '../../ops/backup/records.ts'
-import type { Snapshot } from '../../ops/backup/snapshot.ts'
+import { BackupWriter } from '../../ops/procedures/backup/file-writer.ts'
+import type { BackupRecord, Cut, Origin } from '../../ops/procedures/backup/records.ts'
+import type { Snapshot } from '../../ops/procedures/backup/snapshot.ts'
 import { shardOf } from '../../server/shardmaster/config/config.ts'
 
 export const ORIGIN: Origin = { cluster: 'old', shards: 5, partitioner: 'hash' }

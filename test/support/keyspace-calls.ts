@@ -1,7 +1,7 @@
 // An in-process cluster whose keyspaces a test calls directly, without a front.
 
 import assert from 'node:assert/strict'
-import { DevCluster } from '../../ops/dev/cluster.ts'
+import { DevCluster } from '../../ops/machine/dev/cluster.ts'
 import { Clerk } from '../../server/client/clerk.ts'
 import { REAL_ENVIRONMENT } from '../../server/client/keyspaces/environment.ts'
 import { KeyspaceClient } from '../../server/client/keyspaces/keyspace-client.ts'

@@ -1,8 +1,8 @@
 // The series of a sample that the detector follows: how far each may stray, and its words. The order
 // of MEASURES is the order in which changes are listed, with what hurts a client first.
 
-import { percentText } from '../../../ops/views/client-text.ts'
-import type { HandshakeCause } from '../../../ops/views/clients.ts'
+import { percentText } from '../../../ops/cluster-state/client-text.ts'
+import type { HandshakeCause } from '../../../ops/cluster-state/clients.ts'
 import { usagePoint } from '../../model/machine-usage.ts'
 import { bytes, short, whole } from '../../views/format.ts'
 import { clientFiguresOf } from '../client-sample.ts'

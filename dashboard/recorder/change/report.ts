@@ -2,10 +2,10 @@
 // note, with that minute's events. Only calls that arrive and fail make a warning: a client behind a
 // new firewall looks like one that has ended.
 
-import { namesText } from '../../../ops/alerts/findings/explanations.ts'
-import { type Finding, unknown } from '../../../ops/alerts/findings/verdict.ts'
-import { RECORDED } from '../../../ops/health/recorded.ts'
-import { momentText } from '../../../ops/views/client-text.ts'
+import { momentText } from '../../../ops/cluster-state/client-text.ts'
+import { namesText } from '../../../ops/monitoring/alerts/findings/explanations.ts'
+import { type Finding, unknown } from '../../../ops/monitoring/alerts/findings/verdict.ts'
+import { RECORDED } from '../../../ops/monitoring/health/recorded.ts'
 import { groupsBy } from '../../../server/base/group-by.ts'
 import { around, linkTo } from '../../model/time-range.ts'
 import type { State } from '../episodes.ts'

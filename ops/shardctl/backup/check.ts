@@ -1,7 +1,9 @@
 // `shardctl backup check`: reads every byte of a backup and says which moments it can restore.
 // Needs no cluster.
 
-import type { Reading } from '../../backup/file-reader.ts'
+import { bytesText, plural } from '../../cluster-state/format.ts'
+import { keyspacesLine } from '../../cluster-state/inventory-text.ts'
+import type { Reading } from '../../procedures/backup/file-reader.ts'
 import {
   type BackupFile,
   fileAt,
@@ -9,10 +11,8 @@ import {
   isoOf,
   usableChains,
   verify,
-} from '../../backup/snapshot.ts'
-import { givenSource, storageOf } from '../../backup/storage/location.ts'
-import { bytesText, plural } from '../../views/format.ts'
-import { keyspacesLine } from '../../views/inventory-text.ts'
+} from '../../procedures/backup/snapshot.ts'
+import { givenSource, storageOf } from '../../procedures/backup/storage/location.ts'
 import { Progress } from '../progress.ts'
 import { CODE, type Output, show } from '../session.ts'
 import { backupJson, backupText, meter, pipeAt, readingOf, refuseBackup } from './source.ts'

@@ -1,12 +1,12 @@
 // `shardctl backup --follow`: runs a continuous backup, and prints what it writes and deletes.
 
 import { exitCodeOfSignal } from '../../../server/process/invocation.ts'
-import { backUpContinuously, type ContinuousOptions } from '../../backup/continuous.ts'
-import { FolderExtent } from '../../backup/extent.ts'
-import { DEFAULT_KEEP_MS, settingsForFolder } from '../../backup/settings.ts'
-import { isoOf } from '../../backup/snapshot.ts'
-import { storageOf } from '../../backup/storage/location.ts'
-import { durationText, plural } from '../../views/format.ts'
+import { durationText, plural } from '../../cluster-state/format.ts'
+import { backUpContinuously, type ContinuousOptions } from '../../procedures/backup/continuous.ts'
+import { FolderExtent } from '../../procedures/backup/extent.ts'
+import { DEFAULT_KEEP_MS, settingsForFolder } from '../../procedures/backup/settings.ts'
+import { isoOf } from '../../procedures/backup/snapshot.ts'
+import { storageOf } from '../../procedures/backup/storage/location.ts'
 import { CODE, say, sayFailure, show } from '../session.ts'
 import { type BackupJob, resultOf, textOf } from './job.ts'
 

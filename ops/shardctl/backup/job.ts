@@ -1,10 +1,10 @@
 // What single and continuous backups share: their access to the cluster, and how a finished file is
 // shown.
 
-import type { ContinuousOptions } from '../../backup/continuous.ts'
-import { isoOf } from '../../backup/snapshot.ts'
-import type { FinishedFile } from '../../backup/source.ts'
-import { bytesText, durationText, plural } from '../../views/format.ts'
+import { bytesText, durationText, plural } from '../../cluster-state/format.ts'
+import type { ContinuousOptions } from '../../procedures/backup/continuous.ts'
+import { isoOf } from '../../procedures/backup/snapshot.ts'
+import type { FinishedFile } from '../../procedures/backup/source.ts'
 import type { Progress } from '../progress.ts'
 import type { Session } from '../session.ts'
 import type { MeasureExtent } from './report.ts'

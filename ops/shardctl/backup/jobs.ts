@@ -1,11 +1,11 @@
 // `shardctl backup record`, `jobs` and `retire`: the deadlines by which the cluster expects each
 // job's next backup.
 
-import { isoOf } from '../../backup/snapshot.ts'
-import { AdminCalls } from '../../restore/admin-calls.ts'
-import { retireJob } from '../../restore/job-retirement.ts'
-import { columns } from '../../views/cluster-view.ts'
-import { bytesText, durationText } from '../../views/format.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
+import { bytesText, durationText } from '../../cluster-state/format.ts'
+import { isoOf } from '../../procedures/backup/snapshot.ts'
+import { AdminCalls } from '../../procedures/restore/admin-calls.ts'
+import { retireJob } from '../../procedures/restore/job-retirement.ts'
 import { CODE, type Session, show } from '../session.ts'
 import {
   type JobFlags,

@@ -9,10 +9,10 @@ import {
   JOB_NAME,
   JOB_NAME_RULE,
 } from '../../../server/shardmaster/last-backup.ts'
-import type { SavedJob } from '../../backup/frames.ts'
-import { AdminCalls, jsonPost } from '../../restore/admin-calls.ts'
-import { nodeViews } from '../../views/cluster-view.ts'
-import { lastBackupOf } from '../../views/last-backup.ts'
+import { nodeViews } from '../../cluster-state/cluster-view.ts'
+import { lastBackupOf } from '../../cluster-state/last-backup.ts'
+import type { SavedJob } from '../../procedures/backup/frames.ts'
+import { AdminCalls, jsonPost } from '../../procedures/restore/admin-calls.ts'
 import { type Session, sayFailure, UsageError } from '../session.ts'
 
 export type JobFlags = {

@@ -9,7 +9,7 @@ import { keyBytes } from '../../../server/client/calls/operation.ts'
 import { ArgumentError, type Operation, ShardglassError } from '../../../server/client/clerk.ts'
 import { givenPath, invocation, isInputDirectory } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
-import { jsonValue } from '../../views/export-line.ts'
+import { jsonValue } from '../../cluster-state/export-line.ts'
 import { ttlMsOf } from '../keys/keys.ts'
 import {
   CODE,

@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline/promises'
 import { PartialDeleteError } from '../../../server/client/clerk.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
-import { plural } from '../../views/format.ts'
+import { plural } from '../../cluster-state/format.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from '../session.ts'
 
 export type PrefixFlags = {

@@ -3,8 +3,8 @@
 
 import { type ByteString, textOf } from '../../../server/base/bytes.ts'
 import type { OfflineState } from '../../../server/runtime/disk/offline-state.ts'
-import type { ExportedKey } from '../../views/export-line.ts'
-import { keyspacesText } from '../../views/inventory-text.ts'
+import type { ExportedKey } from '../../cluster-state/export-line.ts'
+import { keyspacesText } from '../../cluster-state/inventory-text.ts'
 import { saveDirectory } from '../data-directory.ts'
 import { type Output, say } from '../session.ts'
 import { isEverything, printExport, type RangeFlags } from './lists.ts'

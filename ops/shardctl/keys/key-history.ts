@@ -5,8 +5,8 @@ import { DEFAULT_KEYSPACE } from '../../../server/base/keyspace-rows.ts'
 import { KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../../server/base/limits.ts'
 import { nodesOf, ShardglassError } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
-import { columns } from '../../views/cluster-view.ts'
-import { revisionsOf } from '../../views/keyspace-keys.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
+import { revisionsOf } from '../../cluster-state/keyspace-keys.ts'
 import { catalogOf, clientOf } from '../keyspaces/catalog.ts'
 import { configOrNull } from '../observe/top.ts'
 import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../session.ts'
@@ -41,7 +41,7 @@ async function keyHistory(session: Session, name: string, flags: Flags): Promise
   const urls = config === null ? session.knownNodes : nodesOf(config)
   if (urls.length === 0) throw new Error('no group has joined')
   // Loaded on demand: other commands should not wait for zod.
-  const view = await import('../../views/key-history.ts')
+  const view = await import('../../cluster-state/key-history.ts')
   const call = { token: session.token, timeoutMs: session.timeoutMs / 2 }
   const named =
     flags.keyspace === undefined ? null : await catalogOf(session).resolve(flags.keyspace)

@@ -9,7 +9,7 @@ import {
   type WriteCondition,
 } from '../../../server/client/clerk.ts'
 import { invocation, isInputDirectory } from '../../../server/process/invocation.ts'
-import { jsonValue } from '../../views/export-line.ts'
+import { jsonValue } from '../../cluster-state/export-line.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 
 export type ConditionFlags = {

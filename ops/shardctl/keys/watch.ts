@@ -3,7 +3,7 @@
 import type { KeyEvent } from '../../../server/client/clerk.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { writeOutput } from '../../../server/process/standard-output.ts'
-import { jsonValue } from '../../views/export-line.ts'
+import { jsonValue } from '../../cluster-state/export-line.ts'
 import { CODE, type Session, say } from '../session.ts'
 
 export async function watch(

@@ -2,7 +2,7 @@
 
 import type { Size, Sizes } from '../../../server/client/clerk.ts'
 import { keyText } from '../../../server/telemetry/keys/key-text.ts'
-import { readSums, type Sum } from '../../views/keyspace-keys.ts'
+import { readSums, type Sum } from '../../cluster-state/keyspace-keys.ts'
 import type { Session } from '../session.ts'
 import { catalogOf, clientOf } from './catalog.ts'
 

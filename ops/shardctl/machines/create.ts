@@ -18,8 +18,8 @@ import {
   PROGRESS,
   type Progress,
   REPLICAS,
-} from '../../agent/founding/round.ts'
-import { foundingWarnings } from '../../provision/founding.ts'
+} from '../../machine/agent/founding/round.ts'
+import { foundingWarnings } from '../../machine/provision/founding.ts'
 import { warn } from '../confirmation.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { waitUntilSettled } from '../shards/config.ts'

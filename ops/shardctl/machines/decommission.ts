@@ -3,7 +3,7 @@
 
 import { escaped } from '../../../server/process/log.ts'
 import { type FleetView, isSilent } from '../../../server/shardmaster/fleet/view.ts'
-import { readmissionOf } from '../../views/model/readmission.ts'
+import { readmissionOf } from '../../cluster-state/model/readmission.ts'
 import { confirm } from '../confirmation.ts'
 import { CODE, type Session, say, sayFailure, UsageError } from '../session.ts'
 import { WaitTimeout } from '../wait-timeout.ts'

@@ -3,7 +3,7 @@
 import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
-import { columns } from '../../views/cluster-view.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
 import {
   applicantLines,
   certificateText,
@@ -15,7 +15,7 @@ import {
   servicesText,
   stateText,
   workLines,
-} from '../../views/machine-text.ts'
+} from '../../cluster-state/machine-text.ts'
 import { CODE, type Session, show } from '../session.ts'
 
 const HEAD = ['NAME', 'ZONE', 'STATE', 'CONTACT', 'REPLICAS', 'SERVICES', 'FREE', 'CERTIFICATE']

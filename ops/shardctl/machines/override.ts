@@ -7,7 +7,11 @@ import { ShardglassError } from '../../../server/client/problem.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { fromJson, words } from '../../../server/shardmaster/config/schema.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { OVERRIDE_PATH, parseSubjects, SUBJECTS_EXPECTED } from '../../agent/readiness/override.ts'
+import {
+  OVERRIDE_PATH,
+  parseSubjects,
+  SUBJECTS_EXPECTED,
+} from '../../machine/agent/readiness/override.ts'
 import { CODE, type Session, show, UsageError } from '../session.ts'
 import { machineNamed } from './fleet.ts'
 

@@ -8,8 +8,13 @@ import {
   REPAIR_AFTER_MS_MIN,
 } from '../../../server/shardmaster/fleet/limits.ts'
 import type { FleetAction, HistoryEntry } from '../../../server/shardmaster/fleet/step.ts'
-import { columns } from '../../views/cluster-view.ts'
-import { controllerText, historyKind, periodText, workLines } from '../../views/machine-text.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
+import {
+  controllerText,
+  historyKind,
+  periodText,
+  workLines,
+} from '../../cluster-state/machine-text.ts'
 import { CODE, microsOf, type Session, show, UsageError, wholeNumber } from '../session.ts'
 import { managedFleet, showResult } from './fleet.ts'
 

@@ -3,7 +3,11 @@
 import { once } from 'node:events'
 import { Argument, type Command } from 'commander'
 import { givenPath, invocation } from '../../../server/process/invocation.ts'
-import { followTargets, NO_TARGETS, updateTargets } from '../../membership/target-file.ts'
+import {
+  followTargets,
+  NO_TARGETS,
+  updateTargets,
+} from '../../cluster-state/membership/target-file.ts'
 import { completionScript, SHELLS, type Shell } from '../completion.ts'
 import { refuseRemote } from '../local-path.ts'
 import { drain } from '../members/drain.ts'

@@ -2,9 +2,9 @@
 
 import type { Command } from 'commander'
 import { ShardglassError } from '../../../server/client/problem.ts'
-import { columns } from '../../views/cluster-view.ts'
-import { defragment, type StoreSizes } from '../../views/defragmentation.ts'
-import { mebibytes } from '../../views/disk-text.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
+import { defragment, type StoreSizes } from '../../cluster-state/defragmentation.ts'
+import { mebibytes } from '../../cluster-state/disk-text.ts'
 import { allReplicas, idOf, type Replica, select } from '../members/replicas.ts'
 import { CODE, codeOf, type Run, type Session, say, show } from '../session.ts'
 

@@ -6,7 +6,7 @@ import { isFinished, type UpgradeState } from '../../../server/client/shardmaste
 import { splitList } from '../../../server/process/arguments.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import { type Polling, poll } from '../../../server/process/poll.ts'
-import type { NodeView } from '../../views/cluster-view.ts'
+import type { NodeView } from '../../cluster-state/cluster-view.ts'
 import {
   type NamesById,
   NO_ROLLBACK,
@@ -15,7 +15,7 @@ import {
   upgradeText,
   waitingLines,
   waitReason,
-} from '../../views/upgrade-text.ts'
+} from '../../cluster-state/upgrade-text.ts'
 import { allReplicas, idOf, replicaId } from '../members/replicas.ts'
 import { CODE, microsOf, type Session, say, sayFailure, show } from '../session.ts'
 import { allNodes } from '../shards/config.ts'

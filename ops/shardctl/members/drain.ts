@@ -6,7 +6,7 @@ import { DRAIN_MS_HEADER } from '../../../server/http/routes/leader-routes.ts'
 import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { poll } from '../../../server/process/poll.ts'
-import { stopObstacle } from '../../views/model/stop.ts'
+import { stopObstacle } from '../../cluster-state/model/stop.ts'
 import { CODE, type Session, say, show } from '../session.ts'
 import {
   allReplicas,

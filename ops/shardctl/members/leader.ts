@@ -1,9 +1,9 @@
 // `shardctl leader`: shows each group's leader, or transfers leadership to a replica.
 
 import { poll } from '../../../server/process/poll.ts'
-import { columns } from '../../views/cluster-view.ts'
-import { leaderOf } from '../../views/model/leader.ts'
-import { processName } from '../../views/names.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
+import { leaderOf } from '../../cluster-state/model/leader.ts'
+import { processName } from '../../cluster-state/names.ts'
 import { CODE, type Session, sayFailure, show, UsageError, wholeNumber } from '../session.ts'
 import { allReplicas, postTo, type Replica, select, withStatus } from './replicas.ts'
 

@@ -22,8 +22,8 @@ import {
   nodeViews,
   slotOf,
   votersOf,
-} from '../../views/cluster-view.ts'
-import { leaderOf } from '../../views/model/leader.ts'
+} from '../../cluster-state/cluster-view.ts'
+import { leaderOf } from '../../cluster-state/model/leader.ts'
 import { confirm, warn } from '../confirmation.ts'
 import { machineNamed } from '../machines/fleet.ts'
 import { namesIn } from '../names.ts'

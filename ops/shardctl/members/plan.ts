@@ -13,9 +13,9 @@ import {
   replacedBy,
 } from '../../../server/shardmaster/members/undo-replace.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
-import { membersOf, nodeViews } from '../../views/cluster-view.ts'
-import { survivalAfter } from '../../views/model/strength.ts'
-import { viewsBehind } from '../../views/reach/views-behind.ts'
+import { membersOf, nodeViews } from '../../cluster-state/cluster-view.ts'
+import { survivalAfter } from '../../cluster-state/model/strength.ts'
+import { viewsBehind } from '../../cluster-state/reach/views-behind.ts'
 import { warn } from '../confirmation.ts'
 import { namesIn } from '../names.ts'
 import { CODE, type Session, show } from '../session.ts'

@@ -2,10 +2,10 @@
 
 import { callJson } from '../../../server/client/connection/call-node.ts'
 import type { ShardglassError } from '../../../server/client/problem.ts'
-import { nodeViews } from '../../views/cluster-view.ts'
-import { leaversIn } from '../../views/model/pending-removals.ts'
-import type { ObservedGroup } from '../../views/model/strength.ts'
-import type { NodeStatus } from '../../views/node-status.ts'
+import { nodeViews } from '../../cluster-state/cluster-view.ts'
+import { leaversIn } from '../../cluster-state/model/pending-removals.ts'
+import type { ObservedGroup } from '../../cluster-state/model/strength.ts'
+import type { NodeStatus } from '../../cluster-state/node-status.ts'
 import { namesIn } from '../names.ts'
 import { type Session, UsageError } from '../session.ts'
 

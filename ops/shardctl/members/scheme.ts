@@ -2,7 +2,7 @@
 
 import { placesOf } from '../../../server/client/clerk.ts'
 import { ANY_PLAIN, setPlainRule } from '../../../server/client/connection/connect.ts'
-import { nodeViews } from '../../views/cluster-view.ts'
+import { nodeViews } from '../../cluster-state/cluster-view.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from '../session.ts'
 
 /** Changes the addresses with one configuration per group. Safe to repeat after a failure. */

@@ -2,11 +2,11 @@
 
 import type { ConfigView } from '../../../server/client/clerk.ts'
 import { cutsText } from '../../../server/shardmaster/members/connectivity.ts'
-import { columns, type NodeView, slotOf } from '../../views/cluster-view.ts'
-import { leaderOf } from '../../views/model/leader.ts'
-import { strengthOf } from '../../views/model/strength.ts'
-import { type Names, ownName } from '../../views/names.ts'
-import type { Snapshot } from '../../views/node-status.ts'
+import { columns, type NodeView, slotOf } from '../../cluster-state/cluster-view.ts'
+import { leaderOf } from '../../cluster-state/model/leader.ts'
+import { strengthOf } from '../../cluster-state/model/strength.ts'
+import { type Names, ownName } from '../../cluster-state/names.ts'
+import type { Snapshot } from '../../cluster-state/node-status.ts'
 
 export function memberTable(
   groups: ConfigView['groups'],

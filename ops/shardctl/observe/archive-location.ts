@@ -1,7 +1,7 @@
 // Finds the trace archive of a cluster with agents, in which it may move to another machine.
 
 import { callNode } from '../../../server/client/connection/call-node.ts'
-import { newestTargets, urlOfTarget } from '../../membership/target-file.ts'
+import { newestTargets, urlOfTarget } from '../../cluster-state/membership/target-file.ts'
 import type { Session } from '../session.ts'
 
 const QUERY_MS = 2_000

@@ -10,8 +10,8 @@ import {
   unseenText,
   WORDING,
 } from '../../archive/audit/wording.ts'
-import { columns } from '../../views/cluster-view.ts'
-import { timeText } from '../../views/format.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
+import { timeText } from '../../cluster-state/format.ts'
 import { CODE, type Session, show, wholeNumber } from '../session.ts'
 import { reportArchiveFailure, withArchive } from './trace.ts'
 

@@ -16,10 +16,10 @@ import {
   memoryText,
   percentText,
   refusalText,
-} from '../../views/client-text.ts'
-import type { Client, ClientList, LockList, Usage } from '../../views/clients.ts'
-import { columns } from '../../views/cluster-view.ts'
-import { bytesText, durationText } from '../../views/format.ts'
+} from '../../cluster-state/client-text.ts'
+import type { Client, ClientList, LockList, Usage } from '../../cluster-state/clients.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
+import { bytesText, durationText } from '../../cluster-state/format.ts'
 import { sayMissing } from '../names.ts'
 import { CODE, type Run, type Session, show, UsageError, wholeNumber } from '../session.ts'
 
@@ -61,7 +61,7 @@ async function clients(
   const limit = wholeNumber(flags.limit, '--limit', 1)
   if (limit > CLIENT_LIMIT_MAX) throw new UsageError(`--limit must be at most ${CLIENT_LIMIT_MAX}`)
   // Loaded on demand: other commands should not wait for zod.
-  const { readClients, readLocks } = await import('../../views/clients.ts')
+  const { readClients, readLocks } = await import('../../cluster-state/clients.ts')
   const nodes = await nodesOf(session)
   const [list, locks] = await Promise.all([
     readClients(nodes.all, { name, search, sort, limit }, callOf(session)),
@@ -80,7 +80,7 @@ async function clients(
 
 /** When the nodes last accepted each token. */
 export async function usageIn(session: Session): Promise<Usage> {
-  const { readUsage } = await import('../../views/clients.ts')
+  const { readUsage } = await import('../../cluster-state/clients.ts')
   return readUsage((await nodesOf(session)).all, callOf(session))
 }
 
@@ -90,7 +90,9 @@ function callOf({ token, timeoutMs }: Session): { token: string; timeoutMs: numb
 
 /** Any node can list the others, even while the shardmasters are down. */
 async function nodesOf(session: Session): Promise<Nodes> {
-  const { isNode, newestTargets, urlOfTarget } = await import('../../membership/target-file.ts')
+  const { isNode, newestTargets, urlOfTarget } = await import(
+    '../../cluster-state/membership/target-file.ts'
+  )
   const seeds = [
     ...(session.isKnown.shardmasters ? session.givenMasters : []),
     ...session.knownNodes,

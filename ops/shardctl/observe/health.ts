@@ -1,10 +1,10 @@
 // `shardctl health`: runs the dashboard's health check directly against the nodes.
 
 import { invocation } from '../../../server/process/invocation.ts'
-import { unknown, type Verdict } from '../../alerts/findings/verdict.ts'
-import { verdictText } from '../../health/verdict-text.ts'
-import { localCluster } from '../../local/defaults.ts'
-import { newestTargets, urlOfTarget } from '../../membership/target-file.ts'
+import { newestTargets, urlOfTarget } from '../../cluster-state/membership/target-file.ts'
+import { localCluster } from '../../machine/local/defaults.ts'
+import { unknown, type Verdict } from '../../monitoring/alerts/findings/verdict.ts'
+import { verdictText } from '../../monitoring/health/verdict-text.ts'
 import { CODE, type Session, show } from '../session.ts'
 
 const EXIT_CODES: Readonly<Record<Verdict['status'], number>> = {
@@ -23,7 +23,7 @@ export async function health(session: Session): Promise<number> {
 /** Checks the cluster. The result contains no keys, values or tokens, so it can be shared. */
 export async function healthOf(session: Session): Promise<Verdict> {
   // Loaded on demand: other commands should not wait for the PromQL parser.
-  const { checkHealth } = await import('../../health/check.ts')
+  const { checkHealth } = await import('../../monitoring/health/check.ts')
   const { isKnown, givenMasters, knownNodes, archiveUrl, token, entries } = session
   const shardmasters = isKnown.shardmasters ? givenMasters : []
   const cluster = localCluster(invocation().env)
@@ -32,7 +32,7 @@ export async function healthOf(session: Session): Promise<Verdict> {
     url => local.find(node => node.url === url) ?? { url, name: new URL(url).host },
   )
   const archive = isKnown.archive ? archiveUrl : null
-  const { readRecorded, withRecorded } = await import('../../health/recorded.ts')
+  const { readRecorded, withRecorded } = await import('../../monitoring/health/recorded.ts')
   const list = () => newestTargets({ shardmasters: session.archiveListers, token: () => token })
   const [verdict, early] = await Promise.all([
     checkHealth({ shardmasters, nodes, archive, token, entries }),

@@ -6,8 +6,8 @@ import { CODE, type Session, show } from '../session.ts'
 
 export async function network(session: Session): Promise<number> {
   // Loaded on demand: shardctl's key commands should not wait for zod.
-  const { isFaulty, networkOf, readLinks } = await import('../../views/network.ts')
-  const { networkText } = await import('../../views/network-text.ts')
+  const { isFaulty, networkOf, readLinks } = await import('../../cluster-state/network.ts')
+  const { networkText } = await import('../../cluster-state/network-text.ts')
   const { token } = session
   const replicas = await allReplicas(session)
   const reports = await Promise.all(replicas.map(({ url }) => readLinks(url, { token })))

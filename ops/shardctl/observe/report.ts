@@ -1,9 +1,14 @@
 // shardctl report: status, findings, metrics and traces in one .tar.gz, without keys, values or
 // tokens.
 
-import { verdictText } from '../../health/verdict-text.ts'
-import { missingText, type ReportSources, reportName, writeReport } from '../../report/contents.ts'
-import { bytesText, plural } from '../../views/format.ts'
+import { bytesText, plural } from '../../cluster-state/format.ts'
+import { verdictText } from '../../monitoring/health/verdict-text.ts'
+import {
+  missingText,
+  type ReportSources,
+  reportName,
+  writeReport,
+} from '../../procedures/report/contents.ts'
 import { buildFile } from '../output-file.ts'
 import { Progress } from '../progress.ts'
 import { CODE, type Session, show, wholeNumber } from '../session.ts'

@@ -11,7 +11,7 @@ import {
   TOP_LIMIT,
   TOP_LIMIT_MAX,
 } from '../../../server/telemetry/keys/key-report.ts'
-import { columns } from '../../views/cluster-view.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
 import { sayMissing } from '../names.ts'
 import {
   CODE,
@@ -49,7 +49,7 @@ async function top(session: Session, flags: TopFlags): Promise<number> {
     throw new UsageError(`--shard must be 0 to ${config.shards.length - 1}`)
   }
   // Loaded on demand: other commands should not wait for zod.
-  const { readTop } = await import('../../views/top.ts')
+  const { readTop } = await import('../../cluster-state/top.ts')
   const urls = config === null ? session.knownNodes : await nodesToQuery(session, config)
   const call = { token: session.token, timeoutMs: session.timeoutMs * NODE_TIMEOUT_SHARE }
   const found = await readTop(urls, { limit, shard }, call)

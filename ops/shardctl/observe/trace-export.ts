@@ -3,7 +3,7 @@
 import { escaped } from '../../../server/process/log.ts'
 import type { ArchiveClient, ScanQuery } from '../../archive/client.ts'
 import { ScanFailure, scanPages, writeExport } from '../../archive/export.ts'
-import { bytesText, plural, timeText } from '../../views/format.ts'
+import { bytesText, plural, timeText } from '../../cluster-state/format.ts'
 import { buildFile } from '../output-file.ts'
 import { Progress } from '../progress.ts'
 import { CODE, type Session, say, show } from '../session.ts'

@@ -12,15 +12,20 @@ import type {
 import { SPAN } from '../../../server/telemetry/otlp/span-model.ts'
 import { ArchiveClient, type Found } from '../../archive/client.ts'
 import { TIME_FORMS, timeOf } from '../../archive/times.ts'
-import { explainAbsentInstance } from '../../views/absence.ts'
-import { type ActiveMove, activeMoves, activeMovesText } from '../../views/active-moves.ts'
-import { columns, nodeViews } from '../../views/cluster-view.ts'
-import { bytesText, durationText, timeText } from '../../views/format.ts'
-import { viewsBehind } from '../../views/reach/views-behind.ts'
-import { NO_NAMES, type ReplicaNames, replicaNames } from '../../views/replica-names.ts'
-import { retentionText } from '../../views/retention.ts'
-import { durationFormat } from '../../views/time-scale.ts'
-import { handoffText, instanceText, requestText, slowestPart } from '../../views/trace-text.ts'
+import { explainAbsentInstance } from '../../cluster-state/absence.ts'
+import { type ActiveMove, activeMoves, activeMovesText } from '../../cluster-state/active-moves.ts'
+import { columns, nodeViews } from '../../cluster-state/cluster-view.ts'
+import { bytesText, durationText, timeText } from '../../cluster-state/format.ts'
+import { viewsBehind } from '../../cluster-state/reach/views-behind.ts'
+import { NO_NAMES, type ReplicaNames, replicaNames } from '../../cluster-state/replica-names.ts'
+import { retentionText } from '../../cluster-state/retention.ts'
+import { durationFormat } from '../../cluster-state/time-scale.ts'
+import {
+  handoffText,
+  instanceText,
+  requestText,
+  slowestPart,
+} from '../../cluster-state/trace-text.ts'
 import { namesIn } from '../names.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { locateArchive } from './archive-location.ts'

@@ -3,7 +3,7 @@
 
 import { poll } from '../../../server/process/poll.ts'
 import { portIndexOf, urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { nodeViews } from '../../views/cluster-view.ts'
+import { nodeViews } from '../../cluster-state/cluster-view.ts'
 import { machineNamed, managedFleet, showResult } from '../machines/fleet.ts'
 import { CODE, type Session, say, sayFailure } from '../session.ts'
 

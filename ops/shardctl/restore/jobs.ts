@@ -2,8 +2,8 @@
 // its alert. The restore counts as each job's last backup: the cluster has no other data yet.
 
 import { escaped } from '../../../server/process/log.ts'
-import type { SavedJob } from '../../backup/frames.ts'
-import { AdminCalls } from '../../restore/admin-calls.ts'
+import type { SavedJob } from '../../procedures/backup/frames.ts'
+import { AdminCalls } from '../../procedures/restore/admin-calls.ts'
 import { recordBackup, recordedJobs } from '../backup/report.ts'
 import { sayWarning } from '../backup/source.ts'
 import type { Session } from '../session.ts'

@@ -6,18 +6,18 @@ import { revisionAt } from '../../../server/shardkv/keyspaces/header.ts'
 import { probe } from '../../../server/shardkv/restore/batch.ts'
 import { nextEpoch } from '../../../server/shardmaster/config/epoch.ts'
 import { keyText } from '../../../server/telemetry/keys/key-text.ts'
-import { isoOf } from '../../backup/snapshot.ts'
-import { type Difference, differences, type Pages } from '../../keyspaces/differences.ts'
+import { bytesText, plural } from '../../cluster-state/format.ts'
+import { isoOf } from '../../procedures/backup/snapshot.ts'
+import { type Difference, differences, type Pages } from '../../procedures/keyspaces/differences.ts'
 import {
   checkLeases,
   keepsOwnLeases,
   type RestorePlan,
   restoreInto,
-} from '../../keyspaces/keyspace-restore.ts'
-import { type Loader, notEmpty, overQuota } from '../../keyspaces/loader.ts'
-import { SavedKeyspace } from '../../keyspaces/saved-keyspace.ts'
-import type { Target } from '../../restore/target.ts'
-import { bytesText, plural } from '../../views/format.ts'
+} from '../../procedures/keyspaces/keyspace-restore.ts'
+import { type Loader, notEmpty, overQuota } from '../../procedures/keyspaces/loader.ts'
+import { SavedKeyspace } from '../../procedures/keyspaces/saved-keyspace.ts'
+import type { Target } from '../../procedures/restore/target.ts'
 import { backupJson, backupText, meter } from '../backup/source.ts'
 import { catalogOf } from '../keyspaces/catalog.ts'
 import { loaderOf, runLoad } from '../keyspaces/loading.ts'

@@ -2,7 +2,7 @@
 // difference.
 
 import { escaped } from '../../../server/process/log.ts'
-import { columns } from '../../views/cluster-view.ts'
+import { columns } from '../../cluster-state/cluster-view.ts'
 
 type Row = { readonly action: string; keys: number; readonly examples: string[] }
 export type Preview<Type extends string> = Record<Type, Row>

@@ -5,24 +5,30 @@ import { ShardglassError } from '../../../server/client/clerk.ts'
 import { exitCodeOfSignal, invocation } from '../../../server/process/invocation.ts'
 import { ScratchFile } from '../../../server/process/scratch-file.ts'
 import { isRestoring } from '../../../server/shardmaster/recovery/restore.ts'
-import { isNamedBy } from '../../backup/lineage.ts'
-import { clusterText } from '../../backup/origin.ts'
-import { RateLimit } from '../../backup/rate-limit.ts'
-import { keptFilesOf } from '../../backup/replacement.ts'
-import { isoOf, notAfter, openSnapshot, type Snapshot, verify } from '../../backup/snapshot.ts'
-import { givenSource } from '../../backup/storage/location.ts'
-import { HttpTarget } from '../../restore/http-target.ts'
-import { momentOf } from '../../restore/moment.ts'
-import { RestoreError, type Target } from '../../restore/target.ts'
-import { NO_TOKEN_PLAN, type TokenPlan } from '../../restore/tokens.ts'
+import { durationText, plural } from '../../cluster-state/format.ts'
+import { keyspacesLine } from '../../cluster-state/inventory-text.ts'
+import { isNamedBy } from '../../procedures/backup/lineage.ts'
+import { clusterText } from '../../procedures/backup/origin.ts'
+import { RateLimit } from '../../procedures/backup/rate-limit.ts'
+import { keptFilesOf } from '../../procedures/backup/replacement.ts'
+import {
+  isoOf,
+  notAfter,
+  openSnapshot,
+  type Snapshot,
+  verify,
+} from '../../procedures/backup/snapshot.ts'
+import { givenSource } from '../../procedures/backup/storage/location.ts'
+import { HttpTarget } from '../../procedures/restore/http-target.ts'
+import { momentOf } from '../../procedures/restore/moment.ts'
+import { RestoreError, type Target } from '../../procedures/restore/target.ts'
+import { NO_TOKEN_PLAN, type TokenPlan } from '../../procedures/restore/tokens.ts'
 import {
   abandonRestore,
   checkTarget,
   restoreCluster,
   statusesIn,
-} from '../../restore/whole-cluster.ts'
-import { durationText, plural } from '../../views/format.ts'
-import { keyspacesLine } from '../../views/inventory-text.ts'
+} from '../../procedures/restore/whole-cluster.ts'
 import { skewText } from '../backup/job.ts'
 import {
   backupJson,

@@ -4,10 +4,10 @@
 
 import { callJson } from '../../../server/client/connection/call-node.ts'
 import { urlAt } from '../../../server/shardmaster/fleet/ports.ts'
-import { SECRET_PATH, SECRET_STATE } from '../../agent/served/secret-routes.ts'
-import { isoOf } from '../../backup/snapshot.ts'
-import { RestoreError } from '../../restore/target.ts'
-import { registeredMachines } from '../../views/reach/registered-machines.ts'
+import { registeredMachines } from '../../cluster-state/reach/registered-machines.ts'
+import { SECRET_PATH, SECRET_STATE } from '../../machine/agent/served/secret-routes.ts'
+import { isoOf } from '../../procedures/backup/snapshot.ts'
+import { RestoreError } from '../../procedures/restore/target.ts'
 import type { Session } from '../session.ts'
 
 const AGENT_MS = 3_000

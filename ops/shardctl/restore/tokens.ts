@@ -2,11 +2,11 @@
 
 import { mergeTokens, type TokenEntry } from '../../../server/base/tokens.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
-import type { Snapshot } from '../../backup/snapshot.ts'
-import type { HttpTarget } from '../../restore/http-target.ts'
-import { RestoreError } from '../../restore/target.ts'
-import { batchesOf, planTokens, type TokenPlan } from '../../restore/tokens.ts'
-import { plural } from '../../views/format.ts'
+import { plural } from '../../cluster-state/format.ts'
+import type { Snapshot } from '../../procedures/backup/snapshot.ts'
+import type { HttpTarget } from '../../procedures/restore/http-target.ts'
+import { RestoreError } from '../../procedures/restore/target.ts'
+import { batchesOf, planTokens, type TokenPlan } from '../../procedures/restore/tokens.ts'
 import type { Session } from '../session.ts'
 
 /**

@@ -10,9 +10,8 @@ import { nodesOf, placesOf } from '../../../server/shardmaster/config/config.ts'
 import type { Change } from '../../../server/shardmaster/operation.ts'
 import { isRestoring, RESTORE_IN_PROGRESS } from '../../../server/shardmaster/recovery/restore.ts'
 import { ranges } from '../../../server/telemetry/logs/move-lines.ts'
-import { recoveryNotes } from '../../recovery/recovery-text.ts'
-import { activeMoves } from '../../views/active-moves.ts'
-import { cancellationText, replicaChanges } from '../../views/change-details.ts'
+import { activeMoves } from '../../cluster-state/active-moves.ts'
+import { cancellationText, replicaChanges } from '../../cluster-state/change-details.ts'
 import {
   columns,
   incomingBytes,
@@ -20,14 +19,19 @@ import {
   nodeViews,
   progressOf,
   statusTable,
-} from '../../views/cluster-view.ts'
-import { leaderOf } from '../../views/model/leader.ts'
-import type { Names } from '../../views/names.ts'
-import { type PlanDetail, planOf } from '../../views/plan.ts'
-import { outOfReachIn, REACH_ADVICE, reachText } from '../../views/reach/out-of-reach.ts'
-import { viewsBehind } from '../../views/reach/views-behind.ts'
-import { waitingAdvice, waitingIn, waitingText } from '../../views/reach/waiting-machines.ts'
-import { upgradeLine } from '../../views/upgrade-text.ts'
+} from '../../cluster-state/cluster-view.ts'
+import { leaderOf } from '../../cluster-state/model/leader.ts'
+import type { Names } from '../../cluster-state/names.ts'
+import { type PlanDetail, planOf } from '../../cluster-state/plan.ts'
+import { outOfReachIn, REACH_ADVICE, reachText } from '../../cluster-state/reach/out-of-reach.ts'
+import { viewsBehind } from '../../cluster-state/reach/views-behind.ts'
+import {
+  waitingAdvice,
+  waitingIn,
+  waitingText,
+} from '../../cluster-state/reach/waiting-machines.ts'
+import { upgradeLine } from '../../cluster-state/upgrade-text.ts'
+import { recoveryNotes } from '../../procedures/recovery/recovery-text.ts'
 import { namesAtTerminal } from '../names.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
 import { WaitTimeout } from '../wait-timeout.ts'

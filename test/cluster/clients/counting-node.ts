@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer, type Server } from 'node:https'
 import { buffer } from 'node:stream/consumers'
-import type { Issued } from '../../../ops/provision/x509.ts'
+import type { Issued } from '../../../ops/machine/provision/x509.ts'
 import { ByteReader } from '../../../server/base/bytes.ts'
 import {
   COMPACT_BATCH_TYPE,

@@ -3,9 +3,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import * as assert from 'uvu/assert'
-import { Capture } from '../../../ops/backup/capture/capture.ts'
-import { httpPort } from '../../../ops/backup/capture/http-port.ts'
-import { ClusterClock } from '../../../ops/backup/cluster-clock.ts'
+import { Capture } from '../../../ops/procedures/backup/capture/capture.ts'
+import { httpPort } from '../../../ops/procedures/backup/capture/http-port.ts'
+import { ClusterClock } from '../../../ops/procedures/backup/cluster-clock.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'

@@ -16,7 +16,7 @@ const [BUSY, SPARE] = [2, 4]
 /** The port index that group 150 gets while it is free. */
 const PORT_150 = 49
 
-/** A new route belongs here or in ops/agent/cluster-paths.ts. */
+/** A new route belongs here or in ops/machine/agent/cluster-paths.ts. */
 const ABOUT_ONE_REPLICA =
   /^\/metrics|^\/v1\/(status|host|leader|drain|links|defrag|recover|restore|backup|clients|top|instances|deep-trace|trace-pause)(\/|$)/
 

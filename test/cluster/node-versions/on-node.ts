@@ -54,7 +54,7 @@ export function testOnNode(major: number): ReturnType<typeof suite> {
       }
     }
     await Promise.all(Array.from({ length: AT_ONCE }, work))
-    if (isOwn && !isLong) return // test/ops/local/local-cluster.test.ts starts it
+    if (isOwn && !isLong) return // test/ops/machine/local/local-cluster.test.ts starts it
     assert.not.match(await wholeStart(node), /Warning/, 'noise')
   })
   return test

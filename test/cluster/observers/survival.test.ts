@@ -3,7 +3,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { SERVICES } from '../../../server/shardmaster/fleet/registry.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'

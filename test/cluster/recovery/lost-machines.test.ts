@@ -3,7 +3,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { checkScale } from '../../../ops/deploy/scale-check.ts'
+import { checkScale } from '../../../ops/machine/deploy/scale-check.ts'
 import { Pages } from '../../lab/incidents/dashboard.ts'
 import { until } from '../../support/cluster/cluster.ts'
 import { ReadmeCluster } from '../../support/cluster/readme-cluster.ts'

@@ -3,7 +3,7 @@
 import { renameSync, rmSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { built, Child } from '../../support/cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { assertRecovered, keyPerShard } from '../../support/cluster/recovered.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { secret } from '../../../ops/deploy/secret.ts'
+import { secret } from '../../../ops/machine/deploy/secret.ts'
 import { command } from '../../lab/chaos/command.ts'
 import { inRoom } from '../../lab/chaos/isolation.ts'
 import { PATIENCE_MS, ServedCluster, SHARDGLASS } from '../../support/cluster/served.ts'

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { Child } from '../../support/cluster/child.ts'
 import {
   isUnpacked,

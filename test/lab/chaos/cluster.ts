@@ -3,8 +3,8 @@
 
 import { mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../../ops/local/ports.ts'
-import { type NodeView, nodeViews } from '../../../ops/views/cluster-view.ts'
+import { type NodeView, nodeViews } from '../../../ops/cluster-state/cluster-view.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { Child } from '../../support/cluster/child.ts'
 import {
   type ClusterOptions,

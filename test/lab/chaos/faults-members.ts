@@ -1,6 +1,6 @@
 // Faults that take machines away for good, and groups that change their voters meanwhile.
 
-import { votersOf } from '../../../ops/views/cluster-view.ts'
+import { votersOf } from '../../../ops/cluster-state/cluster-view.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import { type Arena, ChaosViolation } from './arena.ts'
 import { eventually } from './command.ts'

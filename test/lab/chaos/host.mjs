@@ -2,7 +2,7 @@
 // SIGUSR2 breaks an invariant in each replica in turn. Any other failure ends the process, where the
 // run notices it.
 
-import { ReplicaHost } from '../../../dist/ops/host/replica-host.js'
+import { ReplicaHost } from '../../../dist/ops/machine/host/replica-host.js'
 import { runProcess } from '../../../dist/server/process/lifecycle.js'
 import { NodeRun } from '../../../dist/server/runtime/node-run.js'
 

@@ -3,7 +3,7 @@
 
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import type { AuditReport } from '../../../ops/archive/audit/report.ts'
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { auditText } from './audit.ts'
 
 export type RunResult = {

@@ -4,7 +4,7 @@
 
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { PROMISES } from '../promises/promises.ts'
 import { missingFor } from './faults.ts'
 import { inRoom, type Room } from './isolation.ts'

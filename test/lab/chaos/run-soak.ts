@@ -8,7 +8,7 @@
 
 import { appendFileSync, readFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { LOG_RETAINED_BYTES, LOG_RETAINED_SLOTS } from '../../../server/base/limits.ts'
 import { Random } from '../history/random.ts'
 import { ChaosCluster } from './cluster.ts'

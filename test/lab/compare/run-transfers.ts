@@ -7,7 +7,7 @@
 import { tmpdir } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Clerk } from 'shardglass'
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { conflictPauseMs } from '../../../server/client/atomic/conflict-backoff.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { Random } from '../../support/random.ts'

@@ -2,7 +2,7 @@
 // archive, to which every replica sends the trace of every instance; and somebody who reads all metrics
 // each second, as Prometheus would.
 
-import { INTERVAL_SECONDS } from '../../../ops/observe/local-prometheus.ts'
+import { INTERVAL_SECONDS } from '../../../ops/machine/local/local-prometheus.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { TOKEN } from '../../support/cluster/cluster.ts'
 import { settled } from '../../support/cluster/settled.ts'

@@ -1,8 +1,8 @@
 // Reads real backups for the history checker.
 
 import { createReadStream } from 'node:fs'
-import { readBackup } from '../../../ops/backup/file-reader.ts'
-import { chainsIn } from '../../../ops/backup/folder.ts'
+import { readBackup } from '../../../ops/procedures/backup/file-reader.ts'
+import { chainsIn } from '../../../ops/procedures/backup/folder.ts'
 import { type Contents, Replay } from './backups.ts'
 
 /** `at`: this machine's wall time, ms. */

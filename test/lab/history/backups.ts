@@ -1,7 +1,7 @@
 // A backup as one read of all keys, at the instant that it claims. It joins the history of each single key at that
 // instant, and the history of transactions as one read-only transaction.
 
-import type { BackupRecord, Cut } from '../../../ops/backup/records.ts'
+import type { BackupRecord, Cut } from '../../../ops/procedures/backup/records.ts'
 import { checkHistory } from './checker.ts'
 import type { Operation } from './history.ts'
 import { findAnomaly, type TransactionRecord } from './transactions.ts'

@@ -11,7 +11,7 @@
 // Findings about CPU starvation and p99 latency may be true of the test machine. They are
 // tolerated, but must not come before the cause.
 
-import type { Verdict } from '../../../ops/alerts/findings/verdict.ts'
+import type { Verdict } from '../../../ops/monitoring/alerts/findings/verdict.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { causesOf } from '../../support/observe/findings.ts'
 import { pause } from '../chaos/command.ts'

@@ -1,6 +1,6 @@
 // Incidents of a deployment's machines, their agents and their certificates.
 
-import { DAY_MS } from '../../../ops/provision/x509.ts'
+import { DAY_MS } from '../../../ops/machine/provision/x509.ts'
 import { isAlive } from '../../../server/process/lifecycle.ts'
 import { portOf } from '../../../server/shardmaster/fleet/ports.ts'
 import { Child } from '../../support/cluster/child.ts'

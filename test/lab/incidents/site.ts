@@ -3,7 +3,7 @@
 
 import { mkdirSync, mkdtempSync, readFileSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { type ClusterNode, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { settled } from '../../support/cluster/settled.ts'
 import { FaultyProxy } from '../../support/network/faulty-proxy.ts'

@@ -4,7 +4,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { bytesBelow, leastMemory, slopeOf } from '../chaos/soak.ts'
 import { Deployed } from '../compare/deployed.ts'
 import { cpuMicros } from '../compare/program.ts'

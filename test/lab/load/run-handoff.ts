@@ -5,7 +5,7 @@
 //
 // Compare only rows in which a similar share of the CPU time was stolen.
 
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { CONFIG_POLL_MS } from '../../../server/base/limits.ts'
 import type { ShardmasterClient } from '../../../server/client/clerk.ts'
 import { shardOf } from '../../../server/shardmaster/config/config.ts'

@@ -8,7 +8,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { ROOT } from '../../support/cluster/child.ts'
 import { flagsOf } from '../usage.ts'
 import { Bench, type Result } from './bench.ts'

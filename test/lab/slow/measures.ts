@@ -1,6 +1,6 @@
 // The measures of `npm run lab -- slow`. Each prints its figures, and says whether its rule held.
 
-import { columns } from '../../../ops/views/cluster-view.ts'
+import { columns } from '../../../ops/cluster-state/cluster-view.ts'
 import { callFromNewClerks } from '../../support/cluster/new-clerks.ts'
 import { pause } from '../chaos/command.ts'
 import { Deployed } from '../compare/deployed.ts'

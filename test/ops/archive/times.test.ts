@@ -2,7 +2,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import * as pages from '../../../dashboard/views/format.ts'
 import { endOf, timeOf } from '../../../ops/archive/times.ts'
-import { durationText, timeText } from '../../../ops/views/format.ts'
+import { durationText, timeText } from '../../../ops/cluster-state/format.ts'
 import { durationOf } from '../../../server/base/duration.ts'
 import * as fc from '../../support/property.ts'
 

@@ -14,7 +14,7 @@ import {
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { type Child, ROOT } from '../../support/cluster/child.ts'
 import { PEER_TOKEN, TestCluster, TOKEN, until } from '../../support/cluster/cluster.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'

@@ -8,17 +8,17 @@ import { createServer } from 'node:https'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
-import { FOUNDING_PATH } from '../../../ops/agent/founding/listed-machines.ts'
-import { blankVolume } from '../../../ops/agent/founding/volume.ts'
+import { FOUNDING_PATH } from '../../../ops/machine/agent/founding/listed-machines.ts'
+import { blankVolume } from '../../../ops/machine/agent/founding/volume.ts'
 import {
   bundleOf,
   joinTokensOf,
   peerTokenOf,
   readClusterSecret,
-} from '../../../ops/agent/served/cluster-secret.ts'
-import { checkScale, WOULD_STOP_MACHINES } from '../../../ops/deploy/scale-check.ts'
-import { secret as writeSecret } from '../../../ops/deploy/secret.ts'
-import { issueCertificate } from '../../../ops/provision/x509.ts'
+} from '../../../ops/machine/agent/served/cluster-secret.ts'
+import { checkScale, WOULD_STOP_MACHINES } from '../../../ops/machine/deploy/scale-check.ts'
+import { secret as writeSecret } from '../../../ops/machine/deploy/secret.ts'
+import { issueCertificate } from '../../../ops/machine/provision/x509.ts'
 import { dashboardToken } from '../../../server/http/gate/auth.ts'
 import { fleetOf, machineView } from '../../support/core/fleet-views.ts'
 

@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Names } from '../../../ops/cluster-state/names.ts'
 import { learnerLines, memberTable } from '../../../ops/shardctl/members/table.ts'
-import { Names } from '../../../ops/views/names.ts'
 import { statusWith } from '../../support/dashboard/node-views.ts'
 
 const test = suite('the table of members')

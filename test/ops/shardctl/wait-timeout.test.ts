@@ -2,11 +2,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { incomingBytes } from '../../../ops/cluster-state/cluster-view.ts'
 import { add } from '../../../ops/shardctl/members/members.ts'
 import { CODE, type Session } from '../../../ops/shardctl/session.ts'
 import { change } from '../../../ops/shardctl/shards/config.ts'
 import { WaitTimeout } from '../../../ops/shardctl/wait-timeout.ts'
-import { incomingBytes } from '../../../ops/views/cluster-view.ts'
 import { scriptedNode } from '../../server/client/scripted-node.ts'
 import { statusJson, statusWith } from '../../support/dashboard/node-views.ts'
 

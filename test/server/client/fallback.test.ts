@@ -3,7 +3,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DevCluster } from '../../../ops/dev/cluster.ts'
+import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { lock } from '../../../ops/shardctl/keys/lock.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { prepare } from '../../support/prepare.ts'

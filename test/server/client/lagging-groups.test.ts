@@ -4,7 +4,7 @@
 import '../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DevCluster } from '../../../ops/dev/cluster.ts'
+import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import type { ShardkvStatus } from '../../../server/shardkv/status.ts'
 import { shardOf } from '../../../server/shardmaster/config/config.ts'

@@ -7,7 +7,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { context, createTraceState, propagation, trace } from '@opentelemetry/api'
 import { node } from '@opentelemetry/sdk-node'
 import { suite } from 'uvu'
-import { DevCluster } from '../../../ops/dev/cluster.ts'
+import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import {
   CALLERS_BYTES_MAX,

@@ -3,7 +3,7 @@ import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import { suite } from 'uvu'
-import { listenAddress } from '../../../ops/agent/programs.ts'
+import { listenAddress } from '../../../ops/machine/agent/programs.ts'
 import { listenOn, peerAddress } from '../../../server/process/address-families.ts'
 
 const test = suite('address families')

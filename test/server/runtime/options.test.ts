@@ -7,8 +7,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { dashboardOptions } from '../../../dashboard/options.ts'
 import { archiveOptions } from '../../../ops/archive/archive-options.ts'
-import { localCluster, localFlags } from '../../../ops/local/defaults.ts'
-import { ensureSecrets, expandLocal } from '../../../ops/local/setup.ts'
+import { localCluster, localFlags } from '../../../ops/machine/local/defaults.ts'
+import { ensureSecrets, expandLocal } from '../../../ops/machine/local/setup.ts'
 import { decodeTokens } from '../../../server/credentials/tokens-file.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { Refusal } from '../../../server/process/lifecycle.ts'
@@ -242,8 +242,8 @@ test('each local name stands for a full set of flags, and the Procfile names exa
 
 test('secrets are made once, for all who start at the same time, and for nobody else', async () => {
   const data = join(folder, 'data')
-  const program = `import { localCluster } from './ops/local/defaults.ts'
-    import { ensureSecrets } from './ops/local/setup.ts'
+  const program = `import { localCluster } from './ops/machine/local/defaults.ts'
+    import { ensureSecrets } from './ops/machine/local/setup.ts'
     import { readSecret } from './server/credentials/secrets.ts'
     const cluster = localCluster()
     const id = ensureSecrets(cluster)

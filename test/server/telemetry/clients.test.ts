@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DevCluster } from '../../../ops/dev/cluster.ts'
-import { readClients, readLocks, readUsage } from '../../../ops/views/clients.ts'
+import { readClients, readLocks, readUsage } from '../../../ops/cluster-state/clients.ts'
+import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { newEntryKey } from '../../../server/client/locks/keys.ts'
 import { ClientCounters } from '../../../server/http/clients/client-counters.ts'

@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { clockNote } from '../../../ops/views/clock-note.ts'
+import { clockNote } from '../../../ops/cluster-state/clock-note.ts'
 import { traceRoutes } from '../../../server/telemetry/traces/trace-routes.ts'
 import { startTracing } from '../../../server/telemetry/traces/tracing.ts'
 import { KvNode, TOKENS } from '../../support/http/kv-node.ts'

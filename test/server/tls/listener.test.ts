@@ -22,7 +22,7 @@ import {
   issueCertificate,
   sign,
   subjectAltName,
-} from '../../../ops/provision/x509.ts'
+} from '../../../ops/machine/provision/x509.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { callNode } from '../../../server/client/connection/call-node.ts'
 import { serverNameError, setTlsConnector } from '../../../server/client/connection/connect.ts'

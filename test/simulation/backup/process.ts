@@ -1,8 +1,8 @@
 // A backup process in virtual time: the product's capture, over the simulated network, into memory.
 
-import { Capture, type CaptureOptions } from '../../../ops/backup/capture/capture.ts'
-import type { Response } from '../../../ops/backup/capture/group.ts'
-import type { Port } from '../../../ops/backup/capture/port.ts'
+import { Capture, type CaptureOptions } from '../../../ops/procedures/backup/capture/capture.ts'
+import type { Response } from '../../../ops/procedures/backup/capture/group.ts'
+import type { Port } from '../../../ops/procedures/backup/capture/port.ts'
 import {
   type BackupRequest,
   decodeResult,

@@ -1,7 +1,7 @@
 // An ordinary run with two backup processes in it. One follows the cluster from beginning to end; the other takes full
 // backups and is often killed. Both stall now and then. Every cut must fit what the clients saw.
 
-import { CaptureError } from '../../../ops/backup/capture/port.ts'
+import { CaptureError } from '../../../ops/procedures/backup/capture/port.ts'
 import type { BackupRequest } from '../../../server/shardkv/backup/protocol.ts'
 import { type BackupRead, findBackupAnomaly } from '../../lab/history/backups.ts'
 import { Random } from '../../support/random.ts'

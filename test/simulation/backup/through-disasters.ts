@@ -1,7 +1,7 @@
 // A continuous backup beside an operator's run. Recoveries take writes back, so its cuts fit no single history; but
 // whatever it has been through, its last cut must equal the repaired cluster.
 
-import { CaptureError } from '../../../ops/backup/capture/port.ts'
+import { CaptureError } from '../../../ops/procedures/backup/capture/port.ts'
 import { prefixRange } from '../../../server/base/store.ts'
 import { dataKey, decodeVersioned } from '../../../server/shardkv/layout.ts'
 import type { Config } from '../../../server/shardmaster/config/config.ts'

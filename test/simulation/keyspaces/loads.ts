@@ -1,15 +1,15 @@
 // An operator restores one keyspace in place, again and again, and imports an etcd into another, while
-// clients contend for a lock in each. Both run the product's code (ops/keyspaces/), and are killed now
+// clients contend for a lock in each. Both run the product's code (ops/procedures/keyspaces/), and are killed now
 // and then. It fails if a lease ends early, a released lock returns, a lock has two holders (lock.ts),
 // a restore refuses a holder's renewal, or the other keys are not the source's.
 //
 // Left out: the backup's file, which a listing stands in for, and the connection to etcd.
 
-import { EtcdImport } from '../../../ops/keyspaces/etcd-import.ts'
-import { loadedKeyOf } from '../../../ops/keyspaces/etcd-pages.ts'
-import { restoreInto } from '../../../ops/keyspaces/keyspace-restore.ts'
-import { Loader } from '../../../ops/keyspaces/loader.ts'
-import { RestoreError } from '../../../ops/restore/target.ts'
+import { EtcdImport } from '../../../ops/procedures/keyspaces/etcd-import.ts'
+import { loadedKeyOf } from '../../../ops/procedures/keyspaces/etcd-pages.ts'
+import { restoreInto } from '../../../ops/procedures/keyspaces/keyspace-restore.ts'
+import { Loader } from '../../../ops/procedures/keyspaces/loader.ts'
+import { RestoreError } from '../../../ops/procedures/restore/target.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { ERRORS, etcdErrorOf } from '../../../server/etcd/errors.ts'
 import { deleteRange, put, range } from '../../../server/etcd/kv.ts'

@@ -15,7 +15,7 @@
 // Left out: gRPC, JSON, tokens, the Clerk's routing, fragments, dropped keyspaces, upgrades, and the
 // restore of single shards.
 
-import { CaptureError } from '../../../ops/backup/capture/port.ts'
+import { CaptureError } from '../../../ops/procedures/backup/capture/port.ts'
 import { isRow } from '../../../server/base/keyspace-rows.ts'
 import { Random } from '../../support/random.ts'
 import { AsyncWorld } from '../async-world.ts'

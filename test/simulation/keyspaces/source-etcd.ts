@@ -1,7 +1,7 @@
 // An etcd in memory and in virtual time, with the calls that an import makes.
 
 import { EventEmitter } from 'node:events'
-import { LEASES, RANGE } from '../../../ops/keyspaces/etcd-calls.ts'
+import { LEASES, RANGE } from '../../../ops/procedures/keyspaces/etcd-calls.ts'
 import type { KeyValue } from '../../../server/etcd/wire/messages.ts'
 import type { Place } from './front.ts'
 

@@ -1,4 +1,4 @@
-// One start of a machine's agent: the loop of ops/agent/agent.ts in virtual time, around the product's decisions.
+// One start of a machine's agent: the loop of ops/machine/agent/agent.ts in virtual time, around the product's decisions.
 
 import {
   ownShardmaster,
@@ -65,7 +65,7 @@ export class Agent {
     return this.machine.agent === this
   }
 
-  /** As `attach` in ops/agent/founding/await-cluster.ts does. */
+  /** As `attach` in ops/machine/agent/founding/await-cluster.ts does. */
   private keepAsking(): void {
     if (!this.isAlive) return
     const { machine, volume } = this
@@ -125,7 +125,7 @@ export class Agent {
     })
   }
 
-  /** As ops/agent/reporter.ts does. `done(null)`: no shardmaster has accepted the report. */
+  /** As ops/machine/agent/reporter.ts does. `done(null)`: no shardmaster has accepted the report. */
   private send(report: MachineReport, deadline: number, done: (orders: Orders | null) => void) {
     const { world } = this.machine.site
     const known = this.shardmasters()

@@ -129,7 +129,7 @@ export class Machine {
     return other?.isOn && other !== this.cannotReach ? other : undefined
   }
 
-  /** As ops/agent/served/move.ts does. False if the start is refused, or the machine crashes. */
+  /** As ops/machine/agent/served/move.ts does. False if the start is refused, or the machine crashes. */
   private takeAddress(): boolean {
     const { volume, movedFrom, address: own } = this
     const saved = volume.address

@@ -1,9 +1,12 @@
 // `shardctl recover`, with the product's preview, guards and decision, where a majority is gone for good. The ledger
 // tolerates the loss that the preview names.
 
-import { lostIn } from '../../../ops/recovery/group-recovery.ts'
-import { previewRecovery, type RecoveryPreview } from '../../../ops/recovery/recovery-preview.ts'
-import type { NodeView } from '../../../ops/views/cluster-view.ts'
+import type { NodeView } from '../../../ops/cluster-state/cluster-view.ts'
+import { lostIn } from '../../../ops/procedures/recovery/group-recovery.ts'
+import {
+  previewRecovery,
+  type RecoveryPreview,
+} from '../../../ops/procedures/recovery/recovery-preview.ts'
 import { HISTORY_MAX } from '../../../server/base/limits.ts'
 import { requestRecovery } from '../../../server/runtime/recovery-request.ts'
 import { placesOf } from '../../../server/shardmaster/config/config.ts'

@@ -1,6 +1,6 @@
 // A replica's data directory on a simulated machine, and the process that runs on it.
 
-import { missesPeer } from '../../../ops/agent/programs.ts'
+import { missesPeer } from '../../../ops/machine/agent/programs.ts'
 import type { Address, Event } from '../../../server/base/contract.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import type { RecoveryTicket } from '../../../server/paxos/forced-recovery.ts'

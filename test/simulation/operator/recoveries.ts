@@ -1,7 +1,10 @@
 // `shardctl recover`, with the product's preview, guards and decision. The operator switches off what the preview
 // names, and the ledger tolerates the loss that it names.
 
-import { previewRecovery, type RecoveryPreview } from '../../../ops/recovery/recovery-preview.ts'
+import {
+  previewRecovery,
+  type RecoveryPreview,
+} from '../../../ops/procedures/recovery/recovery-preview.ts'
 import { HISTORY_MAX } from '../../../server/base/limits.ts'
 import { prefixRange, type StoreReader } from '../../../server/base/store.ts'
 import { requestRecovery } from '../../../server/runtime/recovery-request.ts'

@@ -1,7 +1,7 @@
 // The remedies of docs/on-call/recovery.md, each applied where its symptom shows.
 
-import { lostIn } from '../../../ops/recovery/group-recovery.ts'
-import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
+import type { HeldShard, NodeStatus } from '../../../ops/cluster-state/node-status.ts'
+import { lostIn } from '../../../ops/procedures/recovery/group-recovery.ts'
 import { gidsOf } from '../../../server/shardmaster/changes/change.ts'
 import { type Config, placesOf } from '../../../server/shardmaster/config/config.ts'
 import { Random } from '../../support/random.ts'

@@ -1,7 +1,7 @@
 // The operator's place in the network: what shardctl can see and ask from there.
 
-import type { NodeView } from '../../../ops/views/cluster-view.ts'
-import { decodeStatus } from '../../../ops/views/node-status.ts'
+import type { NodeView } from '../../../ops/cluster-state/cluster-view.ts'
+import { decodeStatus } from '../../../ops/cluster-state/node-status.ts'
 import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { Config } from '../../../server/shardmaster/config/config.ts'
 import type {

@@ -20,7 +20,7 @@ const PROCESS = [
   ...['server/storage/atomic-file.ts', 'server/runtime/disk/data-folder.ts'],
 ]
 
-const LOCAL_DEFAULTS = ['ops/local/defaults.ts', 'ops/local/setup.ts']
+const LOCAL_DEFAULTS = ['ops/machine/local/defaults.ts', 'ops/machine/local/setup.ts']
 /** All that a node loads from `ops/`. */
 const NODE_FILES = ['ops/start-shardkv.ts', 'ops/start-shardmaster.ts', ...LOCAL_DEFAULTS]
 
@@ -42,10 +42,11 @@ export const SERVER_ORDER: readonly string[] = [
 
 /** The same for ops/. Its own files are entry points, which may import from any folder. */
 export const OPS_ORDER: readonly string[] = [
-  ...['build', 'container', 'promql', 'archive', 'views', 'membership'],
-  ...['recovery', 'report', 'backup', 'restore', 'keyspaces', 'alerts', 'health'],
-  ...['local', 'observe', 'provision', 'agent', 'host', 'dev', 'deploy', 'shardctl'],
-  'migrations',
+  ...['build', 'container', 'archive', 'cluster-state'],
+  ...['recovery', 'report', 'backup', 'restore', 'keyspaces'].map(name => `procedures/${name}`),
+  ...['promql', 'alerts', 'health', 'generators'].map(name => `monitoring/${name}`),
+  ...['local', 'provision', 'agent', 'host', 'dev', 'deploy'].map(name => `machine/${name}`),
+  ...['migrations', 'shardctl'],
 ]
 
 const SERVER_FOLDERS = SERVER_ORDER.map(name => `server/${name}/`)

@@ -19,8 +19,8 @@ const PARSERS: Readonly<Record<string, string>> = {
   'server/process/foreign-errors.ts': 'the errors of LMDB, SQLite and V8',
   'server/client/connection/tls-error.ts': "OpenSSL's errors, in the client package",
   'server/http/watch/capacity.ts': "the kernel's table of limits",
-  'ops/keyspaces/etcd-connection.ts': "etcd's errors, which differ only in their texts",
-  'ops/local/output.ts': "foreman's output",
+  'ops/procedures/keyspaces/etcd-connection.ts': "etcd's errors, which differ only in their texts",
+  'ops/machine/local/output.ts': "foreman's output",
 }
 
 /** File → why it may both write and rename. */

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { relative } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { resultOf } from '../../run.ts'
@@ -57,10 +58,10 @@ test('a second way to replace a file, or a branch on a message, is found in the 
     "if (text === 'token rejected') warn()",
     'const FULL = /^disk is full/',
   ]) {
-    assert.is(found('ops/views/a.ts', `${line}\n`).length, 1, line)
+    assert.is(found('ops/cluster-state/a.ts', `${line}\n`).length, 1, line)
     assert.is(found('test/support/a.ts', `${line}\n`).length, 0, line)
   }
-  assert.equal(found('ops/views/a.ts', "if (reason === 'timeout') renameSync(a, b)\n"), [])
+  assert.equal(found('ops/cluster-state/a.ts', "if (reason === 'timeout') renameSync(a, b)\n"), [])
 })
 
 test('a spread object literal and a destructured array literal are found, in tests too', () => {
@@ -75,7 +76,7 @@ test('a spread object literal and a destructured array literal are found, in tes
     'for (let [a, b] = [0, 1]; a < b; a += 1) f()',
     'f("https://host", "data/*"); const [a, b] = [x, y] /* both */',
   ]) {
-    assert.is(found('ops/views/a.ts', `${code}\n`).length, 1, code)
+    assert.is(found('ops/cluster-state/a.ts', `${code}\n`).length, 1, code)
     assert.is(found('test/support/a.ts', `${code}\n`).length, 1, code)
   }
 })
@@ -90,7 +91,7 @@ test('other spreads and destructurings are allowed', () => {
     ';[a, b] = [b, a]',
     'f("...{ a, b }") // const [a, b] = [x, y]',
   ]) {
-    assert.equal(found('ops/views/a.ts', `${code}\n`), [], code)
+    assert.equal(found('ops/cluster-state/a.ts', `${code}\n`), [], code)
   }
 })
 
@@ -131,9 +132,9 @@ test('the import rules between folders are enforced', () => {
     ['ops/a.ts', '../test/b.ts', 1],
     ['ops/shardctl/a.ts', '../start.ts', 1],
     ['docs/examples/a.ts', '../../test/b.ts', 1],
-    ['ops/start-shardkv.ts', './views/b.ts', 1],
-    ['ops/start-shardkv.ts', './local/setup.ts', 0],
-    ['ops/local/setup.ts', './ports.ts', 1],
+    ['ops/start-shardkv.ts', './cluster-state/b.ts', 1],
+    ['ops/start-shardkv.ts', './machine/local/setup.ts', 0],
+    ['ops/machine/local/setup.ts', './ports.ts', 1],
     ['test/ops/a.ts', '../../ops/b.ts', 0],
   ]
   for (const [path, target, count] of cases) {
@@ -146,7 +147,7 @@ for (const [root, order] of Object.entries({ server: SERVER_ORDER, ops: OPS_ORDE
     for (const [at, lower] of order.entries()) {
       for (const upper of order.slice(at + 1)) {
         const path = `${root}/${lower}/a.ts`
-        const [first] = found(path, `import type { B } from '../${upper}/b.ts'\n`)
+        const [first] = found(path, `import type { B } from '${relative(lower, upper)}/b.ts'\n`)
         assert.is(first, `${path}: may not import ${root}/${upper}/b.ts`)
       }
     }
@@ -182,7 +183,8 @@ test("the dashboard's model imports no page, neither directly nor through a view
 
 test('ARCHITECTURE.md shows the orders that are checked', () => {
   const page = readFileSync(new URL('../../../ARCHITECTURE.md', import.meta.url), 'utf8')
-  assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/[\w-]+/g), [...SERVER_ORDER, ...OPS_ORDER])
+  const names = new Set([...SERVER_ORDER, ...OPS_ORDER].flatMap(folder => folder.split('/')))
+  assert.equal(/^base <[^`]*/m.exec(page)?.[0].match(/[\w-]+/g), [...names])
 })
 
 test('an import cycle is found, but a cycle of type imports is allowed', () => {

@@ -1,7 +1,7 @@
 // The processes of the local cluster without the supervisors that would start them again: the test
 // decides who lives.
 
-import { ensureSecrets } from '../../../ops/local/setup.ts'
+import { ensureSecrets } from '../../../ops/machine/local/setup.ts'
 import { Connections } from '../../../server/client/connection/connections.ts'
 import { built, Child } from './child.ts'
 import { freeBase } from './cluster.ts'

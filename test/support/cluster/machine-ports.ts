@@ -1,7 +1,7 @@
 // Free ports for `shardglass start --machines 4`.
 
 import { randomInt } from 'node:crypto'
-import { reservePort } from '../../../ops/local/ports.ts'
+import { reservePort } from '../../../ops/machine/local/ports.ts'
 import { portOf } from '../../../server/shardmaster/fleet/ports.ts'
 
 /** Reserves the ports of four machines with up to three groups, and returns their `--base-port`. */

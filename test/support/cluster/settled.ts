@@ -1,7 +1,7 @@
 // The one way to wait until a cluster is at rest. A node that is ready may not have joined yet, and
 // a group that has joined may not have its shards.
 
-import { decodeStatus, type NodeStatus } from '../../../ops/views/node-status.ts'
+import { decodeStatus, type NodeStatus } from '../../../ops/cluster-state/node-status.ts'
 import type { ConfigView } from '../../../server/client/clerk.ts'
 import { until } from '../until.ts'
 

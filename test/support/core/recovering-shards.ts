@@ -1,6 +1,6 @@
 // DirectedShards in which a group can lose the end of its log and be recovered from what is left.
 
-import { shardOutcomes } from '../../../ops/recovery/shard-outcomes.ts'
+import { shardOutcomes } from '../../../ops/procedures/recovery/shard-outcomes.ts'
 import { FLOOR_VERSION, RULES } from '../../../server/base/rules.ts'
 import { createReplica } from '../../../server/replica/replica.ts'
 import { ShardkvMachine } from '../../../server/shardkv/machine.ts'

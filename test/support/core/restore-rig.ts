@@ -1,8 +1,8 @@
 // Two directed groups as the target of a restore, with the shardmasters' own rules for configurations.
 
-import type { KeyRecord } from '../../../ops/backup/records.ts'
-import type { Source } from '../../../ops/restore/replay.ts'
-import type { Target } from '../../../ops/restore/target.ts'
+import type { KeyRecord } from '../../../ops/procedures/backup/records.ts'
+import type { Source } from '../../../ops/procedures/restore/replay.ts'
+import type { Target } from '../../../ops/procedures/restore/target.ts'
 import { RULES } from '../../../server/base/rules.ts'
 import type { ShardkvRequest } from '../../../server/shardkv/kv/operation.ts'
 import { BATCH_WAIT_MS_MAX } from '../../../server/shardkv/paced-requests.ts'

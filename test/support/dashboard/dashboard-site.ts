@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import type { Child } from '../cluster/child.ts'
 import { TestCluster, TOKEN } from '../cluster/cluster.ts'
 

@@ -3,7 +3,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DevCluster } from '../../../ops/dev/cluster.ts'
+import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { DashboardRig, TOKEN } from './dashboard-rig.ts'

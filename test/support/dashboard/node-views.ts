@@ -1,6 +1,6 @@
 // Node statuses for tests that care about a few fields only.
 
-import { decodeStatus } from '../../../ops/views/node-status.ts'
+import { decodeStatus } from '../../../ops/cluster-state/node-status.ts'
 
 /** A body of `/v1/status`. */
 export function statusJson(fields: object): string {

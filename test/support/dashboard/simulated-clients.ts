@@ -1,6 +1,6 @@
 // What the nodes would report of their clients, for the recorder's memory and its detector.
 
-import type { ClientList } from '../../../ops/views/clients.ts'
+import type { ClientList } from '../../../ops/cluster-state/clients.ts'
 
 const IDLE = {
   requests: 0,

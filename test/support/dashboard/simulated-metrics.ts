@@ -1,7 +1,7 @@
 // The `/metrics` of a simulated node: the gauges that follow from the statuses, and what a test adds.
 
-import type { ScrapeResult, Target } from '../../../ops/alerts/scrape.ts'
-import type { NodeStatus } from '../../../ops/views/node-status.ts'
+import type { NodeStatus } from '../../../ops/cluster-state/node-status.ts'
+import type { ScrapeResult, Target } from '../../../ops/monitoring/alerts/scrape.ts'
 import type { Simulated } from './simulated-nodes.ts'
 
 /** Series without the prefix → value. */

@@ -1,8 +1,8 @@
 // Simulated node statuses of a cluster of any size, for testing the dashboard's pages.
 
 import type { ClusterSource } from '../../../dashboard/model/cluster-reader.ts'
-import type { RecentLog } from '../../../ops/agent/recent-log.ts'
-import type { HeldShard, NodeStatus } from '../../../ops/views/node-status.ts'
+import type { HeldShard, NodeStatus } from '../../../ops/cluster-state/node-status.ts'
+import type { RecentLog } from '../../../ops/machine/agent/recent-log.ts'
 import { type ConfigView, ShardglassError } from '../../../server/client/clerk.ts'
 import type { FleetView } from '../../../server/shardmaster/fleet/view.ts'
 import { fleetOf } from './simulated-fleet.ts'

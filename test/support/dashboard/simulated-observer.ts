@@ -2,9 +2,9 @@
 // of `shardctl health`. The check's requests are answered in this process, and open no connection.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { checkHealth } from '../../../ops/health/check.ts'
-import { agentsAmong } from '../../../ops/views/reach/agent-states.ts'
-import { waitingAmong } from '../../../ops/views/reach/waiting-machines.ts'
+import { agentsAmong } from '../../../ops/cluster-state/reach/agent-states.ts'
+import { waitingAmong } from '../../../ops/cluster-state/reach/waiting-machines.ts'
+import { checkHealth } from '../../../ops/monitoring/health/check.ts'
 import { type Answer, Connections } from '../../../server/client/connection/connections.ts'
 import { targetsOf } from '../../../server/runtime/discovery/targets-route.ts'
 import { SimulatedDeployment } from './simulated-deployment.ts'

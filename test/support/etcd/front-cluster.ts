@@ -1,7 +1,7 @@
 // A cluster in this process with an etcd front, and a client of each.
 
-import { DevCluster } from '../../../ops/dev/cluster.ts'
-import { openFront } from '../../../ops/dev/front.ts'
+import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
+import { openFront } from '../../../ops/machine/dev/front.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'

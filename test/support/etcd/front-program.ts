@@ -1,7 +1,7 @@
 // A front as a process that tests can kill: front-program.ts PORT SHARDMASTERS TOKEN. The password `N`
 // reaches the keyspace with the id N, up to 9.
 
-import { openFront } from '../../../ops/dev/front.ts'
+import { openFront } from '../../../ops/machine/dev/front.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 
 const [port, shardmasters, token] = process.argv.slice(2)

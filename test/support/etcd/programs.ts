@@ -4,7 +4,7 @@
 import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { createCa, issueCertificate } from '../../../ops/provision/x509.ts'
+import { createCa, issueCertificate } from '../../../ops/machine/provision/x509.ts'
 import { DEFAULT_KEYSPACE } from '../../../server/base/keyspace-rows.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { TlsContext } from '../../../server/tls/tls-context.ts'

@@ -1,7 +1,7 @@
 // Fronts as processes beside a TestCluster, and bulk writes through them.
 
 import { join } from 'node:path'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
 import { linkOf } from '../../../server/client/keyspaces/link.ts'

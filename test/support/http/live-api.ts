@@ -1,6 +1,6 @@
 // Plain HTTP requests to a cluster in this process. Each response is checked against openapi.json.
 
-import { DevCluster } from '../../../ops/dev/cluster.ts'
+import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { Clerk, ShardmasterClient } from '../../../server/client/clerk.ts'
 import { shardOf } from '../../../server/shardmaster/config/config.ts'
 import { until } from '../until.ts'

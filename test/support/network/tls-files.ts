@@ -8,7 +8,7 @@ import {
   issueCertificate,
   sign,
   subjectAltName,
-} from '../../../ops/provision/x509.ts'
+} from '../../../ops/machine/provision/x509.ts'
 import { replaceFile } from '../../../server/storage/atomic-file.ts'
 
 export function loopbackCertificate(ca: Issued, days = 30): Issued {

@@ -1,7 +1,7 @@
 // For each alert: what it is for, and the nearest thing that it must not fire for. Values are in
 // promtool's notation: `0+5x60` is 0, 5, … 300.
 
-import type { Alert } from '../../../ops/alerts/alert.ts'
+import type { Alert } from '../../../ops/monitoring/alerts/alert.ts'
 
 export type Situation = {
   readonly what: string

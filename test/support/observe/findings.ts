@@ -1,6 +1,6 @@
 // Reads a verdict in tests that share their machine.
 
-import type { Verdict } from '../../../ops/alerts/findings/verdict.ts'
+import type { Verdict } from '../../../ops/monitoring/alerts/findings/verdict.ts'
 
 const BUSY_MACHINE = [
   'ShardglassProcessorStarved',

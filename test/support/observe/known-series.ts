@@ -1,7 +1,7 @@
 // Which metrics and labels an expression may name: the catalog's, those that Prometheus and
 // prom-client make by themselves, and what the recording rules make of them.
 
-import { RECORDINGS } from '../../../ops/alerts/recording-rules.ts'
+import { RECORDINGS } from '../../../ops/monitoring/alerts/recording-rules.ts'
 import { CATALOG } from '../../../server/telemetry/metrics/metric-catalog.ts'
 import { type Expression, parsed } from './promql.ts'
 

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Snapshot } from '../../../ops/promql/engine.ts'
+import type { Snapshot } from '../../../ops/monitoring/promql/engine.ts'
 
 export const hasPromtool = spawnSync('promtool', ['--version']).status === 0
 

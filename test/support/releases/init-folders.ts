@@ -4,7 +4,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { createCa, issueCertificate } from '../../../ops/provision/x509.ts'
+import { createCa, issueCertificate } from '../../../ops/machine/provision/x509.ts'
 import { ROOT } from '../cluster/child.ts'
 import { unpack } from './packed.ts'
 

@@ -2,7 +2,7 @@
 // three and of one, an archive and a dashboard. Its configurations name its nodes' addresses, so it
 // always has the same ones; nobody else uses that part of the loopback network.
 
-import { reservePort } from '../../../ops/local/ports.ts'
+import { reservePort } from '../../../ops/machine/local/ports.ts'
 import { type Child, ROOT } from '../cluster/child.ts'
 import { TestCluster, TOKEN, until } from '../cluster/cluster.ts'
 

@@ -5,7 +5,7 @@
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { reservePort } from '../../../ops/local/ports.ts'
+import { reservePort } from '../../../ops/machine/local/ports.ts'
 import { ServedCluster } from '../cluster/served.ts'
 import { until } from '../until.ts'
 import { unpack } from './packed.ts'

@@ -2,8 +2,8 @@
 // Arguments: the backup's path, and its size in MiB.
 
 import { randomBytes } from 'node:crypto'
-import { BackupWriter } from '../../../ops/backup/file-writer.ts'
-import { openSnapshot } from '../../../ops/backup/snapshot.ts'
+import { BackupWriter } from '../../../ops/procedures/backup/file-writer.ts'
+import { openSnapshot } from '../../../ops/procedures/backup/snapshot.ts'
 import { cutAt, ORIGIN, put } from '../backup-files.ts'
 
 const [path, size] = process.argv.slice(2)

@@ -2,7 +2,7 @@
 // and it is started once their secrets are there.
 
 import { ArchiveClient } from '../../../ops/archive/client.ts'
-import { freePorts } from '../../../ops/local/ports.ts'
+import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { built, Child, SAME_PRIORITY } from '../cluster/child.ts'
 import { TOKEN } from '../cluster/cluster.ts'
 import { archiveFlags } from '../cluster/topology.ts'

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DevCluster } from '../../../../ops/dev/cluster.ts'
+import { DevCluster } from '../../../../ops/machine/dev/cluster.ts'
 import { Clerk, ShardmasterClient } from '../../../../server/client/clerk.ts'
 import { ApiContract } from '../../../support/http/api-contract.ts'
 

@@ -3,7 +3,7 @@
 import '../../../support/steady-clock.ts'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { DevCluster } from '../../../../ops/dev/cluster.ts'
+import { DevCluster } from '../../../../ops/machine/dev/cluster.ts'
 import { parseRequester, requesterHeader } from '../../../../server/network/requester.ts'
 import { Admission } from '../../../../server/node/admission/admission.ts'
 

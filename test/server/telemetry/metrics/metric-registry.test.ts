@@ -2,8 +2,8 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ALERTS } from '../../../../ops/alerts/alert-rules.ts'
-import { RECORDINGS } from '../../../../ops/alerts/recording-rules.ts'
+import { ALERTS } from '../../../../ops/monitoring/alerts/alert-rules.ts'
+import { RECORDINGS } from '../../../../ops/monitoring/alerts/recording-rules.ts'
 import { Histogram, LATENCY_SECONDS } from '../../../../server/base/histogram.ts'
 import { createPeerCounters } from '../../../../server/network/counters.ts'
 import { version } from '../../../../server/process/version.ts'

@@ -153,7 +153,7 @@ test('every family is exported where the catalog says, with its type, and has a 
     ({ name, on }) => on.some(kind => kind.startsWith('shard')) && !fleet.includes(name),
   )
   // These name tokens only for 10 s after a request, or before an expiry: clients.test.ts has them.
-  // Failures and lag have series only once they occur: ops/health/applications.test.ts has them.
+  // Failures and lag have series only once they occur: ops/monitoring/health/applications.test.ts has them.
   // A link has series only while it is faulty, as it may be just after a node's restart.
   const transient =
     /_(client_(refusals|bytes|latency|recent|failure|failures(?=_total)|watch)|token_(ended|expiry)|link_(is|loss|round))_/
