@@ -19,9 +19,13 @@ const HOSTING = {
   enter: () => [],
 }
 
+/** The reservation lasts as long as this process, so a second one would wait forever. */
+let reservation: Promise<unknown> | undefined
+
 /** Waits while another test on this machine has the address. Starts nothing. */
 export async function keptHosting() {
-  await until('the address is free', () => reservePort(4100, '127.77.1.1'), 240_000)
+  reservation ??= until('the address is free', () => reservePort(4100, '127.77.1.1'), 240_000)
+  await reservation
   return HOSTING
 }
 
