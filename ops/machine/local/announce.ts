@@ -133,7 +133,6 @@ function welcome({ cluster, config, missing, link, etcd, command, isQuiet }: Wel
   const etcdLines: Readonly<Record<EtcdAccess, string>> = {
     ready: `etcdctl --endpoints ${front.url} --user "${ETCD_USER}:$(cat ${file(files.etcdPassword)})" put greeting hello`,
     down: `# the front for etcd clients is not serving: is port ${front.port} in use?`,
-    old: `# etcd clients need: ${shardctl} upgrade finish (no way back), then ${shardctl} keyspace credentials default`,
     refused: `# etcd clients need: ${shardctl} keyspace credentials default`,
   }
   return [

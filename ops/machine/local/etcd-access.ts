@@ -11,8 +11,8 @@ import { answeringNodes } from './ports.ts'
 
 export const ETCD_USER = 'local-etcd'
 
-/** `old`: the cluster version has no keyspaces. `refused`: the password was revoked. */
-export type EtcdAccess = 'ready' | 'down' | 'old' | 'refused'
+/** `refused`: the password was revoked. */
+export type EtcdAccess = 'ready' | 'down' | 'refused'
 
 const POLL_MS = 250
 
@@ -32,9 +32,7 @@ export function openEtcdAccess(
       if (!confirmed.includes(`front ${front.url}`)) return 'down'
       return (await answeringNodes([front])).length > 0 ? 'ready' : 'down'
     } catch (error) {
-      if (!(error instanceof ShardglassError && error.code === 'conflict')) return 'down'
-      const known = await tokens.list({ timeoutMs }).catch(() => [])
-      return known.some(({ name }) => name === ETCD_USER) ? 'refused' : 'old'
+      return error instanceof ShardglassError && error.code === 'conflict' ? 'refused' : 'down'
     }
   }
   return poll(read, access => access !== 'down', { intervalMs: POLL_MS, timeoutMs })
