@@ -29,7 +29,8 @@ const test = suite('a stalled disk')
 runInVirtualTime(test)
 
 const ROOT = join(import.meta.dirname, '../..')
-const SOURCES = /^(?:server|dashboard|ops\/(?:agent|host|membership|archive))\/.*\.tsx?$/
+const SOURCES =
+  /^(?:server|dashboard|ops\/(?:machine\/(?:agent|host)|cluster-state\/membership|archive))\/.*\.tsx?$/
 const BLOCKING_CALL =
   /\b(?:(?:writev?|(?:write|append|copy)File|rename|mkdir|mkdtemp|rm|rmdir|unlink|fsync|fdatasync|f?truncate|cp|f?chmod|(?:sym)?link|utimes)Sync|(?<!(?:this\.|async |private ))(?:replaceFile|replaceDataFile|createFile|moveFile|createOnce|changeTokens))\(/
 

@@ -21,7 +21,7 @@ const CODE_MEMBER = /\bcode:\s*(?:\w+ \? )?((?:[\s|:]*'[a-z-]+')+)/g
 
 export function errorCodesPage(): string {
   const clerkCodes = ['timeout', ...codesIn(/^server\/client\//, PROBLEM_CODES)]
-  const shardctlCodes = codesIn(/^ops\/(?:shardctl|backup|restore)\b/, [
+  const shardctlCodes = codesIn(/^ops\/(?:shardctl|procedures\/(?:backup|restore))\b/, [
     ...PROBLEM_CODES,
     ...clerkCodes,
   ])

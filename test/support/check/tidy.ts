@@ -81,7 +81,8 @@ function copyFindings({ path, text }: Source): readonly string[] {
   if (/^(?:test\/|server\/client\/|dashboard\/model\/host-batches)/.test(path)) return []
   if (/\bcallNode\(|\.exchange\(/.test(text) && /\b(?:jsonOf|JSON\.parse)\(/.test(text))
     return [`${path}: parses a response itself: use callJson`]
-  const sleeps = /^ops\/(?:shardctl|recovery)\//.test(path) && /\bawait sleep\(/.test(text)
+  const sleeps =
+    /^ops\/(?:shardctl|procedures\/recovery)\//.test(path) && /\bawait sleep\(/.test(text)
   return sleeps ? [`${path}: has a polling loop of its own: use poll`] : []
 }
 

@@ -47,7 +47,6 @@ const PASSING = [
   'has received none of its shards',
   'not all of its shards were reported',
   'has outdated copies',
-  'there is no rollback afterwards',
 ]
 
 /** The lines with a sentence, in each statement or function whose first line speaks of a warning. */

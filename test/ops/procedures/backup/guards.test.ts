@@ -537,7 +537,7 @@ test("backups and restores read this machine's wall clock only where it decides 
   const sources = fs
     .readdirSync('ops', { recursive: true })
     .map(path => `ops/${path}`)
-    .filter(path => /^ops\/(shardctl\/)?(backup|restore).*\.ts$/.test(path))
+    .filter(path => /^ops\/(shardctl|procedures)\/(backup|restore).*\.ts$/.test(path))
   const counts = sources.flatMap(path => {
     const uses = fs.readFileSync(path, 'utf8').match(/Date\.now|new Date\(\)/g)
     return uses === null ? [] : [[path, uses.length]]
