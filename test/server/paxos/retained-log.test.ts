@@ -2,6 +2,7 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { FLOOR_VERSION } from '../../../server/base/rules.ts'
 import { recover } from '../../../server/paxos/recovery.ts'
 import { DirectedGroup, elect, ofType } from '../../support/core/directed-group.ts'
 import { copyOf, MemoryRetainedLog } from '../../support/core/memory-catch-up.ts'
@@ -170,10 +171,13 @@ test('a voter keeps its promise and its accepted values across a copy', () => {
 
 test('a copy is installed only once its version marker is durable', () => {
   const group = copying()
-  group.step(2, group.copied(4))
+  group.step(2, group.copied(FLOOR_VERSION + 1))
   assert.is(group.life(2).machine.log, '')
   group.sync(2)
-  assert.equal([group.life(2).machine.log.length, group.life(2).core.marked], [50, 4])
+  assert.equal(
+    [group.life(2).machine.log.length, group.life(2).core.marked],
+    [50, FLOOR_VERSION + 1],
+  )
 })
 
 test('a copy that is not ahead of the log is discarded, and so is its late result', () => {
