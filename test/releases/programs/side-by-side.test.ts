@@ -296,6 +296,9 @@ test('the backup job of the last release still works, and its file is valid', as
   assert.equal((await shardctl(current, `backup check ${file}`)).code, 0)
 })
 
+/** What it asked for is the default, so a program that sends it gets the same (CHANGELOG.md). */
+const REMOVED_HEADER = 'Shardglass-Group-Ids'
+
 test('every route is still described, with its parameters and statuses', async () => {
   for (const node of ['sm0', 'kv1-0']) {
     await compare(node, 'values', async side => {
@@ -307,7 +310,7 @@ test('every route is still described, with its parameters and statuses', async (
           ),
         ),
       )
-      return named(names)
+      return named(names.filter(name => !name.endsWith(` ${REMOVED_HEADER}`)))
     })
   }
 })
