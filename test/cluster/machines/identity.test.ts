@@ -33,7 +33,7 @@ steps.add('a second agent on the volume is refused', async cluster => {
   const link = join(cluster.folder, 'link')
   fs.symlinkSync(cluster.home(3), link)
   const second = cluster.start(4, ['--data', link, '--host', cluster.host(3)])
-  assert.is(await second.gone(), 78)
+  assert.is(await second.gone(), 75)
   assert.match(second.output, 'is this machine running already?')
 })
 
