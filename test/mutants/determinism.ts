@@ -164,14 +164,14 @@ export const DETERMINISM_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/kv/expiry.ts',
     find: '!rules.expirySkipsLocked || ',
     replace: '',
-    by: { file: 'test/server/shardkv/atomic/locked-keys.test.ts', test: 'many locked keys' },
+    by: { file: 'test/server/shardkv/kv/old-rules.test.ts', test: 'many locked keys' },
   },
   {
     name: 'contention-touch-passes-at-version-3',
     file: 'server/shardkv/atomic/lock-table.ts',
     find: 'rules.touchPassesChecks && ',
     replace: '',
-    by: { file: 'test/server/shardkv/atomic/contention.test.ts', test: 'can be renewed' },
+    by: { file: 'test/server/shardkv/kv/old-rules.test.ts', test: 'a touch passes' },
   },
   {
     name: 'registry-bars-at-version-4',
