@@ -117,7 +117,7 @@ test('every command works', async () => {
     ['lock-info l', /free|not held/],
     ...['backup record --job j', 'backup jobs', 'backup retire j', 'backup check 0.backup'],
     ...['config', 'history', 'upgrade', 'upgrade finish', 'members', 'members scheme https'],
-    'machine list',
+    'group grow',
     ...['machine list', 'repair status', 'repair pause', 'repair resume', 'repair after 10min'],
     ...['balancer on', 'balancer status', 'balancer off', 'top', 'clients', 'network'],
     ...['token create t --role reader', 'token list', 'token revoke t', 'targets t.json'],
