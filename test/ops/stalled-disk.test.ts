@@ -78,10 +78,7 @@ const BLOCKING: Record<string, readonly string[]> = {
     'ops/archive/history/history-store.ts',
     'ops/archive/segment-folder.ts',
   ],
-  'an operator asks for that very write, and never under serve': [
-    'dashboard/auth/login-link.ts',
-    'dashboard/model/token-store.ts',
-  ],
+  'an operator asks for that very write, and never under serve': ['dashboard/auth/login-link.ts'],
   "it is a command's output": [
     'ops/cluster-state/membership/target-file.ts',
     'server/process/standard-output.ts',
