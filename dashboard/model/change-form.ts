@@ -16,8 +16,7 @@ export type PlannedChange = Extract<
 >
 /** A form may also request `balance`, which the shardmasters turn into concrete moves. */
 export type RequestedChange =
-  | PlannedChange
-  | { readonly op: 'balance'; readonly by: 'load' | 'bytes'; readonly pin: boolean }
+  PlannedChange | { readonly op: 'balance'; readonly by: 'load' | 'bytes'; readonly pin: boolean }
 
 export const MOVES_MAX = 1_000
 

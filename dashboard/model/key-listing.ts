@@ -108,7 +108,7 @@ async function scan(
   const upTo = (next: string | null, problem: string | null): ReadPage => {
     return { keys, next, problem, search: { type: 'anywhere', text, scanned } }
   }
-  for (let { after } = request; ; ) {
+  for (let { after } = request; ;) {
     const page = await readList(access, { ...request, after, delimiter: '', limit: LIST_KEYS_MAX })
     if (page.hasFailed) return upTo(after === '' ? null : after, page.problem)
     for (const entry of page.keys) {

@@ -93,7 +93,7 @@ export async function deleteRound(
     ...(traceParent !== undefined && { traceparent: traceParent }),
   }
   let deleted = 0
-  for (let { after } = range; ; ) {
+  for (let { after } = range; ;) {
     const part = await deletePart(access, `/v1/keys?${queryOf({ ...range, after })}`, headers)
     deleted += part.deleted
     const isOver = deleted >= ROUND_KEYS || performance.now() > endsAt

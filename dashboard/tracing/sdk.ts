@@ -2,8 +2,8 @@
 // connection is off: finished spans go to the caller, who queues them as a node does.
 
 import { type HrTime, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api'
-import { NodeSDK, tracing } from '@opentelemetry/sdk-node'
-import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
+import { NodeSDK } from '@opentelemetry/sdk-node'
+import { AlwaysOnSampler, type ReadableSpan } from '@opentelemetry/sdk-trace'
 import { ATTR, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { SCOPE } from '../../server/telemetry/traces/resource.ts'
 import {
@@ -39,7 +39,7 @@ export function startSdk(onSpan: (span: Span) => void): Sdk {
     metricReaders: [],
     logRecordProcessors: [],
     textMapPropagator: null,
-    sampler: new tracing.AlwaysOnSampler(),
+    sampler: new AlwaysOnSampler(),
     idGenerator: { generateTraceId: randomTraceId, generateSpanId: randomSpanId },
     spanProcessors: [{ onStart: () => undefined, onEnd, forceFlush: done, shutdown: done }],
   })
@@ -70,7 +70,9 @@ function begin(attributes: Attributes, startTime: number): ActionSpan {
 function plainOf(span: ReadableSpan): Span {
   const { traceId, spanId } = span.spanContext()
   const scalars = Object.entries(span.attributes).flatMap(([name, value]) =>
-    value === undefined || typeof value === 'object' ? [] : [[name, value] as const],
+    typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
+      ? [[name, value] as const]
+      : [],
   )
   return {
     name: SPAN.action,

@@ -68,7 +68,7 @@ export function hostOf(url: string): string {
 export function ranges(numbers: readonly number[]): string {
   const sorted = [...numbers].sort((one, other) => one - other)
   const parts: string[] = []
-  for (let index = 0; index < sorted.length; ) {
+  for (let index = 0; index < sorted.length;) {
     const first = sorted[index] ?? 0
     let last = first
     while (sorted[index + 1] === last + 1) {

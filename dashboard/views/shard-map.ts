@@ -91,7 +91,7 @@ function picture(cells: readonly Cell[]): string {
   const columns = Math.min(COLUMNS, Math.ceil(Math.sqrt(cells.length * 2)))
   const rows = Math.ceil(cells.length / columns)
   const paths = new Map<string, string>()
-  for (let at = 0; at < cells.length; ) {
+  for (let at = 0; at < cells.length;) {
     const first = cells[at]
     if (first === undefined) break
     const tone = toneOf(first)

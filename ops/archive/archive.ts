@@ -49,8 +49,7 @@ const CLOSE_MS_MAX = 2_500
 
 export type StoreResult = DeliveryResult | { readonly type: 'overloaded' }
 export type QueryResult =
-  | { readonly type: 'answer'; readonly json: string | null }
-  | { readonly type: 'overloaded' }
+  { readonly type: 'answer'; readonly json: string | null } | { readonly type: 'overloaded' }
 
 type Batch = Omit<Delivery, 'id'>
 

@@ -155,7 +155,7 @@ const common = {
   bundle: true,
   format: 'esm',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   sourcemap: true,
   // V8 keeps the source text in memory. Lines stay short, since Node prints that of an uncaught error.
   minifyWhitespace: true,

@@ -8,6 +8,7 @@ import {
   Http2ServerRequest,
   Http2ServerResponse,
   type Http2Session,
+  type ServerHttp2Stream,
 } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import {
@@ -43,7 +44,7 @@ export type GrpcServer = { inject(socket: Duplex): void; stop(graceMs: number): 
 
 /** As in etcd, a request somewhat beyond the limit is still read, so that it gets etcd's own error. */
 const MESSAGE_BYTES_MAX = KEYSPACE_REQUEST_BYTES_MAX + 512 * 1024
-/** Go's client cancels a stream for each call that times out. Node 20 ignores these options. */
+/** Go's client cancels a stream for each call that times out. */
 const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 100_000 }
 
 /** A client has this long to acknowledge a ping. */
@@ -96,7 +97,7 @@ export function createGrpcServer(
 function routeStreams(http2: Http2Server, gateway: EventEmitter, { bodies }: Hub): void {
   const listeners = http2.listeners('stream')
   http2.removeAllListeners('stream')
-  http2.on('stream', (stream, headers, flags, raw: string[] = []) => {
+  http2.on('stream', (stream: ServerHttp2Stream, headers, flags, raw: string[] = []) => {
     stream.on('error', () => undefined)
     // The library throws, and so ends the process, if it refuses a stream that has ended already.
     if (stream.destroyed || stream.closed) return

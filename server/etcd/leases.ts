@@ -64,7 +64,7 @@ export async function timeToLive(
 ): Response<typeof TIME_TO_LIVE_RESPONSE> {
   const { ID } = request
   const keys: ByteString[] = []
-  for (let keysFrom = request.keys ? '' : null; ; ) {
+  for (let keysFrom = request.keys ? '' : null; ;) {
     const page = await run(scope, { type: 'lease', lease: ID, keysFrom }, 'lease')
     const header = { revision: page.revision }
     if (page.seconds === 0) return { header, ID, TTL: -1 }
@@ -84,7 +84,7 @@ export async function timeToLive(
 /** As in etcd, the lease that ends first comes first. */
 export async function listLeases(scope: Scope): Response<typeof LEASES_RESPONSE> {
   const leases: (LeaseId & { readonly dueAt: number })[] = []
-  for (let from: bigint | null = null; ; ) {
+  for (let from: bigint | null = null; ;) {
     const page = await run(scope, { type: 'leases', from }, 'leases')
     for (const [at, ID] of page.leases.entries()) leases.push({ ID, dueAt: page.dueAt[at] ?? 0 })
     if (page.next === null) {

@@ -61,7 +61,7 @@ export async function collect(
   const held = new Holding(scope.token)
   const release = (): void => void held.resize(0)
   try {
-    for (let page = first; ; ) {
+    for (let page = first; ;) {
       for (const entry of page.entries) entries.push(entry)
       const { length } = entries
       entries = trim(entries)

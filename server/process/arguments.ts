@@ -32,7 +32,7 @@ export function lastValue(argv: readonly string[], flag: string): string | undef
 /** Returns the last `count` arguments, which skips Node's own flags and the script's name. */
 function lastArguments(commandLine: Buffer, count: number): readonly Buffer[] {
   const found: Buffer[] = []
-  for (let from = 0; from < commandLine.length; ) {
+  for (let from = 0; from < commandLine.length;) {
     const end = commandLine.indexOf(0, from)
     found.push(commandLine.subarray(from, end < 0 ? undefined : end))
     from = end < 0 ? commandLine.length : end + 1

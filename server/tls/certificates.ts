@@ -57,7 +57,7 @@ export function issuersOf(
   // A bundle may hold a CA twice, before and after its validity was extended.
   const candidates = [...trusted.toSorted((a, b) => expiryMs(b) - expiryMs(a)), ...intermediates]
   const path: X509Certificate[] = []
-  for (let current = own; ; ) {
+  for (let current = own; ;) {
     const issuer = candidates.find(one => !path.includes(one) && isSignedBy(current, one))
     if (issuer === undefined) return null
     path.push(issuer)

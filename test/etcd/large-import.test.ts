@@ -27,7 +27,7 @@ const folderOf = (index: number): string => `/registry/pods/team-${index % FOLDE
 
 /** As in Kubernetes, the order of the keys is not that of their revisions. */
 async function fill(etcd: GrpcClient, first: number, end: number): Promise<void> {
-  for (let next = first; next < end; ) {
+  for (let next = first; next < end;) {
     const success = Array.from({ length: 100 }, () => ({
       request_put: { key: `${folderOf(next)}web-${next++}`, value: randomBytes(VALUE_BYTES) },
     }))

@@ -77,7 +77,7 @@ class Shrinking {
   private dropFaults(): void {
     let size = Math.ceil(this.smallest.faults.length / 2)
     for (; size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
-      for (let start = 0; start < this.smallest.faults.length; ) {
+      for (let start = 0; start < this.smallest.faults.length;) {
         const { faults } = this.smallest
         const fewer = [...faults.slice(0, start), ...faults.slice(start + size)]
         if (!this.try({ faults: fewer })) start += size

@@ -98,7 +98,7 @@ export class Copier {
   }
 
   private async follow(url: string, source: Source): Promise<void> {
-    for (let failures = 0; this.sources.get(url) === source; ) {
+    for (let failures = 0; this.sources.get(url) === source;) {
       const reason = await this.copyPage(url, source)
       failures = reason === null ? 0 : failures + 1
       if (reason === null) continue

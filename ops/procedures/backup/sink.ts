@@ -42,7 +42,7 @@ export async function fileSink(
   const partial = `${path}.${randomBytes(4).toString('hex')}${PARTIAL_SUFFIX}`
   const file = await retry(() => open(partial, 'wx', 0o600))
   const writeAt = async (bytes: Uint8Array, start: number): Promise<void> => {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       at += (await retry(() => file.write(bytes, at, bytes.length - at, start + at))).bytesWritten
     }
   }

@@ -60,7 +60,7 @@ export function deletionOf(key: ByteString): LoadedKey {
 
 /** Reads one page ahead. */
 async function* keysOf(pages: Pages): AsyncGenerator<LoadedKey, void> {
-  for (let page = await pages.next(); !page.done; ) {
+  for (let page = await pages.next(); !page.done;) {
     const following = pages.next()
     // Its failure is thrown below, unless the reader has stopped by then.
     following.catch(() => undefined)

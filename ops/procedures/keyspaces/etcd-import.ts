@@ -172,7 +172,7 @@ export class EtcdImport {
     const { etcd, loader, onProgress } = this.options
     const current = (await etcd.call(RANGE, { key: ALL, count_only: true })).header?.revision ?? 0
     if (current < (this.revision ?? 0)) throw new Setback("etcd's revision has gone back")
-    for (let heardAt = this.now(); ; ) {
+    for (let heardAt = this.now(); ;) {
       const { keys, revision, isPartial, isWritten } = changes.take()
       for (const key of keys) await loader.set(key)
       await loader.flush()

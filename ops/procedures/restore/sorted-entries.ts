@@ -85,7 +85,7 @@ export class SortedEntries {
   }
 
   private async *read({ start, end }: Run): Entries {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const length = (await this.file.read(at, 4)).readUInt32LE()
       const entries = readEntries(await this.file.read(at + 4, length))
       assert(entries !== null, 'the scratch file holds what was written')

@@ -10,7 +10,7 @@ const SEPARATORS = ' \t\r\n,:\ufeff'
 export function* valuesIn(
   text: string,
 ): Generator<{ readonly source: string; readonly offset: number }> {
-  for (let offset = 0; offset < text.length; ) {
+  for (let offset = 0; offset < text.length;) {
     if (SEPARATORS.includes(text.charAt(offset))) offset += 1
     else {
       const end = endOfValue(text, offset)

@@ -264,7 +264,7 @@ export async function transact<T>(
     throw notSent(time)
   }
   try {
-    for (let tries = 0; time.hasTime(); ) {
+    for (let tries = 0; time.hasTime();) {
       const prefetched = await readSet.prefetch()
       const transaction = new Transaction({
         get: async key => (prefetched.has(key) ? (prefetched.get(key) ?? null) : get(key)),

@@ -12,9 +12,7 @@ import { CallTime } from './retry.ts'
 
 /** The outcome of one attempt at one node. */
 export type NodeAnswer =
-  | Exclude<KvAnswer, { type: 'alone' }>
-  | Extract<Answer, { readonly type: 'failed' }>
-  | typeof SHED
+  Exclude<KvAnswer, { type: 'alone' }> | Extract<Answer, { readonly type: 'failed' }> | typeof SHED
 
 /** The call was not sent, because the calls before it would have used up its time (backlog.ts). */
 export const SHED = { type: 'shed' } as const

@@ -18,9 +18,7 @@ const LONE_SURROGATE = /\p{Surrogate}/u
 
 /** What must hold for a write to be applied. Versions are those that reads and writes return. */
 export type WriteCondition =
-  | { readonly ifVersion: number }
-  | { readonly ifAbsent: true }
-  | { readonly ifPresent: true }
+  { readonly ifVersion: number } | { readonly ifAbsent: true } | { readonly ifPresent: true }
 
 /** One operation of `Clerk.batch`. */
 export type Operation =

@@ -39,7 +39,7 @@ export async function waitForChange(
   const timer = waitMs > 0 && waitMs <= TIMER_MS_MAX ? setTimeout(end, waitMs) : undefined
   if (call.signal) addAbortListener(call.signal, end)
   try {
-    for (let waitedMs = 0; ; ) {
+    for (let waitedMs = 0; ;) {
       const entry = await clerk.get(key, { ...call, [WAITED_MS]: waitedMs })
       if ((entry?.version ?? 0) !== known || waitMs <= 0 || signal.aborted) return entry
       const since = performance.now()

@@ -20,9 +20,7 @@ type Revisions = {
   readonly current: number
 }
 type Read =
-  | Revisions
-  | (Unreadable & { readonly type: 'failed' })
-  | { readonly type: 'unavailable' }
+  Revisions | (Unreadable & { readonly type: 'failed' }) | { readonly type: 'unavailable' }
 type Query = Span & Pick<ChangesCall, 'wantsPrevious' | 'waitMs'>
 
 const POLL_WAIT_MS = 5_000
@@ -97,7 +95,7 @@ export class Feed {
     this.isPolling = true
     try {
       // After a failure the poll does not wait, so that it shows whether the group is there.
-      for (let waitMs = POLL_WAIT_MS; this.live.size > 0; ) {
+      for (let waitMs = POLL_WAIT_MS; this.live.size > 0;) {
         const query = { from: '', to: '', wantsPrevious: this.wantingPrevious > 0, waitMs }
         let read = await this.read(query, this.revision + 1)
         if (read.type === 'failed' && read.failure === 'revisionTooLarge' && query.wantsPrevious) {
@@ -192,7 +190,7 @@ export class Feed {
   private async readPages(query: Query, from: number, held: Holding): Promise<Read> {
     const { client } = this
     const changes: SharedChange[] = []
-    for (let start = { revision: from, sub: 0 }; ; ) {
+    for (let start = { revision: from, sub: 0 }; ;) {
       const deadlineAt = client.environment.nowMs() + query.waitMs + LEADERLESS_MS
       const result = await client
         .call({ type: 'changes', ...query, start }, { deadlineAt })

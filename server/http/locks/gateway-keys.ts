@@ -82,7 +82,7 @@ export class GatewayKeys {
     const { options, routing } = this
     const prefix = keyBytes(of.prefix)
     const { shard } = options.describe(keyBytes(of.name))
-    for (let after: string | null = ''; after !== null; ) {
+    for (let after: string | null = ''; after !== null;) {
       const range = rangeOf({ prefix, after, from: '', to: '' })
       const request = { ...range, prefix, shard, limit: LIST_KEYS_MAX, hasValues }
       const page = await readPage(options, request, performance.now() + routing.deadlineMs)

@@ -76,7 +76,7 @@ export async function readPage(
   const fillsUntil = (performance.now() + deadlineAt) / 2
   const found: ListedEntry[] = []
   let bytes = 0
-  for (let range = request; ; ) {
+  for (let range = request; ;) {
     const page = await readRange(options, range, deadlineAt)
     if (isProblem(page)) return page
     const visible = page.entries.filter(one => isFolder(one) || !isHiddenEntry(one.key, prefix))

@@ -183,7 +183,7 @@ class Watch {
   ): AsyncGenerator<WatchOutput> {
     const { heartbeatMs = HEARTBEAT_COMMENT_MS } = this.sources
     const { currentAt = Number.POSITIVE_INFINITY } = this.watched
-    for (let passed = 0; ; ) {
+    for (let passed = 0; ;) {
       const idleMs = Math.min(heartbeatMs, Math.max(OVERDUE_MS, currentAt - performance.now()))
       if (!this.isCurrentDue || !subscription.isLive) await subscription.waitForChanges(idleMs)
       const changes = subscription.take()

@@ -213,7 +213,7 @@ export class Admission<Request, Reply> {
 
   private startQueued(stage: Stage<Request, Reply>, now: number): void {
     const { queue, window } = stage
-    for (let left = STEP_SHARE * window.size; left > 0 && window.hasRoom; ) {
+    for (let left = STEP_SHARE * window.size; left > 0 && window.hasRoom;) {
       const item = queue.shift(now)
       if (item === undefined) return
       left -= item.cost

@@ -123,7 +123,7 @@ export class KeptCopySaver {
   /** The shard's entries, and then what a reader needs to interpret them. */
   private *slicesOf(copy: KeptCopy): Generator<readonly StoreEntry[]> {
     const { store } = this.options
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       if (!this.mayRead(copy)) throw new Error('the copy is gone')
       const entries = firstSlice(store.range(shardRangeAfter(copy.shard, after)))
       const [lastKey] = entries.at(-1) ?? []

@@ -55,7 +55,7 @@ export class PartFile {
    * logs on the same disk.
    */
   async append(chunk: Buffer): Promise<void> {
-    for (let done = 0; done < chunk.length; ) {
+    for (let done = 0; done < chunk.length;) {
       const { bytesWritten } = await this.file.write(chunk, done, null, this.bytes + done)
       done += bytesWritten
     }

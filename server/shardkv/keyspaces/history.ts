@@ -145,7 +145,7 @@ export function folderOf(rows: Rows, header: Header, call: FolderCall, budget: B
   const { prefix, take } = call
   const span = spanOfPrefix(prefix)
   const names: FolderEntry[] = []
-  for (let from = call.from > prefix ? call.from : prefix; ; ) {
+  for (let from = call.from > prefix ? call.from : prefix; ;) {
     const scan = { ...scanOf({ ...span, from }), take: 1, hasValues: false, counts: false }
     const { entries, next } = scanAt(rows, scan, header.revision, budget)
     const [first] = entries

@@ -218,7 +218,7 @@ export class Upkeep {
 export function* keyspacesIn(shard: number, store: StoreReader): Generator<number> {
   const start = dataKey(shard, '')
   const { to } = prefixRange(start)
-  for (let from = start + ROW_MARK; ; ) {
+  for (let from = start + ROW_MARK; ;) {
     const [first] = store.range({ from, to, isForKeys: true })
     if (first === undefined) return
     const id = keyspaceOfRow(first[0].slice(start.length))

@@ -102,7 +102,7 @@ function quotasOf(
   const quotasAt = (level: number) => counts.map((_, index) => quotaAt(level, index))
   const sumAt = (level: number) => quotasAt(level).reduce((sum, quota) => sum + quota, 0)
   let level = 0
-  for (let above = shardCount + 1; above - level > 1; ) {
+  for (let above = shardCount + 1; above - level > 1;) {
     const middle = Math.floor((level + above) / 2)
     if (sumAt(middle) <= shardCount) level = middle
     else above = middle

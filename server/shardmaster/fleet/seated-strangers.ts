@@ -78,7 +78,7 @@ function portIndexesOf(
 ): ReadonlyMap<number, number> {
   const bases = new Map(known.map(({ id, basePort }) => [id, basePort]))
   const indexes = new Map(seats.flatMap(({ gid }) => (gid <= GROUP_PORTS ? [[gid, gid]] : [])))
-  for (let found = -1; found < bases.size + indexes.size; ) {
+  for (let found = -1; found < bases.size + indexes.size;) {
     found = bases.size + indexes.size
     for (const { gid, id, port } of seats) {
       const [base, index] = [bases.get(id), indexes.get(gid)]

@@ -33,7 +33,7 @@ export class FileImage {
   /** Fills `buffer` from offset `at`, or reads to the end. Free pages have arbitrary content. */
   async read(at: number, buffer: Buffer): Promise<Buffer> {
     const piece = buffer.subarray(0, Math.min(buffer.length, this.bytes - at))
-    for (let done = 0; done < piece.length; ) {
+    for (let done = 0; done < piece.length;) {
       const { bytesRead } = await read(this.fd, piece, done, piece.length - done, at + done)
       if (bytesRead === 0) throw new Error('the store file was truncated')
       done += bytesRead

@@ -10,7 +10,7 @@ const PORTION = { changes: 4_096, bytes: 2 * 1024 * 1024 }
 /** Yields all changes in order, as portions of bounded size. */
 export function* portionsOf(changes: PackedChanges): Generator<PackedChanges, undefined> {
   const { keys, lengthAt } = unpacked(changes)
-  for (let end = 0; end < keys.length; ) {
+  for (let end = 0; end < keys.length;) {
     const start = end
     const last = Math.min(keys.length, start + PORTION.changes)
     for (let bytes = 0; end < last && bytes < PORTION.bytes; end++) {

@@ -167,7 +167,7 @@ export class FileReserve {
   private lengthenTo(bytes: number): boolean {
     const { size } = fs.fstatSync(this.fd)
     try {
-      for (let at = size, synced = size; at < bytes; ) {
+      for (let at = size, synced = size; at < bytes;) {
         if (at - synced >= UNSYNCED_BYTES) {
           fs.fdatasyncSync(this.fd)
           synced = at

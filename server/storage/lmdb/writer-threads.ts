@@ -53,7 +53,7 @@ export class WriterThreads {
   private start(): Thread {
     const thread: Thread = { worker: startWorker(), users: new Set() }
     let cause = new Error('its thread has ended')
-    thread.worker.on('error', error => {
+    thread.worker.on('error', (error: Error) => {
       cause = error
     })
     thread.worker.on('exit', () => {

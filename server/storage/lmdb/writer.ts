@@ -298,7 +298,7 @@ class Writer {
     return this.space.reserve(changes, this.isLowOnSpace ? FLUSH_MARGIN_BYTES : 0)
   }
 
-  private report(message: WriterReport, moved: readonly ArrayBuffer[] = []): void {
+  private report(message: WriterReport, moved: ArrayBuffer[] = []): void {
     this.port.postMessage(message, moved)
   }
 }

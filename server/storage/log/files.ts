@@ -83,7 +83,7 @@ export async function writeFully(
   buffer: Uint8Array,
   position: number,
 ): Promise<void> {
-  for (let done = 0; done < buffer.length; ) {
+  for (let done = 0; done < buffer.length;) {
     const count = await files.write(fd, buffer.subarray(done), position + done)
     done += assertProgress(count)
   }
@@ -96,7 +96,7 @@ export function writeFullyNow(
   buffer: Uint8Array,
   position: number,
 ): void {
-  for (let done = 0; done < buffer.length; ) {
+  for (let done = 0; done < buffer.length;) {
     done += assertProgress(
       files.writeNow(fd, done === 0 ? buffer : buffer.subarray(done), position + done),
     )

@@ -280,7 +280,7 @@ export class SegmentPool {
   private async fill(fd: number, segmentBytes: number): Promise<void> {
     const { files } = this.options
     const zeros = Buffer.alloc(Math.min(FILL_BYTES, segmentBytes))
-    for (let done = 0; done < segmentBytes; ) {
+    for (let done = 0; done < segmentBytes;) {
       const bytesMax = this.canFillSlowly() ? SLOW_FILL.bytes : FILL_BYTES
       const piece = zeros.subarray(0, Math.min(bytesMax, segmentBytes - done))
       await writeFully(files, fd, piece, done)

@@ -139,7 +139,7 @@ async function load(files: WalFiles, name: string): Promise<Buffer> {
     const bytes = Buffer.alloc(files.size(fd))
     const piece = Buffer.allocUnsafe(Math.min(READ_BYTES, bytes.length))
     const zeros = Buffer.alloc(piece.length)
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const wanted = piece.subarray(0, Math.min(piece.length, bytes.length - done))
       const count = await files.read(fd, wanted, done)
       if (count === 0) throw new WalDamageError(`log segment ${name}: ends before its size`)
@@ -243,7 +243,7 @@ function* scan(
   wanted: Sequences,
 ): Sliced<readonly WalRecord[]> {
   const records: WalRecord[] = []
-  for (let at = from; at < bytes.length; ) {
+  for (let at = from; at < bytes.length;) {
     const end = sliceEnd(at)
     const candidate = nextCandidate(bytes, at, wanted)
     const record = candidate === null ? null : readRecordAt(bytes, candidate, checking)

@@ -59,7 +59,7 @@ export async function* readBlocks(path: string, offset: number): AsyncGenerator<
   try {
     const { size } = await file.stat()
     let rest: Buffer = Buffer.alloc(0)
-    for (let at = offset; ; ) {
+    for (let at = offset; ;) {
       const needed = rest.length < HEAD_BYTES ? HEAD_BYTES : rest.readUInt32LE(4)
       if (needed < HEAD_BYTES || at + needed > size) return
       if (rest.length < needed) {

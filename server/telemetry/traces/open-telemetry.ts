@@ -22,8 +22,8 @@ import {
 } from '@opentelemetry/api'
 import { convertLegacyHttpOptions } from '@opentelemetry/otlp-exporter-base/node-http'
 import { JsonTraceSerializer, ProtobufTraceSerializer } from '@opentelemetry/otlp-transformer'
-import { resources, tracing } from '@opentelemetry/sdk-node'
-import type { ReadableSpan } from '@opentelemetry/sdk-trace-base'
+import { detectResources, envDetector, resourceFromAttributes } from '@opentelemetry/resources'
+import { AlwaysOnSampler, type ReadableSpan, TracerProvider } from '@opentelemetry/sdk-trace'
 import { stampOf } from '../../credentials/reloaded-file.ts'
 import { every } from '../../process/aligned-timer.ts'
 import { describe, type Lifecycle } from '../../process/lifecycle.ts'
@@ -124,13 +124,13 @@ const compress = promisify(gzip)
 
 function spanMaker(resource: Author): SpanMaker {
   const maker = new SpanMaker()
-  const provider = new tracing.BasicTracerProvider({
-    resource: resources
-      .resourceFromAttributes(resourceAttributes(resource))
-      .merge(resources.detectResources({ detectors: [resources.envDetector] })),
+  const provider = new TracerProvider({
+    resource: resourceFromAttributes(resourceAttributes(resource)).merge(
+      detectResources({ detectors: [envDetector] }),
+    ),
     idGenerator: maker,
     // The spans given to the SDK are already sampled, so it must keep them all.
-    sampler: new tracing.AlwaysOnSampler(),
+    sampler: new AlwaysOnSampler(),
     spanLimits: { eventCountLimit: 512, linkCountLimit: 1_024 },
     spanProcessors: [maker],
   })

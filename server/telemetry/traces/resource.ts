@@ -13,8 +13,7 @@ export type Resource = {
 
 /** Any process that writes spans. A dashboard belongs to no group. */
 export type Author =
-  | Resource
-  | (Pick<Resource, 'cluster' | 'name' | 'version'> & { readonly kind: 'dashboard' })
+  Resource | (Pick<Resource, 'cluster' | 'name' | 'version'> & { readonly kind: 'dashboard' })
 
 /** Name of the instrumentation scope. */
 export const SCOPE = 'shardglass'

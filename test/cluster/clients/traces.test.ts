@@ -3,7 +3,8 @@
 import '../../support/steady-clock.ts'
 import assert from 'node:assert/strict'
 import { trace } from '@opentelemetry/api'
-import { NodeSDK, tracing } from '@opentelemetry/sdk-node'
+import { NodeSDK } from '@opentelemetry/sdk-node'
+import { NoopSpanProcessor } from '@opentelemetry/sdk-trace'
 import { suite } from 'uvu'
 import { Clerk } from '../../../server/client/clerk.ts'
 import { ATTR, EVENT, SPAN } from '../../../server/telemetry/otlp/span-model.ts'
@@ -16,7 +17,7 @@ const test = suite("an application's traces")
 const CALLS = 100
 const LONG = { ttlMs: 600_000 }
 const sdk = new NodeSDK({
-  spanProcessors: [new tracing.NoopSpanProcessor()],
+  spanProcessors: [new NoopSpanProcessor()],
   metricReaders: [],
   logRecordProcessors: [],
   autoDetectResources: false,

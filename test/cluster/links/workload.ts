@@ -115,7 +115,7 @@ export class Workload {
     this.loop(name, async () => {
       const value = String(performance.now())
       const read = async (): Promise<void> => {
-        for (const unseen = new Set(keys); unseen.size > 0; ) {
+        for (const unseen = new Set(keys); unseen.size > 0;) {
           const { value: event } = await events.next()
           if (event.type === 'put' && String(event.value) === value) unseen.delete(event.key)
         }

@@ -17,8 +17,7 @@ import { pause } from './command.ts'
 
 /** `refused`: it certainly had no effect. */
 type Ended =
-  | { readonly type: 'done'; readonly result: Result }
-  | { readonly type: 'refused' | 'open' }
+  { readonly type: 'done'; readonly result: Result } | { readonly type: 'refused' | 'open' }
 
 /** A way to run operations; each keeps one request number over all its attempts. */
 export interface Way {

@@ -118,7 +118,7 @@ async function main(room: Room): Promise<number> {
     const samples: Sample[] = []
     const startedAt = performance.now()
     let reported = 0
-    for (let minute = 0; minute < minutes; ) {
+    for (let minute = 0; minute < minutes;) {
       minute = (performance.now() - startedAt) / 60_000
       const now = await sampleAll(cluster, minute, EVERY_MS)
       samples.push(...now)

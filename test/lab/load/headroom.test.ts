@@ -11,7 +11,7 @@ const test = suite('headroom of the machine')
 
 test('a core that this process keeps busy is not idle', () => {
   const idle = idleFromNow()
-  for (const end = performance.now() + 500; performance.now() < end; );
+  for (const end = performance.now() + 500; performance.now() < end;);
   const share = idle()
   assert.ok(share >= 0 && share <= 1 - 0.5 / os.cpus().length, String(share))
 })

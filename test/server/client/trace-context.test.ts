@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import http from 'node:http'
 import { syncBuiltinESMExports } from 'node:module'
 import { context, createTraceState, propagation, trace } from '@opentelemetry/api'
-import { node } from '@opentelemetry/sdk-node'
+import { NodeSDK } from '@opentelemetry/sdk-node'
+import { NoopSpanProcessor } from '@opentelemetry/sdk-trace'
 import { suite } from 'uvu'
 import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
@@ -36,7 +37,12 @@ function under<T>(id: number, work: () => T, more = {}): T {
 
 test.before(async () => {
   cluster = await DevCluster.start({ groups: 1, replicas: 1 })
-  new node.NodeTracerProvider().register()
+  new NodeSDK({
+    autoDetectResources: false,
+    metricReaders: [],
+    logRecordProcessors: [],
+    spanProcessors: [new NoopSpanProcessor()],
+  }).start()
   // Injects the active context, as the SDK's instrumentation of node:http does.
   http.request = (options, ...rest) => {
     const headers = { ...options.headers }

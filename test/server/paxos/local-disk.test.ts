@@ -49,7 +49,7 @@ test('a leader whose disk is slower than the others waits for it, and does not p
   const ids = Array.from({ length: 10 }, () => group.request(0, 'x'.repeat(80)))
   const answered = () => ids.filter(id => group.replies.get(id)?.type === 'ok').length
   const serveOthers = () => {
-    for (let moved = 1; moved > 0; ) {
+    for (let moved = 1; moved > 0;) {
       for (const replica of [1, 2]) group.sync(replica)
       moved = group.deliver(() => true).length
     }

@@ -142,7 +142,7 @@ test('a replay of every message ever sent changes nothing', () => {
   const group = led(0)
   const said: OnWire[] = []
   const settle = () => {
-    for (let moved = 1; moved > 0; ) {
+    for (let moved = 1; moved > 0;) {
       for (const replica of [0, 1, 2]) group.sync(replica)
       said.push(...group.wire)
       moved = group.deliver(() => true).length

@@ -47,7 +47,7 @@ test('a process that heartbeats wake does all its chores in their turns', async 
 test('a chore runs once after a stall, and not again at once', async () => {
   const times = []
   const stop = every(100, () => times.push(performance.now()), 100)
-  for (const end = performance.now() + 390; performance.now() < end; );
+  for (const end = performance.now() + 390; performance.now() < end;);
   await sleep(150)
   stop()
   assert.is(times.length, 2)

@@ -56,7 +56,7 @@ function nextChunk(group: DirectedGroup, ms = 2_000): OnWire {
   for (let passed = 0; passed < ms; passed += 10) {
     for (const life of group.lives) life.micros += 10_000
     for (const replica of group.lives.keys()) group.step(replica, { type: 'tick' })
-    for (let moved = 1; moved > 0; ) {
+    for (let moved = 1; moved > 0;) {
       for (const replica of group.lives.keys()) group.sync(replica)
       const [chunk] = group.drop(ofType('snapshotChunk'))
       if (chunk !== undefined) return chunk

@@ -44,7 +44,7 @@ async function append(from, to) {
 
 /** Reads and checks all that follows `from`, and returns the last slot read. */
 async function readFrom(from) {
-  for (let slot = from; ; ) {
+  for (let slot = from; ;) {
     const values = await log.read(slot, 100_000)
     if (values.length === 0) return slot - 1
     for (const value of values) assert.ok(valueAt(slot++).equals(value), `slot ${slot - 1}`)

@@ -156,7 +156,7 @@ export class MachinesRun {
   /** Waits until all groups are at full strength, whether or not their shards have arrived. */
   async repaired(): Promise<void> {
     const { site } = this
-    for (const deadline = site.world.now + SETTLED_WITHIN; site.world.now < deadline; ) {
+    for (const deadline = site.world.now + SETTLED_WITHIN; site.world.now < deadline;) {
       await site.time.sleep(1_000)
       if (!(await this.recoveries.follow())) continue
       if (unrepairedIn(site) === null) return
@@ -191,7 +191,7 @@ export class MachinesRun {
     const { world, invariants } = site
     let healthySince = world.now
     let problem = 'rest: the controller keeps taking steps'
-    for (const deadline = world.now + SETTLED_WITHIN; world.now < deadline; ) {
+    for (const deadline = world.now + SETTLED_WITHIN; world.now < deadline;) {
       await site.time.sleep(1_000)
       const isRecovered = await this.recoveries.follow()
       const ailment = isRecovered ? ailmentOf(site) : 'a majority cannot be recovered'

@@ -19,7 +19,7 @@ export class Quota {
   /** Runs `micros` of work behind all earlier work. Returns how long after `now` it is done. */
   spend(now: number, micros: number): number {
     let at = Math.max(now, this.freeAt)
-    for (let left = Math.ceil(micros); left > 0; ) {
+    for (let left = Math.ceil(micros); left > 0;) {
       if (this.used === this.allowed) at = Math.max(at, this.periodAt + PERIOD)
       if (at >= this.periodAt + PERIOD) {
         this.periodAt = at - ((at - this.periodAt) % PERIOD)

@@ -422,7 +422,7 @@ export function passLosing(
   for (let passed = 0; passed < ms; passed += 10) {
     for (const life of group.lives) life.micros += 10_000
     for (const replica of all) group.step(replica, { type: 'tick' })
-    for (let moved = 1; moved > 0; ) {
+    for (let moved = 1; moved > 0;) {
       for (const replica of all) group.sync(replica)
       group.drop(isLost)
       moved = group.deliver(() => true).length

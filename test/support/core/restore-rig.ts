@@ -105,7 +105,7 @@ export class RestoreRig extends DirectedShards implements Target {
     this.pass(200)
     const all: Record<string, string> = {}
     for (const gid of this.gids) {
-      for (let from: string | null = ''; from !== null; ) {
+      for (let from: string | null = ''; from !== null;) {
         const page = this.list(gid, from)
         if (page?.type !== 'listed') throw new Error(page?.type)
         for (const { key, value } of page.entries) all[key] = Buffer.from(value).toString('latin1')

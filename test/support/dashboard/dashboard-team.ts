@@ -70,7 +70,7 @@ async function step(rig: DashboardRig): Promise<void> {
   const { pairing, services } = rig.dashboard
   const { failover } = pairing
   await failover.tick()
-  for (let last = null; last !== failover.running || failover.queued !== null; ) {
+  for (let last = null; last !== failover.running || failover.queued !== null;) {
     last = failover.running
     await (failover.queued ?? last)
   }

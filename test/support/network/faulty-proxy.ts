@@ -212,7 +212,7 @@ class Lane {
   }
 
   private tick(): void {
-    for (let left = this.bytesPerTick; left > 0 && this.waiting.length > 0; ) {
+    for (let left = this.bytesPerTick; left > 0 && this.waiting.length > 0;) {
       const [first] = this.waiting
       const part = first.chunk.subarray(0, left)
       first.to.write(part)

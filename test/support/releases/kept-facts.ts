@@ -84,7 +84,7 @@ async function tracesOf(archive: ArchiveClient): Promise<Pick<Facts, 'instance' 
   const instance = foundIn(await archive.instance(1, 20))
   const handoffs = []
   // On a busy machine the archive runs out of time, and returns a short page.
-  for (let before: string | undefined; ; ) {
+  for (let before: string | undefined; ;) {
     const page = foundIn(await archive.handoffs({ before }))
     // How long a shard paused is worked out from the spans, and more closely in later releases.
     handoffs.push(...page.handoffs.map(({ pauseMicros: _, ...rest }) => rest))

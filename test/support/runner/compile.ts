@@ -90,7 +90,7 @@ function optionsFor(file: string): TransformOptions {
     meta.dirname = meta.filename.slice(0, -${basename(file).length + 1})`
   return {
     loader: file.endsWith('x') ? 'tsx' : 'ts',
-    target: 'node20',
+    target: 'node26',
     jsx: 'automatic',
     jsxImportSource: 'hono/jsx',
     tsconfigRaw: { compilerOptions: { verbatimModuleSyntax: true } },

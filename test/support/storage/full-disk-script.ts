@@ -28,7 +28,7 @@ function fill(pagesLeft: number): void {
 function fillCompletely(): void {
   const fd = fs.openSync(ballast, 'w')
   const chunk = Buffer.alloc(16 * PAGE_BYTES, 1)
-  for (let size = -1; size < fs.fstatSync(fd).size; ) {
+  for (let size = -1; size < fs.fstatSync(fd).size;) {
     size = fs.fstatSync(fd).size
     execFileSync('sync', ['--file-system', folder])
     try {

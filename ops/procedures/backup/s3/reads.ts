@@ -73,7 +73,7 @@ export async function* readObject(client: S3Client, path: string): AsyncGenerato
 export async function* listObjects(client: S3Client, folder: string): AsyncGenerator<Entry> {
   const { bucket, key } = addressOf(folder)
   const prefix = key === '' ? '' : `${key}/`
-  for (let token: string | undefined; ; ) {
+  for (let token: string | undefined; ;) {
     const input = { Prefix: prefix, Delimiter: '/', ContinuationToken: token }
     const page = await client.send('ListObjectsV2', `s3://${bucket}`, input)
     for (const { Key = '', Size = 0 } of page.Contents ?? [])

@@ -31,7 +31,7 @@ export class Upload {
   }
 
   readonly write = async (bytes: Uint8Array): Promise<void> => {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.filled === this.partBytes) await this.nextPart()
       const piece = bytes.subarray(at, at + this.partBytes - this.filled)
       const end = this.filled + piece.length

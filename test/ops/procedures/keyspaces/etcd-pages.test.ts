@@ -25,7 +25,7 @@ async function read(keys: readonly string[], value: Buffer, fitting = Number.POS
   const cost = { calls: 0, counted: 0, found: [] as string[] }
   const indexOf = (key: string): number => {
     let low = 0
-    for (let high = keys.length; low < high; ) {
+    for (let high = keys.length; low < high;) {
       const middle = (low + high) >> 1
       if (keys[middle] < key) low = middle + 1
       else high = middle

@@ -77,7 +77,7 @@ export class GeneratedShards implements SizesSource {
       if (last < start) continue
       const numbers = shards[shard]
       let low = 0
-      for (let high = numbers.length; low < high; ) {
+      for (let high = numbers.length; low < high;) {
         const middle = (low + high) >>> 1
         if (keyOf(numbers[middle]) < start) low = middle + 1
         else high = middle

@@ -82,7 +82,7 @@ test('a write that is in the log behind the freeze has no effect', () => {
 
 /** One small step of everything, in a fixed order; false when nothing was left to do. */
 function* stepsOf(world: DirectedShards): Generator<void> {
-  for (let quiet = 0; quiet < 4; ) {
+  for (let quiet = 0; quiet < 4;) {
     for (const gid of world.gids) {
       world.sync(gid)
       yield

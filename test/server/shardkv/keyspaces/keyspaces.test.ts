@@ -366,7 +366,7 @@ test('a folder is read in bounded pages, also across a long run of deleted keys'
   space.shards.pass(1_000)
   const pagesOf = (prefix: string, take: number) => {
     const pages = []
-    for (let from = ''; from !== null; ) {
+    for (let from = ''; from !== null;) {
       const { names, next } = space.call({ type: 'folder', prefix, from, take })
       pages.push(names.map(({ key }) => key))
       from = next

@@ -91,7 +91,7 @@ export class ModelCluster {
   /** In each stride the groups report, and the leader has a round. */
   run(seconds: number, stride = seconds > HOUR ? 113 : 3): this {
     const { masters } = this
-    for (const end = this.seconds + seconds; this.seconds < end; ) {
+    for (const end = this.seconds + seconds; this.seconds < end;) {
       this.seconds += stride
       masters.micros += stride * 1e6
       masters.wallMs += stride * 1e3

@@ -56,7 +56,7 @@ async function refused(disk: WalDisk): Promise<string> {
 function offsets(disk: WalDisk, name = segmentName(1)): readonly number[] {
   const content = disk.content(name)
   const found = [SEGMENT_HEADER_BYTES]
-  for (let at = SEGMENT_HEADER_BYTES; at + RECORD_HEADER_BYTES <= content.length; ) {
+  for (let at = SEGMENT_HEADER_BYTES; at + RECORD_HEADER_BYTES <= content.length;) {
     if (content.readUInt32LE(at + 16) === 0) break
     at += RECORD_HEADER_BYTES + content.readUInt32LE(at + 4)
     found.push(at)
@@ -250,7 +250,7 @@ test('a file in its second use is not taken for a record at each of its bytes', 
     encodeRecords(bytes.subarray(at), [{ payload, tail: null, slot: 1 }], { seed, link })
     return at + recordBytes({ payload })
   }
-  for (let at = SEGMENT_HEADER_BYTES; at + recordBytes({ payload }) < bytes.length; ) {
+  for (let at = SEGMENT_HEADER_BYTES; at + recordBytes({ payload }) < bytes.length;) {
     at = write(at, 1, 7)
   }
   encodeSegmentHeader(1, 2).copy(bytes)

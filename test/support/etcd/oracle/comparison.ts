@@ -92,8 +92,7 @@ class Comparison {
       [1, () => this.compact(draw.someRevision())],
     ]
     const steps = weighted.flatMap(([weight, step]) => Array(weight).fill(step))
-    for (const end = this.counts.calls + calls; this.counts.calls < end; )
-      await random.pick(steps)()
+    for (const end = this.counts.calls + calls; this.counts.calls < end;) await random.pick(steps)()
     await this.settle()
   }
 
@@ -177,7 +176,7 @@ class Comparison {
   private async list(span): Promise<void> {
     const { revision, bulk } = this.draw
     const limit = this.random.between(4, 9) * (bulk > 100 ? 100 : 1)
-    for (let { key } = span; ; ) {
+    for (let { key } = span; ;) {
       const [page] = (await this.call('Range', { ...span, key, limit, revision })) ?? []
       if (!page?.more) return
       key = `${Buffer.from(page.kvs.at(-1).key, 'base64').toString('latin1')}\0`

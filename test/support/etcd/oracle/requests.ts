@@ -144,7 +144,7 @@ export class Requests {
     }
     const success = list(4, op)
     if (random.chance(0.01))
-      for (const length = random.between(122, 129); success.length < length; )
+      for (const length = random.between(122, 129); success.length < length;)
         success.push({ request_range: { key: 'a' } })
     return { compare: list(2, () => this.compare()), success, failure: list(3, op) }
   }
