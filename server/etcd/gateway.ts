@@ -15,7 +15,8 @@ import { LOOPBACK } from '../http/exchange.ts'
 import { type FindConnection, peerOf } from './access.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
-import { ETCD_VERSION, METHODS, type Method, type Visit } from './methods.ts'
+import type { Method, Visit } from './method.ts'
+import { ETCD_VERSION, METHODS } from './methods.ts'
 import {
   checkSize,
   countBytes,

@@ -24,7 +24,8 @@ import { sampled } from '../client/trace/context.ts'
 import type { Connection, FindConnection } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 import type { Hub } from './hub.ts'
-import { METHODS, type Method, type Visit } from './methods.ts'
+import type { Method, Visit } from './method.ts'
+import { METHODS } from './methods.ts'
 import {
   checkSize,
   countBytes,

@@ -1,105 +1,36 @@
 // The methods of etcd's protocol: their paths in gRPC and in the JSON gateway, their messages, and
 // what serves or refuses them.
 
-import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import type { Ending } from '../http/clients/endings.ts'
-import { authenticate, type Caller, type Grant, grantOf } from './access.ts'
+import { authenticate, grantOf } from './access.ts'
+import { CONCURRENCY_METHODS } from './concurrency/methods.ts'
 import { ERRORS, ownError } from './errors.ts'
-import { type Hub, TERM } from './hub.ts'
+import { TERM } from './hub.ts'
 import { compact, deleteRange, put, range, txn } from './kv.ts'
 import { grant, keepAlive, listLeases, revoke, timeToLive } from './leases.ts'
 import { membersFor } from './members.ts'
+import {
+  type Method,
+  refused,
+  requiredGrant,
+  scoped,
+  scopeOf,
+  stream,
+  unary,
+  type Visit,
+} from './method.ts'
 import { type Scope, statusOf, statusOnce } from './scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stream.ts'
 import { WatchStream } from './watch/watch-stream.ts'
-import type { Descriptor, MessageOf, Sent } from './wire/descriptor.ts'
+import type { MessageOf, Sent } from './wire/descriptor.ts'
 import * as wire from './wire/messages.ts'
 
 /** Kubernetes asks for progress only from 3.5.13 on. */
 export const ETCD_VERSION = '3.5.16'
 
-/** One call or stream of a client. */
-export type Visit = Caller & {
-  readonly hub: Hub
-  readonly context: CallContext
-  readonly needsLeader: boolean
-  readonly ended: NonNullable<Scope['ended']>
-}
-
-type Message = { readonly header?: object | null }
-
-export type Method = {
-  /** `/package.Service/Method`. */
-  readonly path: string
-  /** Below `/v3/`. */
-  readonly jsonPaths: readonly string[]
-  readonly request: Descriptor<unknown>
-  readonly response: Descriptor<unknown>
-} & (
-  | { readonly type: 'unary'; run(visit: Visit, request: never): Promise<Message> }
-  | { readonly type: 'stream'; open(visit: Visit, outlet: Outlet<Message>): StreamHandler<never> }
-)
-
 const NOSPACE = 1
 const ACTIVATE = 1
 const DEACTIVATE = 2
-
-function unary<Request, Response extends Message>(
-  name: string,
-  jsonPaths: readonly string[],
-  [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
-  run: (visit: Visit, request: Request) => Promise<NoInfer<Sent<Response>>>,
-): Method {
-  return {
-    type: 'unary',
-    path: `/etcdserverpb.${name}`,
-    jsonPaths,
-    request,
-    response,
-    run,
-  } as Method
-}
-
-function stream<Request, Response extends Message>(
-  name: string,
-  jsonPath: string,
-  [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
-  open: (visit: Visit, outlet: Outlet<Sent<Response>>) => StreamHandler<Request>,
-): Method {
-  const path = `/etcdserverpb.${name}`
-  return { type: 'stream', path, jsonPaths: [jsonPath], request, response, open } as Method
-}
-
-/** `methods` maps each name in gRPC to its path in the gateway. */
-function refused(service: string, methods: Record<string, string>, advice: string): Method[] {
-  return Object.entries(methods).map(([name, jsonPath]) => {
-    const error = ownError('unimplemented', `${name} is not supported: ${advice}`)
-    const method = unary(name, [jsonPath], [wire.EMPTY, wire.HEADER_RESPONSE], async () => {
-      throw error
-    })
-    return { ...method, path: `/${service}/${name}` }
-  })
-}
-
-/** Throws unless the caller has valid credentials. */
-export function requiredGrant(visit: Visit): Grant {
-  const found = grantOf(visit.hub.options.tokens, visit)
-  if (found === null) throw ERRORS.userEmpty
-  visit.grant = found
-  return found
-}
-
-function scopeOf(visit: Visit): Scope {
-  const { hub, context, ended } = visit
-  const granted = requiredGrant(visit)
-  return { client: hub.clientOf(granted), context, ended, token: granted.hash }
-}
-
-function scoped<Request, Response>(
-  run: (scope: Scope, request: Request) => Promise<Response>,
-): (visit: Visit, request: Request) => Promise<Response> {
-  return (visit, request) => run(scopeOf(visit), request)
-}
 
 function openWatch(
   visit: Visit,
@@ -317,20 +248,5 @@ export const METHODS: readonly Method[] = [
     },
     'give each program a keyspace, and use shardctl keyspace credentials',
   ),
-  ...refused(
-    'v3lockpb.Lock',
-    { Lock: 'lock/lock', Unlock: 'lock/unlock' },
-    "use etcdctl lock, or your client library's lock",
-  ),
-  ...refused(
-    'v3electionpb.Election',
-    {
-      Campaign: 'election/campaign',
-      Proclaim: 'election/proclaim',
-      Leader: 'election/leader',
-      Observe: 'election/observe',
-      Resign: 'election/resign',
-    },
-    "use etcdctl elect, or your client library's election",
-  ),
+  ...CONCURRENCY_METHODS,
 ]

@@ -5,7 +5,7 @@ import type { EventEmitter } from 'node:events'
 import type { Writable } from 'node:stream'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { ERRORS, type EtcdError, ownError } from './errors.ts'
-import { type Method, requiredGrant, type Visit } from './methods.ts'
+import { type Method, requiredGrant, type Visit } from './method.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { WireError } from './wire/descriptor.ts'
 

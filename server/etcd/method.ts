@@ -1,0 +1,98 @@
+// How a method of etcd's protocol is declared, and how its call finds its keyspace.
+
+import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
+import { type Caller, type Grant, grantOf } from './access.ts'
+import { ERRORS, ownError } from './errors.ts'
+import type { Hub } from './hub.ts'
+import type { Scope } from './scope.ts'
+import type { Outlet, StreamHandler } from './stream.ts'
+import type { Descriptor, Sent } from './wire/descriptor.ts'
+import * as wire from './wire/messages.ts'
+
+/** One call or stream of a client. */
+export type Visit = Caller & {
+  readonly hub: Hub
+  readonly context: CallContext
+  readonly needsLeader: boolean
+  readonly ended: NonNullable<Scope['ended']>
+}
+
+type Message = { readonly header?: object | null }
+
+export type Method = {
+  /** `/package.Service/Method`. */
+  readonly path: string
+  /** Below `/v3/`. */
+  readonly jsonPaths: readonly string[]
+  readonly request: Descriptor<unknown>
+  readonly response: Descriptor<unknown>
+} & (
+  | { readonly type: 'unary'; run(visit: Visit, request: never): Promise<Message> }
+  | { readonly type: 'stream'; open(visit: Visit, outlet: Outlet<Message>): StreamHandler<never> }
+)
+
+/** `name` is `Service/Method` in etcd's main package, or `package.Service/Method`. */
+function pathOf(name: string): string {
+  return name.includes('.') ? `/${name}` : `/etcdserverpb.${name}`
+}
+
+export function unary<Request, Response extends Message>(
+  name: string,
+  jsonPaths: readonly string[],
+  [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
+  run: (visit: Visit, request: Request) => Promise<NoInfer<Sent<Response>>>,
+): Method {
+  return {
+    type: 'unary',
+    path: pathOf(name),
+    jsonPaths,
+    request,
+    response,
+    run,
+  } as Method
+}
+
+export function stream<Request, Response extends Message>(
+  name: string,
+  jsonPath: string,
+  [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
+  open: (visit: Visit, outlet: Outlet<Sent<Response>>) => StreamHandler<Request>,
+): Method {
+  const path = pathOf(name)
+  return { type: 'stream', path, jsonPaths: [jsonPath], request, response, open } as Method
+}
+
+/** `methods` maps each name in gRPC to its path in the gateway. */
+export function refused(
+  service: string,
+  methods: Record<string, string>,
+  advice: string,
+): Method[] {
+  return Object.entries(methods).map(([name, jsonPath]) => {
+    const error = ownError('unimplemented', `${name} is not supported: ${advice}`)
+    const method = unary(name, [jsonPath], [wire.EMPTY, wire.HEADER_RESPONSE], async () => {
+      throw error
+    })
+    return { ...method, path: `/${service}/${name}` }
+  })
+}
+
+/** Throws unless the caller has valid credentials. */
+export function requiredGrant(visit: Visit): Grant {
+  const found = grantOf(visit.hub.options.tokens, visit)
+  if (found === null) throw ERRORS.userEmpty
+  visit.grant = found
+  return found
+}
+
+export function scopeOf(visit: Visit): Scope {
+  const { hub, context, ended } = visit
+  const granted = requiredGrant(visit)
+  return { client: hub.clientOf(granted), context, ended, token: granted.hash }
+}
+
+export function scoped<Request, Response>(
+  run: (scope: Scope, request: Request) => Promise<Response>,
+): (visit: Visit, request: Request) => Promise<Response> {
+  return (visit, request) => run(scopeOf(visit), request)
+}
