@@ -77,7 +77,7 @@ export class ByteWriter {
 
   /** `capacity` is the initial size of the buffer. */
   constructor(capacity = 0) {
-    this.buffer = capacity > SPARE_BYTES ? Buffer.allocUnsafe(capacity) : takeSpare()
+    this.buffer = capacity > SPARE_BYTES ? Buffer.allocUnsafeSlow(capacity) : takeSpare()
   }
 
   u8(value: number): this {
@@ -145,8 +145,8 @@ export class ByteWriter {
   }
 
   /**
-   * Like `done`, for long-lived results. Node cuts small buffers from shared slabs of 8 KiB, and
-   * one retained buffer would keep its whole slab alive.
+   * Like `done`, for long-lived results. Node cuts small buffers from shared slabs, and one
+   * retained buffer would keep its whole slab alive.
    */
   doneUnpooled(): Buffer {
     return this.finish(Buffer.allocUnsafeSlow)
@@ -168,7 +168,7 @@ export class ByteWriter {
   private reserve(more: number): void {
     const needed = this.length + more
     if (needed <= this.buffer.length) return
-    const grown = Buffer.allocUnsafe(Math.max(needed, this.buffer.length * 2))
+    const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.buffer.length * 2))
     this.buffer.copy(grown, 0, 0, this.length)
     this.buffer = grown
   }
