@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import { createRequire } from 'node:module'
+import { registerHooks } from 'node:module'
 import { suite } from 'uvu'
 import { ATTR, configTraceId, SPAN } from '../../server/telemetry/otlp/span-model.ts'
 import { ChangeRig } from '../support/dashboard/change-rig.ts'
@@ -47,8 +47,14 @@ async function actions(count: number) {
 }
 
 test("the first action loads the SDK, and only an applied one is in its configuration's trace", async () => {
-  const isLoaded = () =>
-    Object.keys(createRequire(import.meta.url).cache).some(path => path.includes('sdk-node'))
+  const loaded = []
+  registerHooks({
+    load(url, context, next) {
+      loaded.push(url)
+      return next(url, context)
+    },
+  })
+  const isLoaded = () => loaded.some(url => url.includes('sdk-node'))
   const apply = await previewed(MOVE)
   assert.ok(!isLoaded())
   assert.deepEqual([(await apply()).status, (await apply()).status], [303, 412])

@@ -1,6 +1,6 @@
 // Runs a compiled file as `node FILE ARGS` would, but starts it in about half the time:
 //   node --experimental-vm-modules start.js FILE ARGS
-// Node 20 resolves, reads and compiles each of a test's hundreds of modules anew in every process.
+// Node resolves, reads and compiles each of a test's hundreds of modules anew in every process.
 // This loader reads them synchronously and keeps V8's code cache on disk. They remain ES modules and
 // are evaluated in the same order. Node itself loads the other packages, before the first of them.
 
