@@ -1,22 +1,166 @@
-// The methods of etcd's Lock and Election services.
+// The methods of etcd's Lock and Election services, and what ends a call of theirs that waits: its
+// client, its credentials, or the front's stop. Each such call counts as a watcher.
 
-import { type Method, refused } from '../method.ts'
+import { ERRORS, EtcdError } from '../errors.ts'
+import { type Method, requiredGrant, scopeOf, stream, unary, type Visit } from '../method.ts'
+import type { Scope } from '../scope.ts'
+import type { Outlet, StreamHandler } from '../stream.ts'
+import type { Sent } from '../wire/descriptor.ts'
+import * as wire from '../wire/messages.ts'
+import { observe } from './observer.ts'
+import { campaign, leader, lock, proclaim, resign, unlock } from './services.ts'
+import type { Wait } from './wait.ts'
+
+/** How long the error of a wait is held back for the withdrawal of its key. A stop waits longer. */
+const WITHDRAWAL_MS = 500
+const HUNG_UP = new EtcdError('cancelled', 'context canceled')
+/** etcd's services call its KV service as a client, and pass on only the text of these errors. */
+const PASSED_ON = new Map<unknown, EtcdError>(
+  [ERRORS.emptyKey, ERRORS.leaseNotFound, ERRORS.noSpace].map(error => [
+    error,
+    new EtcdError('unknown', error.message),
+  ]),
+)
+
+const ONE_WATCHER = { count: 1, behindMs: 0 }
+
+function passOn(error: unknown): never {
+  throw PASSED_ON.get(error) ?? error
+}
+
+/** Runs `work`, which ends soon after `ending` is aborted, in the place of one watcher. */
+async function asWatcher<T>(
+  visit: Visit,
+  ending: AbortController,
+  work: (wait: Wait) => Promise<T>,
+): Promise<T> {
+  const { hub, needsLeader } = visit
+  const { signal } = ending
+  const granted = requiredGrant(visit)
+  const rooms = hub.watcherRoomsOf(granted)
+  if (rooms.some(({ left }) => left <= 0)) throw ERRORS.tooManyRequests
+  // A write that outlives the client's deadline still has to report its key, for the withdrawal.
+  const { deadlineAt: _, ...unlimited } = visit.context
+  const scope = { ...scopeOf(visit), context: { ...unlimited, isCancelled: () => signal.aborted } }
+  const onLeaderless = (): void => void (needsLeader && ending.abort(ERRORS.noLeader))
+  const counted = { watching: () => ONE_WATCHER }
+  hub.usage.streams.set(counted, granted)
+  for (const room of rooms) room.left -= 1
+  try {
+    return await work({ scope, feed: hub.feedOf(granted), signal, onLeaderless })
+  } finally {
+    for (const room of rooms) room.left += 1
+    hub.usage.streams.delete(counted)
+  }
+}
+
+/** Aborts `ending` for the causes that end a stream, until the returned function is called. */
+function endLikeStream(visit: Visit, ending: AbortController): () => void {
+  const { hub } = visit
+  const { tokens } = hub.options
+  const open = { end: (error: EtcdError | null) => ending.abort(error) }
+  const checkCredentials = (): void => {
+    try {
+      requiredGrant(visit)
+    } catch (error) {
+      ending.abort(error)
+    }
+  }
+  const stopChecks = tokens === 'open' ? null : tokens.onChange(checkCredentials)
+  hub.streams.add(open)
+  void visit.ended().then(() => ending.abort(HUNG_UP))
+  return () => {
+    hub.streams.delete(open)
+    stopChecks?.()
+  }
+}
+
+function waiting<Request, Response>(
+  run: (wait: Wait, request: Request) => Promise<Response>,
+): (visit: Visit, request: Request) => Promise<Response> {
+  return async (visit, request) => {
+    const ending = new AbortController()
+    const { signal } = ending
+    const { promise, resolve, reject } = Promise.withResolvers<Response>()
+    const onAbort = (): void =>
+      void visit.hub.options.environment.idle(WITHDRAWAL_MS).then(() => reject(signal.reason))
+    signal.addEventListener('abort', onAbort)
+    const stopEnding = endLikeStream(visit, ending)
+    asWatcher(visit, ending, wait => run(wait, request)).then(resolve, reject)
+    try {
+      return await promise
+    } catch (error) {
+      return passOn(signal.reason ?? error)
+    } finally {
+      signal.removeEventListener('abort', onAbort)
+      stopEnding()
+    }
+  }
+}
+
+function immediate<Request, Response>(
+  run: (scope: Scope, request: Request) => Promise<Response>,
+): (visit: Visit, request: Request) => Promise<Response> {
+  return (visit, request) => run(scopeOf(visit), request).catch(passOn)
+}
+
+/** Only the first request counts. The gateway's empty body is an empty request. */
+function openObserve(
+  visit: Visit,
+  outlet: Outlet<Sent<wire.LeaderResponse>>,
+): StreamHandler<wire.LeaderRequest> {
+  requiredGrant(visit)
+  const ending = new AbortController()
+  ending.signal.addEventListener('abort', () => outlet.end(ending.signal.reason))
+  let isStarted = false
+  const start = ({ name }: wire.LeaderRequest): void => {
+    if (isStarted) return
+    isStarted = true
+    asWatcher(visit, ending, wait => observe(wait, name, outlet)).catch(error =>
+      ending.abort(visit.hub.toError(error)),
+    )
+  }
+  return {
+    onRequest: start,
+    onRequestsEnd: () => start(wire.LEADER_REQUEST.create()),
+    close: () => ending.abort(HUNG_UP),
+  }
+}
+
+const { HEADER_RESPONSE } = wire
+const LEADER_MESSAGES = [wire.LEADER_REQUEST, wire.LEADER_RESPONSE] as const
 
 export const CONCURRENCY_METHODS: readonly Method[] = [
-  ...refused(
-    'v3lockpb.Lock',
-    { Lock: 'lock/lock', Unlock: 'lock/unlock' },
-    "use etcdctl lock, or your client library's lock",
+  unary(
+    'v3lockpb.Lock/Lock',
+    ['lock/lock'],
+    [wire.LOCK_REQUEST, wire.LOCK_RESPONSE],
+    waiting(lock),
   ),
-  ...refused(
-    'v3electionpb.Election',
-    {
-      Campaign: 'election/campaign',
-      Proclaim: 'election/proclaim',
-      Leader: 'election/leader',
-      Observe: 'election/observe',
-      Resign: 'election/resign',
-    },
-    "use etcdctl elect, or your client library's election",
+  unary(
+    'v3lockpb.Lock/Unlock',
+    ['lock/unlock'],
+    [wire.UNLOCK_REQUEST, HEADER_RESPONSE],
+    immediate(unlock),
+  ),
+  unary(
+    'v3electionpb.Election/Campaign',
+    ['election/campaign'],
+    [wire.CAMPAIGN_REQUEST, wire.CAMPAIGN_RESPONSE],
+    waiting(campaign),
+  ),
+  unary(
+    'v3electionpb.Election/Proclaim',
+    ['election/proclaim'],
+    [wire.PROCLAIM_REQUEST, HEADER_RESPONSE],
+    immediate(proclaim),
+  ),
+  unary('v3electionpb.Election/Leader', ['election/leader'], LEADER_MESSAGES, immediate(leader)),
+  stream('v3electionpb.Election/Observe', 'election/observe', LEADER_MESSAGES, openObserve),
+  unary(
+    'v3electionpb.Election/Resign',
+    ['election/resign'],
+    [wire.RESIGN_REQUEST, HEADER_RESPONSE],
+    immediate(resign),
   ),
 ]

@@ -33,7 +33,7 @@ export class Feed {
   revision = 0
   /** Each is called whenever `revision` may have risen. */
   readonly listeners = new Set<() => void>()
-  private readonly client: KeyspaceClient
+  readonly client: KeyspaceClient
   private readonly live = new Set<Watcher>()
   /** The live watchers of single keys, and the others. */
   private readonly byKey = new Map<ByteString, Set<Watcher>>()

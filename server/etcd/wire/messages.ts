@@ -223,3 +223,20 @@ export const STATUS_RESPONSE = message({
 export const AUTHENTICATE_REQUEST = message({ name: [1, 'string'], password: [2, 'string'] })
 export const AUTHENTICATE_RESPONSE = message({ header, token: [2, 'string'] })
 export const AUTH_STATUS_RESPONSE = message({ header, enabled: [2, 'bool'] })
+
+export const LOCK_REQUEST = message({ name: [1, 'key'], lease: [2, 'id'] })
+export const LOCK_RESPONSE = message({ header, key: [2, 'key'] })
+export const UNLOCK_REQUEST = message({ key: [1, 'key'] })
+
+const LEADER_KEY = message({ name: [1, 'key'], key: [2, 'key'], rev: [3, 'id'], lease: [4, 'id'] })
+export const CAMPAIGN_REQUEST = message({ name: [1, 'key'], lease: [2, 'id'], value: [3, 'bytes'] })
+export const CAMPAIGN_RESPONSE = message({ header, leader: [2, LEADER_KEY] })
+export const PROCLAIM_REQUEST = message({ leader: [1, LEADER_KEY], value: [2, 'bytes'] })
+export const RESIGN_REQUEST = message({ leader: [1, LEADER_KEY] })
+/** The request of Leader and of Observe. */
+export const LEADER_REQUEST = message({ name: [1, 'key'] })
+export const LEADER_RESPONSE = message({ header, kv: [2, KEY_VALUE] })
+
+export type LeaderKey = MessageOf<typeof LEADER_KEY>
+export type LeaderRequest = MessageOf<typeof LEADER_REQUEST>
+export type LeaderResponse = MessageOf<typeof LEADER_RESPONSE>

@@ -1,0 +1,100 @@
+// etcd's Lock and Election services.
+
+import { type Op, txnOf } from '../../shardkv/keyspaces/calls.ts'
+import { EtcdError } from '../errors.ts'
+import { deleteRange } from '../kv.ts'
+import { grant } from '../leases.ts'
+import { deleteFor, putFor } from '../requests.ts'
+import { run, type Scope } from '../scope.ts'
+import type { MessageOf, Sent } from '../wire/descriptor.ts'
+import * as wire from '../wire/messages.ts'
+import { contend } from './contender.ts'
+import { hasRevision, onlyKey } from './keys.ts'
+import { leaderOf } from './observer.ts'
+import type { Wait } from './wait.ts'
+
+type Response<Descriptor> = Promise<Sent<MessageOf<Descriptor>>>
+
+/** The TTL of the lease that a call without one gets. Nothing renews it. */
+const SESSION_SECONDS = 60
+
+export const SESSION_EXPIRED = new EtcdError('unknown', 'mutex: session is expired')
+const NOT_LEADER = new EtcdError('unknown', 'election: not leader')
+const NO_LEADER = new EtcdError('unknown', 'election: no leader')
+const MISSING_LEADER_KEY = new EtcdError('unknown', '"leader" field must be provided')
+
+export async function lock(
+  wait: Wait,
+  { name, lease }: MessageOf<typeof wire.LOCK_REQUEST>,
+): Response<typeof wire.LOCK_RESPONSE> {
+  const held = await contend(wait, { name, lease: await leaseFor(wait.scope, lease), value: null })
+  if (held === null) throw SESSION_EXPIRED
+  return { header: { revision: held.revision }, key: held.key }
+}
+
+export function unlock(
+  scope: Scope,
+  { key }: MessageOf<typeof wire.UNLOCK_REQUEST>,
+): Response<typeof wire.HEADER_RESPONSE> {
+  return deleteRange(scope, { ...onlyKey(key), prev_kv: false })
+}
+
+export async function campaign(
+  wait: Wait,
+  request: MessageOf<typeof wire.CAMPAIGN_REQUEST>,
+): Response<typeof wire.CAMPAIGN_RESPONSE> {
+  const lease = await leaseFor(wait.scope, request.lease)
+  const held = await contend(wait, { ...request, lease })
+  if (held === null) throw NOT_LEADER
+  const { key, createRevision, modRevision } = held
+  // etcd's header has the revision at which the call created or found its key.
+  const revision = Math.max(createRevision, modRevision - 1)
+  const leader = { name: request.name, key, rev: BigInt(createRevision), lease }
+  return { header: { revision }, leader }
+}
+
+/** As in etcd, a candidate that does not lead yet may change its value too. */
+export async function proclaim(
+  scope: Scope,
+  { leader, value }: MessageOf<typeof wire.PROCLAIM_REQUEST>,
+): Response<typeof wire.HEADER_RESPONSE> {
+  if (leader === null) throw MISSING_LEADER_KEY
+  const lease = await leaseFor(scope, leader.lease)
+  const put = putFor({ ...wire.PUT_REQUEST.create(), key: leader.key, value, lease })
+  const { revision, isMet } = await runIfCandidate(scope, leader, put)
+  if (!isMet) throw NOT_LEADER
+  return { header: { revision } }
+}
+
+export async function resign(
+  scope: Scope,
+  { leader }: MessageOf<typeof wire.RESIGN_REQUEST>,
+): Response<typeof wire.HEADER_RESPONSE> {
+  if (leader === null) throw MISSING_LEADER_KEY
+  const deletion = deleteFor({ ...onlyKey(leader.key), prev_kv: false })
+  const { revision } = await runIfCandidate(scope, leader, deletion)
+  return { header: { revision } }
+}
+
+export async function leader(
+  scope: Scope,
+  { name }: wire.LeaderRequest,
+): Response<typeof wire.LEADER_RESPONSE> {
+  const { revision, kv } = await leaderOf(scope, name)
+  if (kv === null) throw NO_LEADER
+  return { header: { revision }, kv }
+}
+
+async function leaseFor(scope: Scope, lease: bigint): Promise<bigint> {
+  return lease || ((await grant(scope, { ID: 0n, TTL: SESSION_SECONDS })).ID ?? 0n)
+}
+
+async function runIfCandidate(
+  scope: Scope,
+  { key, rev }: wire.LeaderKey,
+  op: Op,
+): Promise<{ readonly revision: number; readonly isMet: boolean }> {
+  const txn = { ...txnOf(op), compares: [hasRevision(key, 'create', rev)] }
+  const { revision, outcome } = await run(scope, txn, 'done')
+  return { revision, isMet: outcome?.type === 'txn' && outcome.isMet }
+}
