@@ -4,12 +4,18 @@
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { hostname } from 'node:os'
-import { Clerk } from '../server/client/clerk.ts'
+import { DEFAULT_KEYSPACE } from '../server/base/keyspace-rows.ts'
+import type { NamedKeyspace } from '../server/base/tokens.ts'
+import { Clerk, ShardmasterClient } from '../server/client/clerk.ts'
+import { Catalog } from '../server/client/keyspaces/catalog.ts'
+import { REAL_ENVIRONMENT } from '../server/client/keyspaces/environment.ts'
+import { CALL_TIMEOUT_MS } from '../server/client/keyspaces/keyspace-client.ts'
 import { AS_PEER, linkOf } from '../server/client/keyspaces/link.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { followServices } from '../server/credentials/services-file.ts'
-import { startFront } from '../server/etcd/front.ts'
+import { type FrontOptions, startFront } from '../server/etcd/front.ts'
 import { FRONT_FLAGS } from '../server/etcd/front-flags.ts'
+import { HostNames } from '../server/etcd/host-names.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { listenOn } from '../server/process/address-families.ts'
 import { formatHostPort, type HostPort } from '../server/process/flag-values.ts'
@@ -22,6 +28,7 @@ import { processTls, startTls } from '../server/tls/process-tls.ts'
 import { schemeOf } from '../server/tls/tls-flags.ts'
 import { followCluster } from './cluster-state/membership/follow-cluster.ts'
 import { expandLocal } from './machine/local/setup.ts'
+import { altNamesOf } from './machine/provision/x509.ts'
 
 const argv = process.argv.slice(2)
 
@@ -55,19 +62,24 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     token: credential,
   })
   const services = followServices(options.servicesFile)
+  const members = (): readonly string[] => [
+    ...new Set([own, ...(services().fronts ?? options.fronts)]),
+  ]
+  const link = linkOf(clerk)
+  const masters = new ShardmasterClient({ shardmasters, token: credential })
+  const catalog = new Catalog({
+    link,
+    shardmasters: masters,
+    environment: REAL_ENVIRONMENT,
+    timeoutMs: CALL_TIMEOUT_MS,
+  })
   const front = await startFront({
     address,
     tls: processTls(),
-    link: linkOf(clerk),
-    tokens: {
-      byHash: hash => tokens.keyspaceToken(hash),
-      keyspaceIds: () =>
-        tokens.fromCluster.entries
-          .flatMap(({ hash }) => tokens.keyspaceToken(hash)?.keyspaces ?? [])
-          .map(({ id }) => id),
-      onChange: tokens.auth.onChange,
-    },
-    members: () => [...new Set([own, ...(services().fronts ?? options.fronts)])],
+    link,
+    ...accessOf(tokens, catalog, members),
+    members,
+    version: options.etcdVersion,
     log,
   })
   own = urlAt(front.port)
@@ -78,8 +90,46 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     stop: async () => {
       await front.stop()
       follower.stop()
-      await clerk.close()
+      await Promise.all([clerk.close(), masters.close()])
     },
+  }
+}
+
+function accessOf(
+  tokens: AcceptedTokens,
+  catalog: Catalog,
+  fronts: () => readonly string[],
+): Pick<FrontOptions, 'tokens' | 'siblingsOf'> {
+  // Each call looks at its host name, so the lists are made only when the tokens change.
+  let granted: readonly NamedKeyspace[] = []
+  let known = new Set<string>()
+  let listed: readonly NamedKeyspace[] = [DEFAULT_KEYSPACE]
+  const index = (): void => {
+    const { entries } = tokens.fromCluster
+    granted = entries.flatMap(({ hash }) => tokens.keyspaceToken(hash)?.keyspaces ?? [])
+    known = new Set([...listed, ...granted].map(({ name }) => name))
+  }
+  const refresh = async (): Promise<void> => {
+    index()
+    // The catalog adds the keyspaces without a token. A front must serve while it is down.
+    listed = await catalog.names().catch(() => listed)
+    index()
+  }
+  void refresh()
+  tokens.auth.onChange(refresh)
+  const certified = (): readonly string[] => {
+    const certificate = processTls()?.loaded.own
+    return certificate ? altNamesOf(certificate) : []
+  }
+  const names = new HostNames({ fronts, certified, isKeyspace: name => known.has(name) })
+  return {
+    tokens: {
+      byHash: hash => tokens.keyspaceToken(hash),
+      keyspaceIds: () => granted.map(({ id }) => id),
+      isMisdirected: (host, keyspace) => names.isMisdirected(host, keyspace),
+      onChange: tokens.auth.onChange,
+    },
+    siblingsOf: host => names.siblingsOf(host),
   }
 }
 

@@ -14,6 +14,8 @@ export type Tokens = {
   byHash(hash: string): KeyspaceToken | undefined
   /** The keyspaces of the valid tokens, for checks of health. */
   keyspaceIds?(): readonly number[]
+  /** Whether the host name asks for another keyspace than this one: see `HostNames`. */
+  isMisdirected?(host: string, keyspace: string): boolean
   /** Calls the listener after each change, until the returned function is called. */
   onChange(listener: () => void): () => void
 }
@@ -56,7 +58,12 @@ const UNKNOWN_CERTIFICATE = ownError(
   'permissionDenied',
   'the client certificate is unknown, expired or revoked: see shardctl keyspace credentials',
 )
+const OTHER_KEYSPACE = ownError(
+  'permissionDenied',
+  "the host name's first label names a keyspace that these credentials do not reach",
+)
 const REFUSALS = new Set<unknown>([
+  OTHER_KEYSPACE,
   UNKNOWN_CERTIFICATE,
   ERRORS.invalidToken,
   ERRORS.authFailed,
@@ -75,9 +82,9 @@ export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
   const [first] = token?.keyspaces ?? []
   if (token === undefined || first === undefined)
     throw password === null ? UNKNOWN_CERTIFICATE : ERRORS.invalidToken
-  if (token.keyspaces.length === 1) return { tokenName: token.name, hash, keyspace: first }
-  const [label] = hostOf(caller).split('.')
+  const [label] = token.keyspaces.length === 1 ? [] : hostOf(caller).split('.', 1)
   const keyspace = token.keyspaces.find(({ name }) => name === label) ?? first
+  if (tokens.isMisdirected?.(hostOf(caller), keyspace.name)) throw OTHER_KEYSPACE
   return { tokenName: token.name, hash, keyspace }
 }
 

@@ -9,6 +9,7 @@ export const CODES = {
   cancelled: 1,
   unknown: 2,
   invalidArgument: 3,
+  deadlineExceeded: 4,
   notFound: 5,
   permissionDenied: 7,
   resourceExhausted: 8,
@@ -61,6 +62,7 @@ export const ERRORS = {
   noLeader: etcd('unavailable', 'no leader'),
   stopped: etcd('unavailable', 'server stopped'),
   timeout: etcd('unavailable', 'request timed out'),
+  deadline: new EtcdError('deadlineExceeded', 'context deadline exceeded'),
   missing: ownError(
     'failedPrecondition',
     'the keyspace does not exist: see shardctl keyspace list',

@@ -7,6 +7,9 @@ import { TLS_FLAGS } from '../tls/tls-flags.ts'
 
 const urls = () => listKind('a list of http:// or https:// URLs', parseBaseUrl)
 
+/** The latest patch release of etcd 3.5, since kubeadm raises its minimum from patch to patch. */
+export const ETCD_VERSION = '3.5.37'
+
 export const FRONT_FLAGS = {
   local: API_SERVER_FLAGS.local,
   listen: API_SERVER_FLAGS.listen,
@@ -30,6 +33,13 @@ export const FRONT_FLAGS = {
     valueKind('an http:// or https:// URL', parseBaseUrl).optional(),
   ),
   fronts: flag('<list>', 'base URLs of all fronts, for the list of members', urls().default([])),
+  etcdVersion: flag(
+    '<version>',
+    'the version of etcd that the front reports, for programs that demand one; it changes nothing else',
+    valueKind('a version such as 3.6.5', text =>
+      /^3\.\d{1,3}\.\d{1,3}$/.test(text) ? text : null,
+    ).default(ETCD_VERSION),
+  ),
   servicesFile: flag(
     '<path>',
     'JSON file that names the fronts, and is followed without a restart; overrides --fronts',

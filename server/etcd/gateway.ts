@@ -1,4 +1,4 @@
-// Serves the methods as etcd's JSON gateway does, and `/health` and `/version`. A stream's response is
+// Serves the methods as etcd's JSON gateway does, with its health paths and `/version`. A stream's response is
 // lines of `{"result":…}`.
 
 import { once } from 'node:events'
@@ -10,19 +10,20 @@ import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { type Context, Hono } from 'hono'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
-import { sampled } from '../client/trace/context.ts'
+import { TIMER_MS_MAX } from '../client/calls/deadline-list.ts'
 import { LOOPBACK } from '../http/exchange.ts'
 import { type FindConnection, peerOf } from './access.ts'
-import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
+import { CODES, ERRORS, EtcdError, ownError } from './errors.ts'
+import { addHealthPaths } from './health.ts'
 import type { Hub } from './hub.ts'
-import type { Method, Visit } from './method.ts'
-import { ETCD_VERSION, METHODS } from './methods.ts'
+import { parseTimeout, readMetadata } from './metadata.ts'
+import { type Method, presentedGrant, type Visit } from './method.ts'
+import { METHODS } from './methods.ts'
 import {
   checkSize,
   countBytes,
   decoded,
   endOf,
-  firstOf,
   OPEN_CALLS_MAX,
   OpenStream,
   runUnary,
@@ -40,6 +41,8 @@ const CHUNK_CHARS = 64 * 1024
 const JSON_TYPE = { 'content-type': 'application/json' }
 /** Clients choose among these by the server's version. */
 const PREFIXES = ['/v3/', '/v3beta/']
+/** The metadata that needs no prefix `Grpc-Metadata-`. */
+const PLAIN_HEADERS = new Set(['authorization', 'traceparent', 'tracestate'])
 
 const NO_SUCH_PATH = "no such path: this port serves etcd's v3 API"
 
@@ -53,6 +56,7 @@ const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
   [CODES.resourceExhausted]: [429, 'Too Many Requests'],
   [CODES.unimplemented]: [501, 'Not Implemented'],
   [CODES.unavailable]: [503, 'Service Unavailable'],
+  [CODES.deadlineExceeded]: [504, 'Gateway Timeout'],
 }
 
 /** The server takes connections by its `connection` event, and HTTP/2 by `request`. */
@@ -63,16 +67,11 @@ export function createGateway(hub: Hub, find: FindConnection): Server {
     const refusal = browserRefusal(hub, context.env.incoming)
     return refusal === null ? next() : sendError(context.env.outgoing, refusal)
   })
-  const cluster = ETCD_VERSION.replace(/\d+$/, '0')
-  app.get('/version', context => context.json({ etcdserver: ETCD_VERSION, etcdcluster: cluster }))
-  app.get('/health', async context => {
-    if (await hub.isHealthy()) return context.json({ health: 'true', reason: '' })
-    return context.json({ health: 'false', reason: 'RAFT NO LEADER' }, 503)
-  })
-  app.get('/readyz', async context =>
-    (await hub.isHealthy()) ? context.text('ok\n') : context.text('no keyspace responds\n', 503),
-  )
-  app.get('/livez', context => context.text('ok\n'))
+  const version = { etcdserver: hub.version, etcdcluster: hub.version.replace(/\d+$/, '0') }
+  app.get('/version', context => context.json(version))
+  addHealthPaths(app, hub, context => presentedGrant(visitOf(hub, context, find)))
+  app.options('*', context => context.body(null))
+  app.all('/version', context => context.text('Method Not Allowed\n', 405, { allow: 'GET' }))
   for (const method of METHODS) {
     const paths = PREFIXES.flatMap(prefix => method.jsonPaths.map(path => prefix + path))
     app.on('POST', paths, context => serve(method, visitOf(hub, context, find), context.env))
@@ -85,7 +84,9 @@ export function createGateway(hub: Hub, find: FindConnection): Server {
   // A stream's request lasts as long as the stream does.
   const serverOptions = { requestTimeout: 0, keepAliveTimeout: 0 }
   const options = { fetch: app.fetch, serverOptions, overrideGlobalObjects: false }
-  return createAdaptorServer({ ...options, autoCleanupIncoming: false }) as Server
+  // HAProxy's checks are HTTP/1.0 without a Host.
+  const hostname = 'localhost'
+  return createAdaptorServer({ ...options, hostname, autoCleanupIncoming: false }) as Server
 }
 
 /**
@@ -105,7 +106,7 @@ async function turnOf({ incoming, outgoing }: HttpBindings, find: FindConnection
 function browserRefusal(hub: Hub, { headers }: IncomingMessage): EtcdError | null {
   const { origin, 'sec-fetch-site': site = 'none' } = headers
   const host = authorityOf(headers)
-  if (hub.options.tokens === 'open' && !LOOPBACK.test(host))
+  if (hub.options.tokens === 'open' && host !== '' && !LOOPBACK.test(host))
     return ownError('permissionDenied', 'without credentials, the Host must be a loopback address')
   const isOwn = origin === undefined || origin.replace(/^https?:\/\//, '') === host
   if (isOwn && (site === 'none' || site === 'same-origin')) return null
@@ -122,21 +123,29 @@ function visitOf(hub: Hub, { req, env }: Context<Env>, find: FindConnection): Vi
   const connection = carrier.destroyed ? undefined : find(peerOf(incoming.socket))
   if (connection === undefined) throw ERRORS.stopped
   const isCancelled = (): boolean => carrier.destroyed
+  const metadata = (name: string) => req.header(`grpc-metadata-${name}`) ?? plainHeader(name)
+  const plainHeader = (name: string) => (PLAIN_HEADERS.has(name) ? req.header(name) : undefined)
   return {
     hub,
     connection,
-    password: firstOf(req.header('authorization')) ?? firstOf(req.header('grpc-metadata-token')),
     authority: authorityOf(incoming.headers),
-    needsLeader: firstOf(req.header('grpc-metadata-hasleader')) === 'true',
+    ...readMetadata(metadata, { isCancelled, ...deadlineOf(req.header('grpc-timeout')) }),
     ended: endOf(carrier, 'close', isCancelled),
-    context: {
-      isCancelled,
-      trace: sampled(
-        req.header('traceparent') ?? req.header('grpc-metadata-traceparent'),
-        req.header('tracestate'),
-      ),
-    },
   }
+}
+
+function deadlineOf(timeout: string | undefined): { readonly deadlineAt?: number } {
+  if (!timeout) return {}
+  const ms = parseTimeout(timeout)
+  if (ms === null) throw new EtcdError('invalidArgument', `invalid grpc-timeout: ${timeout}`)
+  return ms === 0 ? {} : { deadlineAt: performance.now() + ms }
+}
+
+/** A gRPC client keeps its own deadline, whereas here the server has to. */
+function atDeadline({ context: { deadlineAt }, ended }: Visit, end: () => void): void {
+  if (deadlineAt === undefined) return
+  const timer = setTimeout(end, Math.min(Math.max(0, deadlineAt - performance.now()), TIMER_MS_MAX))
+  void ended().then(() => clearTimeout(timer))
 }
 
 function requestOf({ request }: Method, text: string): unknown {
@@ -151,7 +160,10 @@ async function serve(method: Method, visit: Visit, bindings: HttpBindings): Prom
   const { incoming, outgoing } = bindings
   if (method.type === 'stream') return serveStream(method, visit, bindings)
   const text = await bodyOf(incoming, visit.hub)
-  const response = await runUnary(method, visit, () => requestOf(method, text), text.length)
+  const response = await new Promise<object>((resolve, reject) => {
+    atDeadline(visit, () => reject(ERRORS.deadline))
+    runUnary(method, visit, () => requestOf(method, text), text.length).then(resolve, reject)
+  })
   const chunks = counted(visit, chunked(encodeJson(method.response, response as never)))
   const first = chunks.next().value ?? Buffer.alloc(0)
   if (first.length < CHUNK_CHARS) {
@@ -197,6 +209,7 @@ function serveStream(
     encode: response => [Buffer.concat([...chunked(lineOf(method, response))])],
     end: error => endStream(outgoing, error),
   })
+  atDeadline(visit, () => stream.end(ERRORS.deadline))
   const splitter = new JsonSplitter()
   incoming.on('data', (chunk: Buffer) => {
     if (stream.isEnded) return

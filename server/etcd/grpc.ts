@@ -12,7 +12,6 @@ import {
 } from 'node:http2'
 import type { Duplex } from 'node:stream'
 import {
-  type Metadata,
   Server,
   ServerCredentials,
   type ServerDuplexStream,
@@ -20,21 +19,13 @@ import {
   type sendUnaryData,
 } from '@grpc/grpc-js'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
-import { sampled } from '../client/trace/context.ts'
 import type { Connection, FindConnection } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 import type { Hub } from './hub.ts'
+import { readMetadata } from './metadata.ts'
 import type { Method, Visit } from './method.ts'
 import { METHODS } from './methods.ts'
-import {
-  checkSize,
-  countBytes,
-  endOf,
-  firstOf,
-  OPEN_CALLS_MAX,
-  OpenStream,
-  runUnary,
-} from './visits.ts'
+import { checkSize, countBytes, endOf, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
@@ -139,23 +130,15 @@ function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall
   const { metadata } = call
   const leftMs = Number(call.getDeadline()) - Date.now()
   const deadline = Number.isFinite(leftMs) && { deadlineAt: performance.now() + leftMs }
-  const parent = textOf(metadata, 'traceparent')
   const isCancelled = (): boolean => call.cancelled
-  const trace = parent === null ? null : sampled(parent, textOf(metadata, 'tracestate'))
   return {
     hub,
     connection,
-    password: textOf(metadata, 'token') ?? textOf(metadata, 'authorization'),
     authority: call.getHost() ?? '',
-    needsLeader: textOf(metadata, 'hasleader') === 'true',
-    context: { isCancelled, trace, ...deadline },
+    ...readMetadata(name => metadata.get(name).join(), { isCancelled, ...deadline }),
     // The library reports every end of a call as this event.
     ended: endOf(call, 'cancelled', isCancelled),
   }
-}
-
-function textOf(metadata: Metadata, name: string): string | null {
-  return firstOf(metadata.get(name)[0])
 }
 
 function requestOf({ request }: Method, bytes: Buffer): unknown {

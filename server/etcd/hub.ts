@@ -1,7 +1,11 @@
 // What all connections of a front share: the clients and feeds of its keyspaces, and its identity.
 
 import { DEFAULT_KEYSPACE } from '../base/keyspace-rows.ts'
-import { type Environment, KeyspaceClient } from '../client/keyspaces/keyspace-client.ts'
+import {
+  type Environment,
+  type FinalResult,
+  KeyspaceClient,
+} from '../client/keyspaces/keyspace-client.ts'
 import type { Link } from '../client/keyspaces/link.ts'
 import { describe } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
@@ -9,6 +13,7 @@ import type { Grant, KeyspaceName, Tokens } from './access.ts'
 import { Bodies } from './bodies.ts'
 import { Counts } from './counts.ts'
 import { ERRORS, type EtcdError, etcdErrorOf, ownError } from './errors.ts'
+import { ETCD_VERSION } from './front-flags.ts'
 import { idOf } from './members.ts'
 import { LEADERLESS_MS, type Outlet } from './stream.ts'
 import { Usage } from './usage.ts'
@@ -22,19 +27,24 @@ export type HubOptions = {
   readonly tokens: Tokens | 'open'
   /** The base URLs of all fronts, this one first. */
   readonly members: () => readonly string[]
+  /** The aliases to list as members to a client that came by this one. Default: only itself. */
+  readonly siblingsOf?: (host: string) => readonly string[]
+  /** The version of etcd to report. */
+  readonly version?: string
   readonly log: Log
 }
 
 type Granted = { readonly client: KeyspaceClient; readonly hash: Grant['hash'] }
 
-/** Clients of etcd refuse a response of another cluster, and Patroni a term that falls. */
-const CLUSTER_ID = idOf('shardglass')
+const CLUSTER_ID_BASE = idOf('shardglass')
+/** Patroni refuses a term that falls. */
 export const TERM = 1
 /** The keyspaces that one check of health asks. */
 const HEALTH_KEYSPACES_MAX = 8
 
 export class Hub {
   readonly options: HubOptions
+  readonly version: string
   readonly counts = new Counts()
   readonly usage: Usage
   readonly bodies: Bodies
@@ -45,11 +55,13 @@ export class Hub {
   private readonly watcherRoom = { left: WATCHERS_MAX }
   private readonly tokenRooms = new Map<Grant['hash'], Room>()
   private readonly stopForgetting: (() => void) | null
-  private health: Promise<boolean> | null = null
+  /** Those in progress, by keyspace id. */
+  private readonly probes = new Map<number, Promise<FinalResult | null>>()
   private ownId: bigint | null = null
 
   constructor(options: HubOptions) {
     this.options = options
+    this.version = options.version ?? ETCD_VERSION
     this.usage = new Usage(options.environment)
     this.bodies = new Bodies(options.environment)
     const { tokens } = options
@@ -70,9 +82,13 @@ export class Hub {
     return this.ownId
   }
 
-  /** Completes the header of a response. */
-  stamped<Response extends { readonly header?: object | null }>(response: Response): Response {
-    const identity = { cluster_id: CLUSTER_ID, member_id: this.memberId, raft_term: TERM }
+  /**
+   * Completes the header of a response. Without credentials there is no keyspace, and so no cluster
+   * id: Patroni, which compares the ids of its calls, passes over a missing one.
+   */
+  stamped(response: { readonly header?: object | null }, grant: Grant | null): object {
+    const cluster_id = grant === null ? 0n : clusterIdOf(grant.keyspace)
+    const identity = { cluster_id, member_id: this.memberId, raft_term: TERM }
     return { ...response, header: Object.assign(identity, response.header) }
   }
 
@@ -101,21 +117,35 @@ export class Hub {
     return [this.watcherRoom, own]
   }
 
-  /** Whether any keyspace responds. One group that is down must not take all fronts out of service. */
-  isHealthy(): Promise<boolean> {
-    const deadlineAt = this.options.environment.nowMs() + LEADERLESS_MS
+  /**
+   * Whether the keyspace responds. Without a grant any keyspace counts, since one group that is down
+   * must not take all fronts out of service.
+   */
+  isHealthy(grant: Grant | null): Promise<boolean> {
+    if (grant !== null) return this.responds(grant.keyspace.id)
     const { tokens } = this.options
     // Behind a load balancer, a front gets no client before it is healthy.
     const granted = tokens === 'open' ? [] : (tokens.keyspaceIds?.() ?? [])
-    const ids = new Set([DEFAULT_KEYSPACE.id, ...this.usedIds(), ...granted])
-    const probe = (id: number): Promise<unknown> =>
-      this.newClient({ id, name: '' }, null).call({ type: 'status' }, { deadlineAt })
-    this.health ??= Promise.any([...ids].slice(0, HEALTH_KEYSPACES_MAX).map(probe))
-      .then(Boolean, () => false)
-      .finally(() => {
-        this.health = null
-      })
-    return this.health
+    const ids = [...new Set([DEFAULT_KEYSPACE.id, ...this.usedIds(), ...granted])]
+    const checks = ids
+      .slice(0, HEALTH_KEYSPACES_MAX)
+      .map(async id => (await this.responds(id)) || Promise.reject())
+    return Promise.any(checks).catch(() => false)
+  }
+
+  private async responds(id: number): Promise<boolean> {
+    return (await this.probe(id)) !== null
+  }
+
+  /** Asks for a keyspace's status, past the queues of its calls. Null if no leader responds. */
+  probe(id: number): Promise<FinalResult | null> {
+    return this.probes.getOrInsertComputed(id, () => {
+      const deadlineAt = this.options.environment.nowMs() + LEADERLESS_MS
+      return this.newClient({ id, name: '' }, null)
+        .call({ type: 'status' }, { deadlineAt })
+        .catch(() => null)
+        .finally(() => this.probes.delete(id))
+    })
   }
 
   readonly toError = (error: unknown): EtcdError => {
@@ -143,4 +173,12 @@ export class Hub {
     const used = this.usedIds()
     for (const id of this.feeds.keys()) if (!used.has(id)) this.feeds.delete(id)
   }
+}
+
+/**
+ * A keyspace keeps its id through moves and restores, so all fronts agree without asking. The shift
+ * keeps the ids apart for clients that hold them in a double.
+ */
+function clusterIdOf({ id }: KeyspaceName): bigint {
+  return CLUSTER_ID_BASE ^ (BigInt(id) << 30n)
 }

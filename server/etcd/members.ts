@@ -16,11 +16,15 @@ export function idOf(text: string): bigint {
   return createHash('sha256').update(text).digest().readBigUInt64BE() >> 1n
 }
 
-/** `fronts` are base URLs. A client that came through a proxy, or by another name, gets only that. */
+/**
+ * `fronts` are base URLs. A client that came by an alias gets the aliases of its kind, and one that
+ * came through a proxy only that.
+ */
 export function membersFor(
   caller: Caller,
   fronts: readonly string[],
   ownId: bigint,
+  siblingsOf = (host: string): readonly string[] => [host],
 ): readonly Member[] {
   const { connection, authority } = caller
   const host = hostOf(caller)
@@ -40,6 +44,11 @@ export function membersFor(
       clientURLs: [`${url.protocol}//${prefix ?? ''}${url.host}`],
     }))
   }
-  const name = `${host}:${port}`
-  return [{ ID: ownId, name, clientURLs: [`${connection.isSecure ? 'https' : 'http'}://${name}`] }]
+  // An alias does not tell which machine it leads to, so all must listen on the client's port.
+  const hosts = urls.every(url => url.port === port) ? siblingsOf(host) : [host]
+  return hosts.map(one => {
+    const name = `${one}:${port}`
+    const url = `${connection.isSecure ? 'https' : 'http'}://${name}`
+    return { ID: one === host ? ownId : idOf(url), name, clientURLs: [url] }
+  })
 }

@@ -2,7 +2,7 @@
 
 import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import { type Caller, type Grant, grantOf } from './access.ts'
-import { ERRORS, ownError } from './errors.ts'
+import { ERRORS, EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import type { Scope } from './scope.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
@@ -17,8 +17,6 @@ export type Visit = Caller & {
   readonly ended: NonNullable<Scope['ended']>
 }
 
-type Message = { readonly header?: object | null }
-
 export type Method = {
   /** `/package.Service/Method`. */
   readonly path: string
@@ -27,8 +25,8 @@ export type Method = {
   readonly request: Descriptor<unknown>
   readonly response: Descriptor<unknown>
 } & (
-  | { readonly type: 'unary'; run(visit: Visit, request: never): Promise<Message> }
-  | { readonly type: 'stream'; open(visit: Visit, outlet: Outlet<Message>): StreamHandler<never> }
+  | { readonly type: 'unary'; run(visit: Visit, request: never): Promise<object> }
+  | { readonly type: 'stream'; open(visit: Visit, outlet: Outlet<object>): StreamHandler<never> }
 )
 
 /** `name` is `Service/Method` in etcd's main package, or `package.Service/Method`. */
@@ -36,7 +34,7 @@ function pathOf(name: string): string {
   return name.includes('.') ? `/${name}` : `/etcdserverpb.${name}`
 }
 
-export function unary<Request, Response extends Message>(
+export function unary<Request, Response extends object>(
   name: string,
   jsonPaths: readonly string[],
   [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
@@ -52,7 +50,7 @@ export function unary<Request, Response extends Message>(
   } as Method
 }
 
-export function stream<Request, Response extends Message>(
+export function stream<Request, Response extends object>(
   name: string,
   jsonPath: string,
   [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
@@ -83,6 +81,18 @@ export function requiredGrant(visit: Visit): Grant {
   if (found === null) throw ERRORS.userEmpty
   visit.grant = found
   return found
+}
+
+/** What the credentials reach, also in a call that needs none; null unless they are valid. */
+export function presentedGrant(visit: Visit): Grant | null {
+  if (visit.grant !== undefined) return visit.grant
+  const password = visit.offered ?? visit.password
+  try {
+    return grantOf(visit.hub.options.tokens, { ...visit, password })
+  } catch (error) {
+    if (error instanceof EtcdError) return null
+    throw error
+  }
 }
 
 export function scopeOf(visit: Visit): Scope {

@@ -5,6 +5,7 @@ import type { Ending } from '../http/clients/endings.ts'
 import { authenticate, grantOf } from './access.ts'
 import { CONCURRENCY_METHODS } from './concurrency/methods.ts'
 import { ERRORS, ownError } from './errors.ts'
+import { HEALTH_METHODS } from './health.ts'
 import { TERM } from './hub.ts'
 import { compact, deleteRange, put, range, txn } from './kv.ts'
 import { grant, keepAlive, listLeases, revoke, timeToLive } from './leases.ts'
@@ -24,9 +25,6 @@ import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stre
 import { WatchStream } from './watch/watch-stream.ts'
 import type { MessageOf, Sent } from './wire/descriptor.ts'
 import * as wire from './wire/messages.ts'
-
-/** Kubernetes asks for progress only from 3.5.13 on. */
-export const ETCD_VERSION = '3.5.16'
 
 const NOSPACE = 1
 const ACTIVATE = 1
@@ -79,7 +77,7 @@ function openKeepAlive(
 /** Needs no credentials, as in etcd. Without them it tells only the version. */
 async function status(visit: Visit): Promise<Sent<MessageOf<typeof wire.STATUS_RESPONSE>>> {
   const { hub } = visit
-  const common = { version: ETCD_VERSION, leader: hub.memberId, raftTerm: TERM }
+  const common = { version: hub.version, leader: hub.memberId, raftTerm: TERM }
   if (grantOf(hub.options.tokens, visit) === null) return common
   const { revision, bytes, quota } = await statusOf(scopeOf(visit))
   return {
@@ -163,9 +161,10 @@ export const METHODS: readonly Method[] = [
     'Cluster/MemberList',
     ['cluster/member/list'],
     [EMPTY, wire.MEMBERS_RESPONSE],
-    async visit => ({
-      members: membersFor(visit, visit.hub.options.members(), visit.hub.memberId),
-    }),
+    async visit => {
+      const { options, memberId } = visit.hub
+      return { members: membersFor(visit, options.members(), memberId, options.siblingsOf) }
+    },
   ),
   unary('Maintenance/Status', ['maintenance/status'], [EMPTY, wire.STATUS_RESPONSE], status),
   unary(
@@ -249,4 +248,5 @@ export const METHODS: readonly Method[] = [
     'give each program a keyspace, and use shardctl keyspace credentials',
   ),
   ...CONCURRENCY_METHODS,
+  ...HEALTH_METHODS,
 ]

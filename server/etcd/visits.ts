@@ -5,7 +5,7 @@ import type { EventEmitter } from 'node:events'
 import type { Writable } from 'node:stream'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { ERRORS, type EtcdError, ownError } from './errors.ts'
-import { type Method, requiredGrant, type Visit } from './method.ts'
+import { type Method, presentedGrant, requiredGrant, type Visit } from './method.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { WireError } from './wire/descriptor.ts'
 
@@ -24,11 +24,6 @@ export const OPEN_CALLS_MAX = 10_000
 const UNSENT_BYTES_MAX = 2 * 1024 * 1024
 /** The memory of an unsent write beside its bytes. */
 const WRITE_BYTES = 256
-
-/** A header's first value, as in etcd: python-etcd3 sends its token twice. Node joins them by commas. */
-export function firstOf(header: unknown): string | null {
-  return (typeof header === 'string' && header.split(',', 1)[0]) || null
-}
 
 /** A visit's `ended`. It listens only when asked, and only once. */
 export function endOf(
@@ -75,7 +70,7 @@ export async function runUnary(
     const response = await method.run(visit, request as never)
     hub.usage.onCall(visit, { op, startedAt, request, response })
     if (visit.context.isCancelled?.()) hub.usage.onFailure(visit, op, 'abandoned')
-    return hub.stamped(response)
+    return hub.stamped(response, presentedGrant(visit))
   } catch (error) {
     hub.usage.onCall(identified(visit), { op, startedAt, request, response: null }, error)
     throw hub.toError(error)
@@ -127,8 +122,9 @@ export class OpenStream implements Outlet<object> {
       if (visit.connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
       this.handler = method.open(visit, this)
       if (visit.grant) visit.hub.usage.streams.set(this.handler, visit.grant)
-      if (tokens !== 'open')
-        this.stopChecks = tokens.onChange(() => this.guarded(() => requiredGrant(visit)))
+      // A stream of the health service has no grant, since it needs no credentials.
+      const check = (): unknown => visit.grant && requiredGrant(visit)
+      if (tokens !== 'open') this.stopChecks = tokens.onChange(() => this.guarded(check))
     })
   }
 
@@ -148,7 +144,9 @@ export class OpenStream implements Outlet<object> {
 
   send(response: object): void {
     if (this.isEnded) return
-    for (const bytes of this.sink.encode(this.visit.hub.stamped(response))) {
+    for (const bytes of this.sink.encode(
+      this.visit.hub.stamped(response, this.visit.grant ?? null),
+    )) {
       const size = WRITE_BYTES + bytes.length
       this.unsentBytes += size
       countBytes(this.visit, 'bytesOut', bytes.length)

@@ -23,6 +23,8 @@ export type Issued = { readonly cert: string; readonly key: string }
 
 export type SigningRequest = {
   readonly name: string
+  /** The attribute of the subject that holds the name. Default: the Common Name. */
+  readonly attribute?: string
   readonly days: number
   /** The key identifiers are added to these. */
   readonly extensions: readonly X509.Extension[]
@@ -39,6 +41,7 @@ type Algorithm = {
 export const DAY_MS = 86_400_000
 export const CA_DAYS = 3_650
 const COMMON_NAME = '2.5.4.3'
+const UNIT_NAME = '2.5.4.11'
 const COMMON_NAME_LENGTH_MAX = 64
 const PSS_SALT_BYTES = 32
 /** RSASSA-PSS-params (RFC 4055) in DER: SHA-256, MGF1 with SHA-256, and that length of salt. */
@@ -91,7 +94,8 @@ export function issueCertificate(
 
 /**
  * A client certificate that is known by its hash. It has no CA, since the cluster's would make it
- * pass as a peer's. It outlasts any token, whose expiry is the one that counts.
+ * pass as a peer's. It outlasts any token, whose expiry is the one that counts. It has no
+ * Common Name, since `etcd grpc-proxy` refuses a certificate with one.
  */
 export function issueSelfSigned(name: string): Issued {
   const extensions = [
@@ -99,7 +103,7 @@ export function issueSelfSigned(name: string): Issued {
     keyUsage('digitalSignature'),
     extendedKeyUsage('clientAuth'),
   ]
-  return sign(null, { name, days: 10 * CA_DAYS, extensions })
+  return sign(null, { name, attribute: UNIT_NAME, days: 10 * CA_DAYS, extensions })
 }
 
 /** When `sign` made the certificate, ms since 1970, rounded up to a second. */
@@ -119,7 +123,7 @@ export function sign(ca: Issued | null, request: SigningRequest): Issued {
   })
   const issuer =
     ca && AsnConvert.parse(new X509Certificate(ca.cert).raw, x509.Certificate).tbsCertificate
-  const subject = commonName(request.name)
+  const subject = subjectOf(request)
   const spki = createPublicKey(key).export({ type: 'spki', format: 'der' })
   const publicKey = AsnConvert.parse(spki, x509.SubjectPublicKeyInfo)
   const toMs = Date.now() + request.days * DAY_MS
@@ -206,10 +210,10 @@ function keyIdentifiers(
   return [own, extension(x509.id_ce_authorityKeyIdentifier, authority)]
 }
 
-function commonName(name: string): X509.Name {
+function subjectOf({ name, attribute: type = COMMON_NAME }: SigningRequest): X509.Name {
   const { AttributeTypeAndValue, AttributeValue, Name, RelativeDistinguishedName } = asn1()
   const value = new AttributeValue({ utf8String: name.slice(0, COMMON_NAME_LENGTH_MAX) })
-  const attribute = new AttributeTypeAndValue({ type: COMMON_NAME, value })
+  const attribute = new AttributeTypeAndValue({ type, value })
   return new Name([new RelativeDistinguishedName([attribute])])
 }
 

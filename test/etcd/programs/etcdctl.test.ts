@@ -53,6 +53,7 @@ async function said(command: string, server = rig): Promise<string> {
   return output
     .replace(/^\{"level".*\n/gm, '')
     .replaceAll(new URL(server.url).host, 'HOST:PORT')
+    .replace(/\b3\.5\.\d+\b/g, '3.5.PATCH')
     .replace(/\b[0-9a-f]{10,16}\b/g, 'ID')
     .replace(/(took = |remaining\()[\d.]+\S?s/g, '$1TIME')
 }

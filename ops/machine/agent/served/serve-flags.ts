@@ -1,6 +1,7 @@
 // The flags of `shardglass serve`.
 
 import { isIP } from 'node:net'
+import { FRONT_FLAGS } from '../../../../server/etcd/front-flags.ts'
 import { path, valueKind } from '../../../../server/process/flag-values.ts'
 import { flag, type OptionsOf, repeated } from '../../../../server/process/flags.ts'
 import { ZONE_CHARS_MAX } from '../../../../server/shardmaster/fleet/limits.ts'
@@ -65,6 +66,7 @@ export const SERVE_FLAGS = {
       aliases.default([]),
     ),
   ),
+  etcdVersion: FRONT_FLAGS.etcdVersion,
 }
 
 export type ServeOptions = OptionsOf<typeof SERVE_FLAGS>

@@ -31,8 +31,9 @@ export function takeSettings(argv: readonly string[]): ServeOptions {
   const options = checkFlags(SERVE_FLAGS, given)
   for (const [name, { text }] of given) {
     // A node has a --join of its own, with another meaning. The log flags apply to all processes,
-    // and --advertise to the dashboard.
-    if (name in SERVE_FLAGS && name !== 'advertise') delete env[variableName(name)]
+    // --advertise to the dashboard, and --etcd-version to the front.
+    if (name in SERVE_FLAGS && !['advertise', 'etcdVersion'].includes(name))
+      delete env[variableName(name)]
     else env[variableName(name)] = text
   }
   checkChildren()
