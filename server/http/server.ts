@@ -225,12 +225,7 @@ export class Listener {
     const { socket } = request
     const port = this.portAt(socket)
     socket.off('error', ignored).on('error', ignored)
-    if (isChannelRequest(request))
-      return servePeerUpgrade(port.options.endpoint, request, socket, head, port.upgrade(socket))
-    this.connections.whenIdle(socket, () => {
-      socket.setTimeout(0).unshift(withoutUpgrade(request, head))
-      this.toNode(socket)
-    })
+    servePeerUpgrade(port.options.endpoint, request, socket, head, port.upgrade(socket))
   }
 
   private reject(socket: Duplex, failure: Problem): void {
@@ -258,7 +253,7 @@ function nodeOptions(bounds: ServerBounds) {
     requestTimeout: bounds.bodyTimeoutMs,
     connectionsCheckingInterval: bounds.checkMs,
     keepAliveTimeout: bounds.keepAliveMs,
-    /** Newer Node versions call this before they emit `upgrade`. */
+    // Any other request with an Upgrade header is served as if it had none.
     shouldUpgradeCallback: isChannelRequest,
     insecureHTTPParser: false,
     // `headersProblem` checks the Host header, and responds with problem+json.
@@ -276,21 +271,6 @@ function headersProblem(incoming: IncomingMessage): Problem | null {
     return problem('headers-too-large', `more than ${HEADERS_MAX} headers`)
   }
   return null
-}
-
-/**
- * Rebuilds the request's bytes without the Upgrade header. Upgrades to anything but the peer
- * channel are ignored, but older Node versions stop parsing at every such request. Node is
- * therefore given the request again, followed by the unparsed bytes.
- */
-function withoutUpgrade(request: IncomingMessage, unparsed: Buffer): Buffer {
-  const { method, url, httpVersion, rawHeaders } = request
-  let head = `${method} ${url} HTTP/${httpVersion}\r\n`
-  for (let index = 0; index + 1 < rawHeaders.length; index += 2) {
-    const name = rawHeaders[index] ?? ''
-    if (name.toLowerCase() !== 'upgrade') head += `${name}: ${rawHeaders[index + 1]}\r\n`
-  }
-  return Buffer.concat([Buffer.from(`${head}\r\n`, 'latin1'), unparsed])
 }
 
 /**
@@ -323,15 +303,6 @@ class Connections {
     }
     last.on('close', () => {
       before.waiting -= 1
-      if (!socket.destroyed) work()
-    })
-  }
-
-  /** Runs `work` once no response is due on a connection that Node has handed over. */
-  whenIdle(socket: Duplex, work: () => void): void {
-    const last = this.latest.get(socket)?.outgoing
-    if (last === undefined || last.closed) return work()
-    last.on('close', () => {
       if (!socket.destroyed) work()
     })
   }
