@@ -40,8 +40,6 @@ case $command in
     exec "${NODE:-node}" "$ops/../dist/ops/$command.js" "$@"
     ;;
   dev)
-    # Node parses these certificates at its start, and this cluster uses no TLS.
-    unset NODE_EXTRA_CA_CERTS
     exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@"
     ;;
   secret | adopt | serve | check-scale | refound)

@@ -6,7 +6,6 @@ import { followServices } from '../server/credentials/services-file.ts'
 import { listen } from '../server/http/server.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
 import { trackCrashes } from '../server/process/crash-streak.ts'
-import { hasCode } from '../server/process/foreign-errors.ts'
 import { answerAgent } from '../server/process/inquiry.ts'
 import {
   describe,
@@ -34,15 +33,6 @@ const DAY_MS = 86_400_000
 /** How long a shutdown waits for the requests in flight. */
 const SHUTDOWN_GRACE_MS = 500
 
-/** Replaces the long error of a missing SQLite binding with the command that fixes it. */
-function explainSqliteError(error: unknown): never {
-  if (!hasCode(describe(error), 'SQLITE_UNBUILT')) throw error
-  const first = 'npm 12 wants "npm approve-scripts better-sqlite3" first'
-  throw new Refusal(
-    `better-sqlite3 is not built for this Node: run "npm rebuild better-sqlite3" (${first})`,
-  )
-}
-
 async function start(lifecycle: Lifecycle): Promise<Running> {
   const options = archiveOptions(expandLocal(argv), text => lifecycle.log('warn', text))
   await startTls(options, { isPeer: true }, lifecycle)
@@ -64,7 +54,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
     log: lifecycle.log,
     onFatal: lifecycle.onFatal,
     onWritten: seconds => metrics.onWritten(seconds),
-  }).catch(explainSqliteError)
+  })
   const metrics = new ArchiveMetrics(archive, version)
   const onFault = (error: unknown): void =>
     lifecycle.log('error', 'a request failed unexpectedly', { error: describe(error) })

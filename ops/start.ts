@@ -12,7 +12,7 @@ import { ROOT, startForeman, stopOnSignal } from './machine/local/foreman.ts'
 import { logFileWriter } from './machine/local/log-file.ts'
 import type { OutputLine } from './machine/local/output.ts'
 import { ensureSecrets } from './machine/local/setup.ts'
-import { applyLocalEnv, mayUseTls } from './machine/local/variables.ts'
+import { applyLocalEnv } from './machine/local/variables.ts'
 
 /** The folder in which the `shardglass` command was called; undefined under `npm start`. */
 const SHARDGLASS_HOME = process.env.SHARDGLASS_HOME || undefined
@@ -43,8 +43,6 @@ async function main(): Promise<void> {
     SHARDGLASS_DATA: resolve(cluster.folder), // the Procfile runs in another folder
     SHARDGLASS_LOADING: resolve(cluster.loading),
   }
-  // Every process of Node 20 would parse these certificates, and its own, at its start.
-  if (!mayUseTls(process.env)) delete process.env.NODE_EXTRA_CA_CERTS
   if (isQuiet) console.log('Starting the local cluster …')
   const foreman = startForeman(ROOT, variables, printer(cluster, isQuiet))
   const stopped = stopOnSignal(foreman)

@@ -13,21 +13,8 @@ import {
   withSourcePositions,
 } from './support/runner/compile.ts'
 import { type Cost, costReport } from './support/runner/costs.ts'
-import {
-  LONG_PARTS,
-  planOf,
-  runsNpm,
-  type Selection,
-  type Stage,
-  tierOf,
-} from './support/runner/plan.ts'
-import {
-  type Ending,
-  inParallel,
-  killRunsOnExit,
-  runNode,
-  WITHOUT_EXTRA_CERTIFICATES,
-} from './support/runner/processes.ts'
+import { LONG_PARTS, planOf, type Selection, type Stage, tierOf } from './support/runner/plan.ts'
+import { type Ending, inParallel, killRunsOnExit, runNode } from './support/runner/processes.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const TEST_FILE = /\.test\.tsx?$/
@@ -109,7 +96,6 @@ async function runFile(file: string, { isFullSize, round }: Stage, total: number
   const jitterSeed = Number(process.env.JITTER_SEED ?? 0) + (round ?? 0)
   const env = {
     JITTER_SEED: String(jitterSeed),
-    ...(!runsNpm(ROOT, file) && WITHOUT_EXTRA_CERTIFICATES),
     ...(isFullSize && { TEST_SIZE: 'full' }),
   }
   const secondsMax = FILE_SECONDS_MAX[isFullSize ? 'full' : 'small']

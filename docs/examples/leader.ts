@@ -1,6 +1,6 @@
 // Leader election: one process works, and another takes over when it dies. Run it in several terminals, in the
 // folder of `npm start`, then stop the leader:
-//   node --import tsx docs/examples/leader.ts
+//   node docs/examples/leader.ts
 
 import { readFileSync } from 'node:fs'
 import { hostname } from 'node:os'

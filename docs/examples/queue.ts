@@ -1,6 +1,6 @@
 // A work queue: each job is a key, and a worker claims it by deleting it. In the folder of `npm start`:
-//   node --import tsx docs/examples/queue.ts work
-//   node --import tsx docs/examples/queue.ts add "wash the dishes"
+//   node docs/examples/queue.ts work
+//   node docs/examples/queue.ts add "wash the dishes"
 
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'

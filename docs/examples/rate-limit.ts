@@ -1,5 +1,5 @@
 // A fixed-window rate limiter that any number of servers can share. In the folder of `npm start`, run it four times:
-//   node --import tsx docs/examples/rate-limit.ts ada
+//   node docs/examples/rate-limit.ts ada
 
 import { readFileSync } from 'node:fs'
 import { Clerk } from 'shardglass'

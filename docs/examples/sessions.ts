@@ -1,6 +1,6 @@
 // Web sessions that expire half an hour after their last use. In the folder of `npm start`:
-//   node --import tsx docs/examples/sessions.ts begin ada
-//   node --import tsx docs/examples/sessions.ts find TOKEN
+//   node docs/examples/sessions.ts begin ada
+//   node docs/examples/sessions.ts find TOKEN
 
 import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'

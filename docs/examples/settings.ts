@@ -1,5 +1,5 @@
 // Settings of a service, which hears of each change at once. In the folder of `npm start`:
-//   node --import tsx docs/examples/settings.ts
+//   node docs/examples/settings.ts
 //   npx shardctl put settings/colour blue
 
 import { readFileSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // Copies spans from a running archive into an export file, one page at a time.
 
-import { hasCode } from '../../server/process/foreign-errors.ts'
 import type { ScanAnswer } from '../../server/telemetry/otlp/archive-responses.ts'
 import type { ArchiveClient, Found, ScanQuery } from './client.ts'
 import type { ExportFile } from './export-file.ts'
@@ -53,26 +52,13 @@ export async function writeExport(
   path: string,
   fill: (file: ExportFile) => Promise<void>,
 ): Promise<number> {
-  const file = await createFile(path)
+  // SQLite is loaded on demand, because shardctl needs it only for exports.
+  const file = new (await import('./export-file.ts')).ExportFile(path)
   try {
     await fill(file)
     file.finish()
     return file.count
   } finally {
     file.close()
-  }
-}
-
-/**
- * Loads SQLite on demand and creates the file. SQLite is an optional dependency, which shardctl
- * needs only for exports.
- */
-async function createFile(path: string): Promise<ExportFile> {
-  try {
-    return new (await import('./export-file.ts')).ExportFile(path)
-  } catch (cause) {
-    if (!hasCode(String(cause), 'SQLITE_UNBUILT')) throw cause
-    const remedy = 'run "npm rebuild better-sqlite3"'
-    throw new Error(`better-sqlite3 is not built for this Node: ${remedy}`, { cause })
   }
 }

@@ -77,13 +77,8 @@ export type FromReader =
   | { readonly type: 'answer'; readonly id: number; readonly json: string | null }
   | { readonly type: 'failed'; readonly id: number; readonly reason: string }
 
-/** Starts the built file, or, when run from source, the TypeScript file with the tsx loader. */
+/** Starts the built file, or the TypeScript file when running from source. */
 export function startThread(name: 'writer-thread' | 'reader-thread', workerData: unknown): Worker {
-  if (!import.meta.url.endsWith('.ts')) {
-    return new Worker(new URL(`${name}.js`, import.meta.url), { workerData })
-  }
-  const loader = JSON.stringify(import.meta.resolve('tsx/esm/api'))
-  const file = JSON.stringify(new URL(`${name}.ts`, import.meta.url).href)
-  const code = `import(${loader}).then(tsx => { tsx.register(); return import(${file}) })`
-  return new Worker(code, { eval: true, workerData })
+  const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js'
+  return new Worker(new URL(`${name}.${extension}`, import.meta.url), { workerData })
 }

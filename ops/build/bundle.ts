@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { copyFile, readFile, realpath, writeFile } from 'node:fs/promises'
 import { relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Plugin } from 'esbuild'
-import { withStableShapes } from './stable-shapes.ts'
+import './node-version.ts'
 
 /** The entry points of programs and threads. Each bundle replaces its entry file. */
 const PROGRAMS = [
@@ -35,7 +35,6 @@ const BUNDLED_PACKAGES = [
   '@aws-sdk',
   '@exodus/bytes',
   '@hono/node-server',
-  '@opentelemetry/api',
   '@smithy',
   'commander',
   'diff',
@@ -62,13 +61,10 @@ const packages: Plugin = {
  * that relative paths still resolve from a bundle.
  */
 async function transformed(dist: string, path: string): Promise<string> {
-  const text = withStableShapes(await readFile(path, 'utf8'))
+  const text = await readFile(path, 'utf8')
   const originalUrl = `new URL(${JSON.stringify(`../${relative(dist, path)}`)}, import.meta.url).href`
   return text.replaceAll('import.meta.url', originalUrl)
 }
-
-/** By path. Several bundles contain the same module. */
-const contents = new Map<string, string>()
 
 /** An esbuild plugin that loads each module transformed, and then passes it through `edit`. */
 function modules(dist: string, edit = (text: string): string => text): Plugin {
@@ -77,9 +73,7 @@ function modules(dist: string, edit = (text: string): string => text): Plugin {
     setup: ({ onLoad }) => {
       onLoad({ filter: /\.js$/ }, async ({ path }) => {
         if (relative(dist, path).startsWith('..')) return null // a package's
-        const text = contents.get(path) ?? (await transformed(dist, path))
-        contents.set(path, text)
-        return { contents: edit(text) }
+        return { contents: edit(await transformed(dist, path)) }
       })
     },
   }
@@ -94,7 +88,7 @@ function forScript(text: string): string {
 
 /**
  * Writes the nodes once more, into dist/scripts/, each as one script with a code cache
- * (cached-script.ts). They then start with 40 % less CPU time. ops/node.sh runs them for the local
+ * (cached-script.ts). They then start with 30 % less CPU time. ops/node.sh runs them for the local
  * cluster. A cache fits only the Node that made it, so the package has none of this.
  */
 async function buildScripts(): Promise<void> {
@@ -112,6 +106,7 @@ async function buildScripts(): Promise<void> {
     ...script,
     entryPoints: NODES.map(name => entry(`ops/${name}`, name)),
     outExtension: { '.js': '.bundle' },
+    inject: [NODE_CHECK],
     banner: { js: `'use strict';` },
   })
   const runners = NODES.map(name => entry('ops/build/cached-script', name))
@@ -148,6 +143,7 @@ const COMMON_JS = {
 } satisfies BuildOptions
 
 const dist = resolve(process.argv[2] ?? 'dist')
+const NODE_CHECK = resolve(dist, 'ops/build/node-version.js')
 const common = {
   outbase: dist,
   outdir: dist,
@@ -169,6 +165,7 @@ await build({
   ...common,
   entryPoints: PROGRAMS.map(program => resolve(dist, `${program}.js`)),
   splitting: true,
+  inject: [NODE_CHECK],
   chunkNames: 'shared/[name]-[hash]',
   // Bundled CommonJS packages load Node's modules with `require`.
   banner: {

@@ -1,4 +1,5 @@
-// Runs a program from V8's code cache, which Node 20 offers for scripts but not for modules.
+// Runs a program from V8's code cache, with every function compiled. Node's own compile cache
+// (`module.enableCompileCache`) saves far less, and nothing in the first start.
 // bundle.ts writes this file as dist/scripts/NAME.js, beside the program in NAME.bundle, and runs it
 // with --write-code-cache. V8 ignores a cache of another version or other flags, and compiles.
 

@@ -1,15 +1,15 @@
 # From the project's root: docker build -f ops/container/Dockerfile -t shardglass:0.7.0 .
 
-# Both images need the same major version of Node, and glibc. The first also needs a C++ compiler.
-ARG BUILD_IMAGE=node:24-bookworm
-ARG BASE_IMAGE=node:24-bookworm-slim
+# Both images need Node 26 or newer, and glibc.
+ARG BUILD_IMAGE=node:26-trixie-slim
+ARG BASE_IMAGE=node:26-trixie-slim
 # For a build without a network: an image that has /source/node_modules.
 ARG DEPENDENCIES=dependencies
 
 FROM ${BUILD_IMAGE} AS dependencies
 WORKDIR /source
 COPY package.json package-lock.json ./
-RUN npm ci --ignore-scripts && npm rebuild esbuild lmdb better-sqlite3
+RUN npm ci --ignore-scripts
 
 FROM ${DEPENDENCIES} AS build
 WORKDIR /source
@@ -24,7 +24,7 @@ RUN sh ops/build.sh \
 FROM ${BASE_IMAGE}
 COPY --from=build /opt/shardglass /opt/shardglass
 WORKDIR /opt/shardglass
-# npm only warns if the optional SQLite fails to build, so the native modules are loaded once here.
+# The native modules are loaded once here, so that a platform without their binaries fails the build.
 # A new Docker volume takes the owner of its mount point.
 RUN node -e "require('lmdb'); require('better-sqlite3')(':memory:')" \
  && ln -s "$PWD/ops/shardglass.sh" /usr/local/bin/shardglass \

@@ -9,8 +9,8 @@ type Lockfile = { readonly packages: Readonly<Record<string, { readonly dev?: bo
 const LICENSE = /\/(?:licen[cs]e|notice|copying|copyright)[^/]*$/i
 const UNUSED: readonly RegExp[] = [
   /\.(?:map|md|[cm]?ts|tsbuildinfo)$/,
-  /\/@opentelemetry\/[^/]+\/build\/(?:esm|esnext)\//,
-  /\/better-sqlite3\/(?:deps|src|build(?!\/Release\/better_sqlite3\.node$))\//,
+  /\/better-sqlite3\/(?:deps|src|build)\//,
+  new RegExp(`/better-sqlite3/prebuilds/(?!linux-${process.arch}\\.)`),
   /\/lmdb\/(?:dependencies|src)\//,
   /\/bintrees\/test\//,
   /\.musl\.node$/,

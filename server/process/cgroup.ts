@@ -1,5 +1,5 @@
 // The cores and the memory that a machine may use, by the tightest limit of its cgroups, v1 or v2.
-// Node 20 ignores a CPU quota, and the memory limit of an enclosing cgroup.
+// Node does not tell which cgroup sets a limit, and system-usage.ts reads that one's counters.
 
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'

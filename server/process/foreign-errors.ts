@@ -1,5 +1,5 @@
-// Finds the codes of other programs' errors in a text. LMDB, `bindings` and JSON.parse give only
-// words, and Node's codes survive a thread or a child's output only in the message.
+// Finds the codes of other programs' errors in a text. LMDB and JSON.parse give only words, and
+// Node's codes survive a thread or a child's output only in the message.
 
 const WORDINGS = Object.entries({
   // The C library, as LMDB quotes it.
@@ -9,10 +9,9 @@ const WORDINGS = Object.entries({
   EIO: /input\/output error/i,
   EMFILE: /too many open files/i,
   ENOMEM: /cannot allocate memory/i,
-  // SQLite, and the loaders of its module.
+  // SQLite.
   SQLITE_FULL: /disk is full/i,
   SQLITE_IOERR: /disk I\/O error/i,
-  SQLITE_UNBUILT: /bindings file|NODE_MODULE_VERSION|find package 'better-sqlite3'/,
   // V8, when the message quotes its input.
   JSON_QUOTED: /is not valid JSON$/,
   // V8, as it ends a process.

@@ -36,8 +36,8 @@ export function* treeRange<Value>(
 
 /**
  * The size of the shared slabs from which Node cuts small buffers. One retained value keeps a whole
- * slab alive, and Node 24 made slabs eight times as large. The code below restores the old size and
- * uses up the current slab. Some Node versions add a few bytes to each slab.
+ * slab alive, so the code below lowers their size from 64 KiB, and uses up the current slab. Node
+ * adds a few bytes to each slab.
  */
 const SLAB_BYTES = 8 * 1024
 const SLAB_BYTES_MAX = SLAB_BYTES + 64

@@ -14,12 +14,7 @@ import {
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { compile, compileFile, OUTPUT, SOURCE_FOLDERS } from '../support/runner/compile.ts'
-import {
-  inParallel,
-  type Run,
-  runNode,
-  WITHOUT_EXTRA_CERTIFICATES,
-} from '../support/runner/processes.ts'
+import { inParallel, type Run, runNode } from '../support/runner/processes.ts'
 import {
   type Catcher,
   commandOf,
@@ -120,7 +115,6 @@ function runCatcher(tree: string, by: Catcher, scope: Scope): Promise<Run> {
   return runNode(commandOf(by), {
     cwd: tree,
     env: {
-      ...WITHOUT_EXTRA_CERTIFICATES,
       TMPDIR: tree,
       READY_MS_MAX: String(READY_MS_MAX),
       ...catching,

@@ -1,14 +1,15 @@
 // The package as a user installs it: npm packs a copy of the tree, and installs the result in an empty
 // folder. In the full form that copy was never built, as in an installation from git. Install scripts
-// are left out: better-sqlite3 would be compiled for a minute. This tree's build of it is used instead.
+// are left out, since the package must work without them.
 
+import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { LocalStart } from '../support/cluster/local.ts'
-import { assertStartServes, copySqlite, copyTree, install, run } from '../support/installed.ts'
+import { assertStartServes, copyTree, install, run } from '../support/installed.ts'
 import { prepare } from '../support/prepare.ts'
 import { isFullSize } from '../support/size.ts'
 
@@ -112,14 +113,28 @@ test("the package's types hold in a strict program that checks libraries too", (
   }
 })
 
-test("the manual's test with startCluster passes without a build of SQLite", () => {
+test("the manual's test with startCluster passes", () => {
   const page = readFileSync(join(ROOT, 'docs/develop/dev-cluster.md'), 'utf8')
   writeFileSync(join(app, 'visits.js'), /^```js\n(.*?)^```/ms.exec(page)[1])
   assert.match(run('node', ['--test-reporter=tap', 'visits.js'], app), '# pass 1\n')
 })
 
+test('each program refuses a Node below that of `engines`, in one line', () => {
+  const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+  const major = Number(engines.node.replace('>=', ''))
+  const pretend = `Object.defineProperty(process.versions, 'node', { value: '${major - 1}.9.0' })`
+  const programs = OFFERED.filter(path => /^dist\/\w+\/[\w-]+\.js$/.test(path))
+  assert.ok(programs.length > 10)
+  for (const program of programs) {
+    const args = ['--import', `data:text/javascript,${pretend}`, program, '--help']
+    const cwd = join(app, 'node_modules/shardglass')
+    const { status, stderr } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' })
+    assert.match(stderr, new RegExp(`^Shardglass needs Node ${major} or newer, .*\n$`), program)
+    assert.is(status, 78)
+  }
+})
+
 test('shardglass start serves, with its data where it was called', async () => {
-  copySqlite(app)
   await assertStartServes(local)
 })
 

@@ -7,7 +7,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { buildSync } from 'esbuild'
-import { withStableShapes } from '../../ops/build/stable-shapes.ts'
 import type { RunShape } from './options.ts'
 import { playSeed } from './play.ts'
 import type { RunResult } from './run-seed.ts'
@@ -53,7 +52,7 @@ function builtWorker(): string {
     platform: 'node',
     write: false,
   })
-  return withStableShapes(outputFiles.map(({ text }) => text).join(''))
+  return outputFiles.map(({ text }) => text).join('')
 }
 
 /** In a process of its own. */

@@ -7,8 +7,6 @@ import * as assert from 'uvu/assert'
 import { ROOT } from './cluster/child.ts'
 import type { LocalStart } from './cluster/local.ts'
 
-const SQLITE = 'node_modules/better-sqlite3/build/Release/better_sqlite3.node'
-
 export function run(command: string, args: readonly string[], cwd: string, env = {}): string {
   return execFileSync(command, args, {
     cwd,
@@ -31,14 +29,7 @@ export function copyTree(tree: string): void {
 export function install(app: string, ...args: readonly string[]): void {
   mkdirSync(app)
   writeFileSync(join(app, 'package.json'), '{"type": "module", "private": true}')
-  // From git, SQLite is compiled twice, which takes minutes with optimization.
-  const env = { CFLAGS: '-O0', CXXFLAGS: '-O0' }
-  run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', ...args], app, env)
-}
-
-/** Gives an installation without scripts this tree's build of SQLite. */
-export function copySqlite(app: string): void {
-  cpSync(join(ROOT, SQLITE), join(app, SQLITE))
+  run('npm', ['install', '--no-audit', '--no-fund', '--prefer-offline', ...args], app)
 }
 
 /** Runs `shardglass start` in `local`'s folder `app`, uses it through the library and shardctl, and stops it. */

@@ -54,14 +54,6 @@ export function applyLocalEnv(
   return warnings
 }
 
-/** The local cluster speaks plain HTTP, unless a variable names a certificate or an https URL. */
-export function mayUseTls(env: NodeJS.ProcessEnv): boolean {
-  return Object.entries(env).some(
-    ([name, value]) =>
-      /^(?:SHARDGLASS|OTEL)_/.test(name) && /_TLS_|https:/i.test(`${name}=${value}`),
-  )
-}
-
 /** Whether `--local` sets this variable's flag. SHARDGLASS_DATA is exempt: `--local` honours it. */
 function isFixed(variable: string): boolean {
   const flags = localFlags(localCluster({}), 'kv1a', '') ?? []

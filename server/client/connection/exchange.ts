@@ -204,7 +204,7 @@ export class RunningExchange {
   }
 
   private arm(): void {
-    // Wait at least 1 ms: newer versions of Node print a warning about a negative delay.
+    // Wait at least 1 ms: Node prints a warning about a negative delay.
     const leftMs = Math.max(1, Math.min(this.endsAt(), this.checkAt) - performance.now())
     // Read the sockets first: this process may have been paused while the response arrived.
     this.timer = setTimeout(() => setImmediate(() => this.check()), Math.min(TIMER_MS_MAX, leftMs))

@@ -65,12 +65,10 @@ export class WriterThreads {
   }
 }
 
-/** Starts the compiled file or, when running from source, registers the TypeScript loader first. */
+/** Starts the compiled file, or the TypeScript file when running from source. */
 function startWorker(): Worker {
-  if (!import.meta.url.endsWith('.ts'))
-    return new Worker(new URL('writer.js', import.meta.url), { resourceLimits: LIMITS })
-  const loader = JSON.stringify(import.meta.resolve('tsx/esm/api'))
-  const file = JSON.stringify(new URL('writer.ts', import.meta.url).href)
-  const code = `import(${loader}).then(tsx => { tsx.register(); return import(${file}) })`
-  return new Worker(code, { eval: true, resourceLimits: LIMITS })
+  const file = import.meta.url.endsWith('.ts')
+    ? new URL('writer.ts', import.meta.url)
+    : new URL('writer.js', import.meta.url)
+  return new Worker(file, { resourceLimits: LIMITS })
 }

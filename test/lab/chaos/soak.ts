@@ -85,7 +85,7 @@ export function bytesBelow(folder: string): number {
   let bytes = 0
   for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {
     if (!entry.isFile()) continue
-    const path = join(entry.parentPath ?? entry.path, entry.name)
+    const path = join(entry.parentPath, entry.name)
     bytes += (statSync(path, { throwIfNoEntry: false })?.blocks ?? 0) * 512
   }
   return bytes

@@ -45,7 +45,7 @@ function binaryOf(name: keyof typeof RUNTIMES): string | null {
 function programIn(folder: string, name: string): string | null {
   if (!existsSync(folder)) return null
   for (const file of readdirSync(folder, { recursive: true, withFileTypes: true })) {
-    const path = join(file.parentPath ?? file.path, file.name)
+    const path = join(file.parentPath, file.name)
     const isNamed = file.isFile() && (file.name === name || file.name === `${name}.exe`)
     if (isNamed && statSync(path).size > 1_000_000) return path
   }

@@ -33,7 +33,7 @@ export function filesBelow(folder: string, bytesMax: number): Job {
   const entries = readdirSync(folder, { recursive: true, withFileTypes: true })
   for (const entry of entries) {
     if (!entry.isFile()) continue
-    const path = join(entry.parentPath ?? entry.path, entry.name)
+    const path = join(entry.parentPath, entry.name)
     const { size } = statSync(path)
     const key = relative(folder, path)
     if (size > VALUE_BYTES_MAX || Buffer.byteLength(key) > 1000) continue

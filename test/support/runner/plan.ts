@@ -77,11 +77,6 @@ function stageOf(root: string, name: string, all: readonly string[]): Stage {
   }
 }
 
-/** Whether the file may reach the npm registry. No other test leaves the machine. */
-export function runsNpm(root: string, file: string): boolean {
-  return mentions(root, file, /'npm'|\bnpm (?:ci|exec|install|pack|view)\b/)
-}
-
 /** Looks at the file and at the test code that it imports, directly or not. */
 function mentions(root: string, file: string, pattern: RegExp): boolean {
   const reached = new Set([file])

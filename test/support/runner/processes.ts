@@ -22,12 +22,6 @@ type RunOptions = {
 const PAUSE_MS_MAX = 300
 const BETWEEN_PAUSES_MS_MAX = 2_000
 
-/**
- * For tests that stay on this machine. Where the variable is set, Node 20 parses all its root
- * certificates at startup, which costs each test, node and `shardctl` call about 0.1 s of CPU.
- */
-export const WITHOUT_EXTRA_CERTIFICATES = { NODE_EXTRA_CA_CERTS: undefined }
-
 const running = new Set<number | undefined>()
 
 export function runNode(args: readonly string[], options: RunOptions): Promise<Run> {

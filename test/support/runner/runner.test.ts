@@ -15,7 +15,7 @@ import { judgeAll } from '../../mutants/judge.ts'
 import { testFiles } from '../../run.ts'
 import { compile, compiledPath, startArguments, withSourcePositions } from './compile.ts'
 import { costReport } from './costs.ts'
-import { LONG_PARTS, planOf, runsNpm } from './plan.ts'
+import { LONG_PARTS, planOf } from './plan.ts'
 import { runNode } from './processes.ts'
 import { CI, LONG, STORIES } from './tiers.ts'
 
@@ -88,14 +88,6 @@ test('the report names a file too slow for its tier, and a part of more than hal
     report.filter(line => line.startsWith('too ')),
     ['too slow for the quick tier: quick (30 s, 2 s of CPU)', 'too long for one part: chaos'],
   )
-})
-
-test('the tests that install packages are recognized, so they keep extra root certificates', () => {
-  const parts = ['/package.test', '/runtimes.test', '/node-versions/']
-  const installing = testFiles(join(ROOT, 'test'), parts)
-  assert.ok(installing.length >= parts.length)
-  for (const file of installing) assert.ok(runsNpm(ROOT, file), file)
-  assert.not(runsNpm(ROOT, 'test/cluster/smoke.test.ts'))
 })
 
 test('compiled code follows edits and deletions, and errors name the source line', async () => {

@@ -65,7 +65,6 @@ export const CI: readonly string[] = [
   'test/cluster/recovery/old-copies.test.ts',
   'test/cluster/recovery/recover.test.ts',
   'test/cluster/sizes.test.ts',
-  'test/cluster/stable-shapes.test.ts',
   'test/cluster/transaction-reads.test.ts',
   'test/cluster/upkeep.test.ts',
   'test/cluster/watch-outages.test.ts',
@@ -283,7 +282,6 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/etcd/large-import.test.ts',
     'test/etcd/programs/',
   ],
-  node: ['test/cluster/node-versions/'],
   packages: [
     'test/ops/package-from-git.test.ts',
     'test/server/client/runners.test.ts',

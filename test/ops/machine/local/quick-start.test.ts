@@ -7,7 +7,6 @@ import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { hasItsShards } from '../../../../ops/machine/local/first-groups.ts'
-import { mayUseTls } from '../../../../ops/machine/local/variables.ts'
 import { ROOT } from '../../../support/cluster/child.ts'
 import { freeBase } from '../../../support/cluster/cluster.ts'
 
@@ -58,13 +57,6 @@ test('the other processes wait for the first handoff, but for none that may need
   const configs = [null, 0, 1, 2, 3]
   const servingIn = shards => configs.filter(config => hasItsShards({ config, shards }))
   assert.equal([servingIn([]), servingIn(moving)], [[2, 3], [3]])
-})
-
-test('extra certificates are kept if a variable lets the cluster use TLS', () => {
-  assert.not.ok(mayUseTls({ SHARDGLASS_DATA: 'data', npm_config_registry: 'https://host' }))
-  assert.ok(mayUseTls({ OTEL_EXPORTER_OTLP_ENDPOINT: 'HTTPS://host' }))
-  assert.ok(mayUseTls({ SHARDGLASS_GRAFANA: 'https://host' }))
-  assert.ok(mayUseTls({ SHARDGLASS_TLS_CERT: 'tls.crt' }))
 })
 
 test.run()
