@@ -54,8 +54,8 @@ export function diffOf(before: ConfigView, after: ConfigView): ConfigDiff {
 
 function pinDifferences(before: ConfigView, after: ConfigView): readonly string[] {
   const [was, is] = [new Set(before.pinned), new Set(after.pinned)]
-  const pinned = [...is].filter(shard => !was.has(shard))
-  const unpinned = [...was].filter(shard => !is.has(shard))
+  const pinned = [...is.difference(was)]
+  const unpinned = [...was.difference(is)]
   return [
     ...(pinned.length === 0 ? [] : [`Shards pinned: ${ranges(pinned)}`]),
     ...(unpinned.length === 0 ? [] : [`Shards unpinned: ${ranges(unpinned)}`]),

@@ -57,9 +57,7 @@ export type GroupView = {
 const byView = new WeakMap<ClusterView, readonly GroupView[]>()
 
 export function groupsOf(view: ClusterView): readonly GroupView[] {
-  const groups = byView.get(view) ?? groupsIn(view)
-  byView.set(view, groups)
-  return groups
+  return byView.getOrInsertComputed(view, () => groupsIn(view))
 }
 
 function groupsIn(view: ClusterView): readonly GroupView[] {

@@ -36,8 +36,10 @@ export const guideAction: Action = {
     const step = isStop ? 'traffic' : STEPS.find(one => one === form.get('op'))
     if (step === undefined) return explained(400, 'Choose a step on the overview.')
     const run = () => (isStop ? stopTraffic(context) : take(step, context))
-    const clicks = CLICKS.get(services) ?? new DoubleClicks<Step, Outcome>(services.nowMs)
-    CLICKS.set(services, clicks)
+    const clicks = CLICKS.getOrInsertComputed(
+      services,
+      () => new DoubleClicks<Step, Outcome>(services.nowMs),
+    )
     return (
       clicks.once(step, session.id, run) ?? explained(409, 'Another admin is taking this step.')
     )

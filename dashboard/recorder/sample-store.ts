@@ -85,8 +85,7 @@ export class SampleStore {
       return { stepMs, samples: downsample(within(this.recent, from, to), stepMs) }
     }
     const key = [from / stepMs, to / stepMs, stepMs, now / CACHE_MS].map(Math.floor).join()
-    const found = this.cache.get(key) ?? this.read(from, to, stepMs)
-    this.cache.set(key, found)
+    const found = this.cache.getOrInsertComputed(key, () => this.read(from, to, stepMs))
     for (const oldest of [...this.cache.keys()].slice(0, -CACHED_RANGES_MAX))
       this.cache.delete(oldest)
     return found

@@ -146,8 +146,10 @@ function mergeClients(samples: readonly Sample[]): Record<string, number[]> {
   for (const sample of samples) {
     const weight = weightOf(sample)
     for (const [name, row] of Object.entries(sample.clients ?? {})) {
-      const sum = sums.get(name) ?? { weight: 0, row: CLIENT_FIGURES.map(() => 0) }
-      sums.set(name, sum)
+      const sum = sums.getOrInsertComputed(name, () => ({
+        weight: 0,
+        row: CLIENT_FIGURES.map(() => 0),
+      }))
       sum.weight += weight
       for (const [index, value] of row.entries()) {
         const before = sum.row[index] ?? 0

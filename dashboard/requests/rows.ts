@@ -79,8 +79,7 @@ export function rowsOf(
 
 /** Groups rows by cause: first the cause with most failures, then the one that cost most time. */
 export function byCause(rows: readonly RequestRow[]): readonly [string, readonly RequestRow[]][] {
-  const groups = new Map<string, RequestRow[]>()
-  for (const row of rows) groups.set(row.cause, [...(groups.get(row.cause) ?? []), row])
+  const groups = Map.groupBy(rows, row => row.cause)
   const failures = (group: RequestRow[]): number => group.filter(row => row.isFailed).length
   const cost = (group: RequestRow[]): number => group.reduce((sum, row) => sum + row.causeMicros, 0)
   return [...groups].sort(

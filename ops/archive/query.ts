@@ -98,8 +98,7 @@ function trace(search: Search, traceId: string): TraceAnswer | null {
 function instance(search: Search, gid: number, slot: number): InstanceAnswer | null {
   const found = paxosSpansOf(search, gid, slot)
   if (found.length === 0) return null
-  const logs = new Map<string, OtlpSpan[]>()
-  for (const span of found) logs.set(span.traceId, [...(logs.get(span.traceId) ?? []), span])
+  const logs = Map.groupBy(found, span => span.traceId)
   const newest = (spans: readonly OtlpSpan[]): number =>
     Math.max(...spans.map(({ startMicros }) => startMicros))
   const ordered = [...logs.values()].sort((one, other) => newest(other) - newest(one))

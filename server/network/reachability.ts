@@ -100,8 +100,10 @@ export class Reachability {
   /** Records a failed request to the peer. */
   onFailed(peer: Address, failure: PeerFailure): void {
     const key = addressKey(peer)
-    const missing = this.missing.get(key) ?? { since: performance.now(), isReported: false }
-    this.missing.set(key, missing)
+    const missing = this.missing.getOrInsertComputed(key, () => ({
+      since: performance.now(),
+      isReported: false,
+    }))
     if (missing.isReported) return
     if (!this.met.has(key) && performance.now() - missing.since < PEER_START_MS) return
     missing.isReported = true

@@ -26,8 +26,7 @@ export class LogRateLimit<Kind extends string> {
 
   admits(kind: Kind): boolean {
     if (this.nowMs() - this.since >= WINDOW_MS) this.startWindow()
-    const window = this.windows.get(kind) ?? { lines: 0, dropped: 0 }
-    this.windows.set(kind, window)
+    const window = this.windows.getOrInsertComputed(kind, () => ({ lines: 0, dropped: 0 }))
     if (window.lines < LINES_MAX) {
       window.lines += 1
       return true

@@ -145,9 +145,11 @@ function closedBy(error: Error): OutputClosed {
 
 function outputState(): OutputState {
   const own = invocation()
-  const state = states.get(own) ?? { report: () => undefined, hasFailed: false, mustBeWhole: false }
-  states.set(own, state)
-  return state
+  return states.getOrInsertComputed(own, () => ({
+    report: () => undefined,
+    hasFailed: false,
+    mustBeWhole: false,
+  }))
 }
 
 function noteFailure(error: Error, state = outputState()): void {

@@ -69,8 +69,10 @@ export class Detector<Series> {
   /** Takes the values of the interval from `since` to `at`. */
   update(interval: { since: number; at: number }, readings: readonly Reading<Series>[]): void {
     for (const reading of readings) {
-      const track = this.tracks.get(reading.key) ?? new Track<Series>(reading.prior)
-      this.tracks.set(reading.key, track)
+      const track = this.tracks.getOrInsertComputed(
+        reading.key,
+        () => new Track<Series>(reading.prior),
+      )
       track.add(interval, reading)
     }
     for (const [key, track] of this.tracks) {

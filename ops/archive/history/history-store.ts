@@ -6,7 +6,6 @@ import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { DecodeError } from '../../../server/base/bytes.ts'
-import { groupBy } from '../../../server/base/group-by.ts'
 import type { ArchivedHistory } from '../../../server/telemetry/history/history-model.ts'
 import {
   checkRecords,
@@ -154,7 +153,7 @@ export class HistoryStore {
     // Runs that would be evicted at once are left out, or two archives would trade them for ever.
     const oldestMs = bytesOf(db) > 0.9 * this.bytesMax ? (numberOf(db, OLDEST_RUN) ?? 0) : 0
     const sinceMs = Math.max(oldestMs, this.options.nowMs() - this.options.ageMsMax)
-    const recent = groupBy(runsOf(batchesIn(db)), ({ shard }) => shard)
+    const recent = Map.groupBy(runsOf(batchesIn(db)), ({ shard }) => shard)
     for (const run of runs.filter(({ storedMs }) => storedMs >= sinceMs)) {
       const own = overlapping.all(run.shard, run.base, run.last).concat(recent.get(run.shard) ?? [])
       if (!isCovered(run, own))

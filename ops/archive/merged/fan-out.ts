@@ -26,10 +26,7 @@ export class FanOut {
   /** Resolves to the results in the order of `urls`. */
   ask<T>(urls: readonly string[], call: (url: string) => Promise<Found<T>>): Promise<Found<T>[]> {
     if (urls.length === 1) return Promise.all(urls.map(call))
-    let onResponse = (): void => undefined
-    const responded = new Promise<void>(resolve => {
-      onResponse = resolve
-    })
+    const { promise: responded, resolve: onResponse } = Promise.withResolvers<void>()
     const results = urls.map(async url => {
       const result = call(url)
       const found = await Promise.race([

@@ -146,13 +146,13 @@ function withDoubt(
   const responding = scraped.filter(one => !isMute(one))
   const heard = new Set([...responding.map(machineOf), ...alsoReached])
   const machines = new Set(scraped.filter(one => one.role === roleOf(one.gid)).map(machineOf))
-  const reached = [...machines].filter(machine => heard.has(machine)).sort()
+  const reached = [...machines.intersection(heard)].sort()
   const lacksQuorum = ({ condition, symptoms }: Finding): boolean =>
     NO_QUORUM.includes(condition) || symptoms.some(lacksQuorum)
   if (2 * reached.length > machines.size || !verdict.findings.some(lacksQuorum)) return verdict
   const doubt = unknown({
     condition: MINORITY,
-    text: doubtText(reached, [...machines].filter(machine => !heard.has(machine)).sort()),
+    text: doubtText(reached, [...machines.difference(heard)].sort()),
     action:
       'Check the network from here, and run shardctl health on another machine. If the others are down, start them, except any that a recovery has given up; the runbook says what to do if that is impossible.',
     nodes: scraped.filter(isMute).map(({ url }) => url),

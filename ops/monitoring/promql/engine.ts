@@ -57,8 +57,7 @@ export class Engine {
    * Compiles an expression. Throws SyntaxError if it is invalid or outside the supported subset.
    */
   compile(expr: string): Query {
-    const tree = trees.get(expr) ?? treeOf(parser.parse(expr).topNode, expr)
-    trees.set(expr, tree)
+    const tree = trees.getOrInsertComputed(expr, () => treeOf(parser.parse(expr).topNode, expr))
     return this.vector(tree.children[0])
   }
 
@@ -68,9 +67,7 @@ export class Engine {
   }
 
   private shared(node: Node = unsupported('a missing operand')): Evaluator {
-    const evaluate = this.compiled.get(node.text) ?? oncePerSnapshot(this.evaluator(node))
-    this.compiled.set(node.text, evaluate)
-    return evaluate
+    return this.compiled.getOrInsertComputed(node.text, () => oncePerSnapshot(this.evaluator(node)))
   }
 
   private evaluator(node: Node): Evaluator {

@@ -80,8 +80,7 @@ export class RangeWindow {
 
   private add(at: number, { labels, value }: Series): void {
     const key = signatureOf(labels)
-    const samples = this.series.get(key) ?? { labels, times: [], values: [] }
-    this.series.set(key, samples)
+    const samples = this.series.getOrInsertComputed(key, () => ({ labels, times: [], values: [] }))
     samples.times.push(at)
     samples.values.push(value)
   }

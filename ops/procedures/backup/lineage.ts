@@ -56,8 +56,7 @@ function clustersOf(chains: readonly KnownChain[]): readonly Cluster[] {
     const { origin: own, at } = chain
     if (own === null) continue
     const origin = identified.findLast(other => isBackupOf({ origin: own, at }, other)) ?? own
-    const cluster = byKey.get(clusterKey(origin)) ?? { origin, chains: [] }
-    byKey.set(clusterKey(origin), cluster)
+    const cluster = byKey.getOrInsertComputed(clusterKey(origin), () => ({ origin, chains: [] }))
     cluster.chains.push(chain)
   }
   return [...byKey.values()]

@@ -44,10 +44,7 @@ export const lookupHost: LookupFunction = (host, { all, hints = 0 }, callback) =
 }
 
 function startLookup(host: string, hints: number): Promise<Result> {
-  let settle: (result: Result) => void
-  const lookup = new Promise<Result>(resolve => {
-    settle = resolve
-  })
+  const { promise: lookup, resolve: settle } = Promise.withResolvers<Result>()
   running.set(host, lookup)
   // A first lookup gets a whole deadline, since resolvers try the next name server only after 5 s.
   const timer = setTimeout(

@@ -88,8 +88,11 @@ export class WaitingReads {
   private withSharedBody(result: Result): Result {
     const text = isProblem(result) ? null : result.body
     if (!(text instanceof Uint8Array) || text.length <= CHUNK_BYTES) return result
-    const piece = this.pieces.get(text) ?? { text, size: text.length, holders: 0 }
-    this.pieces.set(text, piece)
+    const piece = this.pieces.getOrInsertComputed(text, () => ({
+      text,
+      size: text.length,
+      holders: 0,
+    }))
     return { ...result, body: new Body([piece]) }
   }
 
@@ -110,9 +113,7 @@ export class WaitingReads {
       countRun(traffic, true, reply, describe(key).shard)
       return reply
     }
-    const reply = this.unsent.get(id) ?? nextTurn().then(send)
-    this.unsent.set(id, reply)
-    return reply
+    return this.unsent.getOrInsertComputed(id, () => nextTurn().then(send))
   }
 }
 

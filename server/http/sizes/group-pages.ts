@@ -43,8 +43,7 @@ export class GroupPages implements SizesSource {
   async read(shard: number, sizes: SizesQuery): Promise<SizesPage | null> {
     const owner = this.sources.cluster().owners?.[shard] ?? 0
     if (this.unavailable.has(owner) || this.lost.has(shard)) return turn(null)
-    const servers = this.servers.get(owner) ?? new Set()
-    this.servers.set(owner, servers)
+    const servers = this.servers.getOrInsertComputed(owner, () => new Set())
     const query = { ...NO_KEYS, first: shard, end: shard + 1, sizes }
     const deadlineAt = performance.now() + PAGE_TIME * this.timeoutMs
     const lists = new ShardLists(this.sources, query, deadlineAt)

@@ -49,8 +49,6 @@ export class Permits {
 export function permitsByNumber(count: number): (id: number) => Permits {
   const all = new Map<number, Permits>()
   return id => {
-    const permits = all.get(id) ?? new Permits(count)
-    all.set(id, permits)
-    return permits
+    return all.getOrInsertComputed(id, () => new Permits(count))
   }
 }

@@ -84,8 +84,7 @@ export class Positions {
   private isGapFinal(shard: number): boolean {
     const { sources, drainedAt } = this
     const now = performance.now()
-    const since = this.gaps.get(shard) ?? now
-    this.gaps.set(shard, since)
+    const since = this.gaps.getOrInsert(shard, now)
     if (now - since < GAP_MS) return false
     return sources
       .gids()

@@ -15,8 +15,10 @@ export class Scouts {
   /** A scout's turn lasts `turnMs`. */
   maySearch(url: string, replica: object, turnMs: number): boolean {
     const machine = hostnameOf(url)
-    const turn = this.turns.get(machine) ?? { scout: replica, until: performance.now() + turnMs }
-    this.turns.set(machine, turn)
+    const turn = this.turns.getOrInsertComputed(machine, () => ({
+      scout: replica,
+      until: performance.now() + turnMs,
+    }))
     return turn.scout === null || turn.scout === replica
   }
 

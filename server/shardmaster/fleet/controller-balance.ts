@@ -1,7 +1,6 @@
 // Spreads each group over the zones, and evens out the machines' numbers of replicas. Both end:
 // spreading lowers the number of replicas that share a zone, and evening out never raises it.
 
-import { groupBy } from '../../base/group-by.ts'
 import { type Move, machineName, move, needOf } from './controller-move.ts'
 import { hasFailedOn } from './controller-repair.ts'
 import type { Round } from './controller-round.ts'
@@ -54,7 +53,7 @@ type Candidates = {
 }
 
 function leastLoadsOf(machines: readonly Machine[]): Candidates['leastLoads'] {
-  const zones = groupBy(machines, ({ record }) => record.zone)
+  const zones = Map.groupBy(machines, ({ record }) => record.zone)
   return [...zones].map(([zone, own]) => [zone, Math.min(...own.map(({ load }) => load))])
 }
 

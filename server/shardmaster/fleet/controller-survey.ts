@@ -2,7 +2,6 @@
 // groups, from which the controller and the previews decide.
 
 import type { Now } from '../../base/contract.ts'
-import { groupBy } from '../../base/group-by.ts'
 import { parseBaseUrl } from '../config/base-url.ts'
 import { type Config, placesOf } from '../config/config.ts'
 import type { Growth } from './growth.ts'
@@ -105,8 +104,8 @@ export function survey(inputs: ControllerInputs): Survey {
   const live = inputs.registry.machines.filter(({ state }) => state !== 'retired')
   const all = live.map(record => machineOf(record, inputs))
   const machines = new Map(all.map(machine => [machine.record.id, machine]))
-  const machinesAt = groupBy(all, ({ address }) => address)
-  const entries = groupBy(
+  const machinesAt = Map.groupBy(all, ({ address }) => address)
+  const entries = Map.groupBy(
     all.flatMap(machine => machine.record.replicas.map(entry => ({ ...entry, machine }))),
     ({ gid }) => gid,
   )

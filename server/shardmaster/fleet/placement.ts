@@ -1,7 +1,6 @@
 // Chooses the machine for a replica: never one that has a replica of the group, with room for the
 // data, in the zone that the group uses least, and then with the fewest replicas.
 
-import { groupBy } from '../../base/group-by.ts'
 import { type Machine, runs, type Survey } from './controller-survey.ts'
 import { runningAt } from './ports.ts'
 
@@ -27,7 +26,7 @@ export class Placement {
 
   constructor({ machines }: Survey) {
     const available = [...machines.values()].filter(isAvailable)
-    this.zones = groupBy(available, ({ record }) => record.zone)
+    this.zones = Map.groupBy(available, ({ record }) => record.zone)
   }
 
   get machines(): readonly Machine[] {

@@ -97,8 +97,7 @@ export class KeyActivity {
     const sums = new Map<ByteString, Entry>()
     for (const { keys } of this.tables) {
       for (const [key, { shard, stats, samples, exact }] of keys) {
-        const sum = sums.get(key) ?? newEntry(shard)
-        sums.set(key, sum)
+        const sum = sums.getOrInsertComputed(key, () => newEntry(shard))
         addStats(sum.stats, stats, factor)
         sum.samples += samples
         sum.exact += exact
@@ -146,9 +145,7 @@ function newEntry(shard: number): Entry {
 }
 
 function statsOf(shards: Map<number, Stats>, shard: number): Stats {
-  const stats = shards.get(shard) ?? emptyStats()
-  shards.set(shard, stats)
-  return stats
+  return shards.getOrInsertComputed(shard, () => emptyStats())
 }
 
 function count(stats: Stats, event: KeyEvent): void {

@@ -1,7 +1,6 @@
 // Finds the lasting risks in where a cluster with agents has its replicas. Previews warn of them, but
 // a repair or an ignored warning brings them about all the same.
 
-import { groupBy } from '../../base/group-by.ts'
 import { type Config, placesOf } from '../../shardmaster/config/config.ts'
 import { countActive, GROUP_SIZE, isSmall } from '../../shardmaster/fleet/growth.ts'
 import type { FleetView } from '../../shardmaster/fleet/view.ts'
@@ -20,7 +19,7 @@ export function placementRisks(config: Config, fleet: FleetView): readonly Sampl
   const entries = machines.flatMap(({ id, zone, replicas }) =>
     replicas.filter(({ order }) => order === 'run').map(entry => ({ ...entry, id, zone })),
   )
-  const byGid = groupBy(entries, ({ gid }) => gid)
+  const byGid = Map.groupBy(entries, ({ gid }) => gid)
   const risks = [0, ...Object.keys(config.groups).map(Number)].flatMap((gid): Risk[] => {
     const own = byGid.get(gid) ?? []
     const ids =
@@ -38,7 +37,7 @@ export function placementRisks(config: Config, fleet: FleetView): readonly Sampl
       return { risk: canSpread(ids.length, zones) ? 'one-zone' : 'few-zones', zone }
     })
   })
-  return [...groupBy(risks, ({ risk, zone }) => `${risk} ${zone}`).values()].map(same => {
+  return [...Map.groupBy(risks, ({ risk, zone }) => `${risk} ${zone}`).values()].map(same => {
     return { labels: { ...same[0] }, value: same.length }
   })
 }
@@ -46,7 +45,7 @@ export function placementRisks(config: Config, fleet: FleetView): readonly Sampl
 /** Whether machines in these zones can hold a group that survives the failure of any zone. */
 function canSpread(size: number, zones: readonly string[]): boolean {
   let seats = 0
-  for (const [zone, { length }] of groupBy(zones, String))
+  for (const [zone, { length }] of Map.groupBy(zones, String))
     seats += zone === '' ? length : Math.min(length, spareOf(size, size))
   return seats >= size
 }

@@ -2,7 +2,7 @@
 // shardctl. OpenTelemetry has no conventions for consensus, so the names are our own, under
 // `shardglass.`. Spans never contain keys or values, only shard numbers and keyed hashes.
 
-import * as crypto from 'node:crypto'
+import { hash } from 'node:crypto'
 import { withoutLabel } from '../../replica/session-label.ts'
 import type { HistoryEntry } from '../../shardmaster/fleet/step.ts'
 
@@ -345,15 +345,9 @@ export function auditTraceId(cluster: string, ...subject: readonly (string | num
 
 /** A span id derived from a name that is unique within its trace. */
 export function spanIdOf(name: string): string {
-  return sha256(name).slice(0, 16)
+  return hash('sha256', name).slice(0, 16)
 }
 
 function digest(...parts: readonly (string | number)[]): string {
-  return sha256(parts.join('/'))
-}
-
-/** SHA-256 in hex. Uses `crypto.hash` where available (Node 20.12), which takes half the time. */
-function sha256(text: string): string {
-  if (typeof crypto.hash === 'function') return crypto.hash('sha256', text, 'hex')
-  return crypto.createHash('sha256').update(text).digest('hex')
+  return hash('sha256', parts.join('/'))
 }

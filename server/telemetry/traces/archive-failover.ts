@@ -38,8 +38,7 @@ export class ArchiveFailover {
     const rank = (url: string): number => avoidedUntil.get(url) ?? 0
     let result: Result | null = null
     for (const url of this.urls.toSorted((one, other) => rank(one) - rank(other))) {
-      const timeout = this.timeouts.get(url) ?? new LearnedTimeout(ATTEMPT)
-      this.timeouts.set(url, timeout)
+      const timeout = this.timeouts.getOrInsertComputed(url, () => new LearnedTimeout(ATTEMPT))
       const startedAt = performance.now()
       result = await attempt(url, Math.ceil(timeout.ms(startedAt)))
       timeout.onWaited(startedAt, performance.now())

@@ -94,8 +94,9 @@ const cutOffGroups = new WeakMap<Observation, ReadonlySet<number | null>>()
 
 /** Whether a cut that no relay bridges lies between the group and another that moves shards. */
 export function isMoveAcrossCut(_: Evidence, { gid, observation }: Evidence): boolean {
-  const groups = cutOffGroups.get(observation) ?? movingGroupsAtCuts(observation)
-  cutOffGroups.set(observation, groups)
+  const groups = cutOffGroups.getOrInsertComputed(observation, () =>
+    movingGroupsAtCuts(observation),
+  )
   return groups.has(gid)
 }
 
@@ -121,9 +122,7 @@ function explaining(
     return { text: textOf(faults, nodes), nodes: [...urls] }
   }
   return ({ observation }) => {
-    const explanation = built.get(observation) ?? build(observation)
-    built.set(observation, explanation)
-    return explanation
+    return built.getOrInsertComputed(observation, () => build(observation))
   }
 }
 

@@ -46,9 +46,6 @@ const RESULTS: Partial<Record<Operation, string>> = {
   CompleteMultipartUpload: 'ETag',
 }
 
-// The SDK would warn that its later versions need Node 22, which says nothing about this one.
-process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
-
 export class Connection {
   readonly transport: Transport
   readonly credentials: Credentials
@@ -77,8 +74,7 @@ export class Connection {
     const { bucket, key } = addressOf(path)
     const identity = await this.credentials.current(signal)
     this.identity = identity
-    const client = this.clients.get(bucket) ?? this.clientFor(bucket)
-    this.clients.set(bucket, client)
+    const client = this.clients.getOrInsertComputed(bucket, () => this.clientFor(bucket))
     client.config.systemClockOffset = correctionMs
     // The types of all operations have been checked at the call.
     const Command = COMMANDS[operation] as typeof sdk.DeleteObjectsCommand

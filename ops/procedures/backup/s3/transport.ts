@@ -38,8 +38,7 @@ export class Transport {
     const { protocol, hostname, port, query } = request
     const origin = `${protocol}//${hostname}${port ? `:${port}` : ''}`
     const proxy = protocol === 'https:' ? getProxyForUrl(origin) : ''
-    const handler = this.handlers.get(origin) ?? this.handlerFor(proxy)
-    this.handlers.set(origin, handler)
+    const handler = this.handlers.getOrInsertComputed(origin, () => this.handlerFor(proxy))
     try {
       const { response } = await handler.handle(request, options)
       const date = Date.parse(response.headers.date ?? '')

@@ -36,7 +36,5 @@ export function isShadowed(text: string): boolean {
 export function storageOf(path: string): Storage {
   if (!isBucketUrl(path)) return FILE_SYSTEM
   const command = invocation()
-  const storage = buckets.get(command) ?? new BucketStorage(new S3Client(command.env))
-  buckets.set(command, storage)
-  return storage
+  return buckets.getOrInsertComputed(command, () => new BucketStorage(new S3Client(command.env)))
 }
