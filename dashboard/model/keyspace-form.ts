@@ -3,7 +3,8 @@
 import { percentEncoded } from '../../ops/cluster-state/key-history.ts'
 import type { Position } from '../../ops/cluster-state/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
-import { type Fields, KEY_BYTES_MAX } from './key-form.ts'
+import { KEYSPACE_KEY_BYTES_MAX } from '../../server/base/limits.ts'
+import type { Fields } from './key-form.ts'
 import { wholeParam } from './params.ts'
 
 export const KEYSPACE_PAGE = '/keys/keyspace'
@@ -33,8 +34,10 @@ export function bytesIn(fields: URLSearchParams, field: string): ByteString {
   const byteOf = (_: string, hex: string): string => Buffer.from(hex, 'hex').toString('latin1')
   const bytes = isEncoded ? typed.replace(/%(..)/g, byteOf) : typed
   // A page may begin just behind a key of the greatest length.
-  if (bytes.length <= KEY_BYTES_MAX + Number(field === 'from')) return bytes
-  throw new FormError(`A key has at most ${KEY_BYTES_MAX} bytes; this one has ${bytes.length}.`)
+  if (bytes.length <= KEYSPACE_KEY_BYTES_MAX + Number(field === 'from')) return bytes
+  throw new FormError(
+    `A key has at most ${KEYSPACE_KEY_BYTES_MAX} bytes; this one has ${bytes.length}.`,
+  )
 }
 
 export function positionText({ revision, sub }: Position): string {

@@ -26,8 +26,9 @@ export function KeyFields(props: {
   readonly name: 'key' | 'prefix'
   readonly value: string
   readonly hasFocus?: boolean
+  readonly bytesMax?: number
 }) {
-  const { name, value, hasFocus = false } = props
+  const { name, value, hasFocus = false, bytesMax = KEY_BYTES_MAX } = props
   const { text, isEncoded } = keyInField(value)
   const label = name === 'key' ? 'Key' : 'Prefix'
   return (
@@ -38,7 +39,7 @@ export function KeyFields(props: {
           name={name}
           value={text}
           required
-          maxlength={3 * KEY_BYTES_MAX}
+          maxlength={3 * bytesMax}
           spellcheck={false}
           autocomplete="off"
           autofocus={hasFocus}

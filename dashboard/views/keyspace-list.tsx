@@ -2,6 +2,11 @@
 
 import type { Folder, Sum } from '../../ops/cluster-state/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
+import {
+  KEYSPACE_KEY_BYTES_MAX,
+  KEYSPACE_REQUEST_BYTES,
+  TXN_OPS_MAX,
+} from '../../server/base/limits.ts'
 import type { ListedKeyspace } from '../../server/client/keyspaces/catalog.ts'
 import { keyText } from '../../server/telemetry/keys/key-text.ts'
 import { DELIMITER, folderOf } from '../model/key-listing.ts'
@@ -25,7 +30,15 @@ type ListProps = Place & {
 export type KeyspaceRow = Partial<ListedKeyspace> & { readonly name: string }
 export type Sums = ReadonlyMap<ByteString, Sum>
 
-const FIGURES = ['Shard', 'Keys', 'Size with history', 'Quota', 'Revision']
+const FIGURES = [
+  'Shard',
+  'Keys',
+  'Size with history',
+  'Quota',
+  'Revision',
+  'Txn ops',
+  'Request size',
+]
 
 export function KeyspacePath({ name, prefix }: Place) {
   const parts = namesOf({ root: '', prefix, delimiter: DELIMITER, reverse: false })
@@ -75,7 +88,7 @@ export function KeyspaceTable({ keyspaces }: { readonly keyspaces: readonly Keys
 }
 
 function Figures({ status }: { readonly status: NonNullable<ListedKeyspace['status']> }) {
-  const { keys, quota, revision, loading } = status
+  const { keys, quota, revision, loading, limits } = status
   const isFull = status.bytes >= quota
   return (
     <>
@@ -85,6 +98,8 @@ function Figures({ status }: { readonly status: NonNullable<ListedKeyspace['stat
       >{`${isFull ? 'full: ' : ''}${bytes(status.bytes)}`}</td>
       <td class="num">{bytes(quota)}</td>
       <td class={loading ? 'num warn' : 'num'}>{loading ?? revision}</td>
+      <td class="num">{whole(limits?.txnOps ?? TXN_OPS_MAX)}</td>
+      <td class="num">{bytes(limits?.requestBytes ?? KEYSPACE_REQUEST_BYTES)}</td>
     </>
   )
 }
@@ -150,7 +165,7 @@ export function KeyspaceLookUp({ name }: Pick<Place, 'name'>) {
     <div class="panel">
       <form class="row" method="get" action={KEYSPACE_PAGE}>
         <input type="hidden" name="name" value={name} />
-        <KeyFields name="key" value="" />
+        <KeyFields name="key" value="" bytesMax={KEYSPACE_KEY_BYTES_MAX} />
         <button type="submit">Open, also if deleted</button>
         <button type="submit" name="list" value="true">
           List as a prefix

@@ -203,6 +203,13 @@ export class ByteReader {
     return this.source[this.at++] ?? 0
   }
 
+  /** Passes the next byte if it has this value, and returns whether it had. */
+  skipIf(byte: number): boolean {
+    const isNext = this.at < this.stop && this.source[this.at] === byte
+    if (isNext) this.at += 1
+    return isNext
+  }
+
   u32(): number {
     this.need(4)
     const value = this.source.readUInt32LE(this.at)

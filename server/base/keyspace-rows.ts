@@ -2,7 +2,12 @@
 // 0xFF | keyspace id (4 bytes) | rest. No UTF-8 text contains 0xFF, so rows sort after all native keys.
 
 import type { ByteString } from './bytes.ts'
-import { KEY_BYTES_MAX, KEYSPACE_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from './limits.ts'
+import {
+  KEY_BYTES_MAX,
+  KEYSPACE_KEY_BYTES_MAX,
+  KEYSPACE_REQUEST_BYTES_MAX,
+  VALUE_BYTES_MAX,
+} from './limits.ts'
 
 export const ROW_MARK = '\xff'
 export const ROW_PREFIX_LENGTH = 5
@@ -11,9 +16,9 @@ export const KEYSPACE_ID_MAX = 2 ** 32 - 2
 const NATIVE_LIMITS = { key: KEY_BYTES_MAX, value: VALUE_BYTES_MAX }
 export const ROW_LIMITS = {
   /** The row that attaches a key to a lease: prefix, kind, lease and key. */
-  key: ROW_PREFIX_LENGTH + 1 + 8 + KEY_BYTES_MAX,
+  key: ROW_PREFIX_LENGTH + 1 + 8 + KEYSPACE_KEY_BYTES_MAX,
   /** A change: a value, its key, and the numbers beside them. */
-  value: KEYSPACE_REQUEST_BYTES_MAX + KEY_BYTES_MAX + 128,
+  value: KEYSPACE_REQUEST_BYTES_MAX + KEYSPACE_KEY_BYTES_MAX + 128,
 }
 
 /** The keyspace whose keys are the names of the others. No token reaches it. */

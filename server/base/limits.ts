@@ -109,18 +109,29 @@ export const ROUTE_RECHECK_MS = 1_000
 /** Configurations in one response; each includes all shards and groups. */
 export const HISTORY_MAX = 1000
 
-// Keyspaces. The limits that etcd has too are its defaults.
-/** The size of one request of etcd's protocol, and so of a value. */
-export const KEYSPACE_REQUEST_BYTES_MAX = 1.5 * 1024 * 1024
+// Keyspaces.
+/** A key's length. With the longest prefix of its rows, it has the 1,900 bytes that the store takes. */
+export const KEYSPACE_KEY_BYTES_MAX = 1_880
+/** The size of one request of etcd's protocol, and so of a value: etcd's default, and the most. */
+export const KEYSPACE_REQUEST_BYTES = 1.5 * 1024 * 1024
+export const KEYSPACE_REQUEST_BYTES_MAX = 4 * 1024 * 1024
 /** The keyspaces of a cluster, with `default`. */
 export const KEYSPACES_MAX = 1_000
-/** The operations in a branch of a transaction. A nested one gets what its parent leaves. */
+/**
+ * The operations in a branch of a transaction, by etcd's default. A nested one gets what its parent
+ * leaves. This also bounds the levels of nesting in a keyspace that allows more operations.
+ */
 export const TXN_OPS_MAX = 128
+/** The most operations that a keyspace can be set to allow. */
+export const KEYSPACE_TXN_OPS_MAX = 1_024
 export const LEASE_SECONDS_MAX = 9_000_000_000
 /** Calls in one batch from the front to a leader. */
 export const KEYSPACE_CALLS_MAX = 1_000
-/** The size of such a batch. Many small operations take more bytes there than in protobuf. */
-export const KEYSPACE_BATCH_BYTES_MAX = 4 * 1024 * 1024
+/**
+ * The size of such a batch, in which a read of one key names it twice. With PIPELINE_BYTES_MAX, it
+ * must fit into MESSAGE_BYTES_MAX.
+ */
+export const KEYSPACE_BATCH_BYTES_MAX = 7 * 1024 * 1024
 /** Long polls that may wait at a leader: one for each front and watched keyspace. */
 export const KEYSPACE_POLLS_MAX = 10_000
 

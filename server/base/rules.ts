@@ -141,6 +141,8 @@ export type Rules = {
   readonly keepsPreferences: boolean
   /** A load that replaces a keyspace keeps its leases and their keys, and serves their renewals. */
   readonly loadsKeepLeases: boolean
+  /** Keyspaces take longer keys, and each may raise its limits (shardkv/keyspaces/limits.ts). */
+  readonly raisesKeyspaceLimits: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -201,6 +203,7 @@ const VERSION_0 = {
   recordsRollbacks: false,
   keepsPreferences: false,
   loadsKeepLeases: false,
+  raisesKeyspaceLimits: false,
 } as const
 
 const VERSION_1 = {
@@ -275,6 +278,7 @@ const VERSION_7 = {
   recordsRollbacks: true,
   keepsPreferences: true,
   loadsKeepLeases: true,
+  raisesKeyspaceLimits: true,
 } as const
 
 /**

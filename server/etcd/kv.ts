@@ -4,31 +4,42 @@
 import { assert } from '../base/assert.ts'
 import { kindOf, type Op, type Scan, scanOf, txnOf } from '../shardkv/keyspaces/calls.ts'
 import { NO_VALUE } from '../shardkv/keyspaces/history.ts'
+import type { Limits } from '../shardkv/keyspaces/limits.ts'
 import type { Entry, Outcome, ResultOf } from '../shardkv/keyspaces/results.ts'
 import type { Counts } from './counts.ts'
 import { ERRORS } from './errors.ts'
+import { limitsFor } from './limits.ts'
 import { type Collected, collect, countKeys, keyValueOf, onlyOp, readPage } from './pages.ts'
 import { deleteFor, putFor, scanFor, spanOf, txnFor } from './requests.ts'
 import { deletionEnded, run, type Scope, statusOnce } from './scope.ts'
 import type { Sent } from './wire/descriptor.ts'
 import {
+  DELETE_REQUEST,
   type DeleteRequest,
   type DeleteResponse,
+  PUT_REQUEST,
   type PutRequest,
   type PutResponse,
+  RANGE_REQUEST,
   type RangeRequest,
   type RangeResponse,
   type RequestOp,
   type ResponseOp,
   SORT_ORDERS,
   SORT_TARGETS,
+  TXN_REQUEST,
   type TxnRequest,
   type TxnResponse,
 } from './wire/messages.ts'
 
 type OpOutcome = Extract<Outcome, { type: 'op' }>
 /** A call that has run. `revision` rises when a large delete ends. */
-type Done = { readonly scope: Scope; readonly isDeleting: boolean; revision: number }
+type Done = {
+  readonly scope: Scope
+  readonly limits: Limits
+  readonly isDeleting: boolean
+  revision: number
+}
 
 /** How often a read of the current state begins anew after a compaction has overtaken its pages. */
 const RESTARTS_MAX = 3
@@ -41,12 +52,13 @@ const ORDERS: Readonly<Record<string, (one: Entry, other: Entry) => number>> = {
   VALUE: (one, other) => Buffer.compare(one.value, other.value),
 }
 
-export function range(
+export async function range(
   scope: Scope,
   request: RangeRequest,
   counts: Counts,
 ): Promise<Sent<RangeResponse>> {
-  const whole = { ...scanFor(request), revision: Math.max(0, request.revision) }
+  const limits = await limitsFor(scope, RANGE_REQUEST, request)
+  const whole = { ...scanFor(request, limits), revision: Math.max(0, request.revision) }
   const isPage = whole.take === request.limit + 1 && !request.count_only
   const counter = isPage && whole.revision > 0 ? counts.counter(scope, whole) : null
   const scan = counter === null ? whole : { ...whole, counts: false }
@@ -64,29 +76,32 @@ export function range(
 }
 
 export async function put(scope: Scope, request: PutRequest): Promise<Sent<PutResponse>> {
-  const result = await run(scope, txnOf(putFor(request)), 'done').catch(async error => {
+  const limits = await limitsFor(scope, PUT_REQUEST, request)
+  const result = await run(scope, txnOf(putFor(request, limits)), 'done').catch(async error => {
     if (error !== ERRORS.keyNotFound || request.lease === 0n) throw error
     // Outside a transaction, etcd checks the lease before the key.
     const call = { type: 'lease', lease: request.lease, keysFrom: null } as const
     throw (await run(scope, call, 'lease')).seconds === 0 ? ERRORS.leaseNotFound : error
   })
-  return applied(putResponse(doneOf(scope, result), request, onlyOp(result.outcome)))
+  return applied(putResponse(doneOf(scope, limits, result), request, onlyOp(result.outcome)))
 }
 
 export async function deleteRange(
   scope: Scope,
   request: DeleteRequest,
 ): Promise<Sent<DeleteResponse>> {
-  const result = await run(scope, txnOf(deleteFor(request)), 'done')
-  return applied(deleteResponse(doneOf(scope, result), request, onlyOp(result.outcome)))
+  const limits = await limitsFor(scope, DELETE_REQUEST, request)
+  const result = await run(scope, txnOf(deleteFor(request, limits)), 'done')
+  return applied(deleteResponse(doneOf(scope, limits, result), request, onlyOp(result.outcome)))
 }
 
-export function txn(scope: Scope, request: TxnRequest): Promise<Sent<TxnResponse>> {
-  const call = txnFor(request)
+export async function txn(scope: Scope, request: TxnRequest): Promise<Sent<TxnResponse>> {
+  const limits = await limitsFor(scope, TXN_REQUEST, request)
+  const call = txnFor(request, limits)
   const isRead = kindOf(call) === 'read'
   return restarting(async () => {
     const result = await run(scope, call, 'done')
-    const done = doneOf(scope, result)
+    const done = doneOf(scope, limits, result)
     const finished = txnResponse(done, request, result.outcome)
     const response = await (isRead ? finished : applied(finished))
     return { ...response, header: { revision: done.revision } }
@@ -102,8 +117,8 @@ export async function compact(
   return { header: { revision } }
 }
 
-function doneOf(scope: Scope, { revision, isDeleting }: ResultOf<'done'>): Done {
-  return { scope, revision, isDeleting }
+function doneOf(scope: Scope, limits: Limits, { revision, isDeleting }: ResultOf<'done'>): Done {
+  return { scope, limits, revision, isDeleting }
 }
 
 /** Once a write has run, any other error would tell its client that it has not. */
@@ -151,7 +166,7 @@ async function opResponse(
   if (deletion) return { response_delete_range: await deleteResponse(done, deletion, outcome) }
   if (write) return { response_put: await putResponse(done, write, outcome) }
   assert(read !== null && outcome.page !== null, 'a range has its page')
-  const collected = await collectRange(done.scope, read, scanFor(read), outcome.page)
+  const collected = await collectRange(done.scope, read, scanFor(read, done.limits), outcome.page)
   return { response_range: rangeResponse(read, outcome.revision, collected) }
 }
 
@@ -172,7 +187,7 @@ async function deleteResponse(
   { revision, page, deleted }: OpOutcome,
 ): Promise<Sent<DeleteResponse>> {
   const { scope } = done
-  const scan = { ...scanOf(spanOf(request)), revision }
+  const scan = { ...scanOf(spanOf(request, done.limits)), revision }
   const previous = page && (await collect(scope, scan, page))
   const prev_kvs = previous?.entries.map(entry => keyValueOf(entry)) ?? []
   if (!done.isDeleting) return { header: { revision }, deleted, prev_kvs }

@@ -1,7 +1,7 @@
 // Checks the requests of etcd's KV service as etcd does, and turns them into calls on a keyspace.
 
 import type { ByteString } from '../base/bytes.ts'
-import { KEY_BYTES_MAX, TXN_OPS_MAX } from '../base/limits.ts'
+import { TXN_OPS_MAX } from '../base/limits.ts'
 import {
   type Compare,
   type Delete,
@@ -13,6 +13,7 @@ import {
   spanOfKey,
   type Txn,
 } from '../shardkv/keyspaces/calls.ts'
+import { GREATEST_LIMITS, LEAST_LIMITS, type Limits } from '../shardkv/keyspaces/limits.ts'
 import { ERRORS, ownError } from './errors.ts'
 import {
   type CompareRequest,
@@ -31,17 +32,17 @@ const TARGETS = ['version', 'create', 'mod', 'value', 'lease'] as const
 const RELATIONS = ['equal', 'greater', 'less', 'unequal'] as const
 
 /** No end means one key, and the end `\0` means all keys from there on. */
-export function spanOf({ key, range_end: end }: Bounded): Span {
-  if (end === '') return spanOfKey(bound(key))
-  return { from: bound(key), to: end === '\0' ? '' : bound(end) }
+export function spanOf({ key, range_end: end }: Bounded, { keyBytes } = GREATEST_LIMITS): Span {
+  // One byte more than the longest key decides every comparison with a key.
+  const from = key.slice(0, keyBytes + 1)
+  if (end === '') return spanOfKey(from)
+  return { from, to: end === '\0' ? '' : end.slice(0, keyBytes + 1) }
 }
 
-/** One byte more than the longest key decides every comparison with a key. */
-function bound(key: ByteString): ByteString {
-  return key.length > KEY_BYTES_MAX ? key.slice(0, KEY_BYTES_MAX + 1) : key
-}
-
-export function scanFor(request: RangeRequest): Scan & { readonly type: 'scan' } {
+export function scanFor(
+  request: RangeRequest,
+  limits = LEAST_LIMITS,
+): Scan & { readonly type: 'scan' } {
   const { key, limit, revision, sort_order: order, sort_target: target } = request
   if (key === '') throw ERRORS.emptyKey
   if (SORT_ORDERS[order] === undefined || SORT_TARGETS[target] === undefined)
@@ -56,7 +57,7 @@ export function scanFor(request: RangeRequest): Scan & { readonly type: 'scan' }
   const isInKeyOrder = SORT_TARGETS[target] === 'KEY' && SORT_ORDERS[order] !== 'DESCEND'
   // With a target but no order or filter, etcd applies the limit before it sorts.
   const stopsEarly = limit > 0 && (isInKeyOrder || (SORT_ORDERS[order] === 'NONE' && !isFiltered))
-  const all = scanOf(spanOf(request))
+  const all = scanOf(spanOf(request, limits))
   return {
     ...all,
     revision,
@@ -67,16 +68,16 @@ export function scanFor(request: RangeRequest): Scan & { readonly type: 'scan' }
   }
 }
 
-export function putFor(request: PutRequest): Put {
+export function putFor(request: PutRequest, { keyBytes } = LEAST_LIMITS): Put {
   const { key, value, lease, ignore_value: keepsValue, ignore_lease: keepsLease } = request
   if (key === '') throw ERRORS.emptyKey
   if (keepsValue && value.length > 0) throw ERRORS.valueProvided
   if (keepsLease && lease !== 0n) throw ERRORS.leaseProvided
-  if (key.length > KEY_BYTES_MAX)
-    throw ownError(
-      'invalidArgument',
-      `a key has ${key.length} bytes: the limit is ${KEY_BYTES_MAX}`,
-    )
+  if (key.length > keyBytes) {
+    const until = keyBytes === LEAST_LIMITS.keyBytes ? ' below cluster version 7' : ''
+    const text = `a key has ${key.length} bytes: the limit is ${keyBytes}${until}`
+    throw ownError('invalidArgument', text)
+  }
   return {
     type: 'put',
     key,
@@ -86,47 +87,49 @@ export function putFor(request: PutRequest): Put {
   }
 }
 
-export function deleteFor(request: DeleteRequest): Delete {
+export function deleteFor(request: DeleteRequest, limits = LEAST_LIMITS): Delete {
   if (request.key === '') throw ERRORS.emptyKey
-  return { type: 'delete', ...spanOf(request), wantsPrevious: request.prev_kv }
+  return { type: 'delete', ...spanOf(request, limits), wantsPrevious: request.prev_kv }
 }
 
-export function txnFor(request: TxnRequest): Txn {
-  const txn = nestedTxnFor(request, TXN_OPS_MAX)
+export function txnFor(request: TxnRequest, limits = LEAST_LIMITS): Txn {
+  const txn = nestedTxnFor(request, limits, 0)
   writesOf(request.success)
   writesOf(request.failure)
   return txn
 }
 
-function nestedTxnFor({ compare, success, failure }: TxnRequest, opsMax: number): Txn {
+function nestedTxnFor(request: TxnRequest, limits: Limits, depth: number): Txn {
+  const { compare, success, failure } = request
   const ops = Math.max(compare.length, success.length, failure.length)
-  if (ops > opsMax) throw ERRORS.tooManyOps
-  const convert = (op: RequestOp): Op => opFor(op, opsMax - ops)
+  if (ops > limits.txnOps || (ops > 0 && depth >= TXN_OPS_MAX)) throw ERRORS.tooManyOps
+  const left = { ...limits, txnOps: limits.txnOps - ops }
+  const convert = (op: RequestOp): Op => opFor(op, left, depth + 1)
   return {
     type: 'txn',
-    compares: compare.map(compareFor),
+    compares: compare.map(one => compareFor(one, limits)),
     success: success.map(convert),
     failure: failure.map(convert),
   }
 }
 
 /** An operation with several requests runs only the last, as in any `oneof`. */
-function opFor(op: RequestOp, opsMax: number): Op {
-  if (op.request_txn !== null) return nestedTxnFor(op.request_txn, opsMax)
-  if (op.request_delete_range !== null) return deleteFor(op.request_delete_range)
-  if (op.request_put !== null) return putFor(op.request_put)
-  if (op.request_range !== null) return scanFor(op.request_range)
+function opFor(op: RequestOp, limits: Limits, depth: number): Op {
+  if (op.request_txn !== null) return nestedTxnFor(op.request_txn, limits, depth)
+  if (op.request_delete_range !== null) return deleteFor(op.request_delete_range, limits)
+  if (op.request_put !== null) return putFor(op.request_put, limits)
+  if (op.request_range !== null) return scanFor(op.request_range, limits)
   throw ERRORS.keyNotFound
 }
 
-function compareFor(request: CompareRequest): Compare {
+function compareFor(request: CompareRequest, limits: Limits): Compare {
   if (request.key === '') throw ERRORS.emptyKey
   const target = TARGETS[request.target]
   const relation = RELATIONS[request.result] ?? 'any'
   const { version, create_revision: create, mod_revision: mod, lease, value } = request
   if (target === undefined) throw ownError('invalidArgument', 'a comparison has an unknown target')
   const number = { version, create, mod, lease, value: 0n }[target]
-  return { ...spanOf(request), target, relation, number, value }
+  return { ...spanOf(request, limits), target, relation, number, value }
 }
 
 type Writes = { readonly puts: Set<ByteString>; readonly deletes: Bounded[] }

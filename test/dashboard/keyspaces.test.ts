@@ -165,7 +165,7 @@ test('a mistake in the URL gets a message', async () => {
     ['name=other', 'no keyspace named other'],
     ['name=Other', 'no keyspace of this name'],
     ['name=default&key=%25&keyAs=url', 'not percent-encoded'],
-    [`name=default&key=${'k'.repeat(1025)}`, 'this one has 1025'],
+    [`name=default&key=${'k'.repeat(1881)}`, 'this one has 1881'],
     ['name=default&key=secret&at=x', 'not a revision'],
     ['name=default&key=other&at=2.0', 'No revision is kept'],
   ])

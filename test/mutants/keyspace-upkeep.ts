@@ -3,11 +3,26 @@
 import type { Mutant } from './mutant.ts'
 
 const CORE = 'test/server/shardkv/keyspaces/keyspaces.test.ts'
+const LIMITS = 'test/server/shardkv/keyspaces/limits.test.ts'
 const FRONT = 'test/server/etcd/front.test.ts'
 const SCRIPTED = 'test/server/etcd/scripted.test.ts'
 const KEYSPACES = 'server/shardkv/keyspaces'
 
 export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'version-6-applies-long-keys',
+    file: `${KEYSPACES}/keyspaces.ts`,
+    find: 'decodeCalls(command.calls, applied.rules)',
+    replace: 'decodeCalls(command.calls)',
+    by: { file: LIMITS, test: 'cluster version 6 applies no call' },
+  },
+  {
+    name: 'raised-limit-outlives-its-keyspace',
+    file: `${KEYSPACES}/header.ts`,
+    find: '    txnOps: undefined,\n',
+    replace: '',
+    by: { file: LIMITS, test: 'a keyspace that is created again' },
+  },
   {
     name: 'slot-without-budget',
     file: `${KEYSPACES}/batch.ts`,

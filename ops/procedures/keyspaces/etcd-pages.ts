@@ -2,7 +2,7 @@
 // plain paging takes quadratic time. A range with many pages left is therefore cut in two.
 
 import type { ByteString } from '../../../server/base/bytes.ts'
-import { KEY_BYTES_MAX } from '../../../server/base/limits.ts'
+import { KEYSPACE_KEY_BYTES_MAX } from '../../../server/base/limits.ts'
 import type { KeyValue, RangeResponse } from '../../../server/etcd/wire/messages.ts'
 import type { LoadedKey } from '../../../server/shardkv/keyspaces/calls.ts'
 import type { Pages } from './differences.ts'
@@ -74,16 +74,16 @@ function nextLimit(kvs: readonly KeyValue[], limit: number): number {
  */
 function cutOf(first: ByteString, last: ByteString, end: ByteString): ByteString | null {
   const at = numberOf(last)
-  const left = (end === ALL ? 1n << BigInt(8 * KEY_BYTES_MAX) : numberOf(end)) - at
+  const left = (end === ALL ? 1n << BigInt(8 * KEYSPACE_KEY_BYTES_MAX) : numberOf(end)) - at
   const mean = 1n << BigInt((bitsOf(at - numberOf(first)) + bitsOf(left)) >> 1)
   const step = mean < left / 2n ? mean : left / 2n
   if (step === 0n) return null
-  const digits = (at + step).toString(16).padStart(2 * KEY_BYTES_MAX, '0')
+  const digits = (at + step).toString(16).padStart(2 * KEYSPACE_KEY_BYTES_MAX, '0')
   return Buffer.from(digits, 'hex').toString('latin1').replace(/\0+$/, '')
 }
 
 function numberOf(key: ByteString): bigint {
-  const padded = key.padEnd(KEY_BYTES_MAX, '\0').slice(0, KEY_BYTES_MAX)
+  const padded = key.padEnd(KEYSPACE_KEY_BYTES_MAX, '\0').slice(0, KEYSPACE_KEY_BYTES_MAX)
   return BigInt(`0x${Buffer.from(padded, 'latin1').toString('hex')}`)
 }
 

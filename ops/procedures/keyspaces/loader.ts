@@ -1,7 +1,6 @@
 // Drives the load of one keyspace (shardkv/keyspaces/load.ts), for an import or a restore. It writes
 // only what differs, so the same pass copies, resumes and compares.
 
-import { KEY_BYTES_MAX, KEYSPACE_REQUEST_BYTES_MAX } from '../../../server/base/limits.ts'
 import type {
   Environment,
   KeyspaceClient,
@@ -15,6 +14,11 @@ import {
   type LoadedLease,
   type LoadPurpose,
 } from '../../../server/shardkv/keyspaces/calls.ts'
+import {
+  GREATEST_LIMITS,
+  LEAST_LIMITS,
+  type Limits,
+} from '../../../server/shardkv/keyspaces/limits.ts'
 import type { Result, ResultOf, Status } from '../../../server/shardkv/keyspaces/results.ts'
 import { keyText } from '../../../server/telemetry/keys/key-text.ts'
 import { bytesText } from '../../cluster-state/format.ts'
@@ -54,6 +58,8 @@ export class Loader {
   private readonly inFlight: Promise<unknown>[] = []
   private unsent: LoadedKey[] = []
   private unsentBytes = 0
+  /** The keyspace's own are read once a key exceeds these. */
+  private limits = LEAST_LIMITS
 
   constructor(options: LoaderOptions) {
     this.name = options.name
@@ -134,7 +140,11 @@ export class Loader {
 
   /** Calls may overtake each other, so `flush` must come between two changes of one key. */
   async set(entry: LoadedKey): Promise<void> {
-    checkSize(entry)
+    if (excessOf(entry, this.limits, this.name) !== null) {
+      this.limits = (await this.status()).limits ?? LEAST_LIMITS
+      const excess = excessOf(entry, this.limits, this.name)
+      if (excess !== null) throw new RestoreError('conflict', excess)
+    }
     this.unsent.push(entry)
     this.unsentBytes += entry.key.length + entry.value.length
     if (this.unsent.length === LOAD_ITEMS_MAX || this.unsentBytes >= CALL_BYTES) await this.send()
@@ -218,14 +228,17 @@ export function notEmpty(name: string, { loading, keys, leases }: Status): Resto
   return new RestoreError('not-empty', `the keyspace ${name} ${state}: ${advice}`)
 }
 
-function checkSize({ key, value, version }: LoadedKey): void {
-  const refuse = (what: string, bytes: number, max: number): never => {
-    const text = keyText(key)
-    const shown = JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text)
-    const size = `${what} ${shown} has ${bytes} bytes, and the limit is ${max}`
-    throw new RestoreError('conflict', `${size}: delete or shorten it at the source`)
-  }
-  if (key.length > KEY_BYTES_MAX) refuse('the key', key.length, KEY_BYTES_MAX)
-  if (version > 0 && value.length > KEYSPACE_REQUEST_BYTES_MAX)
-    refuse('the value of', value.length, KEYSPACE_REQUEST_BYTES_MAX)
+/** Why the keyspace cannot take this key, and what to do; null if it can. */
+function excessOf({ key, value, version }: LoadedKey, limits: Limits, name: string): string | null {
+  const isLongKey = key.length > limits.keyBytes
+  if (!isLongKey && (version === 0 || value.length <= limits.requestBytes)) return null
+  const [what, bytes, limit] = isLongKey
+    ? (['the key', key.length, 'keyBytes'] as const)
+    : (['the value of', value.length, 'requestBytes'] as const)
+  const text = keyText(key)
+  const shown = JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text)
+  const size = `${what} ${shown} has ${bytes} bytes, and the limit is ${limits[limit]}`
+  if (bytes > GREATEST_LIMITS[limit]) return `${size}: delete or shorten it at the source`
+  if (isLongKey) return `${size} below cluster version 7: see shardctl upgrade`
+  return `${size}: raise it with shardctl keyspace set ${name} --max-request-bytes SIZE`
 }

@@ -6,6 +6,7 @@ import { TTL_MS_MAX } from '../../../server/base/limits.ts'
 import { bytesIn } from '../../../server/base/size.ts'
 import type { ListedKeyspace, Settings } from '../../../server/client/keyspaces/catalog.ts'
 import { escaped } from '../../../server/process/log.ts'
+import { GREATEST_LIMITS, LEAST_LIMITS } from '../../../server/shardkv/keyspaces/limits.ts'
 import { columns } from '../../cluster-state/cluster-view.ts'
 import { bytesText } from '../../cluster-state/format.ts'
 import { confirm, warn } from '../confirmation.ts'
@@ -15,11 +16,27 @@ import { catalogOf } from './catalog.ts'
 import { type CredentialFlags, credentials } from './credentials.ts'
 import type { ImportFlags } from './import.ts'
 
-type SettingFlags = { readonly quota?: string; readonly retention?: string }
+type SettingFlags = {
+  readonly quota?: string
+  readonly retention?: string
+  readonly maxTxnOps?: string
+  readonly maxRequestBytes?: string
+}
 
 /** A smaller quota is a forgotten unit. */
 const QUOTA_BYTES_MIN = 1024 ** 2
-const HEAD = ['NAME', 'SHARD', 'GROUP', 'KEYS', 'SIZE', 'QUOTA', 'REVISION', 'RETENTION']
+const HEAD = [
+  'NAME',
+  'SHARD',
+  'GROUP',
+  'KEYS',
+  'SIZE',
+  'QUOTA',
+  'REVISION',
+  'RETENTION',
+  'TXN OPS',
+  'REQUEST',
+]
 
 export function addKeyspaceCommands(program: Command, run: Run): void {
   const group = program
@@ -49,7 +66,7 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
       }),
     )
   withSettings(group.command('set <name>'))
-    .description("change a keyspace's quota or retention")
+    .description("change a keyspace's quota, retention or limits")
     .action(run(set))
   group
     .command('import <name>')
@@ -84,6 +101,8 @@ function withSettings(command: Command): Command {
   return command
     .option('--quota <size>', 'the most data, with history (at first: 2GB)')
     .option('--retention <duration>', 'compact older history, or never (at first: 1h)')
+    .option('--max-txn-ops <count>', 'operations in a transaction, up to 1024 (at first: 128)')
+    .option('--max-request-bytes <size>', 'the size of a request, up to 4MB (at first: 1.5MB)')
 }
 
 async function create(session: Session, name: string, flags: SettingFlags): Promise<number> {
@@ -95,8 +114,8 @@ async function create(session: Session, name: string, flags: SettingFlags): Prom
 }
 
 async function set(session: Session, name: string, flags: SettingFlags): Promise<number> {
-  if (flags.quota === undefined && flags.retention === undefined)
-    throw new UsageError('give --quota or --retention')
+  if (Object.keys(flags).length === 0)
+    throw new UsageError('give --quota, --retention, --max-txn-ops or --max-request-bytes')
   const keyspace = await catalogOf(session).configure(name, settingsOf(flags))
   const { status } = keyspace
   if (status !== null && status.bytes >= status.quota)
@@ -144,11 +163,27 @@ async function remove(
   return unconfirmed.length === 0 ? CODE.ok : CODE.unavailable
 }
 
-function settingsOf({ quota, retention }: SettingFlags): Settings {
+function settingsOf({ quota, retention, maxTxnOps, maxRequestBytes }: SettingFlags): Settings {
   return {
     quota: quota === undefined ? null : quotaOf(quota),
     retentionMs: retention === undefined ? null : retentionOf(retention),
+    txnOps: maxTxnOps === undefined ? undefined : txnOpsOf(maxTxnOps),
+    requestBytes: maxRequestBytes === undefined ? undefined : requestBytesOf(maxRequestBytes),
   }
+}
+
+function txnOpsOf(text: string): number {
+  const min = LEAST_LIMITS.txnOps
+  const max = GREATEST_LIMITS.txnOps
+  const count = /^\d+$/.test(text) ? Number(text) : 0
+  if (count >= min && count <= max) return count
+  throw new UsageError(`--max-txn-ops must be a number from ${min} to ${max}, not "${text}"`)
+}
+
+function requestBytesOf(text: string): number {
+  const bytes = bytesIn(text, { bare: 1, kilo: 1024 }) ?? 0
+  if (bytes >= LEAST_LIMITS.requestBytes && bytes <= GREATEST_LIMITS.requestBytes) return bytes
+  throw new UsageError(`--max-request-bytes must be a size from 1.5MB to 4MB, not "${text}"`)
 }
 
 function quotaOf(text: string): number {
@@ -168,7 +203,16 @@ function retentionOf(text: string): number {
 
 function jsonOf({ status, ...place }: ListedKeyspace): object {
   if (status === null) return place
-  const { keys, leases, bytes, quota, revision, retentionMs, loading } = status
+  const {
+    keys,
+    leases,
+    bytes,
+    quota,
+    revision,
+    retentionMs,
+    loading,
+    limits = LEAST_LIMITS,
+  } = status
   return {
     ...place,
     keys,
@@ -177,6 +221,8 @@ function jsonOf({ status, ...place }: ListedKeyspace): object {
     quota,
     revision,
     retentionMs,
+    maxTxnOps: limits.txnOps,
+    maxRequestBytes: limits.requestBytes,
     ...(loading && { loading }),
   }
 }
@@ -185,10 +231,11 @@ function tableOf(keyspaces: readonly ListedKeyspace[]): string {
   const rows = keyspaces.map(({ name, shard, gid, status }) => {
     const place = [name, String(shard), String(gid)]
     if (status === null) return HEAD.map((_, at) => place[at] ?? '?')
-    const { keys, bytes, quota, revision, retentionMs } = status
+    const { keys, bytes, quota, revision, retentionMs, limits = LEAST_LIMITS } = status
     const retention = retentionMs === 0 ? 'until compacted' : periodText(retentionMs)
     const state = status.loading ?? String(revision)
-    return [...place, String(keys), bytesText(bytes), bytesText(quota), state, retention]
+    const settings = [retention, String(limits.txnOps), bytesText(limits.requestBytes)]
+    return [...place, String(keys), bytesText(bytes), bytesText(quota), state, ...settings]
   })
   return columns([HEAD, ...rows])
 }

@@ -115,7 +115,12 @@ export async function prepared(
 ): Promise<Loader> {
   const settings =
     live === null && header !== null
-      ? { quota: Math.max(header.quota, bytes + 1), retentionMs: header.retentionMs }
+      ? {
+          quota: Math.max(header.quota, bytes + 1),
+          retentionMs: header.retentionMs,
+          txnOps: header.txnOps,
+          requestBytes: header.requestBytes,
+        }
       : { quota: null, retentionMs: null }
   const { keyspace } = await catalogOf(session).create(name, settings)
   return loaderOf(session, keyspace, { throttle })

@@ -13,6 +13,7 @@ import {
   spanOfKey,
   txnOf,
 } from '../../shardkv/keyspaces/calls.ts'
+import { LEAST_LIMITS, type RaisedLimits } from '../../shardkv/keyspaces/limits.ts'
 import type { ResultOf, Status } from '../../shardkv/keyspaces/results.ts'
 import { ShardglassError } from '../problem.ts'
 import type { ShardmasterClient } from '../shardmaster/client.ts'
@@ -28,7 +29,10 @@ export type CatalogOptions = {
 }
 
 /** Null leaves a setting as it is. A retention of 0 keeps the history until a client compacts it. */
-export type Settings = { readonly quota: number | null; readonly retentionMs: number | null }
+export type Settings = RaisedLimits & {
+  readonly quota: number | null
+  readonly retentionMs: number | null
+}
 
 /** `status` is null if the keyspace cannot be read, and `problem` then says why. */
 export type ListedKeyspace = NamedKeyspace & {
@@ -77,6 +81,8 @@ export class Catalog {
     settings: Settings,
   ): Promise<{ keyspace: ListedKeyspace; isNew: boolean }> {
     checkName(name)
+    // The catalog is asked before the name is recorded, so that a refusal leaves nothing behind.
+    await this.checkVersion(CATALOG_ID, settings)
     const { id } = await this.record(name)
     const status = await this.statusOf(id)
     const isNew = status === null
@@ -100,6 +106,7 @@ export class Catalog {
 
   async configure(name: string, settings: Settings): Promise<ListedKeyspace> {
     const keyspace = await this.resolve(name)
+    await this.checkVersion(keyspace.id, settings)
     const result = await this.call(keyspace, {
       type: 'configure',
       creates: false,
@@ -184,6 +191,15 @@ export class Catalog {
       onChange()
     }
     return { revoked, unconfirmed }
+  }
+
+  /** Rejects with `conflict` if the group of this keyspace does not know all the settings yet. */
+  private async checkVersion(id: number, { txnOps, requestBytes }: Settings): Promise<void> {
+    if (txnOps === undefined && requestBytes === undefined) return
+    const status = await this.statusOf(id)
+    if (status === null || status.limits !== undefined) return
+    const cause = 'the limits of a keyspace can be set only from cluster version 7 on'
+    throw refusal('conflict', 409, `${cause}: see shardctl upgrade`)
   }
 
   /** Makes the name a live entry. Resolves to its id, and a revision at which it was live. */
@@ -375,10 +391,19 @@ function checkName(name: string): void {
   throw new RangeError(`a keyspace's name must be ${rule}, not "${name}"`)
 }
 
-function checkSettings(name: string, status: Status, { quota, retentionMs }: Settings): void {
+function checkSettings(name: string, status: Status, settings: Settings): void {
+  const { limits = LEAST_LIMITS } = status
+  const {
+    quota,
+    retentionMs,
+    txnOps = limits.txnOps,
+    requestBytes = limits.requestBytes,
+  } = settings
   const differing = [
     ...(quota === null || quota === status.quota ? [] : ['quota']),
     ...(retentionMs === null || retentionMs === status.retentionMs ? [] : ['retention']),
+    ...(txnOps === limits.txnOps ? [] : ['limit on operations']),
+    ...(requestBytes === limits.requestBytes ? [] : ['limit on requests']),
   ].join(' and ')
   if (differing === '') return
   const advice = `to change that, use shardctl keyspace set ${name}`

@@ -38,6 +38,11 @@ function actOf(call: Call): Act | null {
 function detailsOf(call: Call): Readonly<Record<string, number>> {
   if (call.type === 'beginLoad' && call.purpose === 'restoring') return { backupAt: call.asOf }
   if (call.type !== 'configure') return {}
-  const { quota, retentionMs } = call
-  return { ...(quota !== null && { quota }), ...(retentionMs !== null && { retentionMs }) }
+  const { quota, retentionMs, txnOps, requestBytes } = call
+  return {
+    ...(quota !== null && { quota }),
+    ...(retentionMs !== null && { retentionMs }),
+    ...(txnOps && { maxTxnOps: txnOps }),
+    ...(requestBytes && { maxRequestBytes: requestBytes }),
+  }
 }

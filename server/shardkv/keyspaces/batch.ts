@@ -63,7 +63,7 @@ export function runRead(view: View, call: Call, servedSince: number, total: Budg
 function readPage(view: View, call: Call, servedSince: number, budget: Budget): Result {
   switch (call.type) {
     case 'status':
-      return { type: 'status', ...statusOf(view.header) }
+      return { type: 'status', ...statusOf(view.header, view.rules) }
     case 'changes':
       return changesFrom(view.rows, view.header, call, budget)
     case 'past':
@@ -123,6 +123,8 @@ function write(editor: Editor, call: Call, total: Budget): Result {
       header.exists = true
       header.name = call.name || header.name
       header.quota = call.quota ?? header.quota
+      header.txnOps = call.txnOps ?? header.txnOps
+      header.requestBytes = call.requestBytes ?? header.requestBytes
       if (call.retentionMs !== null) setRetention(header, call.retentionMs, editor.time)
       return done(header)
     case 'drop':

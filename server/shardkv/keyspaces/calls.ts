@@ -4,17 +4,18 @@
 import { type ByteString, DecodeError } from '../../base/bytes.ts'
 import { isRecord } from '../../base/json.ts'
 import {
-  KEY_BYTES_MAX,
   KEYSPACE_CALLS_MAX,
-  KEYSPACE_REQUEST_BYTES_MAX,
+  KEYSPACE_KEY_BYTES_MAX,
   LEASE_SECONDS_MAX,
   TTL_MS_MAX,
   TXN_OPS_MAX,
 } from '../../base/limits.ts'
+import type { Rules } from '../../base/rules.ts'
 import { prefixRange } from '../../base/store.ts'
 import { KEYSPACE_NAME } from '../../base/tokens.ts'
 import type { RequestId } from '../../replica/session.ts'
 import * as form from './form.ts'
+import { GREATEST_LIMITS, LEAST_LIMITS, type RaisedLimits } from './limits.ts'
 
 /** The keys from `from` up to `to` (exclusive; '' for no end). */
 export type Span = { readonly from: ByteString; readonly to: ByteString }
@@ -151,15 +152,15 @@ export type Call =
   /** Reads a lease, and a page of its keys from `keysFrom` on unless that is null. */
   | { readonly type: 'lease'; readonly lease: bigint; readonly keysFrom: ByteString | null }
   | { readonly type: 'leases'; readonly from: bigint | null }
-  /** Changes the settings that are not null. With `creates`, the keyspace need not exist. */
-  | {
+  /** Changes the settings that are given. With `creates`, the keyspace need not exist. */
+  | (RaisedLimits & {
       readonly type: 'configure'
       readonly creates: boolean
       /** Only metrics and `top` use it. Without one, the name stays. */
       readonly name?: string
       readonly quota: number | null
       readonly retentionMs: number | null
-    }
+    })
   /** Deletes the keyspace. Its revision stays, for the next one with this id. */
   | { readonly type: 'drop' }
 
@@ -184,7 +185,7 @@ export type KeyspaceRequest = {
 }
 
 /** A bound may be longer than a key, to name a position between two keys of the greatest length. */
-export const BOUND_BYTES_MAX = KEY_BYTES_MAX + 2
+export const BOUND_BYTES_MAX = KEYSPACE_KEY_BYTES_MAX + 2
 /** One sub takes 4 bytes in a row's key. */
 const SUB_MAX = 2 ** 32 - 1
 const WAIT_MS_MAX = 60_000
@@ -204,119 +205,158 @@ export const positionForm = form.struct<Position>({
 })
 export const cursorForm = form.struct<Cursor>({ key: boundForm, hop: form.nullable(positionForm) })
 
-const span = { from: boundForm, to: boundForm }
+export const raisedLimitFields = {
+  txnOps: form.added(0, limitForm('txnOps')),
+  requestBytes: form.added(1, limitForm('requestBytes')),
+}
+
+function limitForm(name: keyof RaisedLimits): form.Form<number> {
+  return form.checked(form.uintUpTo(GREATEST_LIMITS[name]), limit => limit >= LEAST_LIMITS[name])
+}
+
+/** The parts in which the calls of cluster versions differ. */
+type Parts = {
+  readonly key: form.Form<ByteString>
+  readonly bound: form.Form<ByteString>
+  readonly value: form.Form<Uint8Array>
+  readonly cursor: form.Form<Cursor | null>
+  readonly limits: typeof raisedLimitFields
+}
+
+const VERSION_6_BOUND = form.byteString(LEAST_LIMITS.keyBytes + 2)
+const VERSION_6_PARTS: Parts = {
+  key: form.byteString(LEAST_LIMITS.keyBytes),
+  bound: VERSION_6_BOUND,
+  value: form.checked(form.bytes, ({ length }) => length <= LEAST_LIMITS.requestBytes),
+  cursor: form.nullable(
+    form.struct<Cursor>({ key: VERSION_6_BOUND, hop: form.nullable(positionForm) }),
+  ),
+  limits: { txnOps: form.absent, requestBytes: form.absent },
+}
+const NEWEST_PARTS: Parts = {
+  key: form.byteString(GREATEST_LIMITS.keyBytes),
+  bound: boundForm,
+  value: form.checked(form.bytes, ({ length }) => length <= GREATEST_LIMITS.requestBytes),
+  cursor: form.nullable(cursorForm),
+  limits: raisedLimitFields,
+}
+
 const lease = form.int64
+const newLease = form.checked(lease, id => id !== 0n)
+const seconds = form.uintUpTo(LEASE_SECONDS_MAX)
 const filter = form.struct<Filter>({
   modMin: form.int,
   modMax: form.int,
   createMin: form.int,
   createMax: form.int,
 })
-const ops: form.Form<readonly Op[]> = form.recursive(() => opList, TXN_OPS_MAX + 2)
-const txn = {
-  compares: form.list(
-    form.struct<Compare>({
-      ...span,
-      target: form.oneOf('version', 'create', 'mod', 'value', 'lease'),
-      relation: form.oneOf('equal', 'greater', 'less', 'unequal', 'any'),
-      number: form.int64,
-      value: form.bytes,
+
+function txnFields({ key, bound, value, cursor }: Parts): form.FieldsOf<Txn> {
+  const span = { from: bound, to: bound }
+  const ops: form.Form<readonly Op[]> = form.recursive(() => opList, TXN_OPS_MAX + 2)
+  const compare = form.struct<Compare>({
+    ...span,
+    target: form.oneOf('version', 'create', 'mod', 'value', 'lease'),
+    relation: form.oneOf('equal', 'greater', 'less', 'unequal', 'any'),
+    number: form.int64,
+    value: form.bytes,
+  })
+  const txn = { compares: form.list(compare), success: ops, failure: ops }
+  const opList = form.list(
+    form.union<Op>({
+      scan: {
+        ...span,
+        revision: form.int,
+        take: form.uint,
+        hasValues: form.flag,
+        counts: form.flag,
+        filter: form.nullable(filter),
+        cursor,
+      },
+      put: {
+        key,
+        value: form.nullable(value),
+        lease: form.nullable(lease),
+        wantsPrevious: form.flag,
+      },
+      delete: { ...span, wantsPrevious: form.flag },
+      txn,
     }),
-  ),
-  success: ops,
-  failure: ops,
+  )
+  return txn
 }
-const opList = form.list(
-  form.union<Op>({
-    scan: {
-      ...span,
-      revision: form.int,
-      take: form.uint,
-      hasValues: form.flag,
-      counts: form.flag,
-      filter: form.nullable(filter),
-      cursor: form.nullable(cursorForm),
-    },
-    put: {
-      key: form.byteString(KEY_BYTES_MAX),
-      value: form.nullable(
-        form.checked(form.bytes, ({ length }) => length <= KEYSPACE_REQUEST_BYTES_MAX),
-      ),
-      lease: form.nullable(lease),
-      wantsPrevious: form.flag,
-    },
-    delete: { ...span, wantsPrevious: form.flag },
-    txn,
-  }),
-)
 
 const loader = form.checked(form.uint, number => number > 0)
 const loadedNumber = form.uintUpTo(LOADED_NUMBER_MAX)
-const loadedKey = form.struct<LoadedKey>({
-  key: form.byteString(KEY_BYTES_MAX),
-  value: form.checked(form.bytes, ({ length }) => length <= KEYSPACE_REQUEST_BYTES_MAX),
-  createRevision: loadedNumber,
-  modRevision: loadedNumber,
-  version: loadedNumber,
-  lease,
-})
-const loadedLease = form.struct<LoadedLease>({
-  lease: form.checked(lease, id => id !== 0n),
-  seconds: form.uintUpTo(LEASE_SECONDS_MAX),
-})
 const loadedList = <T>(item: form.Form<T>): form.Form<readonly T[]> =>
   form.checked(form.list(item), ({ length }) => length <= LOAD_ITEMS_MAX)
 
-export const callForm = form.union<Call>({
-  txn,
-  changes: {
-    ...span,
-    start: positionForm,
-    wantsPrevious: form.flag,
-    waitMs: form.uintUpTo(WAIT_MS_MAX),
-  },
-  status: {},
-  compact: { revision: form.int },
-  grant: {
-    lease: form.checked(lease, id => id !== 0n),
-    seconds: form.uintUpTo(LEASE_SECONDS_MAX),
-  },
-  renew: { lease },
-  revoke: { lease },
-  lease: { lease, keysFrom: form.nullable(boundForm) },
-  leases: { from: form.nullable(lease) },
-  configure: {
-    creates: form.flag,
-    name: { ...nameForm, write: (writer, name = '') => nameForm.write(writer, name) },
-    quota: form.nullable(form.uint),
-    retentionMs: form.nullable(form.uintUpTo(TTL_MS_MAX)),
-  },
-  drop: {},
-  past: {
-    key: boundForm,
-    start: form.nullable(positionForm),
-    take: form.uint,
-    hasValues: form.flag,
-  },
-  beginLoad: {
-    loader,
-    purpose: form.oneOf(...LOAD_PURPOSES),
-    replaces: form.flag,
-    asOf: form.uint,
-  },
-  load: { loader, keys: loadedList(loadedKey), leases: loadedList(loadedLease) },
-  endLoad: { loader, revision: loadedNumber },
-  allKeys: { cursor: form.nullable(cursorForm) },
-  allLeases: { from: form.nullable(lease) },
-  folder: { prefix: boundForm, from: boundForm, take: form.uint },
-})
+function loadFields({ key, value }: Parts): form.FieldsOf<Extract<Call, { type: 'load' }>> {
+  const loadedKey = form.struct<LoadedKey>({
+    key,
+    value,
+    createRevision: loadedNumber,
+    modRevision: loadedNumber,
+    version: loadedNumber,
+    lease,
+  })
+  const loadedLease = form.struct<LoadedLease>({ lease: newLease, seconds })
+  return { loader, keys: loadedList(loadedKey), leases: loadedList(loadedLease) }
+}
 
+function callFormOf(parts: Parts): form.Form<Call> {
+  const { bound } = parts
+  return form.union<Call>({
+    txn: txnFields(parts),
+    changes: {
+      from: bound,
+      to: bound,
+      start: positionForm,
+      wantsPrevious: form.flag,
+      waitMs: form.uintUpTo(WAIT_MS_MAX),
+    },
+    status: {},
+    compact: { revision: form.int },
+    grant: { lease: newLease, seconds },
+    renew: { lease },
+    revoke: { lease },
+    lease: { lease, keysFrom: form.nullable(bound) },
+    leases: { from: form.nullable(lease) },
+    configure: {
+      creates: form.flag,
+      name: { ...nameForm, write: (writer, name = '') => nameForm.write(writer, name) },
+      quota: form.nullable(form.uint),
+      retentionMs: form.nullable(form.uintUpTo(TTL_MS_MAX)),
+      ...parts.limits,
+    },
+    drop: {},
+    past: { key: bound, start: form.nullable(positionForm), take: form.uint, hasValues: form.flag },
+    beginLoad: {
+      loader,
+      purpose: form.oneOf(...LOAD_PURPOSES),
+      replaces: form.flag,
+      asOf: form.uint,
+    },
+    load: loadFields(parts),
+    endLoad: { loader, revision: loadedNumber },
+    allKeys: { cursor: parts.cursor },
+    allLeases: { from: form.nullable(lease) },
+    folder: { prefix: bound, from: bound, take: form.uint },
+  })
+}
+
+export const callForm = callFormOf(NEWEST_PARTS)
 export const callsForm = form.list(callForm)
+const VERSION_6_CALLS = form.list(callFormOf(VERSION_6_PARTS))
 
-/** Null unless the bytes are a batch of calls of one kind. A poll is always alone. */
-export function decodeCalls(bytes: Uint8Array): readonly [Call, ...Call[]] | null {
+/**
+ * Null unless the bytes are a batch of calls of one kind. A poll is always alone. A logged batch
+ * needs the `rules` of its slot, so that replicas of all releases refuse the same calls.
+ */
+export function decodeCalls(bytes: Uint8Array, rules?: Rules): readonly [Call, ...Call[]] | null {
   try {
-    const [first, ...rest] = form.decode(callsForm, bytes)
+    const batchForm = rules?.raisesKeyspaceLimits === false ? VERSION_6_CALLS : callsForm
+    const [first, ...rest] = form.decode(batchForm, bytes)
     if (first === undefined) return null
     const kind = kindOf(first)
     const countMax = kind === 'poll' ? 1 : KEYSPACE_CALLS_MAX

@@ -1,6 +1,6 @@
 // Declares binary encodings from their parts, so that one declaration gives a writer and a reader.
 // Fields are written in the order of their declaration, without names. Stored rows and logged calls
-// use these forms, so a released one may only gain variants at its end.
+// use these forms, so a released one may only gain variants at its end, or `added` fields.
 
 import { ByteReader, type ByteString, ByteWriter, DecodeError } from '../../base/bytes.ts'
 
@@ -11,8 +11,10 @@ export type Form<T> = {
 }
 
 type Fields<T> = { readonly [Name in keyof T]-?: Form<T[Name]> }
+/** The fields of one variant of a union. */
+export type FieldsOf<Variant> = Fields<Omit<Variant, 'type'>>
 type Variants<T extends { readonly type: string }> = {
-  readonly [Type in T['type']]: Fields<Omit<Extract<T, { type: Type }>, 'type'>>
+  readonly [Type in T['type']]: FieldsOf<Extract<T, { type: Type }>>
 }
 
 export function encode<T>(form: Form<T>, value: T, capacity = 0): Buffer {
@@ -102,6 +104,24 @@ export function nullable<T>(inner: Form<T>): Form<T | null> {
   }
 }
 
+/**
+ * A field that a later cluster version has added at the end of a struct. It takes no byte while it
+ * is undefined, and otherwise follows a marker, 255 − `index`. So the struct must be followed by the
+ * end of the input, or by a lower byte, such as a union's.
+ */
+export function added<T>(index: number, inner: Form<T>): Form<T | undefined> {
+  const marker = 255 - index
+  return {
+    write(writer, value) {
+      if (value !== undefined) inner.write(writer.u8(marker), value)
+    },
+    read: (reader, depth) => (reader.skipIf(marker) ? inner.read(reader, depth) : undefined),
+  }
+}
+
+/** Stands for an added field in the form of an earlier cluster version. */
+export const absent: Form<undefined> = { write: () => {}, read: () => undefined }
+
 /** The input bounds its length, since each item takes at least one byte. */
 export function list<T>(inner: Form<T>): Form<readonly T[]> {
   return {
@@ -125,7 +145,10 @@ export function struct<T extends object>(fields: Fields<T>): Form<T> {
     },
     read(reader, depth) {
       const value = {} as T
-      for (const [name, form] of named) value[name] = form.read(reader, depth)
+      for (const [name, form] of named) {
+        const field = form.read(reader, depth)
+        if (field !== undefined) value[name] = field
+      }
       return value
     },
   }

@@ -11,9 +11,11 @@ import {
   nameForm,
   type Position,
   positionForm,
+  raisedLimitFields,
   type Span,
 } from './calls.ts'
 import * as form from './form.ts'
+import { limitsWith } from './limits.ts'
 import type { Failure, ResultOf, Status } from './results.ts'
 
 /**
@@ -67,6 +69,9 @@ export type Header = {
   retentionMs: number
   /** '' if it was given none. */
   name: string
+  /** Its raised limits. Like all optional fields, they are absent below cluster version 7. */
+  txnOps?: number | undefined
+  requestBytes?: number | undefined
 }
 
 const { uint, nullable } = form
@@ -101,6 +106,7 @@ export const headerForm = form.struct<Header>({
   quota: uint,
   retentionMs: uint,
   name: nameForm,
+  ...raisedLimitFields,
 })
 
 /** Keeps a raised revision to 14 digits, which is all that some JSON encoders write exactly. */
@@ -130,6 +136,8 @@ export function initialHeader(id: number, rules: Rules): Header {
     quota: rules.keyspaceQuota,
     retentionMs: rules.keyspaceRetentionMs,
     name: '',
+    txnOps: undefined,
+    requestBytes: undefined,
   }
 }
 
@@ -210,12 +218,13 @@ export function isSweeping({ sweepAt, sweptTo, compacted, wipeFrom }: Header): b
   return sweepAt !== null || wipeFrom !== null || sweptTo < compacted
 }
 
-export function statusOf(header: Header): Status {
+export function statusOf(header: Header, rules: Rules): Status {
   const { revision, keys, leases, bytes, quota, retentionMs } = header
   const work = { isDeleting: header.deletion !== null, isSweeping: isSweeping(header) }
   const compacted = firstWatchable(header)
   const loading = header.load?.purpose ?? null
-  return { revision, compacted, keys, leases, bytes, quota, retentionMs, loading, ...work }
+  const limits = rules.raisesKeyspaceLimits ? limitsWith(header) : undefined
+  return { revision, compacted, keys, leases, bytes, quota, retentionMs, limits, loading, ...work }
 }
 
 export function failed(header: Header, failure: Failure): ResultOf<'failed'> {

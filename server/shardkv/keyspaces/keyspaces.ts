@@ -220,7 +220,7 @@ export class Keyspaces {
       return known.reply
     }
     if (known.type === 'expired') return { type: 'sessionExpired' }
-    const calls = known.type === 'new' ? decodeCalls(command.calls) : null
+    const calls = known.type === 'new' ? decodeCalls(command.calls, applied.rules) : null
     if (calls === null || !isLogged(kindOf(calls[0]))) return MALFORMED
     if (this.isBusy(editor.header, shard, kindOf(calls[0]) === 'write')) return BUSY
     const { budget } = this.slot

@@ -11,6 +11,7 @@ import {
   positionForm,
 } from './calls.ts'
 import * as form from './form.ts'
+import type { Limits } from './limits.ts'
 
 /** A key as of one change. A deletion has version 0, and only `key` and `modRevision`. */
 export type Entry = {
@@ -91,6 +92,8 @@ export type Status = {
   readonly isSweeping: boolean
   /** Why clients are refused; null unless a load has begun. */
   readonly loading: LoadPurpose | null
+  /** Absent below cluster version 7, where LEAST_LIMITS apply. */
+  readonly limits?: Limits | undefined
 }
 
 export type Result =
@@ -192,6 +195,10 @@ export const resultForm = form.union<Result>({
     isDeleting: flag,
     isSweeping: flag,
     loading: purpose,
+    limits: form.added(
+      0,
+      form.struct<Limits>({ keyBytes: uint, txnOps: uint, requestBytes: uint }),
+    ),
   },
   changes: {
     revision: uint,

@@ -4,7 +4,11 @@
 
 import { type ByteString, textOf } from '../../base/bytes.ts'
 import { KEYSPACE_ID_MAX, rowPrefix } from '../../base/keyspace-rows.ts'
-import { KEY_BYTES_MAX, KEY_HISTORY_LIMIT, KEY_HISTORY_LIMIT_MAX } from '../../base/limits.ts'
+import {
+  KEY_HISTORY_LIMIT,
+  KEY_HISTORY_LIMIT_MAX,
+  KEYSPACE_KEY_BYTES_MAX,
+} from '../../base/limits.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { keyProblem, roleProblem } from '../../http/gate/auth.ts'
 import { jsonSchemaOf } from '../../http/gate/json.ts'
@@ -114,8 +118,8 @@ async function handleHistory(
 function rowOf(id: number, key: ByteString): ByteString | Problem {
   if (id < 0 || id > KEYSPACE_ID_MAX)
     return problem('bad-request', 'keyspace must be an id, as in shardctl keyspace list --json')
-  if (key.length > 0 && key.length <= KEY_BYTES_MAX) return rowPrefix(id) + INDEX + key
-  return problem('bad-request', `the key must have 1 to ${KEY_BYTES_MAX} bytes`)
+  if (key.length > 0 && key.length <= KEYSPACE_KEY_BYTES_MAX) return rowPrefix(id) + INDEX + key
+  return problem('bad-request', `the key must have 1 to ${KEYSPACE_KEY_BYTES_MAX} bytes`)
 }
 
 export function pageOf(query: Exchange['query']): Pick<HistoryRange, 'limit' | 'before'> | Problem {

@@ -3,8 +3,9 @@
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import {
-  KEYSPACE_REQUEST_BYTES_MAX as BYTES_MAX,
-  KEY_BYTES_MAX,
+  KEYSPACE_REQUEST_BYTES as BYTES_MAX,
+  KEYSPACE_KEY_BYTES_MAX as KEY_BYTES_MAX,
+  KEYSPACE_REQUEST_BYTES_MAX,
   TXN_OPS_MAX,
 } from '../../../server/base/limits.ts'
 import { PENDING_REQUESTS_MAX } from '../../../server/etcd/stream.ts'
@@ -47,21 +48,22 @@ function nested(depth: number) {
   return { success: [depth === 1 ? READ : { request_txn: nested(depth - 1) }] }
 }
 
-test('a request may have 1.5 MiB in protobuf, and a key 1,024 bytes', async () => {
+test('a request may have 1.5 MiB in protobuf, and a key 1,880 bytes', async () => {
   const fitting = BYTES_MAX - 7
   await assertError('Put', { key: 'a', value: Buffer.alloc(fitting) }, null)
   await assertError('Put', { key: 'a', value: Buffer.alloc(fitting + 1) }, TOO_LARGE)
   await assertError('DeleteRange', { key: 'a' }, null)
   await assertError('Put', { key: 'k'.repeat(KEY_BYTES_MAX) }, null)
-  const tooLong = 'shardglass: a key has 1025 bytes: the limit is 1024'
+  const tooLong = 'shardglass: a key has 1881 bytes: the limit is 1880'
   await assertError('Put', { key: 'k'.repeat(KEY_BYTES_MAX + 1) }, tooLong)
 })
 
 test('a far larger request is refused before its end', async () => {
-  const { status } = await endpoint.call('Put', { key: 'a', value: Buffer.alloc(3 * BYTES_MAX) })
-  assert.is(status, 8)
+  const size = 3 * KEYSPACE_REQUEST_BYTES_MAX
+  for (const bytes of [2 * BYTES_MAX, size])
+    assert.is((await endpoint.call('Put', { key: 'a', value: Buffer.alloc(bytes) })).status, 8)
   for (const path of ['kv/put', 'watch']) {
-    const start = body => body.enqueue(Buffer.from(`{"key":"${'A'.repeat(3 * BYTES_MAX)}`))
+    const start = body => body.enqueue(Buffer.from(`{"key":"${'A'.repeat(size)}`))
     assert.equal(await post(path, new ReadableStream({ start })), [400, TOO_LARGE])
   }
 })

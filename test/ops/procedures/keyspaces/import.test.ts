@@ -129,7 +129,8 @@ test('each obstacle is named, and the import goes on once it is removed', async 
   assert.match(await imports(url), /default is not empty \(keys: 1, leases: 0\).*exit 4/s)
   assert.equal((await rig.etcd.call('DeleteRange', { key: 'mine' })).deleted, 1)
   await fill(etcd, 0, 1_000, 3_000)
-  await etcd.put('x'.repeat(1_025), '')
+  await etcd.put('x'.repeat(1_881), '')
+  await etcd.put('\xff'.repeat(1_880), '')
   await etcd.put('y', Buffer.alloc(2_000_000))
   const quota = size => runShardctl(['keyspace', 'set', 'default', '--quota', size], env)
   await quota('1MB')
@@ -139,12 +140,15 @@ test('each obstacle is named, and the import goes on once it is removed', async 
   )
   assert.match(String((await runShardctl(['keyspace', 'list'], env)).out), /default .* importing/)
   await quota('1GB')
-  assert.match(await imports(url), /the key "x+…" has 1025 bytes, and the limit is 1024.*exit 4/s)
+  assert.match(await imports(url), /the key "x+…" has 1881 bytes, and the limit is 1880.*exit 4/s)
   await etcd.call('DeleteRange', { key: 'x', range_end: 'y' })
-  assert.match(await imports(url), /the value of "y" has 2000000 bytes.*exit 4/s)
-  await etcd.put('y', Buffer.alloc(1_500_000))
+  assert.match(
+    await imports(url),
+    /the value of "y" has 2000000 bytes.*--max-request-bytes.*exit 4/s,
+  )
+  await runShardctl(['keyspace', 'set', 'default', '--max-request-bytes', '2MB'], env)
   await etcd.call('DeleteRange', { key: 'key/0000000', range_end: 'key/0000300' })
-  assert.match(await imports(url), /imported 701 keys.*exit 0/s)
+  assert.match(await imports(url), /imported 702 keys.*exit 0/s)
   await assertEqual(etcd)
 })
 

@@ -12,7 +12,11 @@ import { readRecords, writeRecord } from '../../../../ops/procedures/backup/reco
 import { openSnapshot } from '../../../../ops/procedures/backup/snapshot.ts'
 import { ByteWriter } from '../../../../server/base/bytes.ts'
 import { ROW_LIMITS, rowPrefix } from '../../../../server/base/keyspace-rows.ts'
-import { KEYSPACE_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../../../server/base/limits.ts'
+import {
+  KEYSPACE_REQUEST_BYTES,
+  KEYSPACE_REQUEST_BYTES_MAX,
+  VALUE_BYTES_MAX,
+} from '../../../../server/base/limits.ts'
 import { ShardmasterClient } from '../../../../server/client/clerk.ts'
 import { backupStep } from '../../../../server/shardkv/backup/protocol.ts'
 import { decode, encode } from '../../../../server/shardkv/keyspaces/form.ts'
@@ -51,10 +55,10 @@ test('another cluster gets keys of any bytes, their history and their leases', a
   const old = await start(1, { shards: 3 })
   const before = keyspaceOf(old.clerk, 7)
   await old.clerk.put('native', 'v')
-  await before.call(CREATE)
+  await before.call({ ...CREATE, txnOps: 200 })
   await before.call({ type: 'grant', lease: -5n, seconds: 3_600 })
   await before.call(txnOf(putOp('\0\xff\x80', 'first'), putOp('gone', 'x')))
-  await before.call(txnOf(putOp('\xfe'.repeat(1024), randomBytes(KEYSPACE_REQUEST_BYTES_MAX), -5n)))
+  await before.call(txnOf(putOp('\xfe'.repeat(1880), randomBytes(KEYSPACE_REQUEST_BYTES_MAX), -5n)))
   const drop = { type: 'delete', from: 'gone', to: 'gone\0', wantsPrevious: false }
   await before.call(txnOf(putOp('\0\xff\x80', 'second'), drop))
   const history = await Promise.all([2, 3, 4].map(revision => entriesIn(before, revision)))
@@ -77,7 +81,8 @@ test('another cluster gets keys of any bytes, their history and their leases', a
   for (const revision of [2, 3, 4])
     assert.deepEqual(await entriesIn(after, revision), history[revision - 2])
   const lease = await after.call({ type: 'lease', lease: -5n, keysFrom: '' })
-  assert.deepEqual([lease.seconds, lease.keys], [3_600, ['\xfe'.repeat(1024)]])
+  assert.deepEqual([lease.seconds, lease.keys], [3_600, ['\xfe'.repeat(1880)]])
+  assert.equal((await after.call(STATUS)).limits.txnOps, 200)
   assert.ok((await after.call(STATUS)).revision > lost.revision)
 
   const part = await fresh.ctl([...restore, '--shard', '0-3', '--yes'])
@@ -146,7 +151,7 @@ test('the last release backs up a cluster with keyspaces, and this one restores 
   await old.clerk.put('native', 'v')
   await old.ctl(['keyspace', 'credentials', 'default'])
   await keyspace.call(txnOf(putOp('\xff', 'x')))
-  await keyspace.call(txnOf(putOp('\xfe'.repeat(1024), randomBytes(KEYSPACE_REQUEST_BYTES_MAX))))
+  await keyspace.call(txnOf(putOp('\xfe'.repeat(1024), randomBytes(KEYSPACE_REQUEST_BYTES))))
   const file = join(folder, 'by-release.backup')
   const shardctl = join(releaseRoot(LAST_RELEASE), 'dist/ops/shardctl.js')
   await promisify(execFile)(process.execPath, [shardctl, 'backup', file], { env: old.env })
