@@ -60,6 +60,8 @@ export const ERRORS = {
   authNotEnabled: etcd('failedPrecondition', 'authentication is not enabled'),
   invalidToken: etcd('unauthenticated', 'invalid auth token'),
   noLeader: etcd('unavailable', 'no leader'),
+  // etcd's clients for Go and Java repeat a write after this text alone.
+  unsent: new EtcdError('unavailable', 'there is no connection available'),
   stopped: etcd('unavailable', 'server stopped'),
   timeout: etcd('unavailable', 'request timed out'),
   deadline: new EtcdError('deadlineExceeded', 'context deadline exceeded'),
@@ -97,6 +99,8 @@ export function etcdErrorOf(error: unknown): EtcdError | null {
       return ERRORS.tooManyRequests
     case 'disk-full':
       return ERRORS.noSpace
+    case 'no-leader':
+      return ERRORS.noLeader
     case 'timeout':
     case 'aborted':
       return ERRORS.timeout

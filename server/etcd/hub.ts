@@ -142,7 +142,7 @@ export class Hub {
     return this.probes.getOrInsertComputed(id, () => {
       const deadlineAt = this.options.environment.nowMs() + LEADERLESS_MS
       return this.newClient({ id, name: '' }, null)
-        .call({ type: 'status' }, { deadlineAt })
+        .call({ type: 'status' }, { deadlineAt, withoutLeader: 'failAtOnce' })
         .catch(() => null)
         .finally(() => this.probes.delete(id))
     })

@@ -1,6 +1,7 @@
 // Reads what a call's metadata says about its caller. The gateway passes its headers as metadata.
 
 import { sampled } from '../client/trace/context.ts'
+import { failoverOf } from './failover.ts'
 import type { Visit } from './method.ts'
 
 /** Gives all values of a name, joined by commas as Node joins them. */
@@ -26,7 +27,7 @@ export function readMetadata(metadata: Metadata, lifetime: Lifetime): Stated {
   return {
     password: token?.replace(/^Bearer /i, '') ?? null,
     needsLeader,
-    context: { trace, ...lifetime },
+    context: { trace, ...lifetime, ...failoverOf(needsLeader) },
   }
 }
 

@@ -1,6 +1,8 @@
 // The methods of etcd's protocol: their paths in gRPC and in the JSON gateway, their messages, and
 // what serves or refuses them.
 
+import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
+import { hasCode } from '../client/problem.ts'
 import type { Ending } from '../http/clients/endings.ts'
 import { authenticate, grantOf } from './access.ts'
 import { CONCURRENCY_METHODS } from './concurrency/methods.ts'
@@ -57,7 +59,13 @@ function openKeepAlive(
   return {
     onRequest(request) {
       const limit = needsLeader && { deadlineAt: client.environment.nowMs() + LEADERLESS_MS }
-      const scope = { client, context: { ...sequence.context, ...limit, trace } }
+      const context: CallContext = {
+        ...sequence.context,
+        ...limit,
+        trace,
+        withoutLeader: 'failSoon',
+      }
+      const scope = { client, context }
       sequence.add(
         () => keepAlive(scope, request),
         response => outlet.send(response),
@@ -79,7 +87,12 @@ async function status(visit: Visit): Promise<Sent<MessageOf<typeof wire.STATUS_R
   const { hub } = visit
   const common = { version: hub.version, leader: hub.memberId, raftTerm: TERM }
   if (grantOf(hub.options.tokens, visit) === null) return common
-  const { revision, bytes, quota } = await statusOf(scopeOf(visit))
+  const own = await statusOf(scopeOf(visit)).catch(error => {
+    if (hasCode(error, 'no-leader') && !visit.needsLeader) return null
+    throw error
+  })
+  if (own === null) return { ...common, leader: 0n, errors: [ERRORS.noLeader.message] }
+  const { revision, bytes, quota } = own
   return {
     ...common,
     header: { revision },

@@ -5,6 +5,7 @@ import type { EventEmitter } from 'node:events'
 import type { Writable } from 'node:stream'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { ERRORS, type EtcdError, ownError } from './errors.ts'
+import { finalError } from './failover.ts'
 import { type Method, presentedGrant, requiredGrant, type Visit } from './method.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { WireError } from './wire/descriptor.ts'
@@ -73,7 +74,7 @@ export async function runUnary(
     return hub.stamped(response, presentedGrant(visit))
   } catch (error) {
     hub.usage.onCall(identified(visit), { op, startedAt, request, response: null }, error)
-    throw hub.toError(error)
+    throw finalError(hub.toError(error), visit.context)
   } finally {
     countBytes(visit, 'bytesIn', requestBytes)
     connection.open -= 1
@@ -88,6 +89,10 @@ export function countBytes(visit: Visit, direction: 'bytesIn' | 'bytesOut', byte
 
 function opOf({ path }: Method): string {
   return path.slice(path.lastIndexOf('/') + 1)
+}
+
+function isRefusedAtOnce({ hub, grant, needsLeader, context }: Visit): boolean {
+  return needsLeader && grant !== undefined && hub.clientOf(grant, true).lacksLeader(context)
 }
 
 /** Finds the token of a call that has failed before it needed one. */
@@ -122,6 +127,7 @@ export class OpenStream implements Outlet<object> {
       if (visit.connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
       this.handler = method.open(visit, this)
       if (visit.grant) visit.hub.usage.streams.set(this.handler, visit.grant)
+      if (isRefusedAtOnce(visit)) throw ERRORS.noLeader
       // A stream of the health service has no grant, since it needs no credentials.
       const check = (): unknown => visit.grant && requiredGrant(visit)
       if (tokens !== 'open') this.stopChecks = tokens.onChange(() => this.guarded(check))

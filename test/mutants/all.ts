@@ -6,6 +6,7 @@ import { CATCH_UP_MUTANTS } from './catch-up.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
+import { FAILOVER_MUTANTS } from './failover.ts'
 import { FLOOR_MUTANTS } from './floor.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
 import { GROWTH_MUTANTS } from './growth.ts'
@@ -34,6 +35,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...KEYSPACE_UPKEEP_MUTANTS,
   ...KEYSPACE_MUTANTS,
   ...KEYSPACE_LOAD_MUTANTS,
+  ...FAILOVER_MUTANTS,
   ...MACHINES_MUTANTS,
   ...GROWTH_MUTANTS,
   ...RELOCATION_MUTANTS,

@@ -19,7 +19,7 @@ import { encode } from '../../shardkv/keyspaces/form.ts'
 import type { Result } from '../../shardkv/keyspaces/results.ts'
 import { hasCode, ShardglassError } from '../problem.ts'
 import { CALLERS_BYTES_MAX, type CallTrace, callerBytes } from '../trace/callers.ts'
-import type { Link } from './link.ts'
+import type { Batch, Link } from './link.ts'
 
 /** Time and chance, which the simulation replaces. */
 export type Environment = {
@@ -38,6 +38,10 @@ export type CallContext = {
   /** Whether the caller has gone. Its call is then not sent. */
   readonly isCancelled?: () => boolean
   readonly trace?: CallTrace | null | undefined
+  /** For a caller that can go to another front. By default a call waits until its deadline. */
+  readonly withoutLeader?: keyof typeof PATIENCE_MS
+  /** Counts the writes in this context. Those that were not refused may have run. */
+  readonly writes?: { begun: number; refused: number }
 }
 
 export type KeyspaceClientOptions = {
@@ -82,6 +86,10 @@ const QUEUED_BYTES_MAX = 256 * 1024 * 1024
 const AGAIN_MS = 5
 /** How often a busy lane looks for overdue calls. */
 const OVERDUE_MS = 500
+/** The length of an outage from which calls fail with `no-leader`. An election takes under a second. */
+export const PATIENCE_MS = { failAtOnce: 1_500, failSoon: 5_000 }
+/** etcd's Go client gives up after 100 refusals. With this pause they outlast its deadline. */
+const REFUSAL_PAUSE_MS = 1_000
 
 export class KeyspaceClient {
   readonly id: number
@@ -98,6 +106,31 @@ export class KeyspaceClient {
 
   /** Rejects with a ShardglassError, whose `outcome` says whether a write may have run. */
   call(call: Call, context: CallContext = {}): Promise<FinalResult> {
+    const result = this.lacksLeader(context)
+      ? this.callInOutage(call, context)
+      : this.enqueue(call, context)
+    const { writes } = context
+    if (writes === undefined || kindOf(call) !== 'write') return result
+    writes.begun += 1
+    return result.catch(error => {
+      if (error instanceof ShardglassError && error.outcome === 'not_applied') writes.refused += 1
+      throw error
+    })
+  }
+
+  /** Whether an outage has outlasted the caller's patience. */
+  lacksLeader({ withoutLeader }: CallContext): boolean {
+    if (withoutLeader === undefined) return false
+    return (this.options.link.outageMs?.(this.id) ?? 0) >= PATIENCE_MS[withoutLeader]
+  }
+
+  private async callInOutage(call: Call, context: CallContext): Promise<FinalResult> {
+    if (context.withoutLeader === 'failSoon') await this.environment.sleep(REFUSAL_PAUSE_MS)
+    if (this.lacksLeader(context)) throw noLeader()
+    return this.enqueue(call, context)
+  }
+
+  private enqueue(call: Call, context: CallContext): Promise<FinalResult> {
     return new Promise((resolve, reject) => {
       const now = this.environment.nowMs()
       const { deadlineAt: given = now + CALL_TIMEOUT_MS } = context
@@ -153,7 +186,19 @@ export class KeyspaceClient {
       }
       for (const { reject } of [...lane.inFlight].flat().filter(isOverdue))
         reject(new ShardglassError({ code: 'timeout', detail: 'deadline exceeded', outcome }))
+      this.rejectLeaderless(lane, kind)
     }
+  }
+
+  /** A batch in flight may hang on a silent node. If it writes, only its link knows if it has left. */
+  private rejectLeaderless(lane: Lane, kind: CallKind): void {
+    const lacksLeader = ({ context }: Waiting): boolean => this.lacksLeader(context)
+    for (const waiting of lane.queue.extract(lacksLeader)) {
+      lane.bytes -= waiting.encoded.length
+      waiting.reject(noLeader())
+    }
+    if (kind === 'write') return
+    for (const { reject } of [...lane.inFlight].flat().filter(lacksLeader)) reject(noLeader())
   }
 
   private take(lane: Lane): readonly Waiting[] {
@@ -202,6 +247,7 @@ export class KeyspaceClient {
         },
         timeoutMs: deadlineAt - this.environment.nowMs(),
         isLongPoll: batch.some(({ call }) => call.type === 'changes' && call.waitMs > 0),
+        ...patienceOf(batch),
       })
       return batch.filter((waiting, index) => {
         const result = results[index]
@@ -234,6 +280,20 @@ function newLane(): Lane {
     isStarting: false,
     isTimed: false,
   }
+}
+
+/** A batch is as patient as its most patient call. */
+function patienceOf(batch: readonly Waiting[]): Pick<Batch, 'patienceMs'> {
+  let patienceMs = 0
+  for (const { context } of batch) {
+    if (context.withoutLeader === undefined) return {}
+    patienceMs = Math.max(patienceMs, PATIENCE_MS[context.withoutLeader])
+  }
+  return { patienceMs }
+}
+
+export function noLeader(): ShardglassError {
+  return unsent('no-leader', "no leader of the keyspace's group can be reached")
 }
 
 function unsent(code: string, detail: string): ShardglassError {

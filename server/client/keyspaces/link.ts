@@ -5,16 +5,20 @@ import { DecodeError } from '../../base/bytes.ts'
 import { rowPrefix } from '../../base/keyspace-rows.ts'
 import { RETRY_AFTER_MS_MAX } from '../../base/limits.ts'
 import type { RequestId } from '../../replica/session.ts'
-import { decode } from '../../shardkv/keyspaces/form.ts'
+import { callsForm } from '../../shardkv/keyspaces/calls.ts'
+import { decode, encode } from '../../shardkv/keyspaces/form.ts'
 import { type Result, resultsForm } from '../../shardkv/keyspaces/results.ts'
 import { type Attempt, CallTime, untilDone } from '../calls/retry.ts'
 import { timeHeaders } from '../calls/time-headers.ts'
 import { type Answer, type Exchange, failure } from '../connection/connections.ts'
-import { errorOf, isAboutAddress, notUnderstood, readProblem } from '../problem.ts'
+import { errorOf, hasCode, isAboutAddress, notUnderstood, readProblem } from '../problem.ts'
 import { KEYS_PROBE } from '../routing/fallback.ts'
 import { ROUTED_ACCESS, type RoutedAccess } from '../routing/routed-access.ts'
 import type { Target } from '../routing/router.ts'
 import { type CallTrace, callersHeaders } from '../trace/callers.ts'
+import { REAL_ENVIRONMENT } from './environment.ts'
+import { CALL_TIMEOUT_MS, noLeader } from './keyspace-client.ts'
+import { Outages } from './outages.ts'
 
 export const KEYSPACE_PATH = '/v1/keyspace-calls'
 export const USAGE_PATH = '/v1/keyspace-usage'
@@ -39,33 +43,58 @@ export type Batch = {
   readonly timeoutMs: number
   /** A long poll gets one attempt, so that its sender learns at once of a lost leader. */
   readonly isLongPoll: boolean
+  /** After an outage of this length it fails with `no-leader`, unless it may have run. */
+  readonly patienceMs?: number
 }
 
 export type Link = {
   /** Resolves to one result per call. Rejects with a ShardglassError. */
   (batch: Batch): Promise<readonly Result[]>
+  /** For how long the attempts on this keyspace have found no leader; 0 if the last found one. */
+  outageMs?(id: number): number
   /** Sends a front's report to a node, at most once. Never rejects. */
   report?(body: Uint8Array): Promise<void>
 }
 
 type Results = readonly Result[]
+/** One batch on its way. */
+type Sending = { readonly batch: Batch; readonly time: CallTime; readonly outages: Outages }
 
 const MEDIA_TYPE = 'application/octet-stream'
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
 /** Waiting does not help these, and the caller has to tell its own clients. */
 const FINAL_CODES = new Set(['restoring', 'shard-lost', 'disk-full'])
+const LEADERLESS_CODES = new Set(['no-leader', 'no-group'])
+/** Any replica may send these, so they tell nothing about a leader. */
+const UNTELLING_CODES = new Set(['wrong-group', 'timeout', 'not-ready', 'node-closing'])
+/** Looks for the end of an outage. */
+const CHECK = {
+  calls: encode(callsForm, [{ type: 'status' }]),
+  session: null,
+  caller: null,
+  timeoutMs: CALL_TIMEOUT_MS,
+  isLongPoll: false,
+}
 const REPORT_ATTEMPTS_MAX = 4
 const REPORT_TIMEOUT_MS = 2_000
 
 export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }): Link {
   const access = clerk[ROUTED_ACCESS]()
+  const outages = new Outages(REAL_ENVIRONMENT, id =>
+    link({ ...CHECK, id }).then(Boolean, error => !hasCode(error, 'aborted')),
+  )
   const link: Link = batch => {
+    const { id, patienceMs } = batch
     const time = new CallTime(batch.timeoutMs, undefined)
     return untilDone(time, async () => {
-      const step = await attempt(access, batch, time)
+      // A write that may have run goes on until its deadline, since only a leader knows its outcome.
+      if (patienceMs !== undefined && !time.mayHaveRun && outages.lengthMs(id) >= patienceMs)
+        return { type: 'failed', error: noLeader() }
+      const step = await attempt(access, { batch, time, outages })
       return step.type === 'again' && batch.isLongPoll ? { ...step, type: 'failed' } : step
     })
   }
+  link.outageMs = id => outages.lengthMs(id)
   link.report = reporterOf(access)
   return link
 }
@@ -90,15 +119,13 @@ function reporterOf(access: RoutedAccess): (body: Uint8Array) => Promise<void> {
   }
 }
 
-async function attempt(
-  access: RoutedAccess,
-  batch: Batch,
-  time: CallTime,
-): Promise<Attempt<Results>> {
+async function attempt(access: RoutedAccess, sending: Sending): Promise<Attempt<Results>> {
+  const { batch, time, outages } = sending
   const { router, connections } = access
   const key = rowPrefix(batch.id)
   const target = router.target(key)
   if (target === null) {
+    outages.onFailure(batch.id)
     const error = await time.during(router.refresh())
     if (error && error.code !== 'timeout') return { type: 'failed', error }
     return { type: 'again', error: router.whyNoTarget(), isImmediate: router.target(key) !== null }
@@ -110,10 +137,16 @@ async function attempt(
     time.mayHaveRun ||= batch.session !== null
     return request
   }
-  const others = router.hasOthers ? () => router.othersFor(target.base, key) : null
+  const witnesses = (): readonly string[] => {
+    const bases = router.othersFor(target.base, key)
+    const probes = () => [target.base, ...bases].map(base => connections.probe(base))
+    void outages.onSilence(batch.id, probes)
+    return bases
+  }
+  const others = router.hasOthers ? witnesses : null
   const evidence = { others, copy, copyTo: () => router.endpointAfter(target.base) }
   const answer = await connections.exchange(target.base, request, { timeoutMs, evidence })
-  return interpret(access, answer, { target, time, isWrite: batch.session !== null })
+  return interpret(access, answer, target, sending)
 }
 
 function requestOf(
@@ -142,11 +175,15 @@ function requestOf(
 async function interpret(
   { router }: RoutedAccess,
   answer: Answer,
-  { target, time, isWrite }: { target: Target; time: CallTime; isWrite: boolean },
+  target: Target,
+  { batch: { id, session }, time, outages }: Sending,
 ): Promise<Attempt<Results>> {
+  const isWrite = session !== null
   if (answer.type === 'failed') {
     const error = failure(answer, isWrite, target.base)
     if (answer.reason === 'aborted') return { type: 'failed', error }
+    // The deadline also ends an attempt at a leader that is only slow.
+    if (time.hasTime()) outages.onFailure(id)
     router.suspect(target)
     void router.refresh()
     return { type: 'again', error }
@@ -154,6 +191,7 @@ async function interpret(
   const { status, body, headers } = answer
   if (status === 200) {
     const now = performance.now()
+    outages.onLeader(id)
     router.retryBudget.onSuccess()
     router.onServed(target, now)
     router.onConfigSeen(Number(headers['shardglass-config'] ?? 0), now)
@@ -166,6 +204,8 @@ async function interpret(
   }
   const problem = readProblem(status, body)
   const error = errorOf(problem, status, isWrite)
+  if (LEADERLESS_CODES.has(problem.code)) outages.onFailure(id)
+  else if (!UNTELLING_CODES.has(problem.code)) outages.onLeader(id)
   if (isAboutAddress(status, problem)) router.onRefused(target)
   if (!RETRIED.has(status) || FINAL_CODES.has(problem.code)) return { type: 'failed', error }
   if (status === 429) return { type: 'again', error, waitMs: RETRY_AFTER_MS_MAX }
