@@ -1,4 +1,4 @@
-// Serves the methods as etcd's JSON gateway does, with its health paths and `/version`. A stream's response is
+// Serves the methods as etcd's JSON gateway does, with its health paths, `/metrics` and `/version`. A stream's response is
 // lines of `{"result":…}`.
 
 import { once } from 'node:events'
@@ -19,6 +19,7 @@ import type { Hub } from './hub.ts'
 import { parseTimeout, readMetadata } from './metadata.ts'
 import { type Method, presentedGrant, type Visit } from './method.ts'
 import { METHODS } from './methods.ts'
+import { scrape } from './scrape.ts'
 import {
   checkSize,
   countBytes,
@@ -70,8 +71,10 @@ export function createGateway(hub: Hub, find: FindConnection): Server {
   const version = { etcdserver: hub.version, etcdcluster: hub.version.replace(/\d+$/, '0') }
   app.get('/version', context => context.json(version))
   addHealthPaths(app, hub, context => presentedGrant(visitOf(hub, context, find)))
+  app.get('/metrics', context => scrape(visitOf(hub, context, find)))
   app.options('*', context => context.body(null))
-  app.all('/version', context => context.text('Method Not Allowed\n', 405, { allow: 'GET' }))
+  for (const path of ['/version', '/metrics'])
+    app.all(path, context => context.text('Method Not Allowed\n', 405, { allow: 'GET' }))
   for (const method of METHODS) {
     const paths = PREFIXES.flatMap(prefix => method.jsonPaths.map(path => prefix + path))
     app.on('POST', paths, context => serve(method, visitOf(hub, context, find), context.env))
@@ -215,7 +218,7 @@ function serveStream(
     if (stream.isEnded) return
     try {
       for (const text of decoded(() => splitter.push(chunk)))
-        stream.onRequest(() => requestOf(method, text))
+        stream.onRequest(() => requestOf(method, text), text.length)
       if (splitter.pendingBytes > BODY_BYTES_MAX) throw ERRORS.tooLarge
     } catch (error) {
       stream.end(visit.hub.toError(error))

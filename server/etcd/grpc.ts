@@ -177,6 +177,6 @@ function serveStream(
   if (visit === null) return end(ERRORS.stopped)
   const encode = (response: object) => [encodeProtobuf(method.response, response as never)]
   const stream = new OpenStream(method, visit, { writable: call, encode, end })
-  call.on('data', (bytes: Buffer) => stream.onRequest(() => requestOf(method, bytes)))
+  call.on('data', (bytes: Buffer) => stream.onRequest(() => requestOf(method, bytes), bytes.length))
   call.on('end', () => stream.onRequestsEnd())
 }

@@ -15,6 +15,7 @@ import { Counts } from './counts.ts'
 import { ERRORS, type EtcdError, etcdErrorOf, ownError } from './errors.ts'
 import { ETCD_VERSION } from './front-flags.ts'
 import { idOf } from './members.ts'
+import { KeyspaceMetrics } from './metrics.ts'
 import { LEADERLESS_MS, type Outlet } from './stream.ts'
 import { Usage } from './usage.ts'
 import { Feed } from './watch/feed.ts'
@@ -52,6 +53,7 @@ export class Hub {
   /** By keyspace id and token name. */
   private readonly clients = new Map<string, Granted>()
   private readonly feeds = new Map<number, Feed>()
+  private readonly metrics = new Map<number, KeyspaceMetrics>()
   private readonly watcherRoom = { left: WATCHERS_MAX }
   private readonly tokenRooms = new Map<Grant['hash'], Room>()
   private readonly stopForgetting: (() => void) | null
@@ -109,6 +111,10 @@ export class Hub {
     const feed = this.feeds.get(keyspace.id) ?? new Feed(this.newClient(keyspace, null))
     this.feeds.set(keyspace.id, feed)
     return feed
+  }
+
+  metricsOf({ keyspace }: Grant): KeyspaceMetrics {
+    return this.metrics.getOrInsertComputed(keyspace.id, () => new KeyspaceMetrics())
   }
 
   watcherRoomsOf({ hash }: Grant): readonly Room[] {
@@ -172,6 +178,9 @@ export class Hub {
       if (hash !== null && tokens.byHash(hash) === undefined) this.tokenRooms.delete(hash)
     const used = this.usedIds()
     for (const id of this.feeds.keys()) if (!used.has(id)) this.feeds.delete(id)
+    // The counters outlast a rotation of the token, whose successor may not have called yet.
+    const granted = new Set(tokens.keyspaceIds?.() ?? used)
+    for (const id of this.metrics.keys()) if (!granted.has(id)) this.metrics.delete(id)
   }
 }
 

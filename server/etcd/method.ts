@@ -4,6 +4,7 @@ import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import { type Caller, type Grant, grantOf } from './access.ts'
 import { ERRORS, EtcdError, ownError } from './errors.ts'
 import type { Hub } from './hub.ts'
+import type { KeyspaceMetrics } from './metrics.ts'
 import type { Scope } from './scope.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import type { Descriptor, Sent } from './wire/descriptor.ts'
@@ -15,6 +16,8 @@ export type Visit = Caller & {
   readonly context: CallContext
   readonly needsLeader: boolean
   readonly ended: NonNullable<Scope['ended']>
+  /** Those of its keyspace, once that is known. */
+  metrics?: KeyspaceMetrics
 }
 
 export type Method = {
@@ -86,9 +89,9 @@ export function requiredGrant(visit: Visit): Grant {
 /** What the credentials reach, also in a call that needs none; null unless they are valid. */
 export function presentedGrant(visit: Visit): Grant | null {
   if (visit.grant !== undefined) return visit.grant
-  const password = visit.offered ?? visit.password
+  const caller = visit.offered === undefined ? visit : { ...visit, password: visit.offered }
   try {
-    return grantOf(visit.hub.options.tokens, { ...visit, password })
+    return grantOf(visit.hub.options.tokens, caller)
   } catch (error) {
     if (error instanceof EtcdError) return null
     throw error

@@ -1,5 +1,6 @@
 // Counts the front's calls, refusals and watchers by token, and reports them to one node, which
-// shows them with its own clients (http/clients/front-reports.ts). So nothing scrapes a front.
+// shows them with its own clients (http/clients/front-reports.ts). So the cluster's own
+// monitoring scrapes no front.
 
 import { Histogram, LATENCY_SECONDS } from '../base/histogram.ts'
 import type { Environment } from '../client/keyspaces/keyspace-client.ts'
@@ -99,6 +100,15 @@ export class Usage {
     const failures = this.tallyOf(caller)?.failures
     const count = 1 + (failures?.get(cause)?.count ?? 0)
     failures?.set(cause, { cause, op, count })
+  }
+
+  /** The watchers of one keyspace, of all tokens. */
+  watchersOf({ keyspace: { id } }: Grant): number {
+    const nowMs = this.environment.nowMs()
+    let count = 0
+    for (const [stream, { keyspace }] of this.streams)
+      if (keyspace.id === id) count += stream.watching?.(nowMs).count ?? 0
+    return count
   }
 
   /** Null if there is no news. */

@@ -4,9 +4,10 @@
 import type { EventEmitter } from 'node:events'
 import type { Writable } from 'node:stream'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
-import { ERRORS, type EtcdError, ownError } from './errors.ts'
+import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import { finalError } from './failover.ts'
 import { type Method, presentedGrant, requiredGrant, type Visit } from './method.ts'
+import type { CallCounts } from './metrics.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { WireError } from './wire/descriptor.ts'
 
@@ -25,6 +26,7 @@ export const OPEN_CALLS_MAX = 10_000
 const UNSENT_BYTES_MAX = 2 * 1024 * 1024
 /** The memory of an unsent write beside its bytes. */
 const WRITE_BYTES = 256
+const OK: number = 0
 
 /** A visit's `ended`. It listens only when asked, and only once. */
 export function endOf(
@@ -63,7 +65,9 @@ export async function runUnary(
   const { hub, connection } = visit
   const op = opOf(method)
   const startedAt = hub.options.environment.nowMs()
+  const counts = countStart(method, visit)
   let request: unknown = null
+  let code = OK
   connection.open += 1
   try {
     if (connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
@@ -74,8 +78,14 @@ export async function runUnary(
     return hub.stamped(response, presentedGrant(visit))
   } catch (error) {
     hub.usage.onCall(identified(visit), { op, startedAt, request, response: null }, error)
-    throw finalError(hub.toError(error), visit.context)
+    const final = finalError(hub.toError(error), visit.context)
+    code = codeOf(final, visit)
+    throw final
   } finally {
+    const ms = hub.options.environment.nowMs() - startedAt
+    // A login has its keyspace only now.
+    const known = counts ?? countStart(method, visit)
+    known?.onHandled(code, ms)
     countBytes(visit, 'bytesIn', requestBytes)
     connection.open -= 1
   }
@@ -85,6 +95,22 @@ export async function runUnary(
 export function countBytes(visit: Visit, direction: 'bytesIn' | 'bytesOut', bytes: number): void {
   const totals = visit.hub.usage.totalsOf(visit)
   if (totals !== null) totals[direction] += bytes
+  if (visit.metrics !== undefined) visit.metrics[direction] += bytes
+}
+
+/** Null without valid credentials: such a call is no keyspace's. */
+function countStart(method: Method, visit: Visit): CallCounts | null {
+  const grant = presentedGrant(visit)
+  if (grant === null) return null
+  visit.metrics = visit.hub.metricsOf(grant)
+  return visit.metrics.onStarted(method)
+}
+
+/** A call that its client has given up is no failure of the server, and must raise no alert. */
+function codeOf({ code }: EtcdError, { context, hub }: Visit): number {
+  const leftMs = (context.deadlineAt ?? Number.POSITIVE_INFINITY) - hub.options.environment.nowMs()
+  if (leftMs <= 0) return CODES.deadlineExceeded
+  return context.isCancelled?.() ? CODES.cancelled : code
 }
 
 function opOf({ path }: Method): string {
@@ -110,6 +136,8 @@ export class OpenStream implements Outlet<object> {
   private readonly visit: Visit
   private readonly sink: Sink
   private readonly op: string
+  private readonly counts: CallCounts | null
+  private readonly startedAt: number
   private handler: StreamHandler<never> | null = null
   private unsentBytes = 0
   private onDrained: (() => void)[] = []
@@ -119,10 +147,12 @@ export class OpenStream implements Outlet<object> {
     this.visit = visit
     this.sink = sink
     this.op = opOf(method)
-    const { tokens } = visit.hub.options
+    const { tokens, environment } = visit.hub.options
+    this.counts = countStart(method, visit)
+    this.startedAt = environment.nowMs()
     visit.connection.open += 1
     visit.hub.streams.add(this)
-    sink.writable.once('close', () => this.close())
+    sink.writable.once('close', () => this.close(CODES.cancelled))
     this.guarded(() => {
       if (visit.connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
       this.handler = method.open(visit, this)
@@ -138,7 +168,8 @@ export class OpenStream implements Outlet<object> {
     return this.unsentBytes > UNSENT_BYTES_MAX && !this.isEnded
   }
 
-  onRequest(decode: () => unknown): void {
+  onRequest(decode: () => unknown, bytes: number): void {
+    if (!this.isEnded) countBytes(this.visit, 'bytesIn', bytes)
     const totals = this.isEnded ? null : this.visit.hub.usage.totalsOf(this.visit)
     if (totals !== null) totals.requests += 1
     this.guarded(() => this.handler?.onRequest(decoded(decode) as never))
@@ -150,9 +181,8 @@ export class OpenStream implements Outlet<object> {
 
   send(response: object): void {
     if (this.isEnded) return
-    for (const bytes of this.sink.encode(
-      this.visit.hub.stamped(response, this.visit.grant ?? null),
-    )) {
+    const { hub, grant = null } = this.visit
+    for (const bytes of this.sink.encode(hub.stamped(response, grant))) {
       const size = WRITE_BYTES + bytes.length
       this.unsentBytes += size
       countBytes(this.visit, 'bytesOut', bytes.length)
@@ -170,13 +200,14 @@ export class OpenStream implements Outlet<object> {
   end(error: EtcdError | null): void {
     if (this.isEnded) return
     if (error !== null) this.visit.hub.usage.onError(this.visit, this.op, error)
-    this.close()
+    this.close(error?.code ?? OK)
     this.sink.end(error)
   }
 
-  private close(): void {
+  private close(code: number): void {
     if (this.isEnded) return
     this.isEnded = true
+    this.counts?.onHandled(code, this.visit.hub.options.environment.nowMs() - this.startedAt)
     this.visit.connection.open -= 1
     this.visit.hub.streams.delete(this)
     this.stopChecks()
