@@ -69,7 +69,8 @@ async function start(script) {
   const options = { address, tls: null, tokens: 'open', members: () => [], log: assert.unreachable }
   const front = await startFront({ ...options, link: linkOf(clerk) })
   const url = `http://127.0.0.1:${front.port}`
-  const [plain, needing] = [new GrpcClient(url), new GrpcClient(url)]
+  const plain = new GrpcClient(url)
+  const needing = new GrpcClient(url)
   needing.metadata.set('hasleader', 'true')
   closing.push(
     () => [plain, needing, clerk].map(client => client.close()),

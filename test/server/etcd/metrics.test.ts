@@ -156,7 +156,8 @@ test("promtool reads them, and the conditions of etcd's alerts hold only in trou
     names.map(name => [name, scrapes.map(one => one[name] ?? 'stale').join(' ')]),
   )
   const rate = (labels: string) => `sum(rate(grpc_server_handled_total{${labels}}[2m]))`
-  const [size, quota] = ['etcd_mvcc_db_total_size_in_bytes', 'etcd_server_quota_backend_bytes']
+  const size = 'etcd_mvcc_db_total_size_in_bytes'
+  const quota = 'etcd_server_quota_backend_bytes'
   /** Each condition, with the first minute in which it holds. */
   const conditions = {
     [`last_over_time(${size}[5m]) / last_over_time(${quota}[5m]) > 0.95`]: 2,
