@@ -89,7 +89,11 @@ export function createGateway(hub: Hub, find: FindConnection): Server {
   const options = { fetch: app.fetch, serverOptions, overrideGlobalObjects: false }
   // HAProxy's checks are HTTP/1.0 without a Host.
   const hostname = 'localhost'
-  return createAdaptorServer({ ...options, hostname, autoCleanupIncoming: false }) as Server
+  const server = createAdaptorServer({ ...options, hostname, autoCleanupIncoming: false }) as Server
+  // Hono finds no URL in `OPTIONS *`, which is another of HAProxy's checks.
+  return server.prependListener('request', request => {
+    if (request.url === '*') request.url = '/'
+  })
 }
 
 /**

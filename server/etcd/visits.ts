@@ -78,7 +78,7 @@ export async function runUnary(
     return hub.stamped(response, presentedGrant(visit))
   } catch (error) {
     hub.usage.onCall(identified(visit), { op, startedAt, request, response: null }, error)
-    const final = finalError(hub.toError(error), visit.context)
+    const final = errorOf(error, visit)
     code = codeOf(final, visit)
     throw final
   } finally {
@@ -106,11 +106,16 @@ function countStart(method: Method, visit: Visit): CallCounts | null {
   return visit.metrics.onStarted(method)
 }
 
+function errorOf(cause: unknown, { context, hub }: Visit): EtcdError {
+  const error = finalError(hub.toError(cause), context)
+  const isOverdue =
+    hub.options.environment.nowMs() >= (context.deadlineAt ?? Number.POSITIVE_INFINITY)
+  return error === ERRORS.timeout && isOverdue ? ERRORS.deadline : error
+}
+
 /** A call that its client has given up is no failure of the server, and must raise no alert. */
-function codeOf({ code }: EtcdError, { context, hub }: Visit): number {
-  const leftMs = (context.deadlineAt ?? Number.POSITIVE_INFINITY) - hub.options.environment.nowMs()
-  if (leftMs <= 0) return CODES.deadlineExceeded
-  return context.isCancelled?.() ? CODES.cancelled : code
+function codeOf(error: EtcdError, { context }: Visit): number {
+  return error !== ERRORS.deadline && context.isCancelled?.() ? CODES.cancelled : error.code
 }
 
 function opOf({ path }: Method): string {

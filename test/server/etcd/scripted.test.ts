@@ -318,6 +318,26 @@ test('a stop waits for a JSON call in progress', async () => {
   await stopped
 })
 
+test('a tracestate arrives whole, by gRPC and by both headers of the gateway', async () => {
+  const states = []
+  const { etcd, url } = await start((_call, { traces }) => {
+    states.push(traces[0].trace.traceState)
+    return done(null)
+  })
+  const context = {
+    traceparent: `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`,
+    tracestate: 'a=1,b=2',
+  }
+  for (const [name, value] of Object.entries(context)) etcd.metadata.set(name, value)
+  await etcd.put('a', 'value')
+  for (const prefix of ['', 'grpc-metadata-']) {
+    const named = Object.entries(context).map(([name, value]) => [prefix + name, value])
+    const headers = [...named, ['authorization', 'app']]
+    await fetch(`${url}/v3/kv/put`, { method: 'POST', headers, body: '{"key":"YQ=="}' })
+  }
+  assert.equal(states, Array(3).fill(context.tracestate))
+})
+
 test('pipelined calls run one after the other', async () => {
   const steps = []
   const { pipeline } = await start(async ({ success: [{ key }] }) => {
