@@ -59,7 +59,8 @@ class Source {
     this.hasFailed = true
     if (!(error instanceof ShardglassError)) onFault(error)
     if (outgoing === undefined) throw error
-    outgoing.socket?.destroySoon()
+    // The response holds its last chunks until the end of this turn.
+    setImmediate(() => outgoing.socket?.destroySoon())
     return null
   }
 
