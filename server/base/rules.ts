@@ -143,6 +143,8 @@ export type Rules = {
   readonly loadsKeepLeases: boolean
   /** Keyspaces take longer keys, and each may raise its limits (shardkv/keyspaces/limits.ts). */
   readonly raisesKeyspaceLimits: boolean
+  /** A new keyspace keeps history beyond its retention (shardkv/keyspaces/long-history.ts). */
+  readonly keepsLongHistory: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -204,6 +206,7 @@ const VERSION_0 = {
   keepsPreferences: false,
   loadsKeepLeases: false,
   raisesKeyspaceLimits: false,
+  keepsLongHistory: false,
 } as const
 
 const VERSION_1 = {
@@ -279,6 +282,7 @@ const VERSION_7 = {
   keepsPreferences: true,
   loadsKeepLeases: true,
   raisesKeyspaceLimits: true,
+  keepsLongHistory: true,
 } as const
 
 /**

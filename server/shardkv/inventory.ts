@@ -9,8 +9,9 @@ import { CATALOG_ID, isRow, keyspaceOfRow, ROW_PREFIX_LENGTH } from '../base/key
 import type { Store } from '../base/store.ts'
 import type { LoadPurpose } from './keyspaces/calls.ts'
 import { decode } from './keyspaces/form.ts'
-import { type Header, headerForm, nameOf } from './keyspaces/header.ts'
-import { HEADER, Rows } from './keyspaces/rows.ts'
+import { type Header, hasAddedFields, headerForm, nameOf } from './keyspaces/header.ts'
+import { LEAST_LIMITS } from './keyspaces/limits.ts'
+import { CHANGE_HEAD_BYTES, HEADER, INDEX, Rows } from './keyspaces/rows.ts'
 import { keyspacesIn } from './keyspaces/upkeep.ts'
 
 export type KeyspaceEntry = {
@@ -80,6 +81,8 @@ export class InventoryTaker {
   private readonly nativeShards = new Set<number>()
   /** Shard → keyspace id → what its latest header says. */
   private readonly keyspaces = new Map<number, Map<number, readonly KeyspaceEntry[]>>()
+  /** Whether any write had a row that only cluster version 7 reads. */
+  needsVersion7 = false
 
   get inventory(): Inventory {
     const entries = [...this.keyspaces.values()].flatMap(ofShard => [...ofShard.values()].flat())
@@ -92,6 +95,7 @@ export class InventoryTaker {
       if (value !== null) this.nativeShards.add(shard)
       return
     }
+    if (value !== null) this.needsVersion7 ||= needsVersion7(key.slice(ROW_PREFIX_LENGTH), value)
     if (key.length !== ROW_PREFIX_LENGTH + HEADER.length || !key.endsWith(HEADER)) return
     const id = keyspaceOfRow(key)
     const ofShard = this.keyspaces.get(shard) ?? new Map()
@@ -106,12 +110,26 @@ export class InventoryTaker {
   }
 }
 
-/** A backup copies rows that it cannot read, and a restore loads them. */
-function entriesOfRow(id: number, header: Uint8Array): readonly KeyspaceEntry[] {
+function needsVersion7(row: ByteString, value: Uint8Array): boolean {
+  const { keyBytes, requestBytes } = LEAST_LIMITS
+  if (row.startsWith(INDEX)) return row.length > INDEX.length + keyBytes
+  if (row !== HEADER) return value.length > requestBytes + keyBytes + CHANGE_HEAD_BYTES
+  const header = headerIn(value)
+  return header !== null && hasAddedFields(header)
+}
+
+function entriesOfRow(id: number, stored: Uint8Array): readonly KeyspaceEntry[] {
+  const header = headerIn(stored)
+  if (header !== null || id === CATALOG_ID) return entriesOf(id, header)
+  return [{ id, name: `(${id})`, state: 'unreadable', keys: 0 }]
+}
+
+/** Null if it cannot be read. A backup copies such a row, and a restore loads it. */
+function headerIn(stored: Uint8Array): Header | null {
   try {
-    return entriesOf(id, decode(headerForm, header))
+    return decode(headerForm, stored)
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error
-    return id === CATALOG_ID ? [] : [{ id, name: `(${id})`, state: 'unreadable', keys: 0 }]
+    return null
   }
 }

@@ -4,11 +4,40 @@ import type { Mutant } from './mutant.ts'
 
 const CORE = 'test/server/shardkv/keyspaces/keyspaces.test.ts'
 const LIMITS = 'test/server/shardkv/keyspaces/limits.test.ts'
+const HISTORY = 'test/server/shardkv/keyspaces/long-history.test.ts'
 const FRONT = 'test/server/etcd/front.test.ts'
 const SCRIPTED = 'test/server/etcd/scripted.test.ts'
 const KEYSPACES = 'server/shardkv/keyspaces'
 
 export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'set-retention-keeps-long-history',
+    file: `${KEYSPACES}/header.ts`,
+    find: '  header.history = undefined\n',
+    replace: '',
+    by: { file: HISTORY, test: 'a set retention' },
+  },
+  {
+    name: 'long-history-ignores-replaced-values',
+    file: `${KEYSPACES}/editor.ts`,
+    find: 'this.countHistory(1, CHANGE + positionKey(index.position))',
+    replace: 'this.countHistory(1)',
+    by: { file: HISTORY, test: 'the values of deleted keys' },
+  },
+  {
+    name: 'long-history-fills-the-quota',
+    file: `${KEYSPACES}/long-history.ts`,
+    find: 'FULL_SHARE = 0.8',
+    replace: 'FULL_SHARE = 2',
+    by: { file: HISTORY, test: 'gives way to keys' },
+  },
+  {
+    name: 'long-history-fills-the-disk',
+    file: `${KEYSPACES}/upkeep.ts`,
+    find: 'context.hasTightDisk && !this.isDiskTight',
+    replace: 'false',
+    by: { file: HISTORY, test: 'once a disk is tight' },
+  },
   {
     name: 'version-6-applies-long-keys',
     file: `${KEYSPACES}/keyspaces.ts`,

@@ -39,6 +39,8 @@ export type Snapshot = {
   readonly isEmpty: boolean
   /** Whether it has rows of keyspaces. False if an encrypted file was not decrypted. */
   readonly hasKeyspaces: boolean
+  /** Whether some of those rows can be read only from cluster version 7 on. */
+  readonly needsVersion7: boolean
   /** If the wanted time lies between two chains: the time of the later one's first cut. */
   readonly resumedAt?: number | undefined
   /** The backup jobs that had a deadline. */
@@ -230,9 +232,16 @@ async function readAll(files: readonly BackupFile[], onRead?: OnRead): Promise<V
   if (origin === null || last === null) throw new BackupError('no-backup', 'there is no file')
   const writes: Snapshot['writes'] = onAgain => writesIn(files, index, onAgain)
   const laterTokens = () => Promise.resolve(NO_TOKENS)
-  const { inventory } = taker
+  const { inventory, needsVersion7 } = taker
   const isEmpty = !hasKeys(inventory) && !hasUnreadKeys
-  const contents = { keyRecords, inventory, isEmpty, hasKeyspaces: shardsWithRows.size > 0, tokens }
+  const contents = {
+    keyRecords,
+    inventory,
+    isEmpty,
+    hasKeyspaces: shardsWithRows.size > 0,
+    needsVersion7,
+    tokens,
+  }
   return {
     snapshot: {
       ...last,

@@ -5,7 +5,7 @@ import type { ConfigView } from '../../../server/client/clerk.ts'
 import { probe } from '../../../server/shardkv/restore/batch.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { confirmed, type Pace, replay, type Source, sendInOrder } from './replay.ts'
-import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
+import { byGroup, checkVersion, RestoreError, settledStatus, type Target } from './target.ts'
 
 /** The subset of `shards` that is lost. */
 export async function lostAmong(
@@ -26,6 +26,9 @@ export async function restoreLostShards(
 ): Promise<void> {
   const config = await target.query()
   const owners = ownersOf(config, [...shards])
+  await byGroup(owners, async gid =>
+    checkVersion(source, gid, await target.send(gid, () => probe(0))),
+  )
   const positions = await byGroup(owners, gid => cleared(target, gid, config, shards))
   const loaded = await replay(target, source, { ...pace, config, since: 0, positions, shards })
   const latest = await confirmed(target, 0, loaded)

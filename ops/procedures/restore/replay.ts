@@ -20,7 +20,7 @@ import type { Snapshot } from '../backup/snapshot.ts'
 import { BatchWindow } from './batch-window.ts'
 import { byGroup, displaced, RestoreError, type Target } from './target.ts'
 
-export type Source = Pick<Snapshot, 'id' | 'origin' | 'cut' | 'writes'>
+export type Source = Pick<Snapshot, 'id' | 'origin' | 'cut' | 'writes' | 'needsVersion7'>
 
 export type Pace = {
   /** Called with the number of bytes just read from the backup. */

@@ -76,3 +76,15 @@ export async function byGroup<T>(
     await Promise.all([...new Set(gids)].map(async gid => [gid, await call(gid)] as const)),
   )
 }
+
+/** Throws if the group would get rows that its replicas may not read. `status` answers a probe. */
+export function checkVersion(
+  source: { readonly needsVersion7: boolean },
+  gid: number,
+  status: RestoreStatus,
+): void {
+  // Only cluster version 7 keeps leases, so that flag tells the version.
+  if (!source.needsVersion7 || status.keepsLeases === true) return
+  const cause = `the backup has keyspaces of cluster version 7, and group ${gid} is below that`
+  throw new RestoreError('conflict', `${cause}: see shardctl upgrade, or restore with --keyspace`)
+}

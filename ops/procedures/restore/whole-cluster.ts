@@ -8,7 +8,7 @@ import { isRestoring, type RestoreChange } from '../../../server/shardmaster/rec
 import { clusterKey } from '../backup/origin.ts'
 import { isoOf } from '../backup/snapshot.ts'
 import { confirmed, type Pace, replay, type Source } from './replay.ts'
-import { byGroup, RestoreError, settledStatus, type Target } from './target.ts'
+import { byGroup, checkVersion, RestoreError, settledStatus, type Target } from './target.ts'
 
 export type Restored = { readonly config: ConfigView; readonly isResumed: boolean }
 
@@ -60,7 +60,10 @@ export async function restoreCluster(
  * Throws if the restore would be refused, and disturbs no client. Returns the configuration that it
  * checked.
  */
-export async function checkTarget(target: Target, source: Pick<Source, 'id'>): Promise<ConfigView> {
+export async function checkTarget(
+  target: Target,
+  source: Pick<Source, 'id' | 'needsVersion7'>,
+): Promise<ConfigView> {
   const { id } = source
   const config = await target.query()
   const { restore } = config
@@ -72,6 +75,7 @@ export async function checkTarget(target: Target, source: Pick<Source, 'id'>): P
   if (config.shards.includes(0)) throw new RestoreError('conflict', 'no group has joined yet')
   for (const [gid, status] of await statusesIn(target, config, 0)) {
     const { isEmpty, lost } = status
+    checkVersion(source, gid, status)
     if (!isEmpty)
       throw notEmpty(gid, status, restore?.phase === 'finished' && restore.backup === id)
     if (lost.length > 0) {

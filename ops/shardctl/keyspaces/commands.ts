@@ -7,6 +7,7 @@ import { bytesIn } from '../../../server/base/size.ts'
 import type { ListedKeyspace, Settings } from '../../../server/client/keyspaces/catalog.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { GREATEST_LIMITS, LEAST_LIMITS } from '../../../server/shardkv/keyspaces/limits.ts'
+import type { Status } from '../../../server/shardkv/keyspaces/results.ts'
 import { columns } from '../../cluster-state/cluster-view.ts'
 import { bytesText } from '../../cluster-state/format.ts'
 import { confirm, warn } from '../confirmation.ts'
@@ -100,7 +101,10 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
 function withSettings(command: Command): Command {
   return command
     .option('--quota <size>', 'the most data, with history (at first: 2GB)')
-    .option('--retention <duration>', 'compact older history, or never (at first: 1h)')
+    .option(
+      '--retention <duration>',
+      'compact older history, or never (at first: 1h, and more up to a tenth of the quota)',
+    )
     .option('--max-txn-ops <count>', 'operations in a transaction, up to 1024 (at first: 128)')
     .option('--max-request-bytes <size>', 'the size of a request, up to 4MB (at first: 1.5MB)')
 }
@@ -221,20 +225,26 @@ function jsonOf({ status, ...place }: ListedKeyspace): object {
     quota,
     revision,
     retentionMs,
+    historyBytesMax: status.historyBytesMax,
     maxTxnOps: limits.txnOps,
     maxRequestBytes: limits.requestBytes,
     ...(loading && { loading }),
   }
 }
 
+function retentionText({ retentionMs, historyBytesMax }: Status): string {
+  if (retentionMs === 0) return 'until compacted'
+  const longer = historyBytesMax === undefined ? '' : ` or ${bytesText(historyBytesMax)}`
+  return periodText(retentionMs) + longer
+}
+
 function tableOf(keyspaces: readonly ListedKeyspace[]): string {
   const rows = keyspaces.map(({ name, shard, gid, status }) => {
     const place = [name, String(shard), String(gid)]
     if (status === null) return HEAD.map((_, at) => place[at] ?? '?')
-    const { keys, bytes, quota, revision, retentionMs, limits = LEAST_LIMITS } = status
-    const retention = retentionMs === 0 ? 'until compacted' : periodText(retentionMs)
+    const { keys, bytes, quota, revision, limits = LEAST_LIMITS } = status
     const state = status.loading ?? String(revision)
-    const settings = [retention, String(limits.txnOps), bytesText(limits.requestBytes)]
+    const settings = [retentionText(status), String(limits.txnOps), bytesText(limits.requestBytes)]
     return [...place, String(keys), bytesText(bytes), bytesText(quota), state, ...settings]
   })
   return columns([HEAD, ...rows])

@@ -117,7 +117,7 @@ export async function prepared(
     live === null && header !== null
       ? {
           quota: Math.max(header.quota, bytes + 1),
-          retentionMs: header.retentionMs,
+          retentionMs: header.history === undefined ? header.retentionMs : null,
           txnOps: header.txnOps,
           requestBytes: header.requestBytes,
         }

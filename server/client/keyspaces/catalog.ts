@@ -399,9 +399,10 @@ function checkSettings(name: string, status: Status, settings: Settings): void {
     txnOps = limits.txnOps,
     requestBytes = limits.requestBytes,
   } = settings
+  const setRetentionMs = status.historyBytesMax === undefined ? status.retentionMs : null
   const differing = [
     ...(quota === null || quota === status.quota ? [] : ['quota']),
-    ...(retentionMs === null || retentionMs === status.retentionMs ? [] : ['retention']),
+    ...(retentionMs === null || retentionMs === setRetentionMs ? [] : ['retention']),
     ...(txnOps === limits.txnOps ? [] : ['limit on operations']),
     ...(requestBytes === limits.requestBytes ? [] : ['limit on requests']),
   ].join(' and ')

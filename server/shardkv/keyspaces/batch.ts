@@ -10,6 +10,7 @@ import {
   failed,
   type Header,
   initialHeader,
+  initialHistory,
   revisionFailure,
   setRetention,
   skipTo,
@@ -120,6 +121,8 @@ function write(editor: Editor, call: Call, total: Budget): Result {
       return done(header)
     }
     case 'configure':
+      // A keyspace of this name may have been dropped under an earlier cluster version.
+      if (!header.exists) header.history = initialHistory(editor.rules)
       header.exists = true
       header.name = call.name || header.name
       header.quota = call.quota ?? header.quota

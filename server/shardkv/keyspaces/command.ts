@@ -24,6 +24,8 @@ export type KeyspaceCommand =
       readonly servedSince: number
       /** The revision up to which a new sweep may go. */
       readonly sweepTo: number
+      /** Set if a disk of the group is tight, and the keyspace has history that can give way. */
+      readonly isDiskTight?: boolean | undefined
     }
 
 const { uint } = form
@@ -51,5 +53,11 @@ export const keyspaceCommandForm = form.union<KeyspaceCommand>({
     fingerprint: uint,
     calls: form.bytes,
   },
-  keyspaceUpkeep: { id: uint, time: uint, servedSince: signedTime, sweepTo: uint },
+  keyspaceUpkeep: {
+    id: uint,
+    time: uint,
+    servedSince: signedTime,
+    sweepTo: uint,
+    isDiskTight: form.added(0, form.flag),
+  },
 })

@@ -11,6 +11,7 @@ import type { Header } from './header.ts'
 import { indexOf, NO_VALUE } from './history.ts'
 import {
   attached,
+  CHANGE,
   INDEX,
   type IndexRow,
   indexForm,
@@ -18,6 +19,7 @@ import {
   type LeaseRow,
   leaseForm,
   leaseKey,
+  positionKey,
   type Rows,
   type RowWriter,
   timerRow,
@@ -84,14 +86,24 @@ export class Editor implements View {
     assert(this.header.load === null, 'only the loader writes during a load')
     const position = { revision: this.header.revision + 1, sub: this.changes++ }
     const previous = index?.position ?? null
+    if (index?.version) this.countHistory(1, CHANGE + positionKey(index.position))
+    else if (index !== null) this.countHistory(-1, INDEX + key)
     rows.addChange(position, { previous, version, createRevision, lease, key, value })
     const indexed = encode(indexForm, { position, version, createRevision, lease })
     if (index === null) rows.add(INDEX + key, indexed)
     else rows.put(INDEX + key, indexed)
+    if (version === 0) this.countHistory(1, CHANGE + positionKey(position), INDEX + key)
     const before = index?.lease ?? 0n
     if (before === lease) return
     if (before !== 0n) rows.delete(attached(before) + key)
     if (lease !== 0n) rows.add(attached(lease) + key, NO_VALUE)
+  }
+
+  /** Adds these rows to the size of the history, or takes them from it. */
+  private countHistory(sign: 1 | -1, ...names: readonly ByteString[]): void {
+    const { history } = this.header
+    if (history !== undefined)
+      for (const row of names) history.bytes += sign * this.rows.sizeOf(row)
   }
 
   /** Issues the next revision if anything has changed. */
@@ -107,6 +119,7 @@ export class Editor implements View {
     header.bytes = Math.max(0, header.bytes + this.rows.growth)
     header.keys = Math.max(0, header.keys)
     header.leases = Math.max(0, header.leases)
+    if (header.history) header.history.bytes = Math.max(0, header.history.bytes)
     this.rows.growth = 0
   }
 

@@ -41,6 +41,14 @@ export type Load = {
 
 type Loaded = { readonly purpose: LoadPurpose; readonly revision: number }
 
+/** The state of the default compaction (long-history.ts). */
+type LongHistory = {
+  /** The size of the replaced changes, and of the rows of deleted keys. */
+  bytes: number
+  /** The history before this revision has had its retention. */
+  expiredTo: number
+}
+
 export type Header = {
   revision: number
   exists: boolean
@@ -72,6 +80,8 @@ export type Header = {
   /** Its raised limits. Like all optional fields, they are absent below cluster version 7. */
   txnOps?: number | undefined
   requestBytes?: number | undefined
+  /** Absent if the history is compacted as soon as its retention has passed. */
+  history?: LongHistory | undefined
 }
 
 const { uint, nullable } = form
@@ -107,12 +117,15 @@ export const headerForm = form.struct<Header>({
   retentionMs: uint,
   name: nameForm,
   ...raisedLimitFields,
+  history: form.added(2, form.struct<LongHistory>({ bytes: uint, expiredTo: uint })),
 })
 
 /** Keeps a raised revision to 14 digits, which is all that some JSON encoders write exactly. */
 const EPOCHS_PER_REVISION = 32
 /** History outlives its retention by at most this fraction of it. */
 const MARKS = 10
+/** The share of the quota up to which history is kept beyond the default retention. */
+const HISTORY_SHARE = 0.1
 
 /** The header of a keyspace that has no row. As in etcd, the first write takes revision 2. */
 export function initialHeader(id: number, rules: Rules): Header {
@@ -138,7 +151,21 @@ export function initialHeader(id: number, rules: Rules): Header {
     name: '',
     txnOps: undefined,
     requestBytes: undefined,
+    history: id === CATALOG_ID ? undefined : initialHistory(rules),
   }
+}
+
+export function initialHistory({ keepsLongHistory }: Rules): LongHistory | undefined {
+  return keepsLongHistory ? { bytes: 0, expiredTo: 0 } : undefined
+}
+
+/** Whether the header has a field that cluster version 6 lacks. */
+export function hasAddedFields({ txnOps, requestBytes, history }: Header): boolean {
+  return (txnOps ?? requestBytes ?? history) !== undefined
+}
+
+export function historyBytesMax({ quota }: Header): number {
+  return Math.floor(HISTORY_SHARE * quota)
 }
 
 /** No keyspace's own name has parentheses. */
@@ -187,7 +214,8 @@ export function revisionFailure(header: Header, revision: number, oldest: number
 export function mark(header: Header, time: number): void {
   const { marks, revision, retentionMs } = header
   const last = marks.at(-1)
-  if (retentionMs === 0 || revision <= Math.max(last?.revision ?? 1, header.compacted)) return
+  const marked = Math.max(last?.revision ?? 1, header.compacted, header.history?.expiredTo ?? 0)
+  if (retentionMs === 0 || revision <= marked) return
   header.marks =
     last !== undefined && (time <= last.until || marks.length > 2 * MARKS)
       ? [...marks.slice(0, -1), { until: Math.max(time, last.until), revision }]
@@ -200,6 +228,8 @@ export function setRetention(header: Header, retentionMs: number, time: number):
   const marks = header.marks.map(one => ({ ...one, until: Math.min(one.until, until) }))
   header.retentionMs = retentionMs
   header.marks = retentionMs === 0 ? [] : marks
+  // Expired history has no mark left, and goes with the next mark's.
+  header.history = undefined
 }
 
 /** When the oldest history has had its retention, in ms of the shard's clock. */
@@ -209,7 +239,9 @@ export function retainedUntil({ marks: [oldest], retentionMs }: Header): number 
 
 export function compactExpired(header: Header, time: number): void {
   while (retainedUntil(header) <= time) {
-    header.compacted = Math.max(header.compacted, header.marks[0]?.revision ?? 0)
+    const revision = header.marks[0]?.revision ?? 0
+    if (header.history === undefined) header.compacted = Math.max(header.compacted, revision)
+    else header.history.expiredTo = revision
     header.marks = header.marks.slice(1)
   }
 }
@@ -223,8 +255,13 @@ export function statusOf(header: Header, rules: Rules): Status {
   const work = { isDeleting: header.deletion !== null, isSweeping: isSweeping(header) }
   const compacted = firstWatchable(header)
   const loading = header.load?.purpose ?? null
-  const limits = rules.raisesKeyspaceLimits ? limitsWith(header) : undefined
-  return { revision, compacted, keys, leases, bytes, quota, retentionMs, limits, loading, ...work }
+  const settings = {
+    quota,
+    retentionMs,
+    limits: rules.raisesKeyspaceLimits ? limitsWith(header) : undefined,
+    historyBytesMax: header.history && historyBytesMax(header),
+  }
+  return { revision, compacted, keys, leases, bytes, loading, ...settings, ...work }
 }
 
 export function failed(header: Header, failure: Failure): ResultOf<'failed'> {

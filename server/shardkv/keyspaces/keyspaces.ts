@@ -22,6 +22,7 @@ import type { KeyspaceCommand } from './command.ts'
 import { Editor } from './editor.ts'
 import { compactExpired, type Header, initialHeader, mark, nameOf, raiseFloor } from './header.ts'
 import { expireLeases } from './leases.ts'
+import { compactForRoom } from './long-history.ts'
 import { Polls } from './polls.ts'
 import { type Result, verdictOf } from './results.ts'
 import { Rows, RowWriter } from './rows.ts'
@@ -264,6 +265,7 @@ export class Keyspaces {
       if (header.leases > 0)
         expireLeases(editor, command.servedSince + state.shard(shard).timeOffset, budget)
       compactExpired(header, editor.time)
+      compactForRoom(header, command.isDiskTight === true)
       sweep(editor, command.sweepTo, budget)
     }
     this.slot.budget.charge(budget.spent)

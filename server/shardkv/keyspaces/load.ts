@@ -12,7 +12,7 @@ import { type Budget, WRITE_COST } from './budget.ts'
 import type { LoadCall, LoadedKey, LoadedLease } from './calls.ts'
 import { type Editor, leaseOf, type View } from './editor.ts'
 import { encode } from './form.ts'
-import { failed, type Header, type Load, skipTo } from './header.ts'
+import { failed, type Header, initialHistory, type Load, skipTo } from './header.ts'
 import { indexOf, NO_VALUE } from './history.ts'
 import { firstTimerAt, UNSTARTED } from './leases.ts'
 import type { Result } from './results.ts'
@@ -60,6 +60,7 @@ function begin({ header, rules }: Editor, { loader, purpose, asOf }: CallOf<'beg
     // The wipe counts the keys that it keeps.
     const leases = rules.loadsKeepLeases ? header.leases : 0
     Object.assign(header, history, { keys: 0, leases, wipeFrom: '' })
+    header.history &&= initialHistory(rules)
   }
   header.load = { sub: 0, highest: 0, ...header.load, loader, purpose, asOf }
 }

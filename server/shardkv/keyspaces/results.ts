@@ -94,6 +94,8 @@ export type Status = {
   readonly loading: LoadPurpose | null
   /** Absent below cluster version 7, where LEAST_LIMITS apply. */
   readonly limits?: Limits | undefined
+  /** History is kept beyond the retention up to this size. Absent if the retention was set. */
+  readonly historyBytesMax?: number | undefined
 }
 
 export type Result =
@@ -199,6 +201,7 @@ export const resultForm = form.union<Result>({
       0,
       form.struct<Limits>({ keyBytes: uint, txnOps: uint, requestBytes: uint }),
     ),
+    historyBytesMax: form.added(1, uint),
   },
   changes: {
     revision: uint,

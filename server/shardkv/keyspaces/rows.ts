@@ -10,7 +10,7 @@
 
 import { assert, isStrict } from '../../base/assert.ts'
 import { ByteReader, type ByteString } from '../../base/bytes.ts'
-import { rowPrefix } from '../../base/keyspace-rows.ts'
+import { ROW_PREFIX_LENGTH, rowPrefix } from '../../base/keyspace-rows.ts'
 import { prefixRange, type StoreTransaction } from '../../base/store.ts'
 import { replace, type WriteTarget } from '../kv/value.ts'
 import type { WriteFeed } from '../kv/write-feed.ts'
@@ -61,7 +61,7 @@ export const EVERYTHING: Span = { from: '', to: '' }
 const NUMBER_BYTES = 7
 const SUB_BYTES = 4
 /** Room for a change's fields beside its key and value. */
-const CHANGE_HEAD_BYTES = 64
+export const CHANGE_HEAD_BYTES = 64
 const USUAL_KINDS = { set: 'put', gone: 'delete' } as const
 const LOAD_KINDS = {
   importing: { set: 'import', gone: 'delete' },
@@ -141,6 +141,12 @@ export class Rows {
   /** The shard's version at which the row was written; 0 if there is no such row. */
   versionOf(row: ByteString): number {
     return this.find(row, false)?.version ?? 0
+  }
+
+  /** What the row counts against the quota; 0 if there is no such row. */
+  sizeOf(row: ByteString): number {
+    const found = this.find(row, false)
+    return found === null ? 0 : ROW_PREFIX_LENGTH + row.length + found.size
   }
 
   /** The position of the change before this one; null if there is none, or this one is swept. */

@@ -38,6 +38,7 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
   }
   // A small change, such as a deletion, may have replaced a large one.
   const freed = sliceBudget(rules)
+  const { growth } = rows
   for (const [position, { previous, version, key }] of found) {
     if (freed.isSpent) {
       header.sweepAt = position
@@ -51,5 +52,6 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
     if (newest?.revision === position.revision && newest.sub === position.sub)
       rows.delete(INDEX + key)
   }
+  if (header.history) header.history.bytes += rows.growth - growth
   budget.charge(freed.spent)
 }

@@ -12,6 +12,7 @@ import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import { type Header, nameOf, retainedUntil } from './header.ts'
 import { firstTimerAt } from './leases.ts'
+import { compactionForRoom } from './long-history.ts'
 import { Rows } from './rows.ts'
 
 type Context = MachineContext<never>
@@ -51,6 +52,8 @@ export class Upkeep {
   private earliest = NEVER
   private isProposed = false
   private pausedUntil = 0
+  /** As of the last tick. */
+  private isDiskTight = false
   /** The epoch as of the last search of all shards; −1 if this leader has made none. */
   private epoch = -1
 
@@ -116,6 +119,9 @@ export class Upkeep {
       this.wakeAt = micros
       return
     }
+    if (context.hasTightDisk && !this.isDiskTight)
+      for (const plan of this.plans.values()) this.schedule(plan, NOW)
+    this.isDiskTight = context.hasTightDisk
     if (this.isProposed || this.earliest === NEVER) return
     const time = state.time.at(micros)
     if (this.earliest <= time && micros >= this.pausedUntil) this.proposeDue(time, context)
@@ -157,7 +163,15 @@ export class Upkeep {
         'a negative time is logged only from cluster version 7 on',
       )
       const sweepTo = plan.sweepAt <= time ? plan.sweepTo : 0
-      const command = { type: 'keyspaceUpkeep', id, time, servedSince, sweepTo } as const
+      const isDiskTight = (this.isDiskTight && plan.header?.history !== undefined) || undefined
+      const command = {
+        type: 'keyspaceUpkeep',
+        id,
+        time,
+        servedSince,
+        sweepTo,
+        isDiskTight,
+      } as const
       this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
       this.pausedUntil = context.now.micros + PAUSE_MICROS
       // The keyspace goes to the end, so that a long sweep delays no other's leases.
@@ -188,6 +202,7 @@ export class Upkeep {
     const { deletion, wipeFrom, sweepAt, sweptTo, compacted } = header
     if (deletion !== null || wipeFrom !== null || sweepAt !== null) return NOW
     if (header.load !== null) return NEVER
+    if (compactionForRoom(header, this.isDiskTight) !== null) return NOW
     const isFull = header.bytes >= header.quota
     if (plan.sweepTo <= sweptTo || plan.sweepTo > compacted || isFull) {
       plan.sweepTo = Math.max(0, compacted)

@@ -42,6 +42,8 @@ export function observe(cluster: Cluster, keyspaces: readonly Keyspace[]): void 
         const { deletion, sweepAt } = header
         if (deletion)
           cluster.world.count(`keyspace: ${deletion.lease ? 'lease ends' : 'delete'} in slices`)
+        if (header.history?.expiredTo > Math.max(header.compacted, 0))
+          cluster.world.count('keyspace: expired history kept')
         if (sweepAt) cluster.world.count('keyspace: sweep in slices')
       }
       return 0

@@ -49,6 +49,7 @@ export const WITH_KEYSPACES: readonly string[] = [
   'compacted',
   'delete in slices',
   'events checked',
+  'expired history kept',
   'front killed',
   'future',
   'gap',

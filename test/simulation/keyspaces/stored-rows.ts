@@ -39,6 +39,15 @@ export function checkRows(rows: Rows, header: Header, history: History): void {
   same('the header counts the keys', [header.keys], [live.length])
   same('the header counts the leases', [header.leases], [leases.size])
   same('the header counts the bytes', [header.bytes], [sizes.reduce((sum, one) => sum + one, 0)])
+  if (header.history !== undefined && header.wipeFrom === null) {
+    const current = live.flatMap(({ key, position }) => [
+      INDEX + key,
+      CHANGE + positionKey(position),
+    ])
+    const past = new Set([...named(INDEX), ...named(CHANGE)]).difference(new Set(current))
+    const bytes = [...past].reduce((sum, name) => sum + rows.sizeOf(name), 0)
+    same('the header counts the history', [header.history.bytes], [bytes])
+  }
   const timers = [...leases].map(([id, lease]) => timerRow(id, lease))
   same('each lease has one timer', named(TIMER), timers)
   const leased = live.filter(({ lease }) => lease !== 0n)

@@ -34,7 +34,9 @@ export async function writeKeyspaces(cluster: TestCluster, shardctl: Shardctl) {
 export async function keyspaceFacts(cluster: TestCluster) {
   const facts = {}
   for (const { name, keyspace } of await keyspacesIn(cluster)) {
-    const { keys, leases, quota, retentionMs } = await keyspace.call({ type: 'status' })
+    const { keys, leases, quota, retentionMs, historyBytesMax } = await keyspace.call({
+      type: 'status',
+    })
     const lease = await keyspace.call({ type: 'lease', lease: LEASE, keysFrom: '' })
     const revisions = []
     for (const revision of [0, 3, 4, 5, 6]) {
@@ -52,6 +54,7 @@ export async function keyspaceFacts(cluster: TestCluster) {
       leases,
       quota,
       retentionMs,
+      ...(historyBytesMax !== undefined && { historyBytesMax }),
       revisions,
       lease: [lease.seconds, lease.keys],
     }
