@@ -124,7 +124,7 @@ export type Rules = {
   readonly ordersBatches: boolean
   /** Shards may hold keyspaces (shardkv/keyspaces/), and take their epoch along when they move. */
   readonly hasKeyspaces: boolean
-  /** The cost after which a slot starts no further call, and the most of one transaction. */
+  /** The cost after which a slot starts no further call, and the measure of each kind of step. */
   readonly keyspaceWork: number
   /** A new keyspace's quota in bytes, and how long it keeps its history. */
   readonly keyspaceQuota: number
@@ -145,6 +145,8 @@ export type Rules = {
   readonly raisesKeyspaceLimits: boolean
   /** A new keyspace keeps history beyond its retention (shardkv/keyspaces/long-history.ts). */
   readonly keepsLongHistory: boolean
+  /** A transaction's comparisons, deletes and reads may take several steps (keyspaces/txn.ts). */
+  readonly slicesTxns: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -207,6 +209,7 @@ const VERSION_0 = {
   loadsKeepLeases: false,
   raisesKeyspaceLimits: false,
   keepsLongHistory: false,
+  slicesTxns: false,
 } as const
 
 const VERSION_1 = {
@@ -283,6 +286,7 @@ const VERSION_7 = {
   loadsKeepLeases: true,
   raisesKeyspaceLimits: true,
   keepsLongHistory: true,
+  slicesTxns: true,
 } as const
 
 /**

@@ -5,11 +5,19 @@ import { assert } from '../base/assert.ts'
 import { kindOf, type Op, type Scan, scanOf, txnOf } from '../shardkv/keyspaces/calls.ts'
 import { NO_VALUE } from '../shardkv/keyspaces/history.ts'
 import type { Limits } from '../shardkv/keyspaces/limits.ts'
-import type { Entry, Outcome, ResultOf } from '../shardkv/keyspaces/results.ts'
+import type { Entry, Outcome, Page, ResultOf } from '../shardkv/keyspaces/results.ts'
 import type { Counts } from './counts.ts'
 import { ERRORS } from './errors.ts'
 import { limitsFor } from './limits.ts'
-import { type Collected, collect, countKeys, keyValueOf, onlyOp, readPage } from './pages.ts'
+import {
+  type Collected,
+  collect,
+  countKeys,
+  keyValueOf,
+  onlyOp,
+  readPage,
+  runTxn,
+} from './pages.ts'
 import { deleteFor, putFor, scanFor, spanOf, txnFor } from './requests.ts'
 import { deletionEnded, run, type Scope, statusOnce } from './scope.ts'
 import type { Sent } from './wire/descriptor.ts'
@@ -33,11 +41,15 @@ import {
 } from './wire/messages.ts'
 
 type OpOutcome = Extract<Outcome, { type: 'op' }>
-/** A call that has run. `revision` rises when a large delete ends. */
+/**
+ * A call that has run. With `isDeleting` its revision is still open: `began` is the one before, and
+ * `revision` rises with the first operation that turns out to change a key.
+ */
 type Done = {
   readonly scope: Scope
   readonly limits: Limits
   readonly isDeleting: boolean
+  readonly began: number
   revision: number
 }
 
@@ -100,7 +112,7 @@ export async function txn(scope: Scope, request: TxnRequest): Promise<Sent<TxnRe
   const call = txnFor(request, limits)
   const isRead = kindOf(call) === 'read'
   return restarting(async () => {
-    const result = await run(scope, call, 'done')
+    const result = await runTxn(scope, call)
     const done = doneOf(scope, limits, result)
     const finished = txnResponse(done, request, result.outcome)
     const response = await (isRead ? finished : applied(finished))
@@ -118,7 +130,7 @@ export async function compact(
 }
 
 function doneOf(scope: Scope, limits: Limits, { revision, isDeleting }: ResultOf<'done'>): Done {
-  return { scope, limits, revision, isDeleting }
+  return { scope, limits, revision, isDeleting, began: revision }
 }
 
 /** Once a write has run, any other error would tell its client that it has not. */
@@ -158,16 +170,29 @@ async function txnResponse(
 async function opResponse(
   done: Done,
   op: RequestOp,
-  outcome: Outcome | null,
+  logged: Outcome | null,
 ): Promise<Sent<ResponseOp>> {
-  if (op.request_txn) return { response_txn: await txnResponse(done, op.request_txn, outcome) }
-  assert(outcome?.type === 'op', 'an operation has its outcome')
+  if (op.request_txn) return { response_txn: await txnResponse(done, op.request_txn, logged) }
+  assert(logged?.type === 'op', 'an operation has its outcome')
+  const outcome = done.isDeleting ? await settled(done, logged) : logged
   const { request_delete_range: deletion, request_put: write, request_range: read } = op
   if (deletion) return { response_delete_range: await deleteResponse(done, deletion, outcome) }
   if (write) return { response_put: await putResponse(done, write, outcome) }
   assert(read !== null && outcome.page !== null, 'a range has its page')
   const collected = await collectRange(done.scope, read, scanFor(read, done.limits), outcome.page)
   return { response_range: rangeResponse(read, outcome.revision, collected) }
+}
+
+/** The outcome with the revisions that the earlier deletes have led to, once its page can be read. */
+async function settled(done: Done, outcome: OpOutcome): Promise<OpOutcome> {
+  const revision = Math.max(done.revision, outcome.revision)
+  const page = outcome.page && {
+    ...outcome.page,
+    revision: Math.min(outcome.page.revision, revision),
+  }
+  done.revision = revision
+  if (page?.next && page.revision > done.began) await deletionEnded(done.scope, done.began)
+  return { ...outcome, revision, page }
 }
 
 async function putResponse(
@@ -188,12 +213,13 @@ async function deleteResponse(
 ): Promise<Sent<DeleteResponse>> {
   const { scope } = done
   const scan = { ...scanOf(spanOf(request, done.limits)), revision }
-  const previous = page && (await collect(scope, scan, page))
+  const previous =
+    page && (await collect(scope, request.prev_kv ? scan : { ...scan, take: 0 }, page))
   const prev_kvs = previous?.entries.map(entry => keyValueOf(entry)) ?? []
   if (!done.isDeleting) return { header: { revision }, deleted, prev_kvs }
   const count = previous?.count ?? (await countKeys(scope, scan))
-  await deletionEnded(scope, revision)
-  done.revision += Math.sign(count)
+  await deletionEnded(scope, done.began)
+  if (count > 0) done.revision = done.began + 1
   return { header: { revision: done.revision }, deleted: count, prev_kvs }
 }
 
@@ -201,7 +227,7 @@ function collectRange(
   scope: Scope,
   request: RangeRequest,
   scan: Scan,
-  page: Parameters<typeof collect>[2],
+  page: Page,
 ): Promise<Collected> {
   const kept = request.limit + 1
   return collect(scope, scan, page, entries =>

@@ -1,9 +1,10 @@
-// Reads the rest of a scan, a page at a time, at the revision of its first page.
+// Reads the rest of a scan, a page at a time, at the revision of its first page. Long comparisons
+// go on in the same way.
 
 import { assert } from '../base/assert.ts'
-import { type Scan, txnOf } from '../shardkv/keyspaces/calls.ts'
-import type { Entry, Outcome, Page } from '../shardkv/keyspaces/results.ts'
-import { ownError } from './errors.ts'
+import { type Scan, type Txn, txnOf } from '../shardkv/keyspaces/calls.ts'
+import type { Entry, Outcome, Page, ResultOf } from '../shardkv/keyspaces/results.ts'
+import { ERRORS, ownError } from './errors.ts'
 import { run, type Scope } from './scope.ts'
 import type { KeyValue } from './wire/messages.ts'
 
@@ -17,6 +18,9 @@ const HOLDER_BYTES_MAX = 1024 ** 3
 export const SMALL_BYTES = HOLDER_BYTES_MAX / 100
 /** The memory of an entry beside its key and value. */
 const ENTRY_BYTES = 250
+
+/** The calls that the comparisons of one transaction may take. Each passes about 12,000 keys. */
+const COMPARE_STEPS_MAX = 1_000
 
 const TOO_LARGE = ownError(
   'resourceExhausted',
@@ -91,6 +95,16 @@ export async function readPage(
   const { page } = onlyOp(outcome)
   assert(page !== null, 'a scan has a page')
   return { revision, page }
+}
+
+/** Repeats the transaction until its comparisons are decided. Only the last call runs it. */
+export async function runTxn(scope: Scope, txn: Txn): Promise<ResultOf<'done'>> {
+  let result = await run(scope, txn, 'done')
+  for (let steps = 1; result.progress !== undefined; steps++) {
+    if (steps === COMPARE_STEPS_MAX) throw ERRORS.tooMuchWork
+    result = await run(scope, { ...txn, progress: result.progress }, 'done')
+  }
+  return result
 }
 
 /** Counts the keys of the scan's span, at its revision. */

@@ -110,7 +110,7 @@ test('a folder is listed in pages, and the keys of its folders are skipped', asy
 
 test('the keyspaces are listed with their figures, and folders are measured on request', async () => {
   const { keys, revision } = await keyspace.call({ type: 'status' })
-  const figures = new RegExp(`^default,1,${keys},[\\d.]+ KiB,2 GiB,${revision}$`)
+  const figures = new RegExp(`^default,1,${keys},[\\d.]+ KiB,2 GiB,${revision},128,1.5 MiB$`)
   assert.match(cellsIn(await get(PATH)).join(), figures)
   const list = await get(keyspaceUrl('default', { prefix: '/r/' }))
   const sizes = linkIn(list, 'Measure the folders')

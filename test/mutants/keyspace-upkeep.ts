@@ -5,11 +5,48 @@ import type { Mutant } from './mutant.ts'
 const CORE = 'test/server/shardkv/keyspaces/keyspaces.test.ts'
 const LIMITS = 'test/server/shardkv/keyspaces/limits.test.ts'
 const HISTORY = 'test/server/shardkv/keyspaces/long-history.test.ts'
+const LARGE = 'test/server/shardkv/keyspaces/large-txn.test.ts'
 const FRONT = 'test/server/etcd/front.test.ts'
 const SCRIPTED = 'test/server/etcd/scripted.test.ts'
 const KEYSPACES = 'server/shardkv/keyspaces'
 
 export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'comparison-misses-later-changes',
+    file: `${KEYSPACES}/compares.ts`,
+    find: 'this.behind = this.catchUp(position)',
+    replace: '',
+    by: { file: LARGE, test: 'sees what changes behind it' },
+  },
+  {
+    name: 'comparison-trusts-swept-history',
+    file: `${KEYSPACES}/compares.ts`,
+    find: ' || position.revision < sweptTo',
+    replace: '',
+    by: { file: LARGE, test: 'begins anew' },
+  },
+  {
+    name: 'suspended-txn-commits-early',
+    file: `${KEYSPACES}/txn.ts`,
+    find: '    else editor?.commit()',
+    replace:
+      '    if (editor !== null && this.sliced > 0) header.revision += 1\n    else editor?.commit()',
+    by: { file: LARGE, test: 'take one revision' },
+  },
+  {
+    name: 'suspended-txn-forgets-its-puts',
+    file: `${KEYSPACES}/editor.ts`,
+    find: 'header.suspended?.hasChanged ?? header.deletion.sub > 0',
+    replace: 'false',
+    by: { file: LARGE, test: 'only for a change' },
+  },
+  {
+    name: 'read-sees-later-writes-of-its-txn',
+    file: `${KEYSPACES}/history.ts`,
+    find: ' || (at.revision === end?.revision && at.sub >= end.sub)',
+    replace: '',
+    by: { file: LARGE, test: 'only for a change' },
+  },
   {
     name: 'set-retention-keeps-long-history',
     file: `${KEYSPACES}/header.ts`,

@@ -67,7 +67,7 @@ export class SavedKeyspace {
       }
     }
     this.bytes += LEASE_ROWS_BYTES * this.leases.size
-    const keys = header.keys + (header.deletion?.sub ?? 0)
+    const keys = header.suspended?.keys ?? header.keys + (header.deletion?.sub ?? 0)
     if (this.keys !== keys || this.leases.size !== header.leases || lacksLease)
       throw new BackupError('backup-damaged', `the backup lacks keys or leases of ${name}`)
   }

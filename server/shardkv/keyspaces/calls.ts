@@ -24,7 +24,12 @@ export type Span = { readonly from: ByteString; readonly to: ByteString }
 export type Position = { readonly revision: number; readonly sub: number }
 
 /** Where a scan goes on. `hop` is the change of that key up to which its history was followed. */
-export type Cursor = { readonly key: ByteString; readonly hop: Position | null }
+export type Cursor = {
+  readonly key: ByteString
+  readonly hop: Position | null
+  /** A read amid a transaction's writes does not see the changes from this one on. */
+  readonly end?: Position | undefined
+}
 
 /** Bounds on a key's revisions, inclusive. 0: no bound. */
 export type Filter = {
@@ -73,6 +78,19 @@ export type Txn = {
   readonly success: readonly Op[]
   readonly failure: readonly Op[]
 }
+
+/**
+ * The search of a comparison's span for one kind of key (compares.ts). No key before `next` is of
+ * that kind; null stands for the span's end. With `isFound`, `next` itself is.
+ */
+export type Search = {
+  readonly id: number
+  next: ByteString | null
+  isFound: boolean
+}
+
+/** How far a transaction's comparisons have come. It holds for keys unchanged from `position` on. */
+export type Progress = { readonly position: Position; readonly searches: readonly Search[] }
 
 export type Op = (Scan & { readonly type: 'scan' }) | Put | Delete | Txn
 
@@ -136,7 +154,7 @@ export type LoadCall = { readonly loader: number } & (
 )
 
 export type Call =
-  | Txn
+  | (Txn & { readonly progress?: Progress | undefined })
   | ChangesCall
   | PastCall
   | FolderCall
@@ -203,7 +221,29 @@ export const positionForm = form.struct<Position>({
   revision: form.uint,
   sub: form.uintUpTo(SUB_MAX),
 })
-export const cursorForm = form.struct<Cursor>({ key: boundForm, hop: form.nullable(positionForm) })
+/** One byte says which positions follow, so a cursor without `end` is as in cluster version 6. */
+export const cursorForm: form.Form<Cursor> = {
+  write(writer, { key, hop, end }) {
+    boundForm.write(writer, key)
+    writer.u8(Number(hop !== null) + 2 * Number(end !== undefined))
+    for (const position of [hop, end]) if (position) positionForm.write(writer, position)
+  },
+  read(reader, depth) {
+    const key = boundForm.read(reader, depth)
+    const present = reader.u8()
+    const hop = present & 1 ? positionForm.read(reader, depth) : null
+    return present & 2 ? { key, hop, end: positionForm.read(reader, depth) } : { key, hop }
+  },
+}
+const searchForm = form.struct<Search>({
+  id: form.uint,
+  next: form.nullable(boundForm),
+  isFound: form.flag,
+})
+export const progressForm = form.added(
+  0,
+  form.struct<Progress>({ position: positionForm, searches: form.list(searchForm) }),
+)
 
 export const raisedLimitFields = {
   txnOps: form.added(0, limitForm('txnOps')),
@@ -221,6 +261,7 @@ type Parts = {
   readonly value: form.Form<Uint8Array>
   readonly cursor: form.Form<Cursor | null>
   readonly limits: typeof raisedLimitFields
+  readonly progress: typeof progressForm
 }
 
 const VERSION_6_BOUND = form.byteString(LEAST_LIMITS.keyBytes + 2)
@@ -229,9 +270,14 @@ const VERSION_6_PARTS: Parts = {
   bound: VERSION_6_BOUND,
   value: form.checked(form.bytes, ({ length }) => length <= LEAST_LIMITS.requestBytes),
   cursor: form.nullable(
-    form.struct<Cursor>({ key: VERSION_6_BOUND, hop: form.nullable(positionForm) }),
+    form.struct<Cursor>({
+      key: VERSION_6_BOUND,
+      hop: form.nullable(positionForm),
+      end: form.absent,
+    }),
   ),
   limits: { txnOps: form.absent, requestBytes: form.absent },
+  progress: form.absent,
 }
 const NEWEST_PARTS: Parts = {
   key: form.byteString(GREATEST_LIMITS.keyBytes),
@@ -239,6 +285,7 @@ const NEWEST_PARTS: Parts = {
   value: form.checked(form.bytes, ({ length }) => length <= GREATEST_LIMITS.requestBytes),
   cursor: form.nullable(cursorForm),
   limits: raisedLimitFields,
+  progress: progressForm,
 }
 
 const lease = form.int64
@@ -307,7 +354,7 @@ function loadFields({ key, value }: Parts): form.FieldsOf<Extract<Call, { type: 
 function callFormOf(parts: Parts): form.Form<Call> {
   const { bound } = parts
   return form.union<Call>({
-    txn: txnFields(parts),
+    txn: { ...txnFields(parts), progress: parts.progress },
     changes: {
       from: bound,
       to: bound,

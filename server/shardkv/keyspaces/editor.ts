@@ -7,7 +7,7 @@ import type { Rules } from '../../base/rules.ts'
 import { type Budget, WRITE_COST } from './budget.ts'
 import type { Span } from './calls.ts'
 import { decode, encode } from './form.ts'
-import type { Header } from './header.ts'
+import type { Deletion, Header, QueuedDelete } from './header.ts'
 import { indexOf, NO_VALUE } from './history.ts'
 import {
   attached,
@@ -38,8 +38,9 @@ export class Editor implements View {
   readonly header: Header
   readonly rules: Rules
   readonly time: number
-  /** The number of changes in the next revision so far. */
+  /** The number of changes in the next revision so far, with those reserved for queued deletes. */
   changes = 0
+  private hasChanged = false
   /** The earliest expiry that was set, in ms of the shard's clock. */
   dueAt = Number.POSITIVE_INFINITY
 
@@ -52,7 +53,7 @@ export class Editor implements View {
 
   /** The revision that includes the uncommitted changes. */
   get revision(): number {
-    return this.header.revision + Math.sign(this.changes)
+    return this.header.revision + Number(this.hasChanged)
   }
 
   /** Null keeps the key's lease. */
@@ -85,6 +86,7 @@ export class Editor implements View {
     const { rows } = this
     assert(this.header.load === null, 'only the loader writes during a load')
     const position = { revision: this.header.revision + 1, sub: this.changes++ }
+    this.hasChanged = true
     const previous = index?.position ?? null
     if (index?.version) this.countHistory(1, CHANGE + positionKey(index.position))
     else if (index !== null) this.countHistory(-1, INDEX + key)
@@ -109,8 +111,29 @@ export class Editor implements View {
   /** Issues the next revision if anything has changed. */
   commit(): void {
     this.header.revision = this.revision
+    this.pause()
+  }
+
+  /** Ends this command's part of the next revision. */
+  private pause(): void {
     this.changes = 0
+    this.hasChanged = false
     this.countBytes()
+  }
+
+  /** Reserves `count` changes for a later delete, so that events keep the order of operations. */
+  reserve({ from, to }: Span, count: number): QueuedDelete {
+    const sub = this.changes
+    this.changes += count
+    return { from, to, sub }
+  }
+
+  /** Leaves the next revision open until `deleteSlice` has done these. `keys` is as of the last one. */
+  suspend([first, ...deletes]: readonly QueuedDelete[], keys: number): void {
+    assert(first !== undefined && this.rules.slicesTxns, 'only a large delete suspends a revision')
+    this.header.deletion = { ...first, lease: 0n }
+    this.header.suspended = { deletes, keys, hasChanged: this.hasChanged }
+    this.pause()
   }
 
   countBytes(): void {
@@ -134,19 +157,40 @@ export class Editor implements View {
     this.dueAt = Math.min(this.dueAt, after.dueAt)
   }
 
-  /** Writes the next slice of the header's deletion. The last slice commits its revision. */
+  /** Writes the next slice of the header's deletions. The last slice commits their revision. */
   deleteSlice(budget: Budget): void {
-    const { header, rows } = this
-    const { deletion } = header
-    assert(deletion !== null && this.changes === 0, 'a large delete has a revision of its own')
-    const { keys, next } = keysIn(rows, deletion, deletion.lease, budget)
+    const { header } = this
+    assert(header.deletion !== null && this.changes === 0, 'a large delete has its own commands')
+    this.hasChanged = header.suspended?.hasChanged ?? header.deletion.sub > 0
+    do header.deletion = this.deleteSome(header.deletion, budget) ?? this.nextDeletion()
+    while (header.deletion !== null && !budget.isSpent)
+    if (header.deletion === null) {
+      header.suspended = undefined
+      this.commit()
+    } else {
+      header.suspended &&= { ...header.suspended, hasChanged: this.hasChanged }
+      this.pause()
+    }
+  }
+
+  /** Returns what is left of the deletion. */
+  private deleteSome(deletion: Deletion, budget: Budget): Deletion | null {
+    const { lease } = deletion
+    const { keys, next } = keysIn(this.rows, deletion, lease, budget)
     this.changes = deletion.sub
     for (const key of keys) this.delete(key)
-    header.deletion = next === null ? null : { ...deletion, from: next, sub: this.changes }
-    if (next !== null) this.changes = 0
-    else if (deletion.lease !== 0n)
-      this.setLease(deletion.lease, leaseOf(rows, deletion.lease), null)
-    this.commit()
+    if (next !== null) return { ...deletion, from: next, sub: this.changes }
+    if (lease !== 0n) this.setLease(lease, leaseOf(this.rows, lease), null)
+    return null
+  }
+
+  private nextDeletion(): Deletion | null {
+    const { suspended } = this.header
+    const [first, ...deletes] = suspended?.deletes ?? []
+    if (suspended === undefined || first === undefined) return null
+    assert(this.changes <= first.sub, 'a delete stays within its reserved changes')
+    this.header.suspended = { ...suspended, deletes }
+    return { ...first, lease: 0n }
   }
 }
 

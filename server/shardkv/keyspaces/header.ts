@@ -20,9 +20,21 @@ import type { Failure, ResultOf, Status } from './results.ts'
 
 /**
  * A delete that is written in slices, at the revision after the header's. It deletes the span's
- * keys, or with a `lease` that lease and its keys within the span. `sub` keys are done.
+ * keys, or with a `lease` that lease and its keys within the span. Its next change takes `sub`.
  */
 export type Deletion = Span & { readonly lease: bigint; readonly sub: number }
+
+/** A delete that is yet to begin. The changes from `sub` on are reserved for it. */
+export type QueuedDelete = Span & { readonly sub: number }
+
+/** A transaction that has written all but its large deletes, of which `deletion` is the first. */
+type Suspended = {
+  readonly deletes: readonly QueuedDelete[]
+  /** The number of keys at the header's revision. */
+  readonly keys: number
+  /** Whether the next revision has a change yet. */
+  readonly hasChanged: boolean
+}
 
 /** No change up to `revision` was made after `until`, in ms of the shard's clock. */
 type Mark = { readonly until: number; readonly revision: number }
@@ -82,6 +94,7 @@ export type Header = {
   requestBytes?: number | undefined
   /** Absent if the history is compacted as soon as its retention has passed. */
   history?: LongHistory | undefined
+  suspended?: Suspended | undefined
 }
 
 const { uint, nullable } = form
@@ -118,6 +131,14 @@ export const headerForm = form.struct<Header>({
   name: nameForm,
   ...raisedLimitFields,
   history: form.added(2, form.struct<LongHistory>({ bytes: uint, expiredTo: uint })),
+  suspended: form.added(
+    3,
+    form.struct<Suspended>({
+      deletes: form.list(form.struct<QueuedDelete>({ from: boundForm, to: boundForm, sub: uint })),
+      keys: uint,
+      hasChanged: form.flag,
+    }),
+  ),
 })
 
 /** Keeps a raised revision to 14 digits, which is all that some JSON encoders write exactly. */
@@ -160,8 +181,8 @@ export function initialHistory({ keepsLongHistory }: Rules): LongHistory | undef
 }
 
 /** Whether the header has a field that cluster version 6 lacks. */
-export function hasAddedFields({ txnOps, requestBytes, history }: Header): boolean {
-  return (txnOps ?? requestBytes ?? history) !== undefined
+export function hasAddedFields({ txnOps, requestBytes, history, suspended }: Header): boolean {
+  return (txnOps ?? requestBytes ?? history ?? suspended) !== undefined
 }
 
 export function historyBytesMax({ quota }: Header): number {

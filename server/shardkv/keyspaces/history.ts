@@ -46,19 +46,24 @@ export function scanAt(rows: Rows, scan: Scan, revision: number, budget: Budget)
   const { cursor, to, take, filter } = scan
   const entries: Entry[] = []
   let count = 0
+  const end = cursor?.end
+  const isUnseen = (at: Position): boolean =>
+    at.revision > revision || (at.revision === end?.revision && at.sub >= end.sub)
+  const pageUpTo = (key: ByteString, hop: Position): Page => {
+    return { revision, entries, count, next: { key, hop, ...(end && { end }) } }
+  }
   for (const [key, stored] of rows.range(INDEX, { from: cursor?.key ?? scan.from, to })) {
     const index = decode(indexForm, stored)
     let position: Position | null = (key === cursor?.key && cursor.hop) || index.position
-    for (; position !== null && position.revision > revision; budget.charge(1)) {
-      if (budget.isSpent) return { revision, entries, count, next: { key, hop: position } }
+    for (; position !== null && isUnseen(position); budget.charge(1)) {
+      if (budget.isSpent) return pageUpTo(key, position)
       position = rows.previousOf(position, budget)
     }
-    if (budget.isSpent && position !== null)
-      return { revision, entries, count, next: { key, hop: position } }
+    if (budget.isSpent && position !== null) return pageUpTo(key, position)
     budget.charge(1, key.length)
     if (position === null) continue
     // A missing change is a deletion that was swept.
-    const past = index.position.revision > revision ? changeAt(rows, position) : undefined
+    const past = isUnseen(index.position) ? changeAt(rows, position) : undefined
     budget.charge(0, past?.value.length)
     const state = past === undefined ? index : past
     if (state === null || state.version === 0) continue

@@ -8,7 +8,9 @@ import {
   LOAD_PURPOSES,
   type LoadPurpose,
   type Position,
+  type Progress,
   positionForm,
+  progressForm,
 } from './calls.ts'
 import * as form from './form.ts'
 import type { Limits } from './limits.ts'
@@ -34,7 +36,10 @@ export type Page = {
 
 /** What one operation of a transaction did. */
 export type Outcome =
-  /** `page`: what a scan has read, or what a put or delete has replaced if that was wanted. */
+  /**
+   * `page`: what a scan has read, or what a put or delete has replaced if that was wanted. In a
+   * suspended transaction each delete has one, which counts its keys in place of `deleted`.
+   */
   | {
       readonly type: 'op'
       /** The keyspace's revision right after the operation. */
@@ -110,6 +115,8 @@ export type Result =
       readonly isDeleting: boolean
       /** Null unless the call is a transaction. */
       readonly outcome: Outcome | null
+      /** The transaction has not run, since its comparisons go on. Send it again with this. */
+      readonly progress?: Progress | undefined
     }
   /** `seconds` is the granted TTL; 0 if there is no such lease. */
   | {
@@ -177,7 +184,7 @@ const outcome: form.Form<Outcome> = form.union<Outcome>({
 export const resultForm = form.union<Result>({
   again: {},
   failed: { failure: form.oneOf(...FAILURES), compacted: form.int },
-  done: { revision: uint, isDeleting: flag, outcome: nullable(outcome) },
+  done: { revision: uint, isDeleting: flag, outcome: nullable(outcome), progress: progressForm },
   lease: {
     revision: uint,
     seconds: uint,
@@ -239,7 +246,7 @@ export const resultsForm: form.Form<readonly Result[]> = {
 
 export function verdictOf(result: Result): Verdict {
   if (result.type === 'failed') return result.failure
-  if (result.type === 'again') return 'again'
+  if (result.type === 'again' || (result.type === 'done' && result.progress)) return 'again'
   const outcome = result.type === 'done' ? result.outcome : null
   return outcome?.type === 'txn' && !outcome.isMet ? 'unmet' : 'ok'
 }

@@ -2,10 +2,11 @@
 // store has no rollback, so everything that can fail is checked before the first write.
 //
 // A read that exceeds its page ends with a cursor, and the front fetches the rest from the history.
-// That needs a revision with the state that the read saw. A read between two writes to its keys has
-// none, and so must fit into a page.
+// From cluster version 7 on, that cursor names the read's place among the transaction's writes, and
+// deletes that exceed the step follow in slices, within the same revision. Below that version a read
+// between two writes to its keys must fit into a page, and only a lone delete is sliced.
 
-import { assert, unreachable } from '../../base/assert.ts'
+import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { Budget, sliceBudget, WRITE_COST } from './budget.ts'
 import {
@@ -13,6 +14,7 @@ import {
   type Delete,
   isInSpan,
   type Op,
+  type Progress,
   type Put,
   type Scan,
   type Span,
@@ -20,10 +22,11 @@ import {
   spanOfKey,
   type Txn,
 } from './calls.ts'
+import { Comparer, holdsAtOnce, noProgress } from './compares.ts'
 import { type Editor, keysIn, leaseOf, type View } from './editor.ts'
-import { failed, revisionFailure } from './header.ts'
+import { failed, type QueuedDelete, revisionFailure } from './header.ts'
 import { changeAt, indexOf, NO_VALUE, scanAt } from './history.ts'
-import type { Entry, Failure, Outcome, Page, Result } from './results.ts'
+import type { Failure, Outcome, Page, Result } from './results.ts'
 
 /** An operation on the chosen path, with what the checks have found out about it. */
 type Step = {
@@ -31,58 +34,90 @@ type Step = {
   readonly span: Span
   /** A put's value. */
   value: Uint8Array
-  /** A delete's keys, as of before the transaction. */
-  keys: readonly ByteString[]
-  /** Its read follows a write to its keys. */
+  /** A delete's keys, as of before the transaction; null if they are left to later slices. */
+  keys: readonly ByteString[] | null
+  /** Below cluster version 7: its read follows a write to its keys. */
   seesWrite: boolean
   /** Its read is followed by such a write too. */
   isEnclosed: boolean
 }
 type Branch = { readonly isMet: boolean; readonly parts: readonly (Step | Branch)[] }
 
-const ABSENT = { createRevision: 0, modRevision: 0, version: 0, lease: 0n, value: NO_VALUE }
+/** The work of the operations as a multiple of `keyspaceWork`. It fits a request of the greatest limits. */
+const OPERATIONS_WORK = 1.25
+/** The spans of the deletes that wait for their slices. Each slice writes them again. */
+const QUEUED_BYTES_MAX = 256 * 1024
+/** The changes that those deletes share equally: half of what a position can name. */
+const RESERVED_CHANGES = 2 ** 31
 
 /** `editor` is null if the transaction has no write. `total` gets the cost of the work done. */
-export function runTxn(view: View, editor: Editor | null, txn: Txn, total: Budget): Result {
+export function runTxn(
+  view: View,
+  editor: Editor | null,
+  txn: Txn & { readonly progress?: Progress | undefined },
+  total: Budget,
+): Result {
   const run = new TxnRun(view, editor)
-  const result = run.result(txn)
-  total.charge(run.checks.spent + run.pages.spent)
+  const result = run.result(txn, txn.progress)
+  total.charge(run.spent)
   return result
 }
 
 class TxnRun {
-  readonly checks: Budget
-  readonly pages: Budget
+  private readonly compares: Budget
+  private readonly checks: Budget
+  private readonly pages: Budget
   private readonly view: View
   private readonly editor: Editor | null
   private readonly steps: Step[] = []
   /** The keys that the transaction has put so far. */
   private readonly written: ByteString[] = []
+  /** The number of deletes that are left to later slices, and those that have been reached. */
+  private sliced = 0
+  private readonly queued: QueuedDelete[] = []
+  /** Some comparison has no result yet, so the chosen path means nothing. */
+  private isUndecided = false
 
   constructor(view: View, editor: Editor | null) {
+    const { keyspaceWork, slicesTxns } = view.rules
     this.view = view
     this.editor = editor
-    this.checks = new Budget(view.rules.keyspaceWork)
+    this.compares = new Budget(keyspaceWork)
+    this.checks = slicesTxns ? new Budget(OPERATIONS_WORK * keyspaceWork) : this.compares
     this.pages = sliceBudget(view.rules)
   }
 
-  result(txn: Txn): Result {
-    const { header } = this.view
-    const branch = this.choose(txn)
+  get spent(): number {
+    const { compares, checks, pages } = this
+    return (compares === checks ? 0 : compares.spent) + checks.spent + pages.spent
+  }
+
+  result(txn: Txn, progress: Progress | undefined): Result {
+    const { view, editor } = this
+    const { header } = view
+    const { revision, keys } = header
+    const comparer = progress && new Comparer(view, txn, progress, this.compares)
+    const branch = this.choose(txn, comparer)
+    if (this.isUndecided && view.rules.slicesTxns) {
+      const reached = comparer?.progress ?? noProgress(view)
+      return { type: 'done', revision, isDeleting: false, outcome: null, progress: reached }
+    }
     const [first, second] = this.steps
     const isLone = first?.op.type === 'delete' && second === undefined
     const failure = this.checks.isSpent ? 'tooMuchWork' : this.check(isLone)
     if (failure !== null) return failed(header, failure)
+    assert(!this.isUndecided, 'a transaction runs only once its comparisons are decided')
     const outcome = this.runBranch(branch, isLone)
-    this.editor?.commit()
-    const isDeleting = this.editor !== null && header.deletion !== null
+    if (this.sliced > 0) editor?.suspend(this.queued, keys)
+    else editor?.commit()
+    const isDeleting = editor !== null && header.deletion !== null
     return { type: 'done', revision: header.revision, isDeleting, outcome }
   }
 
-  private choose(txn: Txn): Branch {
-    const isMet = txn.compares.every(compare => this.holds(compare))
+  private choose(txn: Txn, comparer: Comparer | undefined): Branch {
+    const isMet = txn.compares.every(compare => this.holds(compare, comparer))
     const parts = (isMet ? txn.success : txn.failure).map(op => {
-      if (op.type === 'txn') return this.choose(op)
+      if (op.type === 'txn') return this.choose(op, comparer)
       const span = op.type === 'put' ? spanOfKey(op.key) : op
       const step = { op, span, value: NO_VALUE, keys: [], seesWrite: false, isEnclosed: false }
       this.checks.charge(1 + WRITE_COST)
@@ -92,16 +127,12 @@ class TxnRun {
     return { isMet, parts }
   }
 
-  /** The result means nothing if the budget is spent afterwards. */
-  private holds(compare: Compare): boolean {
-    const { rows, header } = this.view
-    const hasValues = compare.target === 'value'
-    this.checks.charge(1)
-    if (this.checks.isSpent) return false
-    const scan = { ...scanOf(compare), hasValues }
-    const { entries } = scanAt(rows, scan, header.revision, this.checks)
-    if (entries.length === 0) return !hasValues && matches(compare, ABSENT)
-    return entries.every(entry => matches(compare, entry))
+  private holds(compare: Compare, comparer: Comparer | undefined): boolean {
+    const holds = comparer
+      ? comparer.holds(compare)
+      : holdsAtOnce(this.view, compare, this.compares)
+    this.isUndecided ||= holds === null
+    return holds === true
   }
 
   /** The order of these checks is etcd's, and decides which error a transaction gets. */
@@ -116,12 +147,37 @@ class TxnRun {
       if (failure !== null) return failure
     }
     if (this.editor === null || isLone) return null
+    if (this.view.rules.slicesTxns) return this.planDeletes()
     for (const step of steps) {
       if (step.op.type === 'delete')
         step.keys = keysIn(this.view.rows, step.op, 0n, this.checks).keys
       if (this.checks.isSpent) return 'tooMuchWork'
     }
     return this.checkEnclosed()
+  }
+
+  /** Finds the keys of the deletes that fit into this step. All from the first other one are sliced. */
+  private planDeletes(): Failure | null {
+    const { rows, header, rules } = this.view
+    const budget = new Budget(
+      Math.max(rules.keyspaceWork - this.checks.spent, rules.keyspaceWork / 4),
+    )
+    const sliced: Span[] = []
+    let failure: Failure | null = null
+    for (const step of this.steps) {
+      const { op } = step
+      // A slice would delete this key, although the put comes later. etcd refuses most such pairs.
+      if (op.type === 'put' && sliced.some(span => isInSpan(op.key, span))) failure = 'tooMuchWork'
+      if (op.type !== 'delete') continue
+      const found = sliced.length === 0 ? keysIn(rows, op, 0n, budget) : null
+      step.keys = found?.next === null ? found.keys : null
+      if (step.keys === null) sliced.push(op)
+    }
+    this.checks.charge(budget.spent)
+    this.sliced = sliced.length
+    const bytes = sliced.reduce((sum, { from, to }) => sum + from.length + to.length, 0)
+    const reserved = sliced.length * (header.keys + this.steps.length)
+    return bytes > QUEUED_BYTES_MAX || reserved > RESERVED_CHANGES ? 'tooMuchWork' : failure
   }
 
   private checkPut(put: Put, step: Step): Failure | null {
@@ -138,7 +194,10 @@ class TxnRun {
   private checkScan({ revision, cursor }: Scan): Failure | null {
     const { header } = this.view
     if (revision === 0) return null
-    return revisionFailure(header, revision, cursor === null ? header.compacted : header.sweptTo)
+    if (cursor === null) return revisionFailure(header, revision, header.compacted)
+    // A read amid a revision needs what that revision has replaced, which its sweep deletes.
+    const isAmid = cursor.end?.revision === revision
+    return revisionFailure(header, revision, header.sweptTo + Number(isAmid))
   }
 
   private checkEnclosed(): Failure | null {
@@ -174,12 +233,20 @@ class TxnRun {
     const page = this.read(step)
     if (op.type === 'scan') return { type: 'op', revision: this.revision, page, deleted: 0 }
     assert(editor !== null, 'only a logged transaction writes')
-    let deleted = 0
     if (op.type === 'put') {
       editor.put(op.key, step.value, op.lease)
       this.written.push(op.key)
-    } else deleted = isLone ? this.deleteAlone(op, editor) : this.delete(step, editor)
-    return { type: 'op', revision: this.revision, page, deleted }
+      return { type: 'op', revision: this.revision, page, deleted: 0 }
+    }
+    if (step.keys === null) {
+      const unread = this.unreadPage(op)
+      this.queued.push(editor.reserve(op, Math.floor(RESERVED_CHANGES / this.sliced)))
+      return { type: 'op', revision: this.revision, page: page ?? unread, deleted: 0 }
+    }
+    const deleted = isLone ? this.deleteAlone(op, editor) : this.delete(op, step.keys, editor)
+    const { revision } = this
+    const counted = this.sliced > 0 ? { revision, entries: [], count: deleted, next: null } : null
+    return { type: 'op', revision, page: page ?? counted, deleted }
   }
 
   private get revision(): number {
@@ -187,15 +254,29 @@ class TxnRun {
   }
 
   private read(step: Step): Page | null {
-    const { rows, header } = this.view
+    const { rows, header, rules } = this.view
     const scan = readOf(step)
     if (scan === null) return null
+    if (rules.slicesTxns && scan.revision <= 0 && this.editor?.changes) {
+      const page = this.unreadPage(scan)
+      // The keys of queued deletes are still there.
+      if (this.queued.length > 0) return page
+      return scanAt(rows, { ...scan, cursor: page.next }, page.revision, this.pages)
+    }
     const current = step.seesWrite ? this.revision : header.revision
     const budget = step.isEnclosed ? new Budget(Number.POSITIVE_INFINITY) : this.pages
     return scanAt(rows, scan, scan.revision > 0 ? scan.revision : current, budget)
   }
 
-  private delete({ keys, span }: Step, editor: Editor): number {
+  /** A page that leaves all of the span to the front, as of this place in the transaction. */
+  private unreadPage({ from }: Span): Page {
+    const sub = this.editor?.changes ?? 0
+    const end = { revision: this.view.header.revision + 1, sub }
+    const revision = sub > 0 ? end.revision : this.view.header.revision
+    return { revision, entries: [], count: 0, next: { key: from, hop: null, end } }
+  }
+
+  private delete(span: Span, keys: readonly ByteString[], editor: Editor): number {
     const added = this.written.filter(key => isInSpan(key, span))
     const all = added.length === 0 ? keys : [...keys, ...added].sort()
     return all.filter(key => editor.delete(key)).length
@@ -221,29 +302,4 @@ function readOf({ op, span }: Step): Scan | null {
 
 function overlap(one: Span, other: Span): boolean {
   return (one.to === '' || other.from < one.to) && (other.to === '' || one.from < other.to)
-}
-
-function matches(compare: Compare, entry: Omit<Entry, 'key'>): boolean {
-  const order = orderOf(compare, entry)
-  switch (compare.relation) {
-    case 'equal':
-      return order === 0
-    case 'unequal':
-      return order !== 0
-    case 'greater':
-      return order > 0
-    case 'less':
-      return order < 0
-    case 'any':
-      return true
-    default:
-      return unreachable(compare.relation)
-  }
-}
-
-function orderOf({ target, number, value }: Compare, entry: Omit<Entry, 'key'>): number {
-  if (target === 'value') return Buffer.compare(entry.value, value)
-  const { version, createRevision: create, modRevision: mod, lease } = entry
-  const own = { version, create, mod, lease }[target]
-  return Number(own > number) - Number(own < number)
 }

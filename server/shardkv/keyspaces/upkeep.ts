@@ -52,7 +52,7 @@ export class Upkeep {
   private earliest = NEVER
   private isProposed = false
   private pausedUntil = 0
-  /** As of the last tick. */
+  /** As of the last tick, which the poll for configurations causes about once a second. */
   private isDiskTight = false
   /** The epoch as of the last search of all shards; −1 if this leader has made none. */
   private epoch = -1

@@ -29,7 +29,7 @@ const BURST_CALLS = 8
 const SETTLED_WITHIN_MS = 40_000
 const CREATE = { type: 'configure', creates: true, quota: null, retentionMs: null } as const
 /** The refusals that any call may get, beside those of an unavailable cluster. */
-const REFUSALS = ['noSpace', 'tooMuchWork', 'missing', 'timeout'].map(name => ERRORS[name])
+const REFUSALS = ['noSpace', 'missing', 'timeout'].map(name => ERRORS[name])
 
 export class Clients {
   readonly random: Random
@@ -125,12 +125,22 @@ export class Clients {
     fronts[index] = new Front(place, random)
   }
 
+  /** The same client, which also counts the calls that continue a transaction. */
+  private counting(client: Scope['client']): Scope['client'] {
+    const call = (sent, context) => {
+      if (sent.progress?.searches.length > 0) this.count('keyspace: comparison in steps')
+      if (sent.success?.[0]?.cursor?.end?.sub > 0) this.count('keyspace: read amid writes')
+      return client.call(sent, context)
+    }
+    return Object.assign(Object.create(client), { call })
+  }
+
   /** Resolves to the response or to the error that etcd's client would get. */
   private async ask({ id }: Keyspace, serve: (scope: Scope, front: Front) => Promise<unknown>) {
     const front = this.anyFront()
     const { client } = front.of(id)
     const deadlineAt = client.environment.nowMs() + this.random.pick([300, 2_000, 2_000])
-    const scope = { client, context: { deadlineAt } }
+    const scope = { client: this.counting(client), context: { deadlineAt } }
     const outcome = await this.place.tasks.promise(resolve => {
       const done = (value: unknown): void => {
         front.connections.delete(close)

@@ -44,6 +44,7 @@ export function observe(cluster: Cluster, keyspaces: readonly Keyspace[]): void 
           cluster.world.count(`keyspace: ${deletion.lease ? 'lease ends' : 'delete'} in slices`)
         if (header.history?.expiredTo > Math.max(header.compacted, 0))
           cluster.world.count('keyspace: expired history kept')
+        if (header.suspended) cluster.world.count('keyspace: transaction in slices')
         if (sweepAt) cluster.world.count('keyspace: sweep in slices')
       }
       return 0

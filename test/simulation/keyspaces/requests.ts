@@ -12,6 +12,8 @@ import type { Keys, Request } from './model.ts'
 /** Writes of one transaction go to different prefixes, since etcd refuses overlapping ones. */
 const PREFIXES = ['a', 'b', 'c']
 const DIGITS = [...'01234567']
+const MOD = 2
+const LESS = 2
 const NO_OP = {
   request_range: null,
   request_put: null,
@@ -40,7 +42,10 @@ export class Requests {
       () => this.range(revision),
       () => this.range(revision, past),
       () => this.txn(random.shuffled(PREFIXES), keys, revision),
-      () => this.txn(random.shuffled(PREFIXES), keys, revision),
+      () =>
+        random.chance(0.5)
+          ? this.txn(random.shuffled(PREFIXES), keys, revision)
+          : this.heavyTxn(keys, revision),
     ])()
   }
 
@@ -107,6 +112,28 @@ export class Requests {
       return random.shuffled(ops).slice(0, random.between(0, ops.length))
     }
     const compare = Array.from({ length: random.between(0, 2) }, () => this.compare(keys))
+    return { ...NO_OP, request_txn: { compare, success: branch(), failure: branch() } }
+  }
+
+  /** Exceeds a small budget: its comparisons hold for most keys, and its deletes may overlap. */
+  private heavyTxn(keys: Keys, revision: number): Request {
+    const { random } = this
+    const [kept, ...emptied] = random.shuffled(PREFIXES)
+    const ops = [
+      ...random
+        .shuffled(DIGITS)
+        .slice(0, 2)
+        .map(digit => this.put(kept + digit, 0n)),
+      ...[1, 2, 3].map(() => this.delete(this.span(random.pick(emptied)))),
+      ...[1, 2].map(() => this.range(revision)),
+    ]
+    const branch = () => random.shuffled(ops).slice(0, random.between(2, ops.length))
+    const unchanged = () => {
+      const operand = { target: MOD, result: LESS, mod_revision: BigInt(revision + 1) }
+      return { ...this.compare(keys), key: random.pick(PREFIXES), range_end: '\0', ...operand }
+    }
+    const compare = Array.from({ length: random.between(0, 4) }, unchanged)
+    if (random.chance(0.5)) compare.push(this.compare(keys))
     return { ...NO_OP, request_txn: { compare, success: branch(), failure: branch() } }
   }
 

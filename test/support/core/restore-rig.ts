@@ -17,8 +17,8 @@ export class RestoreRig extends DirectedShards implements Target {
   onStep: () => void = () => undefined
   readonly batches: (RestoreBatch & { readonly type: 'restore'; readonly gid: number })[] = []
 
-  constructor() {
-    super(2)
+  constructor(version = RULES.length - 1) {
+    super(2, {}, () => version)
     this.configure(1, 1, 2, 2)
     this.settle()
   }

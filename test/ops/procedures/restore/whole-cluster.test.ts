@@ -47,6 +47,13 @@ test('after a crash of everything at any step a restore resumes, and sends no re
   }
 })
 
+test('a group below cluster version 7 is given no rows that need it', async () => {
+  const rig = new RestoreRig(6)
+  const source = { ...rig.sourceOf(FEW), needsVersion7: true }
+  await assert.rejects(restoreCluster(rig, source), /group 1 is below that: see shardctl upgrade/)
+  assert.equal(rig.latest.restore, undefined)
+})
+
 test('every kind of request is refused until the restore is finished', async () => {
   const { rig } = await halfRestored()
   rig.restart(1)

@@ -26,9 +26,15 @@ const KEYS = ['', '\0', 'a', 'a\0', 'b', 'c', 'm1', 'm5', '\xff', '\xff'.repeat(
 const LEASES = [0n, 1n, 2n, -1n, -(2n ** 63n)]
 
 /** Draws calls that the encoding allows, whether or not they make sense. */
-function callDrawer(random: Random, latest: { revision: number }, hasLoads: boolean) {
+function callDrawer(
+  random: Random,
+  latest: { revision: number },
+  hasLoads: boolean,
+  isNewest: boolean,
+) {
   const flag = () => random.chance(0.5)
   const maybe = draw => (flag() ? null : draw())
+  const added = draw => (isNewest && flag() ? draw() : undefined)
   const list = (max, draw) => Array.from({ length: random.between(0, max) }, draw)
   const bound = () => random.pick([...KEYS, '\xff'.repeat(1026)])
   const span = () => ({ from: bound(), to: bound() })
@@ -46,7 +52,7 @@ function callDrawer(random: Random, latest: { revision: number }, hasLoads: bool
     hasValues: flag(),
     counts: flag(),
     filter: maybe(() => ({ modMin: int(), modMax: int(), createMin: int(), createMax: int() })),
-    cursor: maybe(() => ({ key: bound(), hop: maybe(position) })),
+    cursor: maybe(() => ({ key: bound(), hop: maybe(position), end: added(position) })),
   })
   const put = () => ({
     type: 'put',
@@ -68,10 +74,13 @@ function callDrawer(random: Random, latest: { revision: number }, hasLoads: bool
     const branch = () => list(3, () => random.pick(ops)())
     return { type: 'txn', compares: list(1, compare), success: branch(), failure: branch() }
   }
+  const search = () => ({ id: random.between(0, 5), next: maybe(bound), isFound: flag() })
+  const progress = () => ({ position: position(), searches: list(3, search) })
   const only = success => ({ type: 'txn', compares: [], success, failure: [] })
   const bulk = () => {
     const common = { ...put(), lease: lease(), wantsPrevious: false }
-    return only(Array.from({ length: 700 }, (_, index) => ({ ...common, key: `m${index}` })))
+    const length = isNewest ? sized(700, 2_500) : 700
+    return only(Array.from({ length }, (_, index) => ({ ...common, key: `m${index}` })))
   }
   const seconds = () => random.pick([0, 1, 600, LEASE_SECONDS_MAX])
   const loader = () => random.pick([1, 1, 1, 2, MAX])
@@ -111,7 +120,7 @@ function callDrawer(random: Random, latest: { revision: number }, hasLoads: bool
   ]
   const weighted = [
     ...(hasLoads ? loads : []),
-    [120, () => txn()],
+    [120, () => ({ ...txn(), progress: added(progress) })],
     [20, () => only([random.pick([scan, put, deletion])()])],
     [1, bulk],
     [1, () => ({ type: 'drop' })],
@@ -140,13 +149,14 @@ function callDrawer(random: Random, latest: { revision: number }, hasLoads: bool
 
 function run(seed: number, seen: Set<string>): void {
   const random = new Random(seed, 'keyspace batches')
-  const shards = new DirectedShards(1, {}, () => 6)
+  const isNewest = seed % 2 === 1
+  const shards = new DirectedShards(1, {}, () => (isNewest ? 7 : 6))
   shards.configure(1, 1, 1, 1)
   shards.pass(500)
   const latest = { revision: 1 }
   // Loads empty the keyspace and refuse the other calls, so only some runs have them and new epochs.
   const hasLoads = seed % 3 === 0
-  const drawCall = callDrawer(random, latest, hasLoads)
+  const drawCall = callDrawer(random, latest, hasLoads, isNewest)
   const id = random.pick([0, 1, 1, 2 ** 32 - 1])
   for (let number = 1; number <= 600; number++) {
     const drawn = Array.from({ length: random.skewed(1, 6) }, drawCall)

@@ -49,8 +49,8 @@ test('a large delete takes one revision, which readers see whole and writers wai
   assert.is(space.get(keyOf(2_999), revision), 'v')
 })
 
-test('a transaction that would write too much fails whole', () => {
-  const space = new DirectedKeyspace()
+test('at cluster version 6, a transaction that would write too much fails whole', () => {
+  const space = new DirectedKeyspace(6)
   space.fill(2_000)
   assert.is(
     space.write(put('a'), remove({ from: 'k', to: 'l' })).outcome.outcomes[1].deleted,
@@ -73,7 +73,7 @@ test('a slot starts no further call once it has done enough', () => {
 })
 
 test('a long range in a transaction names the revision that its rest is read at', () => {
-  const space = new DirectedKeyspace()
+  const space = new DirectedKeyspace(6)
   space.fill(4_000)
   const { revision } = space.status
   const all = scanOf(EVERYTHING)

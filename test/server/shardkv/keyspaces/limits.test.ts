@@ -2,14 +2,16 @@
 
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
-import { ROW_LIMITS } from '../../../../server/base/keyspace-rows.ts'
+import { ROW_LIMITS, rowPrefix } from '../../../../server/base/keyspace-rows.ts'
 import {
   KEYSPACE_BATCH_BYTES_MAX,
   MESSAGE_BYTES_MAX,
   PIPELINE_BYTES_MAX,
 } from '../../../../server/base/limits.ts'
+import { InventoryTaker } from '../../../../server/shardkv/inventory.ts'
 import { txnOf } from '../../../../server/shardkv/keyspaces/calls.ts'
 import { GREATEST_LIMITS, LEAST_LIMITS } from '../../../../server/shardkv/keyspaces/limits.ts'
+import { EVERYTHING, Rows } from '../../../../server/shardkv/keyspaces/rows.ts'
 import { dataKey } from '../../../../server/shardkv/layout.ts'
 import { assertKey } from '../../../../server/storage/tree.ts'
 import { DirectedKeyspace, put, remove } from '../../../support/core/directed-keyspace.ts'
@@ -26,6 +28,7 @@ test('cluster version 6 applies no call that its release cannot decode', () => {
     txnOf(put('k'.repeat(LEAST_LIMITS.keyBytes + 1))),
     txnOf(put('k', Buffer.alloc(LEAST_LIMITS.requestBytes + 1))),
     txnOf(remove({ from: 'k'.repeat(LEAST_LIMITS.keyBytes + 3), to: '' })),
+    { ...txnOf(put('k')), progress: { position: { revision: 2, sub: 0 }, searches: [] } },
     { ...CONFIGURE, txnOps: 256 },
     { ...CONFIGURE, requestBytes: GREATEST_LIMITS.requestBytes },
   ]
@@ -37,6 +40,25 @@ test('cluster version 6 applies no call that its release cannot decode', () => {
   }
   assert.is(released.status.limits, undefined)
   assert.equal(newest.status.limits, { ...GREATEST_LIMITS, txnOps: 256 })
+})
+
+test('the inventory of a backup tells whether cluster version 6 can read its rows', () => {
+  const needsVersion7 = (version, ...calls) => {
+    const space = new DirectedKeyspace(version)
+    for (const call of calls) space.call(call)
+    const taker = new InventoryTaker()
+    for (const [row, value] of new Rows(1, 1, space.shards.life(1).store).range('', EVERYTHING))
+      taker.add(1, rowPrefix(1) + row, value)
+    return taker.needsVersion7
+  }
+  const { keyBytes, requestBytes } = LEAST_LIMITS
+  const plain = { ...CONFIGURE, retentionMs: 0 }
+  assert.not(needsVersion7(6, txnOf(put('k'.repeat(keyBytes), Buffer.alloc(requestBytes)))))
+  assert.not(needsVersion7(7, plain, txnOf(put('k'))))
+  assert.ok(needsVersion7(7, txnOf(put('k'))))
+  assert.ok(needsVersion7(7, { ...plain, txnOps: 256 }))
+  assert.ok(needsVersion7(7, plain, txnOf(put('k'.repeat(keyBytes + 1)))))
+  assert.ok(needsVersion7(7, plain, txnOf(put('k', Buffer.alloc(2 * requestBytes)))))
 })
 
 test("a keyspace that is created again has etcd's limits", () => {

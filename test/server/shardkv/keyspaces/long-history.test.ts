@@ -74,7 +74,7 @@ test('expired history gives way once a disk is tight', () => {
   passRetention(space)
   space.write(put('a'))
   space.shards.step(1, { type: 'disk', isFull: false, isTight: true })
-  space.shards.pass(100)
+  space.shards.pass(2_000)
   assert.is(space.status.compacted, 4)
 })
 
