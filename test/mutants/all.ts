@@ -14,6 +14,7 @@ import { HISTORY_MUTANTS } from './history.ts'
 import { KEYSPACE_LOAD_MUTANTS } from './keyspace-load.ts'
 import { KEYSPACE_UPKEEP_MUTANTS } from './keyspace-upkeep.ts'
 import { KEYSPACE_MUTANTS } from './keyspaces.ts'
+import { LOCK_MUTANTS } from './locks.ts'
 import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
 import { READS_MUTANTS } from './reads.ts'
@@ -36,6 +37,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...KEYSPACE_MUTANTS,
   ...KEYSPACE_LOAD_MUTANTS,
   ...FAILOVER_MUTANTS,
+  ...LOCK_MUTANTS,
   ...MACHINES_MUTANTS,
   ...GROWTH_MUTANTS,
   ...RELOCATION_MUTANTS,

@@ -8,7 +8,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import { type Op, type Put, type Txn, txnOf } from '../../shardkv/keyspaces/calls.ts'
+import { type Op, txnOf } from '../../shardkv/keyspaces/calls.ts'
 import type { Outcome, Page } from '../../shardkv/keyspaces/results.ts'
 import { readPage } from '../pages.ts'
 import { deleteFor, putFor } from '../requests.ts'
@@ -63,15 +63,13 @@ async function enqueue(
 ): Promise<{ readonly written: Written; readonly isAlone: boolean }> {
   const key = keyOf(name, lease)
   const put = putFor({ ...PUT_REQUEST.create(), key, lease, ...(value && { value }) })
-  const rewrite: Put = value === null ? { ...put, value: null, lease: null } : put
   const reads: Op[] = [keyScanOf(onlyKey(key))]
   if (looksAround) reads.push({ ...keyScanOf(keysOf(name)), take: 2 })
-  const txn: Txn = {
-    type: 'txn',
+  const keeping = {
     compares: [hasRevision(key, 'create', 0)],
-    success: [...reads, put],
-    failure: [...reads, rewrite],
+    failure: [...reads, { ...put, value: null, lease: null }],
   }
+  const txn = { ...txnOf(...reads, put), ...(value === null && keeping) }
   const { revision, outcome } = await run(scope, txn, 'done')
   const [own, all] = pagesOf(outcome)
   const createRevision = own?.entries[0]?.createRevision ?? revision

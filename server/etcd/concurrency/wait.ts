@@ -26,7 +26,8 @@ export async function persistently<T>(
       return await attempt()
     } catch (error) {
       if (!isPassing(error)) throw error
-      if (etcdErrorOf(error)?.code === CODES.unavailable) onLeaderless()
+      const isClosed = error === ERRORS.restoring || error === ERRORS.importing
+      if (etcdErrorOf(error)?.code === CODES.unavailable && !isClosed) onLeaderless()
     }
     await scope.client.environment.idle(RETRY_MS)
   }

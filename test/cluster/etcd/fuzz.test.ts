@@ -24,10 +24,14 @@ const SEED = Number(process.env.SEED ?? 1)
 /** A refusal by a fault, an overload or a timeout would have another code. */
 const EXPECTED_CODES = [
   ...[0, CODES.invalidArgument, CODES.notFound, CODES.outOfRange],
-  ...[CODES.failedPrecondition, CODES.unimplemented],
+  ...[CODES.failedPrecondition, CODES.unimplemented, CODES.unknown],
 ]
 /** Its refusal shows that the watch stream has handled the requests before it. */
 const LAST_WATCH = { create_request: { key: 'b', range_end: 'a' } }
+
+/** These may rightly wait for ever. They get this long to refuse, and then a hang-up. */
+const MAY_WAIT = /\/(Lock|Campaign|Observe)$/
+const PATIENCE_MS = 50
 
 const unchanged = bytes => bytes
 const jsonOf = (descriptor, message) => [...encodeJson(descriptor, message)].join('')
@@ -36,6 +40,7 @@ const jsonOf = (descriptor, message) => [...encodeJson(descriptor, message)].joi
 function* damaged(purpose: string, count: number) {
   const random = new Random(SEED, purpose)
   const draw = new Requests(random)
+  const leader = () => ({ name: draw.key(), key: draw.key(), rev: 2n, lease: draw.lease() })
   const valid = [
     ['Range', () => draw.range()],
     ['Put', () => draw.put()],
@@ -48,6 +53,13 @@ function* damaged(purpose: string, count: number) {
     ['LeaseGrant', () => ({ ID: draw.lease(), TTL: 600 })],
     ['LeaseKeepAlive', () => ({ ID: draw.lease() })],
     ['LeaseTimeToLive', () => ({ ID: draw.lease(), keys: true })],
+    ['Lock', () => ({ name: draw.key(), lease: draw.lease() })],
+    ['Unlock', () => ({ key: draw.key() })],
+    ['Campaign', () => ({ name: draw.key(), lease: draw.lease(), value: draw.value() })],
+    ['Proclaim', () => ({ leader: leader(), value: draw.value() })],
+    ['Resign', () => ({ leader: leader() })],
+    ['Leader', () => ({ name: draw.key() })],
+    ['Observe', () => ({ name: draw.key() })],
   ]
   for (let index = 0; index < count; index++) {
     const [name, drawRequest] = random.pick(valid)
@@ -101,16 +113,26 @@ test('the objects of a JSON stream do not depend on its chunks', () => {
   }
 })
 
+function hangUpIfWaiting({ path }, resolve: (code: number) => void, hangUp: () => void): void {
+  if (!MAY_WAIT.test(path)) return
+  setTimeout(() => {
+    resolve(0)
+    hangUp()
+  }, PATIENCE_MS)
+}
+
 /** Resolves to the status code; 0 for a stream that responds. */
 function byGrpc({ channel }, method, bytes: Buffer): Promise<number> {
   const codec = [method.path, unchanged, unchanged]
   const options = { deadline: Date.now() + READY_MS_MAX }
   return new Promise(resolve => {
     if (method.type === 'unary') {
-      channel.makeUnaryRequest(...codec, bytes, options, error => resolve(error?.code ?? 0))
-      return
+      const done = error => resolve(error?.code ?? 0)
+      const call = channel.makeUnaryRequest(...codec, bytes, options, done)
+      return hangUpIfWaiting(method, resolve, () => call.cancel())
     }
     const call = channel.makeBidiStreamRequest(...codec, options)
+    hangUpIfWaiting(method, resolve, () => call.cancel())
     call.on('error', ({ code }) => resolve(code))
     call.on('data', () => {
       resolve(0)
@@ -129,13 +151,18 @@ function byGateway(url: string, method, bytes: Buffer): Promise<number> {
     setTimeout(onSilence, READY_MS_MAX).unref()
     const posted = httpRequest(`${url}/v3/${method.jsonPaths[0]}`, options, async response => {
       let text = ''
-      for await (const chunk of response) {
-        text += chunk
-        if (isStream && text.includes('\n')) break
+      try {
+        for await (const chunk of response) {
+          text += chunk
+          if (isStream && text.includes('\n')) break
+        }
+      } catch (error) {
+        return reject(error)
       }
       const body = JSON.parse(text.split('\n')[0])
       resolve(body.code ?? body.error?.grpc_code ?? 0)
     })
+    hangUpIfWaiting(method, resolve, () => posted.destroy())
     posted.on('error', reject).write(bytes)
     posted.end(isStream ? jsonOf(method.request, LAST_WATCH) : '')
   })

@@ -12,7 +12,7 @@ test('100,000 random calls get the responses of etcd, while the shard moves', as
   await Promise.allSettled(runs.map(run => run.then(console.log, console.log)))
   for (const counts of await Promise.all(runs)) {
     assert.ok(counts.calls >= 20_000)
-    for (const name of ['json', 'events', 'moves', 'compactedWatches'])
+    for (const name of ['json', 'events', 'moves', 'compactedWatches', 'handovers', 'observed'])
       assert.ok(counts[name] > 0, name)
   }
 })

@@ -134,6 +134,34 @@ step('elect has one leader at a time, and a listener sees each', async () => {
   await untilPrinted(listener, /^boss\/\w+\none\nboss\/\w+\ntwo\n$/)
 })
 
+for (const [method, args] of [
+  ['Lock', ['lock', 'job']],
+  ['Campaign', ['elect', 'job', 'recipe']],
+]) {
+  step(`${method} and etcdctl ${args[0]} exclude each other`, async () => {
+    const contend = async () => {
+      const { ID: lease } = await rig.etcd.call('LeaseGrant', { TTL: 600 })
+      const { key, leader } = await rig.etcd.call(method, { name: 'job', lease })
+      return key ?? leader.key
+    }
+    const key = await contend()
+    const recipe = start(args)
+    await untilKeys('job', 2)
+    let isHeld = false
+    const last = contend().then(() => {
+      isHeld = true
+    })
+    await untilKeys('job', 3)
+    assert.is(recipe.output, '')
+    await rig.etcd.call('Unlock', { key })
+    await untilPrinted(recipe, /^job\//)
+    await untilKeys('job', 2)
+    assert.not(isHeld)
+    await recipe.kill('SIGINT')
+    await last
+  })
+}
+
 step('make-mirror copies from etcd into a keyspace, and back', async () => {
   for (const [from, to, prefix] of [
     [etcd, rig, 'in/'],

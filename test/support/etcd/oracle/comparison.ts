@@ -6,6 +6,7 @@ import { ERRORS } from '../../../../server/etcd/errors.ts'
 import { Random } from '../../random.ts'
 import { startFrontCluster } from '../front-cluster.ts'
 import { startRealEtcd } from '../real-etcd.ts'
+import { Contention } from './contention.ts'
 import { Endpoint } from './endpoint.ts'
 import { assertSame, normalize } from './normal.ts'
 import { bulkKey, LEASES, Requests } from './requests.ts'
@@ -34,6 +35,7 @@ export async function compareWithEtcd({ seed, rounds, calls, heavyCalls }: Optio
   const comparison = new Comparison(seed, [rig.url, real.url], rig.move)
   try {
     for (let round = 0; round < rounds; round++) {
+      await comparison.contended(calls / 8)
       await comparison.mixed(calls)
       await comparison.largeValues(heavyCalls)
       await comparison.manyKeys(heavyCalls)
@@ -59,6 +61,9 @@ class Comparison {
     compactedWatches: 0,
     events: 0,
     moves: 0,
+    /** Calls of Lock and Campaign that waited and then held, and reports of Observe. */
+    handovers: 0,
+    observed: 0,
     /** Transactions beyond the front's stated limit of work, which etcd therefore did not get. */
     tooMuchWork: 0,
     /** By text. */
@@ -93,6 +98,18 @@ class Comparison {
     ]
     const steps = weighted.flatMap(([weight, step]) => Array(weight).fill(step))
     for (const end = this.counts.calls + calls; this.counts.calls < end;) await random.pick(steps)()
+    await this.settle()
+  }
+
+  async contended(steps: number): Promise<void> {
+    const { random, endpoints, counts } = this
+    const call = (name, request, transport) => this.call(name, request, transport)
+    const contention = new Contention({ random, endpoints, counts, call })
+    try {
+      await contention.run(steps)
+    } finally {
+      contention.close()
+    }
     await this.settle()
   }
 

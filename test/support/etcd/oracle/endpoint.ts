@@ -24,33 +24,36 @@ export class Endpoint {
   }
 
   /** Resolves to `{ status, body }` with gRPC's or HTTP's status. A keep-alive is a stream of one. */
-  call(name: string, request: object, transport: Transport = 'grpc') {
+  call(name: string, request: object, transport: Transport = 'grpc', signal?: AbortSignal) {
     return new Promise((resolve, reject) => {
       if (transport === 'grpc') {
         const done = (error, body) =>
           resolve(
             error ? { status: error.code, body: { error: error.details } } : { status: 0, body },
           )
-        this.grpc.channel.makeUnaryRequest(...codecOf(name), request, done)
+        const call = this.grpc.channel.makeUnaryRequest(...codecOf(name), request, done)
+        signal?.addEventListener('abort', () => call.cancel())
         return
       }
-      this.post(name, request, async response => {
+      const posted = this.post(name, request, async response => {
         const text = Buffer.concat(await response.toArray()).toString()
         const body = JSON.parse(text)
         // Debian builds etcd with a newer gateway, which does not repeat `message` as `error`.
         if (body.message !== undefined) body.error ??= body.message
         resolve({ status: response.statusCode, body })
-      }).on('error', reject)
+      }).on('error', error => signal?.aborted || reject(error))
+      signal?.addEventListener('abort', () => posted.destroy())
     })
   }
 
-  /** Opens a watch stream. Through the gateway it takes one request, as etcd's is half duplex. */
-  watch(transport: Transport, onResponse: (response: object) => void) {
+  /** Opens a stream. Through the gateway it takes one request, as etcd's is half duplex. */
+  watch(transport: Transport, onResponse: (response: object) => void, name = 'Watch') {
     const onError = error => onResponse({ error: String(error) })
     if (transport === 'grpc') {
-      const call = this.grpc.channel.makeBidiStreamRequest(...codecOf('Watch'))
+      const call = this.grpc.channel.makeBidiStreamRequest(...codecOf(name))
       call.on('data', onResponse).on('error', onError)
-      return { send: request => call.write(request), close: () => call.cancel() }
+      const send = request => (name === 'Watch' ? call.write(request) : call.end(request))
+      return { send, close: () => call.cancel() }
     }
     let posted = null
     const onHead = response => {
@@ -63,7 +66,7 @@ export class Endpoint {
       })
     }
     const send = request => {
-      posted = this.post('Watch', request, onHead).on('error', onError)
+      posted = this.post(name, request, onHead).on('error', onError)
     }
     return { send, close: () => posted?.destroy() }
   }

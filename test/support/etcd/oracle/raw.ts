@@ -32,6 +32,13 @@ export const SHAPES: Record<string, Shape> = {
   LeaseKeepAlive: lease,
   LeaseTimeToLive: { ...lease, 5: 'keys[]' },
   LeaseLeases: { 1: header, 2: ['leases[]', { 1: 'ID' }] },
+  Lock: { 1: header, 2: 'key' },
+  Unlock: { 1: header },
+  Campaign: { 1: header, 2: ['leader', { 1: 'name', 2: 'key', 3: 'rev', 4: 'lease' }] },
+  Proclaim: { 1: header },
+  Resign: { 1: header },
+  Leader: { 1: header, 2: ['kv', kv] },
+  Observe: { 1: header, 2: ['kv', kv] },
   Watch: {
     1: header,
     2: 'watch_id',
