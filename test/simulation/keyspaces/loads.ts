@@ -11,6 +11,7 @@ import { restoreInto } from '../../../ops/procedures/keyspaces/keyspace-restore.
 import { Loader } from '../../../ops/procedures/keyspaces/loader.ts'
 import { RestoreError } from '../../../ops/procedures/restore/target.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
+import { contend } from '../../../server/etcd/concurrency/contender.ts'
 import { ERRORS, etcdErrorOf } from '../../../server/etcd/errors.ts'
 import { deleteRange, put, range } from '../../../server/etcd/kv.ts'
 import { grant, keepAlive, revoke } from '../../../server/etcd/leases.ts'
@@ -21,7 +22,7 @@ import type { Random } from '../../support/random.ts'
 import { AsyncWorld } from '../async-world.ts'
 import type { Run } from '../run-seed.ts'
 import { Front, type Place } from './front.ts'
-import { type Claim, LOCK_PREFIX, Lock } from './lock.ts'
+import { type Claim, LOCK_NAME, LOCK_PREFIX, Lock } from './lock.ts'
 import { SourceEtcd } from './source-etcd.ts'
 
 type Space = { readonly id: number; readonly lock: Lock }
@@ -60,11 +61,13 @@ class Loads {
   private readonly place: Place
   private readonly random: Random
   private readonly front: Front
+  private readonly otherFront: Front
 
   constructor(place: Place, random: Random) {
     this.place = place
     this.random = random
     this.front = new Front(place, random)
+    this.otherFront = new Front(place, random)
   }
 
   /** Ends the run, also from a task that nobody awaits. */
@@ -191,10 +194,9 @@ class Loads {
     const claim = lock.newClaim()
     const { key, lease: ID } = claim
     if (!(await this.renew(space, claim, scope => grant(scope, { ID, TTL: 3 })))) return
-    const created = await this.ask(space, scope => put(scope, { ...PUT, key, lease: ID }))
-    if (created.error === ERRORS.leaseNotFound) lock.onLeaseMissing(claim)
-    if (created.error !== undefined) return
-    claim.created = { at: this.now, revision: created.header.revision }
+    const hungUp = []
+    await (ID % 2n === 0n ? this.callLock(space, claim, hungUp) : this.putKey(space, claim))
+    if (claim.created === null) return
     const holdMicros = random.between(1, 6) * 1e6
     while (lock.isTrusted(claim) && this.now < (claim.heldSince ?? this.now) + holdMicros) {
       const at = this.now
@@ -205,11 +207,59 @@ class Loads {
       if (isRenewed && listed.error === ERRORS.restoring) this.count('renewed during a restore')
     }
     if (random.chance(0.2)) return
+    // A call that is still on its way would put the released key again, for a moment.
+    await Promise.all(hungUp)
     claim.isGivenUp = true
     const { error } = await this.ask(space, scope =>
       random.chance(0.5) ? revoke(scope, { ID }) : deleteRange(scope, { ...DELETE, key }),
     )
     if (error === undefined) claim.goneAt = Math.min(claim.goneAt, this.now)
+  }
+
+  private async putKey(space: Space, claim: Claim): Promise<void> {
+    const { key, lease } = claim
+    const { error, header } = await this.ask(space, scope => put(scope, { ...PUT, key, lease }))
+    if (error === ERRORS.leaseNotFound) space.lock.onLeaseMissing(claim)
+    if (error === undefined) claim.created = { at: this.now, revision: header.revision }
+  }
+
+  /** Now and then the client hangs up, and calls again. Its last front notices that only later. */
+  private async callLock(space: Space, claim: Claim, hungUp: Promise<unknown>[]): Promise<void> {
+    const { random } = this
+    const { tasks } = this.place
+    const { lease: ID } = claim
+    let call = this.beginLock(space, claim)
+    while (space.lock.isTrusted(claim)) {
+      await tasks.sleep(random.between(1, 800))
+      if (random.chance(0.3)) {
+        const { hangUp, ended } = call
+        hungUp.push(ended)
+        void tasks.sleep(random.between(0, 1_500)).then(hangUp)
+        call = this.beginLock(space, claim)
+      }
+      if (call.held === null) return
+      if (call.held !== undefined) {
+        claim.created = { at: this.now, revision: call.held.createRevision }
+        this.count(hungUp.length > 0 ? 'Lock held after a retry' : 'Lock held')
+        return space.lock.onHeld(claim)
+      }
+      await this.renew(space, claim, scope => keepAlive(scope, { ID }))
+    }
+    call.hangUp()
+  }
+
+  /** `held` is undefined while the call waits, and null if it has failed. */
+  private beginLock({ id }: Space, { lease }: Claim) {
+    const { client, feed } = this.random.pick([this.front, this.otherFront]).of(id)
+    const ending = new AbortController()
+    const { signal } = ending
+    const scope = { client, context: { isCancelled: () => signal.aborted } }
+    const wait = { scope, feed, signal, onLeaderless: () => undefined }
+    const ended = contend(wait, { name: LOCK_NAME, lease, value: null })
+      .catch(error => (etcdErrorOf(error) === null ? this.fail(error) : null))
+      .then(held => Object.assign(call, { held }))
+    const call = { held: undefined, ended, hangUp: () => ending.abort(ERRORS.stopped) }
+    return call
   }
 
   private async renew(space: Space, claim: Claim, ask: (scope: Scope) => Promise<unknown>) {

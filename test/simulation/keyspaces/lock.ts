@@ -1,6 +1,8 @@
-// One lock by the recipe of etcd's Go client: each contender creates a key under its own lease, and
-// the lowest create revision holds the lock. It checks every listing against what clients trust.
+// One lock, by the recipe of etcd's Go client or by the Lock service: each contender has a key under
+// its own lease, and the lowest create revision holds the lock. It checks every listing against what
+// clients trust.
 
+import { keyOf } from '../../../server/etcd/concurrency/keys.ts'
 import type { KeyValue } from '../../../server/etcd/wire/messages.ts'
 import { Violation, type World } from '../world.ts'
 
@@ -20,7 +22,8 @@ export type Claim = {
   goneAt: number
 }
 
-export const LOCK_PREFIX = 'lock/'
+export const LOCK_NAME = 'lock'
+export const LOCK_PREFIX = `${LOCK_NAME}/`
 
 export class Lock {
   readonly claims: Claim[] = []
@@ -39,7 +42,7 @@ export class Lock {
     const lease = BigInt(this.claims.length + 1)
     const claim = {
       lease,
-      key: `${LOCK_PREFIX}${lease}`,
+      key: keyOf(LOCK_NAME, lease),
       trustedUntil: 0,
       created: null,
       heldSince: null,
@@ -82,7 +85,11 @@ export class Lock {
       this.check(isSame, `${claim.key} keeps its lease and its place in the queue`)
     }
     const [first] = kvs.toSorted((one, other) => one.create_revision - other.create_revision)
-    if (own === null || first?.key !== own.key || !this.isTrusted(own)) return
+    if (own !== null && first?.key === own.key) this.onHeld(own)
+  }
+
+  onHeld(own: Claim): void {
+    if (!this.isTrusted(own)) return
     this.check((this.holder ?? own) === own, 'a lock has one holder')
     own.heldSince ??= this.world.now
   }

@@ -60,6 +60,7 @@ export const WITH_KEYSPACES: readonly string[] = [
   'lease expired',
   'leaseNotFound',
   'load interrupted',
+  'Lock held after a retry',
   'lock held through a restore',
   'moved to a lagging group',
   'noSpace',
