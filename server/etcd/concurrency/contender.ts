@@ -8,13 +8,14 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import { type Op, txnOf } from '../../shardkv/keyspaces/calls.ts'
+import { type Op, spanOfKey, txnOf } from '../../shardkv/keyspaces/calls.ts'
 import type { Outcome, Page } from '../../shardkv/keyspaces/results.ts'
+import { limitsFor } from '../limits.ts'
 import { readPage } from '../pages.ts'
-import { deleteFor, putFor } from '../requests.ts'
+import { putFor, spanOf } from '../requests.ts'
 import { run, type Scope } from '../scope.ts'
 import { PUT_REQUEST } from '../wire/messages.ts'
-import { hasRevision, keyOf, keyScanOf, keysOf, onlyKey } from './keys.ts'
+import { hasRevision, keyOf, keyScanOf, keysOf } from './keys.ts'
 import { type Place, Queue } from './queue.ts'
 import { isPassing, persistently, RETRY_MS, type Wait } from './wait.ts'
 
@@ -62,9 +63,10 @@ async function enqueue(
   looksAround: boolean,
 ): Promise<{ readonly written: Written; readonly isAlone: boolean }> {
   const key = keyOf(name, lease)
-  const put = putFor({ ...PUT_REQUEST.create(), key, lease, ...(value && { value }) })
-  const reads: Op[] = [keyScanOf(onlyKey(key))]
-  if (looksAround) reads.push({ ...keyScanOf(keysOf(name)), take: 2 })
+  const request = { ...PUT_REQUEST.create(), key, lease, ...(value && { value }) }
+  const put = putFor(request, await limitsFor(scope, PUT_REQUEST, request))
+  const reads: Op[] = [keyScanOf(spanOfKey(key))]
+  if (looksAround) reads.push({ ...keyScanOf(spanOf(keysOf(name))), take: 2 })
   const keeping = {
     compares: [hasRevision(key, 'create', 0)],
     failure: [...reads, { ...put, value: null, lease: null }],
@@ -85,7 +87,7 @@ function pagesOf(outcome: Outcome | null): readonly Page[] {
 /** The queue's copy may lag, so only a read shows that the key is still there. */
 async function awaitTurn(wait: Wait, queue: Queue, place: Place): Promise<number | null> {
   await queue.turnOf(place, wait)
-  const scan = keyScanOf(onlyKey(place.key))
+  const scan = keyScanOf(spanOfKey(place.key))
   const { revision, page } = await persistently(wait, () => readPage(wait.scope, scan))
   return page.entries[0]?.createRevision === place.createRevision ? revision : null
 }
@@ -104,7 +106,7 @@ async function withdraw(caller: Scope, queue: Queue, written: Written): Promise<
 /** Resolves to whether nothing is left to do. */
 async function tryWithdrawal(scope: Scope, queue: Queue, written: Written): Promise<boolean> {
   const { key, createRevision, modRevision } = written
-  let deletion: Op = deleteFor({ ...onlyKey(key), prev_kv: false })
+  let deletion: Op = { type: 'delete', ...spanOfKey(key), wantsPrevious: false }
   if (modRevision !== createRevision) {
     queue.start()
     if (queue.revision < createRevision) return false

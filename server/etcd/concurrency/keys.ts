@@ -2,12 +2,20 @@
 // each contender has the key `NAME/LEASE`, and the lowest create revision comes first.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { type Compare, type Scan, scanOf } from '../../shardkv/keyspaces/calls.ts'
+import {
+  type Compare,
+  type Scan,
+  type Span,
+  scanOf,
+  spanOfKey,
+} from '../../shardkv/keyspaces/calls.ts'
 import { NO_VALUE } from '../../shardkv/keyspaces/history.ts'
 import type { Entry } from '../../shardkv/keyspaces/results.ts'
+import { limitsFor } from '../limits.ts'
 import { collect, readPage } from '../pages.ts'
 import { spanOf } from '../requests.ts'
 import type { Scope } from '../scope.ts'
+import { RANGE_REQUEST } from '../wire/messages.ts'
 
 export type Listing = {
   readonly revision: number
@@ -32,23 +40,20 @@ export function onlyKey(key: ByteString): Keys {
 }
 
 /** Reads no values, and stops once it has enough keys. */
-export function keyScanOf(keys: Keys): Scan & { readonly type: 'scan' } {
-  return { ...scanOf(spanOf(keys)), hasValues: false, counts: false }
+export function keyScanOf(span: Span): Scan & { readonly type: 'scan' } {
+  return { ...scanOf(span), hasValues: false, counts: false }
 }
 
 /** Holds if the key has this create or mod revision. A missing key has 0. */
-export function hasRevision(
-  key: ByteString,
-  target: 'create' | 'mod',
-  revision: number | bigint,
-): Compare {
-  const span = spanOf(onlyKey(key))
+export function hasRevision(key: ByteString, target: 'create' | 'mod', revision: number): Compare {
+  const span = spanOfKey(key)
   return { ...span, target, relation: 'equal', number: BigInt(revision), value: NO_VALUE }
 }
 
 /** Its memory counts only until it is returned, since its caller may wait for days. */
 export async function list({ ended: _, ...scope }: Scope, name: ByteString): Promise<Listing> {
-  const scan = keyScanOf(keysOf(name))
+  const request = { ...RANGE_REQUEST.create(), ...keysOf(name) }
+  const scan = keyScanOf(spanOf(request, await limitsFor(scope, RANGE_REQUEST, request)))
   const { page } = await readPage(scope, scan)
   const { entries } = await collect(scope, scan, page)
   return {

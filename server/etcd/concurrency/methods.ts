@@ -16,7 +16,7 @@ const WITHDRAWAL_MS = 500
 const HUNG_UP = new EtcdError('cancelled', 'context canceled')
 /** etcd's services call its KV service as a client, and pass on only the text of these errors. */
 const PASSED_ON = new Map<unknown, EtcdError>(
-  [ERRORS.emptyKey, ERRORS.leaseNotFound, ERRORS.noSpace].map(error => [
+  [ERRORS.emptyKey, ERRORS.leaseNotFound, ERRORS.noSpace, ERRORS.tooLarge].map(error => [
     error,
     new EtcdError('unknown', error.message),
   ]),

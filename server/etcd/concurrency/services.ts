@@ -1,15 +1,13 @@
 // etcd's Lock and Election services.
 
-import { type Op, txnOf } from '../../shardkv/keyspaces/calls.ts'
 import { EtcdError } from '../errors.ts'
-import { deleteRange } from '../kv.ts'
+import { deleteRange, txn } from '../kv.ts'
 import { grant } from '../leases.ts'
-import { deleteFor, putFor } from '../requests.ts'
-import { run, type Scope } from '../scope.ts'
+import type { Scope } from '../scope.ts'
 import type { MessageOf, Sent } from '../wire/descriptor.ts'
 import * as wire from '../wire/messages.ts'
 import { contend } from './contender.ts'
-import { hasRevision, onlyKey } from './keys.ts'
+import { onlyKey } from './keys.ts'
 import { leaderOf } from './observer.ts'
 import type { Wait } from './wait.ts'
 
@@ -17,8 +15,10 @@ type Response<Descriptor> = Promise<Sent<MessageOf<Descriptor>>>
 
 /** The TTL of the lease that a call without one gets. Nothing renews it. */
 const SESSION_SECONDS = 60
+/** The target of a comparison, by its number in the protocol. */
+const CREATE = 1
 
-export const SESSION_EXPIRED = new EtcdError('unknown', 'mutex: session is expired')
+const SESSION_EXPIRED = new EtcdError('unknown', 'mutex: session is expired')
 const NOT_LEADER = new EtcdError('unknown', 'election: not leader')
 const NO_LEADER = new EtcdError('unknown', 'election: no leader')
 const MISSING_LEADER_KEY = new EtcdError('unknown', '"leader" field must be provided')
@@ -60,10 +60,10 @@ export async function proclaim(
 ): Response<typeof wire.HEADER_RESPONSE> {
   if (leader === null) throw MISSING_LEADER_KEY
   const lease = await leaseFor(scope, leader.lease)
-  const put = putFor({ ...wire.PUT_REQUEST.create(), key: leader.key, value, lease })
-  const { revision, isMet } = await runIfCandidate(scope, leader, put)
-  if (!isMet) throw NOT_LEADER
-  return { header: { revision } }
+  const put = { ...wire.PUT_REQUEST.create(), key: leader.key, value, lease }
+  const response = await runIfCandidate(scope, leader, { request_put: put })
+  if (!response.succeeded) throw NOT_LEADER
+  return response
 }
 
 export async function resign(
@@ -71,9 +71,8 @@ export async function resign(
   { leader }: MessageOf<typeof wire.RESIGN_REQUEST>,
 ): Response<typeof wire.HEADER_RESPONSE> {
   if (leader === null) throw MISSING_LEADER_KEY
-  const deletion = deleteFor({ ...onlyKey(leader.key), prev_kv: false })
-  const { revision } = await runIfCandidate(scope, leader, deletion)
-  return { header: { revision } }
+  const deletion = { ...onlyKey(leader.key), prev_kv: false }
+  return runIfCandidate(scope, leader, { request_delete_range: deletion })
 }
 
 export async function leader(
@@ -89,12 +88,13 @@ async function leaseFor(scope: Scope, lease: bigint): Promise<bigint> {
   return lease || ((await grant(scope, { ID: 0n, TTL: SESSION_SECONDS })).ID ?? 0n)
 }
 
-async function runIfCandidate(
+/** Runs the operation if the candidate's key is still the one that its campaign created. */
+function runIfCandidate(
   scope: Scope,
   { key, rev }: wire.LeaderKey,
-  op: Op,
-): Promise<{ readonly revision: number; readonly isMet: boolean }> {
-  const txn = { ...txnOf(op), compares: [hasRevision(key, 'create', rev)] }
-  const { revision, outcome } = await run(scope, txn, 'done')
-  return { revision, isMet: outcome?.type === 'txn' && outcome.isMet }
+  op: Partial<wire.RequestOp>,
+): Promise<Sent<wire.TxnResponse>> {
+  const compare = { ...wire.COMPARE.create(), key, target: CREATE, create_revision: rev }
+  const success = [{ ...wire.REQUEST_OP.create(), ...op }]
+  return txn(scope, { compare: [compare], success, failure: [] })
 }

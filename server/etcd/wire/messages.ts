@@ -118,7 +118,7 @@ export type TxnResponse = {
   readonly responses: readonly ResponseOp[]
 }
 
-const REQUEST_OP: Descriptor<RequestOp> = message({
+export const REQUEST_OP: Descriptor<RequestOp> = message({
   request_range: [1, RANGE_REQUEST],
   request_put: [2, PUT_REQUEST],
   request_delete_range: [3, DELETE_REQUEST],

@@ -4,11 +4,15 @@
 import { request } from 'node:http'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
+import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
 import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
+import { LINGER_MS, Queue } from '../../../server/etcd/concurrency/queue.ts'
 import { CODES, ERRORS } from '../../../server/etcd/errors.ts'
 import { startFront } from '../../../server/etcd/front.ts'
 import { Hub } from '../../../server/etcd/hub.ts'
+import { Feed } from '../../../server/etcd/watch/feed.ts'
 import { encodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { decodeCalls, kindOf } from '../../../server/shardkv/keyspaces/calls.ts'
@@ -181,6 +185,51 @@ test('a lock is found behind more than a page of released keys', async () => {
   assert.is(waiter.outcome, null)
   await release(first)
   assert.is(await outcomeOf(waiter), 'holds')
+
+  // The copy of such a queue outlives its last user for a while.
+  const pause = Promise.withResolvers()
+  let skippedMs = 0
+  const environment = {
+    ...REAL_ENVIRONMENT,
+    nowMs: () => REAL_ENVIRONMENT.nowMs() + skippedMs,
+    idle: ms => (ms > LINGER_MS / 2 ? pause.promise : REAL_ENVIRONMENT.idle(ms)),
+  }
+  const feed = new Feed(
+    new KeyspaceClient({ id: 1, caller: null, link: linkOf(rig.clerk), environment }),
+  )
+  const isKept = () => {
+    const again = Queue.use(feed, name)
+    again.release()
+    return again === queue
+  }
+  const queue = Queue.use(feed, name)
+  queue.start()
+  await until('the listing', () => queue.revision > 0)
+  queue.release()
+  assert.ok(isKept())
+  skippedMs = LINGER_MS
+  pause.resolve()
+  await until('the copy is dropped', () => queue.revision === 0)
+  assert.not(isKept())
+})
+
+test('names and values have the limits of their keyspace', async () => {
+  name = name.padEnd(1_800, 'n')
+  const value = Buffer.alloc(1_500_000)
+  const first = await newLease()
+  const { leader } = await rig.etcd.call('Campaign', { name, lease: first, value })
+  const waiter = await waiterAt(rig)
+  waiter.hangUp()
+  await untilQueued(first)
+  assert.is((await rig.etcd.call('Leader', { name })).kv.value.length, value.length)
+  await rig.etcd.call('Resign', { leader })
+  await untilQueued()
+  const errorOf = (method, request) => rig.etcd.call(method, request).catch(error => error.details)
+  const large = { name, lease: first, value: Buffer.alloc(1_600_000) }
+  assert.is(await errorOf('Campaign', large), ERRORS.tooLarge.message)
+  const long = { name: 'n'.repeat(5_000), lease: first }
+  assert.match(await errorOf('Lock', long), /a key has 500\d bytes/)
+  assert.is(await errorOf('Leader', long), 'election: no leader')
 })
 
 for (const method of ['Lock', 'Campaign']) {
@@ -205,7 +254,8 @@ for (const method of ['Lock', 'Campaign']) {
   test(`${method}: a waiter whose lease has ended is not told that it holds`, async () => {
     const front = await tappedFront()
     const first = await holder(method)
-    const [second, third] = [await waiterAt(front, method), await waiterAt(front, method)]
+    const second = await waiterAt(front, method)
+    const third = await waiterAt(front, method)
     const error = method === 'Lock' ? '2 mutex: session is expired' : '2 election: not leader'
     await rig.etcd.call('LeaseRevoke', { ID: third.lease })
     assert.is(await outcomeOf(third), error)
