@@ -29,6 +29,13 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     by: { file, test: 'a waiter whose lease has ended' },
   },
   {
+    name: 'unlock-hands-over-to-expired-waiter',
+    file: 'server/etcd/concurrency/services.ts',
+    find: 'if (response.succeeded) queue',
+    replace: 'queue',
+    by: { file, test: 'an Unlock hands over' },
+  },
+  {
     name: 'withdrawal-deletes-the-key-of-a-retry',
     file: CONTENDER,
     find: "compares: [hasRevision(key, 'mod', modRevision)]",

@@ -44,7 +44,9 @@ export async function contend(wait: Wait, claim: Claim): Promise<Held | null> {
   try {
     const { written, isAlone } = await enqueue(wait.scope, claim, queue.isUnused)
     try {
-      const revision = isAlone ? written.modRevision : await awaitTurn(wait, queue, written)
+      const revision = isAlone
+        ? written.modRevision
+        : await queue.turnOf(written, wait, () => confirm(wait, written))
       wait.signal.throwIfAborted()
       return revision === null ? null : { ...written, revision }
     } catch (error) {
@@ -85,8 +87,7 @@ function pagesOf(outcome: Outcome | null): readonly Page[] {
 }
 
 /** The queue's copy may lag, so only a read shows that the key is still there. */
-async function awaitTurn(wait: Wait, queue: Queue, place: Place): Promise<number | null> {
-  await queue.turnOf(place, wait)
+async function confirm(wait: Wait, place: Place): Promise<number | null> {
   const scan = keyScanOf(spanOfKey(place.key))
   const { revision, page } = await persistently(wait, () => readPage(wait.scope, scan))
   return page.entries[0]?.createRevision === place.createRevision ? revision : null

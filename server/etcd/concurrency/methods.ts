@@ -141,7 +141,8 @@ export const CONCURRENCY_METHODS: readonly Method[] = [
     'v3lockpb.Lock/Unlock',
     ['lock/unlock'],
     [wire.UNLOCK_REQUEST, HEADER_RESPONSE],
-    immediate(unlock),
+    (visit, request) =>
+      unlock(scopeOf(visit), request, visit.hub.feedOf(requiredGrant(visit))).catch(passOn),
   ),
   unary(
     'v3electionpb.Election/Campaign',

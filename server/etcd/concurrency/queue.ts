@@ -13,7 +13,12 @@ import { persistently, RETRY_MS, type Wait } from './wait.ts'
 
 export type Place = { readonly key: ByteString; readonly createRevision: number }
 
-type Waiter = Place & Pick<Wait, 'onLeaderless'> & { wake(): void; fail(error: unknown): void }
+type Waiter = Place &
+  Pick<Wait, 'onLeaderless'> & {
+    wake(): void
+    hold(revision: number): void
+    fail(error: unknown): void
+  }
 
 /** How long a queue whose listing was long outlives its last user, to spare the next another. */
 export const LINGER_MS = 5_000
@@ -43,6 +48,10 @@ export class Queue {
     this.feed = feed
     this.name = name
     this.held = new Holding(feed)
+  }
+
+  static find(feed: Feed, name: ByteString): Queue | undefined {
+    return queues.get(feed)?.get(name)
   }
 
   /** Each use ends with `release`. */
@@ -80,17 +89,40 @@ export class Queue {
     })
   }
 
-  /** Resolves once no key is ahead of this one, or it is gone. */
-  async turnOf(place: Place, { signal, onLeaderless }: Wait): Promise<void> {
+  /** The key that follows this one, if this one is first and the other has a waiter here. */
+  successorOf(released: ByteString): Place | null {
+    const [first, second] = this.keys
+    if (first?.[0] !== released || second === undefined) return null
+    const [key, createRevision] = second
+    return this.waiters.has(key) ? { key, createRevision } : null
+  }
+
+  /** A release has just read that its successor was still there, at this revision. */
+  handOver({ key, createRevision }: Place, revision: number): void {
+    for (const waiter of this.waiters.get(key) ?? [])
+      if (waiter.createRevision === createRevision) waiter.hold(revision)
+  }
+
+  /**
+   * Once no key is ahead of this one, or it is gone, resolves to the result of `confirm`. A handover
+   * that comes sooner resolves it to its revision.
+   */
+  async turnOf(
+    place: Place,
+    { signal, onLeaderless }: Wait,
+    confirm: () => Promise<number | null>,
+  ): Promise<number | null> {
     signal.throwIfAborted()
-    const { promise, resolve: wake, reject: fail } = Promise.withResolvers<void>()
-    const waiter = { ...place, onLeaderless, wake, fail }
+    const { promise, resolve: hold, reject: fail } = Promise.withResolvers<number | null>()
+    const { promise: woken, resolve: wake } = Promise.withResolvers<void>()
+    woken.then(confirm).then(hold, fail)
+    const waiter = { ...place, onLeaderless, wake, hold, fail }
     const ofKey = this.waiters.getOrInsertComputed(place.key, () => new Set()).add(waiter)
     signal.addEventListener('abort', () => fail(signal.reason))
     this.start()
     this.wakeIfDue(place.key)
     try {
-      await promise
+      return await promise
     } finally {
       ofKey.delete(waiter)
       if (ofKey.size === 0) this.waiters.delete(place.key)

@@ -4,11 +4,13 @@ import { EtcdError } from '../errors.ts'
 import { deleteRange, txn } from '../kv.ts'
 import { grant } from '../leases.ts'
 import type { Scope } from '../scope.ts'
+import type { Feed } from '../watch/feed.ts'
 import type { MessageOf, Sent } from '../wire/descriptor.ts'
 import * as wire from '../wire/messages.ts'
 import { contend } from './contender.ts'
 import { onlyKey } from './keys.ts'
 import { leaderOf } from './observer.ts'
+import { Queue } from './queue.ts'
 import type { Wait } from './wait.ts'
 
 type Response<Descriptor> = Promise<Sent<MessageOf<Descriptor>>>
@@ -32,11 +34,25 @@ export async function lock(
   return { header: { revision: held.revision }, key: held.key }
 }
 
-export function unlock(
+/** If the next waiter is at this front, the same step reads its key, and so spares it a round trip. */
+export async function unlock(
   scope: Scope,
   { key }: MessageOf<typeof wire.UNLOCK_REQUEST>,
+  feed: Feed,
 ): Response<typeof wire.HEADER_RESPONSE> {
-  return deleteRange(scope, { ...onlyKey(key), prev_kv: false })
+  const deletion = { ...onlyKey(key), prev_kv: false }
+  const queue = Queue.find(feed, key.slice(0, key.lastIndexOf('/')))
+  const next = queue?.successorOf(key)
+  if (!next) return deleteRange(scope, deletion)
+  const rev = BigInt(next.createRevision)
+  const success = [{ ...wire.REQUEST_OP.create(), request_delete_range: deletion }]
+  const response = await txn(scope, {
+    compare: [isCreatedAt(next.key, rev)],
+    success,
+    failure: success,
+  })
+  if (response.succeeded) queue?.handOver(next, response.header?.revision ?? 0)
+  return response
 }
 
 export async function campaign(
@@ -94,7 +110,10 @@ function runIfCandidate(
   { key, rev }: wire.LeaderKey,
   op: Partial<wire.RequestOp>,
 ): Promise<Sent<wire.TxnResponse>> {
-  const compare = { ...wire.COMPARE.create(), key, target: CREATE, create_revision: rev }
   const success = [{ ...wire.REQUEST_OP.create(), ...op }]
-  return txn(scope, { compare: [compare], success, failure: [] })
+  return txn(scope, { compare: [isCreatedAt(key, rev)], success, failure: [] })
+}
+
+function isCreatedAt(key: string, revision: bigint): wire.CompareRequest {
+  return { ...wire.COMPARE.create(), key, target: CREATE, create_revision: revision }
 }

@@ -130,6 +130,12 @@ async function waiterAt({ etcd }, method = 'Lock') {
 
 const release = (lease: bigint) => rig.etcd.call('Unlock', { key: keyOf(lease) })
 
+/** Resolves once the front has polled all changes so far. */
+async function untilSeen({ calls }): Promise<void> {
+  const { revision } = (await rig.etcd.put('other', '')).header
+  await until('a poll', () => calls.some(({ start }) => start?.revision > revision))
+}
+
 /** Resolves once the front has seen the hang-up, which precedes this call on its connection. */
 async function hangUp(waiter, { etcd }): Promise<void> {
   waiter.hangUp()
@@ -165,6 +171,25 @@ test('many waiters are served in order, and a release wakes one', async () => {
     assert.is(front.count('write'), count / 2)
     assert.is(front.count('read'), count / 2 + 1)
   }
+})
+
+test('an Unlock hands over to a waiter at its front in one call, unless its lease has ended', async () => {
+  const front = await tappedFront()
+  const first = await holder()
+  const next = await waiterAt(front)
+  const expired = await waiterAt(front)
+  await untilSeen(front)
+  const polls = gate(front.after, 'poll')
+  await front.etcd.call('Unlock', { key: keyOf(first) })
+  assert.is(await outcomeOf(next), 'holds')
+  assert.is(front.count('read'), 1)
+  polls.open()
+  await untilSeen(front)
+  const lagging = gate(front.after, 'poll')
+  await rig.etcd.call('LeaseRevoke', { ID: expired.lease })
+  await front.etcd.call('Unlock', { key: keyOf(next.lease) })
+  lagging.open()
+  assert.is(await outcomeOf(expired), '2 mutex: session is expired')
 })
 
 test('a lock that is free takes one call', async () => {
@@ -380,8 +405,8 @@ async function waitingAt(front) {
   const waiter = await waiterAt(front, 'Campaign')
   const observer = front.etcd.stream('Observe')
   await observer.ask({ name })
-  return async error => {
-    assert.is(await outcomeOf(waiter), textOf(error))
+  return async (error, waiterError = error) => {
+    assert.is(await outcomeOf(waiter), textOf(waiterError))
     await until('the end of Observe', () => observer.error !== null)
     assert.is(`${observer.error.code} ${observer.error.details}`, textOf(error))
     front.after.poll = undefined
@@ -395,7 +420,8 @@ test('a wait that requires a leader ends without one', async () => {
   const endsWith = await waitingAt(front)
   front.after.poll = unreachable
   await rig.etcd.put('other', '')
-  await endsWith(ERRORS.noLeader)
+  // `no leader` would tell the waiter's client that its call has written nothing.
+  await endsWith(ERRORS.noLeader, ERRORS.timeout)
 })
 
 test('a front that stops ends its waits with Unavailable', async () => {
