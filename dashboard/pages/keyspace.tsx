@@ -12,6 +12,7 @@ import {
   writeIfUnchanged,
 } from '../../ops/cluster-state/keyspace-keys.ts'
 import type { ByteString } from '../../server/base/bytes.ts'
+import { KEYSPACE_KEY_BYTES_MAX } from '../../server/base/limits.ts'
 import { KEYSPACE_NAME } from '../../server/base/tokens.ts'
 import { Catalog } from '../../server/client/keyspaces/catalog.ts'
 import { REAL_ENVIRONMENT } from '../../server/client/keyspaces/environment.ts'
@@ -151,7 +152,8 @@ async function load(context: PageContext, fields: URLSearchParams): Promise<Mode
       const prefix = key || bytesIn(fields, 'prefix')
       const folder = await readFolder(client, {
         prefix,
-        from: bytesIn(fields, 'from'),
+        // The URL has the prefix only once, since twice the longest exceeds the limit on headers.
+        from: prefix + bytesIn(fields, 'from').slice(0, KEYSPACE_KEY_BYTES_MAX + 1 - prefix.length),
         limit: PAGE_KEYS,
       })
       const listed = { ...empty, prefix, folder }

@@ -139,7 +139,7 @@ export function KeyspaceList({ name, prefix, folder, sums, query }: ListProps) {
       )}
       <nav class="key-foot" aria-label="Pages">
         {next === null ? null : (
-          <a class="button" href={keyspaceUrl(name, { prefix, from: next })}>
+          <a class="button" href={keyspaceUrl(name, { prefix, from: next.slice(prefix.length) })}>
             Next page
           </a>
         )}

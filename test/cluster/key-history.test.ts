@@ -12,6 +12,7 @@ import { freePorts } from '../../ops/machine/local/ports.ts'
 import { declareCommands } from '../../ops/shardctl/commands.ts'
 import { openSession } from '../../ops/shardctl/session.ts'
 import { rowPrefix } from '../../server/base/keyspace-rows.ts'
+import { KEYSPACE_KEY_BYTES_MAX } from '../../server/base/limits.ts'
 import { Clerk } from '../../server/client/clerk.ts'
 import { setProcessToken } from '../../server/client/connection/connections.ts'
 import { createAuth, hashToken } from '../../server/http/gate/auth.ts'
@@ -315,7 +316,12 @@ test("shardctl and the dashboard name the writer of each revision of a keyspace'
   const keyspace = keyspaceOf(clerk, id)
   await keyspace.call({ type: 'grant', lease: 1n, seconds: 2 })
   await keyspace.call(txnOf(putOp('leased', '', 1n)))
-  await keyspace.call(txnOf(putOp(bytes, '{"replicas":3,"image":"web:1"}'), putOp('\xff', '')))
+  await keyspace.call(
+    txnOf(
+      putOp(bytes, '{"replicas":3,"image":"web:1"}'),
+      putOp('\xff'.repeat(KEYSPACE_KEY_BYTES_MAX), ''),
+    ),
+  )
   const { revision } = await keyspace.call(txnOf(putOp(bytes, '{"replicas":0,"image":"web:1"}')))
   await keyspace.call(txnOf({ type: 'delete', from: bytes, to: '\xff', wantsPrevious: false }))
   await clerk.close()
@@ -354,7 +360,10 @@ test("shardctl and the dashboard name the writer of each revision of a keyspace'
       (one, at) => `${one.revision} ${['Deleted', 'Written', 'Created'][at]} ops ${one.slot}`,
     ),
   )
-  const binary = await rig.get('/keys/keyspace?name=apps&key=%25ff&keyAs=url', { cookie })
+  const binary = await rig.get(
+    `/keys/keyspace?name=apps&key=${'%25ff'.repeat(KEYSPACE_KEY_BYTES_MAX)}&keyAs=url`,
+    { cookie },
+  )
   assert.match(await binary.text(), 'Created by <b>ops')
   await checkPages(rig, [url])
   await until('the lease has ended', async () =>

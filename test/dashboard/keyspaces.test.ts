@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { keyspaceUrl } from '../../dashboard/model/keyspace-form.ts'
+import { HEADER_BYTES_MAX, KEYSPACE_KEY_BYTES_MAX } from '../../server/base/limits.ts'
 import { ShardglassError } from '../../server/client/problem.ts'
 import { decodeCalls, kindOf, spanOfKey } from '../../server/shardkv/keyspaces/calls.ts'
 import { encode } from '../../server/shardkv/keyspaces/form.ts'
@@ -158,6 +159,18 @@ test('keys and values of any bytes stay text, and are reverted byte for byte', a
   for (const shown of [list, page, html]) assert.doesNotMatch(shown, /<img src=x|\u202e/)
   await confirm()
   assert.deepEqual((await stored(key)).value, value)
+})
+
+test('the longest keys are listed and reverted, by URLs within the limit on headers', async () => {
+  const prefix = '\xfe'.repeat(KEYSPACE_KEY_BYTES_MAX - 1)
+  const keys = Array.from({ length: 51 }, (_, at) => prefix + String.fromCharCode(128 + at))
+  await keyspace.call(txnOf(...keys.map(key => putOp(key, 'old'))))
+  const next = linkIn(await get(keyspaceUrl('default', { prefix })), 'Next page')
+  assert.ok(next.length < HEADER_BYTES_MAX - 4_096)
+  assert.equal(allIn(await get(next), /(class="entry)/g).length, 1)
+  await put(keys[0], 'new')
+  await (await ask(keys[0])).confirm()
+  assert.equal(`${(await stored(keys[0])).value}`, 'old')
 })
 
 test('a mistake in the URL gets a message', async () => {

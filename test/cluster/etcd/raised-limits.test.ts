@@ -5,13 +5,14 @@ import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'uvu'
+import { suite } from 'uvu'
 import { GREATEST_LIMITS } from '../../../server/shardkv/keyspaces/limits.ts'
 import { runShardctl, shardctlSays } from '../../support/cluster/shardctl.ts'
 import { startFrontCluster } from '../../support/etcd/front-cluster.ts'
 import { entriesIn } from '../../support/keyspace-calls.ts'
 import { until } from '../../support/until.ts'
 
+const test = suite('raised limits')
 const { keyBytes, txnOps, requestBytes } = GREATEST_LIMITS
 const KEYS = [...'\0%k\xff'].map(byte => byte.repeat(keyBytes))
 const ALL = { key: '\0', range_end: '\0' }

@@ -1,7 +1,7 @@
 // Transactions that exceed one step, through the front's KV service and against the model of etcd.
 
 import assert from 'node:assert/strict'
-import { test } from 'uvu'
+import { suite } from 'uvu'
 import { txn } from '../../../../server/etcd/kv.ts'
 import {
   COMPARE,
@@ -14,6 +14,7 @@ import { apply, effectOf, textOf } from '../../../simulation/keyspaces/model.ts'
 import { DirectedKeyspace, keyOf, put, remove } from '../../../support/core/directed-keyspace.ts'
 import { sized } from '../../../support/size.ts'
 
+const test = suite('large transactions')
 const DELETED = sized(13_000, 130_000)
 const LIVE = sized(2_500, 25_000)
 const JOBS = { key: 'k', range_end: 'l' }

@@ -1,6 +1,6 @@
 // A keyspace's limits under each cluster version.
 
-import { test } from 'uvu'
+import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { ROW_LIMITS, rowPrefix } from '../../../../server/base/keyspace-rows.ts'
 import {
@@ -8,6 +8,8 @@ import {
   MESSAGE_BYTES_MAX,
   PIPELINE_BYTES_MAX,
 } from '../../../../server/base/limits.ts'
+import * as kv from '../../../../server/etcd/kv.ts'
+import { DELETE_REQUEST, PUT_REQUEST } from '../../../../server/etcd/wire/messages.ts'
 import { InventoryTaker } from '../../../../server/shardkv/inventory.ts'
 import { txnOf } from '../../../../server/shardkv/keyspaces/calls.ts'
 import { GREATEST_LIMITS, LEAST_LIMITS } from '../../../../server/shardkv/keyspaces/limits.ts'
@@ -16,6 +18,7 @@ import { dataKey } from '../../../../server/shardkv/layout.ts'
 import { assertKey } from '../../../../server/storage/tree.ts'
 import { DirectedKeyspace, put, remove } from '../../../support/core/directed-keyspace.ts'
 
+const test = suite("a keyspace's limits")
 const CONFIGURE = { type: 'configure', creates: true, quota: null, retentionMs: null }
 
 test('the store takes the longest row, and a message the largest slots in flight', () => {
@@ -40,6 +43,17 @@ test('cluster version 6 applies no call that its release cannot decode', () => {
   }
   assert.is(released.status.limits, undefined)
   assert.equal(newest.status.limits, { ...GREATEST_LIMITS, txnOps: 256 })
+})
+
+test('below cluster version 7, a front sends only calls that 0.6.0 decodes', async () => {
+  const space = new DirectedKeyspace(6)
+  const scope = { client: { call: async call => space.call(call) }, context: {} }
+  const key = 'k'.repeat(LEAST_LIMITS.keyBytes)
+  await kv.put(scope, { ...PUT_REQUEST.create(), key })
+  const refusal = await kv.put(scope, { ...PUT_REQUEST.create(), key: `${key}k` }).catch(String)
+  assert.match(refusal, 'the limit is 1024 below cluster version 7')
+  const request = { ...DELETE_REQUEST.create(), key, range_end: key + key }
+  assert.is((await kv.deleteRange(scope, request)).deleted, 1)
 })
 
 test('the inventory of a backup tells whether cluster version 6 can read its rows', () => {

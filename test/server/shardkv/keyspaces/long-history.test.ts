@@ -1,10 +1,11 @@
 // The default compaction: an hour of history, and more while there is room.
 
-import { test } from 'uvu'
+import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { spanOfKey } from '../../../../server/shardkv/keyspaces/calls.ts'
 import { DirectedKeyspace, put, remove } from '../../../support/core/directed-keyspace.ts'
 
+const test = suite('the default compaction')
 const CONFIGURE = { type: 'configure', creates: true, quota: null, retentionMs: null }
 const VALUE = Buffer.alloc(1_000)
 
