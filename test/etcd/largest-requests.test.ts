@@ -13,19 +13,25 @@ import { until } from '../support/until.ts'
 
 const test = suite('the largest requests')
 const { txnOps, requestBytes } = GREATEST_LIMITS
+const ALIAS = 'kv.test'
 const ROUNDS = 5
 const PUT = { request_put: { key: 'done' } }
 let cluster: ServedCluster
 let etcd: GrpcClient
 
 prepare(test, async () => {
-  cluster = await ServedCluster.start({})
+  cluster = await ServedCluster.start({ flags: ['--aliases', ALIAS] })
   const limits = ['--max-txn-ops', `${txnOps}`, '--max-request-bytes', `${requestBytes}`]
   await cluster.shardctl('keyspace', 'set', 'default', ...limits)
   const { endpoints, password } = await cluster.credentials('default')
-  etcd = new GrpcClient(endpoints[0], { secured: credentials.createSsl(Buffer.from(cluster.ca)) })
+  // TLS takes no address as the server's name.
+  const options = { 'grpc.ssl_target_name_override': ALIAS }
+  const secured = credentials.createSsl(Buffer.from(cluster.ca))
+  etcd = new GrpcClient(endpoints[0], { secured, options })
   etcd.metadata.set('token', password)
-  await until('the front serves', () => etcd.put('a', '').then(Boolean, () => false), PATIENCE_MS)
+  const isUp = () =>
+    cluster.etcd({ endpoints, password }, 'kv/range', { key: btoa('a') }).catch(() => false)
+  await until('the front serves', isUp, PATIENCE_MS)
   await cluster.settled()
 })
 test.after(() => {
