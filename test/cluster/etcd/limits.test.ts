@@ -110,7 +110,12 @@ test('a stream ends if 10,000 of its requests await their responses', async () =
 
 test('a connection may have 10,000 open streams, and others are served meanwhile', async () => {
   const client = rig.connect(rig.url)
-  const streams = Array.from({ length: OPEN_CALLS_MAX }, () => client.stream('LeaseKeepAlive'))
+  const streams = []
+  while (streams.length < OPEN_CALLS_MAX) {
+    // Node's client takes the connection for flooded if all streams open in one turn.
+    await client.put('a', '')
+    streams.push(...Array.from({ length: 500 }, () => client.stream('LeaseKeepAlive')))
+  }
   const refused = client.stream('Watch')
   await until('the refusal', () => refused.error !== null)
   assert.equal([refused.error.code, refused.error.details], [8, TOO_MANY_REQUESTS])

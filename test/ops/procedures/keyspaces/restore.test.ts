@@ -288,4 +288,17 @@ test('a backup within a large delete has all its keys, and one that lacks a row 
   for (const kind of ['r', 'l']) await assert.rejects(open(kind), /lacks keys or leases/)
 })
 
+test('a backup within a transaction of large deletes has the keys from before it', async () => {
+  const space = new DirectedKeyspace()
+  space.fill(3_000)
+  assert.ok(space.write(put('a'), remove({ from: 'k', to: 'l' }), put('z')).isDeleting)
+  const rows = [...new Rows(1, 1, space.shards.life(1).store).range('', EVERYTHING)]
+  const records = rows.map(([row, value]) => ({ type: 'put', key: rowPrefix(1) + row, value }))
+  const saved = new SavedKeyspace()
+  await saved
+    .open({ writes: () => [records] }, 'default', () => () => {})
+    .finally(() => saved.close())
+  assert.equal(saved.keys, 3_000)
+})
+
 test.run()
