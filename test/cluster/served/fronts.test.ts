@@ -21,7 +21,8 @@ let cluster: ServedCluster
 let access: { endpoints: string[]; password: string; command: string }
 
 prepare(test, async () => {
-  cluster = await ServedCluster.start({ flags: ['--aliases', ALIAS] })
+  const flags = ['--aliases', `${ALIAS},kv.test`, '--etcd-version', '3.6.5']
+  cluster = await ServedCluster.start({ flags })
 })
 test.after(() => cluster?.stop())
 
@@ -89,6 +90,18 @@ step(
 step('an alias selects another keyspace of the token', async () => {
   assert.equal((await call(2, 'kv/range', KEY, ALIAS)).header.revision, '1')
   await assert.rejects(call(2, 'kv/range', KEY, 'other.kv.test'), /altnames/)
+})
+
+step('a token is refused at the name of a keyspace that it does not reach', async () => {
+  const other = await cluster.credentials('shop', '--user', 'narrow')
+  const range = (name: string) => cluster.etcd(other, 'kv/range', KEY, name)
+  await assert.rejects(range(ALIAS), /403 .*first label/)
+  assert.equal((await range('kv.test')).count, '1')
+  await cluster.shardctl('token', 'revoke', 'narrow')
+})
+
+step('they report the version of etcd that serve was given', async () => {
+  assert.equal((await call(1, 'maintenance/status')).version, '3.6.5')
 })
 
 step('a killed front is restarted, and counted', async () => {

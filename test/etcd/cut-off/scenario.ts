@@ -9,7 +9,8 @@ import { Child } from '../../support/cluster/child.ts'
 import { PATIENCE_MS, ServedCluster } from '../../support/cluster/served.ts'
 import { until } from '../../support/until.ts'
 
-const MACHINES = [1, 2, 3]
+/** The last parts of the network's addresses. */
+const MACHINES = [11, 12, 13]
 /** Only a write that was on its way at the cut may fail, and its outcome is then unknown. */
 const UNKNOWN = /request timed out|deadline exceeded/
 
@@ -20,7 +21,7 @@ async function cutOff(number: number, network: Network, cluster: ServedCluster, 
       .map(([, , ms, outcome]) => ({ ms: Number(ms), outcome }))
   const moreCalls = async (): Promise<void> => {
     const { length } = caller.output
-    const areEnough = () => calls('get', length).length >= 9 && calls('put', length).length >= 6
+    const areEnough = () => calls('get', length).length >= 30 && calls('put', length).length >= 6
     await until('further calls', areEnough, PATIENCE_MS)
   }
   const untilHealth = (status: number) => {
@@ -37,8 +38,8 @@ async function cutOff(number: number, network: Network, cluster: ServedCluster, 
   const rules = peers.map(host => ['-s', host, '-j', 'DROP'])
   const back = [['-s', cluster.host(number), '-j', 'DROP']]
   await network.apply(new Map(MACHINES.map(one => [`m${one}`, one === number ? rules : back])))
-  await moreCalls()
   await untilHealth(503)
+  await moreCalls()
   await network.heal()
   await untilHealth(200)
   await moreCalls()
@@ -60,11 +61,14 @@ process.exit(
     const hosting = {
       parentFolder: folder,
       basePort: 4100,
-      hostPrefix: network.address('m1').slice(0, -1),
-      machinesMax: MACHINES.length,
+      hostPrefix: network.address('m11').replace(/\d+$/, ''),
+      machinesMax: Math.max(...MACHINES),
       enter: (number: number) => network.enter(`m${number}`),
     }
-    const cluster = await ServedCluster.start({ hosting })
+    const cluster = await ServedCluster.init({ hosting })
+    cluster.founders = MACHINES
+    await cluster.startAll()
+    await cluster.create()
     const { endpoints, user, password } = await cluster.credentials('default')
     const args = [endpoints.join(), join(cluster.admin, 'ca.crt'), user, password]
     const caller = new Child('caller').run([process.argv[2], ...args], { no_proxy: '*' })
