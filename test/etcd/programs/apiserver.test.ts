@@ -1,36 +1,29 @@
-// kube-apiserver alone, without a controller or a kubelet. It reaches the front over TLS with a
+// kube-apiserver alone, without a controller or a kubelet. It reaches the fronts over TLS with a
 // self-signed certificate, and keeps its events in a second keyspace. The tests build on each other.
 
 import { generateKeyPairSync, randomUUID } from 'node:crypto'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:https'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { text as textOf } from 'node:stream/consumers'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../../ops/machine/local/ports.ts'
-import { extendedKeyUsage, sign } from '../../../ops/machine/provision/x509.ts'
-import { scanOf, txnOf } from '../../../server/shardkv/keyspaces/calls.ts'
-import { Child } from '../../support/cluster/child.ts'
-import { shardctlSays } from '../../support/cluster/shardctl.ts'
-import { loopbackTls, startGuardedFront } from '../../support/etcd/programs.ts'
+import { assertListed, eventually, ProgramRig } from '../../support/etcd/program-rig.ts'
 import { isInstalled } from '../../support/languages.ts'
-import { tlsFiles } from '../../support/network/tls-files.ts'
+import { selfSigned } from '../../support/network/tls-files.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('kube-apiserver')
 /** The first label of the server name picks the keyspace, and only this name needs no DNS. */
-const EVENTS_KEYSPACE = { name: 'localhost', id: 2 }
+const EVENTS_KEYSPACE = 'localhost'
 const MAPS = '/api/v1/namespaces/default/configmaps'
 const EVENTS = '/api/v1/namespaces/default/events'
 const NAMES = Array.from({ length: 50 }, (_, at) => `m${String(at).padStart(2, '0')}`)
 const TOKEN = randomUUID()
 
-const apiserver = new Child('kube-apiserver', 20_000)
 const versions = []
-let folder = ''
 let rig = null
+let keyspaces = null
 let agent = null
 let port = 0
 let watched = ''
@@ -66,22 +59,15 @@ async function sumOfMetric(pattern: RegExp): Promise<number> {
   return lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0)
 }
 
-async function holds(id: number, key: string): Promise<boolean> {
-  const result = await rig.keyspace(id).call(txnOf(scanOf({ from: key, to: `${key}\0` })))
-  return result.outcome.outcomes[0].page.entries.length === 1
-}
-
-function flagsOf(serving, client): readonly string[] {
+function flagsOf(serving): readonly string[] {
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
-  const accountsKey = join(folder, 'accounts.key')
-  writeFileSync(accountsKey, privateKey.export({ type: 'pkcs1', format: 'pem' }))
-  writeFileSync(join(folder, 'tokens.csv'), `${TOKEN},admin,1,system:masters\n`)
+  const accountsKey = rig.write('accounts.key', privateKey.export({ type: 'pkcs1', format: 'pem' }))
   return Object.entries({
-    'etcd-servers': rig.url,
-    'etcd-servers-overrides': `/events#${rig.url.replace('127.0.0.1', EVENTS_KEYSPACE.name)}`,
-    'etcd-cafile': client.tlsCa,
-    'etcd-certfile': client.tlsCert,
-    'etcd-keyfile': client.tlsKey,
+    'etcd-servers': rig.endpoints.join(),
+    'etcd-servers-overrides': `/events#${rig.endpoints[0].replace('127.0.0.1', EVENTS_KEYSPACE)}`,
+    'etcd-cafile': rig.ca,
+    'etcd-certfile': keyspaces.objects.cert,
+    'etcd-keyfile': keyspaces.objects.key,
     'etcd-compaction-interval': '10s',
     'event-ttl': '10s',
     'lease-reuse-duration-seconds': 1,
@@ -89,9 +75,9 @@ function flagsOf(serving, client): readonly string[] {
     'advertise-address': '127.0.0.1',
     'secure-port': port,
     'endpoint-reconciler-type': 'none',
-    'tls-cert-file': serving.tlsCert,
-    'tls-private-key-file': serving.tlsKey,
-    'token-auth-file': join(folder, 'tokens.csv'),
+    'tls-cert-file': rig.write('serving.crt', serving.cert),
+    'tls-private-key-file': rig.write('serving.key', serving.key),
+    'token-auth-file': rig.write('tokens.csv', `${TOKEN},admin,1,system:masters\n`),
     'authorization-mode': 'RBAC',
     'disable-admission-plugins': 'ServiceAccount',
     'service-cluster-ip-range': '10.96.0.0/24',
@@ -103,15 +89,15 @@ function flagsOf(serving, client): readonly string[] {
 
 const step = isInstalled('kube-apiserver') ? test : test.skip
 
-step('it becomes ready', async () => {
-  folder = mkdtempSync(join(tmpdir(), 'shardglass-apiserver-'))
-  const { ca, files, tls } = await loopbackTls(folder)
-  const client = sign(null, { name: 'app', days: 1, extensions: [extendedKeyUsage('clientAuth')] })
-  rig = await startGuardedFront({ tls, certificate: client.cert, others: [EVENTS_KEYSPACE] })
-  agent = new Agent({ keepAlive: true, ca })
+step('it becomes ready, in the version that the manual lists', async () => {
+  rig = await ProgramRig.start(2)
+  assertListed({ name: 'kube-apiserver' }, await rig.shell('kube-apiserver --version'))
+  const events = await rig.keyspace(EVENTS_KEYSPACE)
+  keyspaces = { events, objects: await rig.keyspace('kube', EVENTS_KEYSPACE) }
+  const serving = selfSigned()
+  agent = new Agent({ keepAlive: true, ca: serving.cert })
   port = (await freePorts(1))[0]
-  const flags = flagsOf(files, tlsFiles(folder, client, ca).options)
-  apiserver.run(['kube-apiserver', ...flags], { no_proxy: '*', NO_PROXY: '*' })
+  const apiserver = rig.run('kube-apiserver', ['kube-apiserver', ...flagsOf(serving)])
   for (const path of ['/readyz', '/api/v1/namespaces/default']) {
     await until(path, async () => {
       assert.ok(apiserver.isRunning, apiserver.output)
@@ -131,7 +117,7 @@ step(
       watched += chunk
     })
     for (const half of [NAMES.slice(0, 25), NAMES.slice(25)]) {
-      const moving = rig.moved()
+      const moving = rig.move('kube')
       for (const name of half)
         versions.push((await create(MAPS, configMap(name, 'a'))).metadata.resourceVersion)
       await moving
@@ -150,7 +136,7 @@ step('a paged list ignores a later delete, also across a move', async () => {
   const { items } = page
   secondPage = `${MAPS}?limit=20&continue=${page.metadata.continue}`
   assert.is((await api('DELETE', `${MAPS}/m49`)).http, 200)
-  await rig.moved()
+  await rig.move('kube')
   while (page.metadata.continue && items.length <= NAMES.length) {
     page = await api('GET', `${MAPS}?limit=20&continue=${page.metadata.continue}`)
     assert.is(page.http, 200, page.text)
@@ -199,10 +185,11 @@ step('a progress report lets the cache serve a consistent list of a quiet resour
 step('an event goes to the second keyspace, and expires there after a move', async () => {
   const event = { metadata: { name: 'e' }, involvedObject: { namespace: 'default' } }
   const { resourceVersion } = (await create(EVENTS, event)).metadata
-  const key = '/registry/events/default/e'
-  assert.equal([await holds(EVENTS_KEYSPACE.id, key), await holds(1, key)], [true, false])
+  const key = /^\/registry\/events\/default\/e$/
+  assert.is((await keyspaces.events.find(key)).length, 1)
+  assert.is((await keyspaces.objects.find(key)).length, 0)
   assert.ok(Number(resourceVersion) < Number(versions[0]))
-  await rig.moved(EVENTS_KEYSPACE.id)
+  await rig.move(EVENTS_KEYSPACE)
   await until('the end of the lease', async () => (await api('GET', `${EVENTS}/e`)).http === 404)
 })
 
@@ -226,21 +213,19 @@ step('a page from before a compaction is gone', async () => {
   await until('status 410', async () => (await api('GET', secondPage)).http === 410)
 })
 
-step('no cache had to list again, and the front logged no fault', async () => {
+step('no cache had to list again, and the fronts logged no fault', async () => {
   const starts = /^apiserver_watch_cache_initializations_total\{.*resource="configmaps"/
   assert.is(await sumOfMetric(starts), 1)
   assert.equal(rig.faults, [])
 })
 
 step('a restore of the keyspace brings an object back, and reaches its caches', async () => {
-  const { shardmasters, token } = rig.cluster.access
-  const env = { SHARDGLASS_SHARDMASTERS: shardmasters.join(), SHARDGLASS_TOKEN: token }
-  const backup = join(folder, 'kube.backup')
+  const backup = join(rig.folder, 'kube.backup')
   const saved = await api('GET', `${MAPS}/m01`)
-  await shardctlSays(['backup', backup], env)
+  await rig.cluster.shardctl('backup', backup)
   assert.is((await api('DELETE', `${MAPS}/m01`)).http, 200)
   await create(MAPS, configMap('later', 'a'))
-  await shardctlSays(['restore', backup, '--keyspace', 'default', '--yes'], env)
+  await rig.cluster.shardctl('restore', backup, '--keyspace', 'kube', '--yes')
   // With the version 0, the cache responds by itself.
   const cached = name => api('GET', `${MAPS}/${name}?resourceVersion=0`)
   await until('the cache has listed again', async () => (await cached('later')).http === 404)
@@ -251,11 +236,21 @@ step('a restore of the keyspace brings an object back, and reaches its caches', 
   await until('/readyz', async () => (await api('GET', '/readyz')).http === 200)
 })
 
+step('it survives the kill of each machine: a write reaches its cache', async () => {
+  await rig.killEachMachine(async killed => {
+    const value = `without ${killed}`
+    await eventually('an update', async () => {
+      assert.is((await api('PUT', `${MAPS}/m02`, configMap('m02', value))).http, 200)
+    })
+    const cached = () => api('GET', `${MAPS}/m02?resourceVersion=0`)
+    await until('the cache follows', async () => (await cached()).data?.value === value)
+  })
+  assert.equal(rig.faults, [])
+})
+
 test.after(async () => {
-  await apiserver.kill()
   agent?.destroy()
   await rig?.stop()
-  rmSync(folder, { recursive: true, force: true })
 })
 
 test.run()

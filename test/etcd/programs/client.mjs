@@ -1,13 +1,17 @@
 // Uses the package etcd3 as a program would. libraries.test.ts installs it, and gives this program a
-// URL, a user and a password.
+// URL, a user, a password and the CA's file.
 
 import { rejects, deepStrictEqual as same } from 'node:assert'
 import { on, once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 
 const etcd3 = createRequire(`${process.cwd()}/`)('etcd3')
-const [hosts, username, password] = process.argv.slice(2)
-const client = new etcd3.Etcd3({ hosts, auth: { username, password } })
+const [url, username, password, ca] = process.argv.slice(2)
+// Node refuses an IP address as the name in a TLS handshake, and grpc-js would send one.
+const hosts = url.replace('127.0.0.1', 'localhost')
+const credentials = { rootCertificate: readFileSync(ca) }
+const client = new etcd3.Etcd3({ hosts, credentials, auth: { username, password } })
 
 const first = (await client.put('/k/a').value('2')).header.revision
 await client.put('/k/b').value(Buffer.from([0, 255]))
@@ -70,7 +74,7 @@ await client.kv.compact({ revision: (await client.put('/x').value('x')).header.r
 await rejects(client.get('/k/a').revision(first).string(), /required revision has been compacted/)
 console.log('compaction')
 
-const stranger = new etcd3.Etcd3({ hosts, auth: { username, password: 'wrong' } })
+const stranger = new etcd3.Etcd3({ hosts, credentials, auth: { username, password: 'wrong' } })
 await rejects(stranger.get('/x').string(), etcd3.EtcdAuthenticationFailedError)
 console.log('a wrong password')
 // The package leaves a timer or a socket behind when it closes, also with etcd.

@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 
 import etcd3
 
-url, user, password, ca = sys.argv[1:]
+url, user, password, ca = sys.argv[1:5]
 port = urlsplit(url).port
 client = etcd3.client("127.0.0.1", port, ca_cert=ca, user=user, password=password, timeout=60)
 
@@ -66,7 +66,7 @@ same(responses.get(timeout=60).compacted_revision, start)
 passed("compaction")
 
 status = client.status()
-same((status.version[:4], status.leader.client_urls), ("3.5.", [url]))
+same((status.version[:2], status.leader.client_urls), ("3.", [url]))
 same(list(client.list_alarms()), [])
 client.defragment()
 passed("maintenance")

@@ -1,58 +1,61 @@
-// One client library each for Python and Node, with a password. Each program asserts for itself, and
-// prints the name of each part that has passed.
+// Client libraries for Go, Python and Node. The programs in Python and Node assert for themselves,
+// and print the name of each part that has passed.
 
-import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
-import { suite } from 'uvu'
-import * as assert from 'uvu/assert'
-import {
-  isUnpacked,
-  loopbackTls,
-  startGuardedFront,
-  UNPACKED_ENV,
-} from '../../support/etcd/programs.ts'
+import { type Program, type ProgramRig, suiteOf } from '../../support/etcd/program-rig.ts'
+import { isUnpacked, UNPACKED_ENV } from '../../support/etcd/programs.ts'
 import { install } from '../../support/installed.ts'
+import { goSuite } from './users/go-suite.ts'
 
-const test = suite("etcd's client libraries")
 const COMMON_PARTS = ['keys', 'transactions', 'watches', 'leases', 'locks']
 
-let folder = ''
-
-test.before.each(() => {
-  folder = mkdtempSync(join(tmpdir(), 'shardglass-library-'))
-})
-test.after.each(() => rmSync(folder, { recursive: true }))
-
-/** Runs a program against a new front, and returns the parts that it has printed. */
-async function partsOf(interpreter: string, file: string, { cwd, variables, secure }) {
-  const rig = await startGuardedFront({ tls: secure?.tls })
-  try {
-    const access = [rig.url, rig.user, rig.password, ...(secure ? [secure.files.tlsCa] : [])]
-    const env = { ...process.env, no_proxy: '127.0.0.1', ...variables }
-    const args = [join(import.meta.dirname, file), ...access]
-    const { stdout } = await promisify(execFile)(interpreter, args, { cwd, env, timeout: 120_000 })
-    assert.equal(rig.faults, [])
-    return stdout.trim().split('\n')
-  } finally {
-    await rig.stop()
-  }
+/** Runs a program against a new keyspace, and returns the parts that it has printed. */
+async function partsOf(rig: ProgramRig, name: string, command: string, variables = {}) {
+  const { user, password, cert, key } = await rig.keyspace(name)
+  const access = [rig.endpoints[0], user, password, rig.ca, cert, key]
+  const output = await rig.shell(
+    `${command} ${access.join(' ')} 2>${name}.log || cat ${name}.log`,
+    variables,
+  )
+  return output.trim().split('\n')
 }
 
-test('python-etcd3 works over TLS, without which its gRPC sends no password', async () => {
-  if (!isUnpacked('usr/lib/python3/dist-packages/etcd3')) return
-  const options = { variables: UNPACKED_ENV, secure: await loopbackTls(folder) }
-  const parts = await partsOf('/usr/bin/python3', 'client.py', options)
-  assert.equal(parts, [...COMMON_PARTS, 'compaction', 'maintenance'])
-})
+const python: Program = {
+  name: 'python-etcd3',
+  isPresent: () => isUnpacked('usr/lib/python3/dist-packages/etcd3'),
+  version: rig => rig.shell(`cd ${UNPACKED_ENV.PYTHONPATH}; ls -d etcd3-*`),
+  async use(rig) {
+    const command = `/usr/bin/python3 ${join(import.meta.dirname, 'client.py')}`
+    const parts = await partsOf(rig, 'python', command, UNPACKED_ENV)
+    assert.deepEqual(parts, [...COMMON_PARTS, 'compaction', 'maintenance'])
+  },
+}
 
-test("Node's etcd3 works", async () => {
-  const cwd = join(folder, 'app')
-  install(cwd, '--ignore-scripts', 'etcd3@1.1.2')
-  const parts = await partsOf(process.execPath, 'client.mjs', { cwd })
-  assert.equal(parts, [...COMMON_PARTS, 'elections', 'compaction', 'a wrong password'])
-})
+const etcd3gw: Program = {
+  name: 'etcd3gw',
+  isPresent: () => isUnpacked('usr/lib/python3/dist-packages/etcd3gw'),
+  version: rig => rig.shell(`cd ${UNPACKED_ENV.PYTHONPATH}; ls -d etcd3gw-*`),
+  async use(rig) {
+    const command = `/usr/bin/python3 ${join(import.meta.dirname, 'gateway-client.py')}`
+    // With either of these set, the package requests ignores the CA that it is given.
+    const variables = { ...UNPACKED_ENV, REQUESTS_CA_BUNDLE: '', CURL_CA_BUNDLE: '' }
+    assert.deepEqual(await partsOf(rig, 'gateway', command, variables), COMMON_PARTS)
+  },
+}
+
+const node: Program = {
+  name: 'etcd3 for Node',
+  isPresent: () => true,
+  version: rig => rig.shell('grep \'"version"\' app/node_modules/etcd3/package.json'),
+  async use(rig) {
+    install(join(rig.folder, 'app'), '--ignore-scripts', 'etcd3@1.1.2')
+    const command = `cd app; ${process.execPath} ${join(import.meta.dirname, 'client.mjs')}`
+    const parts = await partsOf(rig, 'node', command, { no_proxy: 'localhost' })
+    assert.deepEqual(parts, [...COMMON_PARTS, 'elections', 'compaction', 'a wrong password'])
+  },
+}
+
+const test = suiteOf("etcd's client libraries", [python, etcd3gw, node, goSuite])
 
 test.run()

@@ -2,7 +2,7 @@
 // killed, and the end of its lease must promote the standby. The tests build on each other.
 
 import { execFile, execFileSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -10,12 +10,8 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { Child } from '../../support/cluster/child.ts'
-import {
-  isUnpacked,
-  startGuardedFront,
-  UNPACKED,
-  UNPACKED_ENV,
-} from '../../support/etcd/programs.ts'
+import { assertListed, eventually, http, ProgramRig } from '../../support/etcd/program-rig.ts'
+import { isUnpacked, UNPACKED, UNPACKED_ENV } from '../../support/etcd/programs.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('Patroni')
@@ -23,11 +19,13 @@ const PATRONI = 'usr/bin/patroni'
 const POSTGRES = 'usr/lib/postgresql/15/bin'
 /** The least that Patroni accepts. */
 const TTL_SECONDS = 20
+const LEADER = /^\/service\/demo\/leader$/
 const IS_ROOT = process.getuid() === 0
 
 const nodes = []
 let folder = ''
 let rig = null
+let keyspace = null
 
 /** The command with a bare environment, and not as root, which PostgreSQL refuses. */
 function unprivileged(...command: readonly string[]): readonly string[] {
@@ -69,7 +67,13 @@ function settingsOf({ name, restPort, sqlPort, data }) {
     scope: 'demo',
     name,
     restapi: at(restPort),
-    etcd3: { hosts: new URL(rig.url).host, username: rig.user, password: rig.password },
+    etcd3: {
+      hosts: rig.hosts.join(),
+      protocol: 'https',
+      cacert: join(folder, 'ca.crt'),
+      username: keyspace.user,
+      password: keyspace.password,
+    },
     bootstrap: {
       dcs: { ttl: TTL_SECONDS, loop_wait: 2, retry_timeout: 8 },
       initdb: ['no-sync'],
@@ -118,7 +122,7 @@ async function untilRole({ name, restPort, child }, role: string): Promise<void>
 }
 
 async function leaderKey() {
-  return (await rig.etcd.call('Range', { key: '/service/demo/leader' })).kvs[0]
+  return (await keyspace.find(LEADER))[0]
 }
 
 const step = isUnpacked(PATRONI) && isUnpacked(POSTGRES) ? test : test.skip
@@ -126,7 +130,11 @@ const step = isUnpacked(PATRONI) && isUnpacked(POSTGRES) ? test : test.skip
 step('the first node becomes primary, and the second its standby', async () => {
   folder = mkdtempSync(join(tmpdir(), 'shardglass-patroni-'))
   if (IS_ROOT) execFileSync('chown', ['nobody', folder])
-  rig = await startGuardedFront()
+  rig = await ProgramRig.start(2)
+  keyspace = await rig.keyspace('patroni')
+  copyFileSync(rig.ca, join(folder, 'ca.crt'))
+  const version = `/usr/bin/python3 ${join(UNPACKED, PATRONI)} --version`
+  assertListed({ name: 'Patroni' }, await rig.shell(version, UNPACKED_ENV))
   await untilRole(await startNode('node1'), 'primary')
   await untilRole(await startNode('node2'), 'replica')
 })
@@ -138,11 +146,11 @@ step('a row reaches the standby', async () => {
 
 step('the primary keeps one lease for longer than its TTL, and through a move', async () => {
   const before = await leaderKey()
-  assert.is(String(before.value), 'node1')
-  await rig.moved()
-  const { ID } = await rig.etcd.call('LeaseGrant', { TTL: TTL_SECONDS + 5 })
-  await rig.etcd.put('/timer', '', { lease: ID })
-  const hasEnded = async () => (await rig.etcd.call('Range', { key: '/timer' })).kvs.length === 0
+  assert.is(before.value, 'node1')
+  await rig.move('patroni')
+  const { ID } = await keyspace.call('lease/grant', { TTL: TTL_SECONDS + 5 })
+  await keyspace.call('kv/put', { key: btoa('/timer'), lease: ID })
+  const hasEnded = async () => (await keyspace.find(/^\/timer$/)).length === 0
   await until('the end of a longer lease', hasEnded)
   assert.equal(await leaderKey(), before)
   await untilRole(nodes[1], 'replica')
@@ -154,13 +162,23 @@ step("the standby is promoted once the killed primary's lease has ended", async 
   await kill(nodes[0])
   await untilRole(nodes[1], 'primary')
   assert.ok(performance.now() - killedAt > (TTL_SECONDS / 2) * 1000, 'the lease ended early')
-  assert.is(Number((await rig.etcd.call('LeaseTimeToLive', { ID: lease })).TTL), -1)
-  assert.is(String((await leaderKey()).value), 'node2')
+  assert.is(Number((await keyspace.call('lease/timetolive', { ID: lease })).TTL), -1)
+  assert.is((await leaderKey()).value, 'node2')
 })
 
 step('the new primary has the row and takes writes', async () => {
   const update = 'update t set x = x returning x'
   await until('a write', async () => (await sql(nodes[1], update)) === '42')
+})
+
+step('it survives the kill of each machine: it changes its settings, and leads', async () => {
+  await rig.killEachMachine(async killed => {
+    const change = { method: 'PATCH', body: JSON.stringify({ killed }) }
+    await eventually('a change of settings', () => http(nodes[1].restPort, '/config', change))
+    assert.is(JSON.parse((await keyspace.find(/\/config$/))[0].value).killed, killed)
+    await keyspace.untilRenewed(LEADER)
+    await untilRole(nodes[1], 'primary')
+  })
   assert.equal(rig.faults, [])
 })
 

@@ -1,14 +1,11 @@
 // What the tests of etcd's programs share: a front that wants credentials, and the Debian packages
 // that `.ci/run --long etcd` unpacks instead of installing, because they would start services.
 
-import { createHash, randomBytes, X509Certificate } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { createCa, issueCertificate } from '../../../ops/machine/provision/x509.ts'
 import { DEFAULT_KEYSPACE } from '../../../server/base/keyspace-rows.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
-import { TlsContext } from '../../../server/tls/tls-context.ts'
-import { tlsFiles } from '../network/tls-files.ts'
 import { until } from '../until.ts'
 import { startFrontCluster } from './front-cluster.ts'
 
@@ -31,27 +28,17 @@ export function isUnpacked(path: string): boolean {
   return isFound
 }
 
-/** A server's certificate for 127.0.0.1 and localhost, from a new CA, with its files in the folder. */
-export async function loopbackTls(folder: string) {
-  const ca = createCa()
-  const own = issueCertificate(ca, '127.0.0.1', { days: 1 }, ['localhost'])
-  const files = tlsFiles(folder, own, ca.cert).options
-  return { ca: ca.cert, files, tls: await TlsContext.open(files, { isPeer: false }) }
-}
-
 /**
- * Starts a cluster whose front accepts one token: as the returned password, or as `certificate`.
- * It reaches the keyspace `default`, and the keyspaces `others`, which are created.
+ * Starts a cluster whose front accepts one token, as the returned password. It reaches the keyspace
+ * `default`, and the keyspaces `others`, which are created.
  */
-export async function startGuardedFront({ tls, certificate, others = [] } = {}) {
+export async function startGuardedFront({ others = [] } = {}) {
   const user = 'app'
   const password = `sg_${randomBytes(32).toString('base64url')}`
-  const hash = certificate
-    ? createHash('sha256').update(new X509Certificate(certificate).raw).digest('hex')
-    : hashToken(password)
+  const hash = hashToken(password)
   const token = { name: user, keyspaces: [DEFAULT_KEYSPACE, ...others] }
   const tokens = { byHash: given => (given === hash ? token : undefined), onChange: () => () => {} }
-  const rig = await startFrontCluster({ tokens, tls })
+  const rig = await startFrontCluster({ tokens })
   const creation = { type: 'configure', creates: true, quota: null, retentionMs: null }
   for (const { id } of others) await rig.keyspace(id).call(creation)
   rig.etcd.metadata.set('token', password)

@@ -1,16 +1,13 @@
 // etcd's own tests of its Go client, with a password. They are compiled where Debian's package puts
-// them, and standin/ replaces the Go package with which they would start a cluster.
+// them, and ../standin/ replaces the Go package with which they would start a cluster.
 
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import assert from 'node:assert/strict'
+import { cpSync, existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { suite } from 'uvu'
-import * as assert from 'uvu/assert'
-import { startGuardedFront } from '../../support/etcd/programs.ts'
-import { isInstalled, shell } from '../../support/languages.ts'
+import type { Program } from '../../../support/etcd/program-rig.ts'
+import { isInstalled, shell } from '../../../support/languages.ts'
 
-const test = suite("etcd's Go tests")
-const STANDIN = join(import.meta.dirname, 'standin')
+const STANDIN = join(import.meta.dirname, '../standin')
 const GO_PATH = '/usr/share/gocode'
 const SOURCES = join(GO_PATH, 'src/go.etcd.io/etcd/clientv3/integration')
 const TOPICS = 'kv lease leasing logger mirror namespace server_shutdown txn watch'.split(' ')
@@ -32,16 +29,26 @@ async function namesIn(folder: string): Promise<readonly string[]> {
   return names.filter(name => !leftOut.test(name))
 }
 
-test('every test that does not control the server passes', async () => {
-  if (!isInstalled('go')) return
-  if (!existsSync(SOURCES)) return console.log('\nSKIPPED: golang-etcd-server-dev is not installed')
-  const folder = mkdtempSync(join(tmpdir(), 'shardglass-go-suite-'))
-  const rig = await startGuardedFront()
-  try {
+export const goSuite: Program = {
+  name: "etcd's Go tests",
+  isPresent() {
+    if (existsSync(SOURCES)) return isInstalled('go')
+    console.log('\nSKIPPED: golang-etcd-server-dev is not installed')
+    return false
+  },
+  version: () => shell(`grep '\\sVersion *=' ../../version/version.go`, SOURCES),
+  async use(rig) {
+    const { folder } = rig
+    const { user, password } = await rig.keyspace('go')
     await compile(folder)
     const names = await namesIn(folder)
-    assert.is(names.length, TESTS_COUNT)
-    const variables = { ENDPOINT: rig.url, ETCD_USER: rig.user, ETCD_PASSWORD: rig.password }
+    assert.equal(names.length, TESTS_COUNT)
+    const variables = {
+      ENDPOINT: rig.endpoints[0],
+      ETCD_USER: user,
+      ETCD_PASSWORD: password,
+      SSL_CERT_FILE: rig.ca,
+    }
     const failures = []
     // One process each, so that a panic ends only its own test.
     for (const name of names) {
@@ -50,12 +57,6 @@ test('every test that does not control the server passes', async () => {
       if (!output.includes(`--- PASS: ${name} `))
         failures.push([name, ...(output.match(/^(panic|\s+\w+\.go:).*/gm) ?? []).slice(0, 6)])
     }
-    assert.equal(failures, [])
-    assert.equal(rig.faults, [])
-  } finally {
-    await rig.stop()
-    rmSync(folder, { recursive: true })
-  }
-})
-
-test.run()
+    assert.deepEqual(failures, [])
+  },
+}
