@@ -55,6 +55,8 @@ const ENDINGS_BY_ERROR = new Map<EtcdError, Ending>([
   [ERRORS.stopped, 'node-closing'],
 ])
 const ENDINGS_BY_CODE: Readonly<Record<number, Ending>> = {
+  [CODES.cancelled]: 'abandoned',
+  [CODES.unknown]: 'condition-failed',
   [CODES.resourceExhausted]: 'overloaded',
   [CODES.unimplemented]: 'unsupported',
   [CODES.unavailable]: 'not-ready',
