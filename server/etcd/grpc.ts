@@ -19,13 +19,22 @@ import {
   type sendUnaryData,
 } from '@grpc/grpc-js'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
-import type { Connection, FindConnection } from './access.ts'
+import { type Connection, type FindConnection, peerOf } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 import type { Hub } from './hub.ts'
 import { readMetadata } from './metadata.ts'
 import type { Method, Visit } from './method.ts'
 import { METHODS } from './methods.ts'
-import { checkSize, countBytes, endOf, OPEN_CALLS_MAX, OpenStream, runUnary } from './visits.ts'
+import { SendQueue } from './send-queue.ts'
+import {
+  checkSize,
+  countBytes,
+  endOf,
+  OPEN_CALLS_MAX,
+  OpenStream,
+  runUnary,
+  type Sink,
+} from './visits.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
@@ -43,6 +52,8 @@ const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 100_000 }
 export const PING_MS = 60_000
 
 const UNARY_PATHS = new Set(METHODS.filter(({ type }) => type === 'unary').map(({ path }) => path))
+
+const sendQueues = new WeakMap<Connection, SendQueue>()
 
 const unchanged = (bytes: Buffer): Buffer => bytes
 
@@ -75,7 +86,12 @@ export function createGrpcServer(
   }
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
   const servers: Map<Http2Server, unknown> = Reflect.get(server, 'http2Servers')
-  for (const http2 of servers.keys()) routeStreams(http2.on('session', endWhenSilent), gateway, hub)
+  const onSession = (session: Http2Session): void => {
+    endWhenSilent(session)
+    const connection = find(peerOf(session.socket))
+    if (connection !== undefined) sendQueues.set(connection, new SendQueue(session))
+  }
+  for (const http2 of servers.keys()) routeStreams(http2.on('session', onSession), gateway, hub)
   return {
     inject: socket => injector.injectConnection(socket),
     stop: graceMs =>
@@ -150,6 +166,12 @@ function statusOf({ code, message }: EtcdError): { code: number; details: string
   return { code, details: message }
 }
 
+function send(visit: Visit | null, action: () => void): void {
+  const queue = visit && sendQueues.get(visit.connection)
+  if (queue) queue.add(action)
+  else action()
+}
+
 /** `visit` is null if the connection has closed meanwhile. */
 function serveUnary(
   method: Extract<Method, { type: 'unary' }>,
@@ -162,9 +184,9 @@ function serveUnary(
     .then(response => {
       const bytes = encodeProtobuf(method.response, response as never)
       countBytes(visit, 'bytesOut', bytes.length)
-      respond(null, bytes)
+      send(visit, () => respond(null, bytes))
     })
-    .catch(error => respond(statusOf(visit.hub.toError(error))))
+    .catch(error => send(visit, () => respond(statusOf(visit.hub.toError(error)))))
 }
 
 function serveStream(
@@ -173,10 +195,14 @@ function serveStream(
   call: StreamCall,
 ): void {
   const end = (error: EtcdError | null): void =>
-    void (error === null ? call.end() : call.emit('error', statusOf(error)))
+    send(visit, () => (error === null ? call.end() : call.emit('error', statusOf(error))))
   if (visit === null) return end(ERRORS.stopped)
   const encode = (response: object) => [encodeProtobuf(method.response, response as never)]
-  const stream = new OpenStream(method, visit, { writable: call, encode, end })
+  const writable: Sink['writable'] = {
+    write: (bytes, done) => send(visit, () => call.write(bytes, done)),
+    once: (event, listener) => call.once(event, listener),
+  }
+  const stream = new OpenStream(method, visit, { writable, encode, end })
   call.on('data', (bytes: Buffer) => stream.onRequest(() => requestOf(method, bytes), bytes.length))
   call.on('end', () => stream.onRequestsEnd())
 }

@@ -2,7 +2,6 @@
 // end of a stream whose credentials have ended.
 
 import type { EventEmitter } from 'node:events'
-import type { Writable } from 'node:stream'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import { finalError } from './failover.ts'
@@ -15,7 +14,10 @@ type MethodOf<Type> = Extract<Method, { type: Type }>
 
 /** A stream's way to its client. `write` gets each response, encoded. */
 export type Sink = {
-  readonly writable: Pick<Writable, 'write' | 'once'>
+  readonly writable: {
+    write(bytes: Buffer, done: () => void): void
+    once(event: 'close', listener: () => void): void
+  }
   encode(response: object): Iterable<Buffer>
   end(error: EtcdError | null): void
 }

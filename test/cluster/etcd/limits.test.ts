@@ -1,4 +1,4 @@
-// The front's limits of size, nesting and streams, on both sides of each.
+// The front's limits of size and nesting, on both sides of each.
 
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -9,10 +9,8 @@ import {
   TXN_OPS_MAX,
 } from '../../../server/base/limits.ts'
 import { PENDING_REQUESTS_MAX } from '../../../server/etcd/stream.ts'
-import { OPEN_CALLS_MAX } from '../../../server/etcd/visits.ts'
 import { startFrontCluster } from '../../support/etcd/front-cluster.ts'
 import { Endpoint } from '../../support/etcd/oracle/endpoint.ts'
-import { until } from '../../support/until.ts'
 
 const TOO_LARGE = 'etcdserver: request is too large'
 const TOO_MANY_OPS = 'etcdserver: too many operations in txn request'
@@ -106,24 +104,6 @@ test('JSON of the greatest size that is hard on a pattern is refused like any ot
 test('a stream ends if 10,000 of its requests await their responses', async () => {
   const body = '{}'.repeat(PENDING_REQUESTS_MAX + 1)
   assert.equal(await post('lease/keepalive', body), [429, TOO_MANY_REQUESTS])
-})
-
-test('a connection may have 10,000 open streams, and others are served meanwhile', async () => {
-  const client = rig.connect(rig.url)
-  const streams = []
-  while (streams.length < OPEN_CALLS_MAX) {
-    // Node's client takes the connection for flooded if all streams open in one turn.
-    await client.put('a', '')
-    streams.push(...Array.from({ length: 500 }, () => client.stream('LeaseKeepAlive')))
-  }
-  const refused = client.stream('Watch')
-  await until('the refusal', () => refused.error !== null)
-  assert.equal([refused.error.code, refused.error.details], [8, TOO_MANY_REQUESTS])
-  assert.is(await client.put('a', '').catch(({ details }) => details), TOO_MANY_REQUESTS)
-  assert.ok(streams.every(({ error }) => error === null))
-  await rig.etcd.put('a', '')
-  streams[0].call.end()
-  await until('room for a call', () => client.put('a', '').then(Boolean, () => false))
 })
 
 test.run()

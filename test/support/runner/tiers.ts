@@ -51,6 +51,7 @@ export const CI: readonly string[] = [
   'test/cluster/etcd/http-oracle.test.ts',
   'test/cluster/etcd/limits.test.ts',
   'test/cluster/etcd/locks.test.ts',
+  'test/cluster/etcd/many-streams.test.ts',
   'test/cluster/etcd/oracle.test.ts',
   'test/cluster/etcd/raised-limits.test.ts',
   'test/cluster/examples/examples.test.ts',
