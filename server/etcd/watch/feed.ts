@@ -7,7 +7,8 @@ import type { ByteString } from '../../base/bytes.ts'
 import { Fifo } from '../../base/fifo.ts'
 import type { KeyspaceClient } from '../../client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../client/problem.ts'
-import type { ChangesCall, Span } from '../../shardkv/keyspaces/calls.ts'
+import { type ChangesCall, type Span, spanOfPrefix } from '../../shardkv/keyspaces/calls.ts'
+import { LEAST_LIMITS } from '../../shardkv/keyspaces/limits.ts'
 import { Holding, SMALL_BYTES, sizeOf } from '../pages.ts'
 import { LEADERLESS_MS } from '../stream.ts'
 import { SharedChange, type Unreadable, type Watcher } from './watcher.ts'
@@ -145,7 +146,7 @@ export class Feed {
   private async catchUp(watcher: Watcher): Promise<void> {
     const { owner, span, request } = watcher
     const isBehind = (): boolean => watcher.state === 'behind'
-    const query = { ...span, wantsPrevious: request.prev_kv, waitMs: 0 }
+    const query = { ...widened(span), wantsPrevious: request.prev_kv, waitMs: 0 }
     let wasSlow = false
     while (isBehind()) {
       wasSlow ||= owner.isCongested
@@ -214,4 +215,11 @@ export class Feed {
       start = next
     }
   }
+}
+
+/** A span around this one whose bounds a host of any cluster version takes. */
+function widened({ from, to }: Span): Span {
+  const { keyBytes } = LEAST_LIMITS
+  const end = to.length > keyBytes ? spanOfPrefix(to.slice(0, keyBytes)).to : to
+  return { from: from.slice(0, keyBytes), to: end }
 }

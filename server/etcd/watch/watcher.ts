@@ -1,7 +1,7 @@
 // One watch: which changes it wants, how far it has got, and the responses that carry its events.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { KEYSPACE_REQUEST_BYTES_MAX } from '../../base/limits.ts'
+import { KEYSPACE_REQUEST_BYTES } from '../../base/limits.ts'
 import { BOUND_BYTES_MAX, isInSpan, type Span } from '../../shardkv/keyspaces/calls.ts'
 import type { Change, Failure } from '../../shardkv/keyspaces/results.ts'
 import { keyValueOf } from '../pages.ts'
@@ -104,7 +104,7 @@ export class Watcher {
     for (const [index, change] of changes.entries()) {
       const { revision } = change
       const event = change.event(wantsPrevious && revision > this.compacted)
-      if (mayFragment && events.length > 0 && bytes + sizeOf(event) >= KEYSPACE_REQUEST_BYTES_MAX) {
+      if (mayFragment && events.length > 0 && bytes + sizeOf(event) >= KEYSPACE_REQUEST_BYTES) {
         this.owner.send({ header: { revision }, watch_id: this.id, events, fragment: true })
         events = []
         bytes = 0
@@ -122,7 +122,7 @@ export class Watcher {
   }
 }
 
-/** A request may have 1.5 MiB, and its watcher may stay for days. */
+/** A request may have 4 MiB, and its watcher may stay for days. */
 function trimmed(request: WatchCreate): WatchCreate {
   // A slice would keep the whole string in memory.
   const cut = (key: ByteString): ByteString =>

@@ -26,11 +26,14 @@ const INTEGER = /^-?\d{1,20}$/
 
 /** Throws a WireError. An empty text is an empty message. */
 export function decodeJson<T>(descriptor: Descriptor<T>, text: string, bounds: Bounds): T {
-  const exact = HAS_LONG_INTEGER.test(text)
-    ? text.replace(STRING_OR_LONG_INTEGER, found => (found.startsWith('"') ? found : `"${found}"`))
-    : text
   let value: unknown
   try {
+    // A string of millions of escapes overflows the pattern's stack. No valid request has one.
+    const exact = HAS_LONG_INTEGER.test(text)
+      ? text.replace(STRING_OR_LONG_INTEGER, found =>
+          found.startsWith('"') ? found : `"${found}"`,
+        )
+      : text
     value = exact.trim() === '' ? {} : JSON.parse(exact)
   } catch {
     throw new WireError('the body is not JSON')

@@ -89,7 +89,7 @@ test('the decoders stop at their bounds of depth and items', async () => {
 })
 
 test('JSON of the greatest size that is hard on a pattern is refused like any other', async () => {
-  const size = 2 * BYTES_MAX - 100
+  const size = 2 * KEYSPACE_REQUEST_BYTES_MAX - 100
   const bodies = [
     `{"limit":1234567890123456,"key":"${'\\n'.repeat(size / 2)}!"}`,
     `{"limit":1234567890123456,"key":"${'\\"'.repeat(size / 2)}`,

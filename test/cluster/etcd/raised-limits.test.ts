@@ -97,6 +97,18 @@ test('the largest value is replaced, returned and watched beside its predecessor
   assert.equal((await rig.etcd.call('Txn', puts(txnOps, 100))).responses.length, txnOps)
 })
 
+test("a watch's fragments keep the size that clients expect by default", async () => {
+  const { header } = await rig.etcd.call('Txn', puts(3, 1_000_000))
+  const watch = rig.etcd.stream('Watch')
+  watch.call.write({ create_request: { ...ALL, start_revision: header.revision, fragment: true } })
+  const sizes = () => watch.responses.map(({ events }) => events.length).filter(Boolean)
+  await until('the events', () =>
+    watch.responses.some(one => one.events.length > 0 && !one.fragment),
+  )
+  watch.call.cancel()
+  assert.deepEqual(sizes(), [1, 1, 1])
+})
+
 test('keys, values and limits stay through a move, a backup and a restore', async () => {
   const entries = await entriesIn(rig.keyspace(1))
   const [{ gid }] = (await json('keyspace', 'list')).keyspaces
