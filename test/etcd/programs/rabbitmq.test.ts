@@ -25,7 +25,9 @@ async function rabbitVariables(rig: ProgramRig) {
 const rabbitMq: Program = {
   name: 'RabbitMQ',
   isPresent: () => isInstalled('rabbitmq-server'),
-  version: async rig => rig.shell('rabbitmqctl version', await rabbitVariables(rig)),
+  // `rabbitmqctl version` would leave an epmd running.
+  version: rig =>
+    rig.shell('cd $(dirname $(realpath $(command -v rabbitmq-server)))/../plugins; ls -d rabbit-*'),
   async use(rig) {
     const { user, password, untilRenewed } = await rig.keyspace('rabbitmq')
     const [epmdPort, cliPort, ...ports] = await freePorts(4)
@@ -49,6 +51,7 @@ const rabbitMq: Program = {
       ERL_EPMD_ADDRESS: '127.0.0.1',
       ERL_EPMD_PORT: `${epmdPort}`,
       ERL_FLAGS: ERLANG_FLAGS,
+      RABBITMQ_CTL_ERL_ARGS: ERLANG_FLAGS,
       RABBITMQ_CTL_DIST_PORT_MIN: `${cliPort}`,
       RABBITMQ_CTL_DIST_PORT_MAX: `${cliPort}`,
       RABBITMQ_CONFIG_FILE: rig.write('rabbitmq.conf', `${settings.join('\n')}\n`),
