@@ -55,6 +55,13 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
     by: { file: HISTORY, test: 'a set retention' },
   },
   {
+    name: 'long-history-keeps-any-number-of-deleted-keys',
+    file: `${KEYSPACES}/editor.ts`,
+    find: 'this.countHistory(sign, INDEX + key, DELETED_KEY_BYTES)',
+    replace: 'this.countHistory(sign, INDEX + key)',
+    by: { file: HISTORY, test: 'few deleted keys' },
+  },
+  {
     name: 'long-history-ignores-replaced-values',
     file: `${KEYSPACES}/editor.ts`,
     find: 'this.countHistory(1, CHANGE + positionKey(index.position))',

@@ -9,6 +9,7 @@ import type { Span } from './calls.ts'
 import { decode, encode } from './form.ts'
 import type { Deletion, Header, QueuedDelete } from './header.ts'
 import { indexOf, NO_VALUE } from './history.ts'
+import { DELETED_KEY_BYTES } from './long-history.ts'
 import {
   attached,
   CHANGE,
@@ -89,23 +90,29 @@ export class Editor implements View {
     this.hasChanged = true
     const previous = index?.position ?? null
     if (index?.version) this.countHistory(1, CHANGE + positionKey(index.position))
-    else if (index !== null) this.countHistory(-1, INDEX + key)
+    else if (index !== null) this.countDeleted(-1, key)
     rows.addChange(position, { previous, version, createRevision, lease, key, value })
     const indexed = encode(indexForm, { position, version, createRevision, lease })
     if (index === null) rows.add(INDEX + key, indexed)
     else rows.put(INDEX + key, indexed)
-    if (version === 0) this.countHistory(1, CHANGE + positionKey(position), INDEX + key)
+    if (version === 0) {
+      this.countHistory(1, CHANGE + positionKey(position))
+      this.countDeleted(1, key)
+    }
     const before = index?.lease ?? 0n
     if (before === lease) return
     if (before !== 0n) rows.delete(attached(before) + key)
     if (lease !== 0n) rows.add(attached(lease) + key, NO_VALUE)
   }
 
-  /** Adds these rows to the size of the history, or takes them from it. */
-  private countHistory(sign: 1 | -1, ...names: readonly ByteString[]): void {
+  /** Adds this row to the size of the history, or takes it from it. */
+  private countHistory(sign: 1 | -1, row: ByteString, moreBytes = 0): void {
     const { history } = this.header
-    if (history !== undefined)
-      for (const row of names) history.bytes += sign * this.rows.sizeOf(row)
+    if (history !== undefined) history.bytes += sign * (this.rows.sizeOf(row) + moreBytes)
+  }
+
+  private countDeleted(sign: 1 | -1, key: ByteString): void {
+    this.countHistory(sign, INDEX + key, DELETED_KEY_BYTES)
   }
 
   /** Issues the next revision if anything has changed. */

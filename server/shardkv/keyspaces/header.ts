@@ -55,7 +55,7 @@ type Loaded = { readonly purpose: LoadPurpose; readonly revision: number }
 
 /** The state of the default compaction (long-history.ts). */
 type LongHistory = {
-  /** The size of the replaced changes, and of the rows of deleted keys. */
+  /** The size of the replaced changes and of the rows of deleted keys, plus DELETED_KEY_BYTES each. */
   bytes: number
   /** The history before this revision has had its retention. */
   expiredTo: number

@@ -5,6 +5,11 @@
 import { assert } from '../../base/assert.ts'
 import { type Header, historyBytesMax, isSweeping } from './header.ts'
 
+/**
+ * What a deleted key counts beside its rows. Each range over it has to pass it, so a lock that takes
+ * a new key each time would get slower for weeks. The default quota allows about 50,000.
+ */
+export const DELETED_KEY_BYTES = 4_096
 /** Above this share of the quota, expired history gives way to keys. The alert begins at 0.9. */
 const FULL_SHARE = 0.8
 /** The least share of the expired revisions that one compaction takes, so that they are few. */

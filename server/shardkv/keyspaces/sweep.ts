@@ -6,6 +6,7 @@ import type { Position } from './calls.ts'
 import type { Editor } from './editor.ts'
 import { decode } from './form.ts'
 import { indexOf } from './history.ts'
+import { DELETED_KEY_BYTES } from './long-history.ts'
 import { CHANGE, type ChangeRow, changeForm, INDEX, positionIn, positionKey } from './rows.ts'
 
 /** The cost of examining a change, and of deleting what it has replaced. */
@@ -49,8 +50,9 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
     if (version > 0 || position.revision === sweptTo) continue
     rows.delete(CHANGE + positionKey(position))
     const newest = indexOf(rows, key)?.position
-    if (newest?.revision === position.revision && newest.sub === position.sub)
-      rows.delete(INDEX + key)
+    if (newest?.revision !== position.revision || newest.sub !== position.sub) continue
+    rows.delete(INDEX + key)
+    if (header.history) header.history.bytes -= DELETED_KEY_BYTES
   }
   if (header.history) header.history.bytes += rows.growth - growth
   budget.charge(freed.spent)

@@ -3,6 +3,7 @@
 import { ROW_PREFIX_LENGTH } from '../../../server/base/keyspace-rows.ts'
 import { decode } from '../../../server/shardkv/keyspaces/form.ts'
 import type { Header } from '../../../server/shardkv/keyspaces/header.ts'
+import { DELETED_KEY_BYTES } from '../../../server/shardkv/keyspaces/long-history.ts'
 import {
   attached,
   CHANGE,
@@ -46,7 +47,8 @@ export function checkRows(rows: Rows, header: Header, history: History): void {
     ])
     const past = new Set([...named(INDEX), ...named(CHANGE)]).difference(new Set(current))
     const bytes = [...past].reduce((sum, name) => sum + rows.sizeOf(name), 0)
-    same('the header counts the history', [header.history.bytes], [bytes])
+    const deletedBytes = (named(INDEX).length - live.length) * DELETED_KEY_BYTES
+    same('the header counts the history', [header.history.bytes], [bytes + deletedBytes])
   }
   const timers = [...leases].map(([id, lease]) => timerRow(id, lease))
   same('each lease has one timer', named(TIMER), timers)

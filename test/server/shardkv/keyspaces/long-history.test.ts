@@ -60,6 +60,18 @@ test('the values of deleted keys count as history', () => {
   assert.ok(space.status.bytes < 1_000)
 })
 
+test('few deleted keys outlast the hour, however small they are, since each range passes them', () => {
+  const space = overwritten(0)
+  for (let count = 0; count < 200; count++) {
+    space.write(put(`lock/${count}`))
+    space.write(remove(spanOfKey(`lock/${count}`)))
+  }
+  passRetention(space, 10_000)
+  const { revision, compacted } = space.status
+  const kept = (revision - compacted) / 2
+  assert.ok(kept > 15 && kept < 25, `${kept}`)
+})
+
 test('expired history gives way to keys, and newer history does not', () => {
   const space = overwritten(50)
   passRetention(space)
