@@ -106,7 +106,7 @@ function withSettings(command: Command): Command {
       'compact older history, or never (at first: 1h, and more up to a tenth of the quota)',
     )
     .option('--max-txn-ops <count>', 'operations in a transaction, up to 1024 (at first: 128)')
-    .option('--max-request-bytes <size>', 'the size of a request, up to 4MB (at first: 1.5MB)')
+    .option('--max-request-bytes <size>', 'the size of a request, up to 4MiB (at first: 1.5MiB)')
 }
 
 async function create(session: Session, name: string, flags: SettingFlags): Promise<number> {
@@ -187,7 +187,7 @@ function txnOpsOf(text: string): number {
 function requestBytesOf(text: string): number {
   const bytes = bytesIn(text, { bare: 1, kilo: 1024 }) ?? 0
   if (bytes >= LEAST_LIMITS.requestBytes && bytes <= GREATEST_LIMITS.requestBytes) return bytes
-  throw new UsageError(`--max-request-bytes must be a size from 1.5MB to 4MB, not "${text}"`)
+  throw new UsageError(`--max-request-bytes must be a size from 1.5MiB to 4MiB, not "${text}"`)
 }
 
 function quotaOf(text: string): number {
