@@ -74,7 +74,6 @@ const BLOCKING: Record<string, readonly string[]> = {
   'the disk has just responded that it is full': ['server/storage/reserve-file.ts'],
   'the archive works on its disk, and nodes fail over to the other': [
     'ops/archive/audit/service.ts',
-    'ops/archive/export.ts',
     'ops/archive/history/history-store.ts',
     'ops/archive/segment-folder.ts',
   ],

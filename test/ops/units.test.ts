@@ -79,6 +79,7 @@ const OPERANDS = {
 const SHARDCTL_COUNTS = /^--(limit|shards?|spans|replicas|(if-)?config|(if|known)-version)$/
 /** Points in time, which test/ops/archive/times.test.ts covers. */
 const MOMENTS = ['--since', '--until', '--at']
+const SIZES = ['--rate', '--quota', '--max-request-bytes']
 
 function shardctlCases(command): string[][] {
   const path = command.parent === null ? 'config' : pathOf(command)
@@ -110,7 +111,7 @@ test('each flag and operand of shardctl takes a unit, and its refusal shows one'
   try {
     for (const words of [...shardctlCases(declareCommands(() => () => {})), ...operands]) {
       const args = words.map(word => word.replace('URL', url))
-      const good = ['--rate', '--quota'].includes(words.at(-1)) ? '20MiB' : '2min'
+      const good = SIZES.includes(words.at(-1)) ? '2MiB' : '2min'
       const [taken, refused] = [await run([...args, good]), await run([...args, '5 parsecs'])]
       const name = words.at(-1).startsWith('--') ? words.at(-1) : '[A-Z]+'
       assert.not.match(taken.err, 'must be', words.join(' '))

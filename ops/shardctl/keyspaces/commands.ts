@@ -187,7 +187,8 @@ function txnOpsOf(text: string): number {
 function requestBytesOf(text: string): number {
   const bytes = bytesIn(text, { bare: 1, kilo: 1024 }) ?? 0
   if (bytes >= LEAST_LIMITS.requestBytes && bytes <= GREATEST_LIMITS.requestBytes) return bytes
-  throw new UsageError(`--max-request-bytes must be a size from 1.5MiB to 4MiB, not "${text}"`)
+  const sizes = 'a size from 1.5MiB to 4MiB, such as 2MiB'
+  throw new UsageError(`--max-request-bytes must be ${sizes}, not "${text}"`)
 }
 
 function quotaOf(text: string): number {

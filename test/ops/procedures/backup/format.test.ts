@@ -55,6 +55,7 @@ test('records of all sizes come back in the order of the calls, also of overlapp
     keyRecords: records.length,
     isEmpty: false,
     hasKeyspaces: false,
+    needsVersion7: false,
     jobs: [],
     inventory: { hasNativeKeys: true, keyspaces: [] },
     lastAt: 1000,
