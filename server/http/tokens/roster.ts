@@ -100,7 +100,7 @@ export class Roster {
       const report = this.reports.get(process)
       if (report === undefined || !this.includes(report.position, revision)) unconfirmed.push(label)
       else if (report.isSaved) confirmed.push(label)
-      else unconfirmed.push(`${label} (cannot write its copy)`)
+      else unconfirmed.push(`${label} (has not saved its copy: its disk is slow or full)`)
     }
     return { confirmed: confirmed.sort(), unconfirmed: unconfirmed.sort() }
   }
