@@ -103,10 +103,13 @@ function accessOf(
   // Each call looks at its host name, so the lists are made only when the tokens change.
   let granted: readonly NamedKeyspace[] = []
   let known = new Set<string>()
+  let labelled = new Set<string>()
   let listed: readonly NamedKeyspace[] = [DEFAULT_KEYSPACE]
   const index = (): void => {
     const { entries } = tokens.fromCluster
-    granted = entries.flatMap(({ hash }) => tokens.keyspaceToken(hash)?.keyspaces ?? [])
+    const lists = entries.map(({ hash }) => tokens.keyspaceToken(hash)?.keyspaces ?? [])
+    granted = lists.flat()
+    labelled = new Set(lists.flatMap(list => list.slice(1)).map(({ name }) => name))
     known = new Set([...listed, ...granted].map(({ name }) => name))
   }
   const refresh = async (): Promise<void> => {
@@ -121,7 +124,12 @@ function accessOf(
     const certificate = processTls()?.loaded.own
     return certificate ? altNamesOf(certificate) : []
   }
-  const names = new HostNames({ fronts, certified, isKeyspace: name => known.has(name) })
+  const names = new HostNames({
+    fronts,
+    certified,
+    isKeyspace: name => known.has(name),
+    needsLabel: name => labelled.has(name),
+  })
   return {
     tokens: {
       byHash: hash => tokens.keyspaceToken(hash),

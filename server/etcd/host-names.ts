@@ -10,6 +10,8 @@ export type NameSources = {
   /** The names and addresses in this front's certificate. */
   certified(): readonly string[]
   isKeyspace(name: string): boolean
+  /** Whether some token reaches this keyspace only by its label, because it is not the first. */
+  needsLabel(name: string): boolean
 }
 
 export class HostNames {
@@ -20,15 +22,21 @@ export class HostNames {
   }
 
   /**
-   * Whether a host asks for another keyspace beyond doubt: its label stands before a name of the machines.
-   * `etcd.example.com` asks for none, even if a keyspace is called `etcd`.
+   * Whether a host asks for another keyspace beyond doubt. Creating a keyspace `etcd` must not lock
+   * out the users of `etcd.example.com`, so a label alone proves nothing.
    */
   isMisdirected(host: string, reached: string): boolean {
     const { keyspace, rest } = this.split(host)
     if (keyspace === null || keyspace === reached) return false
     const machines = this.machines()
     if (machines.includes(host)) return false
-    return machines.includes(rest) || this.sources.certified().includes(rest)
+    const certified = this.sources.certified()
+    return (
+      machines.includes(rest) ||
+      certified.includes(rest) ||
+      certified.includes(`${reached}.${rest}`) ||
+      (rest !== '' && this.sources.needsLabel(keyspace))
+    )
   }
 
   /**

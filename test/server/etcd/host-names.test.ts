@@ -16,7 +16,8 @@ const KEYSPACES = ['kube', 'events', 'etcd', 'app1', 'app2', 'kv-0']
 function namesOf(aliases: string, fronts = BY_ADDRESS) {
   const certified = () => [new URL(fronts[0]).hostname, ...aliases.split(',')]
   const isKeyspace = name => KEYSPACES.includes(name)
-  return new HostNames({ fronts: () => fronts, certified, isKeyspace })
+  const needsLabel = name => name === 'app2'
+  return new HostNames({ fronts: () => fronts, certified, isKeyspace, needsLabel })
 }
 
 const callerAt = (authority: string) => ({
@@ -25,7 +26,7 @@ const callerAt = (authority: string) => ({
   connection: { serverName: null, isSecure: true, localPort: 4379, hashed: null },
 })
 
-test("another keyspace's label is refused only before a name of the machines", () => {
+test("another keyspace's label is refused before a name of the machines", () => {
   const fronts = ['https://kv-0.peers.svc:4379', 'https://kv-1.peers.svc:4379']
   const names = namesOf('db.example,*.db.example,etcd.example.com,peers.svc', fronts)
   const reached = (host: string, ...own: string[]) => {
@@ -44,6 +45,15 @@ test("another keyspace's label is refused only before a name of the machines", (
   }
   for (const host of ['kube.db.example', 'lb.db.example', 'etcd.example.com', 'kv-0.peers.svc'])
     assert.is(reached(host, 'kube'), 'kube', host)
+})
+
+test("an alias without its domain is refused once it is known to be another keyspace's", () => {
+  const names = namesOf('app2.one.test,events.two.test,kube.two.test,etcd.three.test')
+  assert.ok(names.isMisdirected('app2.one.test', 'kube'), 'a token selects app2 by its label')
+  assert.ok(names.isMisdirected('events.two.test', 'kube'), 'kube has a name in that domain')
+  assert.not(names.isMisdirected('events.two.test', 'app1'))
+  assert.not(names.isMisdirected('etcd.three.test', 'kube'))
+  assert.not(names.isMisdirected('app2.one.test', 'app2'))
 })
 
 test('a client that came by an alias gets the aliases of its kind as members', () => {
