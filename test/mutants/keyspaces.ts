@@ -5,6 +5,7 @@ import type { Mutant } from './mutant.ts'
 
 const CORE = 'server/shardkv/keyspaces'
 const WATCH = 'server/etcd/watch'
+const FEED = 'test/server/etcd/feed.test.ts'
 
 function seeds(from: number, count = 6): Mutant['by'] {
   return { simulation: `--keyspaces --quiet --from ${from} --seeds ${count}` }
@@ -36,9 +37,9 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'keyspace-watch-out-of-order',
-    file: `${WATCH}/feed.ts`,
-    find: 'else known.push(change)',
-    replace: 'else known.unshift(change)',
+    file: `${WATCH}/watcher-group.ts`,
+    find: '() => []).push(change)',
+    replace: '() => []).unshift(change)',
     by: seeds(1),
   },
   {
@@ -51,9 +52,23 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-slow-watcher-misses-events',
     file: `${WATCH}/feed.ts`,
-    find: 'watcher.owner.isCongested) this.fallBehind(watcher)',
+    find: 'watcher.owner.isCongested) this.unsync(watcher)',
     replace: 'watcher.owner.isCongested) continue',
     by: seeds(1),
+  },
+  {
+    name: 'keyspace-cohort-takes-uncovered-watchers',
+    file: `${WATCH}/unsynced.ts`,
+    find: 'if (query === this.query)',
+    replace: 'if (true)',
+    by: { file: FEED, test: 'each watcher gets its events' },
+  },
+  {
+    name: 'keyspace-congested-watcher-skips-a-page',
+    file: `${WATCH}/unsynced.ts`,
+    find: '      if (watcher.owner.isCongested) this.pause(watcher)\n',
+    replace: '      if (watcher.owner.isCongested) continue\n',
+    by: { file: FEED, test: 'each watcher gets its events' },
   },
   {
     name: 'keyspace-watch-splits-a-revision',
@@ -65,8 +80,8 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-watch-resumes-too-late',
     file: `${WATCH}/feed.ts`,
-    find: 'watcher.next <= (this.isPolling',
-    replace: 'watcher.next < (this.isPolling',
+    find: 'next > (this.isPolling',
+    replace: 'next >= (this.isPolling',
     by: seeds(1),
   },
   {
@@ -86,7 +101,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-progress-overtakes-events',
     file: `${WATCH}/watch-stream.ts`,
-    find: "!states.has('behind') && ",
+    find: "!states.has('unsynced') && ",
     replace: '',
     by: seeds(1),
   },

@@ -1,48 +1,34 @@
-// Follows one keyspace's history with a long poll, and delivers it to the watchers that are level
-// with it. The feed waits for nobody. A watcher that began in the past, or whose client does not read,
-// is behind: it holds no events, and reads its own pages once its client is ready.
+// Follows one keyspace's history with a long poll, and delivers it to the synced watchers. The feed
+// waits for nobody: a watcher whose client does not read becomes unsynced (unsynced.ts).
 
 import { assert } from '../../base/assert.ts'
-import type { ByteString } from '../../base/bytes.ts'
-import { Fifo } from '../../base/fifo.ts'
 import type { KeyspaceClient } from '../../client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../client/problem.ts'
-import { type ChangesCall, type Span, spanOfPrefix } from '../../shardkv/keyspaces/calls.ts'
-import { LEAST_LIMITS } from '../../shardkv/keyspaces/limits.ts'
 import { Holding, SMALL_BYTES, sizeOf } from '../pages.ts'
 import { LEADERLESS_MS } from '../stream.ts'
-import { SharedChange, type Unreadable, type Watcher } from './watcher.ts'
-
-/** The changes of whole revisions, up to `through`. `current` is the keyspace's revision. */
-type Revisions = {
-  readonly type: 'revisions'
-  readonly changes: readonly SharedChange[]
-  readonly through: number
-  readonly current: number
-}
-type Read =
-  Revisions | (Unreadable & { readonly type: 'failed' }) | { readonly type: 'unavailable' }
-type Query = Span & Pick<ChangesCall, 'wantsPrevious' | 'waitMs'>
+import { type Query, type Read, type Revisions, Unsynced } from './unsynced.ts'
+import { SharedChange, type Watcher } from './watcher.ts'
+import { WatcherGroup } from './watcher-group.ts'
 
 const POLL_WAIT_MS = 5_000
 const RETRY_MS = 100
-/** The watchers of one keyspace that read their own pages at once. */
-const CATCH_UPS_MAX = 4
 
 export class Feed {
-  /** Live watchers have been sent all their events up to this revision. */
+  /** Synced watchers have been sent all their events up to this revision. */
   revision = 0
   /** Each is called whenever `revision` may have risen. */
   readonly listeners = new Set<() => void>()
   readonly client: KeyspaceClient
-  private readonly live = new Set<Watcher>()
-  /** The live watchers of single keys, and the others. */
-  private readonly byKey = new Map<ByteString, Set<Watcher>>()
-  private readonly ranged = new Set<Watcher>()
+  private readonly synced = new WatcherGroup()
+  private readonly unsynced = new Unsynced({
+    read: (query, from) => this.read(query, from),
+    isSynced: (next, current) => this.isSynced(next, current),
+    sync: (watcher, current) => this.sync(watcher, current),
+    onUnavailable: watchers => this.onUnavailable(watchers),
+  })
+  /** The number of synced watchers that want previous values. */
   private wantingPrevious = 0
   private isPolling = false
-  private catchUps = 0
-  private readonly waitingTurns = new Fifo<() => void>()
 
   constructor(client: KeyspaceClient) {
     this.client = client
@@ -50,53 +36,54 @@ export class Feed {
 
   /** `current` is a revision that the keyspace has reached. */
   add(watcher: Watcher, current: number): void {
-    if (!this.join(watcher, current)) this.startCatchUp(watcher)
+    if (this.isSynced(watcher.next, current)) this.sync(watcher, current)
+    else this.unsync(watcher)
   }
 
   remove(watcher: Watcher): void {
     this.leave(watcher)
+    this.unsynced.remove(watcher)
     watcher.state = 'ended'
   }
 
-  private join(watcher: Watcher, current: number): boolean {
-    if (watcher.next <= (this.isPolling ? this.revision : current)) return false
-    const { key, range_end: end, prev_kv: wantsPrevious } = watcher.request
-    watcher.state = 'live'
-    this.live.add(watcher)
-    this.wantingPrevious += Number(wantsPrevious)
-    if (end !== '') this.ranged.add(watcher)
-    else this.byKey.set(key, (this.byKey.get(key) ?? new Set()).add(watcher))
+  private isSynced(next: number, current: number): boolean {
+    return next > (this.isPolling ? this.revision : current)
+  }
+
+  private sync(watcher: Watcher, current: number): void {
+    if (watcher.state === 'ended') return
+    watcher.state = 'synced'
+    watcher.wasSlow = false
+    this.synced.add(watcher)
+    this.wantingPrevious += Number(watcher.request.prev_kv)
     if (!this.isPolling) {
       this.revision = current
       this.follow().catch(error => {
-        for (const { owner } of [...this.live]) owner.fail(error)
+        for (const { owner } of [...this.synced]) owner.fail(error)
       })
     }
     watcher.owner.onAdvanced()
-    return true
   }
 
   private leave(watcher: Watcher): void {
-    if (!this.live.delete(watcher)) return
-    const { key, prev_kv: wantsPrevious } = watcher.request
-    watcher.state = 'behind'
+    if (!this.synced.delete(watcher)) return
     watcher.next = Math.max(watcher.next, this.revision + 1)
-    this.wantingPrevious -= Number(wantsPrevious)
-    this.ranged.delete(watcher)
-    const ofKey = this.byKey.get(key)
-    if (ofKey?.delete(watcher) && ofKey.size === 0) this.byKey.delete(key)
+    this.wantingPrevious -= Number(watcher.request.prev_kv)
   }
 
-  private fallBehind(watcher: Watcher): void {
+  private unsync(watcher: Watcher): void {
+    if (watcher.state === 'ended') return
     this.leave(watcher)
-    this.startCatchUp(watcher)
+    watcher.state = 'unsynced'
+    watcher.unsyncedAt = this.client.environment.nowMs()
+    this.unsynced.add(watcher)
   }
 
   private async follow(): Promise<void> {
     this.isPolling = true
     try {
       // After a failure the poll does not wait, so that it shows whether the group is there.
-      for (let waitMs = POLL_WAIT_MS; this.live.size > 0;) {
+      for (let waitMs = POLL_WAIT_MS; this.synced.size > 0;) {
         const query = { from: '', to: '', wantsPrevious: this.wantingPrevious > 0, waitMs }
         let read = await this.read(query, this.revision + 1)
         if (read.type === 'failed' && read.failure === 'revisionTooLarge' && query.wantsPrevious) {
@@ -106,8 +93,8 @@ export class Feed {
         }
         if (read.type === 'revisions') this.dispatch(read, query.wantsPrevious)
         // Each watcher finds out for itself whether the failure ends it.
-        else if (read.type === 'failed') for (const one of [...this.live]) this.fallBehind(one)
-        else if (waitMs === 0) await this.onUnavailable([...this.live])
+        else if (read.type === 'failed') for (const one of [...this.synced]) this.unsync(one)
+        else if (waitMs === 0) await this.onUnavailable([...this.synced])
         waitMs = read.type === 'unavailable' ? 0 : POLL_WAIT_MS
       }
     } finally {
@@ -116,21 +103,10 @@ export class Feed {
   }
 
   private dispatch({ changes, through }: Revisions, hasPrevious: boolean): void {
-    const matched = new Map<Watcher, SharedChange[]>()
-    const offer = (watcher: Watcher, change: SharedChange): void => {
-      if (!watcher.wants(change)) return
-      const known = matched.get(watcher)
-      if (known === undefined) matched.set(watcher, [change])
-      else known.push(change)
-    }
-    for (const change of changes) {
-      for (const watcher of this.ranged) offer(watcher, change)
-      for (const watcher of this.byKey.get(change.change.entry.key) ?? []) offer(watcher, change)
-    }
-    for (const [watcher, own] of matched) {
-      if (watcher.state !== 'live') continue
+    for (const [watcher, own] of this.synced.match(changes)) {
+      if (watcher.state !== 'synced') continue
       const isLacking = watcher.request.prev_kv && !hasPrevious
-      if (isLacking || watcher.owner.isCongested) this.fallBehind(watcher)
+      if (isLacking || watcher.owner.isCongested) this.unsync(watcher)
       else watcher.deliver(own)
     }
     assert(through >= this.revision, 'a feed never goes back')
@@ -138,48 +114,9 @@ export class Feed {
     for (const listener of [...this.listeners]) listener()
   }
 
-  private startCatchUp(watcher: Watcher): void {
-    watcher.behindAt = this.client.environment.nowMs()
-    this.catchUp(watcher).catch(error => watcher.owner.fail(error))
-  }
-
-  private async catchUp(watcher: Watcher): Promise<void> {
-    const { owner, span, request } = watcher
-    const isBehind = (): boolean => watcher.state === 'behind'
-    const query = { ...widened(span), wantsPrevious: request.prev_kv, waitMs: 0 }
-    let wasSlow = false
-    while (isBehind()) {
-      wasSlow ||= owner.isCongested
-      await owner.drained()
-      const read = await this.inTurn(async () =>
-        isBehind() && !owner.isCongested ? this.read(query, watcher.next) : null,
-      )
-      if (read === null || !isBehind()) continue
-      if (read.type === 'unavailable') await this.onUnavailable([watcher])
-      else if (read.type === 'failed') owner.end(watcher, read, wasSlow)
-      else {
-        watcher.deliver(read.changes.filter(change => watcher.wants(change)))
-        watcher.next = Math.max(watcher.next, read.through + 1)
-        if (isBehind()) this.join(watcher, read.current)
-      }
-    }
-  }
-
   private async onUnavailable(watchers: readonly Watcher[]): Promise<void> {
     for (const { owner } of watchers) owner.onLeaderless()
     await this.client.environment.idle(RETRY_MS)
-  }
-
-  private async inTurn<T>(work: () => Promise<T>): Promise<T> {
-    if (this.catchUps < CATCH_UPS_MAX) this.catchUps += 1
-    else await new Promise<void>(resolve => this.waitingTurns.push(resolve))
-    try {
-      return await work()
-    } finally {
-      const next = this.waitingTurns.shift()
-      if (next === undefined) this.catchUps -= 1
-      else next()
-    }
   }
 
   private read(query: Query, from: number): Promise<Read> {
@@ -215,11 +152,4 @@ export class Feed {
       start = next
     }
   }
-}
-
-/** A span around this one whose bounds a host of any cluster version takes. */
-function widened({ from, to }: Span): Span {
-  const { keyBytes } = LEAST_LIMITS
-  const end = to.length > keyBytes ? spanOfPrefix(to.slice(0, keyBytes)).to : to
-  return { from: from.slice(0, keyBytes), to: end }
 }

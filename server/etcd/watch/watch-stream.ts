@@ -115,7 +115,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   watching(nowMs: number): { readonly count: number; readonly behindMs: number } {
     let behindAt = nowMs
     for (const watcher of this.watchers.values())
-      if (watcher.state === 'behind') behindAt = Math.min(behindAt, watcher.behindAt)
+      if (watcher.state === 'unsynced') behindAt = Math.min(behindAt, watcher.unsyncedAt)
     return { count: this.watchers.size, behindMs: nowMs - behindAt }
   }
 
@@ -194,7 +194,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     const states = new Set([...this.watchers.values()].map(({ state }) => state))
     // As in etcd, a stream without watchers, or with one that has ended, gets no report.
     const isPossible = states.size > 0 && !states.has('ended')
-    const isLevel = !states.has('behind') && revision >= Math.max(wanted, this.highestSent)
+    const isLevel = !states.has('unsynced') && revision >= Math.max(wanted, this.highestSent)
     if (isPossible && !isLevel) return
     this.progress = { requests: 0, revision: 0 }
     feed.listeners.delete(this.onAdvanced)
@@ -211,7 +211,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
       this.isReporting = false
       for (const watcher of this.watchers.values()) {
         if (!watcher.request.progress_notify) continue
-        const isLevel = watcher.state === 'live' && watcher.next <= revision + 1
+        const isLevel = watcher.state === 'synced' && watcher.next <= revision + 1
         if (isLevel && watcher.isQuiet && !this.isCongested)
           this.send({ header: { revision }, watch_id: watcher.id })
         watcher.isQuiet = true

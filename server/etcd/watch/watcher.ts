@@ -67,11 +67,13 @@ export class Watcher {
   readonly span: Span
   readonly request: WatchCreate
   readonly owner: Owner
-  /** `live`: the feed delivers to it. `behind`: it reads its own pages. */
-  state: 'behind' | 'live' | 'ended' = 'behind'
-  /** When it last fell behind, in ms of `nowMs`. */
-  behindAt = 0
-  /** It needs no change before this revision. While it is live, the feed may be further. */
+  /** `synced`: it gets each change as the feed does. `unsynced`: it needs earlier ones first. */
+  state: 'unsynced' | 'synced' | 'ended' = 'unsynced'
+  /** When it last became unsynced, in ms of `nowMs`. */
+  unsyncedAt = 0
+  /** Its client has held it up since it was last synced. */
+  wasSlow = false
+  /** It needs no change before this revision. Its feed or its cohort may be further. */
   next: number
   /** It has been sent no event since the last periodic report of progress was due. */
   isQuiet = true

@@ -1,0 +1,208 @@
+// Serves the watchers that are behind their feed, because they began in the past or their client did
+// not read. They hold no events. Those that need the same revision next form a cohort, which reads
+// each page of the history once, and takes in the cohorts that it overtakes.
+//
+// Two readers take turns. One always serves the lowest cohort, and so merges all in one pass over the
+// history. The other goes round, so that a watcher that is barely behind need not wait for that pass.
+
+import btree from 'sorted-btree'
+import { assert } from '../../base/assert.ts'
+import { type ChangesCall, type Span, spanOfPrefix } from '../../shardkv/keyspaces/calls.ts'
+import { LEAST_LIMITS } from '../../shardkv/keyspaces/limits.ts'
+import type { SharedChange, Unreadable, Watcher } from './watcher.ts'
+import { WatcherGroup } from './watcher-group.ts'
+
+/** The changes of whole revisions, up to `through`. `current` is the keyspace's revision. */
+export type Revisions = {
+  readonly type: 'revisions'
+  readonly changes: readonly SharedChange[]
+  readonly through: number
+  readonly current: number
+}
+export type Read =
+  Revisions | (Unreadable & { readonly type: 'failed' }) | { readonly type: 'unavailable' }
+export type Query = Span & Pick<ChangesCall, 'wantsPrevious' | 'waitMs'>
+
+export type History = {
+  read(query: Query, from: number): Promise<Read>
+  /** Whether a watcher that needs this revision next is synced. `current` is the keyspace's. */
+  isSynced(next: number, current: number): boolean
+  sync(watcher: Watcher, current: number): void
+  /** Tells these watchers that the group does not respond, and pauses. */
+  onUnavailable(watchers: readonly Watcher[]): Promise<void>
+}
+
+type Cohort = {
+  /** Every member has all its events before this revision. A member's own `next` may be lower. */
+  next: number
+  readonly watchers: WatcherGroup
+}
+
+type Reader = 'lowest' | 'rotating'
+
+const READERS: readonly Reader[] = ['lowest', 'rotating']
+
+export class Unsynced {
+  private readonly history: History
+  /** A watcher that waits for its client, or reads alone, has no cohort. */
+  private readonly cohortOf = new Map<Watcher, Cohort>()
+  /** The cohorts that no reader is serving, by their `next`. */
+  private readonly waiting = new btree.default<number, Cohort>()
+  /** It covers every member of a cohort. It is replaced, never changed, when one needs more. */
+  private query: Query | null = null
+  private readonly busy = new Set<Reader>()
+  /** The `next` of the cohort that the rotating reader took last. */
+  private rotation = Number.POSITIVE_INFINITY
+  /** The last of the reads that watchers do alone. They take turns, since each may be large. */
+  private lastAlone: Promise<void> = Promise.resolve()
+
+  constructor(history: History) {
+    this.history = history
+  }
+
+  add(watcher: Watcher): void {
+    if (watcher.state !== 'unsynced') return
+    if (watcher.owner.isCongested) return this.pause(watcher)
+    const { next } = watcher
+    const cohort = this.waiting.get(next) ?? { next, watchers: new WatcherGroup() }
+    this.waiting.set(next, cohort)
+    this.enter(watcher, cohort)
+    this.query = covering(this.query, watcher)
+    for (const reader of READERS) if (!this.busy.has(reader)) void this.run(reader)
+  }
+
+  /** Afterwards the watcher's own `next` is exact. */
+  remove(watcher: Watcher): void {
+    const cohort = this.cohortOf.get(watcher)
+    if (cohort === undefined) return
+    this.cohortOf.delete(watcher)
+    cohort.watchers.delete(watcher)
+    watcher.next = Math.max(watcher.next, cohort.next)
+    if (cohort.watchers.size === 0 && this.waiting.get(cohort.next) === cohort)
+      this.waiting.delete(cohort.next)
+  }
+
+  private enter(watcher: Watcher, cohort: Cohort): void {
+    cohort.watchers.add(watcher)
+    this.cohortOf.set(watcher, cohort)
+  }
+
+  private merge(source: Cohort, target: Cohort): void {
+    for (const watcher of this.dissolve(source)) this.enter(watcher, target)
+  }
+
+  private dissolve({ watchers }: Cohort): readonly Watcher[] {
+    const members = [...watchers]
+    for (const watcher of members) this.remove(watcher)
+    return members
+  }
+
+  private async run(reader: Reader): Promise<void> {
+    this.busy.add(reader)
+    for (let cohort = this.take(reader); cohort !== undefined; cohort = this.take(reader)) {
+      try {
+        await this.serve(cohort)
+      } catch (error) {
+        for (const { owner } of this.dissolve(cohort)) owner.fail(error)
+      }
+      this.putBack(cohort)
+      if (this.cohortOf.size === 0) this.query = null
+    }
+    this.busy.delete(reader)
+  }
+
+  private take(reader: Reader): Cohort | undefined {
+    const { waiting } = this
+    const next =
+      reader === 'lowest'
+        ? waiting.minKey()
+        : (waiting.nextLowerKey(this.rotation) ?? waiting.maxKey())
+    if (next === undefined) return undefined
+    if (reader === 'rotating') this.rotation = next
+    const cohort = waiting.get(next)
+    waiting.delete(next)
+    return cohort
+  }
+
+  private putBack(cohort: Cohort): void {
+    if (cohort.watchers.size === 0) return
+    const other = this.waiting.get(cohort.next)
+    if (other === undefined) this.waiting.set(cohort.next, cohort)
+    else this.merge(cohort, other)
+  }
+
+  /** Reads one page for the cohort. */
+  private async serve(cohort: Cohort): Promise<void> {
+    const { query, history } = this
+    assert(query !== null, 'a cohort has a query')
+    const read = await history.read(query, cohort.next)
+    if (read.type === 'unavailable') return history.onUnavailable([...this.cohortOf.keys()])
+    if (read.type === 'failed') {
+      for (const watcher of this.dissolve(cohort))
+        if (read.failure === 'revisionTooLarge') this.readAlone(watcher)
+        else watcher.owner.end(watcher, read, watcher.wasSlow)
+      return
+    }
+    // The page may lack the keys of a watcher that has come since it was asked for.
+    if (query === this.query)
+      for (const [, other] of this.waiting.getRange(cohort.next, read.through, true))
+        this.merge(other, cohort)
+    this.deliver(cohort, read)
+  }
+
+  private deliver(cohort: Cohort, { changes, through, current }: Revisions): void {
+    const matched = cohort.watchers.match(changes)
+    for (const [watcher, own] of matched) {
+      if (watcher.owner.isCongested) this.pause(watcher)
+      else if (watcher.state === 'unsynced') watcher.deliver(own)
+    }
+    cohort.next = Math.max(cohort.next, through + 1)
+    if (this.history.isSynced(cohort.next, current))
+      for (const watcher of this.dissolve(cohort)) this.history.sync(watcher, current)
+    // The next page is not read for a client that has yet to take this one.
+    for (const watcher of matched.keys())
+      if (watcher.owner.isCongested && this.cohortOf.has(watcher)) this.pause(watcher)
+  }
+
+  /** Leaves the watcher out until its client has read what it was sent. */
+  private pause(watcher: Watcher): void {
+    this.remove(watcher)
+    watcher.wasSlow = true
+    void watcher.owner.drained().then(() => this.add(watcher))
+  }
+
+  /** A revision that is too large for all together may fit with the keys of one. */
+  private readAlone(watcher: Watcher): void {
+    const { owner } = watcher
+    const readOwn = async (): Promise<void> => {
+      if (watcher.state !== 'unsynced' || owner.isCongested) return
+      const read = await this.history.read(covering(null, watcher), watcher.next)
+      if (watcher.state !== 'unsynced' || read.type === 'unavailable') return
+      if (read.type === 'failed') return owner.end(watcher, read, watcher.wasSlow)
+      watcher.deliver(read.changes.filter(change => watcher.wants(change)))
+      watcher.next = Math.max(watcher.next, read.through + 1)
+    }
+    this.lastAlone = this.lastAlone.then(readOwn).then(
+      () => this.add(watcher),
+      error => owner.fail(error),
+    )
+  }
+}
+
+/** Returns `query` itself if it already covers the watcher. */
+function covering(query: Query | null, { span, request }: Watcher): Query {
+  const own = { ...widened(span), wantsPrevious: request.prev_kv, waitMs: 0 }
+  if (query === null) return own
+  const from = own.from < query.from ? own.from : query.from
+  const to = query.to === '' || (own.to !== '' && own.to < query.to) ? query.to : own.to
+  const wantsPrevious = query.wantsPrevious || own.wantsPrevious
+  const isSame = from === query.from && to === query.to && wantsPrevious === query.wantsPrevious
+  return isSame ? query : { from, to, wantsPrevious, waitMs: 0 }
+}
+
+/** A span around this one whose bounds a host of any cluster version takes. */
+function widened({ from, to }: Span): Span {
+  const { keyBytes } = LEAST_LIMITS
+  const end = to.length > keyBytes ? spanOfPrefix(to.slice(0, keyBytes)).to : to
+  return { from: from.slice(0, keyBytes), to: end }
+}

@@ -1,0 +1,140 @@
+// A feed on a history in memory: what its watchers get, and how much it reads for them.
+
+import { setImmediate } from 'node:timers/promises'
+import { suite } from 'uvu'
+import * as assert from 'uvu/assert'
+import { Feed } from '../../../server/etcd/watch/feed.ts'
+import { SharedChange, Watcher } from '../../../server/etcd/watch/watcher.ts'
+import { WatcherGroup } from '../../../server/etcd/watch/watcher-group.ts'
+import { WATCH_CREATE } from '../../../server/etcd/wire/messages.ts'
+import { isInSpan } from '../../../server/shardkv/keyspaces/calls.ts'
+import { Random } from '../../support/random.ts'
+
+const test = suite('a feed')
+const VALUE = new Uint8Array(0)
+
+const changeOf = (key: string, modRevision: number) => ({
+  entry: { key, value: VALUE, createRevision: 1, modRevision, version: 1, lease: 0n },
+  previous: null,
+})
+
+/** Revision N changes `keys[N - 1]`. A page is read at once, and arrives after `delay`. */
+function feedOn(keys: string[], pageSize: number, delay = () => setImmediate()) {
+  const counts = { pages: 0 }
+  const call = async query => {
+    const from = query.start.revision
+    const page = keys.slice(from - 1, from - 1 + pageSize)
+    const changes = page.map((key, index) => changeOf(key, from + index))
+    const result = {
+      type: 'changes',
+      revision: keys.length,
+      changes: changes.filter(({ entry }) => isInSpan(entry.key, query)),
+      next: { revision: from + page.length, sub: 0 },
+    }
+    counts.pages += Number(page.length > 0)
+    await delay()
+    return result
+  }
+  return { feed: new Feed({ call, environment: { nowMs: () => 0 } }), counts }
+}
+
+function watcherOf(request: object, next = 1) {
+  const owner = {
+    revisions: [],
+    isCongested: false,
+    async drained() {
+      while (owner.isCongested) await setImmediate()
+    },
+    send: ({ events }) => owner.revisions.push(...events.map(({ kv }) => kv.mod_revision)),
+    onAdvanced() {},
+    end: () => assert.unreachable('a watcher has ended'),
+    fail: error => assert.unreachable(error.stack),
+  }
+  const start = { id: 0n, next, compacted: 0 }
+  return new Watcher(owner, { ...WATCH_CREATE.create(), ...request }, start)
+}
+
+/** Counts turns and not time, so that a watcher that is never served fails the test at once. */
+async function untilSynced(feed: Feed, watchers: readonly Watcher[], revision: number) {
+  const isDone = () => feed.revision >= revision && watchers.every(one => one.state === 'synced')
+  for (let turns = 0; turns < 20_000 && !isDone(); turns++) await setImmediate()
+  const wasDone = isDone()
+  for (const watcher of watchers) feed.remove(watcher)
+  assert.ok(wasDone, 'all watchers become synced')
+}
+
+function randomRequest(random: Random, keyOf: () => string) {
+  const [key, end] = [keyOf(), keyOf()].sort()
+  return { key, range_end: random.pick(['', '\0', key < end ? end : '']) }
+}
+
+test('each watcher gets its events once and in order, whenever it comes and its client reads', async () => {
+  for (let seed = 1; seed <= 40; seed++) {
+    const random = new Random(seed, 'feed')
+    const keyOf = () => random.pick([...'abcdefgh', '\xff', 'a\0'])
+    const keys = Array.from({ length: 60 }, keyOf)
+    const { feed } = feedOn(keys, 7, async () => {
+      for (let turns = random.between(1, 4); turns > 0; turns--) await setImmediate()
+    })
+    const starts = new Map<Watcher, number>()
+    for (let step = 0; step < 150; step++) {
+      if (random.chance(0.3)) keys.push(keyOf())
+      if (step === 0 || random.chance(0.2)) {
+        const watcher = watcherOf(randomRequest(random, keyOf), random.between(1, keys.length + 1))
+        starts.set(watcher, watcher.next)
+        feed.add(watcher, keys.length)
+      }
+      random.pick([...starts.keys()]).owner.isCongested = random.chance(0.3)
+      await setImmediate()
+    }
+    for (const { owner } of starts.keys()) owner.isCongested = false
+    await untilSynced(feed, [...starts.keys()], keys.length)
+    for (const [{ owner, span }, start] of starts) {
+      const revisions = keys.flatMap((key, index) => (isInSpan(key, span) ? index + 1 : []))
+      const expected = revisions.filter(revision => revision >= start)
+      assert.equal(owner.revisions, expected, `seed ${seed}`)
+    }
+  }
+})
+
+test('1,000 watchers that resume in any order read the history about twice, together', async () => {
+  const keys = Array.from({ length: 20_000 }, (_, index) => `busy/${index}`)
+  for (const startOf of [() => 1, index => 1 + 19 * index, index => 19_000 - 19 * index]) {
+    const { feed, counts } = feedOn(keys, 500)
+    const watchers = Array.from({ length: 1_000 }, (_, index) =>
+      watcherOf({ key: `quiet/${index}` }, startOf(index)),
+    )
+    for (const watcher of watchers) feed.add(watcher, keys.length)
+    await untilSynced(feed, watchers, keys.length)
+    assert.ok(counts.pages <= 2.5 * (keys.length / 500), `${counts.pages} pages`)
+  }
+})
+
+test('a watcher that is barely behind does not wait for one that is far behind', async () => {
+  const keys = Array.from({ length: 2_000 }, () => 'a')
+  const { feed } = feedOn(keys, 10)
+  const watchers = [1, 500, 1_000, 1_995].map(next => watcherOf({ key: 'a' }, next))
+  for (const watcher of watchers) feed.add(watcher, keys.length)
+  while (watchers[3].state !== 'synced') await setImmediate()
+  const { length } = watchers[0].owner.revisions
+  await untilSynced(feed, watchers, keys.length)
+  assert.ok(length < 100, `${length}`)
+})
+
+test('a change is offered to the watchers of its key, and to no others', () => {
+  const random = new Random(1, 'group')
+  const keyOf = () => `key/${random.between(100, 999)}`
+  const group = new WatcherGroup()
+  for (let step = 0; step < 3_000; step++) {
+    if (group.size > 0 && random.chance(0.45)) group.delete(random.pick([...group]))
+    else group.add(watcherOf(randomRequest(random, keyOf)))
+    const change = new SharedChange(changeOf(keyOf(), 1))
+    const expected = new Set([...group].filter(watcher => watcher.wants(change)))
+    assert.is(expected.symmetricDifference(group.match([change])).size, 0, `step ${step}`)
+  }
+  for (const watcher of group)
+    if (watcher.span.to !== '') watcher.wants = () => assert.unreachable('it was asked')
+  assert.ok(group.match([new SharedChange(changeOf('other', 1))]).size > 0)
+})
+
+test.run()
