@@ -57,7 +57,7 @@ export class Hub {
   private readonly watcherRoom = { left: WATCHERS_MAX }
   private readonly tokenRooms = new Map<Grant['hash'], Room>()
   private readonly stopForgetting: (() => void) | null
-  /** Those in progress, by keyspace id. */
+  /** The probes in progress, by keyspace id. */
   private readonly probes = new Map<number, Promise<FinalResult | null>>()
   private ownId: bigint | null = null
 

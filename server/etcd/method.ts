@@ -16,7 +16,7 @@ export type Visit = Caller & {
   readonly context: CallContext
   readonly needsLeader: boolean
   readonly ended: NonNullable<Scope['ended']>
-  /** Those of its keyspace, once that is known. */
+  /** The metrics of its keyspace, once that is known. */
   metrics?: KeyspaceMetrics
 }
 

@@ -145,7 +145,7 @@ export class Comparer {
   }
 }
 
-/** Those of both branches too, so that each has one place whatever the others' results are. */
+/** Includes the comparisons of both branches, so each has one place whatever the others' results. */
 function comparesIn({ compares, success, failure }: Txn): readonly Compare[] {
   const nested = [...success, ...failure].flatMap(op => (op.type === 'txn' ? comparesIn(op) : []))
   return [...compares, ...nested]
