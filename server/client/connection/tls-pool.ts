@@ -238,21 +238,28 @@ export class TlsPool {
     this.track(socket)
     this.waiting = this.waiting.filter(({ request }) => !request.destroyed)
     const first = this.waiting.shift()
-    // The agent would give the probe an idle connection, and leave this one unused.
-    if (first === undefined && this.hasIdleConnection) {
-      this.dials.delete(dial)
-      return void socket.destroy()
-    }
     this.next = socket
     if (first === undefined) {
       // The dial counts until the probe is answered, so that a new request waits for it.
-      this.discard(this.options.probe().end(), () => this.dials.delete(dial))
+      this.discard(this.probeNext().end(), () => this.dials.delete(dial))
     } else {
       this.dials.delete(dial)
       socket.ref()
       this.assign(first)
     }
     this.next = null
+  }
+
+  /** Hides the idle connections, or the agent would probe one of those and leave `next` unused. */
+  private probeNext(): ClientRequest {
+    const { agent, probe } = this.options
+    const { freeSockets } = agent
+    Object.assign(agent, { freeSockets: {} })
+    try {
+      return probe()
+    } finally {
+      Object.assign(agent, { freeSockets })
+    }
   }
 
   private discard(request: ClientRequest, onEnd: () => void): void {

@@ -230,6 +230,19 @@ test('a request that times out while it waits for a handshake is never sent', as
   assert.equal(paths, ['/healthz'])
 })
 
+test('a handshake that ends after its request has got another connection is not wasted', async () => {
+  const { urls, proxies, paths, connections: count } = await group()
+  const connections = keep(new Connections({ perNode: 2 }))
+  const exchange = () => connections.exchange(urls[0], HEALTH, { timeoutMs: 30_000 })
+  proxies[0].acceptMs = () => (count() <= 1 ? 0 : 1_000)
+  await Promise.all([exchange(), exchange()])
+  await polled(() => paths.length === 3)
+  await sleep(500)
+  proxies[0].delayMs = () => 100
+  await Promise.all([exchange(), exchange()])
+  assert.is(count(), 2)
+})
+
 test('a late response keeps its connection, and a missing one does not block the pool', async () => {
   const { urls, proxies, connections: count } = await group()
   const connections = keep(new Connections({ perNode: 1 }))
