@@ -409,8 +409,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'tls-resumed-session-trusted',
     file: 'server/http/tls-listener.ts',
-    find: 'socket.getPeerCertificate()?.raw === undefined',
-    replace: 'false',
+    find: 'socket.authorized && !socket.isSessionReused()',
+    replace: 'socket.authorized || socket.isSessionReused()',
     by: { file: LISTENER, test: 'resuming a session' },
   },
   {
