@@ -69,6 +69,9 @@ export function selecting(samples: Iterable<string>): Readonly<Record<string, st
   return { [FAMILIES_HEADER]: [...new Set(families)].join() }
 }
 
+/** A front has `/metrics` too, with a keyspace's figures. */
+const ETCD_PORT: ScrapeResult = { type: 'denied', reason: "this port serves etcd's v3 API" }
+
 /** Fetches a target's metrics. Never rejects: failures are results. */
 export async function scrape(
   target: Target,
@@ -83,14 +86,16 @@ export async function scrape(
     }
     return { type: answer.reason === 'timeout' ? 'timeout' : 'down' }
   }
-  const { status, body } = answer
+  const { status, body, headers } = answer
   if (status >= 500) return { type: 'down' }
+  if (headers['www-authenticate'] === 'Basic realm="keyspace"') return ETCD_PORT
   if (status === 401 || status === 403) return { type: 'denied', reason: 'the token was rejected' }
   if (status === 404)
     return { type: 'denied', reason: `HTTP status 404 (${readProblem(status, body).detail})` }
   if (status !== 200) return { type: 'denied', reason: `HTTP status ${status}` }
   const text = body.toString('utf8')
-  return isFrom(target, text) ? { type: 'up', text } : { type: 'down' }
+  if (isFrom(target, text)) return { type: 'up', text }
+  return /^etcd_server_version\b/m.test(text) ? ETCD_PORT : { type: 'down' }
 }
 
 /**
