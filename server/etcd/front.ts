@@ -16,12 +16,12 @@ import { poll } from '../process/poll.ts'
 import { encode } from '../shardkv/keyspaces/form.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import { type Connection, peerOf } from './access.ts'
+import { FrontState, type FrontStateOptions } from './front-state.ts'
 import { createGateway } from './gateway.ts'
 import { createGrpcServer } from './grpc.ts'
-import { Hub, type HubOptions } from './hub.ts'
 import { REPORT_MS } from './usage.ts'
 
-export type FrontOptions = Omit<HubOptions, 'environment'> & {
+export type FrontOptions = Omit<FrontStateOptions, 'environment'> & {
   readonly address: HostPort
   readonly tls: TlsContext | null
 }
@@ -40,11 +40,11 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   const { address, tls, tokens } = options
   if (tokens === 'open' && !['127.0.0.1', '::1'].includes(address.host))
     throw new Refusal('a front without credentials listens only on loopback')
-  const hub = new Hub({ ...options, environment: REAL_ENVIRONMENT })
+  const state = new FrontState({ ...options, environment: REAL_ENVIRONMENT })
   const sockets = new Set<Socket>()
   const byPeer = new Map<string, Connection>()
-  const gateway = createGateway(hub, peer => byPeer.get(peer))
-  const grpc = createGrpcServer(hub, peer => byPeer.get(peer), gateway)
+  const gateway = createGateway(state, peer => byPeer.get(peer))
+  const grpc = createGrpcServer(state, peer => byPeer.get(peer), gateway)
   const server = createServer({
     noDelay: true,
     keepAlive: true,
@@ -75,15 +75,15 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   }
   // Starts the checks of `headersTimeout`, which a server begins when it listens.
   gateway.emit('listening')
-  const stopReports = startReports(hub)
-  const stopTrimming = every(REPORT_MS, () => hub.bodies.trim())
+  const stopReports = startReports(state)
+  const stopTrimming = every(REPORT_MS, () => state.bodies.trim())
   return {
     port: (server.address() as AddressInfo).port,
     async stop() {
       server.close()
       stopReports()
       stopTrimming()
-      hub.close()
+      state.close()
       // The library does not wait for the gateway's calls.
       const isIdle = (): boolean => [...byPeer.values()].every(({ open }) => open === 0)
       await Promise.all([grpc.stop(STOP_GRACE_MS), poll(isIdle, Boolean, STOP_POLLING)])
@@ -94,7 +94,7 @@ export async function startFront(options: FrontOptions): Promise<Front> {
 }
 
 /** While a report is under way, the counts wait for the next. */
-function startReports({ usage, options: { link } }: Hub): () => void {
+function startReports({ usage, options: { link } }: FrontState): () => void {
   let isSending = false
   return every(REPORT_MS, async () => {
     const report = isSending ? null : usage.takeReport()

@@ -14,12 +14,11 @@ import { TIMER_MS_MAX } from '../client/calls/deadline-list.ts'
 import { LOOPBACK } from '../http/exchange.ts'
 import { type FindConnection, peerOf } from './access.ts'
 import { CODES, ERRORS, EtcdError, ownError } from './errors.ts'
+import type { FrontState } from './front-state.ts'
 import { addHealthPaths } from './health.ts'
-import type { Hub } from './hub.ts'
 import { parseTimeout, readMetadata } from './metadata.ts'
-import { type Method, presentedGrant, type Visit } from './method.ts'
+import { type Method, presentedGrant, type Rpc } from './method.ts'
 import { METHODS } from './methods.ts'
-import { scrape } from './scrape.ts'
 import {
   checkSize,
   countBytes,
@@ -28,7 +27,8 @@ import {
   OPEN_CALLS_MAX,
   OpenStream,
   runUnary,
-} from './visits.ts'
+} from './rpcs.ts'
+import { scrape } from './scrape.ts'
 import { decodeJson, encodeJson } from './wire/json.ts'
 import { JsonSplitter } from './wire/json-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
@@ -61,29 +61,29 @@ const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
 }
 
 /** The server takes connections by its `connection` event, and HTTP/2 by `request`. */
-export function createGateway(hub: Hub, find: FindConnection): Server {
+export function createGateway(front: FrontState, find: FindConnection): Server {
   const app = new Hono<Env>()
   app.use(async (context, next) => {
     if (context.env.outgoing.socket === null) await turnOf(context.env, find)
-    const refusal = browserRefusal(hub, context.env.incoming)
+    const refusal = browserRefusal(front, context.env.incoming)
     return refusal === null ? next() : sendError(context.env.outgoing, refusal)
   })
-  const version = { etcdserver: hub.version, etcdcluster: hub.version.replace(/\d+$/, '0') }
+  const version = { etcdserver: front.version, etcdcluster: front.version.replace(/\d+$/, '0') }
   app.get('/version', context => context.json(version))
-  addHealthPaths(app, hub, context => presentedGrant(visitOf(hub, context, find)))
-  app.get('/metrics', context => scrape(visitOf(hub, context, find)))
+  addHealthPaths(app, front, context => presentedGrant(rpcOf(front, context, find)))
+  app.get('/metrics', context => scrape(rpcOf(front, context, find)))
   app.options('*', context => context.body(null))
   for (const path of ['/version', '/metrics'])
     app.all(path, context => context.text('Method Not Allowed\n', 405, { allow: 'GET' }))
   for (const method of METHODS) {
     const paths = PREFIXES.flatMap(prefix => method.jsonPaths.map(path => prefix + path))
-    app.on('POST', paths, context => serve(method, visitOf(hub, context, find), context.env))
+    app.on('POST', paths, context => serve(method, rpcOf(front, context, find), context.env))
     for (const path of paths)
       app.all(path, context => context.text('use POST\n', 405, { allow: 'POST' }))
   }
   const unknown = ownError('notFound', NO_SUCH_PATH)
   app.notFound(context => sendError(context.env.outgoing, unknown, NO_SUCH_PATH))
-  app.onError((error, context) => sendError(context.env.outgoing, hub.toError(error)))
+  app.onError((error, context) => sendError(context.env.outgoing, front.toError(error)))
   // A stream's request lasts as long as the stream does.
   const serverOptions = { requestTimeout: 0, keepAliveTimeout: 0 }
   const options = { fetch: app.fetch, serverOptions, overrideGlobalObjects: false }
@@ -110,10 +110,10 @@ async function turnOf({ incoming, outgoing }: HttpBindings, find: FindConnection
 }
 
 /** Keeps web pages from a front that needs no credentials, and from a certificate that a browser has. */
-function browserRefusal(hub: Hub, { headers }: IncomingMessage): EtcdError | null {
+function browserRefusal(front: FrontState, { headers }: IncomingMessage): EtcdError | null {
   const { origin, 'sec-fetch-site': site = 'none' } = headers
   const host = authorityOf(headers)
-  if (hub.options.tokens === 'open' && host !== '' && !LOOPBACK.test(host))
+  if (front.options.tokens === 'open' && host !== '' && !LOOPBACK.test(host))
     return ownError('permissionDenied', 'without credentials, the Host must be a loopback address')
   const isOwn = origin === undefined || origin.replace(/^https?:\/\//, '') === host
   if (isOwn && (site === 'none' || site === 'same-origin')) return null
@@ -124,7 +124,7 @@ function authorityOf(headers: IncomingHttpHeaders): string {
   return String(headers[':authority'] ?? headers.host ?? '')
 }
 
-function visitOf(hub: Hub, { req, env }: Context<Env>, find: FindConnection): Visit {
+function rpcOf(front: FrontState, { req, env }: Context<Env>, find: FindConnection): Rpc {
   const { incoming, outgoing } = env
   const carrier = outgoing instanceof Http2ServerResponse ? outgoing.stream : outgoing
   const connection = carrier.destroyed ? undefined : find(peerOf(incoming.socket))
@@ -133,7 +133,7 @@ function visitOf(hub: Hub, { req, env }: Context<Env>, find: FindConnection): Vi
   const metadata = (name: string) => req.header(`grpc-metadata-${name}`) ?? plainHeader(name)
   const plainHeader = (name: string) => (PLAIN_HEADERS.has(name) ? req.header(name) : undefined)
   return {
-    hub,
+    front,
     connection,
     authority: authorityOf(incoming.headers),
     ...readMetadata(metadata, { isCancelled, ...deadlineOf(req.header('grpc-timeout')) }),
@@ -149,7 +149,7 @@ function deadlineOf(timeout: string | undefined): { readonly deadlineAt?: number
 }
 
 /** A gRPC client keeps its own deadline, whereas here the server has to. */
-function atDeadline({ context: { deadlineAt }, ended }: Visit, end: () => void): void {
+function atDeadline({ context: { deadlineAt }, ended }: Rpc, end: () => void): void {
   if (deadlineAt === undefined) return
   const timer = setTimeout(end, Math.min(Math.max(0, deadlineAt - performance.now()), TIMER_MS_MAX))
   void ended().then(() => clearTimeout(timer))
@@ -163,15 +163,15 @@ function requestOf({ request }: Method, text: string): unknown {
   return message
 }
 
-async function serve(method: Method, visit: Visit, bindings: HttpBindings): Promise<Response> {
+async function serve(method: Method, rpc: Rpc, bindings: HttpBindings): Promise<Response> {
   const { incoming, outgoing } = bindings
-  if (method.type === 'stream') return serveStream(method, visit, bindings)
-  const text = await bodyOf(incoming, visit.hub)
+  if (method.type === 'stream') return serveStream(method, rpc, bindings)
+  const text = await bodyOf(incoming, rpc.front)
   const response = await new Promise<object>((resolve, reject) => {
-    atDeadline(visit, () => reject(ERRORS.deadline))
-    runUnary(method, visit, () => requestOf(method, text), text.length).then(resolve, reject)
+    atDeadline(rpc, () => reject(ERRORS.deadline))
+    runUnary(method, rpc, () => requestOf(method, text), text.length).then(resolve, reject)
   })
-  const chunks = counted(visit, chunked(encodeJson(method.response, response as never)))
+  const chunks = counted(rpc, chunked(encodeJson(method.response, response as never)))
   const first = chunks.next().value ?? Buffer.alloc(0)
   if (first.length < CHUNK_CHARS) {
     outgoing.writeHead(200, { ...JSON_TYPE, 'content-length': first.length }).end(first)
@@ -184,7 +184,7 @@ async function serve(method: Method, visit: Visit, bindings: HttpBindings): Prom
 }
 
 /** What follows the limit is read and dropped, since a reset could swallow the response. */
-function bodyOf(incoming: IncomingMessage, { bodies }: Hub): Promise<string> {
+function bodyOf(incoming: IncomingMessage, { bodies }: FrontState): Promise<string> {
   return new Promise((resolve, reject) => {
     let chunks: Buffer[] | null = []
     let bytes = 0
@@ -205,18 +205,18 @@ function bodyOf(incoming: IncomingMessage, { bodies }: Hub): Promise<string> {
 
 function serveStream(
   method: Extract<Method, { type: 'stream' }>,
-  visit: Visit,
+  rpc: Rpc,
   { incoming, outgoing }: HttpBindings,
 ): Response {
   outgoing.setHeader('content-type', JSON_TYPE['content-type'])
   outgoing.setHeader('x-accel-buffering', 'no')
-  const stream = new OpenStream(method, visit, {
+  const stream = new OpenStream(method, rpc, {
     writable: outgoing,
     // Some clients take each chunk of the body for one line.
     encode: response => [Buffer.concat([...chunked(lineOf(method, response))])],
     end: error => endStream(outgoing, error),
   })
-  atDeadline(visit, () => stream.end(ERRORS.deadline))
+  atDeadline(rpc, () => stream.end(ERRORS.deadline))
   const splitter = new JsonSplitter()
   incoming.on('data', (chunk: Buffer) => {
     if (stream.isEnded) return
@@ -225,7 +225,7 @@ function serveStream(
         stream.onRequest(() => requestOf(method, text), text.length)
       if (splitter.pendingBytes > BODY_BYTES_MAX) throw ERRORS.tooLarge
     } catch (error) {
-      stream.end(visit.hub.toError(error))
+      stream.end(rpc.front.toError(error))
     }
   })
   incoming.on('end', () => {
@@ -252,9 +252,9 @@ function* chunked(pieces: Iterable<string>): Generator<Buffer, undefined> {
   if (text !== '') yield Buffer.from(text)
 }
 
-function* counted(visit: Visit, chunks: Iterable<Buffer>): Generator<Buffer, undefined> {
+function* counted(rpc: Rpc, chunks: Iterable<Buffer>): Generator<Buffer, undefined> {
   for (const chunk of chunks) {
-    countBytes(visit, 'bytesOut', chunk.length)
+    countBytes(rpc, 'bytesOut', chunk.length)
     yield chunk
   }
 }

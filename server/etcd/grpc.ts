@@ -21,11 +21,10 @@ import {
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { type Connection, type FindConnection, peerOf } from './access.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
-import type { Hub } from './hub.ts'
+import type { FrontState } from './front-state.ts'
 import { readMetadata } from './metadata.ts'
-import type { Method, Visit } from './method.ts'
+import type { Method, Rpc } from './method.ts'
 import { METHODS } from './methods.ts'
-import { SendQueue } from './send-queue.ts'
 import {
   checkSize,
   countBytes,
@@ -34,7 +33,8 @@ import {
   OpenStream,
   runUnary,
   type Sink,
-} from './visits.ts'
+} from './rpcs.ts'
+import { SendQueue } from './send-queue.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
@@ -59,7 +59,7 @@ const unchanged = (bytes: Buffer): Buffer => bytes
 
 /** `gateway` gets a `request` event for each request that is not gRPC. */
 export function createGrpcServer(
-  hub: Hub,
+  front: FrontState,
   find: FindConnection,
   gateway: EventEmitter,
 ): GrpcServer {
@@ -71,16 +71,16 @@ export function createGrpcServer(
   })
   Object.assign(Reflect.get(server, 'commonServerOptions'), RESET_LIMITS)
   for (const method of METHODS) {
-    const visitOf = (call: UnaryCall | StreamCall): Visit | null => {
+    const rpcOf = (call: UnaryCall | StreamCall): Rpc | null => {
       const connection = find(call.getPeer())
-      return connection === undefined ? null : visitFor(hub, connection, call)
+      return connection === undefined ? null : rpcFor(front, connection, call)
     }
     if (method.type === 'unary') {
       const handle = (call: UnaryCall, respond: sendUnaryData<Buffer>): void =>
-        serveUnary(method, visitOf(call), call, respond)
+        serveUnary(method, rpcOf(call), call, respond)
       server.register(method.path, handle, unchanged, unchanged, 'unary')
     } else {
-      const handle = (call: StreamCall): void => serveStream(method, visitOf(call), call)
+      const handle = (call: StreamCall): void => serveStream(method, rpcOf(call), call)
       server.register(method.path, handle, unchanged, unchanged, 'bidi')
     }
   }
@@ -91,7 +91,7 @@ export function createGrpcServer(
     const connection = find(peerOf(session.socket))
     if (connection !== undefined) sendQueues.set(connection, new SendQueue(session))
   }
-  for (const http2 of servers.keys()) routeStreams(http2.on('session', onSession), gateway, hub)
+  for (const http2 of servers.keys()) routeStreams(http2.on('session', onSession), gateway, front)
   return {
     inject: socket => injector.injectConnection(socket),
     stop: graceMs =>
@@ -102,7 +102,7 @@ export function createGrpcServer(
   }
 }
 
-function routeStreams(http2: Http2Server, gateway: EventEmitter, { bodies }: Hub): void {
+function routeStreams(http2: Http2Server, gateway: EventEmitter, { bodies }: FrontState): void {
   const listeners = http2.listeners('stream')
   http2.removeAllListeners('stream')
   http2.on('stream', (stream: ServerHttp2Stream, headers, flags, raw: string[] = []) => {
@@ -142,13 +142,13 @@ function endWhenSilent(session: Http2Session): void {
   session.once('close', () => clearInterval(timer))
 }
 
-function visitFor(hub: Hub, connection: Connection, call: UnaryCall | StreamCall): Visit {
+function rpcFor(front: FrontState, connection: Connection, call: UnaryCall | StreamCall): Rpc {
   const { metadata } = call
   const leftMs = Number(call.getDeadline()) - Date.now()
   const deadline = Number.isFinite(leftMs) && { deadlineAt: performance.now() + leftMs }
   const isCancelled = (): boolean => call.cancelled
   return {
-    hub,
+    front,
     connection,
     authority: call.getHost() ?? '',
     ...readMetadata(name => metadata.get(name).join(), { isCancelled, ...deadline }),
@@ -166,43 +166,43 @@ function statusOf({ code, message }: EtcdError): { code: number; details: string
   return { code, details: message }
 }
 
-function send(visit: Visit | null, action: () => void): void {
-  const queue = visit && sendQueues.get(visit.connection)
+function send(rpc: Rpc | null, action: () => void): void {
+  const queue = rpc && sendQueues.get(rpc.connection)
   if (queue) queue.add(action)
   else action()
 }
 
-/** `visit` is null if the connection has closed meanwhile. */
+/** `rpc` is null if the connection has closed meanwhile. */
 function serveUnary(
   method: Extract<Method, { type: 'unary' }>,
-  visit: Visit | null,
+  rpc: Rpc | null,
   call: UnaryCall,
   respond: sendUnaryData<Buffer>,
 ): void {
-  if (visit === null) return respond(statusOf(ERRORS.stopped))
-  runUnary(method, visit, () => requestOf(method, call.request), call.request.length)
+  if (rpc === null) return respond(statusOf(ERRORS.stopped))
+  runUnary(method, rpc, () => requestOf(method, call.request), call.request.length)
     .then(response => {
       const bytes = encodeProtobuf(method.response, response as never)
-      countBytes(visit, 'bytesOut', bytes.length)
-      send(visit, () => respond(null, bytes))
+      countBytes(rpc, 'bytesOut', bytes.length)
+      send(rpc, () => respond(null, bytes))
     })
-    .catch(error => send(visit, () => respond(statusOf(visit.hub.toError(error)))))
+    .catch(error => send(rpc, () => respond(statusOf(rpc.front.toError(error)))))
 }
 
 function serveStream(
   method: Extract<Method, { type: 'stream' }>,
-  visit: Visit | null,
+  rpc: Rpc | null,
   call: StreamCall,
 ): void {
   const end = (error: EtcdError | null): void =>
-    send(visit, () => (error === null ? call.end() : call.emit('error', statusOf(error))))
-  if (visit === null) return end(ERRORS.stopped)
+    send(rpc, () => (error === null ? call.end() : call.emit('error', statusOf(error))))
+  if (rpc === null) return end(ERRORS.stopped)
   const encode = (response: object) => [encodeProtobuf(method.response, response as never)]
   const writable: Sink['writable'] = {
-    write: (bytes, done) => send(visit, () => call.write(bytes, done)),
+    write: (bytes, done) => send(rpc, () => call.write(bytes, done)),
     once: (event, listener) => call.once(event, listener),
   }
-  const stream = new OpenStream(method, visit, { writable, encode, end })
+  const stream = new OpenStream(method, rpc, { writable, encode, end })
   call.on('data', (bytes: Buffer) => stream.onRequest(() => requestOf(method, bytes), bytes.length))
   call.on('end', () => stream.onRequestsEnd())
 }

@@ -4,8 +4,8 @@
 import type { Context, Hono } from 'hono'
 import type { Grant } from './access.ts'
 import { EtcdError } from './errors.ts'
-import type { Hub } from './hub.ts'
-import { type Method, presentedGrant, stream, unary, type Visit } from './method.ts'
+import type { FrontState } from './front-state.ts'
+import { type Method, presentedGrant, type Rpc, stream, unary } from './method.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { enumOf, type MessageOf, message, type Sent } from './wire/descriptor.ts'
 import { EMPTY } from './wire/messages.ts'
@@ -32,28 +32,28 @@ const CHECKS = {
 }
 
 export const HEALTH_METHODS: readonly Method[] = [
-  unary('grpc.health.v1.Health/Check', [], [REQUEST, RESPONSE], async (visit, { service }) => {
+  unary('grpc.health.v1.Health/Check', [], [REQUEST, RESPONSE], async (rpc, { service }) => {
     if (service !== SERVER) throw UNKNOWN_SERVICE
-    return check(visit)
+    return check(rpc)
   }),
-  unary('grpc.health.v1.Health/List', [], [EMPTY, LIST_RESPONSE], async visit => ({
-    statuses: [{ key: SERVER, value: await check(visit) }],
+  unary('grpc.health.v1.Health/List', [], [EMPTY, LIST_RESPONSE], async rpc => ({
+    statuses: [{ key: SERVER, value: await check(rpc) }],
   })),
   { ...stream('grpc.health.v1.Health/Watch', '', [REQUEST, RESPONSE], openWatch), jsonPaths: [] },
 ]
 
-async function check(visit: Visit): Promise<Response> {
-  const isHealthy = await visit.hub.isHealthy(presentedGrant(visit))
+async function check(rpc: Rpc): Promise<Response> {
+  const isHealthy = await rpc.front.isHealthy(presentedGrant(rpc))
   return { status: STATUSES.indexOf(isHealthy ? 'SERVING' : 'NOT_SERVING') }
 }
 
 /** Sends the status at once, and then each change. */
-function openWatch(visit: Visit, outlet: Outlet<Response>): StreamHandler<Request> {
-  const { environment } = visit.hub.options
+function openWatch(rpc: Rpc, outlet: Outlet<Response>): StreamHandler<Request> {
+  const { environment } = rpc.front.options
   let state: 'new' | 'watching' | 'closed' = 'new'
   const follow = async (): Promise<void> => {
     for (let last: Response = {}; state === 'watching';) {
-      const current = await check(visit)
+      const current = await check(rpc)
       if (current.status !== last.status) outlet.send(current)
       last = current
       // All watchers wake together, and so share one check.
@@ -65,7 +65,7 @@ function openWatch(visit: Visit, outlet: Outlet<Response>): StreamHandler<Reques
       if (state !== 'new') return
       state = 'watching'
       if (service !== SERVER) outlet.send({ status: STATUSES.indexOf('SERVICE_UNKNOWN') })
-      else follow().catch(error => outlet.end(visit.hub.toError(error)))
+      else follow().catch(error => outlet.end(rpc.front.toError(error)))
     },
     onRequestsEnd() {
       if (state === 'new') outlet.end(null)
@@ -79,7 +79,7 @@ function openWatch(visit: Visit, outlet: Outlet<Response>): StreamHandler<Reques
 /** Adds `/health`, `/livez` and `/readyz`. HAProxy checks with OPTIONS unless it is told otherwise. */
 export function addHealthPaths<Env extends object>(
   app: Hono<Env>,
-  hub: Hub,
+  front: FrontState,
   grantOf: (context: Context<Env>) => Grant | null,
 ): void {
   const add = (path: string, respond: (context: Context<Env>) => Promise<globalThis.Response>) => {
@@ -87,7 +87,7 @@ export function addHealthPaths<Env extends object>(
     app.all(path, context => context.text('Method Not Allowed\n', 405, { allow: 'GET' }))
   }
   const runChecks = async (context: Context<Env>, names: readonly string[]) => {
-    const hasFailed = names.includes(LEADER_CHECK) && !(await hub.isHealthy(grantOf(context)))
+    const hasFailed = names.includes(LEADER_CHECK) && !(await front.isHealthy(grantOf(context)))
     const lineOf = (name: string): string =>
       hasFailed && name === LEADER_CHECK
         ? `[-]${name} failed: etcdserver: no leader\n`
@@ -99,7 +99,7 @@ export function addHealthPaths<Env extends object>(
   add('/health', async context => {
     // Liveness probes ask in this way, and a restart would not bring a leader back.
     const isLiveness = context.req.query('serializable') === 'true'
-    if (isLiveness || (await hub.isHealthy(grantOf(context))))
+    if (isLiveness || (await front.isHealthy(grantOf(context))))
       return context.json({ health: 'true', reason: '' })
     return context.json({ health: 'false', reason: 'RAFT NO LEADER' }, 503)
   })

@@ -2,13 +2,13 @@
 
 import { sampled } from '../client/trace/context.ts'
 import { failoverOf } from './failover.ts'
-import type { Visit } from './method.ts'
+import type { Rpc } from './method.ts'
 
 /** Gives all values of a name, joined by commas as Node joins them. */
 export type Metadata = (name: string) => string | undefined
 
-type Stated = Pick<Visit, 'password' | 'needsLeader' | 'context'>
-type Lifetime = Pick<Visit['context'], 'isCancelled' | 'deadlineAt'>
+type Stated = Pick<Rpc, 'password' | 'needsLeader' | 'context'>
+type Lifetime = Pick<Rpc['context'], 'isCancelled' | 'deadlineAt'>
 
 const UNIT_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,

@@ -3,7 +3,7 @@
 import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import { type Caller, type Grant, grantOf } from './access.ts'
 import { ERRORS, EtcdError, ownError } from './errors.ts'
-import type { Hub } from './hub.ts'
+import type { FrontState } from './front-state.ts'
 import type { KeyspaceMetrics } from './metrics.ts'
 import type { Scope } from './scope.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
@@ -11,8 +11,8 @@ import type { Descriptor, Sent } from './wire/descriptor.ts'
 import * as wire from './wire/messages.ts'
 
 /** One call or stream of a client. */
-export type Visit = Caller & {
-  readonly hub: Hub
+export type Rpc = Caller & {
+  readonly front: FrontState
   readonly context: CallContext
   readonly needsLeader: boolean
   readonly ended: NonNullable<Scope['ended']>
@@ -28,8 +28,8 @@ export type Method = {
   readonly request: Descriptor<unknown>
   readonly response: Descriptor<unknown>
 } & (
-  | { readonly type: 'unary'; run(visit: Visit, request: never): Promise<object> }
-  | { readonly type: 'stream'; open(visit: Visit, outlet: Outlet<object>): StreamHandler<never> }
+  | { readonly type: 'unary'; run(rpc: Rpc, request: never): Promise<object> }
+  | { readonly type: 'stream'; open(rpc: Rpc, outlet: Outlet<object>): StreamHandler<never> }
 )
 
 /** `name` is `Service/Method` in etcd's main package, or `package.Service/Method`. */
@@ -41,7 +41,7 @@ export function unary<Request, Response extends object>(
   name: string,
   jsonPaths: readonly string[],
   [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
-  run: (visit: Visit, request: Request) => Promise<NoInfer<Sent<Response>>>,
+  run: (rpc: Rpc, request: Request) => Promise<NoInfer<Sent<Response>>>,
 ): Method {
   return {
     type: 'unary',
@@ -57,7 +57,7 @@ export function stream<Request, Response extends object>(
   name: string,
   jsonPath: string,
   [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
-  open: (visit: Visit, outlet: Outlet<Sent<Response>>) => StreamHandler<Request>,
+  open: (rpc: Rpc, outlet: Outlet<Sent<Response>>) => StreamHandler<Request>,
 ): Method {
   const path = pathOf(name)
   return { type: 'stream', path, jsonPaths: [jsonPath], request, response, open } as Method
@@ -79,33 +79,33 @@ export function refused(
 }
 
 /** Throws unless the caller has valid credentials. */
-export function requiredGrant(visit: Visit): Grant {
-  const found = grantOf(visit.hub.options.tokens, visit)
+export function requiredGrant(rpc: Rpc): Grant {
+  const found = grantOf(rpc.front.options.tokens, rpc)
   if (found === null) throw ERRORS.userEmpty
-  visit.grant = found
+  rpc.grant = found
   return found
 }
 
 /** What the credentials reach, also in a call that needs none; null unless they are valid. */
-export function presentedGrant(visit: Visit): Grant | null {
-  if (visit.grant !== undefined) return visit.grant
-  const caller = visit.offered === undefined ? visit : { ...visit, password: visit.offered }
+export function presentedGrant(rpc: Rpc): Grant | null {
+  if (rpc.grant !== undefined) return rpc.grant
+  const caller = rpc.offered === undefined ? rpc : { ...rpc, password: rpc.offered }
   try {
-    return grantOf(visit.hub.options.tokens, caller)
+    return grantOf(rpc.front.options.tokens, caller)
   } catch (error) {
     if (error instanceof EtcdError) return null
     throw error
   }
 }
 
-export function scopeOf(visit: Visit): Scope {
-  const { hub, context, ended } = visit
-  const granted = requiredGrant(visit)
-  return { client: hub.clientOf(granted), context, ended, token: granted.hash }
+export function scopeOf(rpc: Rpc): Scope {
+  const { front, context, ended } = rpc
+  const granted = requiredGrant(rpc)
+  return { client: front.clientOf(granted), context, ended, token: granted.hash }
 }
 
 export function scoped<Request, Response>(
   run: (scope: Scope, request: Request) => Promise<Response>,
-): (visit: Visit, request: Request) => Promise<Response> {
-  return (visit, request) => run(scopeOf(visit), request)
+): (rpc: Rpc, request: Request) => Promise<Response> {
+  return (rpc, request) => run(scopeOf(rpc), request)
 }

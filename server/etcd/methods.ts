@@ -7,20 +7,20 @@ import type { Ending } from '../http/clients/endings.ts'
 import { authenticate, grantOf } from './access.ts'
 import { CONCURRENCY_METHODS } from './concurrency/methods.ts'
 import { ERRORS, ownError } from './errors.ts'
+import { TERM } from './front-state.ts'
 import { HEALTH_METHODS } from './health.ts'
-import { TERM } from './hub.ts'
 import { compact, deleteRange, put, range, txn } from './kv.ts'
 import { grant, keepAlive, listLeases, revoke, timeToLive } from './leases.ts'
 import { membersFor } from './members.ts'
 import {
   type Method,
+  type Rpc,
   refused,
   requiredGrant,
   scoped,
   scopeOf,
   stream,
   unary,
-  type Visit,
 } from './method.ts'
 import { type Scope, statusOf, statusOnce } from './scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stream.ts'
@@ -33,26 +33,26 @@ const ACTIVATE = 1
 const DEACTIVATE = 2
 
 function openWatch(
-  visit: Visit,
+  rpc: Rpc,
   outlet: Outlet<Sent<wire.WatchResponse>>,
 ): StreamHandler<wire.WatchRequest> {
-  const { hub, needsLeader } = visit
-  const granted = requiredGrant(visit)
-  const keyspace = { client: hub.clientOf(granted, needsLeader), feed: hub.feedOf(granted) }
-  const shared = { rooms: hub.watcherRoomsOf(granted), toError: hub.toError }
-  const onFailure = (cause: Ending): void => hub.usage.onFailure(visit, 'Watch', cause)
+  const { front, needsLeader } = rpc
+  const granted = requiredGrant(rpc)
+  const keyspace = { client: front.clientOf(granted, needsLeader), feed: front.feedOf(granted) }
+  const shared = { rooms: front.watcherRoomsOf(granted), toError: front.toError }
+  const onFailure = (cause: Ending): void => front.usage.onFailure(rpc, 'Watch', cause)
   return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader, onFailure })
 }
 
 function openKeepAlive(
-  visit: Visit,
+  rpc: Rpc,
   outlet: Outlet<Sent<MessageOf<typeof wire.LEASE_RESPONSE>>>,
 ): StreamHandler<MessageOf<typeof wire.LEASE_ID>> {
-  const { hub, needsLeader } = visit
-  const { trace } = visit.context
-  const client = hub.clientOf(requiredGrant(visit), needsLeader)
+  const { front, needsLeader } = rpc
+  const { trace } = rpc.context
+  const client = front.clientOf(requiredGrant(rpc), needsLeader)
   const toError = (error: unknown) => {
-    const known = hub.toError(error)
+    const known = front.toError(error)
     return needsLeader && known === ERRORS.timeout ? ERRORS.noLeader : known
   }
   const sequence = new Sequence(outlet, toError)
@@ -83,12 +83,12 @@ function openKeepAlive(
 }
 
 /** Needs no credentials, as in etcd. Without them it tells only the version. */
-async function status(visit: Visit): Promise<Sent<MessageOf<typeof wire.STATUS_RESPONSE>>> {
-  const { hub } = visit
-  const common = { version: hub.version, leader: hub.memberId, raftTerm: TERM }
-  if (grantOf(hub.options.tokens, visit) === null) return common
-  const own = await statusOf(scopeOf(visit)).catch(error => {
-    if (hasCode(error, 'no-leader') && !visit.needsLeader) return null
+async function status(rpc: Rpc): Promise<Sent<MessageOf<typeof wire.STATUS_RESPONSE>>> {
+  const { front } = rpc
+  const common = { version: front.version, leader: front.memberId, raftTerm: TERM }
+  if (grantOf(front.options.tokens, rpc) === null) return common
+  const own = await statusOf(scopeOf(rpc)).catch(error => {
+    if (hasCode(error, 'no-leader') && !rpc.needsLeader) return null
     throw error
   })
   if (own === null) return { ...common, leader: 0n, errors: [ERRORS.noLeader.message] }
@@ -100,20 +100,20 @@ async function status(visit: Visit): Promise<Sent<MessageOf<typeof wire.STATUS_R
     dbSizeInUse: bytes,
     raftIndex: revision,
     raftAppliedIndex: revision,
-    errors: bytes >= quota ? [`memberID:${hub.memberId} alarm:NOSPACE `] : [],
+    errors: bytes >= quota ? [`memberID:${front.memberId} alarm:NOSPACE `] : [],
   }
 }
 
 /** A full quota is the one alarm. It clears by itself, so disarming it only waits for the sweep. */
 async function alarm(
-  visit: Visit,
+  rpc: Rpc,
   { action }: MessageOf<typeof wire.ALARM_REQUEST>,
 ): Promise<Sent<MessageOf<typeof wire.ALARM_RESPONSE>>> {
-  const scope = scopeOf(visit)
+  const scope = scopeOf(rpc)
   if (action === ACTIVATE) throw ownError('unimplemented', 'an alarm cannot be raised by hand')
   const waits = action === DEACTIVATE
   const { revision, bytes, quota } = await statusOnce(scope, now => !(waits && now.isSweeping))
-  const alarms = bytes >= quota && !waits ? [{ memberID: visit.hub.memberId, alarm: NOSPACE }] : []
+  const alarms = bytes >= quota && !waits ? [{ memberID: rpc.front.memberId, alarm: NOSPACE }] : []
   return { header: { revision }, alarms }
 }
 
@@ -126,8 +126,8 @@ const { EMPTY, HEADER_RESPONSE } = wire
 const leasePaths = (name: string): readonly string[] => [`lease/${name}`, `kv/lease/${name}`]
 
 export const METHODS: readonly Method[] = [
-  unary('KV/Range', ['kv/range'], [wire.RANGE_REQUEST, wire.RANGE_RESPONSE], (visit, request) =>
-    range(scopeOf(visit), request, visit.hub.counts),
+  unary('KV/Range', ['kv/range'], [wire.RANGE_REQUEST, wire.RANGE_RESPONSE], (rpc, request) =>
+    range(scopeOf(rpc), request, rpc.front.counts),
   ),
   unary('KV/Put', ['kv/put'], [wire.PUT_REQUEST, wire.PUT_RESPONSE], scoped(put)),
   unary(
@@ -174,9 +174,9 @@ export const METHODS: readonly Method[] = [
     'Cluster/MemberList',
     ['cluster/member/list'],
     [EMPTY, wire.MEMBERS_RESPONSE],
-    async visit => {
-      const { options, memberId } = visit.hub
-      return { members: membersFor(visit, options.members(), memberId, options.siblingsOf) }
+    async rpc => {
+      const { options, memberId } = rpc.front
+      return { members: membersFor(rpc, options.members(), memberId, options.siblingsOf) }
     },
   ),
   unary('Maintenance/Status', ['maintenance/status'], [EMPTY, wire.STATUS_RESPONSE], status),
@@ -196,17 +196,17 @@ export const METHODS: readonly Method[] = [
     'Auth/Authenticate',
     ['auth/authenticate'],
     [wire.AUTHENTICATE_REQUEST, wire.AUTHENTICATE_RESPONSE],
-    async (visit, { name, password }) => {
-      visit.offered = password
-      return { token: authenticate(visit.hub.options.tokens, name, password) }
+    async (rpc, { name, password }) => {
+      rpc.offered = password
+      return { token: authenticate(rpc.front.options.tokens, name, password) }
     },
   ),
   unary(
     'Auth/AuthStatus',
     ['auth/status'],
     [EMPTY, wire.AUTH_STATUS_RESPONSE],
-    async ({ hub }) => ({
-      enabled: hub.options.tokens !== 'open',
+    async ({ front }) => ({
+      enabled: front.options.tokens !== 'open',
     }),
   ),
   ...refused(

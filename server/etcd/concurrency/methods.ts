@@ -2,7 +2,7 @@
 // client, its credentials, or the front's stop. Each such call counts as a watcher.
 
 import { ERRORS, EtcdError } from '../errors.ts'
-import { type Method, requiredGrant, scopeOf, stream, unary, type Visit } from '../method.ts'
+import { type Method, type Rpc, requiredGrant, scopeOf, stream, unary } from '../method.ts'
 import type { Scope } from '../scope.ts'
 import type { Outlet, StreamHandler } from '../stream.ts'
 import type { Sent } from '../wire/descriptor.ts'
@@ -30,63 +30,63 @@ function passOn(error: unknown): never {
 
 /** Runs `work`, which ends soon after `ending` is aborted, in the place of one watcher. */
 async function asWatcher<T>(
-  visit: Visit,
+  rpc: Rpc,
   ending: AbortController,
   work: (wait: Wait) => Promise<T>,
 ): Promise<T> {
-  const { hub, needsLeader } = visit
+  const { front, needsLeader } = rpc
   const { signal } = ending
-  const granted = requiredGrant(visit)
-  const rooms = hub.watcherRoomsOf(granted)
+  const granted = requiredGrant(rpc)
+  const rooms = front.watcherRoomsOf(granted)
   if (rooms.some(({ left }) => left <= 0)) throw ERRORS.tooManyRequests
   // A write that outlives the client's deadline still has to report its key, for the withdrawal.
-  const { deadlineAt: _, ...unlimited } = visit.context
-  const scope = { ...scopeOf(visit), context: { ...unlimited, isCancelled: () => signal.aborted } }
+  const { deadlineAt: _, ...unlimited } = rpc.context
+  const scope = { ...scopeOf(rpc), context: { ...unlimited, isCancelled: () => signal.aborted } }
   const onLeaderless = (): void => void (needsLeader && ending.abort(ERRORS.noLeader))
   const counted = { watching: () => ONE_WATCHER }
-  hub.usage.streams.set(counted, granted)
+  front.usage.streams.set(counted, granted)
   for (const room of rooms) room.left -= 1
   try {
-    return await work({ scope, feed: hub.feedOf(granted), signal, onLeaderless })
+    return await work({ scope, feed: front.feedOf(granted), signal, onLeaderless })
   } finally {
     for (const room of rooms) room.left += 1
-    hub.usage.streams.delete(counted)
+    front.usage.streams.delete(counted)
   }
 }
 
 /** Aborts `ending` for the causes that end a stream, until the returned function is called. */
-function endLikeStream(visit: Visit, ending: AbortController): () => void {
-  const { hub } = visit
-  const { tokens } = hub.options
+function endLikeStream(rpc: Rpc, ending: AbortController): () => void {
+  const { front } = rpc
+  const { tokens } = front.options
   const open = { end: (error: EtcdError | null) => ending.abort(error) }
   const checkCredentials = (): void => {
     try {
-      requiredGrant(visit)
+      requiredGrant(rpc)
     } catch (error) {
       ending.abort(error)
     }
   }
   const stopChecks = tokens === 'open' ? null : tokens.onChange(checkCredentials)
-  hub.streams.add(open)
-  void visit.ended().then(() => ending.abort(HUNG_UP))
+  front.streams.add(open)
+  void rpc.ended().then(() => ending.abort(HUNG_UP))
   return () => {
-    hub.streams.delete(open)
+    front.streams.delete(open)
     stopChecks?.()
   }
 }
 
 function waiting<Request, Response>(
   run: (wait: Wait, request: Request) => Promise<Response>,
-): (visit: Visit, request: Request) => Promise<Response> {
-  return async (visit, request) => {
+): (rpc: Rpc, request: Request) => Promise<Response> {
+  return async (rpc, request) => {
     const ending = new AbortController()
     const { signal } = ending
     const { promise, resolve, reject } = Promise.withResolvers<Response>()
     const onAbort = (): void =>
-      void visit.hub.options.environment.idle(WITHDRAWAL_MS).then(() => reject(signal.reason))
+      void rpc.front.options.environment.idle(WITHDRAWAL_MS).then(() => reject(signal.reason))
     signal.addEventListener('abort', onAbort)
-    const stopEnding = endLikeStream(visit, ending)
-    asWatcher(visit, ending, wait => run(wait, request)).then(resolve, reject)
+    const stopEnding = endLikeStream(rpc, ending)
+    asWatcher(rpc, ending, wait => run(wait, request)).then(resolve, reject)
     try {
       return await promise
     } catch (error) {
@@ -100,24 +100,24 @@ function waiting<Request, Response>(
 
 function immediate<Request, Response>(
   run: (scope: Scope, request: Request) => Promise<Response>,
-): (visit: Visit, request: Request) => Promise<Response> {
-  return (visit, request) => run(scopeOf(visit), request).catch(passOn)
+): (rpc: Rpc, request: Request) => Promise<Response> {
+  return (rpc, request) => run(scopeOf(rpc), request).catch(passOn)
 }
 
 /** Only the first request counts. The gateway's empty body is an empty request. */
 function openObserve(
-  visit: Visit,
+  rpc: Rpc,
   outlet: Outlet<Sent<wire.LeaderResponse>>,
 ): StreamHandler<wire.LeaderRequest> {
-  requiredGrant(visit)
+  requiredGrant(rpc)
   const ending = new AbortController()
   ending.signal.addEventListener('abort', () => outlet.end(ending.signal.reason))
   let isStarted = false
   const start = ({ name }: wire.LeaderRequest): void => {
     if (isStarted) return
     isStarted = true
-    asWatcher(visit, ending, wait => observe(wait, name, outlet)).catch(error =>
-      ending.abort(visit.hub.toError(error)),
+    asWatcher(rpc, ending, wait => observe(wait, name, outlet)).catch(error =>
+      ending.abort(rpc.front.toError(error)),
     )
   }
   return {
@@ -141,8 +141,8 @@ export const CONCURRENCY_METHODS: readonly Method[] = [
     'v3lockpb.Lock/Unlock',
     ['lock/unlock'],
     [wire.UNLOCK_REQUEST, HEADER_RESPONSE],
-    (visit, request) =>
-      unlock(scopeOf(visit), request, visit.hub.feedOf(requiredGrant(visit))).catch(passOn),
+    (rpc, request) =>
+      unlock(scopeOf(rpc), request, rpc.front.feedOf(requiredGrant(rpc))).catch(passOn),
   ),
   unary(
     'v3electionpb.Election/Campaign',

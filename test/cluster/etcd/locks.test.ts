@@ -11,7 +11,7 @@ import { ShardglassError } from '../../../server/client/problem.ts'
 import { LINGER_MS, Queue } from '../../../server/etcd/concurrency/queue.ts'
 import { CODES, ERRORS } from '../../../server/etcd/errors.ts'
 import { startFront } from '../../../server/etcd/front.ts'
-import { Hub } from '../../../server/etcd/hub.ts'
+import { FrontState } from '../../../server/etcd/front-state.ts'
 import { Feed } from '../../../server/etcd/watch/feed.ts'
 import { encodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
@@ -469,9 +469,9 @@ test('waiters and observers count against the limit on watchers', async () => {
 /** Gives all fronts one room for watchers, until the test ends. */
 function limitWatchers(left: number) {
   const room = { left }
-  const { watcherRoomsOf } = Hub.prototype
-  Hub.prototype.watcherRoomsOf = () => [room]
-  closing.unshift(() => Object.assign(Hub.prototype, { watcherRoomsOf }))
+  const { watcherRoomsOf } = FrontState.prototype
+  FrontState.prototype.watcherRoomsOf = () => [room]
+  closing.unshift(() => Object.assign(FrontState.prototype, { watcherRoomsOf }))
   return room
 }
 

@@ -4,7 +4,7 @@ import { setImmediate, setTimeout } from 'node:timers/promises'
 import { test } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DEFAULT_KEYSPACE } from '../../../server/base/keyspace-rows.ts'
-import { OPEN_CALLS_MAX } from '../../../server/etcd/visits.ts'
+import { OPEN_CALLS_MAX } from '../../../server/etcd/rpcs.ts'
 import { startFrontCluster } from '../../support/etcd/front-cluster.ts'
 import { until } from '../../support/until.ts'
 

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { startFront } from '../../../server/etcd/front.ts'
-import { Hub } from '../../../server/etcd/hub.ts'
+import { FrontState } from '../../../server/etcd/front-state.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { decodeCalls } from '../../../server/shardkv/keyspaces/calls.ts'
 import { GrpcClient } from '../../support/etcd/grpc-client.ts'
@@ -126,8 +126,8 @@ test('they are freed with the last token of their keyspace', () => {
   let ids = [2]
   let onChange = null
   const tokens = { keyspaceIds: () => ids, onChange: listener => (onChange = listener) }
-  const hub = new Hub({ environment: REAL_ENVIRONMENT, tokens })
-  const metrics = () => hub.metricsOf({ keyspace: { id: 2 } })
+  const front = new FrontState({ environment: REAL_ENVIRONMENT, tokens })
+  const metrics = () => front.metricsOf({ keyspace: { id: 2 } })
   const first = metrics()
   onChange()
   assert.is(metrics(), first)

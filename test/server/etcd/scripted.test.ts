@@ -16,10 +16,10 @@ import {
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { grantOf } from '../../../server/etcd/access.ts'
 import { startFront } from '../../../server/etcd/front.ts'
-import { Hub } from '../../../server/etcd/hub.ts'
+import { FrontState } from '../../../server/etcd/front-state.ts'
 import { METHODS } from '../../../server/etcd/methods.ts'
+import { OPEN_CALLS_MAX } from '../../../server/etcd/rpcs.ts'
 import { LEADERLESS_MS } from '../../../server/etcd/stream.ts'
-import { OPEN_CALLS_MAX } from '../../../server/etcd/visits.ts'
 import { WatchStream } from '../../../server/etcd/watch/watch-stream.ts'
 import { WATCH_CREATE } from '../../../server/etcd/wire/messages.ts'
 import { frontReportForm } from '../../../server/http/clients/front-reports.ts'
@@ -163,13 +163,13 @@ test('a token gets half of the watchers of a front', async () => {
   const link = ({ calls, isLongPoll }) =>
     isLongPoll ? new Promise(() => {}) : decodeCalls(calls).map(() => STATUS)
   const tokens = tokensOf({ app: 1, b: 2, c: 3 })
-  const hub = new Hub({ link, environment: REAL_ENVIRONMENT, tokens, members: () => [] })
+  const front = new FrontState({ link, environment: REAL_ENVIRONMENT, tokens, members: () => [] })
   const { open } = METHODS.find(({ path }) => path.endsWith('/Watch'))
   const create_request = { ...WATCH_CREATE.create(), key: 'a' }
   const watch = async (password: string, count: number) => {
     const responses = []
     const outlet = { send: response => responses.push(response) }
-    const stream = open({ hub, connection: { hashed: null }, password }, outlet)
+    const stream = open({ front, connection: { hashed: null }, password }, outlet)
     for (let left = count; left > 0; left--) stream.onRequest({ create_request })
     await until('the responses', () => responses.length === count)
     return { stream, created: responses.filter(({ canceled }) => !canceled).length }
@@ -438,13 +438,18 @@ test('each watcher that the front refuses or ends is a failure of its client', a
   })
 })
 
-test('a hub forgets the clients of ended tokens, and the feeds that no token is left for', () => {
+test('a front forgets the clients of ended tokens, and the feeds that no token is left for', () => {
   const tokens = tokensOf({ old: 2, current: 2, lone: 3 })
-  const hub = new Hub({ link: null, environment: REAL_ENVIRONMENT, tokens, members: () => [] })
+  const front = new FrontState({
+    link: null,
+    environment: REAL_ENVIRONMENT,
+    tokens,
+    members: () => [],
+  })
   const grants = ['old', 'current', 'lone'].map(password =>
     grantOf(tokens, { connection: { hashed: null }, password }),
   )
-  const held = () => grants.flatMap(grant => [hub.clientOf(grant), hub.feedOf(grant)])
+  const held = () => grants.flatMap(grant => [front.clientOf(grant), front.feedOf(grant)])
   const before = held()
   for (const name of ['old', 'lone']) tokens.revoke(name)
   assert.equal(

@@ -21,7 +21,7 @@ import { Usage } from './usage.ts'
 import { Feed } from './watch/feed.ts'
 import { type Room, TOKEN_WATCHERS_MAX, WATCHERS_MAX } from './watch/watch-stream.ts'
 
-export type HubOptions = {
+export type FrontStateOptions = {
   readonly link: Link
   readonly environment: Environment
   /** `open` serves the keyspace `default` without credentials. */
@@ -43,8 +43,8 @@ export const TERM = 1
 /** The keyspaces that one check of health asks. */
 const HEALTH_KEYSPACES_MAX = 8
 
-export class Hub {
-  readonly options: HubOptions
+export class FrontState {
+  readonly options: FrontStateOptions
   readonly version: string
   readonly counts = new Counts()
   readonly usage: Usage
@@ -61,7 +61,7 @@ export class Hub {
   private readonly probes = new Map<number, Promise<FinalResult | null>>()
   private ownId: bigint | null = null
 
-  constructor(options: HubOptions) {
+  constructor(options: FrontStateOptions) {
     this.options = options
     this.version = options.version ?? ETCD_VERSION
     this.usage = new Usage(options.environment)

@@ -5,7 +5,7 @@ import type { EventEmitter } from 'node:events'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import { finalError } from './failover.ts'
-import { type Method, presentedGrant, requiredGrant, type Visit } from './method.ts'
+import { type Method, presentedGrant, type Rpc, requiredGrant } from './method.ts'
 import type { CallCounts } from './metrics.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { WireError } from './wire/descriptor.ts'
@@ -30,12 +30,12 @@ const UNSENT_BYTES_MAX = 2 * 1024 * 1024
 const WRITE_BYTES = 256
 const OK: number = 0
 
-/** A visit's `ended`. It listens only when asked, and only once. */
+/** An RPC's `ended`. It listens only when asked, and only once. */
 export function endOf(
   emitter: Pick<EventEmitter, 'once'>,
   event: string,
   isOver: () => boolean,
-): Visit['ended'] {
+): Rpc['ended'] {
   let ended: Promise<void> | undefined
   return () => {
     ended ??= new Promise(resolve => (isOver() ? resolve() : emitter.once(event, () => resolve())))
@@ -60,63 +60,63 @@ export function decoded<T>(decode: () => T): T {
 /** Rejects only with an EtcdError. */
 export async function runUnary(
   method: MethodOf<'unary'>,
-  visit: Visit,
+  rpc: Rpc,
   decode: () => unknown,
   requestBytes = 0,
 ): Promise<object> {
-  const { hub, connection } = visit
+  const { front, connection } = rpc
   const op = opOf(method)
-  const startedAt = hub.options.environment.nowMs()
-  const counts = countStart(method, visit)
+  const startedAt = front.options.environment.nowMs()
+  const counts = countStart(method, rpc)
   let request: unknown = null
   let code = OK
   connection.open += 1
   try {
     if (connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
     request = decoded(decode)
-    const response = await method.run(visit, request as never)
-    hub.usage.onCall(visit, { op, startedAt, request, response })
-    if (visit.context.isCancelled?.()) hub.usage.onFailure(visit, op, 'abandoned')
-    return hub.stamped(response, presentedGrant(visit))
+    const response = await method.run(rpc, request as never)
+    front.usage.onCall(rpc, { op, startedAt, request, response })
+    if (rpc.context.isCancelled?.()) front.usage.onFailure(rpc, op, 'abandoned')
+    return front.stamped(response, presentedGrant(rpc))
   } catch (error) {
-    hub.usage.onCall(identified(visit), { op, startedAt, request, response: null }, error)
-    const final = errorOf(error, visit)
-    code = codeOf(final, visit)
+    front.usage.onCall(identified(rpc), { op, startedAt, request, response: null }, error)
+    const final = errorOf(error, rpc)
+    code = codeOf(final, rpc)
     throw final
   } finally {
-    const ms = hub.options.environment.nowMs() - startedAt
+    const ms = front.options.environment.nowMs() - startedAt
     // A login has its keyspace only now.
-    const known = counts ?? countStart(method, visit)
+    const known = counts ?? countStart(method, rpc)
     known?.onHandled(code, ms)
-    countBytes(visit, 'bytesIn', requestBytes)
+    countBytes(rpc, 'bytesIn', requestBytes)
     connection.open -= 1
   }
 }
 
 /** Counts the bytes of a call, or of a part of a stream. */
-export function countBytes(visit: Visit, direction: 'bytesIn' | 'bytesOut', bytes: number): void {
-  const totals = visit.hub.usage.totalsOf(visit)
+export function countBytes(rpc: Rpc, direction: 'bytesIn' | 'bytesOut', bytes: number): void {
+  const totals = rpc.front.usage.totalsOf(rpc)
   if (totals !== null) totals[direction] += bytes
-  if (visit.metrics !== undefined) visit.metrics[direction] += bytes
+  if (rpc.metrics !== undefined) rpc.metrics[direction] += bytes
 }
 
 /** Null without valid credentials: such a call is no keyspace's. */
-function countStart(method: Method, visit: Visit): CallCounts | null {
-  const grant = presentedGrant(visit)
+function countStart(method: Method, rpc: Rpc): CallCounts | null {
+  const grant = presentedGrant(rpc)
   if (grant === null) return null
-  visit.metrics = visit.hub.metricsOf(grant)
-  return visit.metrics.onStarted(method)
+  rpc.metrics = rpc.front.metricsOf(grant)
+  return rpc.metrics.onStarted(method)
 }
 
-function errorOf(cause: unknown, { context, hub }: Visit): EtcdError {
-  const error = finalError(hub.toError(cause), context)
+function errorOf(cause: unknown, { context, front }: Rpc): EtcdError {
+  const error = finalError(front.toError(cause), context)
   const isOverdue =
-    hub.options.environment.nowMs() >= (context.deadlineAt ?? Number.POSITIVE_INFINITY)
+    front.options.environment.nowMs() >= (context.deadlineAt ?? Number.POSITIVE_INFINITY)
   return error === ERRORS.timeout && isOverdue ? ERRORS.deadline : error
 }
 
 /** A call that its client has given up is no failure of the server, and must raise no alert. */
-function codeOf(error: EtcdError, { context }: Visit): number {
+function codeOf(error: EtcdError, { context }: Rpc): number {
   return error !== ERRORS.deadline && context.isCancelled?.() ? CODES.cancelled : error.code
 }
 
@@ -124,23 +124,23 @@ function opOf({ path }: Method): string {
   return path.slice(path.lastIndexOf('/') + 1)
 }
 
-function isRefusedAtOnce({ hub, grant, needsLeader, context }: Visit): boolean {
-  return needsLeader && grant !== undefined && hub.clientOf(grant, true).lacksLeader(context)
+function isRefusedAtOnce({ front, grant, needsLeader, context }: Rpc): boolean {
+  return needsLeader && grant !== undefined && front.clientOf(grant, true).lacksLeader(context)
 }
 
 /** Finds the token of a call that has failed before it needed one. */
-function identified(visit: Visit): Visit {
+function identified(rpc: Rpc): Rpc {
   try {
-    if (visit.grant === undefined) requiredGrant(visit)
+    if (rpc.grant === undefined) requiredGrant(rpc)
   } catch {
     // Without a token, the failure counts for nobody.
   }
-  return visit
+  return rpc
 }
 
 export class OpenStream implements Outlet<object> {
   isEnded = false
-  private readonly visit: Visit
+  private readonly rpc: Rpc
   private readonly sink: Sink
   private readonly op: string
   private readonly counts: CallCounts | null
@@ -150,23 +150,23 @@ export class OpenStream implements Outlet<object> {
   private onDrained: (() => void)[] = []
   private stopChecks = (): void => undefined
 
-  constructor(method: MethodOf<'stream'>, visit: Visit, sink: Sink) {
-    this.visit = visit
+  constructor(method: MethodOf<'stream'>, rpc: Rpc, sink: Sink) {
+    this.rpc = rpc
     this.sink = sink
     this.op = opOf(method)
-    const { tokens, environment } = visit.hub.options
-    this.counts = countStart(method, visit)
+    const { tokens, environment } = rpc.front.options
+    this.counts = countStart(method, rpc)
     this.startedAt = environment.nowMs()
-    visit.connection.open += 1
-    visit.hub.streams.add(this)
+    rpc.connection.open += 1
+    rpc.front.streams.add(this)
     sink.writable.once('close', () => this.close(CODES.cancelled))
     this.guarded(() => {
-      if (visit.connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
-      this.handler = method.open(visit, this)
-      if (visit.grant) visit.hub.usage.streams.set(this.handler, visit.grant)
-      if (isRefusedAtOnce(visit)) throw ERRORS.noLeader
+      if (rpc.connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
+      this.handler = method.open(rpc, this)
+      if (rpc.grant) rpc.front.usage.streams.set(this.handler, rpc.grant)
+      if (isRefusedAtOnce(rpc)) throw ERRORS.noLeader
       // A stream of the health service has no grant, since it needs no credentials.
-      const check = (): unknown => visit.grant && requiredGrant(visit)
+      const check = (): unknown => rpc.grant && requiredGrant(rpc)
       if (tokens !== 'open') this.stopChecks = tokens.onChange(() => this.guarded(check))
     })
   }
@@ -176,8 +176,8 @@ export class OpenStream implements Outlet<object> {
   }
 
   onRequest(decode: () => unknown, bytes: number): void {
-    if (!this.isEnded) countBytes(this.visit, 'bytesIn', bytes)
-    const totals = this.isEnded ? null : this.visit.hub.usage.totalsOf(this.visit)
+    if (!this.isEnded) countBytes(this.rpc, 'bytesIn', bytes)
+    const totals = this.isEnded ? null : this.rpc.front.usage.totalsOf(this.rpc)
     if (totals !== null) totals.requests += 1
     this.guarded(() => this.handler?.onRequest(decoded(decode) as never))
   }
@@ -188,11 +188,11 @@ export class OpenStream implements Outlet<object> {
 
   send(response: object): void {
     if (this.isEnded) return
-    const { hub, grant = null } = this.visit
-    for (const bytes of this.sink.encode(hub.stamped(response, grant))) {
+    const { front, grant = null } = this.rpc
+    for (const bytes of this.sink.encode(front.stamped(response, grant))) {
       const size = WRITE_BYTES + bytes.length
       this.unsentBytes += size
-      countBytes(this.visit, 'bytesOut', bytes.length)
+      countBytes(this.rpc, 'bytesOut', bytes.length)
       this.sink.writable.write(bytes, () => {
         this.unsentBytes -= size
         if (!this.isCongested) this.wake()
@@ -206,7 +206,7 @@ export class OpenStream implements Outlet<object> {
 
   end(error: EtcdError | null): void {
     if (this.isEnded) return
-    if (error !== null) this.visit.hub.usage.onError(this.visit, this.op, error)
+    if (error !== null) this.rpc.front.usage.onError(this.rpc, this.op, error)
     this.close(error?.code ?? OK)
     this.sink.end(error)
   }
@@ -214,11 +214,11 @@ export class OpenStream implements Outlet<object> {
   private close(code: number): void {
     if (this.isEnded) return
     this.isEnded = true
-    this.counts?.onHandled(code, this.visit.hub.options.environment.nowMs() - this.startedAt)
-    this.visit.connection.open -= 1
-    this.visit.hub.streams.delete(this)
+    this.counts?.onHandled(code, this.rpc.front.options.environment.nowMs() - this.startedAt)
+    this.rpc.connection.open -= 1
+    this.rpc.front.streams.delete(this)
     this.stopChecks()
-    if (this.handler !== null) this.visit.hub.usage.streams.delete(this.handler)
+    if (this.handler !== null) this.rpc.front.usage.streams.delete(this.handler)
     this.handler?.close()
     this.wake()
   }
@@ -231,7 +231,7 @@ export class OpenStream implements Outlet<object> {
     try {
       if (!this.isEnded) work()
     } catch (error) {
-      this.end(this.visit.hub.toError(error))
+      this.end(this.rpc.front.toError(error))
     }
   }
 }
