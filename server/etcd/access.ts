@@ -1,7 +1,6 @@
 // Decides which keyspace a caller reaches. A token is presented as a password or as a self-signed
 // certificate, and reaches its first keyspace, or the one that the host name's first label names.
 
-import type { Socket } from 'node:net'
 import { DEFAULT_KEYSPACE } from '../base/keyspace-rows.ts'
 import { hashToken } from '../http/gate/auth.ts'
 import { ERRORS, ownError } from './errors.ts'
@@ -106,14 +105,6 @@ export function isRefusal(error: unknown): boolean {
 export function hashOf({ connection, password, offered }: Caller): string {
   const secret = offered ?? password
   return secret === null ? (connection.certificate ?? '') : hashToken(secret)
-}
-
-/** Finds a connection by `peerOf` its socket. */
-export type FindConnection = (peer: string) => Connection | undefined
-
-/** The client's `address:port`, as the gRPC library writes it. */
-export function peerOf({ remoteAddress, remotePort }: Socket): string {
-  return `${remoteAddress}:${remotePort}`
 }
 
 /** The name by which the client knows this front, without a port. */

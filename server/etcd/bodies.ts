@@ -1,12 +1,11 @@
 // Bounds the requests of unary calls that are still arriving, which need no credentials so far.
 // The oldest is refused first, so stuck clients keep no other from being served.
 
-import type { Readable } from 'node:stream'
 import { BODY_TIMEOUT_MS } from '../base/limits.ts'
 import type { Environment } from '../client/keyspaces/keyspace-client.ts'
 import { BODIES_BYTES_MAX } from '../http/gate/bounds.ts'
 
-type Body = { bytes: number; readonly dueAt: number; refuse(): void }
+export type Body = { bytes: number; readonly dueAt: number; refuse(): void }
 
 /** About the memory of a call beside its request. */
 const CALL_BYTES = 4096
@@ -21,20 +20,20 @@ export class Bodies {
     this.environment = environment
   }
 
-  /** Counts a request until it ends. `refuse` must let go of what has arrived. */
-  track(request: Readable, refuse: () => void): void {
+  /** Counts a request until it is released. `refuse` must let go of what has arrived. */
+  begin(refuse: () => void): Body {
     const body = { bytes: 0, dueAt: this.environment.nowMs() + BODY_TIMEOUT_MS, refuse }
-    const grow = (bytes: number): void => {
-      if (!this.unfinished.has(body)) return
-      body.bytes += bytes
-      this.bytes += bytes
-      if (this.bytes > BODIES_BYTES_MAX) this.trim()
-    }
-    const release = (): void => this.release(body)
     this.unfinished.add(body)
-    request.on('data', (chunk: Buffer) => grow(chunk.length))
-    request.on('end', release).on('close', release)
-    grow(CALL_BYTES)
+    this.resize(body, 0)
+    return body
+  }
+
+  /** `requestBytes` is all that is kept of the request so far. */
+  resize(body: Body, requestBytes: number): void {
+    if (!this.unfinished.has(body)) return
+    this.bytes += CALL_BYTES + requestBytes - body.bytes
+    body.bytes = CALL_BYTES + requestBytes
+    if (this.bytes > BODIES_BYTES_MAX) this.trim()
   }
 
   /** Refuses the requests that are overdue, or beyond the total size. */
@@ -46,7 +45,7 @@ export class Bodies {
     }
   }
 
-  private release(body: Body): void {
+  release(body: Body): void {
     if (this.unfinished.delete(body)) this.bytes -= body.bytes
   }
 }

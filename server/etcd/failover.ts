@@ -5,7 +5,9 @@ import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 
 /** The part of a new call's context that makes it fail over. */
-export function failoverOf(needsLeader: boolean): Pick<CallContext, 'withoutLeader' | 'writes'> {
+export function failoverOf(
+  needsLeader: boolean,
+): Required<Pick<CallContext, 'withoutLeader' | 'writes'>> {
   const withoutLeader = needsLeader ? 'failAtOnce' : 'failSoon'
   return { withoutLeader, writes: { begun: 0, refused: 0 } }
 }

@@ -7,7 +7,7 @@ import { TLSSocket } from 'node:tls'
 import { CONNECTIONS_MAX, HEADERS_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
 import { REAL_ENVIRONMENT } from '../client/keyspaces/environment.ts'
 import { frontReportForm } from '../http/clients/front-reports.ts'
-import { parseThroughStream, serveTls } from '../http/tls-listener.ts'
+import { serveTls } from '../http/tls-listener.ts'
 import { listenOn } from '../process/address-families.ts'
 import { every } from '../process/aligned-timer.ts'
 import { formatHostPort, type HostPort } from '../process/flag-values.ts'
@@ -15,10 +15,10 @@ import { Refusal } from '../process/lifecycle.ts'
 import { poll } from '../process/poll.ts'
 import { encode } from '../shardkv/keyspaces/form.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
-import { type Connection, peerOf } from './access.ts'
+import type { Connection } from './access.ts'
 import { FrontState, type FrontStateOptions } from './front-state.ts'
-import { createGateway } from './gateway.ts'
-import { createGrpcServer } from './grpc.ts'
+import { Gateway } from './gateway.ts'
+import { Http2Connections } from './grpc.ts'
 import { REPORT_MS } from './usage.ts'
 
 export type FrontOptions = Omit<FrontStateOptions, 'environment'> & {
@@ -41,10 +41,9 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   if (tokens === 'open' && !['127.0.0.1', '::1'].includes(address.host))
     throw new Refusal('a front without credentials listens only on loopback')
   const state = new FrontState({ ...options, environment: REAL_ENVIRONMENT })
-  const sockets = new Set<Socket>()
-  const byPeer = new Map<string, Connection>()
-  const gateway = createGateway(state, peer => byPeer.get(peer))
-  const grpc = createGrpcServer(state, peer => byPeer.get(peer), gateway)
+  const connections = new Map<Socket, Connection>()
+  const gateway = new Gateway(state)
+  const http2 = new Http2Connections(state, gateway)
   const server = createServer({
     noDelay: true,
     keepAlive: true,
@@ -52,19 +51,11 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   })
   server.maxConnections = CONNECTIONS_MAX
   server.on('connection', socket => {
-    const peer = peerOf(socket)
-    // A client may use one port for two addresses of this machine, which gRPC could not tell apart.
-    if (byPeer.has(peer)) return void socket.destroy()
-    sockets.add(socket)
-    byPeer.set(peer, connectionOf(socket))
+    const connection = connectionOf(socket)
+    connections.set(socket, connection)
     socket.on('error', () => socket.destroy())
-    socket.once('close', () => sockets.delete(socket) && byPeer.delete(peer))
-    whenKnown(socket, isHttp2 => {
-      if (isHttp2) return grpc.inject(socket)
-      gateway.emit('connection', socket)
-      parseThroughStream(socket)
-      socket.resume()
-    })
+    socket.once('close', () => connections.delete(socket))
+    whenKnown(socket, isHttp2 => (isHttp2 ? http2 : gateway).serve(socket, connection))
   })
   const clients = { hasPeers: false, takesAnyCertificate: true, protocols: PROTOCOLS }
   serveTls(server, tls, { ...clients, timeoutMs: HEADERS_TIMEOUT_MS })
@@ -73,8 +64,7 @@ export async function startFront(options: FrontOptions): Promise<Front> {
   } catch (cause) {
     throw new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
   }
-  // Starts the checks of `headersTimeout`, which a server begins when it listens.
-  gateway.emit('listening')
+  gateway.start()
   const stopReports = startReports(state)
   const stopTrimming = every(REPORT_MS, () => state.bodies.trim())
   return {
@@ -84,11 +74,12 @@ export async function startFront(options: FrontOptions): Promise<Front> {
       stopReports()
       stopTrimming()
       state.close()
-      // The library does not wait for the gateway's calls.
-      const isIdle = (): boolean => [...byPeer.values()].every(({ open }) => open === 0)
-      await Promise.all([grpc.stop(STOP_GRACE_MS), poll(isIdle, Boolean, STOP_POLLING)])
+      http2.close()
+      const isIdle = (): boolean =>
+        http2.size === 0 && connections.values().every(({ open }) => open === 0)
+      await poll(isIdle, Boolean, STOP_POLLING)
       gateway.close()
-      for (const socket of sockets) socket.destroy()
+      for (const socket of connections.keys()) socket.destroy()
     },
   }
 }

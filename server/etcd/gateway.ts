@@ -2,28 +2,36 @@
 // lines of `{"result":…}`.
 
 import { once } from 'node:events'
-import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from 'node:http'
-import { Http2ServerResponse } from 'node:http2'
+import {
+  createServer,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type Server,
+  type ServerResponse,
+} from 'node:http'
+import { type Http2ServerRequest, Http2ServerResponse } from 'node:http2'
+import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
-import { createAdaptorServer, type HttpBindings } from '@hono/node-server'
+import { getRequestListener, type HttpBindings } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { type Context, Hono } from 'hono'
+import { assert } from '../base/assert.ts'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
-import { TIMER_MS_MAX } from '../client/calls/deadline-list.ts'
 import { LOOPBACK } from '../http/exchange.ts'
-import { type FindConnection, peerOf } from './access.ts'
+import { parseThroughStream } from '../http/tls-listener.ts'
+import type { Connection } from './access.ts'
 import { CODES, ERRORS, EtcdError, ownError } from './errors.ts'
 import type { FrontState } from './front-state.ts'
 import { addHealthPaths } from './health.ts'
-import { parseTimeout, readMetadata } from './metadata.ts'
+import { atDeadline, parseTimeout, rpcOf } from './metadata.ts'
 import { type Method, presentedGrant, type Rpc } from './method.ts'
 import { METHODS } from './methods.ts'
 import {
   checkSize,
   countBytes,
   decoded,
-  endOf,
+  type MethodOf,
   OPEN_CALLS_MAX,
   OpenStream,
   runUnary,
@@ -60,49 +68,124 @@ const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
   [CODES.deadlineExceeded]: [504, 'Gateway Timeout'],
 }
 
-/** The server takes connections by its `connection` event, and HTTP/2 by `request`. */
-export function createGateway(front: FrontState, find: FindConnection): Server {
+const BY_PATH = new Map(
+  METHODS.flatMap(method =>
+    PREFIXES.flatMap(prefix => method.jsonPaths.map(path => [prefix + path, method] as const)),
+  ),
+)
+
+export class Gateway {
+  private readonly front: FrontState
+  /** Parses HTTP/1, and listens on no port. */
+  private readonly server: Server
+  /** By the socket of a request. Over HTTP/2, that stands for one stream. */
+  private readonly connections = new WeakMap<object, Connection>()
+  private readonly serveByApp: ReturnType<typeof getRequestListener>
+
+  constructor(front: FrontState) {
+    this.front = front
+    // A stream's request lasts as long as the stream does.
+    this.server = createServer({ requestTimeout: 0, keepAliveTimeout: 0 }, (incoming, outgoing) =>
+      this.route({ incoming, outgoing }),
+    )
+    const app = appOf(front, bindings => this.rpcOf(bindings))
+    // HAProxy's checks are HTTP/1.0 without a Host.
+    const options = { hostname: 'localhost', overrideGlobalObjects: false }
+    this.serveByApp = getRequestListener(app.fetch, { ...options, autoCleanupIncoming: false })
+  }
+
+  /** Starts the checks of `headersTimeout`, which a server begins when it listens. */
+  start(): void {
+    this.server.emit('listening')
+  }
+
+  close(): void {
+    this.server.close()
+  }
+
+  /** Takes a connection of HTTP/1. */
+  serve(socket: Socket, connection: Connection): void {
+    this.connections.set(socket, connection)
+    this.server.emit('connection', socket)
+    parseThroughStream(socket)
+    socket.resume()
+  }
+
+  /** Takes a request of HTTP/2. */
+  serveRequest(
+    connection: Connection,
+    incoming: Http2ServerRequest,
+    outgoing: Http2ServerResponse,
+  ): void {
+    this.connections.set(incoming.socket, connection)
+    void this.route({ incoming, outgoing } as unknown as HttpBindings)
+  }
+
+  /** A call whose path is written in the usual way needs none of Hono's objects. */
+  private async route(bindings: HttpBindings): Promise<void> {
+    const { incoming, outgoing } = bindings
+    try {
+      if (outgoing.socket === null) await turnOf(bindings, this.connectionOf(incoming))
+      const refusal = browserRefusal(this.front, incoming)
+      if (refusal !== null) throw refusal
+      const method = incoming.method === 'POST' ? BY_PATH.get(incoming.url ?? '') : undefined
+      if (method !== undefined) return void (await serve(method, this.rpcOf(bindings), bindings))
+      // Hono finds no URL in `OPTIONS *`, which is another of HAProxy's checks.
+      if (incoming.url === '*') incoming.url = '/'
+      await this.serveByApp(incoming, outgoing)
+    } catch (error) {
+      sendError(outgoing, this.front.toError(error))
+    }
+    // A body that nothing reads would stay in memory for as long as its response is unsent.
+    incoming.resume()
+  }
+
+  private connectionOf({ socket }: IncomingMessage): Connection {
+    const connection = this.connections.get(socket)
+    assert(connection !== undefined, 'a request comes by a connection')
+    return connection
+  }
+
+  private rpcOf({ incoming, outgoing }: HttpBindings): Rpc {
+    const carrier = outgoing instanceof Http2ServerResponse ? outgoing.stream : outgoing
+    if (carrier.destroyed) throw ERRORS.stopped
+    const headers = incoming.headers as Readonly<Record<string, string | undefined>>
+    const arrival = {
+      authority: authorityOf(headers),
+      metadata: (name: string) =>
+        headers[`grpc-metadata-${name}`] ?? (PLAIN_HEADERS.has(name) ? headers[name] : undefined),
+      timeoutMs: timeoutOf(headers['grpc-timeout']),
+      carrier,
+      isCancelled: () => carrier.destroyed,
+    }
+    return rpcOf({ front: this.front, connection: this.connectionOf(incoming) }, arrival)
+  }
+}
+
+function appOf(front: FrontState, rpcFor: (bindings: HttpBindings) => Rpc): Hono<Env> {
   const app = new Hono<Env>()
-  app.use(async (context, next) => {
-    if (context.env.outgoing.socket === null) await turnOf(context.env, find)
-    const refusal = browserRefusal(front, context.env.incoming)
-    return refusal === null ? next() : sendError(context.env.outgoing, refusal)
-  })
   const version = { etcdserver: front.version, etcdcluster: front.version.replace(/\d+$/, '0') }
   app.get('/version', context => context.json(version))
-  addHealthPaths(app, front, context => presentedGrant(rpcOf(front, context, find)))
-  app.get('/metrics', context => scrape(rpcOf(front, context, find)))
+  addHealthPaths(app, front, ({ env }) => presentedGrant(rpcFor(env)))
+  app.get('/metrics', ({ env }) => scrape(rpcFor(env)))
   app.options('*', context => context.body(null))
   for (const path of ['/version', '/metrics'])
     app.all(path, context => context.text('Method Not Allowed\n', 405, { allow: 'GET' }))
-  for (const method of METHODS) {
-    const paths = PREFIXES.flatMap(prefix => method.jsonPaths.map(path => prefix + path))
-    app.on('POST', paths, context => serve(method, rpcOf(front, context, find), context.env))
-    for (const path of paths)
-      app.all(path, context => context.text('use POST\n', 405, { allow: 'POST' }))
-  }
-  const unknown = ownError('notFound', NO_SUCH_PATH)
-  app.notFound(context => sendError(context.env.outgoing, unknown, NO_SUCH_PATH))
-  app.onError((error, context) => sendError(context.env.outgoing, front.toError(error)))
-  // A stream's request lasts as long as the stream does.
-  const serverOptions = { requestTimeout: 0, keepAliveTimeout: 0 }
-  const options = { fetch: app.fetch, serverOptions, overrideGlobalObjects: false }
-  // HAProxy's checks are HTTP/1.0 without a Host.
-  const hostname = 'localhost'
-  const server = createAdaptorServer({ ...options, hostname, autoCleanupIncoming: false }) as Server
-  // Hono finds no URL in `OPTIONS *`, which is another of HAProxy's checks.
-  return server.prependListener('request', request => {
-    if (request.url === '*') request.url = '/'
+  app.notFound(({ req, env, text }: Context<Env>) => {
+    const method = BY_PATH.get(req.path)
+    if (method === undefined)
+      return sendError(env.outgoing, ownError('notFound', NO_SUCH_PATH), NO_SUCH_PATH)
+    if (req.method !== 'POST') return text('use POST\n', 405, { allow: 'POST' })
+    return serve(method, rpcFor(env), env)
   })
+  return app.onError((error, context) => sendError(context.env.outgoing, front.toError(error)))
 }
 
 /**
  * Waits until the responses before a pipelined request are sent, so that calls run in their order,
  * as in etcd. Until then Node would not report the end of the connection, and a watch would stay.
  */
-async function turnOf({ incoming, outgoing }: HttpBindings, find: FindConnection): Promise<void> {
-  const connection = find(peerOf(incoming.socket))
-  if (connection === undefined) throw ERRORS.stopped
+async function turnOf({ incoming, outgoing }: HttpBindings, connection: Connection): Promise<void> {
   connection.open += 1
   if (connection.open > OPEN_CALLS_MAX) incoming.socket.destroy()
   await once(outgoing, 'socket')
@@ -124,35 +207,11 @@ function authorityOf(headers: IncomingHttpHeaders): string {
   return String(headers[':authority'] ?? headers.host ?? '')
 }
 
-function rpcOf(front: FrontState, { req, env }: Context<Env>, find: FindConnection): Rpc {
-  const { incoming, outgoing } = env
-  const carrier = outgoing instanceof Http2ServerResponse ? outgoing.stream : outgoing
-  const connection = carrier.destroyed ? undefined : find(peerOf(incoming.socket))
-  if (connection === undefined) throw ERRORS.stopped
-  const isCancelled = (): boolean => carrier.destroyed
-  const metadata = (name: string) => req.header(`grpc-metadata-${name}`) ?? plainHeader(name)
-  const plainHeader = (name: string) => (PLAIN_HEADERS.has(name) ? req.header(name) : undefined)
-  return {
-    front,
-    connection,
-    authority: authorityOf(incoming.headers),
-    ...readMetadata(metadata, { isCancelled, ...deadlineOf(req.header('grpc-timeout')) }),
-    ended: endOf(carrier, 'close', isCancelled),
-  }
-}
-
-function deadlineOf(timeout: string | undefined): { readonly deadlineAt?: number } {
-  if (!timeout) return {}
+function timeoutOf(timeout: string | undefined): number | null {
+  if (!timeout) return null
   const ms = parseTimeout(timeout)
   if (ms === null) throw new EtcdError('invalidArgument', `invalid grpc-timeout: ${timeout}`)
-  return ms === 0 ? {} : { deadlineAt: performance.now() + ms }
-}
-
-/** A gRPC client keeps its own deadline, whereas here the server has to. */
-function atDeadline({ context: { deadlineAt }, ended }: Rpc, end: () => void): void {
-  if (deadlineAt === undefined) return
-  const timer = setTimeout(end, Math.min(Math.max(0, deadlineAt - performance.now()), TIMER_MS_MAX))
-  void ended().then(() => clearTimeout(timer))
+  return ms === 0 ? null : ms
 }
 
 function requestOf({ request }: Method, text: string): unknown {
@@ -168,7 +227,8 @@ async function serve(method: Method, rpc: Rpc, bindings: HttpBindings): Promise<
   if (method.type === 'stream') return serveStream(method, rpc, bindings)
   const text = await bodyOf(incoming, rpc.front)
   const response = await new Promise<object>((resolve, reject) => {
-    atDeadline(rpc, () => reject(ERRORS.deadline))
+    const timer = atDeadline(rpc, () => reject(ERRORS.deadline))
+    if (timer !== undefined) void rpc.ended().then(() => clearTimeout(timer))
     runUnary(method, rpc, () => requestOf(method, text), text.length).then(resolve, reject)
   })
   const chunks = counted(rpc, chunked(encodeJson(method.response, response as never)))
@@ -192,31 +252,37 @@ function bodyOf(incoming: IncomingMessage, { bodies }: FrontState): Promise<stri
       chunks = null
       reject(error)
     }
-    bodies.track(incoming, () => refuse(ERRORS.unfinished))
+    const body = bodies.begin(() => refuse(ERRORS.unfinished))
     incoming.on('data', (chunk: Buffer) => {
       bytes += chunk.length
+      bodies.resize(body, bytes)
       if (bytes > BODY_BYTES_MAX) refuse(ERRORS.tooLarge)
       else chunks?.push(chunk)
     })
-    incoming.on('end', () => resolve(Buffer.concat(chunks ?? []).toString()))
+    incoming.on('end', () => {
+      bodies.release(body)
+      resolve(Buffer.concat(chunks ?? []).toString())
+    })
+    incoming.on('close', () => bodies.release(body))
     for (const event of ['error', 'aborted']) incoming.on(event, () => reject(ERRORS.stopped))
   })
 }
 
 function serveStream(
-  method: Extract<Method, { type: 'stream' }>,
+  method: MethodOf<'stream'>,
   rpc: Rpc,
   { incoming, outgoing }: HttpBindings,
 ): Response {
   outgoing.setHeader('content-type', JSON_TYPE['content-type'])
   outgoing.setHeader('x-accel-buffering', 'no')
   const stream = new OpenStream(method, rpc, {
-    writable: outgoing,
+    carrier: outgoing,
+    framingBytes: 0,
     // Some clients take each chunk of the body for one line.
     encode: response => [Buffer.concat([...chunked(lineOf(method, response))])],
+    write: ([line = ''], done) => outgoing.write(line, done),
     end: error => endStream(outgoing, error),
   })
-  atDeadline(rpc, () => stream.end(ERRORS.deadline))
   const splitter = new JsonSplitter()
   incoming.on('data', (chunk: Buffer) => {
     if (stream.isEnded) return

@@ -1,130 +1,99 @@
-// Serves the methods over gRPC. The library carries bytes, and wire/ decodes them, so that a malformed
-// request gets an error that names its fault.
+// The front's HTTP/2 connections, which carry gRPC and, from proxies, the gateway's requests too.
 
-import type { EventEmitter } from 'node:events'
 import {
-  constants,
-  type Http2Server,
   Http2ServerRequest,
   Http2ServerResponse,
   type Http2Session,
+  type IncomingHttpHeaders,
+  performServerHandshake,
   type ServerHttp2Stream,
 } from 'node:http2'
-import type { Duplex } from 'node:stream'
-import {
-  Server,
-  ServerCredentials,
-  type ServerDuplexStream,
-  type ServerUnaryCall,
-  type sendUnaryData,
-} from '@grpc/grpc-js'
-import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
-import { type Connection, type FindConnection, peerOf } from './access.ts'
-import { ERRORS, type EtcdError } from './errors.ts'
+import type { Socket } from 'node:net'
+import type { Connection } from './access.ts'
 import type { FrontState } from './front-state.ts'
-import { readMetadata } from './metadata.ts'
-import type { Method, Rpc } from './method.ts'
-import { METHODS } from './methods.ts'
-import {
-  checkSize,
-  countBytes,
-  endOf,
-  OPEN_CALLS_MAX,
-  OpenStream,
-  runUnary,
-  type Sink,
-} from './rpcs.ts'
+import type { Gateway } from './gateway.ts'
+import { type Channel, CONTENT_TYPE, serveGrpc } from './grpc-call.ts'
+import { OPEN_CALLS_MAX } from './rpcs.ts'
 import { SendQueue } from './send-queue.ts'
-import { REQUEST_BOUNDS } from './wire/messages.ts'
-import { decodeProtobuf, encodeProtobuf } from './wire/protobuf.ts'
 
-type UnaryCall = ServerUnaryCall<Buffer, Buffer>
-type StreamCall = ServerDuplexStream<Buffer, Buffer>
+/**
+ * What a client may send on one stream, and on its connection, before it must await an update. With
+ * HTTP/2's 64 KiB, a value of 1 MiB takes 16 round trips. Requests are read as they arrive.
+ */
+const STREAM_WINDOW_BYTES = 2 * 1024 * 1024
+const CONNECTION_WINDOW_BYTES = 8 * 1024 * 1024
 
-export type GrpcServer = { inject(socket: Duplex): void; stop(graceMs: number): Promise<void> }
-
-/** As in etcd, a request somewhat beyond the limit is still read, so that it gets etcd's own error. */
-const MESSAGE_BYTES_MAX = KEYSPACE_REQUEST_BYTES_MAX + 512 * 1024
-/** Go's client cancels a stream for each call that times out. */
-const RESET_LIMITS = { streamResetBurst: 1_000_000, streamResetRate: 100_000 }
+const SESSION_OPTIONS = {
+  settings: {
+    // Clients would wait at this limit. The lower one of OPEN_CALLS_MAX tells them.
+    maxConcurrentStreams: 2 * OPEN_CALLS_MAX,
+    initialWindowSize: STREAM_WINDOW_BYTES,
+  },
+  // In MB. At this limit Node resets the connection's other streams. The front has its own limits.
+  maxSessionMemory: 2 ** 31,
+  // Go's client cancels a stream for each call that times out.
+  streamResetBurst: 1_000_000,
+  streamResetRate: 100_000,
+}
 
 /** A client has this long to acknowledge a ping. */
 export const PING_MS = 60_000
 
-const UNARY_PATHS = new Set(METHODS.filter(({ type }) => type === 'unary').map(({ path }) => path))
+export class Http2Connections {
+  private readonly front: FrontState
+  private readonly gateway: Gateway
+  private readonly sessions = new Set<Http2Session>()
 
-const sendQueues = new WeakMap<Connection, SendQueue>()
-
-const unchanged = (bytes: Buffer): Buffer => bytes
-
-/** `gateway` gets a `request` event for each request that is not gRPC. */
-export function createGrpcServer(
-  front: FrontState,
-  find: FindConnection,
-  gateway: EventEmitter,
-): GrpcServer {
-  const server = new Server({
-    'grpc.enable_channelz': 0,
-    'grpc.max_receive_message_length': MESSAGE_BYTES_MAX,
-    // Clients would wait at this limit. The lower one of OPEN_CALLS_MAX tells them.
-    'grpc.max_concurrent_streams': 2 * OPEN_CALLS_MAX,
-  })
-  Object.assign(Reflect.get(server, 'commonServerOptions'), RESET_LIMITS)
-  for (const method of METHODS) {
-    const rpcOf = (call: UnaryCall | StreamCall): Rpc | null => {
-      const connection = find(call.getPeer())
-      return connection === undefined ? null : rpcFor(front, connection, call)
-    }
-    if (method.type === 'unary') {
-      const handle = (call: UnaryCall, respond: sendUnaryData<Buffer>): void =>
-        serveUnary(method, rpcOf(call), call, respond)
-      server.register(method.path, handle, unchanged, unchanged, 'unary')
-    } else {
-      const handle = (call: StreamCall): void => serveStream(method, rpcOf(call), call)
-      server.register(method.path, handle, unchanged, unchanged, 'bidi')
-    }
+  constructor(front: FrontState, gateway: Gateway) {
+    this.front = front
+    this.gateway = gateway
   }
-  const injector = server.createConnectionInjector(ServerCredentials.createInsecure())
-  const servers: Map<Http2Server, unknown> = Reflect.get(server, 'http2Servers')
-  const onSession = (session: Http2Session): void => {
+
+  get size(): number {
+    return this.sessions.size
+  }
+
+  serve(socket: Socket, connection: Connection): void {
+    const session = performServerHandshake(socket, SESSION_OPTIONS)
+    session.once(
+      'connect',
+      () => session.destroyed || session.setLocalWindowSize(CONNECTION_WINDOW_BYTES),
+    )
+    const channel = { front: this.front, connection, queue: new SendQueue(session) }
+    this.sessions.add(session)
+    session.on('error', ignore).once('close', () => this.sessions.delete(session))
+    session.on('stream', (stream, headers, _flags, raw) =>
+      this.route(channel, stream, headers, raw),
+    )
     endWhenSilent(session)
-    const connection = find(peerOf(session.socket))
-    if (connection !== undefined) sendQueues.set(connection, new SendQueue(session))
   }
-  for (const http2 of servers.keys()) routeStreams(http2.on('session', onSession), gateway, front)
-  return {
-    inject: socket => injector.injectConnection(socket),
-    stop: graceMs =>
-      new Promise(resolve => {
-        const timer = setTimeout(resolve, graceMs)
-        server.tryShutdown(() => resolve(clearTimeout(timer)))
-      }),
+
+  /** Sends GOAWAY. Each connection closes once its calls have ended. */
+  close(): void {
+    for (const session of this.sessions) session.close()
+  }
+
+  private route(
+    channel: Channel,
+    stream: ServerHttp2Stream,
+    headers: IncomingHttpHeaders,
+    raw: readonly string[],
+  ): void {
+    stream.on('error', ignore)
+    // Node throws at a response to a stream that its client has reset already.
+    if (stream.destroyed || stream.closed) return
+    if (headers['content-type']?.startsWith(CONTENT_TYPE)) serveGrpc(channel, stream, headers)
+    else if (headers[':method'] === 'CONNECT')
+      stream.respond({ ':status': 405 }, { endStream: true })
+    else {
+      const request = new Http2ServerRequest(stream, headers, {}, raw)
+      this.gateway.serveRequest(channel.connection, request, new Http2ServerResponse(stream))
+    }
   }
 }
 
-function routeStreams(http2: Http2Server, gateway: EventEmitter, { bodies }: FrontState): void {
-  const listeners = http2.listeners('stream')
-  http2.removeAllListeners('stream')
-  http2.on('stream', (stream: ServerHttp2Stream, headers, flags, raw: string[] = []) => {
-    stream.on('error', () => undefined)
-    // The library throws, and so ends the process, if it refuses a stream that has ended already.
-    if (stream.destroyed || stream.closed) return
-    if (headers['content-type']?.startsWith('application/grpc')) {
-      for (const listener of listeners) Reflect.apply(listener, http2, [stream, headers, flags])
-      if (!UNARY_PATHS.has(headers[':path'] ?? '')) return
-      bodies.track(stream, () => {
-        // gRPC's clients report this code as ResourceExhausted.
-        stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
-        stream.destroy()
-      })
-    } else if (headers[':method'] === 'CONNECT') {
-      stream.respond({ ':status': 405 }, { endStream: true })
-    } else {
-      const request = new Http2ServerRequest(stream, headers, {}, raw)
-      gateway.emit('request', request, new Http2ServerResponse(stream))
-    }
-  })
-}
+/** An error closes its stream or session, and the `close` event does what is needed. */
+function ignore(): void {}
 
 /**
  * After a protocol error Node stops reading, and so misses even the end of the connection. Such
@@ -140,69 +109,4 @@ function endWhenSilent(session: Http2Session): void {
     })
   }, PING_MS).unref()
   session.once('close', () => clearInterval(timer))
-}
-
-function rpcFor(front: FrontState, connection: Connection, call: UnaryCall | StreamCall): Rpc {
-  const { metadata } = call
-  const leftMs = Number(call.getDeadline()) - Date.now()
-  const deadline = Number.isFinite(leftMs) && { deadlineAt: performance.now() + leftMs }
-  const isCancelled = (): boolean => call.cancelled
-  return {
-    front,
-    connection,
-    authority: call.getHost() ?? '',
-    ...readMetadata(name => metadata.get(name).join(), { isCancelled, ...deadline }),
-    // The library reports every end of a call as this event.
-    ended: endOf(call, 'cancelled', isCancelled),
-  }
-}
-
-function requestOf({ request }: Method, bytes: Buffer): unknown {
-  checkSize(bytes.length)
-  return decodeProtobuf(request, bytes, REQUEST_BOUNDS)
-}
-
-function statusOf({ code, message }: EtcdError): { code: number; details: string } {
-  return { code, details: message }
-}
-
-function send(rpc: Rpc | null, action: () => void): void {
-  const queue = rpc && sendQueues.get(rpc.connection)
-  if (queue) queue.add(action)
-  else action()
-}
-
-/** `rpc` is null if the connection has closed meanwhile. */
-function serveUnary(
-  method: Extract<Method, { type: 'unary' }>,
-  rpc: Rpc | null,
-  call: UnaryCall,
-  respond: sendUnaryData<Buffer>,
-): void {
-  if (rpc === null) return respond(statusOf(ERRORS.stopped))
-  runUnary(method, rpc, () => requestOf(method, call.request), call.request.length)
-    .then(response => {
-      const bytes = encodeProtobuf(method.response, response as never)
-      countBytes(rpc, 'bytesOut', bytes.length)
-      send(rpc, () => respond(null, bytes))
-    })
-    .catch(error => send(rpc, () => respond(statusOf(rpc.front.toError(error)))))
-}
-
-function serveStream(
-  method: Extract<Method, { type: 'stream' }>,
-  rpc: Rpc | null,
-  call: StreamCall,
-): void {
-  const end = (error: EtcdError | null): void =>
-    send(rpc, () => (error === null ? call.end() : call.emit('error', statusOf(error))))
-  if (rpc === null) return end(ERRORS.stopped)
-  const encode = (response: object) => [encodeProtobuf(method.response, response as never)]
-  const writable: Sink['writable'] = {
-    write: (bytes, done) => send(rpc, () => call.write(bytes, done)),
-    once: (event, listener) => call.once(event, listener),
-  }
-  const stream = new OpenStream(method, rpc, { writable, encode, end })
-  call.on('data', (bytes: Buffer) => stream.onRequest(() => requestOf(method, bytes), bytes.length))
-  call.on('end', () => stream.onRequestsEnd())
 }

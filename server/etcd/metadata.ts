@@ -1,14 +1,22 @@
-// Reads what a call's metadata says about its caller. The gateway passes its headers as metadata.
+// Makes an RPC from what its metadata says about its caller. The gateway passes its headers as metadata.
 
+import type { EventEmitter } from 'node:events'
+import { TIMER_MS_MAX } from '../client/calls/deadline-list.ts'
+import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import { sampled } from '../client/trace/context.ts'
 import { failoverOf } from './failover.ts'
 import type { Rpc } from './method.ts'
 
-/** Gives all values of a name, joined by commas as Node joins them. */
-export type Metadata = (name: string) => string | undefined
-
-type Stated = Pick<Rpc, 'password' | 'needsLeader' | 'context'>
-type Lifetime = Pick<Rpc['context'], 'isCancelled' | 'deadlineAt'>
+/** What a transport knows when a call or stream begins. */
+export type Arrival = {
+  readonly authority: string
+  /** Gives all values of a name, joined by commas as Node joins them. */
+  metadata(name: string): string | undefined
+  readonly timeoutMs: number | null
+  /** Emits `close` once the response has left, or its client has gone. */
+  readonly carrier: EventEmitter & { readonly destroyed: boolean }
+  isCancelled(): boolean
+}
 
 const UNIT_MS: Readonly<Record<string, number>> = {
   H: 3_600_000,
@@ -19,16 +27,32 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   n: 1e-6,
 }
 
-export function readMetadata(metadata: Metadata, lifetime: Lifetime): Stated {
+export function rpcOf(
+  { front, connection }: Pick<Rpc, 'front' | 'connection'>,
+  arrival: Arrival,
+): Rpc {
+  const { authority, metadata, carrier } = arrival
   const token = firstOf(metadata('token')) ?? firstOf(metadata('authorization'))
   const needsLeader = firstOf(metadata('hasleader')) === 'true'
-  const parent = firstOf(metadata('traceparent'))
-  const trace = parent === null ? null : sampled(parent, metadata('tracestate'))
+  let ended: Promise<void> | undefined
   return {
+    front,
+    connection,
+    authority,
     password: token?.replace(/^Bearer /i, '') ?? null,
     needsLeader,
-    context: { trace, ...lifetime, ...failoverOf(needsLeader) },
+    context: contextOf(arrival, needsLeader),
+    // Few calls ask, so the others add no listener.
+    ended: () => (ended ??= closeOf(carrier)),
   }
+}
+
+/** Calls `end` at the RPC's deadline, if it has one. The caller clears the timer. */
+export function atDeadline({ context }: Rpc, end: () => void): NodeJS.Timeout | undefined {
+  if (context.deadlineAt === undefined) return undefined
+  // Node keeps one list of timers for each duration.
+  const leftMs = Math.ceil(context.deadlineAt - performance.now())
+  return setTimeout(end, Math.min(Math.max(0, leftMs), TIMER_MS_MAX))
 }
 
 /** The ms of a `grpc-timeout`, such as `500m`; null if it is malformed. */
@@ -38,7 +62,22 @@ export function parseTimeout(text: string): number | null {
   return unitMs === undefined ? null : Number(digits) * unitMs
 }
 
+function contextOf(arrival: Arrival, needsLeader: boolean): CallContext {
+  const { metadata, timeoutMs, isCancelled } = arrival
+  const parent = firstOf(metadata('traceparent'))
+  const trace = parent === null ? null : sampled(parent, metadata('tracestate'))
+  const { withoutLeader, writes } = failoverOf(needsLeader)
+  if (timeoutMs === null) return { trace, isCancelled, withoutLeader, writes }
+  return { trace, isCancelled, withoutLeader, writes, deadlineAt: performance.now() + timeoutMs }
+}
+
+function closeOf(carrier: Arrival['carrier']): Promise<void> {
+  return new Promise(resolve => (carrier.destroyed ? resolve() : carrier.once('close', resolve)))
+}
+
 /** The first value counts, as in etcd: python-etcd3 sends its token twice. */
 function firstOf(values: string | undefined): string | null {
-  return values?.split(',', 1)[0] || null
+  if (values === undefined) return null
+  const comma = values.indexOf(',')
+  return (comma < 0 ? values : values.slice(0, comma)) || null
 }

@@ -5,20 +5,23 @@ import type { EventEmitter } from 'node:events'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import { finalError } from './failover.ts'
+import { atDeadline } from './metadata.ts'
 import { type Method, presentedGrant, type Rpc, requiredGrant } from './method.ts'
 import type { CallCounts } from './metrics.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { WireError } from './wire/descriptor.ts'
 
-type MethodOf<Type> = Extract<Method, { type: Type }>
+export type MethodOf<Type> = Extract<Method, { type: Type }>
 
-/** A stream's way to its client. `write` gets each response, encoded. */
+/** A stream's way to its client. */
 export type Sink = {
-  readonly writable: {
-    write(bytes: Buffer, done: () => void): void
-    once(event: 'close', listener: () => void): void
-  }
-  encode(response: object): Iterable<Buffer>
+  /** Emits `close` when the stream has ended, from either side. */
+  readonly carrier: Pick<EventEmitter, 'once'>
+  /** The bytes around each encoded response, which the metrics leave out. */
+  readonly framingBytes: number
+  encode(response: object): readonly Uint8Array[]
+  /** Calls `done` once all pieces have left. */
+  write(pieces: readonly Uint8Array[], done: () => void): void
   end(error: EtcdError | null): void
 }
 
@@ -30,17 +33,8 @@ const UNSENT_BYTES_MAX = 2 * 1024 * 1024
 const WRITE_BYTES = 256
 const OK: number = 0
 
-/** An RPC's `ended`. It listens only when asked, and only once. */
-export function endOf(
-  emitter: Pick<EventEmitter, 'once'>,
-  event: string,
-  isOver: () => boolean,
-): Rpc['ended'] {
-  let ended: Promise<void> | undefined
-  return () => {
-    ended ??= new Promise(resolve => (isOver() ? resolve() : emitter.once(event, () => resolve())))
-    return ended
-  }
+export function sizeOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, piece) => sum + piece.length, 0)
 }
 
 export function checkSize(bytes: number): void {
@@ -145,6 +139,7 @@ export class OpenStream implements Outlet<object> {
   private readonly op: string
   private readonly counts: CallCounts | null
   private readonly startedAt: number
+  private readonly deadline: NodeJS.Timeout | undefined
   private handler: StreamHandler<never> | null = null
   private unsentBytes = 0
   private onDrained: (() => void)[] = []
@@ -159,7 +154,8 @@ export class OpenStream implements Outlet<object> {
     this.startedAt = environment.nowMs()
     rpc.connection.open += 1
     rpc.front.streams.add(this)
-    sink.writable.once('close', () => this.close(CODES.cancelled))
+    this.deadline = atDeadline(rpc, () => this.end(ERRORS.deadline))
+    sink.carrier.once('close', () => this.close(CODES.cancelled))
     this.guarded(() => {
       if (rpc.connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
       this.handler = method.open(rpc, this)
@@ -189,15 +185,14 @@ export class OpenStream implements Outlet<object> {
   send(response: object): void {
     if (this.isEnded) return
     const { front, grant = null } = this.rpc
-    for (const bytes of this.sink.encode(front.stamped(response, grant))) {
-      const size = WRITE_BYTES + bytes.length
-      this.unsentBytes += size
-      countBytes(this.rpc, 'bytesOut', bytes.length)
-      this.sink.writable.write(bytes, () => {
-        this.unsentBytes -= size
-        if (!this.isCongested) this.wake()
-      })
-    }
+    const pieces = this.sink.encode(front.stamped(response, grant))
+    const bytes = sizeOf(pieces)
+    this.unsentBytes += WRITE_BYTES + bytes
+    countBytes(this.rpc, 'bytesOut', bytes - this.sink.framingBytes)
+    this.sink.write(pieces, () => {
+      this.unsentBytes -= WRITE_BYTES + bytes
+      if (!this.isCongested) this.wake()
+    })
   }
 
   async drained(): Promise<void> {
@@ -218,6 +213,7 @@ export class OpenStream implements Outlet<object> {
     this.rpc.connection.open -= 1
     this.rpc.front.streams.delete(this)
     this.stopChecks()
+    clearTimeout(this.deadline)
     if (this.handler !== null) this.rpc.front.usage.streams.delete(this.handler)
     this.handler?.close()
     this.wake()

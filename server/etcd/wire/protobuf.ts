@@ -1,7 +1,8 @@
-// Protobuf's binary encoding of described messages, on protobufjs's reader and writer. Its generated
-// decoders would not count items, and would pass over a known field of the wrong wire type.
+// Protobuf's binary encoding of described messages. It is read with protobufjs's reader: the library's
+// generated decoders would not count items, and would pass over a known field of the wrong wire type.
 
-import protobuf, { type Long, type Reader, type Writer } from 'protobufjs/minimal.js'
+import protobuf, { type Reader } from 'protobufjs/minimal.js'
+import { BackwardWriter } from './backward-writer.ts'
 import {
   type Bounds,
   clamped,
@@ -9,7 +10,6 @@ import {
   descriptorOf,
   type Field,
   type Fields,
-  isDefault,
   type Kind,
   type Sent,
   setField,
@@ -20,6 +20,15 @@ import {
 const VARINT = 0
 const DELIMITED = 2
 
+/** Writes one field's tag and value, or all of its items. */
+type FieldWriter = (writer: BackwardWriter, value: never) => void
+/** The fields of a message, the last first. */
+type Plan = readonly { readonly name: string; readonly write: FieldWriter }[]
+
+const plans = new Map<Descriptor<unknown>, Plan>()
+const mainWriter = new BackwardWriter()
+/** Writes a shared message while `mainWriter` is within the one around it. */
+const sharedWriter = new BackwardWriter()
 /** The encodings of shared messages. */
 const encodings = new WeakMap<object, Buffer>()
 
@@ -34,9 +43,15 @@ export function decodeProtobuf<T>(descriptor: Descriptor<T>, input: Buffer, boun
 }
 
 export function encodeProtobuf<T>(descriptor: Descriptor<T>, value: Sent<T>): Buffer {
-  const writer = protobuf.Writer.create()
-  writeMessage(writer, descriptor, value as Fields)
-  return writer.finish() as Buffer
+  return encodeWith(mainWriter, planOf(descriptor), value as Fields)
+}
+
+/** The message with gRPC's prefix. Its large values are among the pieces, and are not copied. */
+export function encodeGrpcMessage<T>(descriptor: Descriptor<T>, value: Sent<T>): Uint8Array[] {
+  mainWriter.begin()
+  writeMessage(mainWriter, planOf(descriptor), value as Fields)
+  mainWriter.grpcPrefix()
+  return mainWriter.finish()
 }
 
 /** Reads up to `reader.len`. */
@@ -100,36 +115,73 @@ function wireOf(kind: Kind): number {
   return kind === 'int' || kind === 'id' || kind === 'bool' ? VARINT : DELIMITED
 }
 
-function writeMessage(writer: Writer, descriptor: Descriptor<unknown>, value: Fields): void {
-  for (const field of descriptor.fields) {
-    const given = value[field.name]
-    if (isDefault(given)) continue
-    if (!field.isRepeated) writeValue(writer, field, given)
-    else for (const item of given as unknown[]) writeValue(writer, field, item)
+function encodeWith(writer: BackwardWriter, plan: Plan, value: Fields): Buffer {
+  writer.begin()
+  writeMessage(writer, plan, value)
+  return Buffer.concat(writer.finish())
+}
+
+function writeMessage(writer: BackwardWriter, plan: Plan, value: Fields): void {
+  for (const { name, write } of plan) {
+    const given = value[name]
+    if (given) write(writer, given as never)
   }
 }
 
-function writeValue(writer: Writer, { number, kind }: Field, value: unknown): void {
-  writer.uint32(number * 8 + wireOf(kind))
-  const descriptor = descriptorOf(kind)
-  if (descriptor?.isShared) writer.bytes(sharedEncoding(descriptor, value as Fields))
-  else if (descriptor !== null) {
-    writeMessage(writer.fork(), descriptor, value as Fields)
-    writer.ldelim()
-  } else if (kind === 'string') writer.string(value as string)
-  else if (kind === 'bytes') writer.bytes(value as Uint8Array)
-  else if (kind === 'key') writer.bytes(Buffer.from(value as string, 'latin1'))
-  else writer.int64(typeof value === 'bigint' ? longOf(value) : Number(value))
+function planOf(descriptor: Descriptor<unknown>): Plan {
+  return plans.getOrInsertComputed(descriptor, () =>
+    descriptor.fields.map(field => ({ name: field.name, write: fieldWriterOf(field) })).reverse(),
+  )
 }
 
-function longOf(value: bigint): Long {
-  return { low: Number(BigInt.asIntN(32, value)), high: Number(value >> 32n), unsigned: false }
+function fieldWriterOf({ number, kind, isRepeated }: Field): FieldWriter {
+  const write = valueWriterOf(kind, number * 8 + wireOf(kind))
+  if (isRepeated)
+    return (writer, items: readonly never[]) => {
+      for (let at = items.length - 1; at >= 0; at--) write(writer, items[at] as never)
+    }
+  if (kind !== 'bytes') return write
+  return (writer, bytes: Uint8Array) => bytes.length > 0 && write(writer, bytes as never)
+}
+
+function valueWriterOf(kind: Kind, tag: number): FieldWriter {
+  const writeBytes = (writer: BackwardWriter, bytes: Uint8Array): void => {
+    writer.raw(bytes)
+    writer.int(bytes.length)
+    writer.int(tag)
+  }
+  if (kind === 'bytes') return writeBytes
+  if (kind === 'string') return (writer, text: string) => writeBytes(writer, Buffer.from(text))
+  if (kind === 'key')
+    return (writer, key: string) => {
+      writer.latin1(key)
+      writer.int(key.length)
+      writer.int(tag)
+    }
+  const descriptor = descriptorOf(kind)
+  if (descriptor === null)
+    return (writer, value: bigint | number | boolean) => {
+      if (typeof value === 'bigint') writer.bigint(value)
+      else writer.int(Number(value))
+      writer.int(tag)
+    }
+  if (descriptor.isShared)
+    return (writer, value: Fields) => writeBytes(writer, sharedEncoding(descriptor, value))
+  // A transaction contains itself, so its plan is not complete yet.
+  let plan: Plan | undefined
+  return (writer, value: Fields) => {
+    plan ??= planOf(descriptor)
+    const after = writer.length
+    writeMessage(writer, plan, value)
+    writer.int(writer.length - after)
+    writer.int(tag)
+  }
 }
 
 function sharedEncoding(descriptor: Descriptor<unknown>, value: Fields): Buffer {
   const known = encodings.get(value)
   if (known !== undefined) return known
-  const bytes = encodeProtobuf(descriptor, value as never)
+  const bytes = encodeWith(sharedWriter, planOf(descriptor), value)
   encodings.set(value, bytes)
   return bytes
 }

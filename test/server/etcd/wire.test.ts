@@ -1,10 +1,15 @@
 // The binary encoding of etcd's messages, on bytes that are written out here.
 
+import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WireError } from '../../../server/etcd/wire/descriptor.ts'
 import * as wire from '../../../server/etcd/wire/messages.ts'
-import { decodeProtobuf, encodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
+import {
+  decodeProtobuf,
+  encodeGrpcMessage,
+  encodeProtobuf,
+} from '../../../server/etcd/wire/protobuf.ts'
 
 const test = suite("etcd's protobuf")
 const decode = (descriptor, hex: string) =>
@@ -22,6 +27,43 @@ test('an id keeps all 64 bits, and any other number is clamped', () => {
     assert.equal(decode(wire.GRANT_REQUEST, `08${hex}10${hex}`), { TTL, ID })
     assert.is(encodeProtobuf(wire.GRANT_REQUEST, { ID }).toString('hex'), `10${hex}`)
   }
+})
+
+test('a number of any length is written as it is read', () => {
+  for (let bits = 0; bits < 53; bits++) {
+    for (const TTL of [2 ** bits - 1, 2 ** bits, -(2 ** bits), -(2 ** bits) - 1]) {
+      const message = { TTL, ID: BigInt(TTL) << 10n }
+      const hex = encodeProtobuf(wire.GRANT_REQUEST, message).toString('hex')
+      assert.equal(decode(wire.GRANT_REQUEST, hex), message)
+    }
+  }
+})
+
+test('keys and values of any size survive, and a later message changes no earlier one', () => {
+  const sizes = [1, 32, 33, 127, 128, 4_095, 4_096, 8_192, 16_384, 300_000]
+  const kvs = sizes.flatMap(keyBytes =>
+    sizes.map(valueBytes => ({
+      ...wire.KEY_VALUE.create(),
+      key: 'k\xff'.repeat(keyBytes).slice(0, keyBytes),
+      value: Buffer.alloc(valueBytes, keyBytes),
+    })),
+  )
+  const lists = [...kvs.map(kv => [kv]), kvs]
+  const encoded = lists.map(list => encodeGrpcMessage(wire.RANGE_RESPONSE, { kvs: list }))
+  for (const [index, pieces] of encoded.entries()) {
+    const bytes = Buffer.concat(pieces)
+    assert.equal([bytes[0], bytes.readUInt32BE(1)], [0, bytes.length - 5])
+    const read = decodeProtobuf(wire.RANGE_RESPONSE, bytes.subarray(5), wire.UNBOUNDED)
+    assert.ok(isDeepStrictEqual(read.kvs, lists[index]), `list ${index}`)
+  }
+})
+
+test('the responses that carry a large event share its bytes', () => {
+  const events = [{ kv: { key: 'a', value: Buffer.alloc(100_000) } }]
+  const [one, other] = [1n, 2n].map(watch_id =>
+    encodeGrpcMessage(wire.WATCH_RESPONSE, { watch_id, events }).find(({ length }) => length > 100),
+  )
+  assert.is(one, other)
 })
 
 test('a packed list is read, and an unknown field is skipped', () => {

@@ -162,6 +162,7 @@ export const CI: readonly string[] = [
   'test/server/etcd/lease-order.test.ts',
   'test/server/etcd/metrics.test.ts',
   'test/server/etcd/front.test.ts',
+  'test/server/etcd/grpc.test.ts',
   'test/server/etcd/scripted.test.ts',
   'test/server/etcd/visibility.test.ts',
   'test/server/etcd/repeated-headers.test.ts',
