@@ -36,7 +36,7 @@ async function main(argv: readonly string[]): Promise<void> {
 /** Resolves to the front's URL. gRPC is loaded only here, since that slows the start. */
 async function serveEtcd(cluster: DevCluster, port: number, log: Log): Promise<string> {
   const { openFront } = await import('./machine/dev/front.ts')
-  return (await openFront(cluster.access, { port, log })).url
+  return (await openFront({ ...cluster.access, ...cluster.credentials }, { port, log })).url
 }
 
 /** Text to paste into a shell, or to `source`. */

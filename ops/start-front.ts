@@ -10,13 +10,14 @@ import { Clerk, ShardmasterClient } from '../server/client/clerk.ts'
 import { Catalog } from '../server/client/keyspaces/catalog.ts'
 import { REAL_ENVIRONMENT } from '../server/client/keyspaces/environment.ts'
 import { CALL_TIMEOUT_MS } from '../server/client/keyspaces/keyspace-client.ts'
-import { AS_PEER, linkOf } from '../server/client/keyspaces/link.ts'
+import { AS_PEER } from '../server/client/keyspaces/link.ts'
 import { followPeerTokens } from '../server/credentials/peer-tokens.ts'
 import { followServices } from '../server/credentials/services-file.ts'
 import { type FrontOptions, startFront } from '../server/etcd/front.ts'
 import { FRONT_FLAGS } from '../server/etcd/front-flags.ts'
 import { HostNames } from '../server/etcd/host-names.ts'
 import { AcceptedTokens } from '../server/http/tokens/accepted-tokens.ts'
+import { openFrontLink } from '../server/network/front/channels.ts'
 import { listenOn } from '../server/process/address-families.ts'
 import { formatHostPort, type HostPort } from '../server/process/flag-values.ts'
 import { parseFlags } from '../server/process/flags.ts'
@@ -65,7 +66,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   const members = (): readonly string[] => [
     ...new Set([own, ...(services().fronts ?? options.fronts)]),
   ]
-  const link = linkOf(clerk)
+  const link = openFrontLink(clerk, peerTokens)
   const masters = new ShardmasterClient({ shardmasters, token: credential })
   const catalog = new Catalog({
     link,
@@ -89,6 +90,7 @@ async function start(lifecycle: Lifecycle): Promise<Running> {
   return {
     stop: async () => {
       await front.stop()
+      link.close()
       follower.stop()
       await Promise.all([clerk.close(), masters.close()])
     },

@@ -134,6 +134,8 @@ export const KEYSPACE_CALLS_MAX = 1_000
 export const KEYSPACE_BATCH_BYTES_MAX = 7 * 1024 * 1024
 /** Long polls that may wait at a leader: one for each front and watched keyspace. */
 export const KEYSPACE_POLLS_MAX = 10_000
+/** The responses that a host holds for one connection of a front which does not read them. */
+export const FRONT_UNSENT_BYTES_MAX = 64 * 1024 * 1024
 
 // HTTP server. Node's defaults (60 s for headers, 300 s for a request, unlimited connections) would
 // let slow clients exhaust the server.

@@ -8,6 +8,7 @@ import {
   CHANNEL_PATH,
   CHANNEL_PROTOCOL,
   CONNECTION_PATH,
+  FRONT_PATH,
   RELAY_PATH,
 } from '../network/transport.ts'
 import { peerAddress } from '../process/address-families.ts'
@@ -51,7 +52,7 @@ export function isChannelRequest(request: IncomingMessage): boolean {
   const protocol = request.headers.upgrade?.toLowerCase()
   // A POST is a probe, even if it asks for an upgrade, as that of release 0.6.0 does.
   const isRelayed = request.url === RELAY_PATH && request.method !== 'POST'
-  const isDirect = request.url === CHANNEL_PATH || request.url === CONNECTION_PATH
+  const isDirect = [CHANNEL_PATH, CONNECTION_PATH, FRONT_PATH].includes(request.url ?? '')
   return (isDirect || isRelayed) && protocol === CHANNEL_PROTOCOL
 }
 

@@ -29,6 +29,7 @@ import {
   type PeerIdentity,
   peerHeaders,
   speaksFrames,
+  tokenHeader,
   versionsOf,
 } from './identity.ts'
 import { detailOf, type Refused, tlsRefusal } from './reachability.ts'
@@ -86,7 +87,8 @@ export type DialTarget = {
 
 /** The identity and TLS settings of the dialling process. */
 export type Dialler = {
-  readonly identity: PeerIdentity
+  /** A front is no replica. It has only the token, and gets only shared connections. */
+  readonly identity: PeerIdentity | Pick<PeerIdentity, 'peerTokens'>
   readonly tls: PeerTls | null
   readonly sessions: TlsSessions
   readonly monitors: FailureMonitors
@@ -186,7 +188,7 @@ class Dialling {
     const { address: target, url, relay, lane } = this.target
     const { identity, tls, sessions } = this.dialler
     const headers = {
-      ...peerHeaders(identity, target),
+      ...('self' in identity ? peerHeaders(identity, target) : tokenHeader(identity)),
       ...UPGRADE_HEADERS,
       ...(lane && { [LANE]: lane }),
       ...(relay && { [RELAY_TO]: encodeURI(url) }),
@@ -206,7 +208,12 @@ class Dialling {
       if (this.isOver) socket.destroy()
       else if (lane && typeof process === 'string' && typeof endpoint === 'string')
         this.finish({ type: 'shared', process, endpoint, socket })
-      else this.finish(checkOpened(identity, target, response.headers, socketCarrier(socket, head)))
+      else if ('self' in identity)
+        this.finish(checkOpened(identity, target, response.headers, socketCarrier(socket, head)))
+      else {
+        socket.destroy()
+        this.fail('stranger', describeMismatch(response.headers))
+      }
     })
     request.on('response', response => void this.onRefused(response))
     request.on('error', error => this.fail('refused', tlsRefusal(explainTls(error))))

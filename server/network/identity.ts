@@ -84,10 +84,14 @@ export function addressKey(address: Address): number {
  */
 export function peerHeaders(identity: PeerIdentity, to: Address | null): Record<string, string> {
   return {
-    authorization: `Bearer ${identity.peerTokens()[0]}`,
+    ...tokenHeader(identity),
     ...ownHeaders(identity, to),
     ...(to === null ? {} : { 'shardglass-to': `${to.gid}/${to.replica}` }),
   }
+}
+
+export function tokenHeader(identity: Pick<PeerIdentity, 'peerTokens'>): Record<string, string> {
+  return { authorization: `Bearer ${identity.peerTokens()[0]}` }
 }
 
 /** The version of the framing on channels. It is not negotiated: both sides must have the same. */

@@ -23,6 +23,8 @@ import {
   RELAY_PATH,
 } from './dial.ts'
 import type { FailureMonitors } from './failure-monitor.ts'
+import { FRONT_PATH } from './front/frames.ts'
+import { type OnFrontBatch, ServedChannels } from './front/served-channels.ts'
 import {
   checkPeer,
   DUPLICATE_STATUS,
@@ -50,6 +52,8 @@ import type { Stream } from './shared/stream.ts'
 import { OWN_START, PeerStarts } from './starts.ts'
 
 export { CHANNEL_PATH, CHANNEL_PROTOCOL, CONNECTION_PATH, RELAY_PATH } from './dial.ts'
+export { FRONT_PATH } from './front/frames.ts'
+export type { OnFrontBatch } from './front/served-channels.ts'
 export { ID_IN_USE, type PeerTokens } from './identity.ts'
 export { type PeerNote, refusedNote } from './reachability.ts'
 export { type KnownStart, NO_START_COUNTS, type StartCounts } from './rollback-detection.ts'
@@ -88,6 +92,8 @@ export type TransportOptions<Request, Reply> = {
   onMessage(from: Sender, message: Message): void
   /** Serves a request that another replica forwards. `done` may be called late, or never. */
   onCall(request: Request, done: (reply: Reply) => void, from: Sender, requester?: Requester): void
+  /** Serves the batches of etcd fronts. Without it their channels are refused. */
+  readonly onFrontBatch?: OnFrontBatch | null
   /** Reports the round-trip time of an answered ping or POST, for histograms. */
   onRoundTrip?(peer: Address, micros: number): void
   /** Reports the cluster versions that a peer supports, at first contact and when they change. */
@@ -150,6 +156,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
   private readonly channels: PeerChannels<Request, Reply>
   private readonly posts: PeerPosts<Request, Reply>
   private readonly receiver: PostReceiver<Request, Reply>
+  private readonly fronts: ServedChannels | null
   /** The id by which streams name this transport. */
   private readonly endpoint: string
   private isClosed = false
@@ -170,7 +177,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
       onRoundTrip = ignored,
     } = options
     const { onRolledBack = ignored, isListed = false, groups = () => [] } = options
-    const { self, cluster, peerTokens, measuring = null } = options
+    const { self, cluster, peerTokens, measuring = null, onFrontBatch = null } = options
     const votes = () => startCounts.witness?.histories()
     const starts = new PeerStarts(peer => {
       counters.failures.twin += 1
@@ -183,7 +190,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.context = {
       ...options,
       ...{ start, leastRules, tls, onNote, onRules, onDuplicate, onRoundTrip, counters, starts },
-      ...{ startCounts, onRolledBack, isListed, groups, measuring },
+      ...{ startCounts, onRolledBack, isListed, groups, measuring, onFrontBatch },
       ...{ identity, network, sharesPosts, sessions, monitors },
       reachability: new Reachability(onNote, onRules),
       requests: new SharedRequests(locator, { identity, tls, sessions, monitors }),
@@ -192,6 +199,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.channels = new PeerChannels(this.context, this.calls)
     this.posts = new PeerPosts(this.context, url => this.channels.relay.probe(url, null))
     this.receiver = new PostReceiver(this.context, this.calls)
+    this.fronts = onFrontBatch && new ServedChannels(onFrontBatch)
     this.endpoint = network.join({
       peerTokens,
       onRequest: (request, stream, from) => this.handleStream(request, stream, from),
@@ -298,21 +306,21 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     const applicant = socketApplicant({ request, socket, head })
     const lane = headers[LANE]
     const isShared = lane === 'main' || lane === 'bulk'
-    const isPath = url === CHANNEL_PATH || (url === CONNECTION_PATH && isShared)
+    const isFront = url === FRONT_PATH && this.fronts !== null
+    const isPath = url === CHANNEL_PATH || ((url === CONNECTION_PATH || isFront) && isShared)
     if (this.isClosed) return this.refuse(applicant, 503, 'stopping')
     if (!isPath || headers.upgrade?.toLowerCase() !== CHANNEL_PROTOCOL)
       return this.refuse(applicant, 404, 'no such channel')
     if (!isShared) return this.admit(applicant)
-    if (this.check(applicant) === null) return
+    // A front has no identity to check beyond the token and the certificate that brought it here.
+    if (!isFront && this.check(applicant) === null) return
     onShared?.()
     this.context.network.accept(this.endpoint, lane, { request, socket, head })
   }
 
-  private handleStream(
-    { path, headers, body }: StreamRequest,
-    stream: Stream,
-    from: string | null,
-  ): void {
+  private handleStream(request: StreamRequest, stream: Stream, from: string | null): void {
+    const { path, headers, body } = request
+    if (path === FRONT_PATH && this.fronts) return this.fronts.accept(request, stream, from)
     if (path === CHANNEL_PATH) return this.admit(streamApplicant(stream, headers, from))
     if (path === HEALTH_PATH) return stream.respond({ status: 200, headers: {}, body: '' })
     const type = POST_PATH.exec(path)?.[1]
@@ -402,6 +410,7 @@ export class Transport<Request, Reply> implements PeerCaller<Request, Reply> {
     this.isClosed = true
     const graceMs = isAbrupt ? 0 : PEER_RESPONSE_MS_MIN
     this.channels.close(graceMs)
+    this.fronts?.close()
     this.posts.close()
     this.receiver.close()
     this.calls.close()

@@ -337,6 +337,7 @@ export class HostedReplica<Request, Reply> {
         if (!this.disk?.intercepts(from, message)) this.driver.deliver(from, message)
       },
       onCall: (request, done, _, requester) => this.driver.submit(request, done, requester),
+      onFrontBatch: this.parts.onFrontBatch ?? null,
       onRoundTrip: (_, micros) => telemetry.onRoundTrip(micros),
       // A rolled-back directory has forgotten promises, so its vote could undo a decision.
       onRolledBack: () => this.quarantine('rolledBack', 'its data directory was rolled back'),

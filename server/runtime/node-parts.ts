@@ -5,6 +5,7 @@ import type { GroupReply, Machine } from '../base/machine.ts'
 import type { CallSchema } from '../base/schema.ts'
 import type { HttpApp } from '../http/app.ts'
 import type { GatewayOptions } from '../http/gateway/context.ts'
+import type { OnFrontBatch } from '../network/transport.ts'
 import type { AdmissionPolicy } from '../node/admission/admission.ts'
 import type { RequestObserver } from '../node/driver-options.ts'
 import type { KeptCopies } from '../shardkv/handoff/kept-copies.ts'
@@ -33,6 +34,8 @@ export type NodeParts<Request, Reply> = {
   readonly calls: CallSchema<Request, Reply | GroupReply>
   /** The reply to a request that the replica has no capacity to queue. */
   readonly overloaded: Reply
+  /** Set if the node serves keyspaces. */
+  readonly onFrontBatch?: OnFrontBatch
   readonly admission?: AdmissionPolicy<Request, Reply>
   /** `spans` is undefined if the node is not traced. */
   readonly createObserver?: (

@@ -8,6 +8,7 @@ import { HOST_HEADER } from '../client/monitoring.ts'
 import { followShardmasters } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
 import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
+import { serveFrame } from '../http/routes/keyspace-frames.ts'
 import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
 import type { RequestObserver } from '../node/driver-options.ts'
@@ -76,6 +77,7 @@ export async function startShardkv(
       calls: shardkvCalls,
       overloaded: { type: 'overloaded' },
       admission: SHARDKV_ADMISSION,
+      onFrontBatch: (batch, channel) => entry && serveFrame(entry, batch, channel),
       observeWrites: observer => machine.observeWrites(observer),
       guardKeptCopies: () => machine.guardKeptCopies(),
       createObserver: spans => observerOf(locks, spans),

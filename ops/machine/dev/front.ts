@@ -1,8 +1,9 @@
 // The etcd front of a cluster that runs in this process.
 
 import { Clerk } from '../../../server/client/clerk.ts'
-import { linkOf } from '../../../server/client/keyspaces/link.ts'
+import { AS_PEER } from '../../../server/client/keyspaces/link.ts'
 import { type FrontOptions, startFront } from '../../../server/etcd/front.ts'
+import { openFrontLink } from '../../../server/network/front/channels.ts'
 import type { ClusterAccess } from './testing.ts'
 
 export type DevFront = { readonly url: string; stop(): Promise<void> }
@@ -11,15 +12,20 @@ type Options = Pick<FrontOptions, 'log'> &
 
 /** Listens on loopback. By default it serves the keyspace `default`, without credentials. */
 export async function openFront(
-  { shardmasters, token }: Pick<ClusterAccess, 'shardmasters' | 'token'>,
+  { shardmasters, peerToken }: Pick<ClusterAccess, 'shardmasters'> & { readonly peerToken: string },
   { port, log, tokens = 'open', tls = null }: Options,
 ): Promise<DevFront> {
-  const clerk = new Clerk({ shardmasters, token })
+  const clerk = new Clerk({ ...AS_PEER, shardmasters, token: peerToken })
+  const link = openFrontLink(clerk, () => [peerToken])
   const urls: string[] = []
   const address = { host: '127.0.0.1', port }
   const members = (): readonly string[] => urls
-  const front = await startFront({ address, tls, link: linkOf(clerk), tokens, members, log })
+  const front = await startFront({ address, tls, link, tokens, members, log })
   const url = `${tls === null ? 'http' : 'https'}://${address.host}:${front.port}`
   urls.push(url)
-  return { url, stop: () => front.stop().finally(() => clerk.close()) }
+  const close = (): Promise<void> => {
+    link.close()
+    return clerk.close()
+  }
+  return { url, stop: () => front.stop().finally(close) }
 }

@@ -11,14 +11,19 @@ const NODE_SHARE = 0.95
 export const NODE_RETRY_MS = 400
 
 /** The node gets the whole deadline, since admission judges by it. */
-export function timeHeaders(
+export function nodeTimes(
   leftMs: number,
   retryMs = NODE_RETRY_MS,
-): Readonly<Record<string, string>> {
-  const timeoutMs = Math.max(1, Math.ceil(Math.min(NODE_SHARE * leftMs, REQUEST_TIMEOUT_MS_MAX)))
+): { readonly deadlineMs: number; readonly retryMs: number } {
+  const deadlineMs = Math.max(1, Math.ceil(Math.min(NODE_SHARE * leftMs, REQUEST_TIMEOUT_MS_MAX)))
+  // Half of a short deadline is left for another node.
+  return { deadlineMs, retryMs: Math.max(0, Math.floor(Math.min(retryMs, deadlineMs / 2))) }
+}
+
+export function timeHeaders(leftMs: number, retryMs?: number): Readonly<Record<string, string>> {
+  const times = nodeTimes(leftMs, retryMs)
   return {
-    'shardglass-timeout-ms': String(timeoutMs),
-    // Half of a short deadline is left for another node.
-    'shardglass-retry-ms': String(Math.max(0, Math.floor(Math.min(retryMs, timeoutMs / 2)))),
+    'shardglass-timeout-ms': String(times.deadlineMs),
+    'shardglass-retry-ms': String(times.retryMs),
   }
 }

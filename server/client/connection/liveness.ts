@@ -34,7 +34,7 @@ export type Subject = {
   readonly monitor: FailureMonitor
   /** When the request last made progress, and whether the node may have all of it. */
   readonly request: { readonly progressAt: number; readonly isSent: boolean }
-  /** When a TLS handshake with the node last ended. */
+  /** When a TLS handshake with the node last ended, or it was heard in another way that `monitor` misses. */
   handshakeAt(): number
   /** The time that the bodies in transit would take on the slowest link. */
   transitMs(): number

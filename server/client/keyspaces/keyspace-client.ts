@@ -118,6 +118,11 @@ export class KeyspaceClient {
     })
   }
 
+  /** Whether a long poll that is sent now would learn of a lost leader however long it waits. */
+  get hasWatchedPolls(): boolean {
+    return this.options.link.watchesPolls?.(this.id) === true
+  }
+
   /** Whether an outage has outlasted the caller's patience. */
   lacksLeader({ withoutLeader }: CallContext): boolean {
     if (withoutLeader === undefined) return false

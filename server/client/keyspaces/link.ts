@@ -1,5 +1,8 @@
 // Carries a batch of calls to the leader that serves its keyspace, by the Clerk's routes. It rides
 // out elections and moves: all attempts have one request number, so a batch runs at most once.
+//
+// A front sends it as a frame (network/front/). Other callers use HTTP, and so does a front where a
+// node takes no frames: an API port, or a host of release 0.6.0.
 
 import { DecodeError } from '../../base/bytes.ts'
 import { rowPrefix } from '../../base/keyspace-rows.ts'
@@ -9,8 +12,9 @@ import { callsForm } from '../../shardkv/keyspaces/calls.ts'
 import { decode, encode } from '../../shardkv/keyspaces/form.ts'
 import { type Result, resultsForm } from '../../shardkv/keyspaces/results.ts'
 import { type Attempt, CallTime, untilDone } from '../calls/retry.ts'
-import { timeHeaders } from '../calls/time-headers.ts'
+import { nodeTimes, timeHeaders } from '../calls/time-headers.ts'
 import { type Answer, type Exchange, failure } from '../connection/connections.ts'
+import type { Evidence } from '../connection/liveness.ts'
 import { errorOf, hasCode, isAboutAddress, notUnderstood, readProblem } from '../problem.ts'
 import { KEYS_PROBE } from '../routing/fallback.ts'
 import { ROUTED_ACCESS, type RoutedAccess } from '../routing/routed-access.ts'
@@ -26,6 +30,8 @@ export const USAGE_PATH = '/v1/keyspace-usage'
 export const KEYSPACE_HEADER = 'shardglass-keyspace'
 /** Names the token for which the front calls. Nodes believe it only beside the peer token. */
 export const CALLER_HEADER = 'shardglass-caller'
+/** Gives the number of the responding node's configuration. */
+export const CONFIG_HEADER = 'shardglass-config'
 
 /** The options of a Clerk with the peer token, which opens no other route of a key/value node. */
 export const AS_PEER = { [KEYS_PROBE]: { method: 'POST', path: KEYSPACE_PATH } } as const
@@ -52,13 +58,42 @@ export type Link = {
   (batch: Batch): Promise<readonly Result[]>
   /** For how long the attempts on this keyspace have found no leader; 0 if the last found one. */
   outageMs?(id: number): number
+  /** Whether a long poll that is sent now would learn of a lost leader however long it waits. */
+  watchesPolls?(id: number): boolean
   /** Sends a front's report to a node, at most once. Never rejects. */
   report?(body: Uint8Array): Promise<void>
 }
 
+/** What a frame says about its batch, in place of HTTP's headers. */
+export type BatchHead = Pick<Batch, 'id' | 'caller' | 'session'> & {
+  readonly name: string | null
+  /** These three are the gateway's `ExecuteOptions`. */
+  readonly isDirect: boolean
+  readonly deadlineMs: number
+  readonly retryMs: number
+  /** The trace contexts and the report of retries, named as their headers are. Mostly empty. */
+  readonly tracing: readonly { readonly name: string; readonly value: string }[]
+}
+
+/** One attempt of a batch, as a frame. */
+export type Delivery = Pick<Batch, 'calls' | 'isLongPoll' | 'timeoutMs'> &
+  Pick<Evidence, 'others'> & { readonly head: BatchHead }
+
+/** A front's channels, by the base URL of their node. */
+export type Channels = {
+  isOpen(base: string): boolean
+  /** Null, now or later, if the node takes no frames. The batch has then not been sent. */
+  send(base: string, delivery: Delivery): Promise<Answer | null> | null
+}
+
 type Results = readonly Result[]
 /** One batch on its way. */
-type Sending = { readonly batch: Batch; readonly time: CallTime; readonly outages: Outages }
+type Sending = {
+  readonly batch: Batch
+  readonly time: CallTime
+  readonly outages: Outages
+  readonly channels: Channels | undefined
+}
 
 const MEDIA_TYPE = 'application/octet-stream'
 const RETRIED = new Set([408, 421, 429, 500, 502, 503, 504])
@@ -78,7 +113,7 @@ const CHECK = {
 const REPORT_ATTEMPTS_MAX = 4
 const REPORT_TIMEOUT_MS = 2_000
 
-export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }): Link {
+export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }, channels?: Channels): Link {
   const access = clerk[ROUTED_ACCESS]()
   const outages = new Outages(REAL_ENVIRONMENT, id =>
     link({ ...CHECK, id }).then(Boolean, error => !hasCode(error, 'aborted')),
@@ -90,11 +125,13 @@ export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }): Link {
       // A write that may have run goes on until its deadline, since only a leader knows its outcome.
       if (patienceMs !== undefined && !time.mayHaveRun && outages.lengthMs(id) >= patienceMs)
         return { type: 'failed', error: noLeader() }
-      const step = await attempt(access, { batch, time, outages })
+      const step = await attempt(access, { batch, time, outages, channels })
       return step.type === 'again' && batch.isLongPoll ? { ...step, type: 'failed' } : step
     })
   }
   link.outageMs = id => outages.lengthMs(id)
+  link.watchesPolls = id =>
+    channels?.isOpen(access.router.target(rowPrefix(id))?.base ?? '') === true
   link.report = reporterOf(access)
   return link
 }
@@ -120,7 +157,7 @@ function reporterOf(access: RoutedAccess): (body: Uint8Array) => Promise<void> {
 }
 
 async function attempt(access: RoutedAccess, sending: Sending): Promise<Attempt<Results>> {
-  const { batch, time, outages } = sending
+  const { batch, time, outages, channels } = sending
   const { router, connections } = access
   const key = rowPrefix(batch.id)
   const target = router.target(key)
@@ -130,13 +167,6 @@ async function attempt(access: RoutedAccess, sending: Sending): Promise<Attempt<
     if (error && error.code !== 'timeout') return { type: 'failed', error }
     return { type: 'again', error: router.whyNoTarget(), isImmediate: router.target(key) !== null }
   }
-  const timeoutMs = Math.max(1, time.leftMs())
-  const request = requestOf(access, batch, target, time)
-  const copy = (): Exchange | null => {
-    if (batch.isLongPoll || !router.retryBudget.take()) return null
-    time.mayHaveRun ||= batch.session !== null
-    return request
-  }
   const witnesses = (): readonly string[] => {
     const bases = router.othersFor(target.base, key)
     const probes = () => [target.base, ...bases].map(base => connections.probe(base))
@@ -144,32 +174,66 @@ async function attempt(access: RoutedAccess, sending: Sending): Promise<Attempt<
     return bases
   }
   const others = router.hasOthers ? witnesses : null
-  const evidence = { others, copy, copyTo: () => router.endpointAfter(target.base) }
-  const answer = await connections.exchange(target.base, request, { timeoutMs, evidence })
+  const answer =
+    (await channels?.send(target.base, deliveryOf(access, sending, target, others))) ??
+    (await post(access, sending, target, others))
   return interpret(access, answer, target, sending)
 }
 
-function requestOf(
-  { router, token }: RoutedAccess,
-  { id, name, calls, traces, session, caller }: Batch,
-  target: Target,
-  time: CallTime,
-): Exchange {
+function deliveryOf(
+  { router }: RoutedAccess,
+  sending: Sending,
+  { base }: Target,
+  others: Evidence['others'],
+): Delivery {
+  const { id, name, calls, session, caller, isLongPoll } = sending.batch
+  const timeoutMs = Math.max(1, sending.time.leftMs())
+  const { deadlineMs, retryMs } = nodeTimes(timeoutMs)
+  const tracing = Object.entries(tracingOf(sending)).map(([name, value]) => ({ name, value }))
+  const isDirect = router.isDirect(base)
+  const head = { id, name: name || null, caller, session, isDirect, deadlineMs, retryMs, tracing }
+  return { head, calls, isLongPoll, timeoutMs, others }
+}
+
+function post(
+  { router, connections, token }: RoutedAccess,
+  sending: Sending,
+  { base }: Target,
+  others: Evidence['others'],
+): Promise<Answer> {
+  const { batch, time } = sending
+  const { id, name, calls, session, caller } = batch
+  const timeoutMs = Math.max(1, time.leftMs())
   const headers = {
     authorization: `Bearer ${token}`,
     'content-type': MEDIA_TYPE,
     ...(caller !== null && { [CALLER_HEADER]: caller }),
     ...(name && { [KEYSPACE_HEADER]: name }),
-    ...(traces && callersHeaders(traces)),
     ...(session !== null && {
       'idempotency-key': `${session.client}/${session.number}`,
       'shardglass-acked': String(session.acked),
     }),
-    ...router.headersFor(target.base),
-    ...time.retries?.headers(),
-    ...timeHeaders(Math.max(1, time.leftMs())),
+    ...router.headersFor(base),
+    ...tracingOf(sending),
+    ...timeHeaders(timeoutMs),
   }
-  return { method: 'POST', path: `${KEYSPACE_PATH}?id=${id}`, headers, body: calls }
+  const request: Exchange = {
+    method: 'POST',
+    path: `${KEYSPACE_PATH}?id=${id}`,
+    headers,
+    body: calls,
+  }
+  const copy = (): Exchange | null => {
+    if (batch.isLongPoll || !router.retryBudget.take()) return null
+    time.mayHaveRun ||= session !== null
+    return request
+  }
+  const evidence = { others, copy, copyTo: () => router.endpointAfter(base) }
+  return connections.exchange(base, request, { timeoutMs, evidence })
+}
+
+function tracingOf({ batch: { traces }, time }: Sending): Readonly<Record<string, string>> {
+  return { ...(traces && callersHeaders(traces)), ...time.retries?.headers() }
 }
 
 async function interpret(
@@ -194,7 +258,7 @@ async function interpret(
     outages.onLeader(id)
     router.retryBudget.onSuccess()
     router.onServed(target, now)
-    router.onConfigSeen(Number(headers['shardglass-config'] ?? 0), now)
+    router.onConfigSeen(Number(headers[CONFIG_HEADER] ?? 0), now)
     try {
       return { type: 'done', value: decode(resultsForm, body) }
     } catch (cause) {

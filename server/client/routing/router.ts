@@ -97,14 +97,19 @@ export class Router {
   }
 
   /**
-   * The header that tells a node to redirect instead of forwarding. It is omitted for endpoints,
-   * for nodes whose configuration is outdated, and for those whose leader this client cannot reach.
+   * Whether a node is to redirect instead of forwarding. Not so endpoints, nodes whose configuration
+   * is outdated, and those whose leader this client cannot reach.
    */
-  headersFor(base: string): Readonly<Record<string, string>> {
-    if (this.detours.isForwarding(base) || this.fallback.servers.includes(base)) return {}
+  isDirect(base: string): boolean {
+    if (this.detours.isForwarding(base) || this.fallback.servers.includes(base)) return false
     const lagsUntil = this.lagging.get(base)
     if (lagsUntil !== undefined && performance.now() >= lagsUntil) this.lagging.delete(base)
-    return this.shardmasters === null || this.lagging.has(base) ? {} : DIRECT
+    return this.shardmasters !== null && !this.lagging.has(base)
+  }
+
+  /** The header that says so. */
+  headersFor(base: string): Readonly<Record<string, string>> {
+    return this.isDirect(base) ? DIRECT : {}
   }
 
   /** The newest known configuration, fetched if there is none yet. Throws ShardglassError. */

@@ -10,7 +10,10 @@ import { type Query, type Read, type Revisions, Unsynced } from './unsynced.ts'
 import { SharedChange, type Watcher } from './watcher.ts'
 import { WatcherGroup } from './watcher-group.ts'
 
+/** The timeout of a poll by HTTP is what finds a silent leader. */
 const POLL_WAIT_MS = 5_000
+/** A channel's pings do that for all its polls, so an idle keyspace costs almost nothing. */
+const WATCHED_POLL_WAIT_MS = 50_000
 const RETRY_MS = 100
 
 export class Feed {
@@ -83,7 +86,9 @@ export class Feed {
     this.isPolling = true
     try {
       // After a failure the poll does not wait, so that it shows whether the group is there.
-      for (let waitMs = POLL_WAIT_MS; this.synced.size > 0;) {
+      for (let hasFailed = false; this.synced.size > 0;) {
+        const usualMs = this.client.hasWatchedPolls ? WATCHED_POLL_WAIT_MS : POLL_WAIT_MS
+        const waitMs: number = hasFailed ? 0 : usualMs
         const query = { from: '', to: '', wantsPrevious: this.wantingPrevious > 0, waitMs }
         let read = await this.read(query, this.revision + 1)
         if (read.type === 'failed' && read.failure === 'revisionTooLarge' && query.wantsPrevious) {
@@ -95,7 +100,7 @@ export class Feed {
         // Each watcher finds out for itself whether the failure ends it.
         else if (read.type === 'failed') for (const one of [...this.synced]) this.unsync(one)
         else if (waitMs === 0) await this.onUnavailable([...this.synced])
-        waitMs = read.type === 'unavailable' ? 0 : POLL_WAIT_MS
+        hasFailed = read.type === 'unavailable'
       }
     } finally {
       this.isPolling = false
@@ -129,7 +134,9 @@ export class Feed {
     const { client } = this
     const changes: SharedChange[] = []
     for (let start = { revision: from, sub: 0 }; ;) {
-      const deadlineAt = client.environment.nowMs() + query.waitMs + LEADERLESS_MS
+      // The node keeps a share of the time for its response, which must leave it the whole wait.
+      const spareMs = Math.max(LEADERLESS_MS, query.waitMs / 5)
+      const deadlineAt = client.environment.nowMs() + query.waitMs + spareMs
       const result = await client
         .call({ type: 'changes', ...query, start }, { deadlineAt })
         .catch(error => (error instanceof ShardglassError ? null : Promise.reject(error)))

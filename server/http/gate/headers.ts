@@ -41,7 +41,14 @@ export function routingOf(exchange: Exchange): RoutingOptions | Problem {
   if (typeof deadlineMs !== 'number') return deadlineMs
   const retryMs = retryMsOf(exchange)
   if (typeof retryMs === 'object') return retryMs
-  const { grant, childTrace } = exchange
+  return withRequester(exchange, { isDirect, deadlineMs, retryMs })
+}
+
+/** Adds the token and the trace context of the request's client. */
+export function withRequester(
+  { grant, childTrace }: Exchange,
+  { isDirect, deadlineMs, retryMs }: RoutingOptions,
+): RoutingOptions {
   if (!grant) return { isDirect, deadlineMs, retryMs }
   const routing = { isDirect, deadlineMs, retryMs, tokenName: grant.name }
   if (!childTrace) return routing

@@ -104,10 +104,8 @@ export class Keyspaces {
     const header = stored ?? initialHeader(request.id, context.rules.current)
     if (header.deletion === null) raiseFloor(header, this.dependencies.state.epochOf(shard))
     const isIdle = call?.type === 'changes' && call.start.revision > header.revision
-    if (isIdle && header.exists && call.waitMs > 0) {
-      const until = context.now.micros + 1000 * call.waitMs
-      return this.polls.add(id, request, until) ? 'taken' : 'overloaded'
-    }
+    if (isIdle && header.exists && call.waitMs > 0)
+      return this.polls.add(id, request, call.waitMs, context.now.micros) ? 'taken' : 'overloaded'
     context.reply(id, this.read(request, context))
     return 'taken'
   }

@@ -87,7 +87,7 @@ test.before(async () => {
   receiver = await OtlpReceiver.start()
   const flags = { traces: 'on', archive: receiver.url, traceSample: 0 }
   cluster = await DevCluster.start({ groups: 1 }, undefined, flags)
-  const access = { ...cluster.access, token: cluster.credentials.peerToken }
+  const access = { ...cluster.access, ...cluster.credentials }
   const tokens = { byHash: hash => accepted.get(hash), onChange: () => () => {} }
   const front = await openFront(access, { port: 0, tokens, log: assert.unreachable })
   url = front.url

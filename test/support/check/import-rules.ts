@@ -88,6 +88,7 @@ const DOORS: readonly (readonly [string, readonly string[]])[] = [
   ['server/storage/log/', ['log-writer.ts', 'files.ts']],
   ['server/storage/lmdb/', ['lmdb-store.ts']],
   ['server/network/post/', ['posts.ts', 'receiver.ts']],
+  ['server/network/front/', ['channels.ts', 'served-channels.ts', 'frames.ts']],
   ['server/network/', ['transport.ts', 'counters.ts', 'vote-history.ts', 'links/report.ts']],
   ['server/http/fast/', ['plain-connections.ts']],
 ]

@@ -29,7 +29,10 @@ export async function startFrontCluster({ tokens, tls, ...options } = {}) {
   const link = linkOf(clerk)
   const closing = [() => clerk.close(), () => masters.close(), () => cluster.stop()]
   const addFront = async () => {
-    const front = await openFront(cluster.access, { port: 0, log, tokens, tls })
+    const front = await openFront(
+      { shardmasters, ...cluster.credentials },
+      { port: 0, log, tokens, tls },
+    )
     closing.unshift(front.stop)
     return front
   }

@@ -1,10 +1,10 @@
-// A front as a process that tests can kill: front-program.ts PORT SHARDMASTERS TOKEN. The password `N`
-// reaches the keyspace with the id N, up to 9.
+// A front as a process that tests can kill: front-program.ts PORT SHARDMASTERS PEER_TOKEN. The
+// password `N` reaches the keyspace with the id N, up to 9.
 
 import { openFront } from '../../../ops/machine/dev/front.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 
-const [port, shardmasters, token] = process.argv.slice(2)
+const [port, shardmasters, peerToken] = process.argv.slice(2)
 const byHash = new Map(
   [1, 2, 3, 4, 5, 6, 7, 8, 9].map(id => [
     hashToken(String(id)),
@@ -14,7 +14,7 @@ const byHash = new Map(
 const tokens = { byHash: hash => byHash.get(hash), onChange: () => () => undefined }
 const log = (...line) => console.log('fault', JSON.stringify(line))
 await openFront(
-  { shardmasters: shardmasters.split(','), token },
+  { shardmasters: shardmasters.split(','), peerToken },
   { port: Number(port), log, tokens },
 )
 console.log('ready')

@@ -6,7 +6,8 @@ import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.t
 import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client.ts'
 import { linkOf } from '../../../server/client/keyspaces/link.ts'
 import { Child } from '../cluster/child.ts'
-import { type TestCluster, TOKEN } from '../cluster/cluster.ts'
+import type { TestCluster } from '../cluster/cluster.ts'
+import { PEER_TOKEN } from '../cluster/topology.ts'
 import { until } from '../until.ts'
 import { GrpcClient } from './grpc-client.ts'
 
@@ -24,7 +25,7 @@ export class RealFront extends Child {
   async start(): Promise<this> {
     this.port ||= (await freePorts(1))[0]
     this.output = ''
-    const flags = [String(this.port), this.cluster.shardmasterUrls.join(), TOKEN]
+    const flags = [String(this.port), this.cluster.shardmasterUrls.join(), PEER_TOKEN]
     const program = join(import.meta.dirname, 'front-program.ts')
     this.run([process.execPath, '--import', 'tsx', program, ...flags])
     await until('the front is ready', () => this.output.includes('ready') || !this.isRunning)
