@@ -35,10 +35,8 @@ export class Deployed implements System {
     const system = await Deployed.start({ groups: 1, root })
     const { cluster } = system
     system.listener = 'front'
-    system.certDir = join(cluster.folder, 'client')
     try {
-      await cluster.shardctl('keyspace', 'create', KEYSPACE, ...settings)
-      await cluster.shardctl('keyspace', 'credentials', KEYSPACE, '--cert-dir', system.certDir)
+      system.certDir = await system.createKeyspace(KEYSPACE, settings)
       await cluster.untilFleet('the fronts serve', ({ machines }) =>
         machines.every(({ last }) => last?.front?.isServing),
       )
@@ -47,6 +45,15 @@ export class Deployed implements System {
       await system.stop()
       throw error
     }
+  }
+
+  /** A further keyspace, as its clients see the deployment. */
+  async tenant(name: string): Promise<System> {
+    const certDir = await this.createKeyspace(name)
+    const { pids, nodeUrls, clientUrls, caFile } = this
+    const leaderUrl = async (): Promise<string> => nodeUrls[0] // any front serves it
+    const stop = (): Promise<void> => this.stop()
+    return { pids, nodeUrls, clientUrls, token: null, caFile, certDir, leaderUrl, stop }
   }
 
   get pids(): readonly number[] {
@@ -118,6 +125,14 @@ export class Deployed implements System {
 
   stop(): Promise<void> {
     return this.cluster.stop()
+  }
+
+  /** Returns the folder of its client certificate. */
+  private async createKeyspace(name: string, settings: readonly string[] = []): Promise<string> {
+    const certDir = join(this.cluster.folder, `client-${name}`)
+    await this.cluster.shardctl('keyspace', 'create', name, ...settings)
+    await this.cluster.shardctl('keyspace', 'credentials', name, '--cert-dir', certDir)
+    return certDir
   }
 
   private views() {

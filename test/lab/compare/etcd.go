@@ -11,12 +11,13 @@ import (
 	"strconv"
 	"sync"
 
+	etcd "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 )
 
 // All callers share one client, as etcd's documentation advises.
 func etcdRequest(endpoints []string) request {
-	client, err := etcdNew(etcdConfig{Endpoints: endpoints, TLS: etcdTLS()})
+	client, err := etcd.New(etcd.Config{Endpoints: endpoints, TLS: etcdTLS()})
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -53,11 +54,11 @@ func etcdTLS() *tls.Config {
 
 // Updates a key as Kubernetes does: a transaction writes if the key is unchanged, and else reads it
 // for the next attempt.
-func swapRequest(client *etcdClient) request {
+func swapRequest(client *etcd.Client) request {
 	return func(ctx context.Context, key string) error {
 		for revision := int64(0); ; {
-			isUnchanged := etcdCompare(etcdModRevision(key), "=", revision)
-			response, err := client.Txn(ctx).If(isUnchanged).Then(etcdPut(key, *value)).Else(etcdGet(key)).Commit()
+			isUnchanged := etcd.Compare(etcd.ModRevision(key), "=", revision)
+			response, err := client.Txn(ctx).If(isUnchanged).Then(etcd.OpPut(key, *value)).Else(etcd.OpGet(key)).Commit()
 			if err != nil || response.Succeeded {
 				return err
 			}
@@ -93,12 +94,12 @@ func (a *arrivals) add(revision int64, count int) <-chan struct{} {
 }
 
 // A put ends once every watcher has its event, so a backlog of events cannot flatter the rate.
-func watchedRequest(client *etcdClient) request {
+func watchedRequest(client *etcd.Client) request {
 	arrived := arrivals{byRevision: map[int64]*arrival{}}
 	for index := 0; index < *watchers; index++ {
 		// The client opens one stream for each set of metadata, and spreads streams over the endpoints.
 		ctx := metadata.AppendToOutgoingContext(context.Background(), "watcher", strconv.Itoa(index))
-		responses := client.Watch(ctx, keyPrefix, etcdWithPrefix())
+		responses := client.Watch(ctx, keyPrefix, etcd.WithPrefix())
 		go func() {
 			for response := range responses {
 				for _, event := range response.Events {

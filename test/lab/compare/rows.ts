@@ -248,8 +248,10 @@ function keyspace(name: string, work: Partial<Drive>, wanted: Wanted): Row {
 }
 
 const KEYSPACE_ROWS: readonly Row[] = [
-  keyspace('put', {}, throughput('puts', 0.8)),
-  keyspace('get', { op: 'get' }, throughput('linearizable gets', 1.2)),
+  keyspace('put', {}, throughput('puts', 1.5)),
+  keyspace('get', { op: 'get' }, throughput('linearizable gets', 1.5)),
+  keyspace('put', { clients: 1 }, throughput('puts', 1.1)),
+  keyspace('get', { op: 'get', clients: 1 }, throughput('linearizable gets', 1.2)),
   keyspace('txn', { op: 'swap', keys: 10 }, throughput('commits on 10 contended keys', 1)),
   keyspace('watch', { watchers: 100 }, throughput('events to 100 watchers', 2)),
 ]

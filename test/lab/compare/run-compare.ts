@@ -6,7 +6,9 @@
 // net/http calls our three API ports in turn. We trace every instance, and the CPU time of all our
 // processes counts. `deployed` is the default deployment, with one group; `deployed-2` and
 // `deployed-8` have that many groups. In the `keyspace` rows etcd's client calls both systems. The
-// variable ETCD_BIN names the folder of another etcd than the PATH's.
+// variable ETCD_BIN names the folder of another etcd than the PATH's. The `calls` rows (calls.ts) have
+// the CPU time of every kind of etcd call on the same two systems, and their rate or time. The
+// `tenants` row (tenants.ts) has the CPU and memory of many keyspaces beside as many etcd clusters.
 //
 // In the rows without TLS, wrk calls the leader of one group, and etcd's JSON gateway, which is
 // slower than its own client. `spread` rows call all three nodes, and `groups` and `six` three or
@@ -20,6 +22,7 @@ import { hasProgram } from '../chaos/command.ts'
 import { flagsOf } from '../usage.ts'
 import { type Alone, aloneTable, measureAlone, type Rates } from './alone.ts'
 import { Bench, INTERRUPTED } from './bench.ts'
+import { type CallsOptions, listCalls, measureCalls } from './calls.ts'
 import { drive, type Generator, httpGenerator, needsWrk } from './drive.ts'
 import { missingForGo } from './go-load.ts'
 import { busyness, describeMachine } from './machine.ts'
@@ -28,7 +31,8 @@ import { measureQuiet } from './quiet.ts'
 import { lookAtReplica } from './restarts.ts'
 import { againstOther, FILLED_KEYS, ROWS, type Row, type RowSide, rowsNamed } from './rows.ts'
 import { Shardglass } from './shardglass.ts'
-import { detailTable, linesOf, type Outcome, textTable } from './table.ts'
+import { detailTable, type Line, linesOf, type Outcome, textTable } from './table.ts'
+import { measureTenants } from './tenants.ts'
 import { WARM_UP_SECONDS, WarmUps, warmUpSeconds } from './warm-up.ts'
 
 const PROGRAMS: Readonly<Record<string, string>> = {
@@ -42,13 +46,20 @@ const HELP = `npm run compare -- [flags]: Shardglass beside other systems, in tu
 
   --row NAME,…      rows, or groups of them such as put (default all); --list names them
   --pairs N         measurements of each side (default 5), of --seconds S (3);
-                    a deployed-cpu row has one measurement, ten times as long
+                    a deployed-cpu row has one measurement, ten times as long;
+                    tenants lasts 110 times --seconds and 11 times --warmup
   --warmup S        of one group by each kind of work, before it is measured (default ${WARM_UP_SECONDS})
   --json FILE       writes all figures
   --generator G     wrk or load (default wrk where it is installed)
   --against DIR     a built checkout of Shardglass in the place of the others: what a change is worth
   --keys N          of the large state (default ${FILLED_KEYS})
-  --folder DIR      where the systems keep their data`
+  --folder DIR      where the systems keep their data
+
+For the rows calls-grpc-KIND and calls-gateway-KIND, which are measured once:
+  --kinds KIND,…    kinds of call, or groups of them such as range (default all)
+  --seed N          varies the keys' shapes, the sizes and the counts (default 0: as listed)
+  --work X          multiplies the operations of each measurement (default 1)
+  --rough           does not wait for flushes: much quicker, and less exact for writes`
 
 const options = {
   row: { type: 'string', default: '' },
@@ -60,9 +71,22 @@ const options = {
   folder: { type: 'string' },
   against: { type: 'string' },
   keys: { type: 'string', default: String(FILLED_KEYS) },
+  kinds: { type: 'string', default: '' },
+  seed: { type: 'string', default: '0' },
+  work: { type: 'string', default: '1' },
+  rough: { type: 'boolean', default: false },
   list: { type: 'boolean', default: false },
 } as const
-const { values } = flagsOf(HELP, { options }, ['pairs', 'seconds', 'warmup', 'keys'])
+const { values } = flagsOf(HELP, { options }, ['pairs', 'seconds', 'warmup', 'keys', 'work'])
+const rowNames = values.row.split(',').filter(Boolean)
+const callsOptions: CallsOptions = {
+  rows: rowNames,
+  kinds: values.kinds.split(',').filter(Boolean),
+  seed: Number(values.seed),
+  work: Number(values.work),
+  isRough: values.rough,
+  theirs: values.against === undefined ? 'etcd-tls' : 'keyspace-other',
+}
 const warmUps = new WarmUps()
 
 /** A program that a row needs and that is not installed. */
@@ -161,11 +185,46 @@ async function runAll(bench: Bench, rows: readonly Row[]): Promise<All> {
   return { outcomes, alone, hasFailed }
 }
 
+/** Rows that are no pairs of turns, and measure themselves. All need etcd and its Go client. */
+type OwnRow = { readonly name: string; measure(bench: Bench): Promise<readonly Line[]> }
+
+function chosenOwnRows(): readonly OwnRow[] {
+  const rows: OwnRow[] = []
+  const mayBeCalls = rowNames.length === 0 || rowNames.some(name => name.startsWith('calls'))
+  if (mayBeCalls && (missingForGo() !== null || listCalls(callsOptions).length > 0))
+    rows.push({ name: 'calls', measure: bench => measureCalls(bench, callsOptions) })
+  const terms = { seconds: Number(values.seconds), warmup: Number(values.warmup) }
+  if (values.against === undefined && (rowNames.length === 0 || rowNames.includes('tenants')))
+    rows.push({ name: 'tenants', measure: bench => measureTenants(bench, terms) })
+  return rows
+}
+
+async function runOwn(bench: Bench, { name, measure }: OwnRow): Promise<readonly Line[]> {
+  const missing = hasProgram(ETCD) ? missingForGo() : ETCD
+  if (missing !== null) {
+    console.log(`SKIPPED: ${name}: it needs ${missing}`)
+    return []
+  }
+  return measure(bench).catch(error => {
+    const failure = { ours: 'FAILED', theirs: '', ratio: null, wanted: 'no failure', isMet: false }
+    return [{ row: name, work: '', clients: 0, ...failure, note: error.message }]
+  })
+}
+
+function printRows(): void {
+  const calls = missingForGo() === null ? listCalls({ ...callsOptions, rows: [], kinds: [] }) : []
+  const paired = ROWS.map(({ name, wanted }) => ({ row: name, work: wanted[0]?.work }))
+  const tenants = { row: 'tenants', work: 'CPU and memory at idle, and of 10 and 50 light tenants' }
+  for (const { row, work } of [...paired, ...calls, tenants])
+    console.log(`${row.padEnd(34)} ${work}`)
+}
+
 async function main(): Promise<number> {
-  const named = rowsNamed(values.row === '' ? [] : values.row.split(','))
+  const named = rowsNamed(rowNames)
   const rows = values.against === undefined ? named : againstOther(named)
-  if (values.list || rows.length === 0) {
-    for (const { name, wanted } of ROWS) console.log(`${name.padEnd(24)} ${wanted[0]?.work}`)
+  const ownRows = chosenOwnRows()
+  if (values.list || rows.length + ownRows.length === 0) {
+    printRows()
     return values.list ? 0 : 2
   }
   const { against } = values
@@ -179,9 +238,11 @@ async function main(): Promise<number> {
     const machine = [...describeMachine(bench.folder), busyness()]
     for (const line of machine) console.log(line)
     const { outcomes, alone, hasFailed } = await runAll(bench, rows)
-    if (bench.isClosed) return INTERRUPTED // a part of the table is not to take the place of a whole one
     const lines = outcomes.flatMap(linesOf)
-    console.log(`\n${textTable(lines)}\n\n${detailTable(outcomes)}`)
+    for (const row of ownRows) lines.push(...(await runOwn(bench, row)))
+    if (bench.isClosed) return INTERRUPTED // a part of the table is not to take the place of a whole one
+    console.log(`\n${textTable(lines)}`)
+    if (outcomes.length > 0) console.log(`\n${detailTable(outcomes)}`)
     process.stdout.write(aloneTable(outcomes, alone))
     if (values.json !== undefined) {
       writeFileSync(values.json, JSON.stringify({ machine, lines, outcomes, alone }, null, 2))

@@ -19,10 +19,11 @@ export type Line = {
   readonly ours: string
   readonly theirs: string
   /** Ours ÷ theirs; null where there is nothing to compare with. */
-  readonly ratio: Spread | null
+  readonly ratio: Spread | Pick<Spread, 'median'> | null
   readonly wanted: string
   /** Null: nothing is wanted. */
   readonly isMet: boolean | null
+  readonly note?: string
 }
 
 const UNITS = {
@@ -81,6 +82,17 @@ function lineOf(row: Row, wanted: Wanted, pairs: readonly Pair[]): Line {
   }
 }
 
+/** The verdict on one measurement. An aim that is missed fails no run. */
+export function ratioLine(
+  ratio: number,
+  bound: Wanted['ratio'],
+  isAim = false,
+): Pick<Line, 'ratio' | 'wanted' | 'isMet'> {
+  const { wanted, isMet } = judged(ratio, bound)
+  const verdict = isAim ? { wanted: `aim ${wanted}`, isMet: isMet || null } : { wanted, isMet }
+  return { ratio: { median: ratio }, ...verdict }
+}
+
 function judged(ratio: number, bound: Wanted['ratio']): Pick<Line, 'wanted' | 'isMet'> {
   if (bound === null) return { wanted: 'stated', isMet: null }
   if ('least' in bound) return { wanted: `≥ ${bound.least}`, isMet: ratio >= bound.least }
@@ -91,20 +103,21 @@ function figureText(value: number, figure: Wanted['figure']): string {
   return `${short(value)}${UNITS[figure]}`
 }
 
-function short(value: number): string {
+export function short(value: number): string {
   if (value >= 1000) return `${(value / 1000).toFixed(1)} k`
   return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toFixed(2)
 }
 
-const HEADS = ['row', 'work', 'clients', 'ours', 'theirs', 'ours ÷ theirs', 'wanted', '']
+const HEADS = ['row', 'work', 'clients', 'ours', 'theirs', 'ours ÷ theirs', 'wanted', '', '']
 
-function ratioText(ratio: Spread | null): string {
+function ratioText(ratio: Line['ratio']): string {
   if (ratio === null) return ''
+  if (!('min' in ratio)) return ratio.median.toFixed(2)
   return `${ratio.median.toFixed(2)} (${ratio.min.toFixed(2)}–${ratio.max.toFixed(2)})`
 }
 
 function cellsOf(line: Line): readonly string[] {
-  const { row, work, clients, ours, theirs, ratio, wanted, isMet } = line
+  const { row, work, clients, ours, theirs, ratio, wanted, isMet, note = '' } = line
   return [
     row,
     work,
@@ -114,6 +127,7 @@ function cellsOf(line: Line): readonly string[] {
     ratioText(ratio),
     wanted,
     isMet === null ? '' : isMet ? 'ok' : 'short',
+    note,
   ]
 }
 
