@@ -4,6 +4,7 @@
 import { DEFAULT_KEYSPACE } from '../base/keyspace-rows.ts'
 import { hashToken } from '../http/gate/auth.ts'
 import { ERRORS, ownError } from './errors.ts'
+import { labelOf } from './host-names.ts'
 
 export type KeyspaceName = { readonly name: string; readonly id: number }
 export type KeyspaceToken = { readonly name: string; readonly keyspaces: readonly KeyspaceName[] }
@@ -78,12 +79,13 @@ export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
   const hash = password === null ? connection.certificate : connection.hashed?.hash
   if (!hash) return null
   const token = tokens.byHash(hash)
-  const [first] = token?.keyspaces ?? []
+  const first = token?.keyspaces[0]
   if (token === undefined || first === undefined)
     throw password === null ? UNKNOWN_CERTIFICATE : ERRORS.invalidToken
-  const [label] = token.keyspaces.length === 1 ? [] : hostOf(caller).split('.', 1)
+  const host = hostOf(caller)
+  const label = labelOf(host)
   const keyspace = token.keyspaces.find(({ name }) => name === label) ?? first
-  if (tokens.isMisdirected?.(hostOf(caller), keyspace.name)) throw OTHER_KEYSPACE
+  if (tokens.isMisdirected?.(host, keyspace.name)) throw OTHER_KEYSPACE
   return { tokenName: token.name, hash, keyspace }
 }
 

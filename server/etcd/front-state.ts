@@ -88,10 +88,12 @@ export class FrontState {
    * Completes the header of a response. Without credentials there is no keyspace, and so no cluster
    * id: Patroni, which compares the ids of its calls, passes over a missing one.
    */
-  stamped(response: { readonly header?: object | null }, grant: Grant | null): object {
+  stamped(response: object, grant: Grant | null): object {
+    const { revision } =
+      (response as { readonly header?: { revision?: number } | null }).header ?? {}
     const cluster_id = grant === null ? 0n : clusterIdOf(grant.keyspace)
-    const identity = { cluster_id, member_id: this.memberId, raft_term: TERM }
-    return { ...response, header: Object.assign(identity, response.header) }
+    const header = { cluster_id, member_id: this.memberId, revision, raft_term: TERM }
+    return { ...response, header }
   }
 
   /**

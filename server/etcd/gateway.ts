@@ -24,7 +24,7 @@ import type { Connection } from './access.ts'
 import { CODES, ERRORS, EtcdError, ownError } from './errors.ts'
 import type { FrontState } from './front-state.ts'
 import { addHealthPaths } from './health.ts'
-import { atDeadline, parseTimeout, rpcOf } from './metadata.ts'
+import { atDeadline, type Metadata, parseTimeout, rpcOf } from './metadata.ts'
 import { type Method, presentedGrant, type Rpc } from './method.ts'
 import { METHODS } from './methods.ts'
 import {
@@ -35,23 +35,22 @@ import {
   OPEN_CALLS_MAX,
   OpenStream,
   runUnary,
+  sizeOf,
 } from './rpcs.ts'
 import { scrape } from './scrape.ts'
-import { decodeJson, encodeJson } from './wire/json.ts'
+import { decodeJson, encodeJson, PIECE_CHARS } from './wire/json.ts'
 import { JsonSplitter } from './wire/json-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
 import { encodeProtobuf } from './wire/protobuf.ts'
 
+type Headers = Readonly<Record<string, string | undefined>>
 type Env = { Bindings: HttpBindings }
 
 /** Base64 adds a third to a request, and the names of its fields more. */
 const BODY_BYTES_MAX = 2 * KEYSPACE_REQUEST_BYTES_MAX
-const CHUNK_CHARS = 64 * 1024
-const JSON_TYPE = { 'content-type': 'application/json' }
+const JSON_TYPE = 'application/json'
 /** Clients choose among these by the server's version. */
 const PREFIXES = ['/v3/', '/v3beta/']
-/** The metadata that needs no prefix `Grpc-Metadata-`. */
-const PLAIN_HEADERS = new Set(['authorization', 'traceparent', 'tracestate'])
 
 const NO_SUCH_PATH = "no such path: this port serves etcd's v3 API"
 
@@ -149,11 +148,10 @@ export class Gateway {
   private rpcOf({ incoming, outgoing }: HttpBindings): Rpc {
     const carrier = outgoing instanceof Http2ServerResponse ? outgoing.stream : outgoing
     if (carrier.destroyed) throw ERRORS.stopped
-    const headers = incoming.headers as Readonly<Record<string, string | undefined>>
+    const headers = incoming.headers as Headers
     const arrival = {
       authority: authorityOf(headers),
-      metadata: (name: string) =>
-        headers[`grpc-metadata-${name}`] ?? (PLAIN_HEADERS.has(name) ? headers[name] : undefined),
+      metadata: metadataOf(headers),
       timeoutMs: timeoutOf(headers['grpc-timeout']),
       carrier,
       isCancelled: () => carrier.destroyed,
@@ -207,6 +205,17 @@ function authorityOf(headers: IncomingHttpHeaders): string {
   return String(headers[':authority'] ?? headers.host ?? '')
 }
 
+/** The standard headers need no prefix. */
+function metadataOf(headers: Headers): Metadata {
+  return {
+    token: headers['grpc-metadata-token'],
+    hasleader: headers['grpc-metadata-hasleader'],
+    authorization: headers['grpc-metadata-authorization'] ?? headers.authorization,
+    traceparent: headers['grpc-metadata-traceparent'] ?? headers.traceparent,
+    tracestate: headers['grpc-metadata-tracestate'] ?? headers.tracestate,
+  }
+}
+
 function timeoutOf(timeout: string | undefined): number | null {
   if (!timeout) return null
   const ms = parseTimeout(timeout)
@@ -226,21 +235,28 @@ async function serve(method: Method, rpc: Rpc, bindings: HttpBindings): Promise<
   const { incoming, outgoing } = bindings
   if (method.type === 'stream') return serveStream(method, rpc, bindings)
   const text = await bodyOf(incoming, rpc.front)
-  const response = await new Promise<object>((resolve, reject) => {
-    const timer = atDeadline(rpc, () => reject(ERRORS.deadline))
-    if (timer !== undefined) void rpc.ended().then(() => clearTimeout(timer))
-    runUnary(method, rpc, () => requestOf(method, text), text.length).then(resolve, reject)
-  })
-  const chunks = counted(rpc, chunked(encodeJson(method.response, response as never)))
-  const first = chunks.next().value ?? Buffer.alloc(0)
-  if (first.length < CHUNK_CHARS) {
-    outgoing.writeHead(200, { ...JSON_TYPE, 'content-length': first.length }).end(first)
+  const running = runUnary(method, rpc, () => requestOf(method, text), text.length)
+  const response = await (rpc.context.deadlineAt === undefined ? running : inTime(rpc, running))
+  const pieces = encodeJson(method.response, response as never)
+  const first: string = pieces.next().value
+  countBytes(rpc, 'bytesOut', first.length)
+  if (first.length < PIECE_CHARS) {
+    const headers = { 'content-type': JSON_TYPE, 'content-length': first.length }
+    outgoing.writeHead(200, headers).end(first, 'latin1')
     return RESPONSE_ALREADY_SENT
   }
-  outgoing.writeHead(200, JSON_TYPE).write(first)
+  outgoing.writeHead(200, { 'content-type': JSON_TYPE }).write(first, 'latin1')
+  const rest = Readable.from(counted(rpc, pieces), { highWaterMark: 1 })
   // A failure means that the client has gone.
-  await pipeline(Readable.from(chunks), outgoing).catch(() => outgoing.destroy())
+  await pipeline(rest, outgoing).catch(() => outgoing.destroy())
   return RESPONSE_ALREADY_SENT
+}
+
+function inTime(rpc: Rpc, running: Promise<object>): Promise<object> {
+  return new Promise((resolve, reject) => {
+    const timer = atDeadline(rpc, () => reject(ERRORS.deadline))
+    running.then(resolve, reject).finally(() => clearTimeout(timer))
+  })
 }
 
 /** What follows the limit is read and dropped, since a reset could swallow the response. */
@@ -273,13 +289,13 @@ function serveStream(
   rpc: Rpc,
   { incoming, outgoing }: HttpBindings,
 ): Response {
-  outgoing.setHeader('content-type', JSON_TYPE['content-type'])
+  outgoing.setHeader('content-type', JSON_TYPE)
   outgoing.setHeader('x-accel-buffering', 'no')
   const stream = new OpenStream(method, rpc, {
     carrier: outgoing,
     framingBytes: 0,
     // Some clients take each chunk of the body for one line.
-    encode: response => [Buffer.concat([...chunked(lineOf(method, response))])],
+    encode: response => [lineOf(method, response)],
     write: ([line = ''], done) => outgoing.write(line, done),
     end: error => endStream(outgoing, error),
   })
@@ -301,27 +317,18 @@ function serveStream(
   return RESPONSE_ALREADY_SENT
 }
 
-function* lineOf({ response }: Method, message: object): Generator<string> {
-  yield '{"result":'
-  yield* encodeJson(response, message as never)
-  yield '}\n'
+function lineOf({ response }: Method, message: object): Buffer {
+  const pieces = ['{"result":', ...encodeJson(response, message as never), '}\n']
+  const line = Buffer.allocUnsafe(sizeOf(pieces))
+  let length = 0
+  for (const piece of pieces) length += line.write(piece, length, 'latin1')
+  return line
 }
 
-function* chunked(pieces: Iterable<string>): Generator<Buffer, undefined> {
-  let text = ''
+function* counted(rpc: Rpc, pieces: Iterable<string>): Generator<Buffer> {
   for (const piece of pieces) {
-    text += piece
-    if (text.length < CHUNK_CHARS) continue
-    yield Buffer.from(text)
-    text = ''
-  }
-  if (text !== '') yield Buffer.from(text)
-}
-
-function* counted(rpc: Rpc, chunks: Iterable<Buffer>): Generator<Buffer, undefined> {
-  for (const chunk of chunks) {
-    countBytes(rpc, 'bytesOut', chunk.length)
-    yield chunk
+    countBytes(rpc, 'bytesOut', piece.length)
+    yield Buffer.from(piece, 'latin1')
   }
 }
 
@@ -334,7 +341,7 @@ function sendError(outgoing: ServerResponse, error: EtcdError, detail?: string):
   const { code, message } = error
   const body = JSON.stringify({ error: message, code, message, detail })
   if (outgoing.headersSent) outgoing.destroy()
-  else outgoing.writeHead(statusOf(error)[0], JSON_TYPE).end(body)
+  else outgoing.writeHead(statusOf(error)[0], { 'content-type': JSON_TYPE }).end(body)
   return RESPONSE_ALREADY_SENT
 }
 

@@ -47,8 +47,8 @@ export function serveGrpc(
   const reply = new Reply(stream, channel.queue)
   const method = BY_PATH.get(headers[':path'] ?? '')
   if (method === undefined) return reply.refuse(UNKNOWN_METHOD)
-  const metadata = (name: string) => headers[name] as string | undefined
-  const timeout = metadata('grpc-timeout')
+  const metadata = headers as Readonly<Record<string, string | undefined>>
+  const timeout = metadata['grpc-timeout']
   const timeoutMs = timeout === undefined ? null : parseTimeout(timeout)
   if (timeout !== undefined && timeoutMs === null && !TOLERATED_TIMEOUT.test(timeout))
     return reply.refuse(MALFORMED_TIMEOUT)
@@ -59,7 +59,7 @@ export function serveGrpc(
     carrier: stream,
     isCancelled: () => reply.isOver,
   })
-  const splitter = new GrpcSplitter(metadata('grpc-encoding'))
+  const splitter = new GrpcSplitter(metadata['grpc-encoding'])
   if (method.type === 'unary') new UnaryCall(method, rpc, reply, splitter).read(stream)
   else serveStream(method, rpc, reply, splitter)
 }

@@ -63,10 +63,16 @@ export class HostNames {
   }
 
   private split(host: string): { readonly keyspace: string | null; readonly rest: string } {
-    const [label = ''] = host.split('.', 1)
+    const label = labelOf(host)
     if (!this.sources.isKeyspace(label) || isIP(host) !== 0) return { keyspace: null, rest: host }
     return { keyspace: label, rest: domainOf(host) }
   }
+}
+
+/** The first label of a host name. */
+export function labelOf(host: string): string {
+  const dot = host.indexOf('.')
+  return dot < 0 ? host : host.slice(0, dot)
 }
 
 function unnumbered(name: string): string {

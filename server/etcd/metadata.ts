@@ -7,33 +7,35 @@ import { sampled } from '../client/trace/context.ts'
 import { failoverOf } from './failover.ts'
 import type { Rpc } from './method.ts'
 
+/** Each has all values of its name, joined by commas as Node joins them. */
+export type Metadata = {
+  readonly [Name in 'token' | 'authorization' | 'hasleader' | 'traceparent' | 'tracestate']?:
+    | string
+    | undefined
+}
+
 /** What a transport knows when a call or stream begins. */
 export type Arrival = {
   readonly authority: string
-  /** Gives all values of a name, joined by commas as Node joins them. */
-  metadata(name: string): string | undefined
+  readonly metadata: Metadata
   readonly timeoutMs: number | null
   /** Emits `close` once the response has left, or its client has gone. */
   readonly carrier: EventEmitter & { readonly destroyed: boolean }
   isCancelled(): boolean
 }
 
-const UNIT_MS: Readonly<Record<string, number>> = {
-  H: 3_600_000,
-  M: 60_000,
-  S: 1_000,
-  m: 1,
-  u: 1e-3,
-  n: 1e-6,
-}
+const UNIT_MS = new Map(
+  Object.entries({ H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 }),
+)
+const TIMEOUT = /^\d+.$/
 
 export function rpcOf(
   { front, connection }: Pick<Rpc, 'front' | 'connection'>,
   arrival: Arrival,
 ): Rpc {
   const { authority, metadata, carrier } = arrival
-  const token = firstOf(metadata('token')) ?? firstOf(metadata('authorization'))
-  const needsLeader = firstOf(metadata('hasleader')) === 'true'
+  const token = firstOf(metadata.token) ?? firstOf(metadata.authorization)
+  const needsLeader = firstOf(metadata.hasleader) === 'true'
   let ended: Promise<void> | undefined
   return {
     front,
@@ -57,15 +59,14 @@ export function atDeadline({ context }: Rpc, end: () => void): NodeJS.Timeout | 
 
 /** The ms of a `grpc-timeout`, such as `500m`; null if it is malformed. */
 export function parseTimeout(text: string): number | null {
-  const [, digits, unit = ''] = /^(\d+)(.)$/.exec(text) ?? []
-  const unitMs = UNIT_MS[unit]
-  return unitMs === undefined ? null : Number(digits) * unitMs
+  const unitMs = UNIT_MS.get(text.slice(-1))
+  return unitMs !== undefined && TIMEOUT.test(text) ? Number.parseInt(text, 10) * unitMs : null
 }
 
 function contextOf(arrival: Arrival, needsLeader: boolean): CallContext {
   const { metadata, timeoutMs, isCancelled } = arrival
-  const parent = firstOf(metadata('traceparent'))
-  const trace = parent === null ? null : sampled(parent, metadata('tracestate'))
+  const parent = firstOf(metadata.traceparent)
+  const trace = parent === null ? null : sampled(parent, metadata.tracestate)
   const { withoutLeader, writes } = failoverOf(needsLeader)
   if (timeoutMs === null) return { trace, isCancelled, withoutLeader, writes }
   return { trace, isCancelled, withoutLeader, writes, deadlineAt: performance.now() + timeoutMs }

@@ -16,6 +16,8 @@ export type Rpc = Caller & {
   readonly context: CallContext
   readonly needsLeader: boolean
   readonly ended: NonNullable<Scope['ended']>
+  /** What its credentials reached when it began to run. */
+  admitted?: Grant
   /** The metrics of its keyspace, once that is known. */
   metrics?: KeyspaceMetrics
 }
@@ -23,6 +25,8 @@ export type Rpc = Caller & {
 export type Method = {
   /** `/package.Service/Method`. */
   readonly path: string
+  /** The last part of the path. */
+  readonly op: string
   /** Below `/v3/`. */
   readonly jsonPaths: readonly string[]
   readonly request: Descriptor<unknown>
@@ -33,8 +37,9 @@ export type Method = {
 )
 
 /** `name` is `Service/Method` in etcd's main package, or `package.Service/Method`. */
-function pathOf(name: string): string {
-  return name.includes('.') ? `/${name}` : `/etcdserverpb.${name}`
+function namesOf(name: string): Pick<Method, 'path' | 'op'> {
+  const path = name.includes('.') ? `/${name}` : `/etcdserverpb.${name}`
+  return { path, op: name.slice(name.indexOf('/') + 1) }
 }
 
 export function unary<Request, Response extends object>(
@@ -45,7 +50,7 @@ export function unary<Request, Response extends object>(
 ): Method {
   return {
     type: 'unary',
-    path: pathOf(name),
+    ...namesOf(name),
     jsonPaths,
     request,
     response,
@@ -59,8 +64,14 @@ export function stream<Request, Response extends object>(
   [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
   open: (rpc: Rpc, outlet: Outlet<Sent<Response>>) => StreamHandler<Request>,
 ): Method {
-  const path = pathOf(name)
-  return { type: 'stream', path, jsonPaths: [jsonPath], request, response, open } as Method
+  return {
+    type: 'stream',
+    ...namesOf(name),
+    jsonPaths: [jsonPath],
+    request,
+    response,
+    open,
+  } as Method
 }
 
 /** `methods` maps each name in gRPC to its path in the gateway. */
@@ -71,10 +82,9 @@ export function refused(
 ): Method[] {
   return Object.entries(methods).map(([name, jsonPath]) => {
     const error = ownError('unimplemented', `${name} is not supported: ${advice}`)
-    const method = unary(name, [jsonPath], [wire.EMPTY, wire.HEADER_RESPONSE], async () => {
+    return unary(`${service}/${name}`, [jsonPath], [wire.EMPTY, wire.HEADER_RESPONSE], async () => {
       throw error
     })
-    return { ...method, path: `/${service}/${name}` }
   })
 }
 
@@ -100,7 +110,8 @@ export function presentedGrant(rpc: Rpc): Grant | null {
 
 export function scopeOf(rpc: Rpc): Scope {
   const { front, context, ended } = rpc
-  const granted = requiredGrant(rpc)
+  const granted = rpc.admitted ?? requiredGrant(rpc)
+  rpc.grant = granted
   return { client: front.clientOf(granted), context, ended, token: granted.hash }
 }
 

@@ -56,16 +56,11 @@ function openKeepAlive(
     return needsLeader && known === ERRORS.timeout ? ERRORS.noLeader : known
   }
   const sequence = new Sequence(outlet, toError)
+  const context: CallContext = { ...sequence.context, trace, withoutLeader: 'failSoon' }
   return {
     onRequest(request) {
-      const limit = needsLeader && { deadlineAt: client.environment.nowMs() + LEADERLESS_MS }
-      const context: CallContext = {
-        ...sequence.context,
-        ...limit,
-        trace,
-        withoutLeader: 'failSoon',
-      }
-      const scope = { client, context }
+      const deadlineAt = client.environment.nowMs() + LEADERLESS_MS
+      const scope = { client, context: needsLeader ? { deadlineAt, ...context } : context }
       sequence.add(
         () => keepAlive(scope, request),
         response => outlet.send(response),

@@ -3,6 +3,7 @@
 
 import type { EventEmitter } from 'node:events'
 import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
+import { collectAfter } from '../process/young-garbage.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import { finalError } from './failover.ts'
 import { atDeadline } from './metadata.ts'
@@ -33,7 +34,7 @@ const UNSENT_BYTES_MAX = 2 * 1024 * 1024
 const WRITE_BYTES = 256
 const OK: number = 0
 
-export function sizeOf(pieces: readonly Uint8Array[]): number {
+export function sizeOf(pieces: readonly { readonly length: number }[]): number {
   return pieces.reduce((sum, piece) => sum + piece.length, 0)
 }
 
@@ -59,7 +60,7 @@ export async function runUnary(
   requestBytes = 0,
 ): Promise<object> {
   const { front, connection } = rpc
-  const op = opOf(method)
+  const { op } = method
   const startedAt = front.options.environment.nowMs()
   const counts = countStart(method, rpc)
   let request: unknown = null
@@ -71,7 +72,7 @@ export async function runUnary(
     const response = await method.run(rpc, request as never)
     front.usage.onCall(rpc, { op, startedAt, request, response })
     if (rpc.context.isCancelled?.()) front.usage.onFailure(rpc, op, 'abandoned')
-    return front.stamped(response, presentedGrant(rpc))
+    return front.stamped(response, rpc.admitted ?? presentedGrant(rpc))
   } catch (error) {
     front.usage.onCall(identified(rpc), { op, startedAt, request, response: null }, error)
     const final = errorOf(error, rpc)
@@ -89,6 +90,8 @@ export async function runUnary(
 
 /** Counts the bytes of a call, or of a part of a stream. */
 export function countBytes(rpc: Rpc, direction: 'bytesIn' | 'bytesOut', bytes: number): void {
+  // A request leaves its bytes behind as garbage, whereas a response may share them.
+  if (direction === 'bytesIn') collectAfter(bytes)
   const totals = rpc.front.usage.totalsOf(rpc)
   if (totals !== null) totals[direction] += bytes
   if (rpc.metrics !== undefined) rpc.metrics[direction] += bytes
@@ -98,6 +101,7 @@ export function countBytes(rpc: Rpc, direction: 'bytesIn' | 'bytesOut', bytes: n
 function countStart(method: Method, rpc: Rpc): CallCounts | null {
   const grant = presentedGrant(rpc)
   if (grant === null) return null
+  rpc.admitted = grant
   rpc.metrics = rpc.front.metricsOf(grant)
   return rpc.metrics.onStarted(method)
 }
@@ -112,10 +116,6 @@ function errorOf(cause: unknown, { context, front }: Rpc): EtcdError {
 /** A call that its client has given up is no failure of the server, and must raise no alert. */
 function codeOf(error: EtcdError, { context }: Rpc): number {
   return error !== ERRORS.deadline && context.isCancelled?.() ? CODES.cancelled : error.code
-}
-
-function opOf({ path }: Method): string {
-  return path.slice(path.lastIndexOf('/') + 1)
 }
 
 function isRefusedAtOnce({ front, grant, needsLeader, context }: Rpc): boolean {
@@ -148,7 +148,7 @@ export class OpenStream implements Outlet<object> {
   constructor(method: MethodOf<'stream'>, rpc: Rpc, sink: Sink) {
     this.rpc = rpc
     this.sink = sink
-    this.op = opOf(method)
+    this.op = method.op
     const { tokens, environment } = rpc.front.options
     this.counts = countStart(method, rpc)
     this.startedAt = environment.nowMs()

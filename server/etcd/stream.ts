@@ -1,5 +1,6 @@
 // A stream of etcd's protocol as its handler sees it, whether it runs over gRPC or JSON.
 
+import { Fifo } from '../base/fifo.ts'
 import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 
@@ -24,6 +25,8 @@ export type StreamHandler<Request> = {
   watching?(nowMs: number): { readonly count: number; readonly behindMs: number }
 }
 
+type Step = { run: (() => void) | null }
+
 /** A stream that asks for a leader ends after this long without its group. */
 export const LEADERLESS_MS = 3_000
 /** The requests of one stream that may await their responses. */
@@ -36,8 +39,9 @@ export class Sequence {
   readonly context: CallContext = { isCancelled: () => this.isClosed }
   private readonly outlet: Pick<Outlet<never>, 'isCongested' | 'drained' | 'end'>
   private readonly toError: (error: unknown) => EtcdError
-  private last: Promise<void> = Promise.resolve()
-  private pending = 0
+  /** A step has its `run` once its start has resolved. */
+  private readonly steps = new Fifo<Step>()
+  private isAwaitingClient = false
 
   constructor(outlet: Sequence['outlet'], toError: Sequence['toError']) {
     this.outlet = outlet
@@ -47,18 +51,43 @@ export class Sequence {
   /** `start` runs at once, so that the requests of a stream share their batches. */
   add<T>(start: () => Promise<T>, step: (value: T) => void): void {
     if (this.isClosed) return
-    if (this.pending >= PENDING_REQUESTS_MAX) return this.outlet.end(ERRORS.tooManyRequests)
-    this.pending += 1
-    this.last = Promise.all([start(), this.last])
-      .then(async ([value]) => {
-        if (this.outlet.isCongested) await this.outlet.drained()
-        this.pending -= 1
-        if (!this.isClosed) step(value)
-      })
-      .catch(error => this.fail(error))
+    if (this.steps.length >= PENDING_REQUESTS_MAX) return this.outlet.end(ERRORS.tooManyRequests)
+    const started = start()
+    const added: Step = { run: null }
+    this.steps.push(added)
+    const onStarted = (value: T): void => {
+      added.run = () => step(value)
+      this.runSteps()
+    }
+    started.then(onStarted, error => this.fail(error))
   }
 
   fail(error: unknown): void {
     if (!this.isClosed) this.outlet.end(this.toError(error))
+  }
+
+  private runSteps(): void {
+    try {
+      while (!this.isClosed && !this.isAwaitingClient) {
+        const next = this.steps.shift()
+        if (next === undefined) return
+        if (next.run !== null && !this.outlet.isCongested) {
+          next.run()
+          continue
+        }
+        this.steps.unshift(next)
+        if (next.run !== null) void this.awaitClient()
+        return
+      }
+    } catch (error) {
+      this.fail(error)
+    }
+  }
+
+  private async awaitClient(): Promise<void> {
+    this.isAwaitingClient = true
+    await this.outlet.drained()
+    this.isAwaitingClient = false
+    this.runSteps()
   }
 }

@@ -21,6 +21,8 @@ export type Kind = Scalar | Enum | Descriptor<unknown> | (() => Descriptor<unkno
 
 export type Field = {
   readonly name: string
+  /** JSON may spell the name in this way too. */
+  readonly camelName: string
   readonly number: number
   readonly kind: Kind
   readonly isRepeated: boolean
@@ -88,7 +90,13 @@ export function message<const D extends Record<string, Declared>>(
   { isShared = false } = {},
 ): Descriptor<{ readonly [Name in keyof D]: FieldOf<D[Name]> }> {
   const fields = Object.entries(declared)
-    .map(([name, [number, kind, repeated]]) => ({ name, number, kind, isRepeated: !!repeated }))
+    .map(([name, [number, kind, repeated]]) => ({
+      name,
+      camelName: name.replace(/_(.)/g, (_, next) => next.toUpperCase()),
+      number,
+      kind,
+      isRepeated: !!repeated,
+    }))
     .sort((one, other) => one.number - other.number)
   const byNumber: Field[] = []
   for (const field of fields) byNumber[field.number] = field

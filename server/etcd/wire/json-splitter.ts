@@ -20,7 +20,8 @@ export class JsonSplitter {
   push(chunk: Buffer): readonly string[] {
     const texts: string[] = []
     let start = 0
-    for (const [at, byte] of chunk.entries()) {
+    for (let at = 0; at < chunk.length; at++) {
+      const byte = chunk[at] ?? 0
       if (this.depth === 0) {
         if (byte > SPACE && byte !== OPEN) throw new WireError('a message must be a JSON object')
         start = at

@@ -169,7 +169,7 @@ test('a token gets half of the watchers of a front', async () => {
   const watch = async (password: string, count: number) => {
     const responses = []
     const outlet = { send: response => responses.push(response) }
-    const stream = open({ front, connection: { hashed: null }, password }, outlet)
+    const stream = open({ front, connection: { hashed: null }, authority: '', password }, outlet)
     for (let left = count; left > 0; left--) stream.onRequest({ create_request })
     await until('the responses', () => responses.length === count)
     return { stream, created: responses.filter(({ canceled }) => !canceled).length }
@@ -447,7 +447,7 @@ test('a front forgets the clients of ended tokens, and the feeds that no token i
     members: () => [],
   })
   const grants = ['old', 'current', 'lone'].map(password =>
-    grantOf(tokens, { connection: { hashed: null }, password }),
+    grantOf(tokens, { connection: { hashed: null }, authority: '', password }),
   )
   const held = () => grants.flatMap(grant => [front.clientOf(grant), front.feedOf(grant)])
   const before = held()

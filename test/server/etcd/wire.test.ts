@@ -1,9 +1,10 @@
-// The binary encoding of etcd's messages, on bytes that are written out here.
+// The encodings of etcd's messages, on bytes that are written out here.
 
 import { isDeepStrictEqual } from 'node:util'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { WireError } from '../../../server/etcd/wire/descriptor.ts'
+import { decodeJson, encodeJson, PIECE_CHARS } from '../../../server/etcd/wire/json.ts'
 import * as wire from '../../../server/etcd/wire/messages.ts'
 import {
   decodeProtobuf,
@@ -11,7 +12,7 @@ import {
   encodeProtobuf,
 } from '../../../server/etcd/wire/protobuf.ts'
 
-const test = suite("etcd's protobuf")
+const test = suite("etcd's encodings")
 const decode = (descriptor, hex: string) =>
   decodeProtobuf(descriptor, Buffer.from(hex, 'hex'), wire.REQUEST_BOUNDS)
 
@@ -85,6 +86,31 @@ test('malformed input is refused with its cause', () => {
       error => error instanceof WireError && error.message === text,
       text,
     )
+})
+
+test('JSON comes in pieces of a bounded length, also from within a transaction', () => {
+  const kvs = Array.from({ length: 3_000 }, (_, at) => ({ key: `\xff${at}`, version: at }))
+  const responses = [{ response_txn: { responses: [{ response_range: { header: {}, kvs } }] } }]
+  const pieces = [...encodeJson(wire.TXN_RESPONSE, { responses })]
+  assert.ok(pieces.length > 1 && pieces.every(({ length }) => length < PIECE_CHARS + 100))
+  const [inner] = JSON.parse(pieces.join('')).responses[0].response_txn.responses
+  const expected = kvs.map(({ key, version }) => ({
+    key: btoa(key),
+    ...(version > 0 && { version: String(version) }),
+  }))
+  assert.equal(inner, { response_range: { header: {}, kvs: expected } })
+})
+
+test('JSON is ASCII, whatever its strings are', () => {
+  const version = 'é "€" 😀'
+  const [text] = encodeJson(wire.STATUS_RESPONSE, { version })
+  assert.equal([Buffer.byteLength(text), JSON.parse(text)], [text.length, { version }])
+})
+
+test('base64 may have line breaks or the alphabet of URLs, and needs its padding', () => {
+  const keyOf = key => decodeJson(wire.PUT_REQUEST, JSON.stringify({ key }), wire.UNBOUNDED).key
+  assert.equal(['+/8=', '-_8=', '+/\n8=', ''].map(keyOf), [...Array(3).fill('\xfb\xff'), ''])
+  for (const key of ['foo', '+/ 8', 'YQ==YQ==', 5]) assert.throws(() => keyOf(key), /base64/)
 })
 
 test.run()
