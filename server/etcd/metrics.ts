@@ -1,7 +1,7 @@
 // A keyspace's `/metrics`, with etcd's names for the figures that mean the same. Calls are counted in
 // plain numbers, which prom-client prints only at a scrape.
 
-import { type Metric, Registry } from 'prom-client'
+import type { Metric } from 'prom-client'
 import { Histogram } from '../base/histogram.ts'
 import type { Status } from '../shardkv/keyspaces/results.ts'
 import type { Method } from './method.ts'
@@ -33,8 +33,6 @@ const WATCH = '/etcdserverpb.Watch/Watch'
 /** The streams with one request. */
 const SERVER_STREAMS = new Set(['/v3electionpb.Election/Observe', '/grpc.health.v1.Health/Watch'])
 
-export const METRICS_TYPE = Registry.PROMETHEUS_CONTENT_TYPE
-
 /** The calls of one method. */
 export class CallCounts {
   started = 0
@@ -65,7 +63,9 @@ export class KeyspaceMetrics {
   }
 
   /** In Prometheus's text format. */
-  print(scrape: Scrape): Promise<string> {
+  async print(scrape: Scrape): Promise<Response> {
+    // Many fronts are never scraped, and the library takes megabytes.
+    const { Registry } = (await import('prom-client')).default
     const registry = new Registry()
     const families = [
       ...this.callFamilies(scrape.methods),
@@ -76,7 +76,9 @@ export class KeyspaceMetrics {
       const get = () => ({ type, name, help, values })
       registry.registerMetric({ name, get } as unknown as Metric)
     }
-    return registry.metrics()
+    return new Response(await registry.metrics(), {
+      headers: { 'content-type': registry.contentType },
+    })
   }
 
   /** Dashboards subtract one series from another, so even a method without calls has both. */

@@ -3,7 +3,6 @@
 import { authenticate, type Grant, isRefusal } from './access.ts'
 import { type Rpc, requiredGrant } from './method.ts'
 import { METHODS } from './methods.ts'
-import { METRICS_TYPE } from './metrics.ts'
 
 const BASIC = /^Basic +(\S+)$/i
 const ADVICE = "send a keyspace's password as a bearer token or by basic auth, or its certificate"
@@ -22,7 +21,7 @@ export async function scrape(rpc: Rpc): Promise<Response> {
   }
   const metrics = front.metricsOf(grant)
   const result = await front.probe(grant.keyspace.id)
-  const text = await metrics.print({
+  return metrics.print({
     methods: METHODS,
     version: front.version,
     memberId: front.memberId,
@@ -30,7 +29,6 @@ export async function scrape(rpc: Rpc): Promise<Response> {
     status: result?.type === 'status' ? result : null,
     watchers: front.usage.watchersOf(grant),
   })
-  return new Response(text, { headers: { 'content-type': METRICS_TYPE } })
 }
 
 function grantOfScraper(scraper: Rpc & { readonly user?: string }): Grant {
