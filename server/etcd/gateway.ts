@@ -277,7 +277,7 @@ function bodyOf(incoming: IncomingMessage, { bodies }: FrontState): Promise<stri
     })
     incoming.on('end', () => {
       bodies.release(body)
-      resolve(Buffer.concat(chunks ?? []).toString())
+      resolve(Buffer.concat(chunks?.splice(0) ?? []).toString())
     })
     incoming.on('close', () => bodies.release(body))
     for (const event of ['error', 'aborted']) incoming.on(event, () => reject(ERRORS.stopped))

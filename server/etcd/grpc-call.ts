@@ -22,6 +22,9 @@ export type Channel = {
   readonly queue: SendQueue
 }
 
+/** Gets the client's half of a stream. Node also reports the end of one that was reset. */
+type Reader = { onData(chunk: Buffer): void; onEnd(): void; onClose?(): void }
+
 const BY_PATH = new Map(METHODS.map(method => [method.path, method]))
 
 export const CONTENT_TYPE = 'application/grpc'
@@ -60,8 +63,22 @@ export function serveGrpc(
     isCancelled: () => reply.isOver,
   })
   const splitter = new GrpcSplitter(metadata['grpc-encoding'])
-  if (method.type === 'unary') new UnaryCall(method, rpc, reply, splitter).read(stream)
-  else serveStream(method, rpc, reply, splitter)
+  if (method.type === 'unary') listen(stream, new UnaryCall(method, rpc, reply, splitter))
+  else listen(stream, streamReader(method, rpc, reply, splitter))
+}
+
+/**
+ * Node's table of streams keeps closed ones reachable until the next full collection. Their listeners
+ * must not keep the call and its request alive too, which minor collections would have to copy.
+ */
+function listen(stream: ServerHttp2Stream, given: Reader): void {
+  let reader: Reader | null = given
+  stream.on('data', (chunk: Buffer) => reader?.onData(chunk))
+  stream.on('end', () => reader?.onEnd())
+  stream.on('close', () => {
+    reader?.onClose?.()
+    reader = null
+  })
 }
 
 /** The server's half of the stream. All of it goes through the connection's queue. */
@@ -98,6 +115,12 @@ class Reply {
     this.end(error)
   }
 
+  /** gRPC's clients report this as ResourceExhausted. */
+  reset(): void {
+    this.stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
+    this.stream.destroy()
+  }
+
   private get isClosed(): boolean {
     return this.stream.closed || this.stream.destroyed
   }
@@ -123,11 +146,13 @@ class Reply {
 }
 
 /** Runs once its client has sent one message and ended its half of the stream. */
-class UnaryCall {
+class UnaryCall implements Reader {
   private readonly method: MethodOf<'unary'>
   private readonly rpc: Rpc
   private readonly reply: Reply
   private readonly splitter: GrpcSplitter
+  private readonly body: Body
+  private readonly deadline: NodeJS.Timeout | undefined
   private request: Buffer | null = null
 
   constructor(method: MethodOf<'unary'>, rpc: Rpc, reply: Reply, splitter: GrpcSplitter) {
@@ -135,25 +160,8 @@ class UnaryCall {
     this.rpc = rpc
     this.reply = reply
     this.splitter = splitter
-  }
-
-  read(stream: ServerHttp2Stream): void {
-    const { bodies } = this.rpc.front
-    const body = bodies.begin(() => {
-      // gRPC's clients report this code as ResourceExhausted.
-      stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
-      stream.destroy()
-    })
-    const timer = atDeadline(this.rpc, () => this.reply.end(ERRORS.deadline))
-    stream.on('data', (chunk: Buffer) => this.onData(chunk, body))
-    stream.on('end', () => {
-      bodies.release(body)
-      if (!this.reply.isOver) void this.run()
-    })
-    stream.on('close', () => {
-      bodies.release(body)
-      clearTimeout(timer)
-    })
+    this.body = rpc.front.bodies.begin(() => reply.reset())
+    this.deadline = atDeadline(rpc, () => reply.end(ERRORS.deadline))
   }
 
   onMessage(message: Buffer): void {
@@ -161,16 +169,26 @@ class UnaryCall {
     this.request = message
   }
 
-  private onData(chunk: Buffer, body: Body): void {
+  onData(chunk: Buffer): void {
     const { front } = this.rpc
     try {
       this.splitter.push(chunk, this)
       // A compressed message counts with the size that it has expanded to.
-      front.bodies.resize(body, this.splitter.pendingBytes + (this.request?.length ?? 0))
+      front.bodies.resize(this.body, this.splitter.pendingBytes + (this.request?.length ?? 0))
     } catch (error) {
       this.request = null
       this.reply.refuse(front.toError(error))
     }
+  }
+
+  onEnd(): void {
+    this.rpc.front.bodies.release(this.body)
+    if (!this.reply.isOver) void this.run()
+  }
+
+  onClose(): void {
+    this.rpc.front.bodies.release(this.body)
+    clearTimeout(this.deadline)
   }
 
   private async run(): Promise<void> {
@@ -188,15 +206,14 @@ class UnaryCall {
   }
 }
 
-function serveStream(
+function streamReader(
   method: MethodOf<'stream'>,
   rpc: Rpc,
   reply: Reply,
   splitter: GrpcSplitter,
-): void {
-  const { stream } = reply
+): Reader {
   const open = new OpenStream(method, rpc, {
-    carrier: stream,
+    carrier: reply.stream,
     framingBytes: PREFIX_BYTES,
     encode: response => encodeGrpcMessage(method.response, response as never),
     write: (pieces, done) => reply.write(pieces, done),
@@ -205,19 +222,20 @@ function serveStream(
   const receiver = {
     onMessage: (bytes: Buffer) => open.onRequest(() => requestOf(method, bytes), bytes.length),
   }
-  stream.on('data', (chunk: Buffer) => {
-    try {
-      if (!open.isEnded) splitter.push(chunk, receiver)
-    } catch (error) {
-      open.end(rpc.front.toError(error))
-    }
-  })
-  stream.on('end', () => {
-    // Node also ends the request of a stream that its client has reset.
-    if (reply.isOver) return
-    if (splitter.pendingBytes === 0) open.onRequestsEnd()
-    else open.end(CUT_SHORT)
-  })
+  return {
+    onData(chunk) {
+      try {
+        if (!open.isEnded) splitter.push(chunk, receiver)
+      } catch (error) {
+        open.end(rpc.front.toError(error))
+      }
+    },
+    onEnd() {
+      if (reply.isOver) return
+      if (splitter.pendingBytes === 0) open.onRequestsEnd()
+      else open.end(CUT_SHORT)
+    },
+  }
 }
 
 function requestOf({ request }: Method, bytes: Buffer): unknown {
