@@ -22,9 +22,15 @@ export function uintLength(value: number): number {
   return length
 }
 
-/** A scratch buffer that a finished writer leaves to the next one, since most outputs are short. */
-let spare: Buffer | null = null
+/**
+ * Scratch buffers that finished writers leave to the next ones. A writer then allocates only its
+ * result, and not each size that it grows through. There are several, since writers nest.
+ */
+const spares: Buffer[] = []
+const SPARES_MAX = 3
 const SPARE_BYTES = 4096
+/** A scratch buffer that has grown beyond this size becomes the result. */
+const SPARE_BYTES_MAX = 2 * 1024 * 1024
 /** Up to this many bytes, a loop is faster than a call into Node's native code. */
 const LOOP_BYTES_MAX = 48
 
@@ -65,6 +71,11 @@ export function viewOf(source: Uint8Array, start: number, end: number): Uint8Arr
   return new Uint8Array(source.buffer, source.byteOffset + start, end - start)
 }
 
+/** The same bytes as a Buffer, without a copy. */
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
+
 /** Copies the slice to offset `at`. The target must be large enough. */
 export function writeSlice(target: Uint8Array, at: number, { source, start, end }: Slice): void {
   if (end - start > LOOP_BYTES_MAX) target.set(viewOf(source, start, end), at)
@@ -74,10 +85,12 @@ export function writeSlice(target: Uint8Array, at: number, { source, start, end 
 export class ByteWriter {
   private buffer: Buffer
   private length = 0
+  private readonly isScratch: boolean
 
-  /** `capacity` is the initial size of the buffer. */
+  /** `capacity` is the expected size. A large one saves a copy of the result. */
   constructor(capacity = 0) {
-    this.buffer = capacity > SPARE_BYTES ? Buffer.allocUnsafeSlow(capacity) : takeSpare()
+    this.isScratch = capacity <= SPARE_BYTES
+    this.buffer = this.isScratch ? takeSpare() : Buffer.allocUnsafeSlow(capacity)
   }
 
   u8(value: number): this {
@@ -99,7 +112,7 @@ export class ByteWriter {
     this.reserve(8)
     let rest = value
     while (rest >= 128) {
-      this.buffer[this.length++] = (rest % 128) + 128
+      this.buffer[this.length++] = rest | 128
       rest = Math.floor(rest / 128)
     }
     this.buffer[this.length++] = rest
@@ -158,8 +171,8 @@ export class ByteWriter {
 
   private finish(allocate: (size: number) => Buffer): Buffer {
     const { buffer, length } = this
-    if (buffer.length !== SPARE_BYTES) return buffer.subarray(0, length)
-    spare = buffer
+    if (!this.isScratch || buffer.length > SPARE_BYTES_MAX) return buffer.subarray(0, length)
+    if (spares.length < SPARES_MAX) spares.push(buffer)
     const bytes = allocate(length)
     writeSlice(bytes, 0, { source: buffer, start: 0, end: length })
     return bytes
@@ -175,23 +188,21 @@ export class ByteWriter {
 }
 
 function takeSpare(): Buffer {
-  const taken = spare ?? Buffer.allocUnsafeSlow(SPARE_BYTES)
-  spare = null
-  return taken
+  return spares.pop() ?? Buffer.allocUnsafeSlow(SPARE_BYTES)
 }
 
 /** Reads what a `ByteWriter` wrote; anything else is a `DecodeError`. */
 export class ByteReader {
   readonly source: Buffer
-  private at = 0
+  private at: number
   /** The offset at which reading must end: the end of `source`, or of the field after `enter`. */
   private stop: number
 
-  constructor(bytes: Uint8Array) {
-    this.source = Buffer.isBuffer(bytes)
-      ? bytes
-      : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-    this.stop = bytes.length
+  /** Reads the bytes `[start, end)`. */
+  constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
+    this.source = asBuffer(bytes)
+    this.at = start
+    this.stop = end
   }
 
   get remaining(): number {
@@ -223,7 +234,7 @@ export class ByteReader {
     for (let index = 0; index < 8; index++) {
       if (this.at >= this.stop) throw tooFewBytes()
       const byte = this.source[this.at++] ?? 0
-      value += (byte % 128) * scale
+      value += (byte & 127) * scale
       if (byte < 128) {
         if (value >= UINT_END) throw new DecodeError('number out of range')
         return value

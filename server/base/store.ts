@@ -67,6 +67,40 @@ export type StoreRange = {
   readonly isReverse?: boolean
 }
 
+/**
+ * A scan that allocates no entry and no value, for ranges of many small entries. It needs no closing,
+ * but the store must not change while it is in use, and it must not outlast its event-loop turn.
+ */
+export interface StoreCursor {
+  readonly key: ByteString
+  /** The value is the bytes `[start, end)` of `source`. They stay valid after the cursor moves. */
+  readonly source: Uint8Array
+  readonly start: number
+  readonly end: number
+  /** Moves to the next entry, which at first is the first one. Returns false at the end. */
+  next(): boolean
+}
+
+/** A cursor for a store that keeps its entries as objects anyway. */
+export function cursorOver(entries: Iterable<StoreEntry>): StoreCursor {
+  const iterator = entries[Symbol.iterator]()
+  const cursor = {
+    key: '',
+    source: new Uint8Array() as Uint8Array,
+    start: 0,
+    end: 0,
+    next(): boolean {
+      const { done, value: entry } = iterator.next()
+      if (done) return false
+      cursor.key = entry[0]
+      cursor.source = entry[1]
+      cursor.end = cursor.source.length
+      return true
+    },
+  }
+  return cursor
+}
+
 export interface StoreReader {
   get(key: ByteString): Uint8Array | undefined
   /** Entries in byte order, or in reverse. The iteration may be abandoned at any point. */
@@ -90,6 +124,7 @@ export interface Store extends StoreReader {
   find(key: ByteString): StoreValue | undefined
   /** Like `find`, but may return only the head. A store that would save nothing leaves it out. */
   findHead?(key: ByteString): StoreValue | ValueHead | undefined
+  cursor(range: StoreRange): StoreCursor
   /** Runs an atomic transaction, which sees its own writes. Transactions must not be nested. */
   transact(work: (transaction: StoreTransaction) => void): void
   /**
@@ -111,6 +146,7 @@ export interface StoreTransaction extends StoreReader {
   find(key: ByteString): StoreValue | undefined
   /** Like `find`, but may return only the head. A store that would save nothing leaves it out. */
   findHead?(key: ByteString): StoreValue | ValueHead | undefined
+  cursor(range: StoreRange): StoreCursor
   put(key: ByteString, value: StoreValue): void
   delete(key: ByteString): void
 }

@@ -6,6 +6,7 @@ import { assert } from '../base/assert.ts'
 import type { ByteString } from '../base/bytes.ts'
 import type {
   Store,
+  StoreCursor,
   StoreEntry,
   StoreRange,
   StoreReader,
@@ -23,6 +24,7 @@ export interface StoreState extends StoreReader {
   /** Like `get`, but returns the value as it was put, without converting it to bytes. */
   find(key: ByteString): StoreValue | undefined
   findHead(key: ByteString): StoreValue | ValueHead | undefined
+  cursor(range: StoreRange): StoreCursor
   /** A null value deletes the key. Returns what `restore` needs to undo the change. */
   set(key: ByteString, value: StoreValue | null): StoreValue | null | undefined
   /** Undoes a `set`. Several must be undone in reverse order. */
@@ -87,6 +89,11 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
         return this.current.range(range)[Symbol.iterator]()
       },
     }
+  }
+
+  cursor(range: StoreRange): StoreCursor {
+    this.complete()
+    return this.current.cursor(range)
   }
 
   transact(work: (transaction: StoreTransaction) => void): void {
@@ -176,6 +183,7 @@ export abstract class DurableStore<State extends StoreState = StoreState> implem
         find: key => state.find(key),
         findHead: key => state.findHead(key),
         range: range => state.range(range),
+        cursor: range => state.cursor(range),
         put: (key, value) => change(key, value instanceof Uint8Array ? compactValue(value) : value),
         delete: key => change(key, null),
       })

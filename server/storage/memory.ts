@@ -3,7 +3,14 @@
 // leaves.
 
 import type { ByteString } from '../base/bytes.ts'
-import { asBytes, type StoreEntry, type StoreRange, type StoreValue } from '../base/store.ts'
+import {
+  asBytes,
+  cursorOver,
+  type StoreCursor,
+  type StoreEntry,
+  type StoreRange,
+  type StoreValue,
+} from '../base/store.ts'
 import { DurableStore, type StoreState } from './durable-store.ts'
 import { newTree, type Tree, treeRange } from './tree.ts'
 
@@ -31,6 +38,10 @@ class TreeState implements StoreState {
   /** The entries of a range in key order. An iteration does not see changes made after it began. */
   range(range: StoreRange): Iterable<StoreEntry> {
     return { [Symbol.iterator]: () => treeRange(this.tree.clone(), range) }
+  }
+
+  cursor(range: StoreRange): StoreCursor {
+    return cursorOver(this.range(range))
   }
 
   set(key: ByteString, value: StoreValue | null): Uint8Array | undefined {

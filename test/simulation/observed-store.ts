@@ -4,6 +4,7 @@
 import { type ByteString, fnv1a, fnv1aBytes } from '../../server/base/bytes.ts'
 import {
   asBytes,
+  cursorOver,
   type Store,
   type StoreEntry,
   type StoreRange,
@@ -90,6 +91,10 @@ export class ObservedStore implements Store {
     return this.inner.range(range)
   }
 
+  cursor(range: StoreRange) {
+    return cursorOver(this.range(range))
+  }
+
   transact(work: (transaction: StoreTransaction) => void): void {
     this.change(work)
     this.owner.onTransaction()
@@ -109,6 +114,7 @@ export class ObservedStore implements Store {
         get: key => transaction.get(key),
         find: key => transaction.find(key),
         range: range => transaction.range(range),
+        cursor: range => transaction.cursor(range),
         put: (key, value) => {
           this.replace(key, transaction.get(key), asBytes(value))
           transaction.put(key, value)

@@ -3,14 +3,7 @@
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
-import {
-  LARGE_VALUE_BYTES,
-  precedes,
-  rangeAfter,
-  type StoreEntry,
-  type StoreRange,
-  ValueHead,
-} from '../../base/store.ts'
+import { LARGE_VALUE_BYTES, type StoreRange, ValueHead } from '../../base/store.ts'
 import { copyOf, findInBlock, hashOf } from './block.ts'
 import {
   blockKey,
@@ -20,20 +13,17 @@ import {
   readRuns,
   type StateNumber,
 } from './file.ts'
+import { type ChangeCursor, MergedCursor, type StorePage } from './merged-cursor.ts'
 import { RunIndex } from './run-index.ts'
-import { changesOfRuns, type Marks } from './run-scan.ts'
+import { cursorsOfRuns, type Marks } from './run-scan.ts'
 import { NO_RUNS } from './runs.ts'
-import { type Held, PAGE_BYTES, TreeScan } from './tree-scan.ts'
+import { type Held, TreeScan } from './tree-scan.ts'
 
-const NO_VALUE = new Uint8Array()
 /**
  * The most ranges whose scan positions are cached, which takes up to 5 MB. Listing keys scans one
  * range per shard.
  */
 const MARKED_RANGES = 256
-
-/** The first entries of a range. `rest` is the range to continue with, or null at the end. */
-export type BasePage = { readonly entries: readonly StoreEntry[]; readonly rest: StoreRange | null }
 
 export class LmdbBase {
   private readonly file: LmdbFile
@@ -70,11 +60,6 @@ export class LmdbBase {
     this.index.follow(this.list, this.read)
   }
 
-  /** Whether this is a snapshot. */
-  get isHeld(): boolean {
-    return this.held !== null
-  }
-
   get unmergedChanges(): number {
     return this.list.runs.reduce((sum, { changes }) => sum + changes, 0)
   }
@@ -108,52 +93,20 @@ export class LmdbBase {
     return tree.getBinaryFast(key)
   }
 
-  page(range: StoreRange, limit: number): BasePage {
-    const entries: StoreEntry[] = []
-    let bytes = 0
-    for (const entry of this.scan(range)) {
-      entries.push(entry)
-      bytes += entry[1].length
-      if (entries.length === limit || bytes >= PAGE_BYTES)
-        return { entries, rest: rangeAfter(range, entry[0]) }
-    }
-    return { entries, rest: null }
+  page(range: StoreRange, limit: number): StorePage {
+    return new MergedCursor(this.cursors(range), range).page(limit)
   }
 
   /**
-   * Yields a range in its direction. Unless this is a snapshot, the scan must finish within one
-   * event-loop turn.
+   * The cursors of the tree and the runs, oldest first. Unless this is a snapshot, they must be
+   * finished within one event-loop turn.
    */
-  *scan(range: StoreRange): Generator<StoreEntry> {
+  cursors(range: StoreRange): ChangeCursor[] {
     const { read, index } = this
-    const near = index.near.bind(index)
-    const changes = changesOfRuns(this.list.runs, { read, near, marks: this.marksOf(range) }, range)
-    let change = changes.next()
-    const tree = new TreeScan(this.file.states[this.state], this.held, range)
-    const isForKeys = range.isForKeys === true
-    for (;;) {
-      // Read only keys if the runs' next change is a deletion: thousands may follow, and the
-      // deleted values would be read in vain.
-      const page = tree.nextPage(!isForKeys && (change.done === true || change.value[1] !== null))
-      if (page.length === 0) break
-      for (const [key, found] of page) {
-        for (
-          ;
-          change.done !== true && precedes(range, change.value[0], key);
-          change = changes.next()
-        ) {
-          const [changed, value] = change.value
-          if (value !== null) yield [changed, value]
-        }
-        // A run overrides this key; its change is yielded by the next iteration.
-        if (change.done !== true && change.value[0] === key) continue
-        yield [key, found ?? (isForKeys ? NO_VALUE : this.valueInTree(key))]
-      }
-    }
-    for (; change.done !== true; change = changes.next()) {
-      const [changed, value] = change.value
-      if (value !== null) yield [changed, value]
-    }
+    const tree = new TreeScan(this.file.views[this.state], this.held, range)
+    if (this.list.runs.length === 0) return [tree]
+    const blocks = { read, near: index.near.bind(index), marks: this.marksOf(range) }
+    return [tree, ...cursorsOfRuns(this.list.runs, blocks, range)]
   }
 
   private marksOf({ to, isReverse }: StoreRange): Marks | undefined {
@@ -165,12 +118,6 @@ export class LmdbBase {
     const marks: Marks = new Map()
     this.marks.set(to, marks)
     return marks
-  }
-
-  private valueInTree(key: ByteString): Uint8Array {
-    const value = this.file.states[this.state].get(key, this.held ?? undefined)
-    assert(value !== undefined, 'what is held stays')
-    return value
   }
 
   /** Returns a snapshot that later flushes do not affect, valid until `release`. */

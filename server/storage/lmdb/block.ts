@@ -4,7 +4,8 @@
 //   count 4 | per change: key hash 4, offset 4 | the changes (change.ts)
 
 import { type ByteString, fnv1a, fnv1aBytes, writeSlice } from '../../base/bytes.ts'
-import { endOf, keyAt, keyEnd, keyStart, valueAt } from './change.ts'
+import { endOf, isDeletedAt, keyAt, keyEnd, keyStart, valueAt } from './change.ts'
+import type { ValueSlot } from './merged-cursor.ts'
 import type { PackedChanges } from './piece.ts'
 
 /** The most bytes in a block: a 4 KiB page minus LMDB's header of 24 bytes. */
@@ -105,9 +106,13 @@ export function compareIn(block: Buffer, index: number, other: ByteString): numb
   return length - other.length
 }
 
-/** A view on the value at `index`, or null for a deletion. */
-export function valueIn(block: Buffer, index: number): Buffer | null {
-  return valueAt(block, offsetOf(block, index))
+/** Puts the value at `index` into the slot. Returns false for a deletion. */
+export function loadValue(block: Buffer, index: number, slot: ValueSlot): boolean {
+  const at = offsetOf(block, index)
+  slot.source = block
+  slot.start = keyEnd(block, at)
+  slot.end = endOf(block, at)
+  return !isDeletedAt(block, at)
 }
 
 /** Copies a view from LMDB, whose underlying buffer is longer than its `length`. */

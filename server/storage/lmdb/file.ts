@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import type { MessagePort } from 'node:worker_threads'
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { assert } from '../../base/assert.ts'
-import { type ByteString, writeByteString } from '../../base/bytes.ts'
+import { asBuffer, type ByteString, writeByteString } from '../../base/bytes.ts'
 import { isRecord } from '../../base/json.ts'
 import { copyOf } from './block.ts'
 import type { IndexParts } from './run-index.ts'
@@ -24,6 +24,8 @@ export type LmdbFile = {
   /** The file's format, the number of the current state, and each state's list of runs. */
   readonly meta: Tree
   readonly states: readonly [Tree, Tree]
+  /** The same trees, for scans. A value is a view on the library's buffer, valid until the next read. */
+  readonly views: readonly [Tree, Tree]
   /**
    * For each state, the blocks of its sorted runs: changes not yet merged into its tree (runs.ts).
    */
@@ -111,7 +113,6 @@ export const DATA_FILE = 'data.mdb'
 const MAP_BYTES_MIN = 64 * 2 ** 30
 const MAP_HEADROOM = 4
 const READERS_MAX = 512
-const BLOCK_KEY_BYTES = 6
 
 const KEYS = {
   writeKey: (key: ByteString, target: Buffer, start: number) => writeByteString(target, start, key),
@@ -123,6 +124,7 @@ const KEYS = {
  * the lookup.
  */
 const VALUES = { encode: (value: Buffer) => value, decode: copyOf }
+const VIEWS = { encode: VALUES.encode, decode: (view: Buffer) => view }
 
 /**
  * The size of the map for the file in `dir`, which costs only address space. If the file outgrows
@@ -156,13 +158,16 @@ export function openLmdbFile(
   })
   refuseIfTruncated(root, join(options.dir, DATA_FILE))
   const tree = (name: string): Tree => root.openDB<Buffer, ByteString>(name, encoding)
-  const copying = { ...encoding, encoder: VALUES }
-  const state = (name: string): Tree => root.openDB<Buffer, ByteString>(name, copying)
+  const state = (name: string, encoder: typeof VALUES): Tree => {
+    const options = { ...encoding, encoder }
+    return root.openDB<Buffer, ByteString>(name, options)
+  }
   return {
     root,
     readers: 0,
     meta: tree('meta'),
-    states: [state('state-0'), state('state-1')],
+    states: [state('state-0', VALUES), state('state-1', VALUES)],
+    views: [state('state-0', VIEWS), state('state-1', VIEWS)],
     runs: [tree('runs-0'), tree('runs-1')],
   }
 }
@@ -204,15 +209,21 @@ export function runsEntry(state: StateNumber, list: RunList): readonly [ByteStri
   return [`runs-${state}`, encodeRuns(list)]
 }
 
-/** The LMDB key of a block. It is big-endian, so that keys sort like block numbers. */
+/** The LMDB key of a block. It has 6 bytes, big-endian, so that keys sort like block numbers. */
 export function blockKey(block: number): ByteString {
-  const bytes = Buffer.allocUnsafe(BLOCK_KEY_BYTES)
-  bytes.writeUIntBE(block, 0, BLOCK_KEY_BYTES)
-  return bytes.toString('latin1')
+  const high = Math.floor(block / 2 ** 32)
+  return String.fromCharCode(
+    high >>> 8,
+    high & 255,
+    block >>> 24,
+    (block >>> 16) & 255,
+    (block >>> 8) & 255,
+    block & 255,
+  )
 }
 
 export function foundBlock(block: Uint8Array | undefined): Buffer {
   assert(block !== undefined, 'blocks stay until nobody looks for them')
   // LMDB returns a large value as a Uint8Array instead of a Buffer.
-  return Buffer.isBuffer(block) ? block : Buffer.from(block.buffer, block.byteOffset, block.length)
+  return asBuffer(block)
 }

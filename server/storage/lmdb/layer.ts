@@ -1,22 +1,15 @@
 // A layer holds changes to the store that are not yet flushed. Nearly all reads are of single keys,
-// so the changes are kept in a hash map. A sorted copy is built only for repeated range scans, such
-// as the pages of a key listing.
+// so the changes are kept in a hash map. Their order is worked out only once a range is scanned.
 
 import type { ByteString } from '../../base/bytes.ts'
-import type { StoreRange, StoreValue } from '../../base/store.ts'
+import { asBytes, type StoreRange, type StoreValue } from '../../base/store.ts'
+import { KeyOrder, type KeySlice } from './key-order.ts'
+import { type ChangeCursor, NO_VALUE, type ValueSlot } from './merged-cursor.ts'
 
 /** A key's new value, or null if it was deleted. */
 export type LayerValue = StoreValue | null
 export type LayerEntry = readonly [ByteString, LayerValue]
 
-/**
- * Up to this many consecutive range scans filter the whole map. Beyond that, sorting is cheaper.
- */
-const SCANS_MAX = 8
-/** Sorting a layer costs about as much as filtering it this many times. */
-const FILTERS_PER_SORT = 32
-/** A scan filters the keys that changed since the last sort, until they exceed this share of all. */
-const UNSORTED_SHARE_MAX = 1 / 32
 /** The approximate memory of an entry, without its key and value. */
 const ENTRY_BYTES = 100
 const SMALL_BYTES = 128
@@ -30,17 +23,8 @@ export class Layer {
   bulkBytes = 0
   private lastSource: Uint8Array | null = null
   private readonly changes: Map<ByteString, LayerValue>
-  /** All entries in key order, as of the last sort. */
-  private sorted: readonly LayerEntry[] | null = null
-  /**
-   * The keys changed since the last sort. They are merged in, because sorting everything for each
-   * page of a listing would block for 10 ms.
-   */
-  private changedSince: ByteString[] = []
-  /** The range scans since the last change. */
-  private scans = 0
-  /** The entries that scans have filtered. A keyspace's watchers scan between any two changes. */
-  private filtered = 0
+  /** The order of all keys of `changes`; null until a scan needs it. */
+  private order: KeyOrder | null = null
 
   constructor(entries: Iterable<LayerEntry> = []) {
     this.changes = new Map(entries)
@@ -67,15 +51,8 @@ export class Layer {
     this.bytes += sizeOf(key, value) - (before === undefined ? 0 : sizeOf(key, before))
     this.bulkBytes += bulkOf(value) - bulkOf(before)
     if (value !== null && !(value instanceof Uint8Array)) this.countSource(value.source)
-    if (this.sorted !== null && this.changedSince.push(key) > this.size) this.forgetOrder()
-    this.scans = 0
+    if (before === undefined) this.order?.add(key)
     return before
-  }
-
-  private forgetOrder(): void {
-    this.sorted = null
-    this.changedSince = []
-    this.filtered = 0
   }
 
   /**
@@ -97,7 +74,7 @@ export class Layer {
     this.bytes -= sizeOf(key, this.changes.get(key) ?? null)
     this.bulkBytes -= bulkOf(this.changes.get(key))
     this.changes.delete(key)
-    this.forgetOrder()
+    this.order = null
   }
 
   /** All changes, in no order; the layer must not change meanwhile. */
@@ -105,80 +82,57 @@ export class Layer {
     return this.changes
   }
 
-  /** A sorted copy of the changes within the range. */
-  within({ from, to }: StoreRange): readonly LayerEntry[] {
-    this.scans += 1
-    if (this.isWorthSorting) this.sort()
-    if (this.sorted !== null) {
-      const older = this.sorted.slice(lowerBound(this.sorted, from), lowerBound(this.sorted, to))
-      const newer = this.changedSince.filter(key => key >= from && key < to)
-      return newer.length === 0 ? older : overlaid(older, this.entriesOf(newer))
-    }
-    this.filtered += this.size
-    const found: LayerEntry[] = []
-    for (const key of this.changes.keys()) {
-      if (key >= from && key < to) found.push([key, this.changes.get(key) ?? null])
-    }
-    return found.sort(byKey)
+  /** Cursors that together have each change of the range once. The layer must not change meanwhile. */
+  cursors(range: StoreRange): ChangeCursor[] {
+    return this.slicesOf(range).map(slice => new LayerCursor(this.changes, slice, range))
   }
 
-  private get isWorthSorting(): boolean {
-    if (this.sorted !== null) return this.changedSince.length > UNSORTED_SHARE_MAX * this.size
-    return this.scans > SCANS_MAX || this.filtered > FILTERS_PER_SORT * this.size
+  private slicesOf(range: StoreRange): readonly KeySlice[] {
+    this.order ??= new KeyOrder([...this.changes.keys()])
+    return this.order.within(range)
   }
 
-  /** The entries of these keys, in order and each once. */
-  private entriesOf(keys: readonly ByteString[]): readonly LayerEntry[] {
-    return [...new Set(keys)].sort().map(key => [key, this.changes.get(key) ?? null])
-  }
-
-  /** Builds or updates the sorted copy, which all later range scans use. */
-  sort(): this {
-    this.sorted ??= [...this.changes].sort(byKey)
-    if (this.changedSince.length === 0) return this
-    this.sorted = overlaid(this.sorted, this.entriesOf(this.changedSince))
-    this.changedSince = []
-    return this
-  }
-
-  /** A copy for a snapshot. Its byte counts are zero. */
-  copy(): Layer {
-    return new Layer(this.changes)
+  /** A copy for a snapshot, of one range or by default of all changes. Its byte counts are zero. */
+  copy(range?: StoreRange): Layer {
+    if (range === undefined) return new Layer(this.changes)
+    const copy = new Layer()
+    for (const { keys, start, end } of this.slicesOf(range))
+      for (const key of keys.slice(start, end)) copy.changes.set(key, this.changes.get(key) ?? null)
+    return copy
   }
 }
 
-/** Merges two sorted arrays. For a key in both, the newer entry wins. */
-function overlaid(older: readonly LayerEntry[], newer: readonly LayerEntry[]): LayerEntry[] {
-  const all: LayerEntry[] = []
-  let next = 0
-  const copyUpTo = (end: number): void => {
-    for (const entry of older.slice(next, end)) all.push(entry)
-  }
-  for (const entry of newer) {
-    const index = lowerBound(older, entry[0])
-    copyUpTo(index)
-    all.push(entry)
-    next = older[index]?.[0] === entry[0] ? index + 1 : index
-  }
-  copyUpTo(older.length)
-  return all
-}
+class LayerCursor implements ChangeCursor {
+  key: ByteString | null = null
+  private readonly changes: ReadonlyMap<ByteString, LayerValue>
+  private readonly slice: KeySlice
+  private readonly isForKeys: boolean
+  private readonly step: 1 | -1
+  private index: number
 
-/** The index of the first entry at or after `key`. */
-function lowerBound(sorted: readonly LayerEntry[], key: ByteString): number {
-  let low = 0
-  let high = sorted.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    const found = sorted[middle]
-    if (found !== undefined && found[0] < key) low = middle + 1
-    else high = middle
+  constructor(changes: ReadonlyMap<ByteString, LayerValue>, slice: KeySlice, range: StoreRange) {
+    this.changes = changes
+    this.slice = slice
+    this.isForKeys = range.isForKeys === true
+    this.step = range.isReverse ? -1 : 1
+    this.index = range.isReverse ? slice.end : slice.start - 1
+    this.advance()
   }
-  return low
-}
 
-function byKey(left: LayerEntry, right: LayerEntry): number {
-  return left[0] < right[0] ? -1 : left[0] > right[0] ? 1 : 0
+  load(slot: ValueSlot): boolean {
+    const value = this.changes.get(this.key ?? '') ?? null
+    if (value === null) return false
+    slot.source = this.isForKeys && !(value instanceof Uint8Array) ? NO_VALUE : asBytes(value)
+    slot.start = 0
+    slot.end = slot.source.length
+    return true
+  }
+
+  advance(): void {
+    const { keys, start, end } = this.slice
+    this.index += this.step
+    this.key = this.index >= start && this.index < end ? (keys[this.index] ?? null) : null
+  }
 }
 
 function bulkOf(value: LayerValue | undefined): number {

@@ -5,7 +5,6 @@
 import type { ByteString } from '../../base/bytes.ts'
 import {
   asBytes,
-  precedes,
   type StoreEntry,
   type StoreRange,
   type StoreValue,
@@ -15,11 +14,11 @@ import type { StoreState } from '../durable-store.ts'
 import type { LmdbBase } from './base.ts'
 import type { StateNumber } from './file.ts'
 import { HeadCache } from './head-cache.ts'
-import { Layer, type LayerEntry, type LayerValue } from './layer.ts'
+import { Layer, type LayerValue } from './layer.ts'
+import { MergedCursor } from './merged-cursor.ts'
 
 /** The entries in the first page of a range scan. */
 const PAGE_ENTRIES = 16
-const NO_VALUE = new Uint8Array()
 
 export class Layers implements StoreState {
   /** The file's tree that holds, or will hold, this state. */
@@ -63,25 +62,28 @@ export class Layers implements StoreState {
   /** The entries of a range in key order, as they are when the iteration begins. */
   range(range: StoreRange): Iterable<StoreEntry> {
     return {
-      [Symbol.iterator]: () => {
-        if (range.from >= range.to) return [][Symbol.iterator]()
-        const layers = this.frozen === null ? [this.active] : [this.frozen, this.active]
-        let entries: Iterable<LayerEntry> = this.inBase(range)
-        for (const layer of layers) {
-          // Snapshots exist for range scans, so sorting their layers once pays off.
-          const changes = (this.isHeld ? layer.sort() : layer).within(range)
-          if (changes.length === 0) continue
-          entries = mergeSorted(range.isReverse ? changes.toReversed() : changes, entries, range)
-        }
-        return withoutDeletions(entries, range)
-      },
+      [Symbol.iterator]: () => (this.isHeld ? this.cursor(range).entries() : this.pages(range)),
     }
   }
 
-  private inBase(range: StoreRange): Iterable<LayerEntry> {
-    const { base } = this
-    if (base === null) return []
-    return base.isHeld ? base.scan(range) : pages(base, range)
+  /** Takes a snapshot only if the range is longer than its first page, which is rare. */
+  private *pages(range: StoreRange): Generator<StoreEntry> {
+    const { entries, rest } = this.cursor(range).page(PAGE_ENTRIES)
+    if (rest === null) return yield* entries
+    const { state, release } = this.hold(rest)
+    try {
+      yield* entries
+      yield* state.range(rest)
+    } finally {
+      release()
+    }
+  }
+
+  cursor(range: StoreRange): MergedCursor {
+    if (range.from >= range.to) return new MergedCursor([], range)
+    const stored = this.base?.cursors(range) ?? []
+    const frozen = this.frozen?.cursors(range) ?? []
+    return new MergedCursor([...stored, ...frozen, ...this.active.cursors(range)], range)
   }
 
   set(key: ByteString, value: LayerValue): LayerValue | undefined {
@@ -94,10 +96,11 @@ export class Layers implements StoreState {
     this.active.restore(key, before)
   }
 
-  hold(): { readonly state: Layers; readonly release: () => void } {
+  /** With a range, the snapshot is valid only within it. */
+  hold(range?: StoreRange): { readonly state: Layers; readonly release: () => void } {
     const held = this.base?.hold() ?? null
     const state = new Layers(this.number, held?.base ?? null)
-    state.active = this.active.copy()
+    state.active = this.active.copy(range)
     state.frozen = this.frozen
     state.isHeld = true
     return { state, release: () => held?.release() }
@@ -119,47 +122,5 @@ export class Layers implements StoreState {
   /** The size of the unflushed changes. */
   get bytes(): number {
     return this.active.bytes + (this.frozen?.bytes ?? 0)
-  }
-}
-
-/** Merges two sequences in the range's direction. For a key in both, the newer entry wins. */
-function* mergeSorted(
-  newer: readonly LayerEntry[],
-  older: Iterable<LayerEntry>,
-  range: StoreRange,
-): Generator<LayerEntry> {
-  let next = 0
-  let head = newer[0]
-  for (const entry of older) {
-    for (; head !== undefined && precedes(range, head[0], entry[0]); head = newer[++next])
-      yield head
-    if (head === undefined || head[0] !== entry[0]) yield entry
-  }
-  for (; head !== undefined; head = newer[++next]) yield head
-}
-
-function* withoutDeletions(
-  entries: Iterable<LayerEntry>,
-  { isForKeys = false }: StoreRange,
-): Generator<StoreEntry> {
-  for (const [key, value] of entries) {
-    if (value === null) continue
-    yield [key, isForKeys && !(value instanceof Uint8Array) ? NO_VALUE : asBytes(value)]
-  }
-}
-
-/**
- * Yields a range of the base. Holds a read transaction only if the range is longer than its first
- * page, which is rare.
- */
-function* pages(base: LmdbBase, range: StoreRange): Generator<LayerEntry> {
-  const { entries, rest } = base.page(range, PAGE_ENTRIES)
-  if (rest === null) return yield* entries
-  const held = base.hold()
-  try {
-    yield* entries
-    yield* held.base.scan(rest)
-  } finally {
-    held.release()
   }
 }

@@ -1,12 +1,12 @@
-// Scans a range across all sorted runs (runs.ts): a k-way merge that reads each block once. Callers
-// read a long range in pages, and cursor positions (*marks*) are cached between pages. If many keys
-// are deleted, searching every run for every page would take seconds, longer than an election
-// timeout.
+// The cursors of a range in the sorted runs (runs.ts), which read each block once. Callers read a
+// long range in pages, and cursor positions (*marks*) are cached between pages. If many keys are
+// deleted, searching every run for every page would take seconds, longer than an election timeout.
 
-import type { ByteString } from '../../base/bytes.ts'
-import { precedes, type StoreRange } from '../../base/store.ts'
-import { compareIn, copyOf, countOf, keyIn, valueIn } from './block.ts'
+import { asBuffer, type ByteString } from '../../base/bytes.ts'
+import type { StoreRange } from '../../base/store.ts'
+import { compareIn, copyOf, countOf, keyIn, loadValue } from './block.ts'
 import type { Change } from './change.ts'
+import { type ChangeCursor, MergedCursor, type ValueSlot } from './merged-cursor.ts'
 import type { ReadBlock, Run } from './runs.ts'
 
 export type Blocks = {
@@ -22,13 +22,14 @@ export type Blocks = {
 
 /**
  * A position in a run: its first key at or after `from` is `key`, in block `number` at `index`.
- * Runs are immutable, so a mark stays valid.
+ * With `isAfter`, it is the first key after `from`. Runs are immutable, so a mark stays valid.
  */
 type Mark = {
-  readonly from: ByteString
-  readonly key: ByteString | null
-  readonly number: number
-  readonly index: number
+  from: ByteString
+  isAfter: boolean
+  key: ByteString | null
+  number: number
+  index: number
 }
 
 /**
@@ -36,7 +37,7 @@ type Mark = {
  * so it usually resumes at `begun`. Copying or deleting a shard uses the whole page, and resumes at
  * `reached`.
  */
-type PageMarks = { readonly begun: Mark; reached: Mark }
+type PageMarks = { readonly begun: Mark; readonly reached: Mark }
 
 /** The positions of one paged range, keyed by each run's first block. */
 export type Marks = Map<number, PageMarks>
@@ -50,35 +51,20 @@ export function* changesOfRuns(
   blocks: Blocks,
   range: StoreRange,
 ): Generator<Change> {
-  const { from, to, isReverse = false } = range
-  // The cursors, sorted by next key; for equal keys, the newest run comes first.
-  const cursors: RunCursor[] = []
-  const add = (cursor: RunCursor): void => {
-    const { key } = cursor
-    if (key === null || (isReverse ? key < from : key >= to)) return
-    cursors.splice(indexFor(cursors, cursor, key, range), 0, cursor)
-  }
-  for (const [age, run] of runs.entries()) {
-    const cursor = new RunCursor(run, age, blocks)
-    add(isReverse ? cursor.seekBefore(to) : cursor.seek(from))
-  }
-  let last: ByteString | null = null
-  for (let cursor = cursors.shift(); cursor !== undefined; cursor = cursors.shift()) {
-    const { key } = cursor
-    if (key !== null && key !== last) {
-      last = key
-      yield [key, cursor.value]
-    }
-    if (isReverse) cursor.retreat()
-    else cursor.advance()
-    add(cursor)
-  }
+  const cursor = new MergedCursor(cursorsOfRuns(runs, blocks, range), range)
+  while (cursor.nextChange()) yield [cursor.key, cursor.isDeleted ? null : asBuffer(cursor.value)]
+}
+
+export function cursorsOfRuns(
+  runs: readonly Run[],
+  blocks: Blocks,
+  range: StoreRange,
+): ChangeCursor[] {
+  return runs.map(run => new RunCursor(run, blocks, range))
 }
 
 /** A read position in one run. */
-class RunCursor {
-  /** The run's position in the list: higher is newer. */
-  readonly age: number
+class RunCursor implements ChangeCursor {
   /** The key of the next change, or null at the end. */
   key: ByteString | null = null
   private readonly run: Run
@@ -88,45 +74,56 @@ class RunCursor {
   /** A copy of the current block, or null until one is needed. */
   private opened: Buffer | null = null
   private index = 0
-  private pageMarks: PageMarks | null = null
+  private readonly isReverse: boolean
+  /** The cached mark that follows this cursor. */
+  private reached: Mark | null = null
 
-  constructor(run: Run, age: number, blocks: Blocks) {
+  constructor(run: Run, blocks: Blocks, { from, to, isReverse = false }: StoreRange) {
     this.run = run
-    this.age = age
     this.blocks = blocks
+    this.isReverse = isReverse
+    if (isReverse) this.seekBefore(to)
+    else this.seek(from)
   }
 
-  /**
-   * The current change's value, or null for a deletion. It is a view on a private copy of the
-   * block, so it stays valid.
-   */
-  get value(): Buffer | null {
-    return valueIn(this.block, this.index)
+  /** The value lies in a private copy of the block, so it stays valid. */
+  load(slot: ValueSlot): boolean {
+    return loadValue(this.block, this.index, slot)
+  }
+
+  advance(): void {
+    if (this.isReverse) return this.retreat()
+    const { reached, key: passed } = this
+    this.index += 1
+    this.readKey()
+    if (reached === null || passed === null) return
+    reached.from = passed
+    reached.isAfter = true
+    reached.key = this.key
+    reached.number = this.number
+    reached.index = this.index
   }
 
   /** Moves to the first change at or after `from`. */
-  seek(from: ByteString): this {
+  private seek(from: ByteString): void {
     const { marks } = this.blocks
     const last = marks?.get(this.run.first) ?? null
-    this.pageMarks = last
-    if (last !== null && this.resumeAt(last.begun, from)) return this
+    this.reached = last?.reached ?? null
+    if (last !== null && this.resumeAt(last.begun, from)) return
     if (last === null || !this.resumeAt(last.reached, from)) this.search(from)
-    if (marks === undefined) return this
-    const begun = this.markFrom(from)
-    this.pageMarks = { begun, reached: begun }
-    marks.set(this.run.first, this.pageMarks)
-    return this
+    if (marks === undefined) return
+    this.reached = this.markFrom(from)
+    marks.set(this.run.first, { begun: this.markFrom(from), reached: this.reached })
   }
 
   /** Moves to the last change before `to`. */
-  seekBefore(to: ByteString): this {
+  private seekBefore(to: ByteString): void {
     this.search(to)
     this.retreat()
-    return this
   }
 
   /** Moves to the previous change. */
-  retreat(): void {
+  private retreat(): void {
     const { read } = this.blocks
     if (this.index === 0) {
       this.key = null
@@ -140,7 +137,8 @@ class RunCursor {
 
   /** Moves to a cached position. Returns false if the mark does not cover `from`. */
   private resumeAt(mark: Mark, from: ByteString): boolean {
-    const isKnown = mark.from <= from && (mark.key === null || from <= mark.key)
+    const hasPassed = mark.isAfter ? mark.from < from : mark.from <= from
+    const isKnown = hasPassed && (mark.key === null || from <= mark.key)
     if (!isKnown) return false
     this.key = mark.key
     this.number = mark.number
@@ -149,7 +147,7 @@ class RunCursor {
   }
 
   private markFrom(from: ByteString): Mark {
-    return { from, key: this.key, number: this.number, index: this.index }
+    return { from, isAfter: false, key: this.key, number: this.number, index: this.index }
   }
 
   private search(key: ByteString): void {
@@ -163,13 +161,6 @@ class RunCursor {
       this.open(this.number + 1)
       this.key = keyIn(blocks.read(this.number), 0)
     }
-  }
-
-  advance(): void {
-    const passed = this.key
-    this.index += 1
-    this.readKey()
-    if (this.pageMarks !== null) this.pageMarks.reached = this.markFrom(`${passed}\0`)
   }
 
   private readKey(): void {
@@ -214,25 +205,6 @@ function indexIn(block: Buffer, key: ByteString): number {
   while (low < high) {
     const middle = (low + high) >>> 1
     if (compareIn(block, middle, key) < 0) low = middle + 1
-    else high = middle
-  }
-  return low
-}
-
-function indexFor(
-  cursors: readonly RunCursor[],
-  { age }: RunCursor,
-  key: ByteString,
-  range: StoreRange,
-): number {
-  let low = 0
-  let high = cursors.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    const other = cursors[middle]
-    const otherKey = other?.key ?? ''
-    const isBefore = precedes(range, otherKey, key) || (otherKey === key && (other?.age ?? 0) > age)
-    if (isBefore) low = middle + 1
     else high = middle
   }
   return low

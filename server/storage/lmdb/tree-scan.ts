@@ -2,57 +2,113 @@
 // abandoned iterator would then keep LMDB from reusing free pages.
 
 import type { RangeOptions } from 'lmdb'
-import type { ByteString } from '../../base/bytes.ts'
+import { assert } from '../../base/assert.ts'
+import { type ByteString, writeSlice } from '../../base/bytes.ts'
 import { rangeAfter, type StoreRange } from '../../base/store.ts'
+import { copyOf } from './block.ts'
 import type { LmdbFile, Tree } from './file.ts'
+import { type ChangeCursor, NO_VALUE, PAGE_BYTES, type ValueSlot } from './merged-cursor.ts'
 
 /** The read transaction of a snapshot. */
 export type Held = { readonly transaction: ReturnType<LmdbFile['root']['useReadTransaction']> }
 
-/** An entry of the tree. The value is null if only keys were read. */
-export type TreeEntry = readonly [key: ByteString, value: Uint8Array | null]
+/** An entry of the tree. `source` is null if only keys were read. */
+type TreeEntry = {
+  readonly key: ByteString
+  readonly source: Uint8Array | null
+  readonly start: number
+  readonly end: number
+}
 
-/** A page of results ends with the entry that reaches this size, since many readers stop early. */
-export const PAGE_BYTES = 64 * 1024
 /** The entries in the first page. Each further page doubles, up to the maximum. */
 const ENTRIES_MIN = 16
 const ENTRIES_MAX = 1024
+/** Small values are copied into shared buffers of this size, which come from Node's pool. */
+const CHUNK_BYTES = 1024
 
-export class TreeScan {
+export class TreeScan implements ChangeCursor {
+  key: ByteString | null = null
+  /** Its values are views that the next read overwrites. */
   private readonly tree: Tree
   private readonly held: Held | null
-  /** The range that is still to be read, or null at the end. */
+  private readonly isForKeys: boolean
+  /** The range after the current page, or null at the end. */
   private rest: StoreRange | null
   private limit = ENTRIES_MIN
+  private page: readonly TreeEntry[] = []
+  private index = -1
 
   constructor(tree: Tree, held: Held | null, range: StoreRange) {
     this.tree = tree
     this.held = held
+    this.isForKeys = range.isForKeys === true
     this.rest = range
+    this.advance(false)
+  }
+
+  load(slot: ValueSlot): boolean {
+    const entry = this.page[this.index]
+    assert(entry !== undefined, 'only the current entry is loaded')
+    slot.source = entry.source ?? (this.isForKeys ? NO_VALUE : this.lookUp(entry.key))
+    slot.start = entry.start
+    slot.end = entry.source === null ? slot.source.length : entry.end
+    return true
+  }
+
+  advance(isDeleted: boolean): void {
+    this.index += 1
+    if (this.index === this.page.length) {
+      // After one deleted key thousands may follow, whose values would be read in vain.
+      this.page = this.nextPage(!this.isForKeys && !isDeleted)
+      this.index = 0
+    }
+    this.key = this.page[this.index]?.key ?? null
   }
 
   /**
    * Reads the next page, which is empty at the end of the range. With `hasValues` it includes the
-   * values, which costs half as much as looking them up later.
+   * values, which costs much less than looking them up later.
    */
-  nextPage(hasValues: boolean): readonly TreeEntry[] {
+  private nextPage(hasValues: boolean): readonly TreeEntry[] {
     const { tree, rest, limit } = this
     const entries: TreeEntry[] = []
     if (rest === null) return entries
     const options = { ...this.held, ...boundsOf(rest), limit }
     let bytes = 0
-    if (hasValues) {
-      for (const { key, value } of tree.getRange(options)) {
-        entries.push([key, value])
-        bytes += value.length
-        if (bytes >= PAGE_BYTES) break
-      }
-    } else for (const key of tree.getKeys(options)) entries.push([key, null])
+    if (hasValues) bytes = readValues(tree, options, entries)
+    else
+      for (const key of tree.getKeys(options)) entries.push({ key, source: null, start: 0, end: 0 })
     const isLast = entries.length < limit && bytes < PAGE_BYTES
-    this.rest = isLast ? null : rangeAfter(rest, entries.at(-1)?.[0] ?? '')
+    this.rest = isLast ? null : rangeAfter(rest, entries.at(-1)?.key ?? '')
     this.limit = Math.min(2 * limit, ENTRIES_MAX)
     return entries
   }
+
+  private lookUp(key: ByteString): Uint8Array {
+    const view = this.tree.get(key, this.held ?? undefined)
+    assert(view !== undefined, 'what is held stays')
+    return copyOf(view)
+  }
+}
+
+/** Adds entries until their values reach PAGE_BYTES, and returns the size of those. */
+function readValues(tree: Tree, options: RangeOptions, entries: TreeEntry[]): number {
+  let chunk = NO_VALUE
+  let start = 0
+  let bytes = 0
+  for (const { key, value } of tree.getRange(options)) {
+    const { length } = value
+    if (start + length > chunk.length) {
+      chunk = Buffer.allocUnsafe(Math.max(length, CHUNK_BYTES))
+      start = 0
+    }
+    writeSlice(chunk, start, { source: value, start: 0, end: length })
+    entries.push({ key, source: chunk, start, end: start + length })
+    start += length
+    bytes += length
+    if (bytes >= PAGE_BYTES) break
+  }
+  return bytes
 }
 
 /** The range as LMDB takes it: `start` is where the cursor begins, in either direction. */

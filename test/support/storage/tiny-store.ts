@@ -4,6 +4,7 @@
 import type { ByteString } from '../../../server/base/bytes.ts'
 import {
   asBytes,
+  cursorOver,
   type Store,
   type StoreEntry,
   type StoreRange,
@@ -31,6 +32,10 @@ export class TinyStore implements Store {
       const value = this.entries.get(key)
       if (key >= from && key < to && value !== undefined) yield [key, value]
     }
+  }
+
+  cursor(range: StoreRange) {
+    return cursorOver(this.range(range))
   }
 
   transact(work: (transaction: StoreTransaction) => void): void {
@@ -83,6 +88,7 @@ export class TinyStore implements Store {
       get: key => this.get(key),
       find: key => this.get(key),
       range: range => this.range(range),
+      cursor: range => this.cursor(range),
       put: (key, value) => {
         this.entries.set(key, asBytes(value))
         this.sorted = null

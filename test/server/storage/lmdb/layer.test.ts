@@ -3,11 +3,25 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { Layer, type LayerValue } from '../../../../server/storage/lmdb/layer.ts'
+import { MergedCursor } from '../../../../server/storage/lmdb/merged-cursor.ts'
 import { Random } from '../../../support/random.ts'
 
 const test = suite('store layer')
 
 const KEYS = 3_000
+
+function within(layer: Layer, range: { from: string; to: string; isReverse?: boolean }) {
+  const cursor = new MergedCursor(layer.cursors(range), range)
+  const entries = []
+  while (cursor.nextChange()) entries.push([cursor.key, cursor.isDeleted ? null : cursor.value])
+  return entries
+}
+
+/** Scans the layer so often that it sorts its keys. */
+function sorted(layer: Layer): Layer {
+  for (let scan = 0; scan < 20; scan++) layer.cursors({ from: '', to: '\0' })
+  return layer
+}
 
 test('a layer matches a Map, also after rollbacks', () => {
   for (let seed = 0; seed < 20; seed++) {
@@ -35,24 +49,26 @@ test('a layer matches a Map, also after rollbacks', () => {
     const range = { from: 'key 2', to: 'key 4' }
     const wanted = [...model].filter(([key]) => key >= range.from && key < range.to)
     wanted.sort(([left], [right]) => (left < right ? -1 : 1))
-    assert.equal(layer.within(range), wanted)
-    assert.equal(layer.sort().within(range), wanted)
+    assert.equal(within(layer, range), wanted)
+    assert.equal(within(sorted(layer), range), wanted)
+    assert.equal(within(layer, { ...range, isReverse: true }), wanted.toReversed())
+    assert.equal(new Map(layer.copy(range).entries()), new Map(wanted))
   }
 })
 
 test('a cached key order does not outlast a change or its rollback', () => {
   const layer = new Layer([['b', null]])
-  const keys = () => layer.within({ from: 'a', to: 'z' }).map(([key]) => key)
-  layer.sort()
+  const keys = () => within(layer, { from: 'a', to: 'z' }).map(([key]) => key)
+  sorted(layer)
   layer.set('a', null)
   assert.equal(keys(), ['a', 'b'])
-  layer.sort().restore('a', undefined)
+  sorted(layer).restore('a', undefined)
   assert.equal(keys(), ['b'])
 })
 
 test('the key order reflects changes made between range scans', () => {
   const random = new Random(1, 'order')
-  const layer = new Layer().sort()
+  const layer = new Layer()
   const model = new Map<string, LayerValue>()
   for (let page = 0; page < 200; page++) {
     for (let count = random.between(0, page % 50 === 49 ? 900 : 20); count > 0; count--) {
@@ -62,8 +78,8 @@ test('the key order reflects changes made between range scans', () => {
       model.set(key, value)
     }
     const wanted = [...model].sort(([left], [right]) => (left < right ? -1 : 1))
-    assert.equal(layer.within({ from: '', to: 'z' }), wanted, `page ${page}`)
-    layer.sort()
+    assert.equal(within(layer, { from: '', to: 'z' }), wanted, `page ${page}`)
+    sorted(layer)
   }
 })
 
@@ -78,7 +94,7 @@ test('scans between single changes see each of them, before and after the layer 
     layer.set(key, value)
     if (key >= range.from && key < range.to) model.set(key, value)
     const wanted = [...model].sort(([left], [right]) => (left < right ? -1 : 1))
-    assert.equal(layer.within(range), wanted, `change ${change}`)
+    assert.equal(within(layer, range), wanted, `change ${change}`)
   }
 })
 

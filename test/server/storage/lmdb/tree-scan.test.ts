@@ -43,14 +43,15 @@ async function readOf(range: StoreRange, deleted: readonly string[] = []): Promi
       for (const key of KEYS) tree.putSync(key, Buffer.alloc(1_000, key))
       if (deleted.length > 0) deleteByRun(file, deleted)
     })
+    const [view] = file.views
     const counts = { scanned: 0, lookedUp: 0 }
-    const [getRange, get] = [tree.getRange.bind(tree), tree.get.bind(tree)]
-    tree.getRange = options =>
+    const [getRange, get] = [view.getRange.bind(view), view.get.bind(view)]
+    view.getRange = options =>
       getRange(options).map(entry => {
         if (entry.value !== undefined) counts.scanned += 1
         return entry
       })
-    tree.get = (key, options) => {
+    view.get = (key, options) => {
       counts.lookedUp += 1
       return get(key, options)
     }
