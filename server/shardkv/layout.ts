@@ -71,7 +71,7 @@ export function shardOfStoreKey(key: ByteString): number {
   return Buffer.from(key.slice(1), 'latin1').readUInt32BE(0)
 }
 
-function uint32Key(value: number): ByteString {
+export function uint32Key(value: number): ByteString {
   return String.fromCharCode(value >>> 24, (value >>> 16) & 255, (value >>> 8) & 255, value & 255)
 }
 
@@ -281,6 +281,13 @@ export function decodeVersioned(stored: StoreValue): Versioned {
   reader.u8()
   const dueAt = reader.uint()
   return versionedFrom(bytes, bytes.length - reader.remaining, dueAt)
+}
+
+/** Where the value begins in a stored one that begins at `start`, and has no expiry. */
+export function valueStart(source: Uint8Array, start: number): number {
+  let at = start
+  while ((source[at] ?? 0) >= CONTINUATION) at += 1
+  return at + 1
 }
 
 function versionedFrom(bytes: Uint8Array, from: number, dueAt: number): Versioned {

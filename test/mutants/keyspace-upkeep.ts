@@ -57,15 +57,15 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'long-history-keeps-any-number-of-deleted-keys',
     file: `${KEYSPACES}/editor.ts`,
-    find: 'this.countHistory(sign, INDEX + key, DELETED_KEY_BYTES)',
-    replace: 'this.countHistory(sign, INDEX + key)',
+    find: 'rowBytes(row, size) + DELETED_KEY_BYTES',
+    replace: 'rowBytes(row, size)',
     by: { file: HISTORY, test: 'few deleted keys' },
   },
   {
     name: 'long-history-ignores-replaced-values',
     file: `${KEYSPACES}/editor.ts`,
-    find: 'this.countHistory(1, CHANGE + positionKey(index.position))',
-    replace: 'this.countHistory(1)',
+    find: 'history.bytes += rows.sizeOf(CHANGE + positionKey(index.position))',
+    replace: 'history.bytes += 0',
     by: { file: HISTORY, test: 'the values of deleted keys' },
   },
   {

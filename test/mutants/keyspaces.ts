@@ -129,7 +129,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-sweep-keeps-deleted-keys',
     file: `${CORE}/sweep.ts`,
-    find: 'rows.delete(INDEX + key)',
+    find: 'rows.replace(INDEX + key, indexSize(index), null)',
     replace: 'continue',
     by: seeds(1),
   },

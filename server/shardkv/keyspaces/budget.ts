@@ -4,13 +4,18 @@
 /** Beside reading its row, writing a key costs this much. */
 export const WRITE_COST = 4
 export const BYTES_PER_COST = 512
+/** What an unlogged read pays for scanning a row, which takes much less than looking one up. */
+export const SCAN_COST = 1 / 8
 
 export class Budget {
   spent = 0
+  /** Set only if no logged command depends on where the work stops. Scans may then take shortcuts. */
+  readonly isUnlogged: boolean
   private readonly max: number
 
-  constructor(max: number) {
+  constructor(max: number, isUnlogged = false) {
     this.max = max
+    this.isUnlogged = isUnlogged
   }
 
   get isSpent(): boolean {
@@ -28,6 +33,9 @@ export class Budget {
 }
 
 /** The budget of a page or a slice. It is a part of a step's, so that clients are served between. */
-export function sliceBudget({ keyspaceWork }: { readonly keyspaceWork: number }): Budget {
-  return new Budget(keyspaceWork / 4)
+export function sliceBudget(
+  { keyspaceWork }: { readonly keyspaceWork: number },
+  isUnlogged = false,
+): Budget {
+  return new Budget(keyspaceWork / 4, isUnlogged)
 }

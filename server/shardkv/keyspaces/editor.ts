@@ -6,7 +6,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
 import { type Budget, WRITE_COST } from './budget.ts'
 import type { Span } from './calls.ts'
-import { decode, encode } from './form.ts'
+import { encode } from './form.ts'
 import type { Deletion, Header, QueuedDelete } from './header.ts'
 import { indexOf, NO_VALUE } from './history.ts'
 import { DELETED_KEY_BYTES } from './long-history.ts'
@@ -16,6 +16,7 @@ import {
   INDEX,
   type IndexRow,
   indexForm,
+  indexSize,
   LEASE,
   type LeaseRow,
   leaseForm,
@@ -23,6 +24,7 @@ import {
   positionKey,
   type Rows,
   type RowWriter,
+  rowBytes,
   timerRow,
 } from './rows.ts'
 
@@ -32,6 +34,12 @@ export type View = {
   readonly header: Header
   readonly rules: Rules
   readonly time: number
+}
+
+type FoundKeys = {
+  readonly keys: readonly ByteString[]
+  readonly indexes: readonly IndexRow[]
+  readonly next: ByteString | null
 }
 
 export class Editor implements View {
@@ -69,9 +77,8 @@ export class Editor implements View {
     })
   }
 
-  /** Returns whether the key existed. */
-  delete(key: ByteString): boolean {
-    const index = indexOf(this.rows, key)
+  /** Returns whether the key existed. `index` is its current index row. */
+  delete(key: ByteString, index = indexOf(this.rows, key)): boolean {
     if (!index?.version) return false
     this.header.keys -= 1
     this.append(key, NO_VALUE, index, { version: 0, createRevision: 0, lease: 0n })
@@ -89,30 +96,20 @@ export class Editor implements View {
     const position = { revision: this.header.revision + 1, sub: this.changes++ }
     this.hasChanged = true
     const previous = index?.position ?? null
-    if (index?.version) this.countHistory(1, CHANGE + positionKey(index.position))
-    else if (index !== null) this.countDeleted(-1, key)
-    rows.addChange(position, { previous, version, createRevision, lease, key, value })
+    const row = INDEX + key
+    const size = index && indexSize(index)
+    const { history } = this.header
+    if (history && index?.version)
+      history.bytes += rows.sizeOf(CHANGE + positionKey(index.position))
+    else if (history && size !== null) history.bytes -= deletedKeyBytes(row, size)
+    const added = rows.addChange(position, { previous, version, createRevision, lease, key, value })
     const indexed = encode(indexForm, { position, version, createRevision, lease })
-    if (index === null) rows.add(INDEX + key, indexed)
-    else rows.put(INDEX + key, indexed)
-    if (version === 0) {
-      this.countHistory(1, CHANGE + positionKey(position))
-      this.countDeleted(1, key)
-    }
+    rows.replace(row, size, indexed)
+    if (history && version === 0) history.bytes += added + deletedKeyBytes(row, indexed.length)
     const before = index?.lease ?? 0n
     if (before === lease) return
     if (before !== 0n) rows.delete(attached(before) + key)
     if (lease !== 0n) rows.add(attached(lease) + key, NO_VALUE)
-  }
-
-  /** Adds this row to the size of the history, or takes it from it. */
-  private countHistory(sign: 1 | -1, row: ByteString, moreBytes = 0): void {
-    const { history } = this.header
-    if (history !== undefined) history.bytes += sign * (this.rows.sizeOf(row) + moreBytes)
-  }
-
-  private countDeleted(sign: 1 | -1, key: ByteString): void {
-    this.countHistory(sign, INDEX + key, DELETED_KEY_BYTES)
   }
 
   /** Issues the next revision if anything has changed. */
@@ -183,9 +180,9 @@ export class Editor implements View {
   /** Returns what is left of the deletion. */
   private deleteSome(deletion: Deletion, budget: Budget): Deletion | null {
     const { lease } = deletion
-    const { keys, next } = keysIn(this.rows, deletion, lease, budget)
+    const { keys, indexes, next } = keysIn(this.rows, deletion, lease, budget)
     this.changes = deletion.sub
-    for (const key of keys) this.delete(key)
+    for (const [at, key] of keys.entries()) this.delete(key, indexes[at])
     if (next !== null) return { ...deletion, from: next, sub: this.changes }
     if (lease !== 0n) this.setLease(lease, leaseOf(this.rows, lease), null)
     return null
@@ -201,26 +198,29 @@ export class Editor implements View {
   }
 }
 
+/** What the index row of a deleted key counts in the size of the history. */
+function deletedKeyBytes(row: ByteString, size: number): number {
+  return rowBytes(row, size) + DELETED_KEY_BYTES
+}
+
 export function leaseOf(rows: Rows, lease: bigint): LeaseRow | null {
   return rows.get(LEASE + leaseKey(lease), leaseForm)
 }
 
 /**
  * The span's keys, or those attached to a lease that is not 0, as far as the budget pays for
- * deleting them. `next` is where to go on.
+ * deleting them. `indexes` has the index rows of a span's keys, and `next` is where to go on.
  */
-export function keysIn(
-  rows: Rows,
-  span: Span,
-  lease: bigint,
-  budget: Budget,
-): { readonly keys: readonly ByteString[]; readonly next: ByteString | null } {
+export function keysIn(rows: Rows, span: Span, lease: bigint, budget: Budget): FoundKeys {
   const keys: ByteString[] = []
-  for (const [key, stored] of rows.range(lease === 0n ? INDEX : attached(lease), span)) {
-    if (budget.isSpent) return { keys, next: key }
-    const isLive = lease !== 0n || decode(indexForm, stored).version > 0
-    budget.charge(isLive ? 1 + WRITE_COST : 1, key.length)
-    if (isLive) keys.push(key)
+  const indexes: IndexRow[] = []
+  for (const row = rows.cursor(lease === 0n ? INDEX : attached(lease), span); row.next();) {
+    if (budget.isSpent) return { keys, indexes, next: row.name }
+    const index = lease === 0n ? row.read(indexForm) : null
+    const isLive = index === null || index.version > 0
+    budget.charge(isLive ? 1 + WRITE_COST : 1, row.nameLength)
+    if (isLive) keys.push(row.name)
+    if (isLive && index !== null) indexes.push(index)
   }
-  return { keys, next: null }
+  return { keys, indexes, next: null }
 }

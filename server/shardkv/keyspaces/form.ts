@@ -8,6 +8,8 @@ export type Form<T> = {
   write(writer: ByteWriter, value: T): void
   /** `depth` counts the recursive forms around this one. */
   read(reader: ByteReader, depth: number): T
+  /** A struct leaves the field out if it reads as undefined. */
+  readonly isOptional?: true
 }
 
 type Fields<T> = { readonly [Name in keyof T]-?: Form<T[Name]> }
@@ -55,7 +57,7 @@ export const int64: Form<bigint> = {
     word.writeBigInt64BE(value)
     writer.raw(word)
   },
-  read: reader => (reader.u8() === 0 ? 0n : reader.raw(8).readBigInt64BE()),
+  read: reader => (reader.u8() === 0 ? 0n : reader.source.readBigInt64BE(reader.skip(8))),
 }
 
 /** Decodes to a view of the input. */
@@ -116,11 +118,12 @@ export function added<T>(index: number, inner: Form<T>): Form<T | undefined> {
       if (value !== undefined) inner.write(writer.u8(marker), value)
     },
     read: (reader, depth) => (reader.skipIf(marker) ? inner.read(reader, depth) : undefined),
+    isOptional: true,
   }
 }
 
 /** Stands for an added field in the form of an earlier cluster version. */
-export const absent: Form<undefined> = { write: () => {}, read: () => undefined }
+export const absent: Form<undefined> = { write: () => {}, read: () => undefined, isOptional: true }
 
 /** The input bounds its length, since each item takes at least one byte. */
 export function list<T>(inner: Form<T>): Form<readonly T[]> {
@@ -138,35 +141,50 @@ export function list<T>(inner: Form<T>): Form<readonly T[]> {
 }
 
 export function struct<T extends object>(fields: Fields<T>): Form<T> {
-  const named = Object.entries(fields) as [keyof T, Form<T[keyof T]>][]
-  return {
-    write(writer, value) {
-      for (const [name, form] of named) form.write(writer, value[name])
-    },
-    read(reader, depth) {
-      const value = {} as T
-      for (const [name, form] of named) {
-        const field = form.read(reader, depth)
-        if (field !== undefined) value[name] = field
-      }
-      return value
-    },
-  }
+  return compile(fields, {})
 }
 
 export function union<T extends { readonly type: string }>(variants: Variants<T>): Form<T> {
   const types = Object.keys(variants)
-  const forms = Object.values<Fields<T>>(variants as never).map(fields => struct<T>(fields))
+  const forms = Object.entries<Fields<T>>(variants as never).map(([type, fields]) =>
+    compile(fields, { type }),
+  )
   return {
     write(writer, value) {
       const index = types.indexOf(value.type)
       known(forms[index]).write(writer.u8(index), value)
     },
-    read(reader, depth) {
-      const index = reader.u8()
-      return Object.assign(known(forms[index]).read(reader, depth), { type: types[index] })
-    },
+    read: (reader, depth) => known(forms[reader.u8()]).read(reader, depth),
   }
+}
+
+/**
+ * Generates the code of one struct, whose values also get the `constants`. A loop over the fields
+ * would be shared by all structs, and V8 could neither inline its calls nor predict its properties:
+ * it is five times slower. The code is made from the declaration alone, never from data.
+ */
+function compile<T>(fields: Fields<T>, constants: Readonly<Record<string, string>>): Form<T> {
+  const forms: Readonly<Record<string, Form<unknown>>> = fields
+  const names = Object.keys(forms)
+  const optional = names.filter(name => forms[name]?.isOptional)
+  const properties = [
+    ...names.filter(name => !optional.includes(name)).map(name => `${name}: $${name}`),
+    ...Object.entries(constants).map(([name, text]) => `${name}: ${JSON.stringify(text)}`),
+  ]
+  const each = (some: readonly string[], line: (name: string) => string): string =>
+    some.map(line).join('\n')
+  const code = `return {
+    write(writer, value) {
+      ${each(names, name => `${name}Form.write(writer, value.${name})`)}
+    },
+    read(reader, depth) {
+      ${each(names, name => `const $${name} = ${name}Form.read(reader, depth)`)}
+      const value = { ${properties.join(', ')} }
+      ${each(optional, name => `if ($${name} !== undefined) value.${name} = $${name}`)}
+      return value
+    },
+  }`
+  return new Function(...names.map(name => `${name}Form`), code)(...Object.values(forms))
 }
 
 /** A form that contains itself, at most `depthMax` times over. */

@@ -2,7 +2,7 @@
 // newest change, and each change the one before, so a read of the past follows that chain.
 
 import type { ByteString } from '../../base/bytes.ts'
-import type { Budget } from './budget.ts'
+import { type Budget, SCAN_COST } from './budget.ts'
 import {
   type ChangesCall,
   type Filter,
@@ -14,7 +14,6 @@ import {
   scanOf,
   spanOfPrefix,
 } from './calls.ts'
-import { decode } from './form.ts'
 import { failed, type Header } from './header.ts'
 import type { Change, Entry, FolderEntry, Page, PastChange, Result } from './results.ts'
 import {
@@ -52,19 +51,24 @@ export function scanAt(rows: Rows, scan: Scan, revision: number, budget: Budget)
   const pageUpTo = (key: ByteString, hop: Position): Page => {
     return { revision, entries, count, next: { key, hop, ...(end && { end }) } }
   }
-  for (const [key, stored] of rows.range(INDEX, { from: cursor?.key ?? scan.from, to })) {
-    const index = decode(indexForm, stored)
-    let position: Position | null = (key === cursor?.key && cursor.hop) || index.position
-    for (; position !== null && isUnseen(position); budget.charge(1)) {
-      if (budget.isSpent) return pageUpTo(key, position)
+  const rowCost = budget.isUnlogged ? SCAN_COST : 1
+  const row = rows.cursor(INDEX, { from: cursor?.key ?? scan.from, to })
+  for (let hop = cursor?.hop; row.next(); hop = null) {
+    const index = row.read(indexForm)
+    let position: Position | null = (hop && row.name === cursor?.key && hop) || index.position
+    // A key that is only counted needs no past state if it has lived since before the revision.
+    const isCounted = budget.isUnlogged && entries.length === take && end === undefined
+    const isKnown = isCounted && index.version > 0 && index.createRevision <= revision
+    for (; !isKnown && position !== null && isUnseen(position); budget.charge(1)) {
+      if (budget.isSpent) return pageUpTo(row.name, position)
       position = rows.previousOf(position, budget)
     }
-    if (budget.isSpent && position !== null) return pageUpTo(key, position)
-    budget.charge(1, key.length)
+    if (budget.isSpent && position !== null) return pageUpTo(row.name, position)
+    budget.charge(rowCost, row.nameLength)
     if (position === null) continue
     // A missing change is a deletion that was swept.
-    const past = isUnseen(index.position) ? changeAt(rows, position) : undefined
-    budget.charge(0, past?.value.length)
+    const past = !isKnown && isUnseen(index.position) ? changeAt(rows, position) : undefined
+    if (past) budget.charge(0, past.value.length)
     const state = past === undefined ? index : past
     if (state === null || state.version === 0) continue
     count += 1
@@ -72,7 +76,8 @@ export function scanAt(rows: Rows, scan: Scan, revision: number, budget: Budget)
       continue
     const loaded = scan.hasValues ? (past ?? changeAt(rows, position)) : null
     if (loaded !== null && past === undefined) budget.charge(1, loaded.value.length)
-    entries.push(entryOf(key, loaded?.value ?? NO_VALUE, state, position.revision))
+    else if (budget.isUnlogged) budget.charge(2 * SCAN_COST)
+    entries.push(entryOf(row.name, loaded?.value ?? NO_VALUE, state, position.revision))
     if (entries.length === take && !scan.counts) break
   }
   return { revision, entries, count, next: null }
@@ -109,11 +114,11 @@ export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budge
   // The slices of an unfinished delete lie beyond the end.
   const end = { revision: revision + 1, sub: 0 }
   const span = { from: positionKey(start), to: positionKey(end) }
-  for (const [at, stored] of rows.range(CHANGE, span)) {
-    const position = positionIn(at)
+  for (const row = rows.cursor(CHANGE, span); row.next();) {
+    const position = positionIn(row.name)
     if (budget.isSpent) return { type: 'changes', revision, changes, next: position }
-    budget.charge(1, stored.length)
-    const change = decode(changeForm, stored)
+    budget.charge(1, row.size)
+    const change = row.read(changeForm)
     if (!isInSpan(change.key, call)) continue
     const isCreation = change.createRevision === position.revision
     const hasPrevious = call.wantsPrevious && !isCreation && position.revision > sweptTo

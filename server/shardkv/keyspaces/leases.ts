@@ -8,7 +8,7 @@
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
-import { type Budget, sliceBudget, WRITE_COST } from './budget.ts'
+import { type Budget, SCAN_COST, sliceBudget, WRITE_COST } from './budget.ts'
 import { type Editor, leaseOf, type View } from './editor.ts'
 import { failed } from './header.ts'
 import type { Result } from './results.ts'
@@ -17,6 +17,7 @@ import {
   EVERYTHING,
   LEASE,
   type LeaseRow,
+  leaseForm,
   leaseIn,
   leaseKey,
   TIMER,
@@ -107,29 +108,35 @@ export function readLease(
   const row = leaseOf(view.rows, lease)
   if (row === null) return leaseResult(view, 0)
   const remainingMs = Math.max(0, expiryOf(view, row, servedSince) - view.time)
-  const page = keysFrom === null ? {} : namesIn(view, attached(lease), keysFrom, budget)
+  const page = keysFrom === null ? {} : keysOf(view, lease, keysFrom, budget)
   return { ...leaseResult(view, row.seconds), remainingMs, ...page }
 }
 
-export function listLeases(view: View, from: bigint | null, budget: Budget): Result {
-  const { keys, next } = namesIn(view, LEASE, from === null ? '' : leaseKey(from), budget)
-  const { revision } = view.header
-  const leases = keys.map(leaseIn)
-  const dueAt = leases.map(lease => leaseOf(view.rows, lease)?.dueAt ?? 0)
-  return { type: 'leases', revision, leases, dueAt, next: next === null ? null : leaseIn(next) }
+export function listLeases({ rows, header }: View, from: bigint | null, budget: Budget): Result {
+  const leases: bigint[] = []
+  const dueAt: number[] = []
+  const page = { type: 'leases', revision: header.revision, leases, dueAt } as const
+  const span = { from: from === null ? '' : leaseKey(from), to: '' }
+  for (const row = rows.cursor(LEASE, span); row.next();) {
+    if (budget.isSpent) return { ...page, next: leaseIn(row.name) }
+    budget.charge(2 * SCAN_COST)
+    leases.push(leaseIn(row.name))
+    dueAt.push(row.read(leaseForm).dueAt)
+  }
+  return { ...page, next: null }
 }
 
-function namesIn(
+function keysOf(
   { rows }: View,
-  kind: ByteString,
+  lease: bigint,
   from: ByteString,
   budget: Budget,
 ): { readonly keys: readonly ByteString[]; readonly next: ByteString | null } {
   const keys: ByteString[] = []
-  for (const [key] of rows.range(kind, { from, to: '' })) {
-    if (budget.isSpent) return { keys, next: key }
-    budget.charge(1, key.length)
-    keys.push(key)
+  for (const row = rows.cursor(attached(lease), { from, to: '' }); row.next();) {
+    if (budget.isSpent) return { keys, next: row.name }
+    budget.charge(2 * SCAN_COST, row.nameLength)
+    keys.push(row.name)
   }
   return { keys, next: null }
 }

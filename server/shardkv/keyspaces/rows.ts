@@ -9,12 +9,18 @@
 //   a LEASE KEY            a key that is attached to a lease
 
 import { assert, isStrict } from '../../base/assert.ts'
-import { ByteReader, type ByteString } from '../../base/bytes.ts'
+import { ByteReader, type ByteString, uintLength } from '../../base/bytes.ts'
 import { ROW_PREFIX_LENGTH, rowPrefix } from '../../base/keyspace-rows.ts'
-import { prefixRange, type StoreTransaction } from '../../base/store.ts'
-import { replace, type WriteTarget } from '../kv/value.ts'
+import {
+  asBytes,
+  cursorOver,
+  prefixRange,
+  type StoreCursor,
+  type StoreTransaction,
+} from '../../base/store.ts'
+import { type Replaced, replace, type WriteTarget } from '../kv/value.ts'
 import type { WriteFeed } from '../kv/write-feed.ts'
-import { dataKey, decodeVersioned, findVersioned, Versioned } from '../layout.ts'
+import { dataKey, findVersioned, uint32Key, Versioned, valueStart } from '../layout.ts'
 import type { ShardState } from '../shard.ts'
 import type { Budget } from './budget.ts'
 import { boundForm, type LoadPurpose, type Position, positionForm, type Span } from './calls.ts'
@@ -59,7 +65,6 @@ export const LEASE = 'l'
 export const TIMER = 't'
 export const EVERYTHING: Span = { from: '', to: '' }
 const NUMBER_BYTES = 7
-const SUB_BYTES = 4
 /** Room for a change's fields beside its key and value. */
 export const CHANGE_HEAD_BYTES = 64
 const USUAL_KINDS = { set: 'put', gone: 'delete' } as const
@@ -68,13 +73,23 @@ const LOAD_KINDS = {
   restoring: { set: 'restore', gone: 'restore-delete' },
 } as const
 
+/** What a row counts against the quota, if its value has this size. */
+export function rowBytes(row: ByteString, size: number): number {
+  return ROW_PREFIX_LENGTH + row.length + size
+}
+
 export function positionKey({ revision, sub }: Position): ByteString {
-  return numberKey(revision, NUMBER_BYTES) + numberKey(sub, SUB_BYTES)
+  return numberKey(revision) + uint32Key(sub)
 }
 
 export function positionIn(key: ByteString): Position {
-  const revision = numberIn(key.slice(0, NUMBER_BYTES))
-  return { revision, sub: numberIn(key.slice(NUMBER_BYTES)) }
+  return { revision: numberIn(key, 0), sub: numberIn(key, NUMBER_BYTES) }
+}
+
+/** The size of an index row's value. */
+export function indexSize({ position, version, createRevision, lease }: IndexRow): number {
+  const numbers = uintLength(position.revision) + uintLength(position.sub) + uintLength(version)
+  return numbers + uintLength(createRevision) + (lease === 0n ? 1 : 9)
 }
 
 export function leaseKey(lease: bigint): ByteString {
@@ -93,31 +108,72 @@ export function attached(lease: bigint): ByteString {
 }
 
 export function timerRow(lease: bigint, { floor, dueAt }: LeaseRow): ByteString {
-  return TIMER + numberKey(floor, NUMBER_BYTES) + numberKey(dueAt, NUMBER_BYTES) + leaseKey(lease)
+  return TIMER + numberKey(floor) + numberKey(dueAt) + leaseKey(lease)
 }
 
 export function timerIn(key: ByteString): Omit<LeaseRow, 'seconds'> & { readonly lease: bigint } {
   return {
-    floor: numberIn(key.slice(0, NUMBER_BYTES)),
-    dueAt: numberIn(key.slice(NUMBER_BYTES, 2 * NUMBER_BYTES)),
+    floor: numberIn(key, 0),
+    dueAt: numberIn(key, NUMBER_BYTES),
     lease: leaseIn(key.slice(2 * NUMBER_BYTES)),
   }
 }
 
-function numberKey(value: number, length: number): ByteString {
-  const codes = new Array<number>(length)
-  for (let at = length - 1, rest = value; at >= 0; at--, rest = Math.floor(rest / 256))
-    codes[at] = rest % 256
-  return String.fromCharCode(...codes)
+function numberKey(value: number): ByteString {
+  const high = Math.floor(value / 2 ** 32)
+  return String.fromCharCode(high >>> 16, (high >>> 8) & 255, high & 255) + uint32Key(value >>> 0)
 }
 
-function numberIn(key: ByteString): number {
+/** The number at `start`, which is shorter if the key ends. */
+function numberIn(key: ByteString, start: number): number {
+  const end = Math.min(key.length, start + NUMBER_BYTES)
   let value = 0
-  for (let at = 0; at < key.length; at++) value = value * 256 + key.charCodeAt(at)
+  for (let at = start; at < end; at++) value = value * 256 + key.charCodeAt(at)
   return value
 }
 
-type Source = Pick<StoreTransaction, 'find' | 'findHead' | 'range'>
+type Source = Pick<StoreTransaction, 'find' | 'findHead' | 'cursor'>
+
+/** Scans the rows of one kind. No row may be written while it is in use. */
+export class RowCursor {
+  /** The size of the current row's value. */
+  size = 0
+  private readonly entries: StoreCursor
+  /** The length of what precedes a row's name in its store key. */
+  private readonly prefixLength: number
+
+  constructor(entries: StoreCursor, prefixLength: number) {
+    this.entries = entries
+    this.prefixLength = prefixLength
+  }
+
+  /** Moves to the next row, which at first is the first one. Returns false at the end. */
+  next(): boolean {
+    const { entries } = this
+    if (!entries.next()) return false
+    this.size = entries.end - valueStart(entries.source, entries.start)
+    return true
+  }
+
+  /** The row's name, without its kind. */
+  get name(): ByteString {
+    return this.entries.key.slice(this.prefixLength)
+  }
+
+  get nameLength(): number {
+    return this.entries.key.length - this.prefixLength
+  }
+
+  read<T>(rowForm: form.Form<T>): T {
+    const { source, end } = this.entries
+    return rowForm.read(new ByteReader(source, end - this.size, end), 0)
+  }
+
+  get value(): Uint8Array {
+    const { source, end } = this.entries
+    return source.subarray(end - this.size, end)
+  }
+}
 
 export class Rows {
   private readonly store: Source
@@ -135,7 +191,7 @@ export class Rows {
 
   get<T>(row: ByteString, rowForm: form.Form<T>): T | null {
     const found = this.find(row, true)
-    return found === null ? null : form.decode(rowForm, found.value)
+    return found && rowForm.read(new ByteReader(found.source, found.start, found.end), 0)
   }
 
   /** The shard's version at which the row was written; 0 if there is no such row. */
@@ -146,29 +202,32 @@ export class Rows {
   /** What the row counts against the quota; 0 if there is no such row. */
   sizeOf(row: ByteString): number {
     const found = this.find(row, false)
-    return found === null ? 0 : ROW_PREFIX_LENGTH + row.length + found.size
+    return found === null ? 0 : rowBytes(row, found.size)
   }
 
   /** The position of the change before this one; null if there is none, or this one is swept. */
   previousOf(position: Position, budget: Budget): Position | null {
     const found = this.find(CHANGE + positionKey(position), false)
     budget.chargePassed(0, found?.size ?? 0)
-    return found && previous.read(new ByteReader(found.source.subarray(found.start)), 0)
+    return found && previous.read(new ByteReader(found.source, found.start), 0)
   }
 
-  /** The rows that begin with `kind` and go on within the span, by the rest of their names. */
-  *range(kind: ByteString, { from, to }: Span): Generator<readonly [ByteString, Uint8Array]> {
-    if (to !== '' && from >= to) return
-    if (to.length === from.length + 1 && to === `${from}\0`) {
-      // A look-up costs much less than a scan.
-      const found = this.find(kind + from, true)
-      if (found !== null) yield [from, found.value]
-      return
-    }
+  /** The rows that begin with `kind` and go on within the span. */
+  cursor(kind: ByteString, { from, to }: Span): RowCursor {
     const start = this.prefix + kind
     const end = to === '' ? prefixRange(start).to : start + to
-    for (const [at, stored] of this.store.range({ from: start + from, to: end }))
-      yield [at.slice(start.length), decodeVersioned(stored).value]
+    const isOneRow = to.length === from.length + 1 && to === `${from}\0`
+    if (!isOneRow)
+      return new RowCursor(this.store.cursor({ from: start + from, to: end }), start.length)
+    // A look-up costs much less than a scan.
+    const key = start + from
+    const found = this.store.find(key)
+    return new RowCursor(cursorOver(found ? [[key, asBytes(found)]] : []), start.length)
+  }
+
+  /** The same rows, by the rest of their names. */
+  *range(kind: ByteString, span: Span): Generator<readonly [ByteString, Uint8Array]> {
+    for (const row = this.cursor(kind, span); row.next();) yield [row.name, row.value]
   }
 
   protected find(row: ByteString, needsValue: boolean): Versioned | null {
@@ -198,13 +257,17 @@ export class RowWriter extends Rows {
   /**
    * Writes a change, and reports it to the history of keys under the name of the key's index row.
    * The report has the version of the change's row, by which a revision leads to its writer.
+   * Returns what the row counts against the quota.
    */
-  addChange(position: Position, change: ChangeRow, load: LoadPurpose | null = null): void {
+  addChange(position: Position, change: ChangeRow, load: LoadPurpose | null = null): number {
     const { key, value, version } = change
     this.reportRest()
     const size = CHANGE_HEAD_BYTES + key.length + value.length
-    this.add(CHANGE + positionKey(position), form.encode(changeForm, change, size))
+    const row = CHANGE + positionKey(position)
+    const encoded = form.encode(changeForm, change, size)
+    this.add(row, encoded)
     this.reportKey(key, version === 0, load)
+    return rowBytes(row, encoded.length)
   }
 
   /** Removes a live key's index row without a change, and reports that to the history of keys. */
@@ -231,8 +294,7 @@ export class RowWriter extends Rows {
 
   /** Writes a row that does not exist, which saves a look-up. */
   add(row: ByteString, value: Uint8Array): void {
-    if (isStrict) assert(this.find(row, false) === null, 'an added row is new', this.target.shard)
-    this.write(row, null, value)
+    this.replace(row, null, value)
   }
 
   put(row: ByteString, value: Uint8Array): void {
@@ -246,6 +308,13 @@ export class RowWriter extends Rows {
     return current?.size ?? 0
   }
 
+  /** Writes or deletes a row whose value is known to have `size` (null: no row), without a look-up. */
+  replace(row: ByteString, size: number | null, value: Uint8Array | null): void {
+    if (isStrict)
+      assert((this.find(row, false)?.size ?? null) === size, 'a row is as known', this.target.shard)
+    this.write(row, size === null ? null : { size, version: 0, dueAt: 0 }, value)
+  }
+
   /** Writes the header, unless it is stored like this already. */
   putHeader(header: Header): void {
     const current = this.find(HEADER, true)
@@ -253,7 +322,7 @@ export class RowWriter extends Rows {
     if (current === null || !value.equals(current.value)) this.write(HEADER, current, value)
   }
 
-  private write(row: ByteString, current: Versioned | null, value: Uint8Array | null): void {
+  private write(row: ByteString, current: Replaced | null, value: Uint8Array | null): void {
     const key = this.keyPrefix + row
     const version = this.record.version + 1
     const next = value && new Versioned(version, value, 0, value.length)

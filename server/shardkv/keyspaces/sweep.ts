@@ -4,10 +4,20 @@ import { assert } from '../../base/assert.ts'
 import { type Budget, sliceBudget } from './budget.ts'
 import type { Position } from './calls.ts'
 import type { Editor } from './editor.ts'
-import { decode } from './form.ts'
 import { indexOf } from './history.ts'
 import { DELETED_KEY_BYTES } from './long-history.ts'
-import { CHANGE, type ChangeRow, changeForm, INDEX, positionIn, positionKey } from './rows.ts'
+import {
+  CHANGE,
+  type ChangeRow,
+  changeForm,
+  INDEX,
+  indexSize,
+  positionIn,
+  positionKey,
+} from './rows.ts'
+
+/** A change, and the size of its row's value. */
+type Found = { readonly position: Position; readonly size: number; readonly change: ChangeRow }
 
 /** The cost of examining a change, and of deleting what it has replaced. */
 export const SWEEP_COST = 3
@@ -27,20 +37,22 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
   if (sweepAt === null) return
   assert(sweptTo <= header.revision, 'only issued revisions are swept')
   const span = { from: positionKey(sweepAt), to: positionKey({ revision: sweptTo + 1, sub: 0 }) }
-  const found: (readonly [Position, Omit<ChangeRow, 'value'>])[] = []
+  const found: Found[] = []
   header.sweepAt = null
-  for (const [at, stored] of rows.range(CHANGE, span)) {
+  for (const row = rows.cursor(CHANGE, span); row.next();) {
+    const position = positionIn(row.name)
     if (budget.isSpent) {
-      header.sweepAt = positionIn(at)
+      header.sweepAt = position
       break
     }
-    budget.chargePassed(SWEEP_COST, stored.length)
-    found.push([positionIn(at), decode(changeForm, stored)])
+    budget.chargePassed(SWEEP_COST, row.size)
+    found.push({ position, size: row.size, change: row.read(changeForm) })
   }
   // A small change, such as a deletion, may have replaced a large one.
   const freed = sliceBudget(rules)
   const { growth } = rows
-  for (const [position, { previous, version, key }] of found) {
+  for (const { position, size, change } of found) {
+    const { previous, version, key } = change
     if (freed.isSpent) {
       header.sweepAt = position
       break
@@ -48,10 +60,11 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
     if (previous !== null && previous.revision < sweptTo)
       freed.chargePassed(0, rows.delete(CHANGE + positionKey(previous)))
     if (version > 0 || position.revision === sweptTo) continue
-    rows.delete(CHANGE + positionKey(position))
-    const newest = indexOf(rows, key)?.position
-    if (newest?.revision !== position.revision || newest.sub !== position.sub) continue
-    rows.delete(INDEX + key)
+    rows.replace(CHANGE + positionKey(position), size, null)
+    const index = indexOf(rows, key)
+    if (index?.position.revision !== position.revision || index.position.sub !== position.sub)
+      continue
+    rows.replace(INDEX + key, indexSize(index), null)
     if (header.history) header.history.bytes -= DELETED_KEY_BYTES
   }
   if (header.history) header.history.bytes += rows.growth - growth

@@ -84,7 +84,7 @@ class TxnRun {
     this.editor = editor
     this.compares = new Budget(keyspaceWork)
     this.checks = slicesTxns ? new Budget(OPERATIONS_WORK * keyspaceWork) : this.compares
-    this.pages = sliceBudget(view.rules)
+    this.pages = sliceBudget(view.rules, editor === null)
   }
 
   get spent(): number {

@@ -5,7 +5,7 @@
 import { assert } from '../../base/assert.ts'
 import { CATALOG_ID, keyspaceOfRow, ROW_MARK, rowPrefix } from '../../base/keyspace-rows.ts'
 import type { MachineContext } from '../../base/machine.ts'
-import { prefixRange, type StoreReader } from '../../base/store.ts'
+import { prefixRange, type Store } from '../../base/store.ts'
 import { dataKey } from '../layout.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
@@ -230,13 +230,13 @@ export class Upkeep {
 }
 
 /** The ids of the keyspaces that have a row in the shard. */
-export function* keyspacesIn(shard: number, store: StoreReader): Generator<number> {
+export function* keyspacesIn(shard: number, store: Pick<Store, 'cursor'>): Generator<number> {
   const start = dataKey(shard, '')
   const { to } = prefixRange(start)
   for (let from = start + ROW_MARK; ;) {
-    const [first] = store.range({ from, to, isForKeys: true })
-    if (first === undefined) return
-    const id = keyspaceOfRow(first[0].slice(start.length))
+    const first = store.cursor({ from, to, isForKeys: true })
+    if (!first.next()) return
+    const id = keyspaceOfRow(first.key.slice(start.length))
     yield id
     from = prefixRange(start + rowPrefix(id)).to
   }

@@ -27,9 +27,12 @@ export type WriteTarget = {
   readonly changed?: ByteString[] | null
 }
 
+/** What a write needs to know of the value that it replaces. */
+export type Replaced = Pick<Versioned, 'version' | 'dueAt' | 'size'>
+
 type Replacement = {
   /** The stored value before the write; null if the key is absent. */
-  readonly current: Versioned | null
+  readonly current: Replaced | null
   /** The value after the write; null deletes the key. */
   readonly next: Versioned | null
   readonly version: number
