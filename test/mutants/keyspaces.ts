@@ -5,6 +5,7 @@ import type { Mutant } from './mutant.ts'
 
 const CORE = 'server/shardkv/keyspaces'
 const WATCH = 'server/etcd/watch'
+const SEGMENTS = 'test/server/shardkv/keyspaces/segments.test.ts'
 const FEED = 'test/server/etcd/feed.test.ts'
 
 function seeds(from: number, count = 6): Mutant['by'] {
@@ -132,5 +133,54 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     find: 'rows.replace(INDEX + key, indexSize(index), null)',
     replace: 'continue',
     by: seeds(1),
+  },
+  {
+    name: 'keyspace-segment-misses-deletions',
+    file: `${CORE}/segments.ts`,
+    find: 'version <= 1',
+    replace: 'version === 1',
+    by: { file: SEGMENTS, test: 'equals a plain scan' },
+  },
+  {
+    name: 'keyspace-segment-serves-the-past',
+    file: `${CORE}/segments.ts`,
+    find: ' && segment.since <= seen',
+    replace: '',
+    by: { file: SEGMENTS, test: 'equals a plain scan' },
+  },
+  {
+    name: 'keyspace-segment-made-of-the-past',
+    file: `${CORE}/segments.ts`,
+    find: ' && pass.newest <= seen',
+    replace: '',
+    by: { file: SEGMENTS, test: 'equals a plain scan' },
+  },
+  {
+    name: 'keyspace-segment-outlives-its-history',
+    file: `${CORE}/segments.ts`,
+    find: 'isBroken || ',
+    replace: '',
+    by: { file: SEGMENTS, test: 'equals a plain scan' },
+  },
+  {
+    name: 'keyspace-segment-used-while-behind',
+    file: `${CORE}/segments.ts`,
+    find: 'return this.next === end',
+    replace: 'return true',
+    by: { file: SEGMENTS, test: 'equals a plain scan' },
+  },
+  {
+    name: 'keyspace-logged-page-changes-in-version-6',
+    file: `${CORE}/txn.ts`,
+    find: ' && rules.slicesTxns ? passOf',
+    replace: ' ? passOf',
+    by: { file: SEGMENTS, test: 'a logged page' },
+  },
+  {
+    name: 'keyspace-count-takes-later-keys',
+    file: `${CORE}/history.ts`,
+    find: ' && index.createRevision <= revision',
+    replace: '',
+    by: { file: SEGMENTS, test: 'equals a plain scan' },
   },
 ]

@@ -22,6 +22,10 @@ export class Budget {
     return this.spent >= this.max
   }
 
+  get left(): number {
+    return this.max - this.spent
+  }
+
   charge(cost: number, bytes = 0): void {
     this.spent += cost + Math.floor(bytes / BYTES_PER_COST)
   }

@@ -27,6 +27,7 @@ import {
   rowBytes,
   timerRow,
 } from './rows.ts'
+import type { Segments } from './segments.ts'
 
 /** What reading a keyspace takes. `time` is the shard's clock, in ms. */
 export type View = {
@@ -34,6 +35,8 @@ export type View = {
   readonly header: Header
   readonly rules: Rules
   readonly time: number
+  /** Only for reads that are not logged. */
+  readonly segments?: Segments | undefined
 }
 
 type FoundKeys = {

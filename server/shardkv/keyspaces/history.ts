@@ -2,6 +2,7 @@
 // newest change, and each change the one before, so a read of the past follows that chain.
 
 import type { ByteString } from '../../base/bytes.ts'
+import type { Rules } from '../../base/rules.ts'
 import { type Budget, SCAN_COST } from './budget.ts'
 import {
   type ChangesCall,
@@ -30,6 +31,8 @@ import {
 
 export const NO_VALUE = new Uint8Array(0)
 const SEEK_COST = 4
+/** Gives a `Pass` 480 rows. Logged pages depend on it from cluster version 7 on. */
+const PASSES_PER_STEP = 25
 
 /** A key's newest change, which may be a deletion; null if the key has no history. */
 export function indexOf(rows: Rows, key: ByteString): IndexRow | null {
@@ -40,21 +43,41 @@ export function changeAt(rows: Rows, position: Position): ChangeRow | null {
   return rows.get(CHANGE + positionKey(position), changeForm)
 }
 
+/** Ends a page early if it returns few of its rows, and records what it has seen. */
+export type Pass = {
+  /** The most rows that the page may pass without returning them. */
+  readonly rowsMax: number
+  /** The greatest revision in the index rows that the page has examined. */
+  newest: number
+}
+
+export function passOf({ keyspaceWork }: Rules): Pass {
+  return { rowsMax: Math.ceil(keyspaceWork / PASSES_PER_STEP), newest: 0 }
+}
+
 /** Reads one page at `revision`, which must not be swept. */
-export function scanAt(rows: Rows, scan: Scan, revision: number, budget: Budget): Page {
+export function scanAt(
+  rows: Rows,
+  scan: Scan,
+  revision: number,
+  budget: Budget,
+  pass?: Pass,
+): Page {
   const { cursor, to, take, filter } = scan
   const entries: Entry[] = []
   let count = 0
   const end = cursor?.end
   const isUnseen = (at: Position): boolean =>
     at.revision > revision || (at.revision === end?.revision && at.sub >= end.sub)
-  const pageUpTo = (key: ByteString, hop: Position): Page => {
+  const pageUpTo = (key: ByteString, hop: Position | null): Page => {
     return { revision, entries, count, next: { key, hop, ...(end && { end }) } }
   }
   const rowCost = budget.isUnlogged ? SCAN_COST : 1
   const row = rows.cursor(INDEX, { from: cursor?.key ?? scan.from, to })
-  for (let hop = cursor?.hop; row.next(); hop = null) {
+  for (let hop = cursor?.hop, seen = 0; row.next(); hop = null, seen++) {
+    if (seen - entries.length === pass?.rowsMax) return pageUpTo(row.name, null)
     const index = row.read(indexForm)
+    if (pass && index.position.revision > pass.newest) pass.newest = index.position.revision
     let position: Position | null = (hop && row.name === cursor?.key && hop) || index.position
     // A key that is only counted needs no past state if it has lived since before the revision.
     const isCounted = budget.isUnlogged && entries.length === take && end === undefined

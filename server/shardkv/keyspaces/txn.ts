@@ -25,7 +25,7 @@ import {
 import { Comparer, holdsAtOnce, noProgress } from './compares.ts'
 import { type Editor, keysIn, leaseOf, type View } from './editor.ts'
 import { failed, type QueuedDelete, revisionFailure } from './header.ts'
-import { changeAt, indexOf, NO_VALUE, scanAt } from './history.ts'
+import { changeAt, indexOf, NO_VALUE, passOf, scanAt } from './history.ts'
 import type { Failure, Outcome, Page, Result } from './results.ts'
 
 /** An operation on the chosen path, with what the checks have found out about it. */
@@ -261,11 +261,21 @@ class TxnRun {
       const page = this.unreadPage(scan)
       // The keys of queued deletes are still there.
       if (this.queued.length > 0) return page
-      return scanAt(rows, { ...scan, cursor: page.next }, page.revision, this.pages)
+      return this.readPage({ ...scan, cursor: page.next }, page.revision)
     }
     const current = step.seesWrite ? this.revision : header.revision
-    const budget = step.isEnclosed ? new Budget(Number.POSITIVE_INFINITY) : this.pages
-    return scanAt(rows, scan, scan.revision > 0 ? scan.revision : current, budget)
+    const revision = scan.revision > 0 ? scan.revision : current
+    if (!step.isEnclosed) return this.readPage(scan, revision)
+    return scanAt(rows, scan, revision, new Budget(Number.POSITIVE_INFINITY))
+  }
+
+  /** Every replica reads a logged page, so a long pass is left to the leader and its segments. */
+  private readPage(scan: Scan, revision: number): Page {
+    const { view, pages } = this
+    const { rows, rules, segments } = view
+    if (this.editor === null && segments) return segments.scan(view, scan, revision, pages)
+    const pass = this.editor !== null && rules.slicesTxns ? passOf(rules) : undefined
+    return scanAt(rows, scan, revision, pages, pass)
   }
 
   /** A page that leaves all of the span to the front, as of this place in the transaction. */

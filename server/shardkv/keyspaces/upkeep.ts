@@ -14,6 +14,7 @@ import { type Header, nameOf, retainedUntil } from './header.ts'
 import { firstTimerAt } from './leases.ts'
 import { compactionForRoom } from './long-history.ts'
 import { Rows } from './rows.ts'
+import { Segments } from './segments.ts'
 
 type Context = MachineContext<never>
 
@@ -26,6 +27,7 @@ type Plan = {
   sweepAt: number
   /** As it was last read or written; null until then. */
   header: Header | null
+  readonly segments: Segments
 }
 
 export type KeyspaceFigures = Readonly<Pick<Header, 'name' | 'revision' | 'bytes' | 'quota'>> & {
@@ -73,6 +75,11 @@ export class Upkeep {
   /** Has the ids of all keyspaces with a row in the shards that this leader serves. */
   get ids(): ReadonlyMap<number, unknown> {
     return this.plans
+  }
+
+  /** What this leader's reads have learnt of the keyspace's index; undefined if it has no row. */
+  segmentsOf(id: number): Segments | undefined {
+    return this.plans.get(id)?.segments
   }
 
   /** When the grace period of the keyspace's leases began, in ms of the group's time. */
@@ -218,6 +225,7 @@ export class Upkeep {
       sweepTo: 0,
       sweepAt: NEVER,
       header: null,
+      segments: new Segments(),
     }
     this.plans.set(id, plan)
     return plan
