@@ -8,6 +8,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   chaos: ['chaos/run-chaos.ts', 'inject faults into real processes and check the history'],
   'cluster-cost': ['run-cluster-cost.ts', 'messages and bytes at 10 and 100 groups, simulated'],
   size: ['size/run-size.ts', 'load, heal, move, back up and delete gigabytes on four machines'],
+  'many-keyspaces': [
+    'keyspaces/run-many-keyspaces.ts',
+    'connections, idle CPU and failover with every keyspace watched at three fronts',
+    '[--keyspaces 1000] [--seconds 50] [--empty-seconds 15] [--failovers 1] [--root CHECKOUT]',
+  ],
   'keyspace-size': [
     'keyspaces/run-keyspace-size.ts',
     'calls and a paged list as a keyspace grows tenfold',

@@ -9,6 +9,7 @@ import { DURABILITY_MUTANTS } from './durability.ts'
 import { FAILOVER_MUTANTS } from './failover.ts'
 import { FLOOR_MUTANTS } from './floor.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
+import { FRONT_CHANNEL_MUTANTS } from './front-channels.ts'
 import { GROWTH_MUTANTS } from './growth.ts'
 import { HISTORY_MUTANTS } from './history.ts'
 import { KEYSPACE_LOAD_MUTANTS } from './keyspace-load.ts'
@@ -37,6 +38,7 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...KEYSPACE_MUTANTS,
   ...KEYSPACE_LOAD_MUTANTS,
   ...FAILOVER_MUTANTS,
+  ...FRONT_CHANNEL_MUTANTS,
   ...LOCK_MUTANTS,
   ...MACHINES_MUTANTS,
   ...GROWTH_MUTANTS,

@@ -158,6 +158,7 @@ export const CI: readonly string[] = [
   'test/server/credentials/peer-tokens.test.ts',
   'test/server/credentials/roles.test.ts',
   'test/server/etcd/failover.test.ts',
+  'test/server/network/front-channels.test.ts',
   'test/server/etcd/host-names.test.ts',
   'test/server/etcd/lease-order.test.ts',
   'test/server/etcd/metrics.test.ts',
