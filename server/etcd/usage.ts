@@ -71,7 +71,8 @@ export class Usage {
   private readonly front: number
   private readonly tallies = new Map<string, Tally>()
   private readonly refusals = new Map<string, Refusals>()
-  private reported = { at: 0, watchers: '[]' }
+  /** The watchers of the last report: when they were listed, and their checksum then. */
+  private listed = { at: 0, checksum: 0, watchers: [] as Watchers[] }
 
   constructor(environment: Environment) {
     this.environment = environment
@@ -115,12 +116,14 @@ export class Usage {
 
   /** Null if there is no news. */
   takeReport(): FrontReport | null {
-    const { front, tallies, reported } = this
+    const { front, tallies, listed } = this
     const at = this.environment.nowMs()
-    const watchers = this.watchers(at)
-    const text = JSON.stringify(watchers)
-    const isDue = watchers.length > 0 && at - reported.at > WATCHERS_REPORT_MS - REPORT_MS / 2
-    if (tallies.size + this.refusals.size === 0 && text === reported.watchers && !isDue) return null
+    const checksum = this.watchersChecksum(at)
+    const isDue = listed.watchers.length > 0 && at - listed.at > WATCHERS_REPORT_MS - REPORT_MS / 2
+    const isListedAnew = isDue || checksum !== listed.checksum
+    if (tallies.size + this.refusals.size === 0 && !isListedAnew) return null
+    if (isListedAnew) this.listed = { at, checksum, watchers: this.watchers(at) }
+    const { watchers } = this.listed
     const clients = [...tallies].map(([name, { totals, latency, failures }]) => ({
       name,
       totals,
@@ -130,7 +133,6 @@ export class Usage {
     const refusals = [...this.refusals.values()]
     tallies.clear()
     this.refusals.clear()
-    this.reported = { at, watchers: text }
     return { front, clients, refusals, watchers }
   }
 
@@ -140,6 +142,16 @@ export class Usage {
     const count = 1 + (this.refusals.get(hash)?.count ?? 0)
     const address = caller.connection.address.replace(/^::ffff:/, '')
     this.refusals.set(hash, { hash, op, address, count })
+  }
+
+  /** Costs far less than the list. A change that it misses is reported when the list is due. */
+  private watchersChecksum(nowMs: number): number {
+    let sum = 0
+    for (const [stream, { keyspace }] of this.streams) {
+      const own = stream.watching?.(nowMs)
+      if (own?.count) sum = (Math.imul(sum + keyspace.id, 31) + own.count + own.behindMs) | 0
+    }
+    return sum
   }
 
   private watchers(nowMs: number): Watchers[] {

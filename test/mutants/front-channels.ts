@@ -52,6 +52,13 @@ export const FRONT_CHANNEL_MUTANTS: readonly Mutant[] = [
     by: by('a host holds a bounded amount'),
   },
   {
+    name: 'all-batches-search-for-leader',
+    file: 'server/client/keyspaces/link.ts',
+    find: '  searches.onFailure(gid)\n',
+    replace: '',
+    by: by('few of 1,000 batches'),
+  },
+  {
     name: 'abandoned-polls-keep-their-room',
     file: 'server/shardkv/keyspaces/polls.ts',
     find: '    if (this.size >= KEYSPACE_POLLS_MAX) this.makeRoom(now)\n',

@@ -22,6 +22,7 @@ import type { Target } from '../routing/router.ts'
 import { type CallTrace, callersHeaders } from '../trace/callers.ts'
 import { REAL_ENVIRONMENT } from './environment.ts'
 import { CALL_TIMEOUT_MS, noLeader } from './keyspace-client.ts'
+import { LeaderSearches } from './leader-searches.ts'
 import { Outages } from './outages.ts'
 
 export const KEYSPACE_PATH = '/v1/keyspace-calls'
@@ -92,6 +93,7 @@ type Sending = {
   readonly batch: Batch
   readonly time: CallTime
   readonly outages: Outages
+  readonly searches: LeaderSearches
   readonly channels: Channels | undefined
 }
 
@@ -110,6 +112,8 @@ const CHECK = {
   timeoutMs: CALL_TIMEOUT_MS,
   isLongPoll: false,
 }
+/** Ends an attempt that has waited for those of other batches. A new error would cost more than it. */
+const HELD_BACK = noLeader()
 const REPORT_ATTEMPTS_MAX = 4
 const REPORT_TIMEOUT_MS = 2_000
 
@@ -118,6 +122,7 @@ export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }, channels?: Ch
   const outages = new Outages(REAL_ENVIRONMENT, id =>
     link({ ...CHECK, id }).then(Boolean, error => !hasCode(error, 'aborted')),
   )
+  const searches = new LeaderSearches(REAL_ENVIRONMENT)
   const link: Link = batch => {
     const { id, patienceMs } = batch
     const time = new CallTime(batch.timeoutMs, undefined)
@@ -125,7 +130,7 @@ export function linkOf(clerk: { [ROUTED_ACCESS](): RoutedAccess }, channels?: Ch
       // A write that may have run goes on until its deadline, since only a leader knows its outcome.
       if (patienceMs !== undefined && !time.mayHaveRun && outages.lengthMs(id) >= patienceMs)
         return { type: 'failed', error: noLeader() }
-      const step = await attempt(access, { batch, time, outages, channels })
+      const step = await attempt(access, { batch, time, outages, searches, channels })
       return step.type === 'again' && batch.isLongPoll ? { ...step, type: 'failed' } : step
     })
   }
@@ -157,7 +162,7 @@ function reporterOf(access: RoutedAccess): (body: Uint8Array) => Promise<void> {
 }
 
 async function attempt(access: RoutedAccess, sending: Sending): Promise<Attempt<Results>> {
-  const { batch, time, outages, channels } = sending
+  const { batch, time, outages, searches, channels } = sending
   const { router, connections } = access
   const key = rowPrefix(batch.id)
   const target = router.target(key)
@@ -166,6 +171,13 @@ async function attempt(access: RoutedAccess, sending: Sending): Promise<Attempt<
     const error = await time.during(router.refresh())
     if (error && error.code !== 'timeout') return { type: 'failed', error }
     return { type: 'again', error: router.whyNoTarget(), isImmediate: router.target(key) !== null }
+  }
+  const wait = searches.wait(target.gid)
+  if (wait !== null) {
+    const waited = await time.during(wait)
+    if (waited === 'found') return attempt(access, sending)
+    if (waited === 'failed') outages.onFailure(batch.id)
+    return { type: 'again', error: HELD_BACK, isImmediate: true }
   }
   const witnesses = (): readonly string[] => {
     const bases = router.othersFor(target.base, key)
@@ -240,14 +252,15 @@ async function interpret(
   { router }: RoutedAccess,
   answer: Answer,
   target: Target,
-  { batch: { id, session }, time, outages }: Sending,
+  sending: Sending,
 ): Promise<Attempt<Results>> {
-  const isWrite = session !== null
+  const { batch, time } = sending
+  const isWrite = batch.session !== null
   if (answer.type === 'failed') {
     const error = failure(answer, isWrite, target.base)
     if (answer.reason === 'aborted') return { type: 'failed', error }
     // The deadline also ends an attempt at a leader that is only slow.
-    if (time.hasTime()) outages.onFailure(id)
+    if (time.hasTime()) onNoLeader(sending, target)
     router.suspect(target)
     void router.refresh()
     return { type: 'again', error }
@@ -255,7 +268,7 @@ async function interpret(
   const { status, body, headers } = answer
   if (status === 200) {
     const now = performance.now()
-    outages.onLeader(id)
+    onLeader(sending, target)
     router.retryBudget.onSuccess()
     router.onServed(target, now)
     router.onConfigSeen(Number(headers[CONFIG_HEADER] ?? 0), now)
@@ -268,8 +281,8 @@ async function interpret(
   }
   const problem = readProblem(status, body)
   const error = errorOf(problem, status, isWrite)
-  if (LEADERLESS_CODES.has(problem.code)) outages.onFailure(id)
-  else if (!UNTELLING_CODES.has(problem.code)) outages.onLeader(id)
+  if (LEADERLESS_CODES.has(problem.code)) onNoLeader(sending, target)
+  else if (!UNTELLING_CODES.has(problem.code)) onLeader(sending, target)
   if (isAboutAddress(status, problem)) router.onRefused(target)
   if (!RETRIED.has(status) || FINAL_CODES.has(problem.code)) return { type: 'failed', error }
   if (status === 429) return { type: 'again', error, waitMs: RETRY_AFTER_MS_MAX }
@@ -278,4 +291,14 @@ async function interpret(
   const hint = router.learn(target, problem)
   if (hint === 'config') await time.during(router.refresh())
   return { type: 'again', error, isImmediate: hint !== 'wait' }
+}
+
+function onLeader({ batch, outages, searches }: Sending, { gid }: Target): void {
+  outages.onLeader(batch.id)
+  searches.onLeader(gid)
+}
+
+function onNoLeader({ batch, outages, searches }: Sending, { gid }: Target): void {
+  outages.onFailure(batch.id)
+  searches.onFailure(gid)
 }

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
 import { FRONT_UNSENT_BYTES_MAX } from '../../../server/base/limits.ts'
 import { Clerk } from '../../../server/client/clerk.ts'
+import { ROUND_ATTEMPTS_MAX, ROUND_MS } from '../../../server/client/keyspaces/leader-searches.ts'
 import { KEYSPACE_PATH } from '../../../server/client/keyspaces/link.ts'
 import { openFrontLink, REFUSED } from '../../../server/network/front/channels.ts'
 import { PeerNetwork, Transport } from '../../../server/network/transport.ts'
@@ -32,7 +33,7 @@ test.after.each(async () => {
 
 /** A replica behind a proxy. It responds at once unless `isHolding`; `isOld` refuses channels. */
 async function startNode(network = new PeerNetwork()) {
-  const node = { batches: [], posts: 0, isHolding: false, isOld: false }
+  const node = { batches: [], posts: 0, isHolding: false, isOld: false, refusal: null }
   const transport = new Transport({
     self: { gid: 1, replica: 0, incarnation: 'aa' },
     cluster: 'test',
@@ -45,7 +46,9 @@ async function startNode(network = new PeerNetwork()) {
     onCall() {},
     onFrontBatch(frame, channel) {
       node.batches.push({ ...frame, channel })
-      if (!node.isHolding) channel.respond(frame.number, OK, RESULTS)
+      const problem = JSON.stringify({ type: `urn:shardglass:${node.refusal}` })
+      if (node.refusal) channel.respond(frame.number, { ...OK, status: 503 }, Buffer.from(problem))
+      else if (!node.isHolding) channel.respond(frame.number, OK, RESULTS)
     },
   })
   const server = createServer({ shouldUpgradeCallback: () => !node.isOld }, (request, response) => {
@@ -175,6 +178,20 @@ test('a connection that has died in silence is replaced', async () => {
   node.proxy.stall()
   await send(WRITE)
   assert.is.not(node.batches.at(-1).channel, node.batches[0].channel)
+})
+
+test('few of 1,000 batches look for a lost leader, and all follow once it is found', async () => {
+  const node = await startNode()
+  const { link, send } = linkTo({ endpoints: [node.url] })
+  node.refusal = 'no-leader'
+  const startedAt = performance.now()
+  const sent = Array.from({ length: 1_000 }, (_, index) => send({ id: index + 1 }))
+  await until('the last keyspace has an outage', () => link.outageMs(1_000) > 500)
+  const rounds = 2 + (performance.now() - startedAt) / ROUND_MS
+  const retries = node.batches.length - sent.length
+  assert.ok(retries <= rounds * ROUND_ATTEMPTS_MAX, `${retries} retries`)
+  node.refusal = null
+  await Promise.all(sent)
 })
 
 test('a real node takes frames with the peer token, and with no other', async () => {

@@ -291,6 +291,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/etcd/oracle-long.test.ts',
     'test/etcd/cut-off.test.ts',
     'test/etcd/large-import.test.ts',
+    'test/etcd/rolling-upgrade.test.ts',
     'test/etcd/programs/',
   ],
   packages: [
