@@ -130,7 +130,8 @@ export class Keyspaces {
     const header = rows.header() ?? initialHeader(request.id, rules)
     if (this.isBusy(header, shard, false)) return BUSY
     raiseFloor(header, state.epochOf(shard))
-    const view = { rows, header, rules, time: state.timeAt(shard, context.now.micros) }
+    const time = state.timeAt(shard, context.now.micros)
+    const view = { rows, header, rules, time, segments: this.upkeep.segmentsOf(request.id) }
     const servedSince = this.upkeep.servedSince(request.id) + state.shard(shard).timeOffset
     const budget = sliceBudget(rules)
     const sample = this.samplerOf(request.id, shard, header, context)
