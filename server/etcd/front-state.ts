@@ -16,6 +16,7 @@ import { ERRORS, type EtcdError, etcdErrorOf, ownError } from './errors.ts'
 import { ETCD_VERSION } from './front-flags.ts'
 import { idOf } from './members.ts'
 import { KeyspaceMetrics } from './metrics.ts'
+import { RecentStatuses } from './recent-statuses.ts'
 import { LEADERLESS_MS, type Outlet } from './stream.ts'
 import { Usage } from './usage.ts'
 import { Feed } from './watch/feed.ts'
@@ -47,6 +48,7 @@ export class FrontState {
   readonly options: FrontStateOptions
   readonly version: string
   readonly counts = new Counts()
+  readonly statuses = new RecentStatuses()
   readonly usage: Usage
   readonly bodies: Bodies
   readonly streams = new Set<Pick<Outlet<never>, 'end'>>()
@@ -174,6 +176,7 @@ export class FrontState {
 
   /** Tokens and keyspaces come and go for as long as a front runs. */
   private forgetEnded(tokens: Tokens): void {
+    this.statuses.clear()
     for (const [name, { hash }] of this.clients)
       if (hash !== null && tokens.byHash(hash) === undefined) this.clients.delete(name)
     for (const hash of this.tokenRooms.keys())

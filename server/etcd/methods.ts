@@ -22,7 +22,7 @@ import {
   stream,
   unary,
 } from './method.ts'
-import { type Scope, statusOf, statusOnce } from './scope.ts'
+import { type Scope, statusOnce } from './scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stream.ts'
 import { WatchStream } from './watch/watch-stream.ts'
 import type { MessageOf, Sent } from './wire/descriptor.ts'
@@ -82,7 +82,7 @@ async function status(rpc: Rpc): Promise<Sent<MessageOf<typeof wire.STATUS_RESPO
   const { front } = rpc
   const common = { version: front.version, leader: front.memberId, raftTerm: TERM }
   if (grantOf(front.options.tokens, rpc) === null) return common
-  const own = await statusOf(scopeOf(rpc)).catch(error => {
+  const own = await front.statuses.read(scopeOf(rpc)).catch(error => {
     if (hasCode(error, 'no-leader') && !rpc.needsLeader) return null
     throw error
   })

@@ -84,6 +84,7 @@ export async function runUnary(
     const known = counts ?? countStart(method, rpc)
     known?.onHandled(code, ms)
     countBytes(rpc, 'bytesIn', requestBytes)
+    if (rpc.grant !== undefined && op !== 'Status') front.statuses.forget(rpc.grant.keyspace.id)
     connection.open -= 1
   }
 }
@@ -185,6 +186,7 @@ export class OpenStream implements Outlet<object> {
   send(response: object): void {
     if (this.isEnded) return
     const { front, grant = null } = this.rpc
+    if (grant !== null) front.statuses.forget(grant.keyspace.id)
     const pieces = this.sink.encode(front.stamped(response, grant))
     const bytes = sizeOf(pieces)
     this.unsentBytes += WRITE_BYTES + bytes

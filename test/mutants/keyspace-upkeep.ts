@@ -174,6 +174,20 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
     by: { file: FRONT, test: 'a paged list counts its keys once' },
   },
   {
+    name: 'status-lags-behind-own-write',
+    file: 'server/etcd/rpcs.ts',
+    find: "op !== 'Status'",
+    replace: 'false',
+    by: { file: SCRIPTED, test: 'calls of Status share a read' },
+  },
+  {
+    name: 'reset-call-runs',
+    file: 'server/etcd/grpc-call.ts',
+    find: 'this.hasStatus || this.isClosed',
+    replace: 'this.hasStatus',
+    by: { file: 'test/server/etcd/grpc.test.ts', test: 'a call that its client resets' },
+  },
+  {
     name: 'open-front-takes-any-host',
     file: 'server/etcd/gateway.ts',
     find: '!LOOPBACK.test(host)',

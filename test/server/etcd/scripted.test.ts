@@ -18,6 +18,7 @@ import { grantOf } from '../../../server/etcd/access.ts'
 import { startFront } from '../../../server/etcd/front.ts'
 import { FrontState } from '../../../server/etcd/front-state.ts'
 import { METHODS } from '../../../server/etcd/methods.ts'
+import { STATUS_AGE_MS_MAX } from '../../../server/etcd/recent-statuses.ts'
 import { OPEN_CALLS_MAX } from '../../../server/etcd/rpcs.ts'
 import { LEADERLESS_MS } from '../../../server/etcd/stream.ts'
 import { WatchStream } from '../../../server/etcd/watch/watch-stream.ts'
@@ -336,6 +337,39 @@ test('a tracestate arrives whole, by gRPC and by both headers of the gateway', a
     await fetch(`${url}/v3/kv/put`, { method: 'POST', headers, body: '{"key":"YQ=="}' })
   }
   assert.equal(states, Array(3).fill(context.tracestate))
+})
+
+test('calls of Status share a read, until it is old or the front has sent something newer', async () => {
+  let now = REAL_ENVIRONMENT.nowMs()
+  const { nowMs } = REAL_ENVIRONMENT
+  closing.push(() => Object.assign(REAL_ENVIRONMENT, { nowMs }))
+  REAL_ENVIRONMENT.nowMs = () => now
+  let reads = 0
+  let held = null
+  const { etcd } = await start(async ({ type }) => {
+    if (type === 'renew') return { type: 'lease', revision: 10, seconds: 5 }
+    if (type !== 'status') return done(null)
+    const revision = ++reads
+    await held?.promise
+    return { ...STATUS, revision }
+  })
+  const twice = async () => {
+    const responses = [await etcd.call('Status'), await etcd.call('Status')]
+    return responses.map(({ header }) => header.revision)
+  }
+  assert.equal(await twice(), [1, 1])
+  now += STATUS_AGE_MS_MAX + 1
+  assert.equal(await twice(), [2, 2])
+  await etcd.stream('LeaseKeepAlive').ask({ ID: 1n })
+  assert.equal(await twice(), [3, 3])
+  await etcd.put('a', '')
+  held = Promise.withResolvers()
+  const overtaken = etcd.call('Status')
+  await until('the read is in flight', () => reads === 4)
+  await etcd.put('a', '')
+  held.resolve()
+  await overtaken
+  assert.equal(await twice(), [5, 5])
 })
 
 test('pipelined calls run one after the other', async () => {
