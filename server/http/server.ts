@@ -22,7 +22,6 @@ import {
   HEADERS_MAX,
   HEADERS_TIMEOUT_MS,
 } from '../base/limits.ts'
-import { FRONT_PATH } from '../network/transport.ts'
 import { formatHostPort } from '../process/flag-values.ts'
 import { Refusal } from '../process/lifecycle.ts'
 import type { ListeningSocket } from '../process/listening-socket.ts'
@@ -73,12 +72,7 @@ export type HttpServer = Pick<Port, 'port' | 'socket' | 'drain' | 'close'>
 
 const NO_PEERS: PeerHandlers = {
   onPeerPost: async () => ({ status: 404, body: '{"detail":"this is not a replica"}' }),
-  onUpgrade: ({ url }, socket) => {
-    // After a refusal a front sends its batches by HTTP, which an API port serves.
-    if (url === FRONT_PATH)
-      socket.end(problemText(problem('not-found', 'this is not a replica'))).resume()
-    else socket.destroy()
-  },
+  onUpgrade: (_, socket) => void socket.destroy(),
 }
 
 export const BOUNDS = {

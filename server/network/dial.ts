@@ -13,7 +13,7 @@ import type { Duplex } from 'node:stream'
 import type { SecureContextOptions } from 'node:tls'
 import type { Address } from '../base/contract.ts'
 import { REQUEST_TIMEOUT_MS } from '../base/limits.ts'
-import { createAgent, requestFor } from '../client/connection/connect.ts'
+import { createAgent, type PlainRule, requestFor } from '../client/connection/connect.ts'
 import { needsLookup } from '../client/connection/host-lookup.ts'
 import { explainTls } from '../client/connection/tls-error.ts'
 import type { TlsSessions } from '../client/connection/tls-sessions.ts'
@@ -69,6 +69,8 @@ export type Dialled =
       readonly refused: Refused | null
       /** The dial timed out although a TCP connection was open. */
       readonly isUnanswered?: boolean
+      /** A TCP connection was open, and was closed without a response. */
+      readonly isDropped?: boolean
     }
 
 export type DialTarget = {
@@ -90,6 +92,8 @@ export type Dialler = {
   /** A front is no replica. It has only the token, and gets only shared connections. */
   readonly identity: PeerIdentity | Pick<PeerIdentity, 'peerTokens'>
   readonly tls: PeerTls | null
+  /** Which http:// URLs may be reached without TLS. Default: all. */
+  readonly mayBePlain?: PlainRule | undefined
   readonly sessions: TlsSessions
   readonly monitors: FailureMonitors
 }
@@ -186,7 +190,7 @@ class Dialling {
   private attempt(): void {
     const { endpoint, attempts } = this
     const { address: target, url, relay, lane } = this.target
-    const { identity, tls, sessions } = this.dialler
+    const { identity, tls, sessions, mayBePlain } = this.dialler
     const headers = {
       ...('self' in identity ? peerHeaders(identity, target) : tokenHeader(identity)),
       ...UPGRADE_HEADERS,
@@ -194,7 +198,7 @@ class Dialling {
       ...(relay && { [RELAY_TO]: encodeURI(url) }),
     }
     const request = requestFor(endpoint)(endpoint, {
-      agent: createAgent(endpoint, { sessions }, tls),
+      agent: createAgent(endpoint, { sessions }, tls, mayBePlain),
       headers,
     })
     attempts.add(request)
@@ -237,7 +241,8 @@ class Dialling {
 
   private fail(failure: PeerFailure, refused: Refused | null = null): void {
     const isUnanswered = failure === 'timeout' && this.isConnected
-    this.finish({ type: 'failed', failure, refused, isUnanswered })
+    const isDropped = failure === 'refused' && this.isConnected
+    this.finish({ type: 'failed', failure, refused, isUnanswered, isDropped })
   }
 
   private finish(dialled: Dialled | Shared): void {

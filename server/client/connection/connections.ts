@@ -127,6 +127,10 @@ export class Connections {
     this.defaults.opened?.add(this)
   }
 
+  get mayBePlain(): PlainRule | undefined {
+    return this.options.mayBePlain
+  }
+
   /** The same pools, for exchanges that must not wait for these. Close all shares together. */
   share(perNode: number): Connections {
     return new Connections({ ...this.options, perNode }, this.shared)

@@ -2,7 +2,7 @@
 // route, past the gate: its connection has shown the peer token and the cluster's certificate.
 
 import { assert } from '../../base/assert.ts'
-import { KEYSPACE_BATCH_BYTES_MAX } from '../../base/limits.ts'
+import { KEYSPACE_BATCH_BYTES_MAX, MESSAGE_BYTES_MAX } from '../../base/limits.ts'
 import type { BatchHead } from '../../client/keyspaces/link.ts'
 import type { Frame } from '../../network/front/frames.ts'
 import type { ServedChannel } from '../../network/front/served-channels.ts'
@@ -19,6 +19,9 @@ const ROUTE = keyspaceRoute()
 const UNREAD = problem('overloaded', 'the front has not read its earlier responses', {
   outcome: 'unknown',
 })
+/** The budgets of a batch keep its results below this. A longer frame would close the connection. */
+const RESULTS_BYTES_MAX = MESSAGE_BYTES_MAX - 1024
+const OVERSIZED = problem('too-large', 'the results exceed a frame', { outcome: 'unknown' })
 
 export function serveFrame(entry: KvEntry, frame: Frame<BatchHead>, channel: ServedChannel): void {
   const exchange = new FrameExchange(entry, frame, channel)
@@ -75,13 +78,18 @@ class FrameExchange extends Exchange {
   protected send(response: HttpResponse): void {
     if (this.hasResponded) return
     const { status, body: content } = response
-    if (content instanceof Uint8Array && !this.channel.hasRoomFor(content))
-      return this.send(problemResponse(UNREAD, true))
+    const refusal = content instanceof Uint8Array ? this.resultsProblem(content) : null
+    if (refusal !== null) return this.send(problemResponse(refusal, true))
     const body = typeof content === 'string' ? Buffer.from(content) : content
     assert(body instanceof Uint8Array, 'a batch ends with results or a problem')
     this.hasResponded = true
     this.end(response, body.length)
     const { config } = this.entry.describe('')
     this.channel.respond(this.frame.number, { status, config }, body)
+  }
+
+  private resultsProblem(results: Uint8Array): Problem | null {
+    if (results.length > RESULTS_BYTES_MAX) return OVERSIZED
+    return this.channel.hasRoomFor(results) ? null : UNREAD
   }
 }

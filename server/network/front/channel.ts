@@ -64,6 +64,8 @@ export class FrontChannel {
   private readonly id = randomUUID()
   /** The batches that are not written yet. Some may have ended. */
   private readonly queues = { main: new Fifo<Pending>(), bulk: new Fifo<Pending>() }
+  /** The replica's run that the first lane has found. */
+  private endpoint: string | null = null
   private acceptedStreams = 0
   private lastNumber = 0
 
@@ -130,13 +132,16 @@ export class FrontChannel {
 
   private onUnlocated(dialled: Dialled): void {
     assert(dialled.type === 'failed', 'a front is given no channel of a replica')
-    const { failure, refused } = dialled
-    if (refused === null) this.close(unreachable(new Error(`cannot connect: ${failure}`)))
-    // HTTP says more about a refusal, if that is not merely one of channels.
-    else this.close(null)
+    const { failure, refused, isDropped } = dialled
+    // An old host or a proxy may serve HTTP, and for any other refusal HTTP gives the cause.
+    if (refused !== null || isDropped) this.close(null)
+    else this.close(unreachable(new Error(`cannot connect: ${failure}`)))
   }
 
   private request(lane: FrontLane, { connection, endpoint, streams }: Located): void {
+    // A load balancer may give the two lanes to different replicas.
+    this.endpoint ??= endpoint
+    if (this.endpoint !== endpoint) this.close(null)
     if (this.isOver) return
     const request = { endpoint, path: FRONT_PATH, headers: { [CHANNEL_HEADER]: this.id }, body: '' }
     const stream = connection.request(request, response => this.onOpened(stream, lane, response))

@@ -35,7 +35,8 @@ class FrontChannels implements Channels {
 
   constructor(peerTokens: PeerTokens, connections: Connections) {
     const { locator, sessions, monitors } = this.network
-    const dialler = { identity: { peerTokens }, tls: null, sessions, monitors }
+    const { mayBePlain } = connections
+    const dialler = { identity: { peerTokens }, tls: null, mayBePlain, sessions, monitors }
     this.context = {
       locator,
       dialler,

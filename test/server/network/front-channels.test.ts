@@ -1,6 +1,7 @@
 // A front's link over its channels, to transports whose responses are scripted, and to a real node.
 
 import { createServer } from 'node:http'
+import { createServer as createTcpServer } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { DevCluster } from '../../../ops/machine/dev/cluster.ts'
@@ -63,7 +64,7 @@ async function startNode(network = new PeerNetwork()) {
     transport.close({ isAbrupt: true })
     server.close().closeAllConnections()
   })
-  return Object.assign(node, { transport, proxy, url: proxy.url })
+  return Object.assign(node, { transport, server, proxy, url: proxy.url })
 }
 
 function linkTo(where: object, token = 'secret') {
@@ -152,6 +153,19 @@ test('a host of an earlier release gets HTTP, and frames once it is upgraded', a
   node.isOld = false
   await until('a frame arrives', () => send().then(() => node.batches.length > 0))
   assert.ok(link.watchesPolls(1))
+})
+
+test('a port that drops upgrades gets HTTP, and so does a balancer over two replicas', async () => {
+  const dropping = await startNode()
+  const balanced = [await startNode(), await startNode()]
+  dropping.server.removeAllListeners('upgrade').on('upgrade', (_, socket) => socket.destroy())
+  await linkTo({ endpoints: [dropping.url] }).send()
+  assert.is(dropping.posts, 1)
+  let turn = 0
+  const balancer = createTcpServer(socket => balanced[turn++ % 2].server.emit('connection', socket))
+  closing.push(() => balancer.close())
+  await linkTo({ endpoints: [`http://127.0.0.1:${await listen(balancer)}`] }).send()
+  assert.is(balanced[0].posts + balanced[1].posts, 1)
 })
 
 test('a frozen node ends its long polls, and its write goes to another', async () => {
