@@ -11,7 +11,7 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
   'many-keyspaces': [
     'keyspaces/run-many-keyspaces.ts',
     'connections, idle CPU and failover with every keyspace watched at three fronts',
-    '[--keyspaces 1000] [--seconds 50] [--empty-seconds 15] [--failovers 1] [--root CHECKOUT]',
+    '[--keyspaces 1000] [--seconds 50] [--empty-seconds 15] [--settle-seconds 30] [--failovers 1] [--root CHECKOUT]',
   ],
   'keyspace-size': [
     'keyspaces/run-keyspace-size.ts',

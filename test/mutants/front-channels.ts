@@ -59,6 +59,13 @@ export const FRONT_CHANNEL_MUTANTS: readonly Mutant[] = [
     by: by('few of 1,000 batches'),
   },
   {
+    name: 'each-resumed-watcher-reads-a-page',
+    file: 'server/etcd/watch/unsynced.ts',
+    find: 'if (isRepeated)',
+    replace: 'if (false)',
+    by: { file: 'test/server/etcd/feed.test.ts', test: '1,000 watchers that resume one after' },
+  },
+  {
     name: 'abandoned-polls-keep-their-room',
     file: 'server/shardkv/keyspaces/polls.ts',
     find: '    if (this.size >= KEYSPACE_POLLS_MAX) this.makeRoom(now)\n',

@@ -28,6 +28,7 @@ export class Feed {
     isSynced: (next, current) => this.isSynced(next, current),
     sync: (watcher, current) => this.sync(watcher, current),
     onUnavailable: watchers => this.onUnavailable(watchers),
+    idle: ms => this.client.environment.idle(ms),
   })
   /** The number of synced watchers that want previous values. */
   private wantingPrevious = 0

@@ -4,6 +4,9 @@
 //
 // Two readers take turns. One always serves the lowest cohort, and so merges all in one pass over the
 // history. The other goes round, so that a watcher that is barely behind need not wait for that pass.
+//
+// etcd's clients resume their watchers one after another. While those keep coming, a reader pauses
+// between pages: it will have to read them again, and each page delays the next watcher's creation.
 
 import btree from 'sorted-btree'
 import { assert } from '../../base/assert.ts'
@@ -30,6 +33,7 @@ export type History = {
   sync(watcher: Watcher, current: number): void
   /** Tells these watchers that the group does not respond, and pauses. */
   onUnavailable(watchers: readonly Watcher[]): Promise<void>
+  idle(ms: number): Promise<void>
 }
 
 type Cohort = {
@@ -41,6 +45,8 @@ type Cohort = {
 type Reader = 'lowest' | 'rotating'
 
 const READERS: readonly Reader[] = ['lowest', 'rotating']
+/** The pause while watchers keep coming. etcd serves its unsynced watchers this often. */
+const GATHER_MS = 100
 
 export class Unsynced {
   private readonly history: History
@@ -50,7 +56,8 @@ export class Unsynced {
   private readonly waiting = new btree.default<number, Cohort>()
   /** It covers every member of a cohort. It is replaced, never changed, when one needs more. */
   private query: Query | null = null
-  private readonly busy = new Set<Reader>()
+  /** The running readers, each with the least `next` of the watchers added since it last looked. */
+  private readonly busy = new Map<Reader, number>()
   /** The `next` of the cohort that the rotating reader took last. */
   private rotation = Number.POSITIVE_INFINITY
   /** The last of the reads that watchers do alone. They take turns, since each may be large. */
@@ -61,6 +68,11 @@ export class Unsynced {
   }
 
   add(watcher: Watcher): void {
+    for (const [reader, least] of this.busy) this.busy.set(reader, Math.min(least, watcher.next))
+    this.enqueue(watcher)
+  }
+
+  private enqueue(watcher: Watcher): void {
     if (watcher.state !== 'unsynced') return
     if (watcher.owner.isCongested) return this.pause(watcher)
     const { next } = watcher
@@ -98,15 +110,18 @@ export class Unsynced {
   }
 
   private async run(reader: Reader): Promise<void> {
-    this.busy.add(reader)
+    this.busy.set(reader, Number.POSITIVE_INFINITY)
     for (let cohort = this.take(reader); cohort !== undefined; cohort = this.take(reader)) {
       try {
         await this.serve(cohort)
       } catch (error) {
         for (const { owner } of this.dissolve(cohort)) owner.fail(error)
       }
+      const isRepeated = cohort.watchers.size > 0 && (this.busy.get(reader) ?? 0) < cohort.next
+      this.busy.set(reader, Number.POSITIVE_INFINITY)
       this.putBack(cohort)
       if (this.cohortOf.size === 0) this.query = null
+      if (isRepeated) await this.history.idle(GATHER_MS)
     }
     this.busy.delete(reader)
   }
@@ -168,7 +183,7 @@ export class Unsynced {
   private pause(watcher: Watcher): void {
     this.remove(watcher)
     watcher.wasSlow = true
-    void watcher.owner.drained().then(() => this.add(watcher))
+    void watcher.owner.drained().then(() => this.enqueue(watcher))
   }
 
   /** A revision that is too large for all together may fit with the keys of one. */
@@ -183,7 +198,7 @@ export class Unsynced {
       watcher.next = Math.max(watcher.next, read.through + 1)
     }
     this.lastAlone = this.lastAlone.then(readOwn).then(
-      () => this.add(watcher),
+      () => this.enqueue(watcher),
       error => owner.fail(error),
     )
   }

@@ -21,6 +21,8 @@ const { values } = parseArgs({
     keyspaces: { type: 'string', default: '1000' },
     /** A whole round of the long polls. */
     seconds: { type: 'string', default: '50' },
+    /** Before each idle measurement: new processes still compile, and collect their start's garbage. */
+    'settle-seconds': { type: 'string', default: '30' },
     'empty-seconds': { type: 'string', default: '15' },
     failovers: { type: 'string', default: '1' },
     root: { type: 'string', default: ROOT },
@@ -29,7 +31,7 @@ const { values } = parseArgs({
 /** The messages that watch and put the key `k`, each with gRPC's prefix. */
 const WATCH = Buffer.from('00000000050a030a016b', 'hex')
 const PUT = Buffer.from('00000000060a016b120176', 'hex')
-const SETTLE_MS = 5_000
+const BETWEEN_FAILOVERS_MS = 5_000
 const PATIENCE_MS = 120_000
 
 const keyspaces = Array.from({ length: Number(values.keyspaces) }, (_, index) => ({
@@ -105,7 +107,7 @@ function connections(): number {
 }
 
 async function idleRow(seconds: number) {
-  await sleep(SETTLE_MS)
+  await sleep(1000 * Number(values['settle-seconds']))
   const before = system.pids.map(costOf)
   await sleep(1000 * seconds)
   const percent = (program: string): number => {
@@ -138,7 +140,7 @@ async function printFailover(signal: 'SIGSTOP' | 'SIGKILL'): Promise<void> {
   if (signal === 'SIGSTOP') process.kill(host, 'SIGCONT')
   console.log(row)
   await system.untilReady()
-  await sleep(SETTLE_MS)
+  await sleep(BETWEEN_FAILOVERS_MS)
 }
 
 try {

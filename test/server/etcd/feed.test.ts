@@ -35,7 +35,11 @@ function feedOn(keys: string[], pageSize: number, delay = () => setImmediate()) 
     await delay()
     return result
   }
-  return { feed: new Feed({ call, environment: { nowMs: () => 0 } }), counts }
+  // A turn stands for a millisecond.
+  const idle = async (ms: number) => {
+    for (let left = ms; left > 0; left--) await setImmediate()
+  }
+  return { feed: new Feed({ call, environment: { nowMs: () => 0, idle } }), counts }
 }
 
 function watcherOf(request: object, next = 1) {
@@ -108,6 +112,20 @@ test('1,000 watchers that resume in any order read the history about twice, toge
     await untilSynced(feed, watchers, keys.length)
     assert.ok(counts.pages <= 2.5 * (keys.length / 500), `${counts.pages} pages`)
   }
+})
+
+test('1,000 watchers that resume one after another cause few reads', async () => {
+  const keys = Array.from({ length: 20_000 }, (_, index) => `busy/${index}`)
+  const { feed, counts } = feedOn(keys, 3_000, () => setImmediate().then(() => setImmediate()))
+  const watchers = Array.from({ length: 1_000 }, (_, at) =>
+    watcherOf({ key: `quiet/${1000 + at}` }),
+  )
+  for (const watcher of watchers) {
+    feed.add(watcher, keys.length)
+    await setImmediate()
+  }
+  await untilSynced(feed, watchers, keys.length)
+  assert.ok(counts.pages <= 50, `${counts.pages} pages`)
 })
 
 test('a watcher that is barely behind does not wait for one that is far behind', async () => {
