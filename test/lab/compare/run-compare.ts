@@ -220,17 +220,17 @@ function printRows(): void {
 }
 
 async function main(): Promise<number> {
-  const named = rowsNamed(rowNames)
-  const rows = values.against === undefined ? named : againstOther(named)
-  const ownRows = chosenOwnRows()
-  if (values.list || rows.length + ownRows.length === 0) {
-    printRows()
-    return values.list ? 0 : 2
-  }
   const { against } = values
   if (against !== undefined && !existsSync(join(against, 'dist/ops/start-shardkv.js'))) {
     console.error(`--against ${against}: there is no build: run npm ci there`)
     return 2
+  }
+  const named = rowsNamed(rowNames)
+  const rows = against === undefined ? named : againstOther(named)
+  const ownRows = chosenOwnRows()
+  if (values.list || rows.length + ownRows.length === 0) {
+    printRows()
+    return values.list ? 0 : 2
   }
   const bench = new Bench(values.folder, Number(values.keys), values.against)
   bench.closeOnSignals()

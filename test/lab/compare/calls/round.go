@@ -187,19 +187,15 @@ type dataset struct {
 	quietCount    int
 }
 
-// The single puts also warm the system up, on both transports. A run with less work makes fewer of
-// them, unless a kind reads their history.
+// Its first puts also warm the system up, with gets and on both transports. A run with less work has
+// fewer of those. It writes the other keys by transactions, unless a kind reads their history.
 func writeDataset(s *side, needsHistory bool) *dataset {
 	r := newRound(s, kind{name: "dataset"}, "grpc")
 	defer r.cancel()
 	d := &dataset{r.below("busy"), r.vary(20_000), r.revision() + 1, r.below("quiet"), r.vary(1_000)}
 	order := r.order(d.count)
-	singles := d.count
-	if !needsHistory && *work < 1 {
-		singles = int(float64(d.count) * *work)
-	}
-	r.write(d.keys, order[singles:])
-	each(singles, callersMax, func(at int) {
+	warmUps := int(float64(d.count) * math.Min(1, *work))
+	each(warmUps, callersMax, func(at int) {
 		by, number := s.grpc, order[at]
 		if at%8 == 0 {
 			by = s.gateway
@@ -209,6 +205,11 @@ func writeDataset(s *side, needsHistory bool) *dataset {
 			d.expect(must(by.Get(r.ctx, d.key(number))).Kvs, number, 1)
 		}
 	})
+	if others := order[warmUps:]; needsHistory {
+		each(len(others), 8*callersMax, func(at int) { must(r.Put(r.ctx, d.key(others[at]), d.value(others[at]))) })
+	} else {
+		r.write(d.keys, others)
+	}
 	r.fill(d.quiet, d.quietCount)
 	s.writtenAt = time.Now()
 	return d
