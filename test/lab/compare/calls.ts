@@ -137,7 +137,7 @@ function microsPerOperation(used: Usage, idle: Usage): readonly number[] {
   })
 }
 
-/** Idle is measured before and after. Left-over work can only raise it, so each process's lower counts. */
+/** Left-over work can only raise the idle CPU, so each process's lower measurement counts. */
 function lowerOf(one: Usage, other: Usage): Usage {
   const scale = one.windowSeconds / other.windowSeconds
   const cpuSeconds = one.cpuSeconds.map((own, at) => Math.min(own, scale * other.cpuSeconds[at]))

@@ -57,7 +57,9 @@ function build(name: string, pattern: string, root: string): string {
   symlinkSync(resolve(root, 'ops/clients/go'), link)
   const files = globSync(pattern, { cwd: import.meta.dirname }).map(file => {
     const copy = join(folder, basename(file))
-    writeFileSync(copy, withInstalledPaths(readFileSync(join(import.meta.dirname, file), 'utf8')))
+    const source = withInstalledPaths(readFileSync(join(import.meta.dirname, file), 'utf8'))
+    // Another process may be building from this copy.
+    if (!existsSync(copy) || readFileSync(copy, 'utf8') !== source) writeFileSync(copy, source)
     return copy
   })
   const env = {

@@ -24,7 +24,9 @@ const MEASURED_TURNS = 10
 const REST_TURNS = 40
 
 type Terms = { readonly seconds: number; readonly warmup: number }
-type Cost = { readonly corePercent: number; readonly megabytes: number }
+type Figure = 'corePercent' | 'megabytes'
+/** `isBehind`: a tenant's puts failed or were late, so the figures are those of less work. */
+type Cost = Readonly<Record<Figure, number>> & { readonly isBehind?: boolean }
 
 /** `warmup`: the seconds of each full load. */
 export async function measureTenants(bench: Bench, terms: Terms): Promise<readonly Line[]> {
@@ -50,7 +52,7 @@ async function atRest(deployed: Deployed, { seconds, warmup }: Terms): Promise<r
   await pause(REST_TURNS * seconds * 1000)
   const after = megabytesOf(deployed.pids)
   const common = { row: 'tenants-idle', clients: 0 }
-  const bounded = (work: string, figure: keyof Cost): Line => ({
+  const bounded = (work: string, figure: Figure): Line => ({
     ...common,
     work,
     ours: costText(idle[figure], figure),
@@ -74,7 +76,7 @@ async function atRest(deployed: Deployed, { seconds, warmup }: Terms): Promise<r
 
 /** `theirs`: of FEW clusters. It is scaled up for MANY, which this machine could not run. */
 function tenantLines({ few, many, theirs }: Record<'few' | 'many' | 'theirs', Cost>): Line[] {
-  const line = (count: number, ours: Cost, figure: keyof Cost, most: number): Line => {
+  const line = (count: number, ours: Cost, figure: Figure, most: number): Line => {
     const scaled = (theirs[figure] * count) / FEW
     return {
       row: `tenants-${count}`,
@@ -83,6 +85,7 @@ function tenantLines({ few, many, theirs }: Record<'few' | 'many' | 'theirs', Co
       ours: costText(ours[figure], figure),
       theirs: costText(scaled, figure),
       ...ratioLine(ours[figure] / scaled, { most }),
+      ...((ours.isBehind || theirs.isBehind) && { isMet: false, note: 'the rate was not kept' }),
     }
   }
   return [
@@ -108,21 +111,21 @@ async function lightCost(tenants: readonly System[], { seconds, warmup }: Terms)
   await load(tenants, { ...PUTS, clients: Math.ceil(PUTS.clients / tenants.length) }, warmup)
   const measuredMs = MEASURED_TURNS * seconds * 1000
   const measured = pause(measuredMs).then(() => costOf(tenants, () => pause(measuredMs)))
-  const [cost] = await Promise.all([measured, load(tenants, LIGHT_PUTS, (2 * measuredMs) / 1000)])
-  return cost
+  const light = load(tenants, LIGHT_PUTS, (2 * measuredMs) / 1000)
+  const [cost, hasKeptRate] = await Promise.all([measured, light])
+  return { ...cost, isBehind: !hasKeptRate }
 }
 
-/** Each tenant has a client process of its own. */
-async function load(tenants: readonly System[], puts: Drive, seconds: number): Promise<void> {
+/** Each tenant has a client process of its own. Returns whether all kept their rate. */
+async function load(tenants: readonly System[], puts: Drive, seconds: number): Promise<boolean> {
   const { rate = 0 } = puts
-  const one = async (tenant: System, at: number): Promise<void> => {
+  const one = async (tenant: System, at: number): Promise<boolean> => {
     // Tenants that put at the same moments would share batches, which real ones do not.
     if (rate > 0) await pause((1000 / rate) * (at / tenants.length))
     const { perSecond, failed } = await drive(tenant, puts, { seconds, generator: 'load' })
-    if (failed > 0 || perSecond < RATE_SHARE_MIN * rate)
-      throw new Error(`a tenant made ${short(perSecond)} puts a second, and ${failed} failed`)
+    return failed === 0 && perSecond >= RATE_SHARE_MIN * rate
   }
-  await Promise.all(tenants.map(one))
+  return (await Promise.all(tenants.map(one))).every(Boolean)
 }
 
 async function costOf(systems: readonly System[], wait: () => Promise<unknown>): Promise<Cost> {
@@ -139,6 +142,6 @@ function megabytesOf(pids: readonly number[]): number {
   return pids.reduce((sum, pid) => sum + memoryOf(pid).anonymous, 0) / 1e6
 }
 
-function costText(value: number, figure: keyof Cost): string {
+function costText(value: number, figure: Figure): string {
   return figure === 'megabytes' ? `${Math.round(value)} MB` : `${short(value)} % of a core`
 }

@@ -268,7 +268,10 @@ func (r *round) fullTxn(op func(at int) etcd.Op) []*pb.ResponseOp {
 func manyPuts(r *round) operation {
 	order := r.order(r.total() * txnOpsMax)
 	return func(number int) {
-		r.fullTxn(func(at int) etcd.Op { return etcd.OpPut(r.key(order[number*txnOpsMax+at]), r.value(at)) })
+		put := func(at int) etcd.Op { return etcd.OpPut(r.key(order[number*txnOpsMax+at]), r.value(at)) }
+		for _, one := range r.fullTxn(put) {
+			expect(one.GetResponsePut() != nil, "the response of a put")
+		}
 	}
 }
 
