@@ -33,6 +33,8 @@ const SPARE_BYTES = 4096
 const SPARE_BYTES_MAX = 2 * 1024 * 1024
 /** Up to this many bytes, a loop is faster than a call into Node's native code. */
 const LOOP_BYTES_MAX = 48
+/** The same for a string, whose characters are slower to read. */
+const LOOP_CHARACTERS_MAX = 20
 
 /**
  * Writes the string at offset `at` and returns the offset after it. The target must be large
@@ -40,7 +42,7 @@ const LOOP_BYTES_MAX = 48
  */
 export function writeByteString(target: Buffer, at: number, value: ByteString): number {
   const { length } = value
-  if (length > LOOP_BYTES_MAX) target.write(value, at, 'latin1')
+  if (length > LOOP_CHARACTERS_MAX) target.write(value, at, 'latin1')
   else for (let index = 0; index < length; index++) target[at + index] = value.charCodeAt(index)
   return at + length
 }

@@ -3,7 +3,7 @@
 //
 //   key length 2 | value length 4 (0xffffffff for a deletion) | key | value
 
-import { type ByteString, writeByteString } from '../../base/bytes.ts'
+import { type ByteString, writeByteString, writeU32 } from '../../base/bytes.ts'
 import type { LayerEntry } from './layer.ts'
 
 /** One put or, with a null value, one deletion. */
@@ -35,8 +35,9 @@ export function changeLength([key, value]: LayerEntry): number {
 /** Encodes a change at offset `at`, and returns the offset after it. */
 export function writeChange(bytes: Buffer, at: number, [key, value]: LayerEntry): number {
   const length = value?.length ?? DELETED
-  bytes.writeUInt16LE(key.length, at)
-  bytes.writeUInt32LE(length, at + 2)
+  bytes[at] = key.length
+  bytes[at + 1] = key.length >>> 8
+  writeU32(bytes, at + 2, length)
   const valueAt = writeByteString(bytes, at + HEADER_BYTES, key)
   if (value === null) return valueAt
   if (value instanceof Uint8Array) bytes.set(value, valueAt)

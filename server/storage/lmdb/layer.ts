@@ -1,9 +1,10 @@
 // A layer holds changes to the store that are not yet flushed. Nearly all reads are of single keys,
-// so the changes are kept in a hash map. Their order is worked out only once a range is scanned.
+// so the changes are kept in a hash table. Their order is worked out only once a range is scanned.
 
 import type { ByteString } from '../../base/bytes.ts'
 import { asBytes, type StoreRange, type StoreValue } from '../../base/store.ts'
 import { KeyOrder, type KeySlice } from './key-order.ts'
+import { KeyTable } from './key-table.ts'
 import { type ChangeCursor, NO_VALUE, type ValueSlot } from './merged-cursor.ts'
 
 /** A key's new value, or null if it was deleted. */
@@ -22,21 +23,21 @@ export class Layer {
   /** The total bytes by which values exceed `SMALL_BYTES`. It triggers a flush for large values. */
   bulkBytes = 0
   private lastSource: Uint8Array | null = null
-  private readonly changes: Map<ByteString, LayerValue>
+  private readonly changes = new KeyTable<LayerValue>()
   /** The order of all keys of `changes`; null until a scan needs it. */
   private order: KeyOrder | null = null
 
   constructor(entries: Iterable<LayerEntry> = []) {
-    this.changes = new Map(entries)
+    for (const [key, value] of entries) this.changes.set(key, value)
   }
 
   /** The number of changed keys. */
   get size(): number {
-    return this.changes.size
+    return this.changes.keys.length
   }
 
   get isEmpty(): boolean {
-    return this.changes.size === 0
+    return this.changes.keys.length === 0
   }
 
   /** The key's new value, null if it was deleted, or undefined if this layer has not changed it. */
@@ -46,8 +47,7 @@ export class Layer {
 
   /** Records a change. Returns the key's previous entry, for `restore`. */
   set(key: ByteString, value: LayerValue): LayerValue | undefined {
-    const before = this.changes.get(key)
-    this.changes.set(key, value)
+    const before = this.changes.set(key, value)
     this.bytes += sizeOf(key, value) - (before === undefined ? 0 : sizeOf(key, before))
     this.bulkBytes += bulkOf(value) - bulkOf(before)
     if (value !== null && !(value instanceof Uint8Array)) this.countSource(value.source)
@@ -73,13 +73,13 @@ export class Layer {
     }
     this.bytes -= sizeOf(key, this.changes.get(key) ?? null)
     this.bulkBytes -= bulkOf(this.changes.get(key))
-    this.changes.delete(key)
+    this.changes.deleteNewest(key)
     this.order = null
   }
 
   /** All changes, in no order; the layer must not change meanwhile. */
   entries(): Iterable<LayerEntry> {
-    return this.changes
+    return this.changes.entries()
   }
 
   /** Cursors that together have each change of the range once. The layer must not change meanwhile. */
@@ -88,13 +88,13 @@ export class Layer {
   }
 
   private slicesOf(range: StoreRange): readonly KeySlice[] {
-    this.order ??= new KeyOrder([...this.changes.keys()])
+    this.order ??= new KeyOrder([...this.changes.keys])
     return this.order.within(range)
   }
 
   /** A copy for a snapshot, of one range or by default of all changes. Its byte counts are zero. */
   copy(range?: StoreRange): Layer {
-    if (range === undefined) return new Layer(this.changes)
+    if (range === undefined) return new Layer(this.entries())
     const copy = new Layer()
     for (const { keys, start, end } of this.slicesOf(range))
       for (const key of keys.slice(start, end)) copy.changes.set(key, this.changes.get(key) ?? null)
@@ -104,13 +104,13 @@ export class Layer {
 
 class LayerCursor implements ChangeCursor {
   key: ByteString | null = null
-  private readonly changes: ReadonlyMap<ByteString, LayerValue>
+  private readonly changes: KeyTable<LayerValue>
   private readonly slice: KeySlice
   private readonly isForKeys: boolean
   private readonly step: 1 | -1
   private index: number
 
-  constructor(changes: ReadonlyMap<ByteString, LayerValue>, slice: KeySlice, range: StoreRange) {
+  constructor(changes: KeyTable<LayerValue>, slice: KeySlice, range: StoreRange) {
     this.changes = changes
     this.slice = slice
     this.isForKeys = range.isForKeys === true
