@@ -25,7 +25,12 @@ import { type Held, TreeScan } from './tree-scan.ts'
  */
 const MARKED_RANGES = 256
 
+/** Compacting one change costs about as much as searching this many runs for the start of a range. */
+const SEARCHES_PER_CHANGE = 1
+
 export class LmdbBase {
+  /** The changes in all runs, as of the last `refresh`. */
+  unmergedChanges = 0
   private readonly file: LmdbFile
   private readonly state: StateNumber
   private readonly index: RunIndex
@@ -34,6 +39,9 @@ export class LmdbBase {
   private list = NO_RUNS
   /** Cached scan positions, keyed by the end of the range, which all its pages share. */
   private marks = new Map<ByteString, Marks>()
+
+  /** The searches in runs that `countScan` has counted since the last compaction. */
+  private searches = 0
 
   /** `index` may already cover some of the state's runs; the others are indexed here. */
   constructor(
@@ -56,12 +64,23 @@ export class LmdbBase {
   refresh(): void {
     const [oldest] = this.list.runs
     this.list = readRuns(this.file, this.state)
-    if (this.list.runs[0]?.first !== oldest?.first) this.marks = new Map()
+    if (this.list.runs[0]?.first !== oldest?.first) {
+      this.marks = new Map()
+      this.searches = 0
+    }
+    this.unmergedChanges = this.list.runs.reduce((sum, { changes }) => sum + changes, 0)
     this.index.follow(this.list, this.read)
   }
 
-  get unmergedChanges(): number {
-    return this.list.runs.reduce((sum, { changes }) => sum + changes, 0)
+  /**
+   * Counts a scan, which searches every run however short it is. Returns true each time the searches
+   * have cost as much as a compaction would.
+   */
+  countScan(): boolean {
+    this.searches += this.list.runs.length
+    if (this.searches <= SEARCHES_PER_CHANGE * this.unmergedChanges) return false
+    this.searches = 0
+    return true
   }
 
   get(key: ByteString): Uint8Array | undefined {

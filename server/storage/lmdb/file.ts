@@ -68,6 +68,8 @@ export type WriterMessage =
     }
   /** Empties the tree of a state that is no longer used, in the background. */
   | { readonly type: 'clear'; readonly state: StateNumber }
+  /** Scans have spent more on searching the state's runs than their compaction costs. */
+  | { readonly type: 'merge'; readonly state: StateNumber }
   /** The main thread has stopped reading the runs reported as `merged`. */
   | { readonly type: 'forget'; readonly state: StateNumber }
   /**

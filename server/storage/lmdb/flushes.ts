@@ -108,6 +108,11 @@ export class FlushWriter {
     this.post({ type: 'forget', state })
   }
 
+  /** Has the state's runs compacted, whatever their size. */
+  merge(state: StateNumber): void {
+    this.post({ type: 'merge', state })
+  }
+
   setLowOnSpace(isLow: boolean): void {
     this.post({ type: 'space', isLow })
   }

@@ -7,7 +7,7 @@ import fs from 'node:fs'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { assert } from '../../base/assert.ts'
-import type { StoreReader, StoreTransaction } from '../../base/store.ts'
+import type { StoreCursor, StoreRange, StoreReader, StoreTransaction } from '../../base/store.ts'
 import { syncFolder } from '../atomic-file.ts'
 import { DurableStore } from '../durable-store.ts'
 import { writeInPlace } from '../in-place.ts'
@@ -196,6 +196,13 @@ export class LmdbStore extends DurableStore<Layers> {
   override transact(work: (transaction: StoreTransaction) => void): void {
     super.transact(work)
     this.writeIfLarge(this.current)
+  }
+
+  /** Many short scans get the runs compacted. Those of `range` are mostly long, or background work. */
+  override cursor(range: StoreRange): StoreCursor {
+    const { base, number } = this.current
+    if (base?.countScan()) this.parts.writer.merge(number)
+    return super.cursor(range)
   }
 
   /** A full disk is no backlog, since the deletes that free space must still be applied. */

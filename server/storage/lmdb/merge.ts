@@ -85,6 +85,8 @@ export class Merger {
    * tree.
    */
   private areMergedRunsRead = false
+  /** Whether scans have asked for a compaction since the last one began. */
+  private isRequested = false
   /** Deletions in gaps, among the runs written by this process since the last compaction began. */
   private keysInGaps = 0
   /** An estimate of the bytes that those runs delete from the tree. */
@@ -198,6 +200,11 @@ export class Merger {
     return readRuns(this.file, this.state).runs.length >= 2 * this.options.countMax
   }
 
+  /** Makes a compaction due, unless one is under way. */
+  request(): void {
+    this.isRequested = this.merging === null && !this.areMergedRunsRead
+  }
+
   /** Notes that the main thread has stopped reading the compacted runs. */
   forget(): void {
     this.areMergedRunsRead = false
@@ -229,7 +236,8 @@ export class Merger {
     const isWorth = !isAlways && changes >= CHANGES_PER_PAGE * leafPages
     const isLarge = heldPages >= heldPagesMax
     const isDue = runs.length >= countMax || isWorth || isLarge || this.keysInGaps >= GAPS_KEYS_MAX
-    if (!(isDue || this.isEager) || runs.length === 0) return null
+    if (!(isDue || this.isEager || this.isRequested) || runs.length === 0) return null
+    this.isRequested = false
     this.keysInGaps = 0
     this.deletedBytes = 0
     return { runs, marks: new Map(), from: '\0' }

@@ -91,6 +91,9 @@ class Writer {
       case 'clear':
         this.clear(message.state)
         break
+      case 'merge':
+        this.mergers[message.state].request()
+        break
       case 'forget':
         this.mergers[message.state].forget()
         break

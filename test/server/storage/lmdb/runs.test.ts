@@ -279,6 +279,25 @@ on(
   },
 )
 
+on('runs are merged once short scans have searched them often', { isAlways: true }, async rig => {
+  const { store, runs } = rig
+  for (const run of ['a', 'b']) {
+    store.transact(transaction => {
+      for (let index = 0; index < 50; index++) transaction.put(`${index}${run}`, bytes(run))
+    })
+    await store.flush()
+  }
+  const firstKey = () => {
+    const cursor = store.cursor({ from: '7', to: '8' })
+    return cursor.next() && cursor.key
+  }
+  for (let scan = 0; scan < 50; scan++) firstKey()
+  assert.is(runs(), 2)
+  assert.is(firstKey(), '7a')
+  await until(() => store.unmergedChanges === 0)
+  assert.is(firstKey(), '7a')
+})
+
 test('runs are merged once they delete many keys in a row', () => {
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'runs-'))
   const file = openLmdbFile({ dir, mapBytes: MAP_BYTES })
