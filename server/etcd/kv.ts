@@ -19,7 +19,7 @@ import {
   runTxn,
 } from './pages.ts'
 import { deleteFor, putFor, scanFor, spanOf, txnFor } from './requests.ts'
-import { deletionEnded, run, type Scope, statusOnce } from './scope.ts'
+import { deletionEnded, run, type Scope, statusOf, statusOnce } from './scope.ts'
 import type { Sent } from './wire/descriptor.ts'
 import {
   DELETE_REQUEST,
@@ -217,10 +217,24 @@ async function deleteResponse(
     page && (await collect(scope, request.prev_kv ? scan : { ...scan, take: 0 }, page))
   const prev_kvs = previous?.entries.map(entry => keyValueOf(entry)) ?? []
   if (!done.isDeleting) return { header: { revision }, deleted, prev_kvs }
-  const count = previous?.count ?? (await countKeys(scope, scan))
-  await deletionEnded(scope, done.began)
+  const count = previous?.count ?? (await countDeleted(done, scan, deleted))
+  if (previous) await deletionEnded(scope, done.began)
   if (count > 0) done.revision = done.began + 1
   return { header: { revision: done.revision }, deleted: count, prev_kvs }
+}
+
+/** Waits for a lone delete, and counts its keys. Its first slice has deleted `first` of them. */
+async function countDeleted({ scope, began }: Done, scan: Scan, first: number): Promise<number> {
+  // Unless a key was deleted, the next revision may be another call's.
+  if (first > 0 && (await statusOf(scope)).limits !== undefined) {
+    await deletionEnded(scope, began)
+    const { deleted = 0 } = await run(scope, { type: 'status', deletedAt: began + 1 }, 'status')
+    assert(deleted >= first, 'a delete has its changes')
+    return deleted
+  }
+  const count = await countKeys(scope, scan)
+  await deletionEnded(scope, began)
+  return count
 }
 
 function collectRange(

@@ -172,8 +172,8 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-logged-page-changes-in-version-6',
     file: `${CORE}/txn.ts`,
-    find: ' && rules.slicesTxns ? passOf',
-    replace: ' ? passOf',
+    find: ' && rules.slicesTxns ? loggedPassOf',
+    replace: ' ? loggedPassOf',
     by: { file: SEGMENTS, test: 'a logged page' },
   },
   {
@@ -182,5 +182,25 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     find: ' && index.createRevision <= revision',
     replace: '',
     by: { file: SEGMENTS, test: 'equals a plain scan' },
+  },
+  {
+    name: 'keyspace-delete-counts-its-first-change',
+    file: `${CORE}/history.ts`,
+    find: 'rows.cursor(CHANGE, span, true)',
+    replace: 'rows.cursor(CHANGE, span)',
+    by: {
+      file: 'test/server/shardkv/keyspaces/large-txn.test.ts',
+      test: 'a large delete is counted',
+    },
+  },
+  {
+    name: 'keyspace-search-misses-the-revision-itself',
+    file: `${CORE}/history.ts`,
+    find: 'asOf.revision + 1, hops',
+    replace: 'asOf.revision, hops',
+    by: {
+      file: 'test/server/shardkv/keyspaces/keyspaces.test.ts',
+      test: 'a key that changes often',
+    },
   },
 ]

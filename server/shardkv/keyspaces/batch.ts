@@ -16,7 +16,7 @@ import {
   skipTo,
   statusOf,
 } from './header.ts'
-import { changesFrom, folderOf, pastOf, scanAt } from './history.ts'
+import { changesFrom, countDeleted, folderOf, pastOf, scanAt } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { runLoad, servesRenewals } from './load.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
@@ -64,7 +64,7 @@ export function runRead(view: View, call: Call, servedSince: number, total: Budg
 function readPage(view: View, call: Call, servedSince: number, budget: Budget): Result {
   switch (call.type) {
     case 'status':
-      return { type: 'status', ...statusOf(view.header, view.rules) }
+      return readStatus(view, call.deletedAt)
     case 'changes':
       return changesFrom(view.rows, view.header, call, budget)
     case 'past':
@@ -86,6 +86,14 @@ function readPage(view: View, call: Call, servedSince: number, budget: Budget): 
     default:
       return failed(view.header, 'malformed')
   }
+}
+
+function readStatus({ rows, header, rules }: View, deletedAt: number | undefined): Result {
+  const status = { type: 'status', ...statusOf(header, rules) } as const
+  if (deletedAt === undefined) return status
+  const failure = header.load?.purpose ?? revisionFailure(header, deletedAt, header.sweptTo)
+  if (failure !== null) return failed(header, failure)
+  return { ...status, deleted: countDeleted(rows, deletedAt) }
 }
 
 export function runWrite(editor: Editor, call: Call, total: Budget): Result {

@@ -162,7 +162,8 @@ export type Call =
   /** These two read a page of all keys or leases, also during a load. */
   | { readonly type: 'allKeys'; readonly cursor: Cursor | null }
   | { readonly type: 'allLeases'; readonly from: bigint | null }
-  | { readonly type: 'status' }
+  /** From cluster version 7 on, `deletedAt` also asks how many keys that revision's lone delete had. */
+  | { readonly type: 'status'; readonly deletedAt?: number | undefined }
   | { readonly type: 'compact'; readonly revision: number }
   | { readonly type: 'grant'; readonly lease: bigint; readonly seconds: number }
   | { readonly type: 'renew'; readonly lease: bigint }
@@ -362,7 +363,7 @@ function callFormOf(parts: Parts): form.Form<Call> {
       wantsPrevious: form.flag,
       waitMs: form.uintUpTo(WAIT_MS_MAX),
     },
-    status: {},
+    status: { deletedAt: form.added(0, form.uint) },
     compact: { revision: form.int },
     grant: { lease: newLease, seconds },
     renew: { lease },

@@ -3,7 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
-import { type Budget, SCAN_COST } from './budget.ts'
+import { Budget, SCAN_COST } from './budget.ts'
 import {
   type ChangesCall,
   type Filter,
@@ -31,8 +31,12 @@ import {
 
 export const NO_VALUE = new Uint8Array(0)
 const SEEK_COST = 4
-/** Gives a `Pass` 480 rows. Logged pages depend on it from cluster version 7 on. */
+/** Gives the `Pass` of an unlogged read 480 rows. */
 const PASSES_PER_STEP = 25
+/** Gives a logged one 120. The log depends on this from cluster version 7 on. */
+const LOGGED_PASSES_PER_STEP = 100
+/** After this many steps back through a key's changes, a read first tries `changeBefore`. */
+const HOPS_MAX = 16
 
 /** A key's newest change, which may be a deletion; null if the key has no history. */
 export function indexOf(rows: Rows, key: ByteString): IndexRow | null {
@@ -43,9 +47,12 @@ export function changeAt(rows: Rows, position: Position): ChangeRow | null {
   return rows.get(CHANGE + positionKey(position), changeForm)
 }
 
-/** Ends a page early if it returns few of its rows, and records what it has seen. */
+/** A read sees the changes up to `revision`, but none from `end` on. */
+type AsOf = { readonly revision: number; readonly end: Position | undefined }
+
+/** Ends a page early, and records what it has seen. */
 export type Pass = {
-  /** The most rows that the page may pass without returning them. */
+  /** The most rows of the page. An unlogged one does not count those that it returns. */
   readonly rowsMax: number
   /** The greatest revision in the index rows that the page has examined. */
   newest: number
@@ -53,6 +60,10 @@ export type Pass = {
 
 export function passOf({ keyspaceWork }: Rules): Pass {
   return { rowsMax: Math.ceil(keyspaceWork / PASSES_PER_STEP), newest: 0 }
+}
+
+export function loggedPassOf({ keyspaceWork }: Rules): Pass {
+  return { rowsMax: Math.ceil(keyspaceWork / LOGGED_PASSES_PER_STEP), newest: 0 }
 }
 
 /** Reads one page at `revision`, which must not be swept. */
@@ -67,30 +78,28 @@ export function scanAt(
   const entries: Entry[] = []
   let count = 0
   const end = cursor?.end
-  const isUnseen = (at: Position): boolean =>
-    at.revision > revision || (at.revision === end?.revision && at.sub >= end.sub)
+  const asOf = { revision, end }
   const pageUpTo = (key: ByteString, hop: Position | null): Page => {
     return { revision, entries, count, next: { key, hop, ...(end && { end }) } }
   }
   const rowCost = budget.isUnlogged ? SCAN_COST : 1
   const row = rows.cursor(INDEX, { from: cursor?.key ?? scan.from, to })
   for (let hop = cursor?.hop, seen = 0; row.next(); hop = null, seen++) {
-    if (seen - entries.length === pass?.rowsMax) return pageUpTo(row.name, null)
+    const passed = budget.isUnlogged ? seen - entries.length : seen
+    if (passed === pass?.rowsMax) return pageUpTo(row.name, null)
     const index = row.read(indexForm)
     if (pass && index.position.revision > pass.newest) pass.newest = index.position.revision
     let position: Position | null = (hop && row.name === cursor?.key && hop) || index.position
     // A key that is only counted needs no past state if it has lived since before the revision.
     const isCounted = budget.isUnlogged && entries.length === take && end === undefined
     const isKnown = isCounted && index.version > 0 && index.createRevision <= revision
-    for (; !isKnown && position !== null && isUnseen(position); budget.charge(1)) {
-      if (budget.isSpent) return pageUpTo(row.name, position)
-      position = rows.previousOf(position, budget)
-    }
+    if (!isKnown && isUnseen(position, asOf))
+      position = walkBack(rows, row.name, position, asOf, budget)
     if (budget.isSpent && position !== null) return pageUpTo(row.name, position)
     budget.charge(rowCost, row.nameLength)
     if (position === null) continue
     // A missing change is a deletion that was swept.
-    const past = !isKnown && isUnseen(index.position) ? changeAt(rows, position) : undefined
+    const past = !isKnown && isUnseen(index.position, asOf) ? changeAt(rows, position) : undefined
     if (past) budget.charge(0, past.value.length)
     const state = past === undefined ? index : past
     if (state === null || state.version === 0) continue
@@ -104,6 +113,53 @@ export function scanAt(
     if (entries.length === take && !scan.counts) break
   }
   return { revision, entries, count, next: null }
+}
+
+function isUnseen(at: Position, { revision, end }: AsOf): boolean {
+  return at.revision > revision || (at.revision === end?.revision && at.sub >= end.sub)
+}
+
+/** Follows a key's changes back to the last one that the read sees, or until the budget is spent. */
+function walkBack(
+  rows: Rows,
+  key: ByteString,
+  start: Position,
+  asOf: AsOf,
+  budget: Budget,
+): Position | null {
+  const maySearch = budget.isUnlogged && asOf.end === undefined
+  let position: Position | null = start
+  let searchAt = HOPS_MAX
+  for (let hops = 1; position !== null && isUnseen(position, asOf) && !budget.isSpent; hops++) {
+    const isSearched = maySearch && hops === searchAt
+    if (isSearched) searchAt *= 4
+    const found = isSearched ? changeBefore(rows, key, asOf.revision + 1, hops, budget) : null
+    position = found ?? rows.previousOf(position, budget)
+    budget.charge(1)
+  }
+  return position
+}
+
+/**
+ * Searches the history backwards for the key's last change before `revision`, up to `costMax`.
+ * A key that has changed often since then has probably changed shortly before too.
+ */
+function changeBefore(
+  rows: Rows,
+  key: ByteString,
+  revision: number,
+  costMax: number,
+  total: Budget,
+): Position | null {
+  const budget = new Budget(Math.min(total.left / 2, costMax))
+  const row = rows.cursor(CHANGE, { from: '', to: positionKey({ revision, sub: 0 }) }, true)
+  let found: Position | null = null
+  while (found === null && !budget.isSpent && row.next()) {
+    budget.chargePassed(2 * SCAN_COST, row.size)
+    if (row.read(changeForm).key === key) found = positionIn(row.name)
+  }
+  total.charge(SEEK_COST + budget.spent)
+  return found
 }
 
 function passes(filter: Filter | null, create: number, mod: number): boolean {
@@ -138,11 +194,11 @@ export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budge
   const end = { revision: revision + 1, sub: 0 }
   const span = { from: positionKey(start), to: positionKey(end) }
   for (const row = rows.cursor(CHANGE, span); row.next();) {
-    const position = positionIn(row.name)
-    if (budget.isSpent) return { type: 'changes', revision, changes, next: position }
+    if (budget.isSpent) return { type: 'changes', revision, changes, next: positionIn(row.name) }
     budget.charge(1, row.size)
     const change = row.read(changeForm)
     if (!isInSpan(change.key, call)) continue
+    const position = positionIn(row.name)
     const isCreation = change.createRevision === position.revision
     const hasPrevious = call.wantsPrevious && !isCreation && position.revision > sweptTo
     changes.push({
@@ -151,6 +207,16 @@ export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budge
     })
   }
   return { type: 'changes', revision, changes, next: end }
+}
+
+/** A lone delete numbers its changes from 0 without a gap, so the last one tells how many they are. */
+export function countDeleted(rows: Rows, revision: number): number {
+  const span = {
+    from: positionKey({ revision, sub: 0 }),
+    to: positionKey({ revision: revision + 1, sub: 0 }),
+  }
+  const last = rows.cursor(CHANGE, span, true)
+  return last.next() ? positionIn(last.name).sub + 1 : 0
 }
 
 export function pastOf(rows: Rows, header: Header, call: PastCall, budget: Budget): Result {

@@ -136,7 +136,8 @@ export type Result =
       readonly dueAt: readonly number[]
       readonly next: bigint | null
     }
-  | (Status & { readonly type: 'status' })
+  /** `deleted` answers the call's `deletedAt`. */
+  | (Status & { readonly type: 'status'; readonly deleted?: number | undefined })
   /** All changes before `next` that the span has. That may be in the middle of a revision. */
   | {
       readonly type: 'changes'
@@ -209,6 +210,7 @@ export const resultForm = form.union<Result>({
       form.struct<Limits>({ keyBytes: uint, txnOps: uint, requestBytes: uint }),
     ),
     historyBytesMax: form.added(1, uint),
+    deleted: form.added(2, uint),
   },
   changes: {
     revision: uint,

@@ -213,12 +213,15 @@ export class Rows {
   }
 
   /** The rows that begin with `kind` and go on within the span. */
-  cursor(kind: ByteString, { from, to }: Span): RowCursor {
+  cursor(kind: ByteString, { from, to }: Span, isReverse = false): RowCursor {
     const start = this.prefix + kind
     const end = to === '' ? prefixRange(start).to : start + to
     const isOneRow = to.length === from.length + 1 && to === `${from}\0`
     if (!isOneRow)
-      return new RowCursor(this.store.cursor({ from: start + from, to: end }), start.length)
+      return new RowCursor(
+        this.store.cursor({ from: start + from, to: end, isReverse }),
+        start.length,
+      )
     // A look-up costs much less than a scan.
     const key = start + from
     const found = this.store.find(key)

@@ -25,7 +25,7 @@ import {
 import { Comparer, holdsAtOnce, noProgress } from './compares.ts'
 import { type Editor, keysIn, leaseOf, type View } from './editor.ts'
 import { failed, type QueuedDelete, revisionFailure } from './header.ts'
-import { changeAt, indexOf, NO_VALUE, passOf, scanAt } from './history.ts'
+import { changeAt, indexOf, loggedPassOf, NO_VALUE, scanAt } from './history.ts'
 import type { Failure, Outcome, Page, Result } from './results.ts'
 
 /** An operation on the chosen path, with what the checks have found out about it. */
@@ -269,12 +269,12 @@ class TxnRun {
     return scanAt(rows, scan, revision, new Budget(Number.POSITIVE_INFINITY))
   }
 
-  /** Every replica reads a logged page, so a long pass is left to the leader and its segments. */
+  /** Every replica reads a logged page, so all but a short scan is left to the leader. */
   private readPage(scan: Scan, revision: number): Page {
     const { view, pages } = this
     const { rows, rules, segments } = view
     if (this.editor === null && segments) return segments.scan(view, scan, revision, pages)
-    const pass = this.editor !== null && rules.slicesTxns ? passOf(rules) : undefined
+    const pass = this.editor !== null && rules.slicesTxns ? loggedPassOf(rules) : undefined
     return scanAt(rows, scan, revision, pages, pass)
   }
 

@@ -86,10 +86,13 @@ test('a long range in a transaction names the revision that its rest is read at'
 test('a read of the past follows the history of a busy key in several steps', () => {
   const space = new DirectedKeyspace()
   space.write(put('hot', 'old'))
-  for (let round = 0; round < 8; round++) space.batch(Array(500).fill(txnOf(put('hot', 'new'))))
-  const first = space.page(spanOfKey('hot'), { revision: 2 })
+  // A search of the history before the revision does not get past these keys.
+  space.fill(4_000)
+  const { revision } = space.status
+  for (let round = 0; round < 6; round++) space.batch(Array(500).fill(txnOf(put('hot', 'new'))))
+  const first = space.page(spanOfKey('hot'), { revision })
   assert.equal(first.entries, [])
-  const second = space.page(spanOfKey('hot'), { revision: 2, cursor: first.next })
+  const second = space.page(spanOfKey('hot'), { revision, cursor: first.next })
   assert.equal([second.entries[0].value.toString(), second.next], ['old', null])
 })
 
@@ -355,6 +358,22 @@ test('a long poll waits for a change, and ends when its shard leaves', () => {
   const second = space.send([space.changes(3, { waitMs: 5_000 })])
   space.move(2)
   assert.ok(['shardMoving', 'wrongGroup'].includes(space.resultsOf(second)))
+})
+
+test('a key that changes often is read in one page at each revision, also while it was deleted', () => {
+  const space = new DirectedKeyspace()
+  const valueAt = (revision: number) => (revision % 7 === 0 ? null : `${revision}`)
+  for (let first = 2; first < 3_302; first += 100) {
+    const calls = Array.from({ length: 100 }, (_, at) => {
+      const value = valueAt(first + at)
+      return txnOf(value === null ? remove(spanOfKey('hot')) : put('hot', value), put('other'))
+    })
+    space.batch(calls)
+  }
+  for (const revision of [2, 3, 7, 8, 100, 3_280, 3_301]) {
+    assert.is(space.get('hot', revision), valueAt(revision))
+    assert.is(space.page(spanOfKey('hot'), { revision }).next, null)
+  }
 })
 
 test('a folder is read in bounded pages, also across a long run of deleted keys', () => {

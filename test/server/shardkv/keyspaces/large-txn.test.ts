@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
-import { txn } from '../../../../server/etcd/kv.ts'
+import { deleteRange, txn } from '../../../../server/etcd/kv.ts'
 import {
   COMPARE,
   DELETE_REQUEST,
@@ -35,7 +35,7 @@ const deleteOp = range => ({
 })
 
 /** `onResult` runs between two calls of the transaction. */
-function run(space: DirectedKeyspace, request, onResult = _ => {}) {
+function scopeOf(space: DirectedKeyspace, onResult = _ => {}) {
   const call = async sent => {
     // Each call has its own step, and so its own allowance of reads.
     space.shards.skip(1)
@@ -44,7 +44,11 @@ function run(space: DirectedKeyspace, request, onResult = _ => {}) {
     return result
   }
   const client = { call, environment: { sleep: async ms => space.shards.pass(ms) } }
-  return txn({ client, context: {} }, { compare: [], success: [], failure: [], ...request })
+  return { client, context: {} }
+}
+
+function run(space: DirectedKeyspace, request, onResult?) {
+  return txn(scopeOf(space, onResult), { compare: [], success: [], failure: [], ...request })
 }
 
 function filled(count: number): DirectedKeyspace {
@@ -147,6 +151,20 @@ test('deletes and reads pass any number of deleted keys, and take a revision onl
   await checked(space, [putOp('a'), deleteOp(JOBS)])
   await checked(space, [putOp('kx'), rangeOp(JOBS), putOp('ky')])
   await checked(space, [deleteOp(JOBS), putOp('b')])
+})
+
+test('a large delete is counted from its last change, and below version 7 by a scan', async () => {
+  for (const version of [6, 7]) {
+    const space = new DirectedKeyspace(version)
+    space.fill(1_500)
+    space.write(remove({ from: keyOf(700), to: keyOf(710) }))
+    const results = []
+    const scope = scopeOf(space, result => results.push(result))
+    const response = await deleteRange(scope, { ...DELETE_REQUEST.create(), ...JOBS })
+    assert.deepEqual([response.deleted, response.header.revision], [1_490, space.status.revision])
+    const hasScanned = results.slice(1).some(({ type }) => type === 'done')
+    assert.equal(hasScanned, version === 6)
+  }
 })
 
 test('a put into the span of a large delete before it fails whole', () => {

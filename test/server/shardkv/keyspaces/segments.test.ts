@@ -111,7 +111,7 @@ test('deleted and counted keys are passed once, also if keys change between the 
   assert.ok(second.cost < first.cost / 3, `${second.cost} after ${first.cost}`)
 })
 
-test('from cluster version 7 on, a logged page leaves a long pass to the front', () => {
+test('from cluster version 7 on, a logged page leaves a long scan to the front', () => {
   const pages = [6, 7].map(version => {
     const space = new DirectedKeyspace(version)
     space.fill(600)
@@ -121,7 +121,7 @@ test('from cluster version 7 on, a logged page leaves a long pass to the front',
   })
   assert.equal(pages, [
     [600, undefined],
-    [480, keyOf(480)],
+    [120, keyOf(120)],
   ])
 })
 
