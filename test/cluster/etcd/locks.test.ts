@@ -211,7 +211,12 @@ test('a lock is found behind more than a page of released keys', async () => {
   await release(first)
   assert.is(await outcomeOf(waiter), 'holds')
 
-  // The copy of such a queue outlives its last user for a while.
+  // The copy of a queue whose listing takes several pages outlives its last user for a while.
+  const putLong = index => ({ request_put: { key: `${name}/${index}`.padEnd(1_024, '-') } })
+  for (let first = 0; first < 1_400; first += 128) {
+    const success = Array.from({ length: 128 }, (_, at) => putLong(first + at))
+    await rig.etcd.call('Txn', { success })
+  }
   const pause = Promise.withResolvers()
   let skippedMs = 0
   const environment = {

@@ -105,14 +105,18 @@ function metered(store, work) {
     cost.loaded += Math.floor((value?.length ?? 0) / SIZE)
     return value
   }
-  const [tree] = store.parts.file.states
-  const [get, getRange, allocate] = [tree.getBinaryFast, tree.getRange, Buffer.allocUnsafe]
-  tree.getBinaryFast = (...args) => loaded(get.apply(tree, args))
-  tree.getRange = options =>
-    getRange.call(tree, options).map(entry => {
-      loaded(entry.value)
-      return entry
-    })
+  const { states, views } = store.parts.file
+  const trees = [states[0], views[0]].map(tree => {
+    const { getBinaryFast, getRange } = tree
+    tree.getBinaryFast = (...args) => loaded(getBinaryFast.apply(tree, args))
+    tree.getRange = options =>
+      getRange.call(tree, options).map(entry => {
+        loaded(entry.value)
+        return entry
+      })
+    return { tree, methods: { getBinaryFast, getRange } }
+  })
+  const allocate = Buffer.allocUnsafe
   Buffer.allocUnsafe = length => {
     if (Math.floor(length / SIZE) === 1) cost.copied += 1
     return allocate(length)
@@ -120,7 +124,7 @@ function metered(store, work) {
   try {
     return { result: work(), ...cost }
   } finally {
-    Object.assign(tree, { getBinaryFast: get, getRange })
+    for (const { tree, methods } of trees) Object.assign(tree, methods)
     Buffer.allocUnsafe = allocate
   }
 }
