@@ -61,8 +61,6 @@ type Stage<Request, Reply> = {
 
 /** How often the queues are searched for requests that have run out of time. */
 const SWEEP_MICROS = 10_000
-/** A step takes this share of a window, so that the followers write while the leader applies. */
-const STEP_SHARE = 1 / 4
 /** A flow that has overflowed is filled to this share of its wait, as its speed varies. */
 const FILL_SHARE = 0.8
 
@@ -213,7 +211,7 @@ export class Admission<Request, Reply> {
 
   private startQueued(stage: Stage<Request, Reply>, now: number): void {
     const { queue, window } = stage
-    for (let left = STEP_SHARE * window.size; left > 0 && window.hasRoom;) {
+    for (let left = window.stepSize; left > 0 && window.hasRoom;) {
       const item = queue.shift(now)
       if (item === undefined) return
       left -= item.cost

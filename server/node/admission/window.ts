@@ -24,6 +24,8 @@ const GROWTH_MAX = 4
 const QUEUEING_MICROS = 50_000
 /** Under load, a write also waits for the sync before its own, and for a free slot. */
 const LOADED_FACTOR = 2.5
+/** A step takes this share of a window, so that the followers write while the leader applies. */
+const STEP_SHARE = 1 / 4
 
 type Cohort = {
   readonly startedAt: number
@@ -44,6 +46,8 @@ export class Window {
   expectedMicros = 0
   private expectedAt = 0
   private unloadedMicros = 0
+  /** The CPU time for a unit of cost, µs, as of the cohort that ended last. */
+  private costMicros = 0
   /** The cost in the core. */
   load = 0
   private requests = 0
@@ -55,6 +59,14 @@ export class Window {
 
   get hasRoom(): boolean {
     return this.load < this.size || this.requests < REQUESTS_MIN
+  }
+
+  /**
+   * The cost that one step takes from the queue. The window of a slow disk can hold more work than
+   * fits into an election timeout, so the CPU time limits it too.
+   */
+  get stepSize(): number {
+    return Math.min(STEP_SHARE * this.size, Math.max(SIZE_MIN, QUEUEING_MICROS / this.costMicros))
   }
 
   add(cost: number): void {
@@ -123,6 +135,7 @@ export class Window {
    * little, but its load includes the others, so its latency alone would overstate the capacity.
    */
   private resize({ load, isUnloaded }: Cohort, latency: number, busy: number, batchBusy = 0): void {
+    this.costMicros = busy / load
     // One stall must not pass for a slow disk: the window would then hold seconds of work.
     this.unloadedMicros = isUnloaded
       ? Math.min(Math.max(0, latency - busy), 2 * this.unloadedMicros + QUEUEING_MICROS)

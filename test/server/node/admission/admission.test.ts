@@ -154,4 +154,22 @@ test('one stall of the followers does not fill the window with seconds of work',
   assert.ok(200 * window.size < 200_000, `${window.size}`)
 })
 
+test("a step takes only so much of a slow disk's window as the CPU finishes soon", () => {
+  const window = new Window()
+  const syncMicros = 1_000_000
+  const costMicros = 100
+  let now = 0
+  let busy = 0
+  for (let round = 0; round < 20; round++) {
+    // The first rounds are unloaded, and measure the disk.
+    while (window.hasRoom && (round >= 10 || window.load === 0)) window.add(1)
+    window.beforeStep(now, busy)
+    now += syncMicros + costMicros * window.load
+    busy += costMicros * window.load
+    window.afterStep(now, busy, Number.POSITIVE_INFINITY)
+  }
+  assert.ok(window.size > 10_000, `a window of ${window.size}`)
+  assert.is(window.stepSize * costMicros, 50_000)
+})
+
 test.run()
