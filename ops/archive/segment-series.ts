@@ -7,6 +7,7 @@ import type { OtlpSpan } from '../../server/telemetry/otlp/otlp-span.ts'
 import { isReserved, type Usage } from './retention.ts'
 import { attemptWrite, isDamage, type SegmentFolder } from './segment-folder.ts'
 import type { Extent, SegmentWriter } from './segment-writer.ts'
+import { SpanIdFilter } from './span-id-filter.ts'
 
 /** What readers need to know of a segment. */
 export type SegmentView = Extent & {
@@ -24,7 +25,7 @@ type Active = {
   readonly number: number
   readonly writer: SegmentWriter
   /** The segment's span ids, so that most duplicate checks need no SQLite query. */
-  readonly spanIds: Set<string>
+  readonly spanIds: SpanIdFilter
 }
 
 /**
@@ -61,7 +62,8 @@ export class SegmentSeries {
   adopt(number: number, writer: SegmentWriter, nowMs: number): void {
     const isNewest = this.active === null && this.sealed.length === 0
     if (isNewest && this.name !== 'unclassified' && !this.isFull(writer, nowMs)) {
-      this.active = { number, writer, spanIds: new Set(writer.spanIds()) }
+      const spanIds = new SpanIdFilter(this.folder.options.bytesMax, writer.spanIds())
+      this.active = { number, writer, spanIds }
       return
     }
     writer.close()
@@ -86,7 +88,7 @@ export class SegmentSeries {
   /** Returns those of `spans` that are already stored. Each segment is opened at most once. */
   duplicates(spans: readonly OtlpSpan[]): readonly OtlpSpan[] {
     const found = spans.filter(
-      span => this.active?.spanIds.has(span.spanId) && this.activeHas(span),
+      span => this.active?.spanIds.mayHave(span.spanId) && this.activeHas(span),
     )
     for (const segment of this.sealed) {
       for (const span of spans) {
@@ -153,13 +155,20 @@ export class SegmentSeries {
     return [...this.sealed, { createdMs: label.createdMs, bytes }]
   }
 
+  releaseCache(): void {
+    this.active?.writer.releaseCache()
+  }
+
   close(): void {
     for (const writer of [this.active?.writer, ...this.probes.values()]) writer?.close()
     this.active = null
   }
 
   private write(spans: readonly OtlpSpan[], createdMs: number): void {
-    this.active ??= { ...this.folder.create({ class: this.name, createdMs }), spanIds: new Set() }
+    this.active ??= {
+      ...this.folder.create({ class: this.name, createdMs }),
+      spanIds: new SpanIdFilter(this.folder.options.bytesMax),
+    }
     this.active.writer.append(spans)
     for (const { spanId } of spans) this.active.spanIds.add(spanId)
   }

@@ -119,6 +119,11 @@ export class SegmentStore {
     return this.allSeries.filter(series => series.dropDeleted()).length > 0
   }
 
+  /** Frees the page caches. The system's cache refills those of a busy archive. */
+  releaseCaches(): void {
+    for (const series of this.allSeries) series.releaseCache()
+  }
+
   /** All segments, in order of creation. */
   segments(): readonly SegmentView[] {
     return this.allSeries

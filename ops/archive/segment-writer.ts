@@ -118,12 +118,17 @@ export class SegmentWriter {
   }
 
   has(traceId: string, spanId: string): boolean {
+    // The spans of a large trace share blocks, and each is decoded once.
+    let first = 0
+    let block: Block | null = null
     for (const id of this.idsOfTrace.all(traceKey(traceId))) {
-      const found = this.blockOf.get(id)
-      if (found === undefined) continue
-      const block = new Block(found.data)
-      const index = id - found.first
-      if (block.traceId(index) === traceId && block.spanId(index) === spanId) return true
+      if (block === null || id < first || id >= first + block.count) {
+        const found = this.blockOf.get(id)
+        if (found === undefined) continue
+        first = found.first
+        block = new Block(found.data)
+      }
+      if (block.traceId(id - first) === traceId && block.spanId(id - first) === spanId) return true
     }
     return false
   }
@@ -141,6 +146,11 @@ export class SegmentWriter {
   *blocks(): Generator<readonly OtlpSpan[]> {
     const all = this.db.prepare<[], { data: Buffer }>('SELECT data FROM blocks')
     for (const { data } of all.iterate()) yield new Block(data).spans()
+  }
+
+  /** Frees the page cache, which SQLite would keep at the size of the highest load. */
+  releaseCache(): void {
+    this.db.pragma('shrink_memory')
   }
 
   /** Checkpoints and truncates the write-ahead log. Nothing is appended after this. */

@@ -37,7 +37,7 @@ const BATCH_BYTES = 1024 * 1024
  * Decoded batches are stored once they hold this many decompressed bytes, or HELD_SPANS_MAX spans.
  */
 const HELD_BYTES_MAX = 32 * 1024 * 1024
-/** The interval between checks for expired segments. */
+/** The interval between checks for expired segments, and between releases of the page caches. */
 const MAINTENANCE_MS = 5_000
 
 const STORED: DeliveryResult = {
@@ -86,6 +86,7 @@ class Writer {
     post({ type: 'segments', segments: this.store.segments() })
     setInterval(() => {
       this.maintainHistory()
+      this.store.releaseCaches()
       const hasDropped = this.store.dropDeleted()
       if (this.maintain() || hasDropped) post({ type: 'segments', segments: this.store.segments() })
     }, MAINTENANCE_MS)
