@@ -142,6 +142,7 @@ export const CI: readonly string[] = [
   'test/ops/shardctl/top.test.ts',
   'test/releases/archives.test.ts',
   'test/releases/backups.test.ts',
+  'test/releases/fronts.test.ts',
   'test/releases/links.test.ts',
   'test/releases/newer-data.test.ts',
   'test/releases/programs/inputs.test.ts',
@@ -291,7 +292,6 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/etcd/oracle-long.test.ts',
     'test/etcd/cut-off.test.ts',
     'test/etcd/large-import.test.ts',
-    'test/etcd/rolling-upgrade.test.ts',
     'test/etcd/programs/',
   ],
   packages: [
