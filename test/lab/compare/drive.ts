@@ -253,7 +253,8 @@ function output(program: string, args: readonly string[], input: Input = {}): Pr
     complaint += chunk.toString()
   })
   const look = setInterval(() => {
-    if (child.pid !== undefined && child.exitCode === null) micros = cpuMicros([child.pid])
+    const hasEnded = child.exitCode !== null || child.signalCode !== null
+    if (child.pid !== undefined && !hasEnded) micros = cpuMicros([child.pid])
   }, LOOK_MS)
   return new Promise((resolve, reject) => {
     child.on('error', reject)
