@@ -7,9 +7,11 @@
 cd "$(dirname "$0")/.." || exit 1
 [ -f tsconfig.build.json ] || exit 0 # an installed package: it came compiled
 
+# The code caches depend on the flags in node.sh.
 sources() {
   find server ops dashboard tsconfig*.json package-lock.json -type f \
-    \( -name '*.ts' -o -name '*.tsx' -o -name '*.json' \) -exec cksum {} + | LC_ALL=C sort | cksum
+    \( -name '*.ts' -o -name '*.tsx' -o -name '*.json' -o -name node.sh \) -exec cksum {} + |
+    LC_ALL=C sort | cksum
 }
 
 # Records the commit for --version, from git or as `git archive` filled it in. Without a .git here,

@@ -7,8 +7,15 @@
 # --heap-growing-percent=300: the heap may quadruple between full collections. By default V8 lets a
 #   small heap grow by only 8 MB and counts external memory, such as the log's values: a leader
 #   under load ran a full collection every 1.5 s, which took a tenth of its CPU time.
-# --no-memory-reducer, for shardkv: some seconds after the load ends, V8 would shrink the heap, and
-#   with it discard the optimized code of the request path. Each burst would compile it again.
+# --memory-reducer-delay-ms, for shardkv: after this time without a full collection, V8 shrinks the
+#   heap of a quiet process, in small steps. That discards the optimized code of the request path,
+#   so with the default of 8 s each burst would compile it again.
+#
+# The variables are for glibc's allocator. By default it keeps freed memory in an arena for each
+# thread, and stops returning large buffers to the system once it has freed a few.
+export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-2}"
+export MALLOC_MMAP_THRESHOLD_="${MALLOC_MMAP_THRESHOLD_:-131072}"
+export MALLOC_TRIM_THRESHOLD_="${MALLOC_TRIM_THRESHOLD_:-1048576}"
 
 # The nodes of the local cluster start from a code cache, if the build has one (build/bundle.ts).
 script=${1%/*}/../scripts/${1##*/}
@@ -16,5 +23,5 @@ if [ "${2:-}" = --local ] && [ -f "$script" ]; then
   shift
   set -- "$script" "$@"
 fi
-case $1 in *start-shardkv.js | *start-host.js) set -- --no-memory-reducer "$@" ;; esac
+case $1 in *start-shardkv.js | *start-host.js) set -- --memory-reducer-delay-ms=30000 "$@" ;; esac
 exec "${NODE:-node}" --v8-pool-size=1 --heap-growing-percent=300 "$@"

@@ -42,7 +42,10 @@ case $command in
   dev)
     exec "${NODE:-node}" "$ops/../dist/ops/start-dev.js" "$@"
     ;;
-  secret | adopt | serve | check-scale | refound)
+  serve)
+    exec sh "$ops/node.sh" "$ops/../dist/ops/deploy.js" serve "$@"
+    ;;
+  secret | adopt | check-scale | refound)
     exec "${NODE:-node}" "$ops/../dist/ops/deploy.js" "$command" "$@"
     ;;
   init | run | add | replace | remove | refresh | convert | renew | evict | rebuild-admin | supervise)
