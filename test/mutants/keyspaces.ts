@@ -130,7 +130,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-sweep-keeps-deleted-keys',
     file: `${CORE}/sweep.ts`,
-    find: 'rows.replace(INDEX + key, indexSize(index), null)',
+    find: 'rows.overwrite(INDEX + key, indexSize(index), null)',
     replace: 'continue',
     by: seeds(1),
   },

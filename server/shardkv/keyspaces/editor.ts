@@ -107,7 +107,7 @@ export class Editor implements View {
     else if (history && size !== null) history.bytes -= deletedKeyBytes(row, size)
     const added = rows.addChange(position, { previous, version, createRevision, lease, key, value })
     const indexed = encode(indexForm, { position, version, createRevision, lease })
-    rows.replace(row, size, indexed)
+    rows.overwrite(row, size, indexed)
     if (history && version === 0) history.bytes += added + deletedKeyBytes(row, indexed.length)
     const before = index?.lease ?? 0n
     if (before === lease) return

@@ -297,7 +297,7 @@ export class RowWriter extends Rows {
 
   /** Writes a row that does not exist, which saves a look-up. */
   add(row: ByteString, value: Uint8Array): void {
-    this.replace(row, null, value)
+    this.overwrite(row, null, value)
   }
 
   put(row: ByteString, value: Uint8Array): void {
@@ -312,7 +312,7 @@ export class RowWriter extends Rows {
   }
 
   /** Writes or deletes a row whose value is known to have `size` (null: no row), without a look-up. */
-  replace(row: ByteString, size: number | null, value: Uint8Array | null): void {
+  overwrite(row: ByteString, size: number | null, value: Uint8Array | null): void {
     if (isStrict)
       assert((this.find(row, false)?.size ?? null) === size, 'a row is as known', this.target.shard)
     this.write(row, size === null ? null : { size, version: 0, dueAt: 0 }, value)

@@ -60,11 +60,11 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
     if (previous !== null && previous.revision < sweptTo)
       freed.chargePassed(0, rows.delete(CHANGE + positionKey(previous)))
     if (version > 0 || position.revision === sweptTo) continue
-    rows.replace(CHANGE + positionKey(position), size, null)
+    rows.overwrite(CHANGE + positionKey(position), size, null)
     const index = indexOf(rows, key)
     if (index?.position.revision !== position.revision || index.position.sub !== position.sub)
       continue
-    rows.replace(INDEX + key, indexSize(index), null)
+    rows.overwrite(INDEX + key, indexSize(index), null)
     if (header.history) header.history.bytes -= DELETED_KEY_BYTES
   }
   if (header.history) header.history.bytes += rows.growth - growth
