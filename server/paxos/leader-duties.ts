@@ -29,8 +29,6 @@ const OWN_DISK_SLOWER = 3
 const OWN_DISK_TIMEOUTS_MAX = 10
 /** The pings in a row that may be lost, beyond the step-down timeout. */
 const PINGS_LOST_MAX = 2
-/** After this many short pauses in a row, the load counts as steady. */
-const STEADY_PAUSES = 3
 
 export function onHeartbeat(state: PeerState, from: Sender, message: Heartbeat): void {
   if (compareBallots(message.ballot, state.promised) < 0) {
@@ -144,15 +142,11 @@ function nextHeartbeatAt({ settings }: PeerState, leadership: Leadership): numbe
  * When an unannounced decision needs a heartbeat of its own, µs. If round trips vary, processes wait
  * for a CPU, and so does the next accept, which would carry the decision for free. That accept may
  * also wait for its interval.
- *
- * Under a light, steady load the decision waits as long as the held accepts do (thrifty.ts). A
- * heartbeat after each small slot would double the messages, and leave no follower spare.
  */
 function noticeAt(state: PeerState, leadership: Leadership): number {
   const { log, settings } = state
   const { announcedDecided, unannouncedSince, roundTrip } = leadership
   if (announcedDecided >= log.decided) return Number.POSITIVE_INFINITY
-  if (leadership.shortPauses >= STEADY_PAUSES) return unannouncedSince + settings.spareHold
   const jitter = Math.min(Math.ceil(4 * roundTrip.deviation), settings.decideNoticeMax)
   const interval = leadership.wasBatchShared ? batchInterval(state, leadership) : 0
   return unannouncedSince + Math.max(settings.decideNotice, jitter) + interval

@@ -97,11 +97,6 @@ export type Leadership = {
   proposedAt: number
   /** Whether that value had several commands. */
   wasBatchShared: boolean
-  /**
-   * The pauses between slots that outlasted `decideNotice`, since the last large slot or pause of
-   * `spareHold`. A heartbeat in such a pause announces what the next accept soon would.
-   */
-  shortPauses: number
   /** The highest slot that was announced to followers as decided. */
   announcedDecided: Slot
   /** When the oldest decision that is still unannounced was made, µs. */

@@ -28,8 +28,6 @@ type Accepted = Extract<PaxosMessage, { type: 'accepted' }>
 
 /** The empty list that all proposals share until their first resend, to save an allocation. */
 const NO_RESENDS: readonly Resend[] = []
-/** Up to this size, a slot costs a follower little more than a heartbeat. */
-const SMALL_SLOT_BYTES = 2048
 
 export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
   assert(state.leadership === null, 'a replica has one leadership at a time')
@@ -67,7 +65,6 @@ export function beginLeadership(state: PeerState, ballot: Ballot): Leadership {
     lastBroadcastAt: state.now,
     proposedAt: state.now,
     wasBatchShared: false,
-    shortPauses: 0,
     announcedDecided: 0,
     unannouncedSince: state.now,
     confirm: 0,
@@ -92,7 +89,6 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
   assert(slot > log.decided, 'nothing is proposed in a decided slot', slot)
   assert(isInMembershipWindow(state, slot), 'the voters of a proposed slot are known', slot)
   assert(compareBallots(ballot, state.promised) === 0, 'a leader has promised no higher ballot')
-  countPause(state, leadership, proposal)
   leadership.nextSlot = slot + 1
   leadership.inFlightBytes += proposal.value.length
   if (leadership.inFlight.size === 0) delayResend(state, leadership)
@@ -131,14 +127,6 @@ export function proposeAt(state: PeerState, slot: Slot, proposal: Proposal): voi
   leadership.proposedAt = state.now
   leadership.wasBatchShared = proposal.waiters.length > 1
   leadership.announcedDecided = log.decided
-}
-
-/** Updates `shortPauses` with the time from the last decision to this proposal. */
-function countPause({ now, settings }: PeerState, leadership: Leadership, next: Proposal): void {
-  const pause = leadership.inFlight.size > 0 ? 0 : now - leadership.unannouncedSince
-  if (pause >= settings.spareHold || next.value.length > SMALL_SLOT_BYTES)
-    leadership.shortPauses = 0
-  else if (pause > settings.decideNotice) leadership.shortPauses += 1
 }
 
 /**

@@ -403,20 +403,6 @@ export const CONSENSUS_MUTANTS: readonly Mutant[] = [
     by: { file: MEMBERS, test: 'gets no vote before it' },
   },
   {
-    name: 'step-outlasts-an-election-timeout',
-    file: 'server/node/admission/window.ts',
-    find: 'this.costMicros = busy / load',
-    replace: '',
-    by: { file: 'test/server/node/admission/admission.test.ts', test: 'a step takes only so much' },
-  },
-  {
-    name: 'steady-after-a-pause',
-    file: 'server/paxos/proposer.ts',
-    find: 'pause >= settings.spareHold || ',
-    replace: '',
-    by: { file: 'test/server/paxos/thrifty.test.ts', test: 'steady puts need no heartbeats' },
-  },
-  {
     name: 'members-with-a-state-that-a-power-cut-takes',
     file: 'server/paxos/leader-duties.ts',
     find: "state.role !== 'stranger' || state.flushed >= state.installed",

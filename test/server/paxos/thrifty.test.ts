@@ -86,33 +86,6 @@ test('deferred accepts are sent before any heartbeat, and at once when they are 
   assert.is(receivers(accepts(group)).length, 2)
 })
 
-test('steady puts need no heartbeats, and the last decision is announced late', () => {
-  const group = led()
-  const putAfter = (ms: number, value = 'x'): void => {
-    wait(group, ms)
-    group.settle()
-    group.request(0, value)
-    group.settle()
-  }
-  const putSteadily = (): void => {
-    for (let count = 0; count < 4; count++) putAfter(10)
-  }
-  const msUntilHeartbeat = (): number => {
-    let ms = 0
-    for (; !group.wire.some(ofType('heartbeat')); ms++) wait(group, 1)
-    group.settle()
-    return ms
-  }
-  putSteadily()
-  assert.is(msUntilHeartbeat(), SPARE_HOLD_MS)
-  for (const { machine } of group.lives) assert.is(machine.log, '-xxxx')
-  putAfter(1)
-  assert.ok(msUntilHeartbeat() < SPARE_HOLD_MS, 'a put after a pause')
-  putSteadily()
-  putAfter(10, 'v'.repeat(4096))
-  assert.ok(msUntilHeartbeat() < SPARE_HOLD_MS, 'a large slot')
-})
-
 test('when the chosen followers are late, accepts go to all for a while', () => {
   const group = led()
   group.request(0, 'x')
