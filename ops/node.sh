@@ -11,11 +11,9 @@
 #   heap of a quiet process, in small steps. That discards the optimized code of the request path,
 #   so with the default of 8 s each burst would compile it again.
 #
-# The variables are for glibc's allocator. By default it keeps freed memory in an arena for each
-# thread, and stops returning large buffers to the system once it has freed a few.
+# glibc's allocator would keep freed memory in an arena for each thread. Its thresholds stay dynamic:
+# fixed low ones return more memory, but make each large value cost page faults.
 export MALLOC_ARENA_MAX="${MALLOC_ARENA_MAX:-2}"
-export MALLOC_MMAP_THRESHOLD_="${MALLOC_MMAP_THRESHOLD_:-131072}"
-export MALLOC_TRIM_THRESHOLD_="${MALLOC_TRIM_THRESHOLD_:-1048576}"
 
 # The nodes of the local cluster start from a code cache, if the build has one (build/bundle.ts).
 script=${1%/*}/../scripts/${1##*/}
