@@ -1,5 +1,5 @@
-// One call or stream of gRPC on its HTTP/2 stream, as gRPC's PROTOCOL-HTTP2.md describes it: messages
-// in both directions, and then a status in the trailers.
+// One call or stream of gRPC on its HTTP/2 stream, as gRPC's protocol describes it: messages in both
+// directions, and then a status in the trailers.
 
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
 import type { Connection } from './access.ts'
