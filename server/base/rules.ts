@@ -147,6 +147,10 @@ export type Rules = {
   readonly keepsLongHistory: boolean
   /** A transaction's comparisons, deletes and reads may take several steps (keyspaces/txn.ts). */
   readonly slicesTxns: boolean
+  /** A large delete leaves a tombstone, and the index rows as they are (keyspaces/tombstones.ts). */
+  readonly hasTombstones: boolean
+  /** An index row has the size of its key's newest change, and the positions of earlier ones. */
+  readonly hasIndexHints: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -210,6 +214,8 @@ const VERSION_0 = {
   raisesKeyspaceLimits: false,
   keepsLongHistory: false,
   slicesTxns: false,
+  hasTombstones: false,
+  hasIndexHints: false,
 } as const
 
 const VERSION_1 = {
@@ -287,6 +293,8 @@ const VERSION_7 = {
   raisesKeyspaceLimits: true,
   keepsLongHistory: true,
   slicesTxns: true,
+  hasTombstones: true,
+  hasIndexHints: true,
 } as const
 
 /**

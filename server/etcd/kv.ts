@@ -3,9 +3,9 @@
 
 import { assert } from '../base/assert.ts'
 import { kindOf, type Op, type Scan, scanOf, txnOf } from '../shardkv/keyspaces/calls.ts'
-import { NO_VALUE } from '../shardkv/keyspaces/history.ts'
 import type { Limits } from '../shardkv/keyspaces/limits.ts'
 import type { Entry, Outcome, Page, ResultOf } from '../shardkv/keyspaces/results.ts'
+import { NO_VALUE } from '../shardkv/keyspaces/rows.ts'
 import type { Counts } from './counts.ts'
 import { ERRORS } from './errors.ts'
 import { limitsFor } from './limits.ts'

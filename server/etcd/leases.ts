@@ -48,8 +48,9 @@ export async function grant(
 export async function revoke(scope: Scope, { ID }: LeaseId): Response<typeof HEADER_RESPONSE> {
   const { revision, isDeleting } = await run(scope, { type: 'revoke', lease: ID }, 'done')
   if (!isDeleting) return { header: { revision } }
-  await deletionEnded(scope, revision).catch(() => Promise.reject(ERRORS.timeout))
-  return { header: { revision: revision + 1 } }
+  const ended = await deletionEnded(scope, revision).catch(() => Promise.reject(ERRORS.timeout))
+  // The slices may have passed only keys that a tombstone had deleted, and then issue no revision.
+  return { header: { revision: Math.min(revision + 1, ended.revision) } }
 }
 
 /** An unknown lease gets a TTL of 0. */

@@ -11,7 +11,7 @@ import type { LoadPurpose } from './keyspaces/calls.ts'
 import { decode } from './keyspaces/form.ts'
 import { type Header, hasAddedFields, headerForm, nameOf } from './keyspaces/header.ts'
 import { LEAST_LIMITS } from './keyspaces/limits.ts'
-import { CHANGE_HEAD_BYTES, HEADER, INDEX, Rows } from './keyspaces/rows.ts'
+import { CHANGE_HEAD_BYTES, HEADER, hasVersion7Form, INDEX, Rows } from './keyspaces/rows.ts'
 import { keyspacesIn } from './keyspaces/upkeep.ts'
 
 export type KeyspaceEntry = {
@@ -112,6 +112,7 @@ export class InventoryTaker {
 
 function needsVersion7(row: ByteString, value: Uint8Array): boolean {
   const { keyBytes, requestBytes } = LEAST_LIMITS
+  if (hasVersion7Form(row, value)) return true
   if (row.startsWith(INDEX)) return row.length > INDEX.length + keyBytes
   if (row !== HEADER) return value.length > requestBytes + keyBytes + CHANGE_HEAD_BYTES
   const header = headerIn(value)

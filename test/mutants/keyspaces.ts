@@ -6,6 +6,7 @@ import type { Mutant } from './mutant.ts'
 const CORE = 'server/shardkv/keyspaces'
 const WATCH = 'server/etcd/watch'
 const SEGMENTS = 'test/server/shardkv/keyspaces/segments.test.ts'
+const TOMBSTONES = 'test/server/shardkv/keyspaces/tombstones.test.ts'
 const FEED = 'test/server/etcd/feed.test.ts'
 
 function seeds(from: number, count = 6): Mutant['by'] {
@@ -202,5 +203,54 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
       file: 'test/server/shardkv/keyspaces/keyspaces.test.ts',
       test: 'a key that changes often',
     },
+  },
+  {
+    name: 'keyspace-tombstone-covers-later-keys',
+    file: `${CORE}/tombstones.ts`,
+    find: 'isBefore(index.position, position) && ',
+    replace: '',
+    by: { file: TOMBSTONES, test: 'ranges, events, leases' },
+  },
+  {
+    name: 'keyspace-tombstone-covers-other-leases',
+    file: `${CORE}/tombstones.ts`,
+    find: '(tombstone.lease === 0n || tombstone.lease === lease) && ',
+    replace: '',
+    by: { file: TOMBSTONES, test: 'ranges, events, leases' },
+  },
+  {
+    name: 'keyspace-past-misses-a-tombstone',
+    file: `${CORE}/history.ts`,
+    find: 'before === null || isDeleted ?',
+    replace: 'before === null ?',
+    by: { file: TOMBSTONES, test: 'ranges, events, leases' },
+  },
+  {
+    name: 'keyspace-hints-cross-a-creation',
+    file: `${CORE}/editor.ts`,
+    find: 'isCreation ? NO_POSITIONS : earlierOf(index)',
+    replace: 'earlierOf(index)',
+    by: { file: TOMBSTONES, test: 'ranges, events, leases' },
+  },
+  {
+    name: 'keyspace-lease-lists-deleted-keys',
+    file: `${CORE}/leases.ts`,
+    find: 'if (isAttached(rows, lease, row.name))',
+    replace: 'if (true)',
+    by: { file: TOMBSTONES, test: 'ranges, events, leases' },
+  },
+  {
+    name: 'keyspace-sweep-removes-a-needed-tombstone',
+    file: `${CORE}/sweep.ts`,
+    find: 'position.revision >= sweptTo)',
+    replace: 'position.revision > sweptTo)',
+    by: { file: TOMBSTONES, test: 'ranges, events, leases' },
+  },
+  {
+    name: 'keyspace-wipe-keeps-deleted-keys',
+    file: `${CORE}/wipe.ts`,
+    find: ' && isLive(rows, row.slice(INDEX.length), index)\n  }',
+    replace: '\n  }',
+    by: { file: TOMBSTONES, test: 'a load keeps no key' },
   },
 ]

@@ -10,6 +10,7 @@ import {
   CHANGE,
   changeForm,
   HEADER,
+  historyForm,
   LEASE,
   leaseForm,
   leaseIn,
@@ -127,8 +128,10 @@ export class SavedKeyspace {
       const { revision } = positionIn(rest)
       // The slices of an unfinished delete lie beyond the revision.
       if (revision > (this.header?.revision ?? 0)) return
-      const { key, version } = decode(changeForm, value)
-      await this.latest.add([{ key, value: version === 0 ? null : value, ttlMs: revision }])
+      const stored = decode(historyForm, value)
+      const keys = 'keys' in stored ? stored.keys : [stored.key]
+      const latest = 'keys' in stored || stored.version === 0 ? null : value
+      await this.latest.add(keys.map(key => ({ key, value: latest, ttlMs: revision })))
     }
   }
 }

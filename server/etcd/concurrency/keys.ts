@@ -9,8 +9,8 @@ import {
   scanOf,
   spanOfKey,
 } from '../../shardkv/keyspaces/calls.ts'
-import { NO_VALUE } from '../../shardkv/keyspaces/history.ts'
 import type { Entry } from '../../shardkv/keyspaces/results.ts'
+import { NO_VALUE } from '../../shardkv/keyspaces/rows.ts'
 import { limitsFor } from '../limits.ts'
 import { collect, readPage } from '../pages.ts'
 import { spanOf } from '../requests.ts'

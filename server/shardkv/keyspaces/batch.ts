@@ -16,9 +16,10 @@ import {
   skipTo,
   statusOf,
 } from './header.ts'
-import { changesFrom, countDeleted, folderOf, pastOf, scanAt } from './history.ts'
+import { changesFrom, countDeleted, folderOf, scanAt } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { runLoad, servesRenewals } from './load.ts'
+import { pastOf } from './past.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
 import { EVERYTHING } from './rows.ts'
 import { runTxn } from './txn.ts'

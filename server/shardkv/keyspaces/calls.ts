@@ -489,3 +489,7 @@ export function spanOfKey(key: ByteString): Span {
 export function isInSpan(key: ByteString, { from, to }: Span): boolean {
   return key >= from && (to === '' || key < to)
 }
+
+export function overlap(one: Span, other: Span): boolean {
+  return (one.to === '' || other.from < one.to) && (other.to === '' || one.from < other.to)
+}

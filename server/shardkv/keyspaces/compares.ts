@@ -18,11 +18,11 @@ import {
   spanOfKey,
   type Txn,
 } from './calls.ts'
+import { ChangeCursor } from './change-cursor.ts'
 import type { View } from './editor.ts'
-import { decode } from './form.ts'
-import { NO_VALUE, scanAt } from './history.ts'
+import { scanAt } from './history.ts'
 import type { Entry } from './results.ts'
-import { CHANGE, changeForm, positionIn, positionKey } from './rows.ts'
+import { NO_VALUE } from './rows.ts'
 
 /** What a search looks for: a key that fails the comparison, or with `isAny` any key of its span. */
 type Goal = { readonly compare: Compare; readonly isAny: boolean }
@@ -107,13 +107,11 @@ export class Comparer {
 
   /** Returns the first change that the budget has left unexamined. */
   private catchUp(start: Position): Position | null {
-    const { rows } = this.view
-    const span = { from: positionKey(start), to: positionKey(noProgress(this.view).position) }
-    for (const [at, stored] of rows.range(CHANGE, span)) {
-      if (this.budget.isSpent) return positionIn(at)
-      this.budget.chargePassed(1 + Math.floor(this.searches.size / SPANS_PER_COST), stored.length)
-      const { key } = decode(changeForm, stored)
-      for (const search of this.searches.values()) this.examine(search, key)
+    const { rows, header } = this.view
+    for (const cursor = new ChangeCursor(rows, start, header.revision); cursor.next();) {
+      if (this.budget.isSpent) return cursor.position
+      this.budget.chargePassed(1 + Math.floor(this.searches.size / SPANS_PER_COST), cursor.size)
+      for (const search of this.searches.values()) this.examine(search, cursor.change.key)
     }
     return null
   }

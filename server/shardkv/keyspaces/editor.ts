@@ -5,22 +5,27 @@ import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
 import { type Budget, WRITE_COST } from './budget.ts'
-import type { Span } from './calls.ts'
+import type { Position, Span } from './calls.ts'
 import { encode } from './form.ts'
 import type { Deletion, Header, QueuedDelete } from './header.ts'
-import { indexOf, NO_VALUE } from './history.ts'
+import { indexOf, isLive, liveIndexOf } from './history.ts'
 import { DELETED_KEY_BYTES } from './long-history.ts'
 import {
+  ATTACHED,
   attached,
   CHANGE,
+  changeBytes,
   INDEX,
+  type IndexHead,
   type IndexRow,
   indexForm,
   indexSize,
   LEASE,
+  LEASE_BYTES,
   type LeaseRow,
   leaseForm,
   leaseKey,
+  NO_VALUE,
   positionKey,
   type Rows,
   type RowWriter,
@@ -28,6 +33,7 @@ import {
   timerRow,
 } from './rows.ts'
 import type { Segments } from './segments.ts'
+import { covers, deletionOf, getsTombstone, type Tombstone } from './tombstones.ts'
 
 /** What reading a keyspace takes. `time` is the shard's clock, in ms. */
 export type View = {
@@ -44,6 +50,12 @@ type FoundKeys = {
   readonly indexes: readonly IndexRow[]
   readonly next: ByteString | null
 }
+
+/** An index row names at most this many earlier changes. */
+const EARLIER_MAX = 8
+/** The deletions in one row of the history. */
+const LIST_KEYS_MAX = 128
+const NO_POSITIONS: readonly Position[] = []
 
 export class Editor implements View {
   readonly rows: RowWriter
@@ -71,7 +83,7 @@ export class Editor implements View {
   /** Null keeps the key's lease. */
   put(key: ByteString, value: Uint8Array, lease: bigint | null): void {
     const index = indexOf(this.rows, key)
-    const live = index?.version ? index : null
+    const live = index !== null && isLive(this.rows, key, index) ? index : null
     if (live === null) this.header.keys += 1
     this.append(key, value, index, {
       version: (live?.version ?? 0) + 1,
@@ -80,9 +92,9 @@ export class Editor implements View {
     })
   }
 
-  /** Returns whether the key existed. `index` is its current index row. */
-  delete(key: ByteString, index = indexOf(this.rows, key)): boolean {
-    if (!index?.version) return false
+  /** Returns whether the key existed. `index` is its index row if it is live. */
+  delete(key: ByteString, index = liveIndexOf(this.rows, key)): boolean {
+    if (index === null) return false
     this.header.keys -= 1
     this.append(key, NO_VALUE, index, { version: 0, createRevision: 0, lease: 0n })
     return true
@@ -92,27 +104,34 @@ export class Editor implements View {
     key: ByteString,
     value: Uint8Array,
     index: IndexRow | null,
-    { version, createRevision, lease }: Omit<IndexRow, 'position'>,
+    { version, createRevision, lease }: Omit<IndexHead, 'position'>,
   ): void {
     const { rows } = this
     assert(this.header.load === null, 'only the loader writes during a load')
     const position = { revision: this.header.revision + 1, sub: this.changes++ }
     this.hasChanged = true
     const previous = index?.position ?? null
-    const row = INDEX + key
-    const size = index && indexSize(index)
+    const isCreation = version === 1
+    const deletedAt = (isCreation && index && deletionOf(rows.tombstones, key, index)) || undefined
     const { history } = this.header
-    if (history && index?.version)
-      history.bytes += rows.sizeOf(CHANGE + positionKey(index.position))
-    else if (history && size !== null) history.bytes -= deletedKeyBytes(row, size)
-    const added = rows.addChange(position, { previous, version, createRevision, lease, key, value })
-    const indexed = encode(indexForm, { position, version, createRevision, lease })
-    rows.overwrite(row, size, indexed)
-    if (history && version === 0) history.bytes += added + deletedKeyBytes(row, indexed.length)
+    if (history && index)
+      history.bytes += isCreation ? -deletedKeyBytes(key, index) : this.newestBytes(index)
+    const change = { previous, version, createRevision, lease, key, value, deletedAt }
+    const size = rows.addChange(position, change)
+    const earlier = isCreation ? NO_POSITIONS : earlierOf(index)
+    const hints = this.rules.hasIndexHints && version > 0 ? { size, earlier } : undefined
+    const next = { position, version, createRevision, lease, hints }
+    rows.overwrite(INDEX + key, index && indexSize(index), encode(indexForm, next))
+    if (history && version === 0) history.bytes += changeBytes(size) + deletedKeyBytes(key, next)
     const before = index?.lease ?? 0n
     if (before === lease) return
     if (before !== 0n) rows.delete(attached(before) + key)
     if (lease !== 0n) rows.add(attached(lease) + key, NO_VALUE)
+  }
+
+  /** What a live key's newest change counts against the quota. */
+  private newestBytes({ position, hints }: IndexRow): number {
+    return hints ? changeBytes(hints.size) : this.rows.sizeOf(CHANGE + positionKey(position))
   }
 
   /** Issues the next revision if anything has changed. */
@@ -182,13 +201,55 @@ export class Editor implements View {
 
   /** Returns what is left of the deletion. */
   private deleteSome(deletion: Deletion, budget: Budget): Deletion | null {
+    const { rows } = this
     const { lease } = deletion
-    const { keys, indexes, next } = keysIn(this.rows, deletion, lease, budget)
+    const begun = this.tombstoneOf(deletion)
+    const found = keysIn(rows, deletion, lease, budget, begun ? Number(lease !== 0n) : WRITE_COST)
+    const { keys, indexes, next } = found
     this.changes = deletion.sub
-    for (const [at, key] of keys.entries()) this.delete(key, indexes[at])
+    if (begun || getsTombstone(keys.length, rows.tombstones, this.rules))
+      this.deleteByTombstone(deletion, begun, found)
+    else for (const [at, key] of keys.entries()) this.delete(key, indexes[at])
     if (next !== null) return { ...deletion, from: next, sub: this.changes }
-    if (lease !== 0n) this.setLease(lease, leaseOf(this.rows, lease), null)
+    if (lease !== 0n) this.setLease(lease, leaseOf(rows, lease), null)
     return null
+  }
+
+  /** The tombstone that earlier slices of the deletion have begun. Other deletes begin at another `sub`. */
+  private tombstoneOf({ sub }: Deletion): Tombstone | null {
+    const last = this.rows.tombstones.at(-1)
+    return last?.position.revision === this.header.revision + 1 && last.end === sub ? last : null
+  }
+
+  private deleteByTombstone(deletion: Deletion, begun: Tombstone | null, found: FoundKeys): void {
+    const { rows, header } = this
+    const { lease } = deletion
+    const revision = header.revision + 1
+    assert(begun === null || begun.to === deletion.from, 'a tombstone grows without a gap')
+    const { from, position } = begun ?? {
+      from: deletion.from,
+      position: { revision, sub: this.changes },
+    }
+    for (let first = 0; first < found.keys.length; first += LIST_KEYS_MAX) {
+      const end = first + LIST_KEYS_MAX
+      this.listDeletions(found.keys.slice(first, end), found.indexes.slice(first, end))
+    }
+    const tombstone = { from, to: found.next ?? deletion.to, lease, position, end: this.changes }
+    rows.setTombstones([...rows.tombstones.filter(other => other !== begun), tombstone])
+  }
+
+  private listDeletions(keys: readonly ByteString[], indexes: readonly IndexRow[]): void {
+    const { header } = this
+    header.keys -= keys.length
+    this.changes += keys.length
+    this.hasChanged = true
+    const last = { revision: header.revision + 1, sub: this.changes - 1 }
+    const previous = indexes.map(({ position }) => position)
+    const size = this.rows.addDeletions(last, { keys, previous })
+    if (header.history === undefined) return
+    header.history.bytes += changeBytes(size)
+    for (const [at, index] of indexes.entries())
+      header.history.bytes += this.newestBytes(index) + deletedKeyBytes(keys[at] ?? '', index)
   }
 
   private nextDeletion(): Deletion | null {
@@ -201,9 +262,22 @@ export class Editor implements View {
   }
 }
 
-/** What the index row of a deleted key counts in the size of the history. */
-function deletedKeyBytes(row: ByteString, size: number): number {
-  return rowBytes(row, size) + DELETED_KEY_BYTES
+/** The earlier changes of the one that replaces this. */
+function earlierOf(index: IndexRow | null): readonly Position[] {
+  if (index === null) return NO_POSITIONS
+  return [index.position, ...(index.hints?.earlier.slice(0, EARLIER_MAX - 1) ?? NO_POSITIONS)]
+}
+
+/** What a deleted key counts in the size of the history. Under a tombstone it keeps its lease's row. */
+function deletedKeyBytes(key: ByteString, index: IndexRow): number {
+  const attachedBytes = index.lease === 0n ? 0 : rowBytes(ATTACHED, LEASE_BYTES + key.length)
+  return rowBytes(INDEX, key.length + indexSize(index)) + attachedBytes + DELETED_KEY_BYTES
+}
+
+/** Whether a key that has a row under the lease is still there. */
+export function isAttached(rows: Rows, lease: bigint, key: ByteString): boolean {
+  const isCovered = rows.tombstones.some(tombstone => covers(tombstone, key, lease))
+  return !isCovered || liveIndexOf(rows, key) !== null
 }
 
 export function leaseOf(rows: Rows, lease: bigint): LeaseRow | null {
@@ -211,19 +285,27 @@ export function leaseOf(rows: Rows, lease: bigint): LeaseRow | null {
 }
 
 /**
- * The span's keys, or those attached to a lease that is not 0, as far as the budget pays for
- * deleting them. `indexes` has the index rows of a span's keys, and `next` is where to go on.
+ * The span's live keys, or those attached to a lease that is not 0, as far as the budget pays
+ * `deleteCost` for each. `indexes` has their index rows, and `next` is where to go on.
  */
-export function keysIn(rows: Rows, span: Span, lease: bigint, budget: Budget): FoundKeys {
+export function keysIn(
+  rows: Rows,
+  span: Span,
+  lease: bigint,
+  budget: Budget,
+  deleteCost = WRITE_COST,
+): FoundKeys {
   const keys: ByteString[] = []
   const indexes: IndexRow[] = []
   for (const row = rows.cursor(lease === 0n ? INDEX : attached(lease), span); row.next();) {
-    if (budget.isSpent) return { keys, indexes, next: row.name }
-    const index = lease === 0n ? row.read(indexForm) : null
-    const isLive = index === null || index.version > 0
-    budget.charge(isLive ? 1 + WRITE_COST : 1, row.nameLength)
-    if (isLive) keys.push(row.name)
-    if (isLive && index !== null) indexes.push(index)
+    const key = row.name
+    if (budget.isSpent) return { keys, indexes, next: key }
+    const index = lease === 0n ? row.read(indexForm) : indexOf(rows, key)
+    const isFound = index !== null && isLive(rows, key, index)
+    budget.charge(isFound || lease !== 0n ? 1 + deleteCost : 1, key.length)
+    if (!isFound) continue
+    keys.push(key)
+    indexes.push(index)
   }
   return { keys, indexes, next: null }
 }

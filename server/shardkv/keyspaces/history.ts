@@ -9,27 +9,31 @@ import {
   type Filter,
   type FolderCall,
   isInSpan,
-  type PastCall,
+  overlap,
   type Position,
   type Scan,
   scanOf,
   spanOfPrefix,
 } from './calls.ts'
+import { ChangeCursor } from './change-cursor.ts'
 import { failed, type Header } from './header.ts'
-import type { Change, Entry, FolderEntry, Page, PastChange, Result } from './results.ts'
+import type { Change, Entry, FolderEntry, Page, Result } from './results.ts'
 import {
   CHANGE,
   type ChangeRow,
-  changeForm,
+  historyForm,
   INDEX,
+  type IndexHead,
   type IndexRow,
   indexForm,
+  indexHeadForm,
+  NO_VALUE,
   positionIn,
   positionKey,
   type Rows,
 } from './rows.ts'
+import { deletionOf } from './tombstones.ts'
 
-export const NO_VALUE = new Uint8Array(0)
 const SEEK_COST = 4
 /** Gives the `Pass` of an unlogged read 480 rows. */
 const PASSES_PER_STEP = 25
@@ -38,13 +42,25 @@ const LOGGED_PASSES_PER_STEP = 100
 /** After this many steps back through a key's changes, a read first tries `changeBefore`. */
 const HOPS_MAX = 16
 
-/** A key's newest change, which may be a deletion; null if the key has no history. */
+/** A key's newest change, which may be a deletion or precede a tombstone; null if it has none. */
 export function indexOf(rows: Rows, key: ByteString): IndexRow | null {
   return rows.get(INDEX + key, indexForm)
 }
 
+export function isLive(rows: Rows, key: ByteString, index: IndexHead): boolean {
+  return index.version > 0 && deletionOf(rows.tombstones, key, index) === null
+}
+
+/** Null unless the key exists. */
+export function liveIndexOf(rows: Rows, key: ByteString): IndexRow | null {
+  const index = indexOf(rows, key)
+  return index !== null && isLive(rows, key, index) ? index : null
+}
+
+/** Null unless the change has a row of its own, as all have that the index or another change names. */
 export function changeAt(rows: Rows, position: Position): ChangeRow | null {
-  return rows.get(CHANGE + positionKey(position), changeForm)
+  const stored = rows.get(CHANGE + positionKey(position), historyForm)
+  return stored === null || 'keys' in stored ? null : stored
 }
 
 /** A read sees the changes up to `revision`, but none from `end` on. */
@@ -83,18 +99,28 @@ export function scanAt(
     return { revision, entries, count, next: { key, hop, ...(end && { end }) } }
   }
   const rowCost = budget.isUnlogged ? SCAN_COST : 1
-  const row = rows.cursor(INDEX, { from: cursor?.key ?? scan.from, to })
+  const span = { from: cursor?.key ?? scan.from, to }
+  const tombstones = rows.tombstones.filter(tombstone => overlap(tombstone, span))
+  const row = rows.cursor(INDEX, span)
   for (let hop = cursor?.hop, seen = 0; row.next(); hop = null, seen++) {
     const passed = budget.isUnlogged ? seen - entries.length : seen
     if (passed === pass?.rowsMax) return pageUpTo(row.name, null)
-    const index = row.read(indexForm)
-    if (pass && index.position.revision > pass.newest) pass.newest = index.position.revision
+    const index = row.read(indexHeadForm)
+    const deletedAt = tombstones.length === 0 ? null : deletionOf(tombstones, row.name, index)
+    if (pass) pass.newest = Math.max(pass.newest, (deletedAt ?? index.position).revision)
     let position: Position | null = (hop && row.name === cursor?.key && hop) || index.position
+    if (deletedAt !== null && !isUnseen(deletedAt, asOf)) {
+      if (budget.isSpent) return pageUpTo(row.name, null)
+      position = null
+    }
     // A key that is only counted needs no past state if it has lived since before the revision.
     const isCounted = budget.isUnlogged && entries.length === take && end === undefined
     const isKnown = isCounted && index.version > 0 && index.createRevision <= revision
-    if (!isKnown && isUnseen(position, asOf))
-      position = walkBack(rows, row.name, position, asOf, budget)
+    if (position !== null && !isKnown && isUnseen(position, asOf)) {
+      const start: Position =
+        position === index.position ? skipBack(row.read(indexForm), asOf) : position
+      position = walkBack(rows, row.name, start, asOf, budget)
+    }
     if (budget.isSpent && position !== null) return pageUpTo(row.name, position)
     budget.charge(rowCost, row.nameLength)
     if (position === null) continue
@@ -119,6 +145,12 @@ function isUnseen(at: Position, { revision, end }: AsOf): boolean {
   return at.revision > revision || (at.revision === end?.revision && at.sub >= end.sub)
 }
 
+/** The last change that the read sees, or else the oldest one that the index row names. */
+function skipBack({ position, hints }: IndexRow, asOf: AsOf): Position {
+  const earlier = hints?.earlier ?? []
+  return earlier.find(one => !isUnseen(one, asOf)) ?? earlier.at(-1) ?? position
+}
+
 /** Follows a key's changes back to the last one that the read sees, or until the budget is spent. */
 function walkBack(
   rows: Rows,
@@ -134,10 +166,17 @@ function walkBack(
     const isSearched = maySearch && hops === searchAt
     if (isSearched) searchAt *= 4
     const found = isSearched ? changeBefore(rows, key, asOf.revision + 1, hops, budget) : null
-    position = found ?? rows.previousOf(position, budget)
+    position = found ?? stepBack(rows, position, asOf, budget)
     budget.charge(1)
   }
   return position
+}
+
+/** Null if the read sees no earlier change, or a tombstone after it. */
+function stepBack(rows: Rows, position: Position, asOf: AsOf, budget: Budget): Position | null {
+  const before = rows.before(position, budget)
+  const isDeleted = before?.deletedAt !== undefined && !isUnseen(before.deletedAt, asOf)
+  return before === null || isDeleted ? null : before.previous
 }
 
 /**
@@ -156,7 +195,10 @@ function changeBefore(
   let found: Position | null = null
   while (found === null && !budget.isSpent && row.next()) {
     budget.chargePassed(2 * SCAN_COST, row.size)
-    if (row.read(changeForm).key === key) found = positionIn(row.name)
+    const stored = row.read(historyForm)
+    // The list may have the key, and the chain is the quicker way to find out.
+    if ('keys' in stored) break
+    if (stored.key === key) found = positionIn(row.name)
   }
   total.charge(SEEK_COST + budget.spent)
   return found
@@ -170,10 +212,10 @@ function passes(filter: Filter | null, create: number, mod: number): boolean {
   return isWithin(mod, modMin, modMax) && isWithin(create, createMin, createMax)
 }
 
-function entryOf(
+export function entryOf(
   key: ByteString,
   value: Uint8Array,
-  { createRevision, version, lease }: Omit<IndexRow, 'position'>,
+  { createRevision, version, lease }: Omit<IndexHead, 'position'>,
   modRevision: number,
 ): Entry {
   return { key, value, createRevision, modRevision, version, lease }
@@ -192,13 +234,12 @@ export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budge
   if (start.revision > revision) return { type: 'changes', revision, changes, next: start }
   // The slices of an unfinished delete lie beyond the end.
   const end = { revision: revision + 1, sub: 0 }
-  const span = { from: positionKey(start), to: positionKey(end) }
-  for (const row = rows.cursor(CHANGE, span); row.next();) {
-    if (budget.isSpent) return { type: 'changes', revision, changes, next: positionIn(row.name) }
-    budget.charge(1, row.size)
-    const change = row.read(changeForm)
+  for (const cursor = new ChangeCursor(rows, start, revision); cursor.next();) {
+    if (budget.isSpent) return { type: 'changes', revision, changes, next: cursor.position }
+    budget.charge(1, cursor.size)
+    const { change } = cursor
     if (!isInSpan(change.key, call)) continue
-    const position = positionIn(row.name)
+    const { position } = cursor
     const isCreation = change.createRevision === position.revision
     const hasPrevious = call.wantsPrevious && !isCreation && position.revision > sweptTo
     changes.push({
@@ -217,26 +258,6 @@ export function countDeleted(rows: Rows, revision: number): number {
   }
   const last = rows.cursor(CHANGE, span, true)
   return last.next() ? positionIn(last.name).sub + 1 : 0
-}
-
-export function pastOf(rows: Rows, header: Header, call: PastCall, budget: Budget): Result {
-  const { key, take, hasValues } = call
-  const { loaded } = header
-  const changes: PastChange[] = []
-  let next = call.start ?? indexOf(rows, key)?.position ?? null
-  while (next !== null && changes.length < take && !budget.isSpent) {
-    const { revision, sub } = next
-    const change = changeAt(rows, next)
-    budget.charge(2, key.length + (change?.value.length ?? 0))
-    if (change?.key !== key) return { type: 'past', changes, next: null }
-    const entry = entryOf(key, hasValues ? change.value : NO_VALUE, change, revision)
-    const shardVersion = rows.versionOf(CHANGE + positionKey(next))
-    const load = loaded !== null && revision < loaded.revision ? loaded.purpose : null
-    // The slices of an unfinished delete lie beyond the header's revision.
-    if (revision <= header.revision) changes.push({ entry, sub, shardVersion, load })
-    next = revision > header.compacted ? change.previous : null
-  }
-  return { type: 'past', changes, next }
 }
 
 /** Seeks past each subfolder, so the cost depends on the names and not on the keys below them. */
@@ -265,7 +286,7 @@ function entryBefore(
   budget: Budget,
 ): Entry | null {
   let position = change.previous
-  while (position?.revision === revision) position = rows.previousOf(position, budget)
+  while (position?.revision === revision) position = rows.before(position, budget)?.previous ?? null
   const before = position && changeAt(rows, position)
   budget.charge(1, before?.value.length)
   if (position === null || before === null || before.version === 0) return null

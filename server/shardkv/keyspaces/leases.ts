@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
 import { type Budget, SCAN_COST, sliceBudget, WRITE_COST } from './budget.ts'
-import { type Editor, leaseOf, type View } from './editor.ts'
+import { type Editor, isAttached, leaseOf, type View } from './editor.ts'
 import { failed } from './header.ts'
 import type { Result } from './results.ts'
 import {
@@ -136,7 +136,8 @@ function keysOf(
   for (const row = rows.cursor(attached(lease), { from, to: '' }); row.next();) {
     if (budget.isSpent) return { keys, next: row.name }
     budget.charge(2 * SCAN_COST, row.nameLength)
-    keys.push(row.name)
+    if (isAttached(rows, lease, row.name)) keys.push(row.name)
+    else budget.charge(1)
   }
   return { keys, next: null }
 }

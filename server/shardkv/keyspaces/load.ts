@@ -13,10 +13,10 @@ import type { LoadCall, LoadedKey, LoadedLease } from './calls.ts'
 import { type Editor, leaseOf, type View } from './editor.ts'
 import { encode } from './form.ts'
 import { failed, type Header, initialHistory, type Load, skipTo } from './header.ts'
-import { indexOf, NO_VALUE } from './history.ts'
+import { indexOf } from './history.ts'
 import { firstTimerAt, UNSTARTED } from './leases.ts'
 import type { Result } from './results.ts'
-import { attached, CHANGE, EVERYTHING, INDEX, indexForm, positionKey } from './rows.ts'
+import { attached, CHANGE, EVERYTHING, INDEX, indexForm, NO_VALUE, positionKey } from './rows.ts'
 
 type CallOf<Type> = Extract<LoadCall, { type: Type }>
 

@@ -3,13 +3,15 @@
 //
 //   h                      the header (header.ts)
 //   i KEY                  the index: the position of the key's newest change, and its metadata
-//   r REVISION SUB         a change: key, value, metadata, and the position of the change before
+//   r REVISION SUB         a change: key, value, metadata, and the position of the change before;
+//                          or a list of a tombstone's deletions, of which this is the last
 //   l LEASE                a lease, with its expiry
 //   t FLOOR DUE_AT LEASE   the same expiry, in the order of time
-//   a LEASE KEY            a key that is attached to a lease
+//   a LEASE KEY            a key whose index row has this lease
+//   x                      the tombstones (tombstones.ts), last so that a wipe has them to its end
 
 import { assert, isStrict } from '../../base/assert.ts'
-import { ByteReader, type ByteString, uintLength } from '../../base/bytes.ts'
+import { ByteReader, type ByteString, DecodeError, uintLength } from '../../base/bytes.ts'
 import { ROW_PREFIX_LENGTH, rowPrefix } from '../../base/keyspace-rows.ts'
 import {
   asBytes,
@@ -26,6 +28,7 @@ import type { Budget } from './budget.ts'
 import { boundForm, type LoadPurpose, type Position, positionForm, type Span } from './calls.ts'
 import * as form from './form.ts'
 import { type Header, headerForm } from './header.ts'
+import { type Tombstone, tombstonesForm } from './tombstones.ts'
 
 type Metadata = {
   /** 0: the change is a deletion. */
@@ -33,25 +36,66 @@ type Metadata = {
   readonly createRevision: number
   readonly lease: bigint
 }
-export type IndexRow = Metadata & { readonly position: Position }
+export type IndexHead = Metadata & { readonly position: Position }
+/** What saves look-ups of a live key's changes. */
+type Hints = {
+  /** The size of the value of the newest change's row. */
+  readonly size: number
+  /** The changes before that one, newest first, and no further back than the key's creation. */
+  readonly earlier: readonly Position[]
+}
+/** A key has `hints` if it was put at cluster version 7 or later. */
+export type IndexRow = IndexHead & { readonly hints?: Hints | undefined }
 export type ChangeRow = Metadata & {
   readonly previous: Position | null
   readonly key: ByteString
   readonly value: Uint8Array
+  /** Set if the tombstone at this position has deleted the key between `previous` and this change. */
+  readonly deletedAt?: Position | undefined
+}
+/** The keys that a tombstone has deleted at consecutive positions, and the last change of each. */
+export type DeletionList = {
+  readonly keys: readonly ByteString[]
+  readonly previous: readonly Position[]
 }
 /** `dueAt` is in ms of the shard's clock, and means nothing once the header has another `floor`. */
 export type LeaseRow = { readonly seconds: number; readonly floor: number; readonly dueAt: number }
 
 const metadata = { version: form.uint, createRevision: form.uint, lease: form.int64 }
 const previous = form.nullable(positionForm)
-export const indexForm = form.struct<IndexRow>({ position: positionForm, ...metadata })
+/** Reads the beginning of an index row. */
+export const indexHeadForm = form.struct<IndexHead>({ position: positionForm, ...metadata })
+export const indexForm = form.struct<IndexRow>({
+  position: positionForm,
+  ...metadata,
+  hints: form.added(0, form.struct<Hints>({ size: form.uint, earlier: form.list(positionForm) })),
+})
 /** `previous` comes first, so that the store's cache of the heads of large values has it. */
 export const changeForm = form.struct<ChangeRow>({
   previous,
   ...metadata,
   key: boundForm,
   value: form.bytes,
+  deletedAt: form.added(0, positionForm),
 })
+const changeHeadForm = form.struct<Pick<ChangeRow, 'previous' | 'version'>>({
+  previous,
+  version: form.uint,
+})
+/** The first byte of a list. That of a change is 0 or 1. */
+const LIST_MARK = 2
+const listForm = form.struct<DeletionList>({
+  keys: form.list(boundForm),
+  previous: form.list(positionForm),
+})
+/** Either kind of row in the history. */
+export const historyForm: form.Form<ChangeRow | DeletionList> = {
+  write(writer, row) {
+    if ('keys' in row) listForm.write(writer.u8(LIST_MARK), row)
+    else changeForm.write(writer, row)
+  },
+  read: (reader, depth) => (reader.skipIf(LIST_MARK) ? listForm : changeForm).read(reader, depth),
+}
 export const leaseForm = form.struct<LeaseRow>({
   seconds: form.uint,
   floor: form.uint,
@@ -63,8 +107,13 @@ export const INDEX = 'i'
 export const CHANGE = 'r'
 export const LEASE = 'l'
 export const TIMER = 't'
+export const ATTACHED = 'a'
+export const TOMBSTONES = 'x'
+export const NO_VALUE = new Uint8Array(0)
 export const EVERYTHING: Span = { from: '', to: '' }
 const NUMBER_BYTES = 7
+const SUB_BYTES = 4
+export const LEASE_BYTES = 8
 /** Room for a change's fields beside its key and value. */
 export const CHANGE_HEAD_BYTES = 64
 const USUAL_KINDS = { set: 'put', gone: 'delete' } as const
@@ -78,6 +127,24 @@ export function rowBytes(row: ByteString, size: number): number {
   return ROW_PREFIX_LENGTH + row.length + size
 }
 
+/** What a row of the history counts against the quota, if its value has this size. */
+export function changeBytes(size: number): number {
+  return ROW_PREFIX_LENGTH + CHANGE.length + NUMBER_BYTES + SUB_BYTES + size
+}
+
+/** Whether the row is a tombstone's, or has a field that cluster version 6 lacks. */
+export function hasVersion7Form(row: ByteString, value: Uint8Array): boolean {
+  try {
+    if (row.startsWith(INDEX)) return form.decode(indexForm, value).hints !== undefined
+    if (!row.startsWith(CHANGE)) return row === TOMBSTONES
+    const stored = form.decode(historyForm, value)
+    return 'keys' in stored || stored.deletedAt !== undefined
+  } catch (error) {
+    if (error instanceof DecodeError) return false
+    throw error
+  }
+}
+
 export function positionKey({ revision, sub }: Position): ByteString {
   return numberKey(revision) + uint32Key(sub)
 }
@@ -87,13 +154,24 @@ export function positionIn(key: ByteString): Position {
 }
 
 /** The size of an index row's value. */
-export function indexSize({ position, version, createRevision, lease }: IndexRow): number {
-  const numbers = uintLength(position.revision) + uintLength(position.sub) + uintLength(version)
-  return numbers + uintLength(createRevision) + (lease === 0n ? 1 : 9)
+export function indexSize({ position, version, createRevision, lease, hints }: IndexRow): number {
+  let size = positionSize(position) + uintLength(version) + uintLength(createRevision)
+  size += lease === 0n ? 1 : 9
+  if (hints === undefined) return size
+  for (const one of hints.earlier) size += positionSize(one)
+  return size + 1 + uintLength(hints.size) + uintLength(hints.earlier.length)
+}
+
+function positionSize({ revision, sub }: Position): number {
+  return uintLength(revision) + uintLength(sub)
+}
+
+export function isSamePosition(one: Position, other: Position | null | undefined): boolean {
+  return one.revision === other?.revision && one.sub === other.sub
 }
 
 export function leaseKey(lease: bigint): ByteString {
-  const word = Buffer.allocUnsafe(8)
+  const word = Buffer.allocUnsafe(LEASE_BYTES)
   word.writeBigInt64BE(lease)
   return word.toString('latin1')
 }
@@ -104,7 +182,7 @@ export function leaseIn(key: ByteString): bigint {
 
 /** The prefix of the rows of a lease's keys. */
 export function attached(lease: bigint): ByteString {
-  return `a${leaseKey(lease)}`
+  return ATTACHED + leaseKey(lease)
 }
 
 export function timerRow(lease: bigint, { floor, dueAt }: LeaseRow): ByteString {
@@ -179,6 +257,8 @@ export class Rows {
   private readonly store: Source
   /** What precedes a row's name in the store. */
   private readonly prefix: ByteString
+  /** Null until they are needed. */
+  protected knownTombstones: readonly Tombstone[] | null = null
 
   constructor(shard: number, id: number, store: Source) {
     this.store = store
@@ -187,6 +267,12 @@ export class Rows {
 
   header(): Header | null {
     return this.get(HEADER, headerForm)
+  }
+
+  /** They are read once, so an object serves one request or command. */
+  get tombstones(): readonly Tombstone[] {
+    this.knownTombstones ??= this.get(TOMBSTONES, tombstonesForm) ?? []
+    return this.knownTombstones
   }
 
   get<T>(row: ByteString, rowForm: form.Form<T>): T | null {
@@ -205,11 +291,13 @@ export class Rows {
     return found === null ? 0 : rowBytes(row, found.size)
   }
 
-  /** The position of the change before this one; null if there is none, or this one is swept. */
-  previousOf(position: Position, budget: Budget): Position | null {
-    const found = this.find(CHANGE + positionKey(position), false)
+  /** What came before this change; null if it is swept. Most changes are not loaded whole. */
+  before(position: Position, budget: Budget): Pick<ChangeRow, 'previous' | 'deletedAt'> | null {
+    const row = CHANGE + positionKey(position)
+    const found = this.find(row, false)
     budget.chargePassed(0, found?.size ?? 0)
-    return found && previous.read(new ByteReader(found.source, found.start), 0)
+    const head = found && changeHeadForm.read(new ByteReader(found.source, found.start), 0)
+    return head?.version === 1 && head.previous !== null ? this.get(row, changeForm) : head
   }
 
   /** The rows that begin with `kind` and go on within the span. */
@@ -260,7 +348,7 @@ export class RowWriter extends Rows {
   /**
    * Writes a change, and reports it to the history of keys under the name of the key's index row.
    * The report has the version of the change's row, by which a revision leads to its writer.
-   * Returns what the row counts against the quota.
+   * Returns the size of the row's value.
    */
   addChange(position: Position, change: ChangeRow, load: LoadPurpose | null = null): number {
     const { key, value, version } = change
@@ -270,7 +358,35 @@ export class RowWriter extends Rows {
     const encoded = form.encode(changeForm, change, size)
     this.add(row, encoded)
     this.reportKey(key, version === 0, load)
-    return rowBytes(row, encoded.length)
+    return encoded.length
+  }
+
+  /**
+   * Writes deletions as one row, at the position of the last. Each takes a version of the shard, as
+   * its own row would, and is reported with it. Returns the size of the row's value.
+   */
+  addDeletions(last: Position, list: DeletionList): number {
+    const encoded = form.encode(historyForm, list)
+    this.reportRest()
+    for (const [at, key] of list.keys.entries()) {
+      if (at === list.keys.length - 1) this.add(CHANGE + positionKey(last), encoded)
+      else this.takeVersion()
+      this.reportKey(key, true, null)
+    }
+    return encoded.length
+  }
+
+  /** Backups and watches expect a change for each version, and get the deletion of a row that none has. */
+  private takeVersion(): void {
+    const { shard, recent } = this.target
+    const version = ++this.record.version
+    recent?.add({ shard, key: this.keyPrefix, version, next: null, isExpired: false })
+  }
+
+  setTombstones(tombstones: readonly Tombstone[]): void {
+    this.knownTombstones = tombstones
+    if (tombstones.length === 0) this.delete(TOMBSTONES)
+    else this.put(TOMBSTONES, form.encode(tombstonesForm, tombstones))
   }
 
   /** Removes a live key's index row without a change, and reports that to the history of keys. */

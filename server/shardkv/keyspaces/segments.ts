@@ -9,10 +9,10 @@ import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { Budget, SCAN_COST } from './budget.ts'
 import type { Cursor, Position, Scan, Span } from './calls.ts'
+import { ChangeCursor } from './change-cursor.ts'
 import type { View } from './editor.ts'
 import { type Pass, passOf, scanAt } from './history.ts'
 import type { Entry, Page } from './results.ts'
-import { CHANGE, changeForm, positionIn, positionKey } from './rows.ts'
 
 /** Its `to` is never ''. */
 type Segment = Span & {
@@ -102,17 +102,17 @@ export class Segments {
     if (isBroken || behind < 0 || ROWS_PER_CHANGE * behind > rowsMax * this.list.length)
       this.clear()
     const budget = new Budget(total.left / 2)
-    const span = { from: positionKey(this.next), to: positionKey(end) }
-    const row = this.list.length > 0 && behind > 0 ? rows.cursor(CHANGE, span) : null
+    const isNeeded = this.list.length > 0 && behind > 0
+    const cursor = isNeeded ? new ChangeCursor(rows, this.next, header.revision) : null
     this.next = end
-    while (row?.next()) {
-      const position = positionIn(row.name)
+    while (cursor?.next()) {
+      const { position } = cursor
       if (budget.isSpent) {
         this.next = position
         break
       }
-      budget.chargePassed(ROWS_PER_CHANGE * SCAN_COST, row.size)
-      const { key, version } = row.read(changeForm)
+      budget.chargePassed(ROWS_PER_CHANGE * SCAN_COST, cursor.size)
+      const { key, version } = cursor.change
       if (version <= 1) this.apply(key, version === 1 ? 1 : -1, position.revision, rowsMax)
     }
     total.charge(budget.spent)

@@ -2,22 +2,13 @@
 
 import { assert } from '../../base/assert.ts'
 import { type Budget, sliceBudget } from './budget.ts'
-import type { Position } from './calls.ts'
+import { ChangeCursor } from './change-cursor.ts'
 import type { Editor } from './editor.ts'
 import { indexOf } from './history.ts'
 import { DELETED_KEY_BYTES } from './long-history.ts'
-import {
-  CHANGE,
-  type ChangeRow,
-  changeForm,
-  INDEX,
-  indexSize,
-  positionIn,
-  positionKey,
-} from './rows.ts'
+import { attached, CHANGE, INDEX, indexSize, isSamePosition, positionKey } from './rows.ts'
 
-/** A change, and the size of its row's value. */
-type Found = { readonly position: Position; readonly size: number; readonly change: ChangeRow }
+type Found = Pick<ChangeCursor, 'position' | 'change' | 'isListed' | 'following' | 'rowSize'>
 
 /** The cost of examining a change, and of deleting what it has replaced. */
 export const SWEEP_COST = 3
@@ -27,7 +18,8 @@ export const SWEEP_COST = 3
  * replaced. The changes of the last revision stay, deletions too, since a watch may begin there. The
  * next sweep therefore examines that revision again.
  */
-export function sweep({ rows, header, rules }: Editor, target: number, budget: Budget): void {
+export function sweep(editor: Editor, target: number, budget: Budget): void {
+  const { rows, header, rules } = editor
   const to = Math.min(target, header.compacted)
   if (header.sweepAt === null && to > header.sweptTo) {
     header.sweepAt = { revision: header.sweptTo, sub: 0 }
@@ -36,37 +28,49 @@ export function sweep({ rows, header, rules }: Editor, target: number, budget: B
   const { sweepAt, sweptTo } = header
   if (sweepAt === null) return
   assert(sweptTo <= header.revision, 'only issued revisions are swept')
-  const span = { from: positionKey(sweepAt), to: positionKey({ revision: sweptTo + 1, sub: 0 }) }
   const found: Found[] = []
   header.sweepAt = null
-  for (const row = rows.cursor(CHANGE, span); row.next();) {
-    const position = positionIn(row.name)
+  for (const cursor = new ChangeCursor(rows, sweepAt, sweptTo); cursor.next();) {
+    const { position, change, isListed, following, rowSize } = cursor
     if (budget.isSpent) {
       header.sweepAt = position
       break
     }
-    budget.chargePassed(SWEEP_COST, row.size)
-    found.push({ position, size: row.size, change: row.read(changeForm) })
+    budget.chargePassed(SWEEP_COST, cursor.size)
+    found.push({ position, change, isListed, following, rowSize })
   }
   // A small change, such as a deletion, may have replaced a large one.
   const freed = sliceBudget(rules)
   const { growth } = rows
-  for (const { position, size, change } of found) {
-    const { previous, version, key } = change
+  for (const one of found) {
+    const { previous, version } = one.change
     if (freed.isSpent) {
-      header.sweepAt = position
+      header.sweepAt = one.position
       break
     }
     if (previous !== null && previous.revision < sweptTo)
       freed.chargePassed(0, rows.delete(CHANGE + positionKey(previous)))
-    if (version > 0 || position.revision === sweptTo) continue
-    rows.overwrite(CHANGE + positionKey(position), size, null)
-    const index = indexOf(rows, key)
-    if (index?.position.revision !== position.revision || index.position.sub !== position.sub)
-      continue
-    rows.overwrite(INDEX + key, indexSize(index), null)
-    if (header.history) header.history.bytes -= DELETED_KEY_BYTES
+    if (version === 0 && one.position.revision < sweptTo) removeDeletion(editor, one)
   }
   if (header.history) header.history.bytes += rows.growth - growth
   budget.charge(freed.spent)
+  if (header.sweepAt !== null) return
+  const kept = rows.tombstones.filter(({ position }) => position.revision >= sweptTo)
+  if (kept.length < rows.tombstones.length) rows.setTombstones(kept)
+}
+
+/** Removes the key from the index too, unless it has been put since. A list goes with its last key. */
+function removeDeletion({ rows, header }: Editor, found: Found): void {
+  const { position, change } = found
+  const { key } = change
+  if (found.following === 0) rows.overwrite(CHANGE + positionKey(position), found.rowSize, null)
+  const index = indexOf(rows, key)
+  if (
+    index === null ||
+    !isSamePosition(index.position, found.isListed ? change.previous : position)
+  )
+    return
+  rows.overwrite(INDEX + key, indexSize(index), null)
+  if (index.lease !== 0n) rows.delete(attached(index.lease) + key)
+  if (header.history) header.history.bytes -= DELETED_KEY_BYTES
 }

@@ -14,6 +14,7 @@ import {
   type Delete,
   isInSpan,
   type Op,
+  overlap,
   type Progress,
   type Put,
   type Scan,
@@ -25,8 +26,9 @@ import {
 import { Comparer, holdsAtOnce, noProgress } from './compares.ts'
 import { type Editor, keysIn, leaseOf, type View } from './editor.ts'
 import { failed, type QueuedDelete, revisionFailure } from './header.ts'
-import { changeAt, indexOf, loggedPassOf, NO_VALUE, scanAt } from './history.ts'
+import { changeAt, liveIndexOf, loggedPassOf, scanAt } from './history.ts'
 import type { Failure, Outcome, Page, Result } from './results.ts'
+import { NO_VALUE } from './rows.ts'
 
 /** An operation on the chosen path, with what the checks have found out about it. */
 type Step = {
@@ -183,8 +185,8 @@ class TxnRun {
   private checkPut(put: Put, step: Step): Failure | null {
     const { rows } = this.view
     const keeps = put.value === null || put.lease === null
-    const index = keeps ? indexOf(rows, put.key) : null
-    if (keeps && !index?.version) return 'keyNotFound'
+    const index = keeps ? liveIndexOf(rows, put.key) : null
+    if (keeps && index === null) return 'keyNotFound'
     if (put.lease && leaseOf(rows, put.lease) === null) return 'leaseNotFound'
     step.value = put.value ?? (index && changeAt(rows, index.position)?.value) ?? NO_VALUE
     this.checks.charge(0, put.key.length + step.value.length)
@@ -308,8 +310,4 @@ class TxnRun {
 function readOf({ op, span }: Step): Scan | null {
   if (op.type === 'scan') return op
   return op.wantsPrevious ? scanOf(span) : null
-}
-
-function overlap(one: Span, other: Span): boolean {
-  return (one.to === '' || other.from < one.to) && (other.to === '' || one.from < other.to)
 }

@@ -4,14 +4,16 @@
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import { type Budget, WRITE_COST } from './budget.ts'
-import { type Editor, leaseOf } from './editor.ts'
+import { type Editor, isAttached, leaseOf } from './editor.ts'
 import { decode } from './form.ts'
 import type { Load } from './header.ts'
-import { indexOf } from './history.ts'
+import { isLive, liveIndexOf } from './history.ts'
 import { renew, UNSTARTED } from './leases.ts'
 import {
+  ATTACHED,
+  attached,
   CHANGE,
-  changeForm,
+  historyForm,
   INDEX,
   type IndexRow,
   indexForm,
@@ -19,6 +21,7 @@ import {
   leaseIn,
   positionKey,
   type Rows,
+  TOMBSTONES,
 } from './rows.ts'
 import { SWEEP_COST } from './sweep.ts'
 
@@ -42,7 +45,7 @@ export function wipe(editor: Editor, from: ByteString, budget: Budget): void {
     found.push({ row, index, stays })
   }
   for (const { row, index, stays } of found) {
-    const isLiveKey = index !== null && index.version > 0
+    const isLiveKey = index !== null && isLive(rows, row.slice(INDEX.length), index)
     if (keeper !== null && stays) keep(editor, keeper, row, index)
     else if (isLiveKey) rows.removeKey(row.slice(INDEX.length), header.load?.purpose ?? null)
     else rows.delete(row)
@@ -50,10 +53,17 @@ export function wipe(editor: Editor, from: ByteString, budget: Budget): void {
 }
 
 function belongsToLease(rows: Rows, row: ByteString, stored: Uint8Array): boolean {
-  if (row.startsWith(INDEX)) return decode(indexForm, stored).lease !== 0n
-  if (!row.startsWith(CHANGE)) return true
-  const { key, lease } = decode(changeForm, stored)
-  const newest = lease === 0n ? null : indexOf(rows, key)
+  if (row.startsWith(INDEX)) {
+    const index = decode(indexForm, stored)
+    return index.lease !== 0n && isLive(rows, row.slice(INDEX.length), index)
+  }
+  if (row.startsWith(ATTACHED)) {
+    const lease = leaseIn(row.slice(ATTACHED.length))
+    return isAttached(rows, lease, row.slice(attached(lease).length))
+  }
+  if (!row.startsWith(CHANGE)) return row !== TOMBSTONES
+  const change = decode(historyForm, stored)
+  const newest = 'keys' in change || change.lease === 0n ? null : liveIndexOf(rows, change.key)
   return newest !== null && row === CHANGE + positionKey(newest.position)
 }
 

@@ -3,14 +3,9 @@
 // revision after a gap has the last one that was kept as its parent.
 
 import type { KeyValue } from '../../../server/etcd/wire/messages.ts'
-import { decode } from '../../../server/shardkv/keyspaces/form.ts'
+import { ChangeCursor } from '../../../server/shardkv/keyspaces/change-cursor.ts'
 import { type Header, raiseFloor } from '../../../server/shardkv/keyspaces/header.ts'
-import {
-  CHANGE,
-  changeForm,
-  positionKey,
-  type Rows,
-} from '../../../server/shardkv/keyspaces/rows.ts'
+import type { Rows } from '../../../server/shardkv/keyspaces/rows.ts'
 import { Violation } from '../world.ts'
 import { apply, type Keys, textOf } from './model.ts'
 
@@ -84,12 +79,12 @@ export class History {
   }
 
   private changesOf(rows: Rows, revision: number): KeyValue[] {
-    const from = positionKey({ revision, sub: 0 })
-    const to = positionKey({ revision: revision + 1, sub: 0 })
-    return [...rows.range(CHANGE, { from, to })].map(([, stored]) => {
-      const { key, value, version, lease, createRevision } = decode(changeForm, stored)
-      return { key, value, version, lease, create_revision: createRevision, mod_revision: revision }
-    })
+    const changes: KeyValue[] = []
+    for (const cursor = new ChangeCursor(rows, { revision, sub: 0 }, revision); cursor.next();) {
+      const { key, value, version, lease, createRevision: create_revision } = cursor.change
+      changes.push({ key, value, version, lease, create_revision, mod_revision: revision })
+    }
+    return changes
   }
 
   private add(number: number, after: number, changes: readonly KeyValue[]): void {

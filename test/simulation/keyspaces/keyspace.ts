@@ -40,6 +40,7 @@ export function observe(cluster: Cluster, keyspaces: readonly Keyspace[]): void 
         seen.set(id, header.revision)
         if (steps % STEPS_PER_CHECK === 0) checkRows(rows, header, checker.history)
         const { deletion, sweepAt } = header
+        if (rows.tombstones.length > 0) cluster.world.count('keyspace: tombstone')
         if (deletion)
           cluster.world.count(`keyspace: ${deletion.lease ? 'lease ends' : 'delete'} in slices`)
         if (header.history?.expiredTo > Math.max(header.compacted, 0))

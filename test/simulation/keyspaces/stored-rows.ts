@@ -7,7 +7,9 @@ import { DELETED_KEY_BYTES } from '../../../server/shardkv/keyspaces/long-histor
 import {
   attached,
   CHANGE,
+  changeBytes,
   EVERYTHING,
+  historyForm,
   INDEX,
   indexForm,
   LEASE,
@@ -19,6 +21,7 @@ import {
   TIMER,
   timerRow,
 } from '../../../server/shardkv/keyspaces/rows.ts'
+import { deletionOf } from '../../../server/shardkv/keyspaces/tombstones.ts'
 import type { History } from './history.ts'
 
 export function checkRows(rows: Rows, header: Header, history: History): void {
@@ -32,7 +35,25 @@ export function checkRows(rows: Rows, header: Header, history: History): void {
     key,
     ...decode(indexForm, stored),
   }))
-  const live = index.filter(({ version }) => version > 0)
+  const listed = new Set(
+    [...rows.range(CHANGE, EVERYTHING)].flatMap(
+      ([, stored]) => decode(historyForm, stored).previous?.map?.(positionKey) ?? [],
+    ),
+  )
+  const covered = index.filter(({ position }) => listed.has(positionKey(position)))
+  const live = index.filter(one => one.version > 0 && !covered.includes(one))
+  same(
+    'the tombstones cover the keys of their lists, and no others',
+    index.filter(one => deletionOf(rows.tombstones, one.key, one)).map(({ key }) => key),
+    covered.map(({ key }) => key),
+  )
+  const attachmentsOf = (keys: typeof index): string[] =>
+    keys.flatMap(({ lease, key }) => (lease === 0n ? [] : attached(lease) + key))
+  for (const { position, hints } of live) {
+    if (hints === undefined) continue
+    const size = rows.sizeOf(CHANGE + positionKey(position))
+    same("an index row has its change's size", [changeBytes(hints.size)], [size])
+  }
   const leases = new Map(
     [...rows.range(LEASE, EVERYTHING)].map(([key, row]) => [leaseIn(key), decode(leaseForm, row)]),
   )
@@ -46,15 +67,17 @@ export function checkRows(rows: Rows, header: Header, history: History): void {
       CHANGE + positionKey(position),
     ])
     const past = new Set([...named(INDEX), ...named(CHANGE)]).difference(new Set(current))
-    const bytes = [...past].reduce((sum, name) => sum + rows.sizeOf(name), 0)
+    const bytes = [...past, ...attachmentsOf(covered)].reduce(
+      (sum, name) => sum + rows.sizeOf(name),
+      0,
+    )
     const deletedBytes = (named(INDEX).length - live.length) * DELETED_KEY_BYTES
     same('the header counts the history', [header.history.bytes], [bytes + deletedBytes])
   }
   const timers = [...leases].map(([id, lease]) => timerRow(id, lease))
   same('each lease has one timer', named(TIMER), timers)
   const leased = live.filter(({ lease }) => lease !== 0n)
-  const attachments = leased.map(({ lease, key }) => attached(lease) + key)
-  same('each key with a lease is attached to it', named('a'), attachments)
+  same('each key with a lease is attached to it', named('a'), attachmentsOf([...live, ...covered]))
   history.check(
     leased.every(({ lease }) => leases.has(lease)),
     'no key outlives its lease',
@@ -74,4 +97,5 @@ export function checkRows(rows: Rows, header: Header, history: History): void {
   )
   const deleted = index.filter(({ version, position }) => version === 0 && isOld(position))
   history.check(deleted.length === 0, 'a sweep leaves no deleted key in the index')
+  history.check(!rows.tombstones.some(({ position }) => isOld(position)), 'nor an old tombstone')
 }

@@ -98,7 +98,7 @@ test('a read of the past follows the history of a busy key in several steps', ()
 
 test('the large values that a read passes, or that a sweep deletes, count as work', () => {
   const space = new DirectedKeyspace()
-  for (let round = 0; round < 12; round++) space.write(put('hot', Buffer.alloc(1_000_000)))
+  for (let round = 0; round < 20; round++) space.write(put('hot', Buffer.alloc(1_000_000)))
   const { entries, next } = space.page(spanOfKey('hot'), { revision: 2 })
   assert.ok(entries.length === 0 && next.hop.revision > 2)
 

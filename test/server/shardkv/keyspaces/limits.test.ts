@@ -16,7 +16,7 @@ import { GREATEST_LIMITS, LEAST_LIMITS } from '../../../../server/shardkv/keyspa
 import { EVERYTHING, Rows } from '../../../../server/shardkv/keyspaces/rows.ts'
 import { dataKey } from '../../../../server/shardkv/layout.ts'
 import { assertKey } from '../../../../server/storage/tree.ts'
-import { DirectedKeyspace, put, remove } from '../../../support/core/directed-keyspace.ts'
+import { DirectedKeyspace, keyOf, put, remove } from '../../../support/core/directed-keyspace.ts'
 
 const test = suite("a keyspace's limits")
 const CONFIGURE = { type: 'configure', creates: true, quota: null, retentionMs: null }
@@ -68,7 +68,10 @@ test('the inventory of a backup tells whether cluster version 6 can read its row
   const { keyBytes, requestBytes } = LEAST_LIMITS
   const plain = { ...CONFIGURE, retentionMs: 0 }
   assert.not(needsVersion7(6, txnOf(put('k'.repeat(keyBytes), Buffer.alloc(requestBytes)))))
-  assert.not(needsVersion7(7, plain, txnOf(put('k'))))
+  assert.not(needsVersion7(7, plain, txnOf(put('k')), txnOf(remove())))
+  assert.ok(needsVersion7(7, plain, txnOf(put('k'))))
+  const many = Array.from({ length: 100 }, (_, at) => put(keyOf(at)))
+  assert.ok(needsVersion7(7, plain, txnOf(...many), txnOf(remove())))
   assert.ok(needsVersion7(7, txnOf(put('k'))))
   assert.ok(needsVersion7(7, { ...plain, txnOps: 256 }))
   assert.ok(needsVersion7(7, plain, txnOf(put('k'.repeat(keyBytes + 1)))))
