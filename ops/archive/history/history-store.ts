@@ -37,7 +37,7 @@ export const HISTORY_SHARE = 0.4
 const FILE = 'key-history.db'
 const SUFFIXES = ['', '-wal', '-shm']
 /** A lookup parses all uncompacted bodies, which these bounds keep to a few milliseconds. */
-const UNCOMPACTED = { bytes: 8 * 1024 * 1024, bodies: 4_096, ms: 600_000 }
+const UNCOMPACTED = { bytes: 2 * 1024 * 1024, bodies: 4_096, ms: 600_000 }
 /** A compaction spares bodies this new. An archive that lacks one would copy whole runs for it. */
 const SPARED_MS = 1_000
 
