@@ -35,7 +35,7 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'suspended-txn-forgets-its-puts',
-    file: `${KEYSPACES}/editor.ts`,
+    file: `${KEYSPACES}/deletion.ts`,
     find: 'header.suspended?.hasChanged ?? header.deletion.sub > 0',
     replace: 'false',
     by: { file: LARGE, test: 'only for a change' },
@@ -57,15 +57,15 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'long-history-keeps-any-number-of-deleted-keys',
     file: `${KEYSPACES}/editor.ts`,
-    find: 'rowBytes(row, size) + DELETED_KEY_BYTES',
-    replace: 'rowBytes(row, size)',
+    find: 'attachedBytes + DELETED_KEY_BYTES',
+    replace: 'attachedBytes',
     by: { file: HISTORY, test: 'few deleted keys' },
   },
   {
     name: 'long-history-ignores-replaced-values',
     file: `${KEYSPACES}/editor.ts`,
-    find: 'history.bytes += rows.sizeOf(CHANGE + positionKey(index.position))',
-    replace: 'history.bytes += 0',
+    find: 'return hints ? changeBytes(hints.size) :',
+    replace: 'return hints ? 0 :',
     by: { file: HISTORY, test: 'the values of deleted keys' },
   },
   {

@@ -4,10 +4,9 @@
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
-import { type Budget, WRITE_COST } from './budget.ts'
 import type { Position, Span } from './calls.ts'
 import { encode } from './form.ts'
-import type { Deletion, Header, QueuedDelete } from './header.ts'
+import type { Header, QueuedDelete } from './header.ts'
 import { indexOf, isLive, liveIndexOf } from './history.ts'
 import { DELETED_KEY_BYTES } from './long-history.ts'
 import {
@@ -33,7 +32,7 @@ import {
   timerRow,
 } from './rows.ts'
 import type { Segments } from './segments.ts'
-import { covers, deletionOf, getsTombstone, type Tombstone } from './tombstones.ts'
+import { deletionOf } from './tombstones.ts'
 
 /** What reading a keyspace takes. `time` is the shard's clock, in ms. */
 export type View = {
@@ -45,16 +44,8 @@ export type View = {
   readonly segments?: Segments | undefined
 }
 
-type FoundKeys = {
-  readonly keys: readonly ByteString[]
-  readonly indexes: readonly IndexRow[]
-  readonly next: ByteString | null
-}
-
 /** An index row names at most this many earlier changes. */
 const EARLIER_MAX = 8
-/** The deletions in one row of the history. */
-const LIST_KEYS_MAX = 128
 const NO_POSITIONS: readonly Position[] = []
 
 export class Editor implements View {
@@ -64,7 +55,8 @@ export class Editor implements View {
   readonly time: number
   /** The number of changes in the next revision so far, with those reserved for queued deletes. */
   changes = 0
-  private hasChanged = false
+  /** Whether the next revision has a change. */
+  hasChanged = false
   /** The earliest expiry that was set, in ms of the shard's clock. */
   dueAt = Number.POSITIVE_INFINITY
 
@@ -129,6 +121,21 @@ export class Editor implements View {
     if (lease !== 0n) rows.add(attached(lease) + key, NO_VALUE)
   }
 
+  /** Deletes live keys with one row of the history. The caller writes their tombstone. */
+  listDeletions(keys: readonly ByteString[], indexes: readonly IndexRow[]): void {
+    const { header } = this
+    header.keys -= keys.length
+    this.changes += keys.length
+    this.hasChanged = true
+    const last = { revision: header.revision + 1, sub: this.changes - 1 }
+    const previous = indexes.map(({ position }) => position)
+    const size = this.rows.addDeletions(last, { keys, previous })
+    if (header.history === undefined) return
+    header.history.bytes += changeBytes(size)
+    for (const [at, index] of indexes.entries())
+      header.history.bytes += this.newestBytes(index) + deletedKeyBytes(keys[at] ?? '', index)
+  }
+
   /** What a live key's newest change counts against the quota. */
   private newestBytes({ position, hints }: IndexRow): number {
     return hints ? changeBytes(hints.size) : this.rows.sizeOf(CHANGE + positionKey(position))
@@ -141,7 +148,7 @@ export class Editor implements View {
   }
 
   /** Ends this command's part of the next revision. */
-  private pause(): void {
+  pause(): void {
     this.changes = 0
     this.hasChanged = false
     this.countBytes()
@@ -182,84 +189,6 @@ export class Editor implements View {
     rows.add(timerRow(lease, after), NO_VALUE)
     this.dueAt = Math.min(this.dueAt, after.dueAt)
   }
-
-  /** Writes the next slice of the header's deletions. The last slice commits their revision. */
-  deleteSlice(budget: Budget): void {
-    const { header } = this
-    assert(header.deletion !== null && this.changes === 0, 'a large delete has its own commands')
-    this.hasChanged = header.suspended?.hasChanged ?? header.deletion.sub > 0
-    do header.deletion = this.deleteSome(header.deletion, budget) ?? this.nextDeletion()
-    while (header.deletion !== null && !budget.isSpent)
-    if (header.deletion === null) {
-      header.suspended = undefined
-      this.commit()
-    } else {
-      header.suspended &&= { ...header.suspended, hasChanged: this.hasChanged }
-      this.pause()
-    }
-  }
-
-  /** Returns what is left of the deletion. */
-  private deleteSome(deletion: Deletion, budget: Budget): Deletion | null {
-    const { rows } = this
-    const { lease } = deletion
-    const begun = this.tombstoneOf(deletion)
-    const found = keysIn(rows, deletion, lease, budget, begun ? Number(lease !== 0n) : WRITE_COST)
-    const { keys, indexes, next } = found
-    this.changes = deletion.sub
-    if (begun || getsTombstone(keys.length, rows.tombstones, this.rules))
-      this.deleteByTombstone(deletion, begun, found)
-    else for (const [at, key] of keys.entries()) this.delete(key, indexes[at])
-    if (next !== null) return { ...deletion, from: next, sub: this.changes }
-    if (lease !== 0n) this.setLease(lease, leaseOf(rows, lease), null)
-    return null
-  }
-
-  /** The tombstone that earlier slices of the deletion have begun. Other deletes begin at another `sub`. */
-  private tombstoneOf({ sub }: Deletion): Tombstone | null {
-    const last = this.rows.tombstones.at(-1)
-    return last?.position.revision === this.header.revision + 1 && last.end === sub ? last : null
-  }
-
-  private deleteByTombstone(deletion: Deletion, begun: Tombstone | null, found: FoundKeys): void {
-    const { rows, header } = this
-    const { lease } = deletion
-    const revision = header.revision + 1
-    assert(begun === null || begun.to === deletion.from, 'a tombstone grows without a gap')
-    const { from, position } = begun ?? {
-      from: deletion.from,
-      position: { revision, sub: this.changes },
-    }
-    for (let first = 0; first < found.keys.length; first += LIST_KEYS_MAX) {
-      const end = first + LIST_KEYS_MAX
-      this.listDeletions(found.keys.slice(first, end), found.indexes.slice(first, end))
-    }
-    const tombstone = { from, to: found.next ?? deletion.to, lease, position, end: this.changes }
-    rows.setTombstones([...rows.tombstones.filter(other => other !== begun), tombstone])
-  }
-
-  private listDeletions(keys: readonly ByteString[], indexes: readonly IndexRow[]): void {
-    const { header } = this
-    header.keys -= keys.length
-    this.changes += keys.length
-    this.hasChanged = true
-    const last = { revision: header.revision + 1, sub: this.changes - 1 }
-    const previous = indexes.map(({ position }) => position)
-    const size = this.rows.addDeletions(last, { keys, previous })
-    if (header.history === undefined) return
-    header.history.bytes += changeBytes(size)
-    for (const [at, index] of indexes.entries())
-      header.history.bytes += this.newestBytes(index) + deletedKeyBytes(keys[at] ?? '', index)
-  }
-
-  private nextDeletion(): Deletion | null {
-    const { suspended } = this.header
-    const [first, ...deletes] = suspended?.deletes ?? []
-    if (suspended === undefined || first === undefined) return null
-    assert(this.changes <= first.sub, 'a delete stays within its reserved changes')
-    this.header.suspended = { ...suspended, deletes }
-    return { ...first, lease: 0n }
-  }
 }
 
 /** The earlier changes of the one that replaces this. */
@@ -274,38 +203,6 @@ function deletedKeyBytes(key: ByteString, index: IndexRow): number {
   return rowBytes(INDEX, key.length + indexSize(index)) + attachedBytes + DELETED_KEY_BYTES
 }
 
-/** Whether a key that has a row under the lease is still there. */
-export function isAttached(rows: Rows, lease: bigint, key: ByteString): boolean {
-  const isCovered = rows.tombstones.some(tombstone => covers(tombstone, key, lease))
-  return !isCovered || liveIndexOf(rows, key) !== null
-}
-
 export function leaseOf(rows: Rows, lease: bigint): LeaseRow | null {
   return rows.get(LEASE + leaseKey(lease), leaseForm)
-}
-
-/**
- * The span's live keys, or those attached to a lease that is not 0, as far as the budget pays
- * `deleteCost` for each. `indexes` has their index rows, and `next` is where to go on.
- */
-export function keysIn(
-  rows: Rows,
-  span: Span,
-  lease: bigint,
-  budget: Budget,
-  deleteCost = WRITE_COST,
-): FoundKeys {
-  const keys: ByteString[] = []
-  const indexes: IndexRow[] = []
-  for (const row = rows.cursor(lease === 0n ? INDEX : attached(lease), span); row.next();) {
-    const key = row.name
-    if (budget.isSpent) return { keys, indexes, next: key }
-    const index = lease === 0n ? row.read(indexForm) : indexOf(rows, key)
-    const isFound = index !== null && isLive(rows, key, index)
-    budget.charge(isFound || lease !== 0n ? 1 + deleteCost : 1, key.length)
-    if (!isFound) continue
-    keys.push(key)
-    indexes.push(index)
-  }
-  return { keys, indexes, next: null }
 }

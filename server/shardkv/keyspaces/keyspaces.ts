@@ -19,6 +19,7 @@ import { runBatch, runRead, runWrite } from './batch.ts'
 import { Budget, BYTES_PER_COST, sliceBudget, WRITE_COST } from './budget.ts'
 import { type Call, decodeCalls, isLogged, type KeyspaceRequest, keyOf, kindOf } from './calls.ts'
 import type { KeyspaceCommand } from './command.ts'
+import { deleteSlice } from './deletion.ts'
 import { Editor } from './editor.ts'
 import { compactExpired, type Header, initialHeader, mark, nameOf, raiseFloor } from './header.ts'
 import { expireLeases } from './leases.ts'
@@ -259,7 +260,7 @@ export class Keyspaces {
     const { header } = editor
     const budget = sliceBudget(editor.rules)
     if (header.wipeFrom !== null) wipe(editor, header.wipeFrom, budget)
-    else if (header.deletion !== null) editor.deleteSlice(budget)
+    else if (header.deletion !== null) deleteSlice(editor, budget)
     else if (header.load === null) {
       if (header.leases > 0)
         expireLeases(editor, command.servedSince + state.shard(shard).timeOffset, budget)

@@ -9,7 +9,8 @@ import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
 import type { Rules } from '../../base/rules.ts'
 import { type Budget, SCAN_COST, sliceBudget, WRITE_COST } from './budget.ts'
-import { type Editor, isAttached, leaseOf, type View } from './editor.ts'
+import { deleteSlice, isAttached } from './deletion.ts'
+import { type Editor, leaseOf, type View } from './editor.ts'
 import { failed } from './header.ts'
 import type { Result } from './results.ts'
 import {
@@ -56,7 +57,7 @@ export function revoke(editor: Editor, lease: bigint, total: Budget): Result {
 
 function end(editor: Editor, lease: bigint, budget: Budget): void {
   editor.header.deletion = { ...EVERYTHING, lease, sub: 0 }
-  editor.deleteSlice(budget)
+  deleteSlice(editor, budget)
 }
 
 /** Ends or extends the leases that are due. `servedSince` is in ms of the shard's clock. */

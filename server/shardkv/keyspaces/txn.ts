@@ -24,7 +24,8 @@ import {
   type Txn,
 } from './calls.ts'
 import { Comparer, holdsAtOnce, noProgress } from './compares.ts'
-import { type Editor, keysIn, leaseOf, type View } from './editor.ts'
+import { deleteSlice, keysIn } from './deletion.ts'
+import { type Editor, leaseOf, type View } from './editor.ts'
 import { failed, type QueuedDelete, revisionFailure } from './header.ts'
 import { changeAt, liveIndexOf, loggedPassOf, scanAt } from './history.ts'
 import type { Failure, Outcome, Page, Result } from './results.ts'
@@ -300,7 +301,7 @@ class TxnRun {
     const { keys } = header
     const budget = sliceBudget(editor.rules)
     header.deletion = { from, to, lease: 0n, sub: 0 }
-    editor.deleteSlice(budget)
+    deleteSlice(editor, budget)
     this.checks.charge(budget.spent)
     return keys - header.keys
   }

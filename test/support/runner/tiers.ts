@@ -38,6 +38,7 @@ export const CI: readonly string[] = [
   'test/dashboard/trace-pages.test.ts',
   'test/dashboard/many-shards.test.ts',
   'test/server/shardkv/keyspaces/large-txn.test.ts',
+  'test/server/shardkv/keyspaces/tombstones.test.ts',
   'test/server/shardmaster/balancer/days.test.ts',
   // The others, by path.
   'test/cluster/api/bulk-work.test.ts',

@@ -13,7 +13,7 @@ import { txnOf } from '../../../../server/shardkv/keyspaces/calls.ts'
 import { EVERYTHING, Rows } from '../../../../server/shardkv/keyspaces/rows.ts'
 import { RunningShardctl } from '../../../support/cluster/running-shardctl.ts'
 import { runShardctl, shardctlSays } from '../../../support/cluster/shardctl.ts'
-import { DirectedKeyspace, put, remove } from '../../../support/core/directed-keyspace.ts'
+import { DirectedKeyspace, keyOf, put, remove } from '../../../support/core/directed-keyspace.ts'
 import { startFrontCluster } from '../../../support/etcd/front-cluster.ts'
 import { fill } from '../../../support/etcd/real-fronts.ts'
 import { fakeS3 } from '../../../support/s3/fake.ts'
@@ -299,6 +299,22 @@ test('a backup within a transaction of large deletes has the keys from before it
     .open({ writes: () => [records] }, 'default', () => () => {})
     .finally(() => saved.close())
   assert.equal(saved.keys, 3_000)
+})
+
+test('a backup has no key that a tombstone has deleted, unless it was put again', async () => {
+  const space = new DirectedKeyspace()
+  space.fill(300)
+  space.write(remove({ from: keyOf(1), to: '' }))
+  space.write(put(keyOf(200)))
+  const rows = [...new Rows(1, 1, space.shards.life(1).store).range('', EVERYTHING)]
+  const records = rows.map(([row, value]) => ({ type: 'put', key: rowPrefix(1) + row, value }))
+  const saved = new SavedKeyspace()
+  await saved.open({ writes: () => [records] }, 'default', () => () => {})
+  const pages = await Array.fromAsync(saved.pages()).finally(() => saved.close())
+  assert.deepEqual(
+    pages.flat().map(({ key }) => key),
+    [keyOf(0), keyOf(200)],
+  )
 })
 
 test.run()

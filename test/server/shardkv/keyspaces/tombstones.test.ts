@@ -3,6 +3,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { revoke } from '../../../../server/etcd/leases.ts'
+import { journalRecords } from '../../../../server/shardkv/backup/journal.ts'
 import { scanOf, spanOfKey } from '../../../../server/shardkv/keyspaces/calls.ts'
 import { EVERYTHING, Rows } from '../../../../server/shardkv/keyspaces/rows.ts'
 import { DirectedKeyspace, keyOf, put, remove } from '../../../support/core/directed-keyspace.ts'
@@ -187,6 +188,19 @@ test('key history gets each deleted key, with the version that its past names', 
   assert.is(versions.size, 700)
   for (const key of [0, 127, 128, 599, 600, 699].map(keyOf))
     assert.is(pastOf(space, key).at(-2).shardVersion, versions.get(key), key)
+})
+
+test('the journal of a backup has a record for each version, so that no shard is scanned again', () => {
+  const space = new DirectedKeyspace()
+  space.fill(300)
+  const { state } = space.shards.life(1).machine
+  const { journal } = state
+  const before = state.shard(1).version
+  const from = { slot: state.slot + 1, index: 0 }
+  journal.renew(Number.POSITIVE_INFINITY)
+  space.write(remove())
+  const records = [...journalRecords(journal.read(from, 2 ** 20).changes)]
+  assert.ok(records.length > 300 && records.every(({ version }, at) => version === before + 1 + at))
 })
 
 test('a load keeps no key under a tombstone for its lease', () => {
