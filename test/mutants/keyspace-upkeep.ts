@@ -113,8 +113,8 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'sweep-takes-last-deletions',
     file: `${KEYSPACES}/sweep.ts`,
-    find: 'version > 0 || position.revision === sweptTo',
-    replace: 'version > 0',
+    find: ' && one.position.revision < sweptTo',
+    replace: '',
     by: { file: CORE, test: 'a sweep keeps the deletions' },
   },
   {

@@ -132,7 +132,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     name: 'keyspace-sweep-keeps-deleted-keys',
     file: `${CORE}/sweep.ts`,
     find: 'rows.overwrite(INDEX + key, indexSize(index), null)',
-    replace: 'continue',
+    replace: 'return',
     by: seeds(1),
   },
   {
