@@ -2,7 +2,7 @@
 // same slots, so a difference reveals divergence (replica/compare.ts).
 
 import { type ByteString, fnv1a, fnv1aBytes } from './bytes.ts'
-import type { StoreEntry } from './store.ts'
+import type { StoreCursor } from './store.ts'
 
 /**
  * Selects a chunk. `after` is the last key of the previous one, or '' at the start; `turn` counts
@@ -17,6 +17,9 @@ export type PartAsked = { readonly after: ByteString; readonly turn: number }
  */
 export type Part = { readonly sum: number; readonly next: ByteString; readonly turns?: number }
 
+/** A cursor's current entry. `range` would first copy the unflushed changes of the whole range. */
+export type ScannedEntry = Omit<StoreCursor, 'next'>
+
 /** The limits of a chunk, which amount to about 2 ms of work. The last value may exceed them. */
 const CHUNK_BYTES_MAX = 128 * 1024
 const CHUNK_ENTRIES_MAX = 1000
@@ -25,15 +28,19 @@ const CHUNK_ENTRIES_MAX = 1000
  * Checksums the leading entries, up to the size of a chunk. `seed` is the checksum of any other
  * state that the chunk should cover.
  */
-export function partOf(entries: Iterable<StoreEntry>, seed = 0): Part {
+export function partOf(entries: Iterable<ScannedEntry>, seed = 0): Part {
   let sum = seed
   let bytes = 0
   let count = 0
-  for (const [key, value] of entries) {
-    sum = fnv1aBytes(value, fnv1a(key, sum))
-    bytes += key.length + value.length
+  for (const { key, source, start, end } of entries) {
+    sum = fnv1aBytes(source, fnv1a(key, sum), start, end)
+    bytes += key.length + end - start
     count += 1
     if (bytes >= CHUNK_BYTES_MAX || count === CHUNK_ENTRIES_MAX) return { sum, next: key }
   }
   return { sum, next: '' }
+}
+
+export function* entriesOf(cursor: StoreCursor): Generator<ScannedEntry> {
+  while (cursor.next()) yield cursor
 }

@@ -5,16 +5,18 @@
 
 import type { ByteString } from '../base/bytes.ts'
 import { fnv1a, fnv1aBytes } from '../base/bytes.ts'
-import { type Part, type PartAsked, partOf } from '../base/part.ts'
-import { prefixRange, type StoreEntry, type StoreRange, type StoreReader } from '../base/store.ts'
+import { type Part, type PartAsked, partOf, type ScannedEntry } from '../base/part.ts'
+import { prefixRange, type Store, type StoreRange } from '../base/store.ts'
 import { isSession, relativeKey, SHARDS, shardOfStoreKey, shardPrefix } from './layout.ts'
 import { encodeShard } from './shard.ts'
 import type { GroupState } from './state.ts'
 
+type Scanner = Pick<Store, 'cursor'>
+
 /** With more shards than this, successive parts take turns at covering the records. */
 const RECORDS_PER_PART = 512
 
-export function partOfGroup(state: GroupState, store: StoreReader, request: PartAsked): Part {
+export function partOfGroup(state: GroupState, store: Scanner, request: PartAsked): Part {
   const turns = Math.max(1, Math.ceil(state.shards.size / RECORDS_PER_PART))
   const seed = checksumOfRecords(state, request.turn % turns, turns)
   return { ...partOf(dataAfter(state, store, request.after), seed), turns }
@@ -35,11 +37,7 @@ function checksumOfRecords(
   return checksum
 }
 
-function* dataAfter(
-  state: GroupState,
-  store: StoreReader,
-  after: ByteString,
-): Generator<StoreEntry> {
+function* dataAfter(state: GroupState, store: Scanner, after: ByteString): Generator<ScannedEntry> {
   for (const range of rangesAfter(state, after)) {
     let from: ByteString | null = range.from
     while (from !== null && from < range.to) from = yield* dataIn(store, { from, to: range.to })
@@ -68,9 +66,9 @@ function* rangesAfter({ config, shards }: GroupState, after: ByteString): Genera
  * Yields the range's entries up to the first session. Returns the key at which the next shard
  * begins, or null at the end of the range.
  */
-function* dataIn(store: StoreReader, range: StoreRange): Generator<StoreEntry, ByteString | null> {
-  for (const entry of store.range(range)) {
-    const [key] = entry
+function* dataIn(store: Scanner, range: StoreRange): Generator<ScannedEntry, ByteString | null> {
+  for (const entry = store.cursor(range); entry.next();) {
+    const { key } = entry
     if (isSession(relativeKey(key))) return prefixRange(key.slice(0, shardPrefix(0).length)).to
     yield entry
   }

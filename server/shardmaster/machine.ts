@@ -9,7 +9,7 @@ import type { Message, Now, Sender } from '../base/contract.ts'
 import { HISTORY_MAX, SHARDS_MAX } from '../base/limits.ts'
 import type { Applied, LowerLayerMessage, Machine, MachineContext } from '../base/machine.ts'
 import type { Ownership } from '../base/ownership.ts'
-import { type Part, type PartAsked, partOf } from '../base/part.ts'
+import { entriesOf, type Part, type PartAsked, partOf } from '../base/part.ts'
 import type { StoreReader, StoreTransaction } from '../base/store.ts'
 import { BackgroundTasks } from './background-tasks.ts'
 import { ReportedDisks, Room } from './balancer/disks.ts'
@@ -190,7 +190,7 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
    */
   partOf(transaction: StoreTransaction, { after }: PartAsked): Part {
     const from = after === '' ? FIRST_KEY : `${after}\0`
-    return partOf(transaction.range({ from, to: '\xff' }))
+    return partOf(entriesOf(transaction.cursor({ from, to: '\xff' })))
   }
 
   onApplied(context: Context): void {

@@ -5,7 +5,7 @@ import { assert } from '../../server/base/assert.ts'
 import { type ByteReader, ByteWriter } from '../../server/base/bytes.ts'
 import type { Voucher } from '../../server/base/contract.ts'
 import type { Applied, GroupReply, Machine, MachineContext } from '../../server/base/machine.ts'
-import { type Part, type PartAsked, partOf } from '../../server/base/part.ts'
+import { entriesOf, type Part, type PartAsked, partOf } from '../../server/base/part.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../../server/base/store.ts'
 import {
   readWriteRequest,
@@ -85,7 +85,7 @@ export class RegisterMachine implements Machine<ShardkvRequest, ShardkvReply> {
 
   partOf(transaction: StoreTransaction, { turn }: PartAsked): Part {
     const { from, to } = prefixRange(dataKey(SHARD, ''))
-    return partOf(transaction.range({ from, to }), turn)
+    return partOf(entriesOf(transaction.cursor({ from, to })), turn)
   }
 
   onApplied(): void {}

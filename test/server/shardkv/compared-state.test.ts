@@ -93,11 +93,11 @@ test('the comparison reads all local shards from the store, and no released one'
   const { store, machine } = world.life(1)
   const asked: StoreRange[] = []
   store.transact(transaction => {
-    const range = (one: StoreRange) => {
+    const cursor = (one: StoreRange) => {
       asked.push(one)
-      return transaction.range(one)
+      return transaction.cursor(one)
     }
-    machine.partOf({ ...transaction, range }, { after: '', turn: 1 })
+    machine.partOf({ ...transaction, cursor }, { after: '', turn: 1 })
   })
   const isAsked = (key: string) => asked.some(({ from, to }) => from <= key && key < to)
   assert.equal(

@@ -13,7 +13,7 @@ import type {
   Voucher,
 } from '../../../server/base/contract.ts'
 import type { Applied, Machine, MachineContext } from '../../../server/base/machine.ts'
-import { type Part, type PartAsked, partOf } from '../../../server/base/part.ts'
+import { entriesOf, type Part, type PartAsked, partOf } from '../../../server/base/part.ts'
 import { FLOOR_VERSION, RULES } from '../../../server/base/rules.ts'
 import type { ReplicaStatus } from '../../../server/base/status.ts'
 import type { StoreReader, StoreTransaction } from '../../../server/base/store.ts'
@@ -102,7 +102,10 @@ export class AppendMachine implements Machine<string, AppendReply> {
 
   partOf(transaction: StoreTransaction, { turn }: PartAsked): Part {
     const { turns } = this
-    return { ...partOf(transaction.range({ from: TEXT, to: `${TEXT}\0` }), turn), turns }
+    return {
+      ...partOf(entriesOf(transaction.cursor({ from: TEXT, to: `${TEXT}\0` })), turn),
+      turns,
+    }
   }
 
   onApplied(): void {}
