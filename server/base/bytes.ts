@@ -32,7 +32,7 @@ const SPARE_BYTES = 4096
 /** A scratch buffer that has grown beyond this size becomes the result. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024
 /** Up to this many bytes, a loop is faster than a call into Node's native code. */
-const LOOP_BYTES_MAX = 48
+const LOOP_BYTES_MAX = 32
 /** The same for a string, whose characters are slower to read. */
 const LOOP_CHARACTERS_MAX = 20
 
@@ -78,10 +78,31 @@ export function asBuffer(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 }
 
+/** It takes any Uint8Array, and unlike `set` needs no view on its source. */
+const copyBytes: Buffer['copy'] = Buffer.prototype.copy
+
 /** Copies the slice to offset `at`. The target must be large enough. */
 export function writeSlice(target: Uint8Array, at: number, { source, start, end }: Slice): void {
-  if (end - start > LOOP_BYTES_MAX) target.set(viewOf(source, start, end), at)
-  else for (let from = start; from < end; from++) target[at + from - start] = source[from] ?? 0
+  if (end - start <= LOOP_BYTES_MAX)
+    for (let from = start; from < end; from++) target[at + from - start] = source[from] ?? 0
+  else if (copyBytes.call(source, target, at, start, end) < end - start)
+    throw new RangeError('a slice exceeds its source or its target')
+}
+
+let scratch = Buffer.alloc(SPARE_BYTES)
+let scratchView = new DataView(scratch.buffer)
+
+/**
+ * A view that begins with the string's bytes and four zeros, valid until the next call. Hashes read
+ * it several times as fast as the string, whose representation V8 checks for each character.
+ */
+export function wordsOf(value: ByteString): DataView {
+  if (value.length + 4 > scratch.length) {
+    scratch = Buffer.alloc(2 * value.length)
+    scratchView = new DataView(scratch.buffer)
+  }
+  scratchView.setInt32(writeByteString(scratch, 0, value), 0)
+  return scratchView
 }
 
 export class ByteWriter {
@@ -347,6 +368,13 @@ export function fnv1a(text: ByteString, seed = 0x811c9dc5): number {
     hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193)
   }
   return hash >>> 0
+}
+
+/** `fnv1a` of a key, which is faster if that is long. It must have no character above 255. */
+export function fnv1aKey(key: ByteString, seed?: number): number {
+  if (key.length <= LOOP_BYTES_MAX) return fnv1a(key, seed)
+  wordsOf(key)
+  return fnv1aBytes(scratch, seed, 0, key.length)
 }
 
 /** FNV-1a 32 over bytes from `start` to `end`, unsigned; `seed` continues an earlier hash. */

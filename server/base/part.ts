@@ -1,7 +1,7 @@
 // The checksum of one chunk of a replica's state. It is equal on all replicas that have applied the
 // same slots, so a difference reveals divergence (replica/compare.ts).
 
-import { type ByteString, fnv1a, fnv1aBytes } from './bytes.ts'
+import { type ByteString, fnv1aBytes, fnv1aKey } from './bytes.ts'
 import type { StoreCursor } from './store.ts'
 
 /**
@@ -33,7 +33,7 @@ export function partOf(entries: Iterable<ScannedEntry>, seed = 0): Part {
   let bytes = 0
   let count = 0
   for (const { key, source, start, end } of entries) {
-    sum = fnv1aBytes(source, fnv1a(key, sum), start, end)
+    sum = fnv1aBytes(source, fnv1aKey(key, sum), start, end)
     bytes += key.length + end - start
     count += 1
     if (bytes >= CHUNK_BYTES_MAX || count === CHUNK_ENTRIES_MAX) return { sum, next: key }

@@ -39,8 +39,8 @@ export const DETERMINISM_MUTANTS: readonly Mutant[] = [
   {
     name: 'entries-left-out-of-comparison',
     file: 'server/base/part.ts',
-    find: 'sum = fnv1aBytes(source, fnv1a(key, sum), start, end)',
-    replace: 'sum = fnv1a(key, sum)',
+    find: 'sum = fnv1aBytes(source, fnv1aKey(key, sum), start, end)',
+    replace: 'sum = fnv1aKey(key, sum)',
     by: { file: COMPARE, test: 'only the follower whose' },
   },
   {

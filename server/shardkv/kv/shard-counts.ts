@@ -3,7 +3,7 @@
 // a sample of its keys, and extrapolates. The counts depend on the log alone, and are equal on all
 // replicas.
 
-import { type ByteString, fnv1a } from '../../base/bytes.ts'
+import { type ByteString, fnv1aKey } from '../../base/bytes.ts'
 import type { ShardTotal } from '../wire/message.ts'
 
 /** One key in this many is sampled. In a large store a read costs ten times as much as a write. */
@@ -42,7 +42,7 @@ export const NONE_COUNTED: Readonly<ShardCounts> = {
 
 /** Whether the key is sampled. Uses bits of the hash that do not determine the key's shard. */
 export function isInSample(key: ByteString, sample: number): boolean {
-  return (fnv1a(key) >>> 24) % sample === 0
+  return (fnv1aKey(key) >>> 24) % sample === 0
 }
 
 /** Counts a change of one key. `before` and `after` are value lengths, or null for no value. */

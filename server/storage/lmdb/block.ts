@@ -3,7 +3,7 @@
 //
 //   count 4 | per change: key hash 4, offset 4 | the changes (change.ts)
 
-import { type ByteString, fnv1a, fnv1aBytes, writeSlice } from '../../base/bytes.ts'
+import { type ByteString, fnv1aBytes, fnv1aKey, writeSlice } from '../../base/bytes.ts'
 import { endOf, isDeletedAt, keyAt, keyEnd, keyStart, valueAt } from './change.ts'
 import type { ValueSlot } from './merged-cursor.ts'
 import type { PackedChanges } from './piece.ts'
@@ -18,7 +18,7 @@ const DIRECTORY_ENTRY_BYTES = 8
  * depend on the whole key.
  */
 export function hashOf(key: ByteString): number {
-  return mixed(fnv1a(key))
+  return mixed(fnv1aKey(key))
 }
 
 function mixed(hash: number): number {

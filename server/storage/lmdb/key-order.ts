@@ -1,13 +1,15 @@
 // Finds the keys of a range among those of a layer (layer.ts), which keeps getting new ones. New keys
 // are filtered until that has cost as much as sorting them. They then become a sorted list, and lists
 // of similar length are merged. So a rare scan sorts nothing, and frequent scans sort each key once.
+//
+// A list has the indexes of its keys in the layer, so a scan finds their values without hashing.
 
 import type { ByteString } from '../../base/bytes.ts'
 import type { StoreRange } from '../../base/store.ts'
 
-/** The keys with the indexes `[start, end)` of a sorted list that never changes. */
+/** The part `[start, end)` of a list that is sorted by key, and never changes. */
 export type KeySlice = {
-  readonly keys: readonly ByteString[]
+  readonly indexes: readonly number[]
   readonly start: number
   readonly end: number
 }
@@ -18,55 +20,62 @@ const FILTERS_PER_SORT = 12
 const GROWTH = 4
 
 export class KeyOrder {
-  /** The longest first. No key is in two lists, or also in `unsorted`. */
-  private readonly lists: (readonly ByteString[])[] = []
-  private unsorted: ByteString[]
+  /** The layer's keys, to which it only appends. */
+  private readonly keys: readonly ByteString[]
+  /** The longest first. Together they have each index below `sorted` once. */
+  private readonly lists: (readonly number[])[] = []
+  private sorted = 0
   /** The keys that scans have filtered since the last sort. */
   private filtered = 0
 
-  constructor(keys: ByteString[]) {
-    this.unsorted = keys
-  }
-
-  /** The key must be new. */
-  add(key: ByteString): void {
-    this.unsorted.push(key)
+  constructor(keys: readonly ByteString[]) {
+    this.keys = keys
   }
 
   /** Slices that together have each key of the range once. None is empty. */
   within({ from, to }: StoreRange): readonly KeySlice[] {
-    if (this.filtered > FILTERS_PER_SORT * this.unsorted.length) this.sort()
-    const found = this.unsorted.filter(key => key >= from && key < to).sort()
-    this.filtered += this.unsorted.length + FILTERS_PER_SORT * found.length
-    const slices = this.lists.map(keys => ({
-      keys,
-      start: lowerBound(keys, from),
-      end: lowerBound(keys, to),
+    const { keys } = this
+    const found: number[] = []
+    for (let index = this.sorted; index < keys.length; index++) {
+      const key = keys[index] ?? ''
+      if (key >= from && key < to) found.push(index)
+    }
+    const unsorted = keys.length - this.sorted
+    this.filtered += unsorted + FILTERS_PER_SORT * found.length
+    const isSortDue = this.filtered > FILTERS_PER_SORT * unsorted
+    if (isSortDue) this.sort()
+    const slices = this.lists.map(indexes => ({
+      indexes,
+      start: this.lowerBound(indexes, from),
+      end: this.lowerBound(indexes, to),
     }))
-    slices.push({ keys: found, start: 0, end: found.length })
+    if (!isSortDue) slices.push({ indexes: found.sort(this.compare), start: 0, end: found.length })
     return slices.filter(({ start, end }) => start < end)
   }
 
   private sort(): void {
     const { lists } = this
-    let keys = this.unsorted
-    while (lists.length > 0 && (lists.at(-1)?.length ?? 0) < GROWTH * keys.length)
-      keys = (lists.pop() ?? []).concat(keys)
+    let indexes: number[] = []
+    while (this.sorted < this.keys.length) indexes.push(this.sorted++)
+    while (lists.length > 0 && (lists.at(-1)?.length ?? 0) < GROWTH * indexes.length)
+      indexes = (lists.pop() ?? []).concat(indexes)
     // V8's sort finds the parts that are in order already, and only merges those.
-    lists.push(keys.sort())
-    this.unsorted = []
+    lists.push(indexes.sort(this.compare))
     this.filtered = 0
   }
-}
 
-/** The index of the first key at or after `key`. */
-function lowerBound(sorted: readonly ByteString[], key: ByteString): number {
-  let low = 0
-  let high = sorted.length
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if ((sorted[middle] ?? '') < key) low = middle + 1
-    else high = middle
+  private readonly compare = (one: number, other: number): number =>
+    (this.keys[one] ?? '') < (this.keys[other] ?? '') ? -1 : 1
+
+  /** The place in the list of the first key at or after `key`. */
+  private lowerBound(indexes: readonly number[], key: ByteString): number {
+    let low = 0
+    let high = indexes.length
+    while (low < high) {
+      const middle = (low + high) >>> 1
+      if ((this.keys[indexes[middle] ?? 0] ?? '') < key) low = middle + 1
+      else high = middle
+    }
+    return low
   }
-  return low
 }

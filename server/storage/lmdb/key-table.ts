@@ -2,18 +2,19 @@
 // that it is asked for, in V8's table of all strings. Nearly every key is a new string, so that takes
 // three times as long as a look-up here, and leaves garbage in the old generation.
 
+import { getRandomValues } from 'node:crypto'
 import { assert } from '../../base/assert.ts'
-import { type ByteString, fnv1a } from '../../base/bytes.ts'
+import { type ByteString, wordsOf } from '../../base/bytes.ts'
 
 const SLOTS_MIN = 64
 const GROWTH = 4
 /** Clients choose the keys, and must not be able to choose their slots. */
-const SEED = Math.floor(Math.random() * 2 ** 32) | 0
+const FACTORS = getRandomValues(new Int32Array(1024))
 
 export class KeyTable<Value> {
   /** In the order of their insertion. */
   readonly keys: ByteString[] = []
-  private readonly values: Value[] = []
+  readonly values: Value[] = []
   /** Open addressing, at most half full. A slot is a hash and an index in `keys` plus 1, or 0. */
   private pairs = new Int32Array(2 * SLOTS_MIN)
 
@@ -88,8 +89,22 @@ export class KeyTable<Value> {
   }
 }
 
-/** The low bits select the slot, so they must depend on the high ones. */
+/**
+ * A multilinear hash: each two bytes are multiplied by a secret factor of their own. Unlike in FNV,
+ * no product waits for the one before.
+ */
 function hashOf(key: ByteString): number {
-  const hash = fnv1a(key, SEED)
-  return hash ^ (hash >>> 15)
+  const { length } = key
+  const words = wordsOf(key)
+  const mask = FACTORS.length - 1
+  let sum = Math.imul(length, FACTORS[mask] ?? 0)
+  for (let at = 0; at < length; at += 4) {
+    const word = words.getInt32(at, true)
+    const low = Math.imul(word & 0xffff, FACTORS[(at >> 1) & mask] ?? 0)
+    const high = Math.imul(word >>> 16, FACTORS[((at >> 1) + 1) & mask] ?? 0)
+    sum = (sum + low + high) | 0
+  }
+  // The low bits select the slot, so they must depend on the high ones.
+  const mixed = Math.imul(sum ^ (sum >>> 16), 0x85ebca6b)
+  return mixed ^ (mixed >>> 15)
 }

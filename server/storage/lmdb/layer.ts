@@ -51,7 +51,6 @@ export class Layer {
     this.bytes += sizeOf(key, value) - (before === undefined ? 0 : sizeOf(key, before))
     this.bulkBytes += bulkOf(value) - bulkOf(before)
     if (value !== null && !(value instanceof Uint8Array)) this.countSource(value.source)
-    if (before === undefined) this.order?.add(key)
     return before
   }
 
@@ -88,7 +87,7 @@ export class Layer {
   }
 
   private slicesOf(range: StoreRange): readonly KeySlice[] {
-    this.order ??= new KeyOrder([...this.changes.keys])
+    this.order ??= new KeyOrder(this.changes.keys)
     return this.order.within(range)
   }
 
@@ -96,8 +95,10 @@ export class Layer {
   copy(range?: StoreRange): Layer {
     if (range === undefined) return new Layer(this.entries())
     const copy = new Layer()
-    for (const { keys, start, end } of this.slicesOf(range))
-      for (const key of keys.slice(start, end)) copy.changes.set(key, this.changes.get(key) ?? null)
+    const { keys, values } = this.changes
+    for (const { indexes, start, end } of this.slicesOf(range))
+      for (const index of indexes.slice(start, end))
+        copy.changes.set(keys[index] ?? '', values[index] ?? null)
     return copy
   }
 }
@@ -108,19 +109,20 @@ class LayerCursor implements ChangeCursor {
   private readonly slice: KeySlice
   private readonly isForKeys: boolean
   private readonly step: 1 | -1
-  private index: number
+  /** The place in the slice's list. */
+  private at: number
 
   constructor(changes: KeyTable<LayerValue>, slice: KeySlice, range: StoreRange) {
     this.changes = changes
     this.slice = slice
     this.isForKeys = range.isForKeys === true
     this.step = range.isReverse ? -1 : 1
-    this.index = range.isReverse ? slice.end : slice.start - 1
+    this.at = range.isReverse ? slice.end : slice.start - 1
     this.advance()
   }
 
   load(slot: ValueSlot): boolean {
-    const value = this.changes.get(this.key ?? '') ?? null
+    const value = this.changes.values[this.slice.indexes[this.at] ?? 0] ?? null
     if (value === null) return false
     slot.source = this.isForKeys && !(value instanceof Uint8Array) ? NO_VALUE : asBytes(value)
     slot.start = 0
@@ -129,9 +131,10 @@ class LayerCursor implements ChangeCursor {
   }
 
   advance(): void {
-    const { keys, start, end } = this.slice
-    this.index += this.step
-    this.key = this.index >= start && this.index < end ? (keys[this.index] ?? null) : null
+    const { indexes, start, end } = this.slice
+    this.at += this.step
+    const isWithin = this.at >= start && this.at < end
+    this.key = isWithin ? (this.changes.keys[indexes[this.at] ?? 0] ?? null) : null
   }
 }
 

@@ -2,7 +2,7 @@
 // replica hashes every write, for which the HMAC of request spans is too slow.
 
 import { createHmac } from 'node:crypto'
-import type { ByteString } from '../../base/bytes.ts'
+import { type ByteString, wordsOf } from '../../base/bytes.ts'
 
 export const HASH_BYTES = 6
 
@@ -38,8 +38,11 @@ export class KeyHasher {
     let v2 = this.k0 ^ 0x6c796765
     let v3 = this.k1 ^ 0x74656462
     const words = (key.length >> 2) + 1
+    const input = wordsOf(key)
+    // The last word is padded, and ends with the key's length.
+    input.setUint8(4 * words - 1, key.length)
     for (let step = 0; step < words + 2; step++) {
-      const word = step < words ? wordAt(key, 4 * step) : 0
+      const word = step < words ? input.getInt32(4 * step, true) : 0
       v3 ^= word
       if (step === words) v2 ^= 0xee
       if (step > words) v1 ^= 0xdd
@@ -59,16 +62,4 @@ export class KeyHasher {
     }
     into.setInt16(at + 4, v1 ^ v3, true)
   }
-}
-
-/** Four bytes, little-endian. The last word is padded, and ends with the key's length. */
-function wordAt(key: ByteString, from: number): number {
-  const count = key.length - from
-  if (count >= 4) {
-    const low = key.charCodeAt(from) | (key.charCodeAt(from + 1) << 8)
-    return low | (key.charCodeAt(from + 2) << 16) | (key.charCodeAt(from + 3) << 24)
-  }
-  let word = key.length << 24
-  for (let index = 0; index < count; index++) word |= key.charCodeAt(from + index) << (8 * index)
-  return word
 }

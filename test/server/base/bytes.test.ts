@@ -6,7 +6,11 @@ import {
   ByteReader,
   ByteWriter,
   DecodeError,
+  fnv1a,
+  fnv1aKey,
   viewOf,
+  wordsOf,
+  writeSlice,
   writeU32,
 } from '../../../server/base/bytes.ts'
 
@@ -69,6 +73,40 @@ test('a number does not run past the end of its field', () => {
   reader.enter()
   assert.throws(() => reader.uint(), /too few bytes/)
   assert.throws(() => reader.u8(), /too few bytes/)
+})
+
+const LENGTHS = [10_000, 4_093, 4_092, 300, 33, 32, 21, 20, 3, 0]
+
+function patterned(length: number): Buffer {
+  return Buffer.from(Array.from({ length }, (_, at) => 255 - ((7 * at + length) % 255)))
+}
+
+test('the words of a string end in zeros, whatever string came before', () => {
+  for (const length of LENGTHS) {
+    const bytes = patterned(length)
+    const { buffer, byteOffset } = wordsOf(bytes.toString('latin1'))
+    const found = Buffer.from(buffer, byteOffset, length + 4)
+    assert.ok(found.equals(Buffer.concat([bytes, Buffer.alloc(4)])), `${length} bytes`)
+  }
+})
+
+test('a key of any length has the hash of its characters', () => {
+  for (const length of LENGTHS) {
+    const key = patterned(length).toString('latin1')
+    assert.is(fnv1aKey(key), fnv1a(key))
+    assert.is(fnv1aKey(key, 2 ** 32 - 1), fnv1a(key, 2 ** 32 - 1))
+  }
+})
+
+test('a slice is copied from any array, and a long one not beyond either end', () => {
+  const source = new Uint8Array(patterned(10_010)).subarray(3)
+  for (const length of LENGTHS) {
+    const target = new Uint8Array(length + 2)
+    writeSlice(target, 1, { source, start: 2, end: 2 + length })
+    assert.equal([...target], [0, ...source.subarray(2, 2 + length), 0])
+  }
+  assert.throws(() => writeSlice(new Uint8Array(100), 1, { source, start: 0, end: 100 }))
+  assert.throws(() => writeSlice(new Uint8Array(100), 0, { source, start: 10_000, end: 10_100 }))
 })
 
 test.run()
