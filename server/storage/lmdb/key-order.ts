@@ -33,24 +33,30 @@ export class KeyOrder {
   }
 
   /** Slices that together have each key of the range once. None is empty. */
-  within({ from, to }: StoreRange): readonly KeySlice[] {
+  within(range: StoreRange): readonly KeySlice[] {
+    const found = this.unsortedIn(range)
+    const unsorted = this.keys.length - this.sorted
+    this.filtered += unsorted + FILTERS_PER_SORT * found.length
+    const slices: KeySlice[] = []
+    if (this.filtered > FILTERS_PER_SORT * unsorted) this.sort()
+    else if (found.length > 0)
+      slices.push({ indexes: found.sort(this.compare), start: 0, end: found.length })
+    for (const indexes of this.lists) {
+      const start = this.lowerBound(indexes, range.from)
+      const end = this.lowerBound(indexes, range.to)
+      if (start < end) slices.push({ indexes, start, end })
+    }
+    return slices
+  }
+
+  private unsortedIn({ from, to }: StoreRange): number[] {
     const { keys } = this
     const found: number[] = []
     for (let index = this.sorted; index < keys.length; index++) {
       const key = keys[index] ?? ''
       if (key >= from && key < to) found.push(index)
     }
-    const unsorted = keys.length - this.sorted
-    this.filtered += unsorted + FILTERS_PER_SORT * found.length
-    const isSortDue = this.filtered > FILTERS_PER_SORT * unsorted
-    if (isSortDue) this.sort()
-    const slices = this.lists.map(indexes => ({
-      indexes,
-      start: this.lowerBound(indexes, from),
-      end: this.lowerBound(indexes, to),
-    }))
-    if (!isSortDue) slices.push({ indexes: found.sort(this.compare), start: 0, end: found.length })
-    return slices.filter(({ start, end }) => start < end)
+    return found
   }
 
   private sort(): void {
