@@ -23,8 +23,12 @@ type TreeEntry = {
 /** The entries in the first page. Each further page doubles, up to the maximum. */
 const ENTRIES_MIN = 16
 const ENTRIES_MAX = 1024
-/** Small values are copied into shared buffers of this size, which come from Node's pool. */
-const CHUNK_BYTES = 1024
+/**
+ * Small values are copied into shared buffers, which come from Node's pool. Each is as large as the
+ * page so far, within these bounds.
+ */
+const CHUNK_BYTES_MIN = 1024
+const CHUNK_BYTES_MAX = 16 * 1024
 
 export class TreeScan implements ChangeCursor {
   key: ByteString | null = null
@@ -99,7 +103,8 @@ function readValues(tree: Tree, options: RangeOptions, entries: TreeEntry[]): nu
   for (const { key, value } of tree.getRange(options)) {
     const { length } = value
     if (start + length > chunk.length) {
-      chunk = Buffer.allocUnsafe(Math.max(length, CHUNK_BYTES))
+      const size = Math.min(Math.max(bytes, CHUNK_BYTES_MIN), CHUNK_BYTES_MAX)
+      chunk = Buffer.allocUnsafe(Math.max(length, size))
       start = 0
     }
     writeSlice(chunk, start, { source: value, start: 0, end: length })
