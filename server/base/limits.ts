@@ -332,7 +332,10 @@ export const SNAPSHOT_CHUNK_BYTES = 64 * 1024
  * minutes, and costs under 1 % of a core.
  */
 export const COMPARE_MS = 600
-/** The interval between comparisons while nothing is written, which covers a GB in 15 minutes. */
+/**
+ * The interval between comparisons once nothing was written for COMPARE_REST_MS, which covers a GB in
+ * 15 minutes. Between the writes of a light load, this rate would cost more than they do.
+ */
 export const COMPARE_QUIET_MS = 120
 /**
  * The pause after the whole state was compared, so that a small state is not compared continuously.

@@ -41,6 +41,8 @@ export class Comparison {
   private isPassComplete = false
   /** The slot of the latest round. */
   private slot: Slot = 0
+  /** When a round last found a new slot, µs. */
+  private writtenAt = 0
   /** The request to respond to once its slot is applied. */
   private pending: Request | null = null
   /** The last request that this replica responded to. */
@@ -78,7 +80,9 @@ export class Comparison {
     const busyPauseMax = Math.max(passPause, settings.compareQuiet)
     if (now < this.nextAt && (isIdle || this.nextAt - now <= busyPauseMax)) return
     this.endRound()
-    const pause = slot === this.slot ? settings.compareQuiet : settings.compare
+    if (slot !== this.slot) this.writtenAt = now
+    const isQuiet = slot === this.slot && now - this.writtenAt >= settings.comparePause
+    const pause = isQuiet ? settings.compareQuiet : settings.compare
     if (isIdle) this.nextAt = nextMultiple(now, settings.compareIdle)
     else this.nextAt = now + (this.isPassComplete ? passPause : pause)
     this.slot = slot

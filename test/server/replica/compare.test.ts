@@ -72,6 +72,23 @@ test('comparisons do not pause before every turn was compared', () => {
   assert.ok(seen >= 20, `${seen} comparisons`)
 })
 
+test('the pauses between the writes of a light load do not count as quiet', () => {
+  const light = group(3, { compare: 200_000, compareQuiet: 20_000, comparePause: 1_000_000 })
+  for (const { machine } of light.lives) machine.turns = 1_000
+  const roundsIn = (ms: number): number => {
+    const before = told(light, 'statesCompared').length
+    light.pass(ms)
+    return told(light, 'statesCompared').length - before
+  }
+  light.pass(1_500)
+  for (let write = 0; write < 4; write++) {
+    light.request(0, 'more')
+    assert.ok(roundsIn(600) <= 4)
+  }
+  light.pass(1_000)
+  assert.ok(roundsIn(600) > 15)
+})
+
 test('a leader that cannot apply starts no round before its pause is over', () => {
   const slow = group(3, { compare: 10_000, compareQuiet: 120_000 })
   slow.life(0).store.isBacklogged = true
