@@ -97,8 +97,8 @@ export async function restoreKeyspace(
         onProgress: ({ keys }) =>
           progress.show(`restoring: ${keys} of ${plural(saved.keys, 'key')}`),
       })
-      const what = `${plural(keys, 'key')} and ${plural(leases, 'lease')}`
-      const text = `restored ${what}; ${name} serves at revision ${revision}`
+      const state = `has ${plural(leases, 'lease')}, and serves at revision ${revision}`
+      const text = `restored ${plural(keys, 'key')}; ${name} ${state}`
       progress.clear()
       show(session, { restored: true, keys, leases, revision, ...result }, text)
     })

@@ -83,7 +83,7 @@ test('in place it brings keys back but not leases, ends watches, and leaves the 
   assert.equal((await etcd.call('Status')).header.revision, revision)
   assert.match(
     await restore(FILE, '--keyspace default --yes'),
-    /restored 4 keys and 1 lease;.*exit 0/s,
+    /restored 4 keys; default has 1 lease,.*exit 0/s,
   )
 
   assert.deepEqual(await keysOf(1), saved.toSpliced(1, 0, leader))
