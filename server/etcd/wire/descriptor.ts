@@ -30,7 +30,6 @@ export type Field = {
 
 export type Descriptor<T> = {
   readonly fields: readonly Field[]
-  readonly byNumber: readonly (Field | undefined)[]
   /** The same object is sent to many clients, so its encoding is kept. */
   readonly isShared: boolean
   /** A message whose fields all have their default. */
@@ -98,10 +97,8 @@ export function message<const D extends Record<string, Declared>>(
       isRepeated: !!repeated,
     }))
     .sort((one, other) => one.number - other.number)
-  const byNumber: Field[] = []
-  for (const field of fields) byNumber[field.number] = field
   const defaults = Object.fromEntries(fields.map(field => [field.name, defaultOf(field)]))
-  return { fields, byNumber, isShared, create: () => ({ ...defaults }) as never }
+  return { fields, isShared, create: () => ({ ...defaults }) as never }
 }
 
 export function enumOf(...names: readonly string[]): Enum {
@@ -119,12 +116,11 @@ export function isDefault(value: unknown): boolean {
   return !value || (value instanceof Uint8Array && value.length === 0)
 }
 
-/** Stores a decoded value in its field, or appends it. */
-export function setField(target: Fields, field: Field, value: unknown): void {
-  const present = target[field.name]
-  if (!field.isRepeated) target[field.name] = value
-  else if (Array.isArray(present) && present !== NONE) present.push(value)
-  else target[field.name] = [value]
+/** Adds a decoded item to a repeated field's list, unless that is still the shared default. */
+export function appended(list: unknown, item: unknown): readonly unknown[] {
+  if (list === NONE || !Array.isArray(list)) return [item]
+  list.push(item)
+  return list
 }
 
 export function clamped(value: bigint | number): number {

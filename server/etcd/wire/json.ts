@@ -3,6 +3,7 @@
 
 import { isRecord } from '../../base/json.ts'
 import {
+  appended,
   type Bounds,
   clamped,
   type Descriptor,
@@ -13,7 +14,6 @@ import {
   isDefault,
   type Kind,
   type Sent,
-  setField,
   Tally,
   WireError,
 } from './descriptor.ts'
@@ -76,7 +76,7 @@ function messageFrom(
       const inner = descriptorOf(field.kind)
       if (isRepeated || inner !== null) tally.count(depth)
       const value = inner ? messageFrom(inner, item, tally, depth + 1) : scalarFrom(field, item)
-      setField(result, field, value)
+      result[name] = isRepeated ? appended(result[name], value) : value
     }
   }
   return result

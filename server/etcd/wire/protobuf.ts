@@ -1,18 +1,20 @@
 // Protobuf's binary encoding of described messages. It is read with protobufjs's reader: the library's
 // generated decoders would not count items, and would pass over a known field of the wrong wire type.
+//
+// Each message gets a generated reader and writer, as in shardkv/keyspaces/form.ts. In a loop that all
+// messages share, V8 could predict no property. The code is made from descriptors, never from data.
 
 import protobuf, { type Reader } from 'protobufjs/minimal.js'
 import { BackwardWriter } from './backward-writer.ts'
 import {
+  appended,
   type Bounds,
   clamped,
   type Descriptor,
   descriptorOf,
-  type Field,
   type Fields,
   type Kind,
   type Sent,
-  setField,
   Tally,
   WireError,
 } from './descriptor.ts'
@@ -20,12 +22,12 @@ import {
 const VARINT = 0
 const DELIMITED = 2
 
-/** Writes one field's tag and value, or all of its items. */
-type FieldWriter = (writer: BackwardWriter, value: never) => void
-/** The fields of a message, the last first. */
-type Plan = readonly { readonly name: string; readonly write: FieldWriter }[]
+/** Reads a value that lies within `depth` messages. */
+type Read<T = unknown> = (reader: Reader, tally: Tally, depth: number) => T
+type Write = (writer: BackwardWriter, value: never) => void
 
-const plans = new Map<Descriptor<unknown>, Plan>()
+const readers = new Map<Descriptor<unknown>, Read<Fields>>()
+const writers = new Map<Descriptor<unknown>, Write>()
 const mainWriter = new BackwardWriter()
 /** Writes a shared message while `mainWriter` is within the one around it. */
 const sharedWriter = new BackwardWriter()
@@ -35,7 +37,7 @@ const encodings = new WeakMap<object, Buffer>()
 /** Throws a WireError. Values of the kind `bytes` are views of the input. */
 export function decodeProtobuf<T>(descriptor: Descriptor<T>, input: Buffer, bounds: Bounds): T {
   try {
-    return readMessage(protobuf.Reader.create(input), descriptor, new Tally(bounds), 0) as T
+    return readerOf(descriptor)(protobuf.Reader.create(input), new Tally(bounds), 0) as T
   } catch (error) {
     if (error instanceof WireError || !(error instanceof Error)) throw error
     throw new WireError(error instanceof RangeError ? 'a field is cut short' : error.message)
@@ -43,62 +45,93 @@ export function decodeProtobuf<T>(descriptor: Descriptor<T>, input: Buffer, boun
 }
 
 export function encodeProtobuf<T>(descriptor: Descriptor<T>, value: Sent<T>): Buffer {
-  return encodeWith(mainWriter, planOf(descriptor), value as Fields)
+  return encodeWith(mainWriter, descriptor, value as Fields)
 }
 
 /** The message with gRPC's prefix. Its large values are among the pieces, and are not copied. */
 export function encodeGrpcMessage<T>(descriptor: Descriptor<T>, value: Sent<T>): Uint8Array[] {
   mainWriter.begin()
-  writeMessage(mainWriter, planOf(descriptor), value as Fields)
+  writerOf(descriptor)(mainWriter, value as never)
   mainWriter.grpcPrefix()
   return mainWriter.finish()
 }
 
-/** Reads up to `reader.len`. */
-function readMessage(
-  reader: Reader,
-  descriptor: Descriptor<unknown>,
-  tally: Tally,
-  depth: number,
-): Fields {
-  const result = descriptor.create() as Fields
-  while (reader.pos < reader.len) {
-    const tag = reader.uint32()
-    if (tag < 8) throw new WireError('a field has no valid number')
-    const wire = tag & 7
-    const field = descriptor.byNumber[tag >>> 3]
-    // Protobuf ignores unknown fields, which newer clients send.
-    if (field === undefined) reader.skipType(wire)
-    else if (wire === wireOf(field.kind))
-      setField(result, field, readValue(reader, field, tally, depth))
-    else if (wire === DELIMITED && field.isRepeated) {
-      const outerEnd = enter(reader) // a packed list
-      while (reader.pos < reader.len)
-        setField(result, field, readValue(reader, field, tally, depth))
-      reader.len = outerEnd
-    } else throw new WireError(`the field ${field.name} has the wrong wire type`)
-  }
-  return result
+/** The function reads up to `reader.len`. */
+function readerOf(descriptor: Descriptor<unknown>): Read<Fields> {
+  return readers.getOrInsertComputed(descriptor, compileReader)
 }
 
-function readValue(reader: Reader, field: Field, tally: Tally, depth: number): unknown {
-  const { kind } = field
-  if (field.isRepeated || typeof kind !== 'string') tally.count(depth)
-  if (kind === 'bytes') return reader.bytes()
-  // `reader.string` would accept a string that is cut short.
-  if (kind === 'key' || kind === 'string')
-    return (reader.bytes() as Buffer).toString(kind === 'key' ? 'latin1' : 'utf8')
+function compileReader(descriptor: Descriptor<unknown>): Read<Fields> {
+  const { fields } = descriptor
+  const cases = fields.map(({ name, number, kind, isRepeated }) => {
+    const value = `read${number}(reader, tally, depth)`
+    const count = isRepeated || typeof kind !== 'string' ? 'tally.count(depth);' : ''
+    const stored = isRepeated ? `appended(message.${name}, ${value})` : value
+    const store = `${count} message.${name} = ${stored}`
+    const single = `case ${tagOf(number, kind)}: ${store}; break`
+    if (!isRepeated || wireOf(kind) === DELIMITED) return single
+    return `${single}
+      case ${number * 8 + DELIMITED}: { // a packed list
+        const outerEnd = enter(reader)
+        while (reader.pos < reader.len) { ${store} }
+        reader.len = outerEnd
+        break
+      }`
+  })
+  const code = `(reader, tally, depth) => {
+    const message = { ${fields.map(({ name }) => `${name}: defaults.${name}`).join(', ')} }
+    while (reader.pos < reader.len) {
+      const tag = reader.uint32()
+      switch (tag) {
+        ${cases.join('\n')}
+        default: skipUnknown(reader, descriptor, tag)
+      }
+    }
+    return message
+  }`
+  const reads = fields.map(({ number, kind }) => [`read${number}`, valueReaderOf(kind)])
+  const shared = { descriptor, defaults: descriptor.create(), appended, enter, skipUnknown }
+  return evaluate(code, { ...shared, ...Object.fromEntries(reads) })
+}
+
+/** Protobuf ignores unknown fields, which newer clients send. */
+function skipUnknown(reader: Reader, { fields }: Descriptor<unknown>, tag: number): void {
+  if (tag < 8) throw new WireError('a field has no valid number')
+  const field = fields.find(({ number }) => number === tag >>> 3)
+  if (field !== undefined) throw new WireError(`the field ${field.name} has the wrong wire type`)
+  reader.skipType(tag & 7)
+}
+
+function valueReaderOf(kind: Kind): Read {
+  if (kind === 'bytes') return reader => reader.bytes()
+  if (kind === 'key') return reader => readText(reader, 'latin1')
+  if (kind === 'string') return reader => readText(reader, 'utf8')
   const descriptor = descriptorOf(kind)
-  if (descriptor === null) {
-    const { low, high } = reader.int64()
-    if (kind === 'bool') return (low | high) !== 0
-    if (kind !== 'id') return clamped(high * 2 ** 32 + (low >>> 0))
-    return (BigInt(high) << 32n) | BigInt(low >>> 0)
+  if (descriptor === null)
+    return reader => {
+      const { low, high } = reader.int64()
+      if (kind === 'bool') return (low | high) !== 0
+      if (kind !== 'id') return clamped(high * 2 ** 32 + (low >>> 0))
+      return (BigInt(high) << 32n) | BigInt(low >>> 0)
+    }
+  // A transaction contains itself, so its reader does not exist yet.
+  let read: Read | undefined
+  return (reader, tally, depth) => {
+    read ??= readerOf(descriptor)
+    const outerEnd = enter(reader)
+    const message = read(reader, tally, depth + 1)
+    reader.len = outerEnd
+    return message
   }
+}
+
+/** `reader.string` would accept a string that is cut short. */
+function readText(reader: Reader, encoding: BufferEncoding): string {
   const outerEnd = enter(reader)
-  const message = readMessage(reader, descriptor, tally, depth + 1)
+  const text = (reader.buf as Buffer).toString(encoding, reader.pos, reader.len)
+  reader.pos = reader.len
   reader.len = outerEnd
-  return message
+  return text
 }
 
 /** Confines the reader to the delimited value that starts here, and returns its former end. */
@@ -115,73 +148,74 @@ function wireOf(kind: Kind): number {
   return kind === 'int' || kind === 'id' || kind === 'bool' ? VARINT : DELIMITED
 }
 
-function encodeWith(writer: BackwardWriter, plan: Plan, value: Fields): Buffer {
+function tagOf(number: number, kind: Kind): number {
+  return number * 8 + wireOf(kind)
+}
+
+function encodeWith(
+  writer: BackwardWriter,
+  descriptor: Descriptor<unknown>,
+  value: Fields,
+): Buffer {
   writer.begin()
-  writeMessage(writer, plan, value)
+  writerOf(descriptor)(writer, value as never)
   return Buffer.concat(writer.finish())
 }
 
-function writeMessage(writer: BackwardWriter, plan: Plan, value: Fields): void {
-  for (const { name, write } of plan) {
-    const given = value[name]
-    if (given) write(writer, given as never)
-  }
+function writerOf(descriptor: Descriptor<unknown>): Write {
+  return writers.getOrInsertComputed(descriptor, compileWriter)
 }
 
-function planOf(descriptor: Descriptor<unknown>): Plan {
-  return plans.getOrInsertComputed(descriptor, () =>
-    descriptor.fields.map(field => ({ name: field.name, write: fieldWriterOf(field) })).reverse(),
-  )
+/** The last field is written first, and each value before its tag. */
+function compileWriter({ fields }: Descriptor<unknown>): Write {
+  const lines = fields.toReversed().map(({ name, number, kind, isRepeated }) => {
+    const given = `message.${name}`
+    const write = (value: string): string =>
+      `{ write${number}(writer, ${value}); writer.int(${tagOf(number, kind)}) }`
+    if (!isRepeated) return `if (${given}${kind === 'bytes' ? '?.length' : ''}) ${write(given)}`
+    return `for (let at = ${given}?.length ?? 0; at-- > 0;) ${write(`${given}[at]`)}`
+  })
+  const writes = fields.map(({ number, kind }) => [`write${number}`, valueWriterOf(kind)])
+  return evaluate(`(writer, message) => { ${lines.join('\n')} }`, Object.fromEntries(writes))
 }
 
-function fieldWriterOf({ number, kind, isRepeated }: Field): FieldWriter {
-  const write = valueWriterOf(kind, number * 8 + wireOf(kind))
-  if (isRepeated)
-    return (writer, items: readonly never[]) => {
-      for (let at = items.length - 1; at >= 0; at--) write(writer, items[at] as never)
-    }
-  if (kind !== 'bytes') return write
-  return (writer, bytes: Uint8Array) => bytes.length > 0 && write(writer, bytes as never)
-}
-
-function valueWriterOf(kind: Kind, tag: number): FieldWriter {
-  const writeBytes = (writer: BackwardWriter, bytes: Uint8Array): void => {
-    writer.raw(bytes)
-    writer.int(bytes.length)
-    writer.int(tag)
-  }
+function valueWriterOf(kind: Kind): Write {
   if (kind === 'bytes') return writeBytes
   if (kind === 'string') return (writer, text: string) => writeBytes(writer, Buffer.from(text))
   if (kind === 'key')
     return (writer, key: string) => {
       writer.latin1(key)
       writer.int(key.length)
-      writer.int(tag)
     }
   const descriptor = descriptorOf(kind)
   if (descriptor === null)
-    return (writer, value: bigint | number | boolean) => {
-      if (typeof value === 'bigint') writer.bigint(value)
-      else writer.int(Number(value))
-      writer.int(tag)
-    }
+    return (writer, value: bigint | number | boolean) =>
+      typeof value === 'bigint' ? writer.bigint(value) : writer.int(Number(value))
   if (descriptor.isShared)
     return (writer, value: Fields) => writeBytes(writer, sharedEncoding(descriptor, value))
-  // A transaction contains itself, so its plan is not complete yet.
-  let plan: Plan | undefined
-  return (writer, value: Fields) => {
-    plan ??= planOf(descriptor)
+  let write: Write | undefined
+  return (writer, value) => {
+    write ??= writerOf(descriptor)
     const after = writer.length
-    writeMessage(writer, plan, value)
+    write(writer, value)
     writer.int(writer.length - after)
-    writer.int(tag)
   }
+}
+
+function writeBytes(writer: BackwardWriter, bytes: Uint8Array): void {
+  writer.raw(bytes)
+  writer.int(bytes.length)
 }
 
 function sharedEncoding(descriptor: Descriptor<unknown>, value: Fields): Buffer {
   const known = encodings.get(value)
   if (known !== undefined) return known
-  const bytes = encodeWith(sharedWriter, planOf(descriptor), value)
+  const bytes = encodeWith(sharedWriter, descriptor, value)
   encodings.set(value, bytes)
   return bytes
+}
+
+/** The value of an expression that sees these names. */
+function evaluate<T>(code: string, names: Readonly<Record<string, unknown>>): T {
+  return new Function(...Object.keys(names), `return ${code}`)(...Object.values(names))
 }
