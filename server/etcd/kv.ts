@@ -162,9 +162,20 @@ async function txnResponse(
   assert(outcome?.type === 'txn', 'a transaction has its outcome')
   const ops = outcome.isMet ? request.success : request.failure
   const responses: Sent<ResponseOp>[] = []
-  for (const [index, op] of ops.entries())
-    responses.push(await opResponse(done, op, outcome.outcomes[index] ?? null))
+  for (const op of ops) {
+    const own = outcome.outcomes[responses.length] ?? null
+    responses.push(readyResponse(done, op, own) ?? (await opResponse(done, op, own)))
+  }
   return { header: {}, succeeded: outcome.isMet, responses }
+}
+
+/** The response of a plain put, or of a range of one page, neither of which needs an await. */
+function readyResponse(done: Done, op: RequestOp, own: Outcome | null): Sent<ResponseOp> | null {
+  if (done.isDeleting || own?.type !== 'op' || op.request_delete_range) return null
+  const { revision, page } = own
+  if (op.request_put) return page === null ? { response_put: { header: { revision } } } : null
+  if (op.request_range === null || page?.next !== null) return null
+  return { response_range: rangeResponse(op.request_range, revision, page) }
 }
 
 async function opResponse(

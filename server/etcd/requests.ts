@@ -5,11 +5,11 @@ import { TXN_OPS_MAX } from '../base/limits.ts'
 import {
   type Compare,
   type Delete,
+  type Filter,
   type Op,
   type Put,
   type Scan,
   type Span,
-  scanOf,
   spanOfKey,
   type Txn,
 } from '../shardkv/keyspaces/calls.ts'
@@ -47,25 +47,24 @@ export function scanFor(
   if (key === '') throw ERRORS.emptyKey
   if (SORT_ORDERS[order] === undefined || SORT_TARGETS[target] === undefined)
     throw ERRORS.invalidSort
-  const filter = {
-    modMin: request.min_mod_revision,
-    modMax: request.max_mod_revision,
-    createMin: request.min_create_revision,
-    createMax: request.max_create_revision,
-  }
-  const isFiltered = Object.values(filter).some(Boolean)
+  const filter = filterOf(request)
   const isInKeyOrder = SORT_TARGETS[target] === 'KEY' && SORT_ORDERS[order] !== 'DESCEND'
   // With a target but no order or filter, etcd applies the limit before it sorts.
-  const stopsEarly = limit > 0 && (isInKeyOrder || (SORT_ORDERS[order] === 'NONE' && !isFiltered))
-  const all = scanOf(spanOf(request, limits))
-  return {
-    ...all,
-    revision,
-    // One key beyond the limit shows whether there are more.
-    take: request.count_only ? 0 : Math.min(all.take, stopsEarly ? limit + 1 : all.take),
-    hasValues: !request.keys_only || SORT_TARGETS[target] === 'VALUE',
-    filter: isFiltered ? filter : null,
-  }
+  const stopsEarly = limit > 0 && (isInKeyOrder || (SORT_ORDERS[order] === 'NONE' && !filter))
+  // One key beyond the limit shows whether there are more.
+  const most = Math.min(Number.MAX_SAFE_INTEGER, stopsEarly ? limit + 1 : Number.POSITIVE_INFINITY)
+  const take = request.count_only ? 0 : most
+  const hasValues = !request.keys_only || SORT_TARGETS[target] === 'VALUE'
+  const { from, to } = spanOf(request, limits)
+  // A transaction has many scans, and a spread of `scanOf` would cost more than all the rest.
+  return { type: 'scan', from, to, revision, take, hasValues, counts: true, filter, cursor: null }
+}
+
+function filterOf(request: RangeRequest): Filter | null {
+  const { min_mod_revision: modMin, max_mod_revision: modMax } = request
+  const { min_create_revision: createMin, max_create_revision: createMax } = request
+  const isFiltered = modMin !== 0 || modMax !== 0 || createMin !== 0 || createMax !== 0
+  return isFiltered ? { modMin, modMax, createMin, createMax } : null
 }
 
 export function putFor(request: PutRequest, { keyBytes } = LEAST_LIMITS): Put {
