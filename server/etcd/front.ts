@@ -98,7 +98,7 @@ function startReports({ usage, options: { link } }: FrontState): () => void {
 
 function connectionOf(socket: Socket): Connection {
   const secure = socket instanceof TLSSocket ? socket : null
-  const certificate = secure?.getPeerCertificate()?.raw
+  const certificate = secure?.getPeerX509Certificate()?.raw
   return {
     address: socket.remoteAddress ?? '',
     certificate: certificate ? createHash('sha256').update(certificate).digest('hex') : null,

@@ -158,9 +158,11 @@ function addressOf(socket: TLSSocket & { readonly _parent?: Socket }): string | 
 
 function clientFault(socket: TLSSocket): string | null {
   if (socket.authorized && !socket.isSessionReused()) return null
+  // `getPeerCertificate` would print all fields and take three fingerprints.
+  const certificate = socket.getPeerX509Certificate()
   // Node also sets `authorized` for a resumed TLS 1.3 session without a certificate.
-  if (socket.getPeerCertificate()?.raw === undefined) return 'is missing: start it with --tls-cert'
-  const isExpired = Date.now() > Date.parse(socket.getPeerCertificate().valid_to)
+  if (certificate === undefined) return 'is missing: start it with --tls-cert'
+  const isExpired = Date.now() > certificate.validToDate.getTime()
   if (socket.authorized && !isExpired) return null
   const code = socket.authorized ? 'CERT_HAS_EXPIRED' : String(socket.authorizationError)
   return certificateFault(code) ?? `is not valid (${code})`
