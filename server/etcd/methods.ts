@@ -56,7 +56,11 @@ function openKeepAlive(
     return needsLeader && known === ERRORS.timeout ? ERRORS.noLeader : known
   }
   const sequence = new Sequence(outlet, toError)
-  const context: CallContext = { ...sequence.context, trace, withoutLeader: 'failSoon' }
+  const context: CallContext = {
+    isCancelled: sequence.isCancelled,
+    trace,
+    withoutLeader: 'failSoon',
+  }
   return {
     onRequest(request) {
       const deadlineAt = client.environment.nowMs() + LEADERLESS_MS

@@ -1,7 +1,6 @@
 // A stream of etcd's protocol as its handler sees it, whether it runs over gRPC or JSON.
 
 import { Fifo } from '../base/fifo.ts'
-import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
 import { ERRORS, type EtcdError } from './errors.ts'
 
 /** The way to the client. */
@@ -35,8 +34,8 @@ export const PENDING_REQUESTS_MAX = 10_000
 /** Runs steps in the order in which they are added, each once the client has read enough. */
 export class Sequence {
   isClosed = false
-  /** The context of calls that end with the stream. */
-  readonly context: CallContext = { isCancelled: () => this.isClosed }
+  /** For the context of calls that end with the stream. */
+  readonly isCancelled = (): boolean => this.isClosed
   private readonly outlet: Pick<Outlet<never>, 'isCongested' | 'drained' | 'end'>
   private readonly toError: (error: unknown) => EtcdError
   /** A step has its `run` once its start has resolved. */

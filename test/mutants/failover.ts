@@ -13,7 +13,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'failover-refuses-write-in-flight',
     file: `${CLIENT}/keyspace-client.ts`,
-    find: "    if (kind === 'write') return\n",
+    find: "    if (lane.kind === 'write') return\n",
     replace: '',
     by: by('a write that may have run waits'),
   },

@@ -1,6 +1,9 @@
 // Runs calls on one keyspace. Calls that arrive while earlier batches are in flight share the next.
 // Reads, writes and renewals queue apart, so a large delete or list holds up no lease.
 //
+// A batch costs far more than a call in it. So calls that are in no hurry, which renewals never are,
+// have one batch in flight, and gather for a moment while they keep coming. A lone one goes at once.
+//
 // Each batch in flight has a session of its own, whose only reply is that batch's. No reply is
 // therefore evicted before its retry, however large the others are.
 
@@ -40,6 +43,8 @@ export type CallContext = {
   readonly trace?: CallTrace | null | undefined
   /** For a caller that can go to another front. By default a call waits until its deadline. */
   readonly withoutLeader?: keyof typeof PATIENCE_MS
+  /** The call may wait a few ms for others that are in no hurry. */
+  readonly isUnhurried?: boolean
   /** Counts the writes in this context. Those that were not refused may have run. */
   readonly writes?: { begun: number; refused: number }
 }
@@ -65,6 +70,8 @@ type Waiting = {
 }
 type Session = { readonly client: string; number: number }
 type Lane = {
+  readonly kind: CallKind
+  readonly isUnhurried: boolean
   readonly queue: Fifo<Waiting>
   readonly inFlight: Set<readonly Waiting[]>
   bytes: number
@@ -78,6 +85,8 @@ export const CALL_TIMEOUT_MS = 15_000
 const CALL_TIMEOUT_MS_MAX = 60_000
 /** Batches of one kind in flight: one in the log, and the next on its way there. */
 const SENDERS_MAX = 2
+/** The pause between the batches of unhurried calls that keep coming. */
+export const GATHER_MS = 4
 /** A batch is sent once it has this size, which fills a slot. */
 const BATCH_BYTES = 512 * 1024
 const QUEUED_CALLS_MAX = 50_000
@@ -90,12 +99,14 @@ const OVERDUE_MS = 500
 export const PATIENCE_MS = { failAtOnce: 1_500, failSoon: 5_000 }
 /** etcd's Go client gives up after 100 refusals. With this pause they outlast its deadline. */
 const REFUSAL_PAUSE_MS = 1_000
+/** Streams often end right after a last request. A new error would cost more than the call. */
+const CANCELLED = unsent('aborted', 'aborted by the caller')
 
 export class KeyspaceClient {
   readonly id: number
   readonly environment: Environment
   private readonly options: KeyspaceClientOptions
-  private readonly lanes = new Map<CallKind, Lane>()
+  private readonly lanes = new Map<string, Lane>()
   private readonly idleSessions: Session[] = []
 
   constructor(options: KeyspaceClientOptions) {
@@ -144,22 +155,29 @@ export class KeyspaceClient {
       // The batch's count takes one more byte.
       if (encoded.length >= KEYSPACE_BATCH_BYTES_MAX)
         throw unsent('too-large', 'the call exceeds the size of a batch')
-      const kind = kindOf(call)
-      // A poll is always alone, and waits for no other.
-      const lane = kind === 'poll' ? newLane() : (this.lanes.get(kind) ?? newLane())
-      if (kind !== 'poll') this.lanes.set(kind, lane)
+      const lane = this.laneOf(kindOf(call), context)
       if (lane.queue.length >= QUEUED_CALLS_MAX || lane.bytes >= QUEUED_BYTES_MAX)
         throw unsent('overloaded', 'too many calls wait for this keyspace')
       lane.queue.push({ call, encoded, deadlineAt, context, resolve, reject })
       lane.bytes += encoded.length
-      if (!lane.isStarting && lane.senders < SENDERS_MAX) void this.drain(lane, kind)
+      const sendersMax = lane.isUnhurried ? 1 : SENDERS_MAX
+      if (!lane.isStarting && lane.senders < sendersMax) void this.drain(lane)
     })
   }
 
-  private async drain(lane: Lane, kind: CallKind): Promise<void> {
+  private laneOf(kind: CallKind, context: CallContext): Lane {
+    // A poll is always alone, and waits for no other.
+    if (kind === 'poll') return newLane(kind, false)
+    const isUnhurried = kind === 'renew' || context.isUnhurried === true
+    const name = isUnhurried ? `unhurried ${kind}` : kind
+    return this.lanes.getOrInsertComputed(name, () => newLane(kind, isUnhurried))
+  }
+
+  private async drain(lane: Lane): Promise<void> {
+    const { kind } = lane
     lane.senders += 1
     lane.isStarting = true
-    if (kind !== 'poll' && !lane.isTimed) void this.rejectOverdue(lane, kind)
+    if (kind !== 'poll' && !lane.isTimed) void this.rejectOverdue(lane)
     if (kind !== 'poll') await this.environment.sleep(0)
     lane.isStarting = false
     const session = isLogged(kind) ? (this.idleSessions.pop() ?? this.newSession()) : null
@@ -168,6 +186,7 @@ export class KeyspaceClient {
       const left = await this.send(batch, session)
       lane.inFlight.delete(batch)
       if (left.length === batch.length) await this.environment.sleep(AGAIN_MS)
+      else if (shouldGather(lane, batch.length)) await this.environment.sleep(GATHER_MS)
       for (const waiting of left.toReversed()) {
         lane.queue.unshift(waiting)
         lane.bytes += waiting.encoded.length
@@ -178,8 +197,8 @@ export class KeyspaceClient {
   }
 
   /** A batch lasts until the latest deadline in it, which its other calls and the queue must not await. */
-  private async rejectOverdue(lane: Lane, kind: CallKind): Promise<void> {
-    const outcome = isLogged(kind) ? 'unknown' : 'not_applied'
+  private async rejectOverdue(lane: Lane): Promise<void> {
+    const outcome = isLogged(lane.kind) ? 'unknown' : 'not_applied'
     for (lane.isTimed = true; lane.isTimed; lane.isTimed = lane.senders > 0) {
       // A batch that ends at its deadline has this pause to report its own error, which says more.
       const before = this.environment.nowMs()
@@ -191,18 +210,18 @@ export class KeyspaceClient {
       }
       for (const { reject } of [...lane.inFlight].flat().filter(isOverdue))
         reject(new ShardglassError({ code: 'timeout', detail: 'deadline exceeded', outcome }))
-      this.rejectLeaderless(lane, kind)
+      this.rejectLeaderless(lane)
     }
   }
 
   /** A batch in flight may hang on a silent node. If it writes, only its link knows if it has left. */
-  private rejectLeaderless(lane: Lane, kind: CallKind): void {
+  private rejectLeaderless(lane: Lane): void {
     const lacksLeader = ({ context }: Waiting): boolean => this.lacksLeader(context)
     for (const waiting of lane.queue.extract(lacksLeader)) {
       lane.bytes -= waiting.encoded.length
       waiting.reject(noLeader())
     }
-    if (kind === 'write') return
+    if (lane.kind === 'write') return
     for (const { reject } of [...lane.inFlight].flat().filter(lacksLeader)) reject(noLeader())
   }
 
@@ -221,7 +240,7 @@ export class KeyspaceClient {
         break
       }
       lane.bytes -= next.encoded.length
-      if (next.context.isCancelled?.()) next.reject(unsent('aborted', 'aborted by the caller'))
+      if (next.context.isCancelled?.()) next.reject(CANCELLED)
       else if (next.deadlineAt <= now)
         next.reject(unsent('timeout', 'deadline exceeded in a queue'))
       else batch.push(next)
@@ -276,8 +295,15 @@ export class KeyspaceClient {
   }
 }
 
-function newLane(): Lane {
+/** Whether calls keep coming after a batch of `sent`, but too few to fill the next. */
+function shouldGather({ isUnhurried, queue }: Lane, sent: number): boolean {
+  return isUnhurried && sent > 1 && queue.length < KEYSPACE_CALLS_MAX
+}
+
+function newLane(kind: CallKind, isUnhurried: boolean): Lane {
   return {
+    kind,
+    isUnhurried,
     queue: new Fifo(),
     inFlight: new Set(),
     bytes: 0,

@@ -125,7 +125,8 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     for (;;) {
       const limit = needsLeader && { deadlineAt: environment.nowMs() + LEADERLESS_MS }
       try {
-        return await statusOf({ client, context: { ...this.sequence.context, ...limit } })
+        const { isCancelled } = this.sequence
+        return await statusOf({ client, context: { isCancelled, isUnhurried: true, ...limit } })
       } catch (error) {
         if (!(error instanceof ShardglassError) || this.sequence.isClosed) throw error
         if (needsLeader) throw ERRORS.noLeader

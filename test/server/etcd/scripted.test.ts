@@ -5,12 +5,14 @@ import { type IncomingMessage, request } from 'node:http'
 import { connect as connectHttp2, constants } from 'node:http2'
 import { connect } from 'node:net'
 import { json } from 'node:stream/consumers'
+import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { BODY_TIMEOUT_MS } from '../../../server/base/limits.ts'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import {
   CALL_TIMEOUT_MS,
+  GATHER_MS,
   KeyspaceClient,
 } from '../../../server/client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
@@ -405,7 +407,9 @@ test('what must notice a lost leader does not queue behind patient calls', async
     new Promise((_, reject) => (timeoutMs > LEADERLESS_MS ? patient.push(reject) : reject(timeout)))
   const { etcd, url } = await start(script, 'open')
   closing.unshift(() => patient.map(reject => reject(timeout)))
-  for (const sent of [2, 4]) {
+  // Two batches of reads are in flight at most, one of renewals, and one for watches.
+  for (const sent of [3, 4]) {
+    etcd.stream('Watch').call.write({})
     etcd.call('Range', { key: 'a' }).catch(() => null)
     etcd.stream('LeaseKeepAlive').call.write({ ID: 1n })
     await until('the calls are in flight', () => patient.length === sent)
@@ -416,6 +420,42 @@ test('what must notice a lost leader does not queue behind patient calls', async
   await until('the streams end', () => streams.every(({ error }) => error !== null))
   for (const { error } of streams) assert.is(error.details, 'etcdserver: no leader')
   assert.is((await fetch(`${url}/health`)).status, 503)
+})
+
+test('unhurried calls gather while they keep coming, but a lone one and a get go at once', async () => {
+  const calls = [
+    [{ type: 'renew', lease: 1n }, {}],
+    [{ type: 'status' }, { isUnhurried: true }],
+    [{ type: 'status' }, {}],
+  ]
+  const seen = []
+  for (const [call, context] of calls) {
+    const steps = []
+    const sleep = async ms => {
+      if (ms === GATHER_MS) steps.push('pause')
+      for (let turns = 0; turns <= 5 * ms; turns++) await setImmediate()
+    }
+    const link = async batch => {
+      const results = decodeCalls(batch.calls).map(() => STATUS)
+      steps.push(results.length)
+      await sleep(1)
+      return results
+    }
+    const client = new KeyspaceClient({ id: 1, link, environment: { ...REAL_ENVIRONMENT, sleep } })
+    await client.call(call, context)
+    await client.call(call, context)
+    await sleep(1)
+    const results = []
+    for (let left = 12; left > 0; left--) {
+      results.push(client.call(call, context))
+      await setImmediate()
+    }
+    await Promise.all(results)
+    seen.push(steps)
+  }
+  const gathered = [1, 1, 1, 6, 'pause', 5, 'pause']
+  assert.equal(seen.slice(0, 2), [gathered, gathered])
+  assert.not.ok(seen[2].includes('pause'))
 })
 
 test('a front that has had no client is healthy while the keyspace of any token responds', async () => {
