@@ -5,8 +5,8 @@
 // Two readers take turns. One always serves the lowest cohort, and so merges all in one pass over the
 // history. The other goes round, so that a watcher that is barely behind need not wait for that pass.
 //
-// etcd's clients resume their watchers one after another. While those keep coming, a reader pauses
-// between pages: it will have to read them again, and each page delays the next watcher's creation.
+// etcd's clients resume their watchers one after another. While those keep coming, the cohorts that
+// are far behind wait: their pages would be read again, and each delays the next watcher's creation.
 
 import btree from 'sorted-btree'
 import { assert } from '../../base/assert.ts'
@@ -45,8 +45,11 @@ type Cohort = {
 type Reader = 'lowest' | 'rotating'
 
 const READERS: readonly Reader[] = ['lowest', 'rotating']
-/** The pause while watchers keep coming. etcd serves its unsynced watchers this often. */
+/** Watchers keep coming until none has come for this long. etcd serves its unsynced ones this often. */
 const GATHER_MS = 100
+/** Once cohorts have waited so many times GATHER_MS, they get a page after each further time. */
+const GATHERS_MAX = 20
+const NO_FLOOR = -1
 
 export class Unsynced {
   private readonly history: History
@@ -60,6 +63,12 @@ export class Unsynced {
   private readonly busy = new Map<Reader, number>()
   /** The `next` of the cohort that the rotating reader took last. */
   private rotation = Number.POSITIVE_INFINITY
+  /** Each reader leaves out the cohorts whose `next` is at most this. */
+  private readonly floors = { lowest: NO_FLOOR, rotating: NO_FLOOR }
+  /** The pauses since there last was no cohort. */
+  private gathers = 0
+  /** A watcher has come below the floors during this pause. */
+  private hasArrivals = false
   /** The last of the reads that watchers do alone. They take turns, since each may be large. */
   private lastAlone: Promise<void> = Promise.resolve()
 
@@ -68,6 +77,11 @@ export class Unsynced {
   }
 
   add(watcher: Watcher): void {
+    if (this.cohortOf.size === 0) {
+      this.gathers = 0
+      this.floors.rotating = this.floors.lowest
+    }
+    this.hasArrivals ||= watcher.next <= this.floors.lowest
     for (const [reader, least] of this.busy) this.busy.set(reader, Math.min(least, watcher.next))
     this.enqueue(watcher)
   }
@@ -80,6 +94,10 @@ export class Unsynced {
     this.waiting.set(next, cohort)
     this.enter(watcher, cohort)
     this.query = covering(this.query, watcher)
+    this.startReaders()
+  }
+
+  private startReaders(): void {
     for (const reader of READERS) if (!this.busy.has(reader)) void this.run(reader)
   }
 
@@ -117,21 +135,44 @@ export class Unsynced {
       } catch (error) {
         for (const { owner } of this.dissolve(cohort)) owner.fail(error)
       }
-      const isRepeated = cohort.watchers.size > 0 && (this.busy.get(reader) ?? 0) < cohort.next
+      const hasLower = this.isGathering || (this.busy.get(reader) ?? 0) < cohort.next
+      const isRepeated = cohort.watchers.size > 0 && hasLower
       this.busy.set(reader, Number.POSITIVE_INFINITY)
       this.putBack(cohort)
       if (this.cohortOf.size === 0) this.query = null
-      if (isRepeated) await this.history.idle(GATHER_MS)
+      if (isRepeated) void this.gather(cohort.next)
     }
     this.busy.delete(reader)
   }
 
+  private get isGathering(): boolean {
+    return this.floors.lowest !== NO_FLOOR
+  }
+
+  /** Holds back the cohorts up to `next`. Those above it may be barely behind, and are served. */
+  private async gather(next: number): Promise<void> {
+    const { floors, isGathering } = this
+    floors.lowest = Math.max(floors.lowest, next)
+    floors.rotating = Math.max(floors.rotating, next)
+    if (isGathering) return
+    do {
+      this.hasArrivals = false
+      await this.history.idle(GATHER_MS)
+    } while (++this.gathers < GATHERS_MAX && this.hasArrivals)
+    floors.lowest = NO_FLOOR
+    // One pass serves all who have waited, unless newcomers keep sending the lowest reader back.
+    if (this.gathers >= GATHERS_MAX) floors.rotating = NO_FLOOR
+    this.startReaders()
+  }
+
   private take(reader: Reader): Cohort | undefined {
     const { waiting } = this
-    const next =
+    const floor = this.floors[reader]
+    const candidates =
       reader === 'lowest'
-        ? waiting.minKey()
-        : (waiting.nextLowerKey(this.rotation) ?? waiting.maxKey())
+        ? [waiting.nextHigherKey(floor)]
+        : [waiting.nextLowerKey(this.rotation), waiting.maxKey()]
+    const next = candidates.find(one => one !== undefined && one > floor)
     if (next === undefined) return undefined
     if (reader === 'rotating') this.rotation = next
     const cohort = waiting.get(next)

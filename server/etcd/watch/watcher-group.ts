@@ -53,10 +53,11 @@ export class WatcherGroup implements Iterable<Watcher> {
       for (const watcher of watchers)
         if (watcher.wants(change)) matched.getOrInsertComputed(watcher, () => []).push(change)
     }
+    // The keys of a bulk write are mostly neighbours, so one search can rule out all ranges.
+    const hasRanges = this.byRange.size > 0 && this.ranges.intersect_any(boundsOf(changes))
     for (const change of changes) {
       const { key } = change.change.entry
-      if (this.byRange.size > 0)
-        for (const watchers of this.ranges.search([key, key])) offer(watchers, change)
+      if (hasRanges) for (const watchers of this.ranges.search([key, key])) offer(watchers, change)
       offer(this.byKey.get(key) ?? [], change)
     }
     return matched
@@ -67,6 +68,18 @@ export class WatcherGroup implements Iterable<Watcher> {
     this.ranges.insert(intervalOf(span), watchers)
     return watchers
   }
+}
+
+/** The least key and the greatest. */
+function boundsOf(changes: readonly SharedChange[]): [string, string] {
+  let least = changes[0]?.change.entry.key ?? ''
+  let greatest = least
+  for (const { change } of changes) {
+    const { key } = change.entry
+    if (key < least) least = key
+    else if (key > greatest) greatest = key
+  }
+  return [least, greatest]
 }
 
 function nameOf({ from, to }: Span): string {

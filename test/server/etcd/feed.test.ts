@@ -114,18 +114,38 @@ test('1,000 watchers that resume in any order read the history about twice, toge
   }
 })
 
-test('1,000 watchers that resume one after another cause few reads', async () => {
+/** A feed on 7 pages of history, and watchers that each need all of them. */
+function resuming(count: number) {
   const keys = Array.from({ length: 20_000 }, (_, index) => `busy/${index}`)
-  const { feed, counts } = feedOn(keys, 3_000, () => setImmediate().then(() => setImmediate()))
-  const watchers = Array.from({ length: 1_000 }, (_, at) =>
-    watcherOf({ key: `quiet/${1000 + at}` }),
+  const watchers = Array.from({ length: count }, (_, at) =>
+    watcherOf({ key: `quiet/${10_000 + at}` }),
   )
+  return { ...feedOn(keys, 3_000, () => setImmediate().then(() => setImmediate())), watchers }
+}
+
+test('1,000 watchers that resume one after another read the history about once', async () => {
+  const { feed, counts, watchers } = resuming(1_000)
   for (const watcher of watchers) {
-    feed.add(watcher, keys.length)
+    feed.add(watcher, 20_000)
     await setImmediate()
   }
-  await untilSynced(feed, watchers, keys.length)
-  assert.ok(counts.pages <= 50, `${counts.pages} pages`)
+  await untilSynced(feed, watchers, 20_000)
+  assert.ok(counts.pages <= 10, `${counts.pages} pages`)
+})
+
+test('watchers that keep coming delay no one who is barely behind, and the others for a while', async () => {
+  const { feed, watchers } = resuming(6_000)
+  const near = watcherOf({ key: 'near' }, 19_995)
+  const states = []
+  for (const [at, watcher] of watchers.entries()) {
+    feed.add(watcher, 20_000)
+    if (at === 500) feed.add(near, 20_000)
+    if (at === 520) states.push(near.state)
+    await setImmediate()
+  }
+  states.push(watchers[0].state)
+  await untilSynced(feed, [near, ...watchers], 20_000)
+  assert.equal(states, ['synced', 'synced'])
 })
 
 test('a watcher that is barely behind does not wait for one that is far behind', async () => {
@@ -137,6 +157,15 @@ test('a watcher that is barely behind does not wait for one that is far behind',
   const { length } = watchers[0].owner.revisions
   await untilSynced(feed, watchers, keys.length)
   assert.ok(length < 100, `${length}`)
+})
+
+test('a page is offered to a range that lies between its first key and its last', () => {
+  const group = new WatcherGroup()
+  group.add(watcherOf({ key: 'b', range_end: 'c' }))
+  for (const keys of ['abc', 'cba', 'acb', 'cab', 'b', 'ac', '']) {
+    const changes = [...keys].map(key => new SharedChange(changeOf(key, 1)))
+    assert.is(group.match(changes).size, Number(keys.includes('b')), keys)
+  }
 })
 
 test('a change is offered to the watchers of its key, and to no others', () => {
