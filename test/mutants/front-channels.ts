@@ -66,6 +66,13 @@ export const FRONT_CHANNEL_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/server/etcd/feed.test.ts', test: '1,000 watchers that resume one after' },
   },
   {
+    name: 'held-cohort-has-no-reader',
+    file: 'server/etcd/watch/unsynced.ts',
+    find: "reader === 'rotating' && !this.busy.has('lowest')",
+    replace: 'false',
+    by: { file: 'test/server/etcd/feed.test.ts', test: 'however long their pages take' },
+  },
+  {
     name: 'abandoned-polls-keep-their-room',
     file: 'server/shardkv/keyspaces/polls.ts',
     find: '    if (this.size >= KEYSPACE_POLLS_MAX) this.makeRoom(now)\n',

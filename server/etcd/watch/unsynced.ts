@@ -143,6 +143,8 @@ export class Unsynced {
       if (isRepeated) void this.gather(cohort.next)
     }
     this.busy.delete(reader)
+    // Its last cohort may lie below its floor, and the other reader may have ended meanwhile.
+    if (reader === 'rotating' && !this.busy.has('lowest')) void this.run('lowest')
   }
 
   private get isGathering(): boolean {

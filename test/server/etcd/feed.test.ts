@@ -148,6 +148,25 @@ test('watchers that keep coming delay no one who is barely behind, and the other
   assert.equal(states, ['synced', 'synced'])
 })
 
+test('watchers that resume are served however long their pages take', async () => {
+  const keys = Array.from({ length: 40 }, () => 'a')
+  for (let seed = 1; seed <= 100; seed++) {
+    const random = new Random(seed, 'slow pages')
+    const pause = async (): Promise<void> => {
+      for (let turns = random.pick([1, 1, 10, 300]); turns > 0; turns--) await setImmediate()
+    }
+    const { feed } = feedOn(keys, 10, pause)
+    const watchers = Array.from({ length: 4 }, () =>
+      watcherOf({ key: 'b' }, random.pick([1, 1, 15])),
+    )
+    for (const watcher of watchers) {
+      feed.add(watcher, keys.length)
+      await pause()
+    }
+    await untilSynced(feed, watchers, keys.length)
+  }
+})
+
 test('a watcher that is barely behind does not wait for one that is far behind', async () => {
   const keys = Array.from({ length: 2_000 }, () => 'a')
   const { feed } = feedOn(keys, 10)
