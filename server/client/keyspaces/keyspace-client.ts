@@ -1,8 +1,8 @@
 // Runs calls on one keyspace. Calls that arrive while earlier batches are in flight share the next.
 // Reads, writes and renewals queue apart, so a large delete or list holds up no lease.
 //
-// A batch costs far more than a call in it. So calls that are in no hurry, which renewals never are,
-// have one batch in flight, and gather for a moment while they keep coming. A lone one goes at once.
+// A batch costs far more than a call in it. So calls that are in no hurry have one batch in flight,
+// and gather for a moment while they keep coming. A lone one goes at once.
 //
 // Each batch in flight has a session of its own, whose only reply is that batch's. No reply is
 // therefore evicted before its retry, however large the others are.
@@ -168,7 +168,7 @@ export class KeyspaceClient {
   private laneOf(kind: CallKind, context: CallContext): Lane {
     // A poll is always alone, and waits for no other.
     if (kind === 'poll') return newLane(kind, false)
-    const isUnhurried = kind === 'renew' || context.isUnhurried === true
+    const isUnhurried = context.isUnhurried === true
     const name = isUnhurried ? `unhurried ${kind}` : kind
     return this.lanes.getOrInsertComputed(name, () => newLane(kind, isUnhurried))
   }
