@@ -3,12 +3,15 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { connect } from 'node:tls'
 import { STORE_FLUSH_MS } from '../../../server/base/limits.ts'
 import { costOf } from '../../support/cluster/process-cost.ts'
 import type { Bench } from './bench.ts'
 import { goCalls } from './go-load.ts'
 import type { SystemName } from './rows.ts'
+import type { System } from './system.ts'
 import { type Line, ratioLine, short, textTable } from './table.ts'
 
 const CPU_RATIO_MAX = 3
@@ -60,9 +63,11 @@ export async function measureCalls(bench: Bench, options: CallsOptions): Promise
   await bench.have(names)
   const systems = names.map(name => bench.system(name))
   for (const system of systems) await system.leaderUrl()
+  const curve = await curveOf(systems[0])
+  console.log(`key exchange: ${curve}`)
   const sides = systems.map(({ nodeUrls, caFile, certDir, pids }, at) => {
     const flushMs = names[at] === 'etcd-tls' ? ETCD_FLUSH_MS : STORE_FLUSH_MS
-    return { urls: nodeUrls, caFile, certDir, pids, flushMs: options.isRough ? 0 : flushMs }
+    return { urls: nodeUrls, caFile, certDir, pids, curve, flushMs: options.isRough ? 0 : flushMs }
   })
   const parts = sides[0].pids.map(pid => {
     const { command } = costOf(pid)
@@ -113,6 +118,20 @@ export function callLines(
   const times = { ours: timeText(1e6 * ourSeconds), theirs: timeText(1e6 * theirSeconds) }
   const bound = { wanted: `≤ ${RESUME_SECONDS_MAX} s`, isMet: ourSeconds <= RESUME_SECONDS_MAX }
   return [cpu, { ...common, work: 'until all are served', ...times, ratio: null, ...bound }]
+}
+
+/**
+ * The key exchange that a front chooses among those of Go's client. It follows the machine's OpenSSL
+ * policy, which etcd ignores. P-384 costs several times as much as X25519, so both systems get this one.
+ */
+export async function curveOf({ nodeUrls, caFile }: System): Promise<string> {
+  const { hostname: host, port } = new URL(nodeUrls[0])
+  const offer = { ca: readFileSync(caFile), ecdhCurve: 'X25519:P-256:P-384:P-521' }
+  const socket = connect({ host, port: Number(port), ...offer })
+  await once(socket, 'secureConnect')
+  const { name } = socket.getEphemeralKeyInfo()
+  socket.destroy()
+  return name
 }
 
 function flagsOf({ rows, kinds, seed, work }: CallsOptions): readonly string[] {

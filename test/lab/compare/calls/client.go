@@ -35,8 +35,13 @@ var gatewayPaths = map[string]string{
 	"Status": "maintenance/status", "MemberList": "cluster/member/list",
 }
 
+// By OpenSSL's names.
+var curves = map[string]tls.CurveID{
+	"X25519": tls.X25519, "prime256v1": tls.CurveP256, "secp384r1": tls.CurveP384, "secp521r1": tls.CurveP521,
+}
+
 func connect(s *side, byGateway bool) *client {
-	secure := &tls.Config{RootCAs: x509.NewCertPool()}
+	secure := &tls.Config{RootCAs: x509.NewCertPool(), CurvePreferences: []tls.CurveID{curves[s.Curve]}}
 	secure.RootCAs.AppendCertsFromPEM(must(os.ReadFile(s.CAFile)))
 	if s.CertDir != "" {
 		pair := must(tls.LoadX509KeyPair(filepath.Join(s.CertDir, "client.crt"), filepath.Join(s.CertDir, "client.key")))

@@ -38,6 +38,8 @@ type side struct {
 	URLs            []string
 	CAFile, CertDir string
 	Pids            []int
+	// The key exchange that the client offers.
+	Curve string
 	// How long after a write the system may begin to flush it.
 	FlushMs int
 
