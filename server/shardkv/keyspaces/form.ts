@@ -66,6 +66,15 @@ export const bytes: Form<Uint8Array> = {
   read: reader => reader.bytes(),
 }
 
+/** Passes a field of `bytes` or a `byteString`, in a form that is only read. */
+export const skippedBytes: Form<null> = {
+  write: writer => void writer.uint(0),
+  read(reader) {
+    reader.skip(reader.uint())
+    return null
+  },
+}
+
 export function uintUpTo(max: number): Form<number> {
   return checked(uint, value => value <= max)
 }

@@ -21,6 +21,7 @@ import type { Change, Entry, FolderEntry, Page, Result } from './results.ts'
 import {
   CHANGE,
   type ChangeRow,
+  changeStateForm,
   historyForm,
   INDEX,
   type IndexHead,
@@ -57,10 +58,9 @@ export function liveIndexOf(rows: Rows, key: ByteString): IndexRow | null {
   return index !== null && isLive(rows, key, index) ? index : null
 }
 
-/** Null unless the change has a row of its own, as all have that the index or another change names. */
-export function changeAt(rows: Rows, position: Position): ChangeRow | null {
-  const stored = rows.get(CHANGE + positionKey(position), historyForm)
-  return stored === null || 'keys' in stored ? null : stored
+/** The key as of a change that its index row or a later change names; null if that is swept. */
+export function changeAt(rows: Rows, position: Position): Omit<ChangeRow, 'key'> | null {
+  return rows.get(CHANGE + positionKey(position), changeStateForm)
 }
 
 /** A read sees the changes up to `revision`, but none from `end` on. */
@@ -290,5 +290,5 @@ function entryBefore(
   const before = position && changeAt(rows, position)
   budget.charge(1, before?.value.length)
   if (position === null || before === null || before.version === 0) return null
-  return entryOf(before.key, before.value, before, position.revision)
+  return entryOf(change.key, before.value, before, position.revision)
 }

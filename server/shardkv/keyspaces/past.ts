@@ -5,9 +5,17 @@ import type { Budget } from './budget.ts'
 import type { PastCall, Position } from './calls.ts'
 import { ChangeCursor, findDeletion } from './change-cursor.ts'
 import type { Header } from './header.ts'
-import { changeAt, entryOf, indexOf } from './history.ts'
+import { entryOf, indexOf } from './history.ts'
 import type { PastChange, Result } from './results.ts'
-import { CHANGE, type ChangeRow, isSamePosition, NO_VALUE, positionKey, type Rows } from './rows.ts'
+import {
+  CHANGE,
+  type ChangeRow,
+  historyForm,
+  isSamePosition,
+  NO_VALUE,
+  positionKey,
+  type Rows,
+} from './rows.ts'
 import { deletionOf } from './tombstones.ts'
 
 /** What finding a deletion in its tombstone's lists costs. */
@@ -52,9 +60,9 @@ function find(
   rows: Rows,
   position: Position,
 ): { readonly change: ChangeRow; readonly shardVersion: number } | null {
-  const change = changeAt(rows, position)
-  if (change !== null)
-    return { change, shardVersion: rows.versionOf(CHANGE + positionKey(position)) }
+  const own = CHANGE + positionKey(position)
+  const change = rows.get(own, historyForm)
+  if (change !== null && !('keys' in change)) return { change, shardVersion: rows.versionOf(own) }
   const cursor = new ChangeCursor(rows, position, position.revision)
   if (!cursor.next() || !isSamePosition(cursor.position, position)) return null
   const { following } = cursor

@@ -78,6 +78,13 @@ export const changeForm = form.struct<ChangeRow>({
   value: form.bytes,
   deletedAt: form.added(0, positionForm),
 })
+/** Reads a change whose key is known, and makes no string of that. */
+export const changeStateForm = form.struct<Omit<ChangeRow, 'key' | 'deletedAt'> & { key: null }>({
+  previous,
+  ...metadata,
+  key: form.skippedBytes,
+  value: form.bytes,
+})
 const changeHeadForm = form.struct<Pick<ChangeRow, 'previous' | 'version'>>({
   previous,
   version: form.uint,
@@ -114,6 +121,7 @@ export const EVERYTHING: Span = { from: '', to: '' }
 const NUMBER_BYTES = 7
 const SUB_BYTES = 4
 export const LEASE_BYTES = 8
+const leaseWord = new DataView(new ArrayBuffer(LEASE_BYTES))
 /** Room for a change's fields beside its key and value. */
 export const CHANGE_HEAD_BYTES = 64
 const USUAL_KINDS = { set: 'put', gone: 'delete' } as const
@@ -171,9 +179,8 @@ export function isSamePosition(one: Position, other: Position | null | undefined
 }
 
 export function leaseKey(lease: bigint): ByteString {
-  const word = Buffer.allocUnsafe(LEASE_BYTES)
-  word.writeBigInt64BE(lease)
-  return word.toString('latin1')
+  leaseWord.setBigInt64(0, lease)
+  return uint32Key(leaseWord.getUint32(0)) + uint32Key(leaseWord.getUint32(4))
 }
 
 export function leaseIn(key: ByteString): bigint {
