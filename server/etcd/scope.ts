@@ -15,7 +15,9 @@ export type Scope = {
   readonly token?: string | null
 }
 
-const POLL_MS = 20
+/** The pause between two polls grows by an eighth, so a long wait takes few and ends little late. */
+const POLL_MS_MIN = 20
+const POLL_MS_MAX = 250
 
 /** Throws the call's failure as an EtcdError. */
 export async function run<Type extends Result['type']>(
@@ -40,10 +42,10 @@ export async function statusOnce(
   scope: Scope,
   holds: (status: Status) => boolean,
 ): Promise<Status> {
-  for (;;) {
+  for (let ms = POLL_MS_MIN; ; ms = Math.min(POLL_MS_MAX, ms + (ms >> 3))) {
     const status = await statusOf(scope)
     if (holds(status)) return status
-    await scope.client.environment.sleep(POLL_MS)
+    await scope.client.environment.sleep(ms)
   }
 }
 
