@@ -1,8 +1,8 @@
 // Runs calls on one keyspace. Calls that arrive while earlier batches are in flight share the next.
 // Reads, writes and renewals queue apart, so a large delete or list holds up no lease.
 //
-// A batch costs far more than a call in it. So calls that are in no hurry have one batch in flight,
-// and gather for a moment while they keep coming. A lone one goes at once.
+// A batch costs far more than a call in it. So calls that are in no hurry, as all renewals are,
+// have one batch in flight, and gather for a moment while they keep coming. A lone one goes at once.
 //
 // Each batch in flight has a session of its own, whose only reply is that batch's. No reply is
 // therefore evicted before its retry, however large the others are.
@@ -87,6 +87,8 @@ const CALL_TIMEOUT_MS_MAX = 60_000
 const SENDERS_MAX = 2
 /** The pause between the batches of unhurried calls that keep coming. */
 export const GATHER_MS = 4
+/** A stream opens its watches one after another, so pauses would delay one or two streams too much. */
+const GATHER_CALLS_MIN = 3
 /** A batch is sent once it has this size, which fills a slot. */
 const BATCH_BYTES = 512 * 1024
 const QUEUED_CALLS_MAX = 50_000
@@ -168,7 +170,7 @@ export class KeyspaceClient {
   private laneOf(kind: CallKind, context: CallContext): Lane {
     // A poll is always alone, and waits for no other.
     if (kind === 'poll') return newLane(kind, false)
-    const isUnhurried = context.isUnhurried === true
+    const isUnhurried = kind === 'renew' || context.isUnhurried === true
     const name = isUnhurried ? `unhurried ${kind}` : kind
     return this.lanes.getOrInsertComputed(name, () => newLane(kind, isUnhurried))
   }
@@ -297,7 +299,7 @@ export class KeyspaceClient {
 
 /** Whether calls keep coming after a batch of `sent`, but too few to fill the next. */
 function shouldGather({ isUnhurried, queue }: Lane, sent: number): boolean {
-  return isUnhurried && sent > 1 && queue.length < KEYSPACE_CALLS_MAX
+  return isUnhurried && sent >= GATHER_CALLS_MIN && queue.length < KEYSPACE_CALLS_MAX
 }
 
 function newLane(kind: CallKind, isUnhurried: boolean): Lane {

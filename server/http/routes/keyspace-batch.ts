@@ -25,6 +25,7 @@ import type { RequestSummary } from '../request-trace.ts'
 import { contentHeaders } from '../route.ts'
 import { batchCallersOf } from '../spans/sampled-calls.ts'
 import { recordActs } from './keyspace-acts.ts'
+import { Gatherings } from './keyspace-gathering.ts'
 import { summaryOf } from './keyspace-trace.ts'
 import { isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
@@ -52,6 +53,7 @@ type Running = Pick<ReceivedBatch, 'name'> & {
 
 export const MEDIA_TYPE = 'application/octet-stream'
 const HEADERS = contentHeaders(MEDIA_TYPE)
+const gatherings = new WeakMap<KvRoutesOptions['gateway'], Gatherings>()
 
 /** How metrics count a call that has run. None is a failure of the cluster. */
 const CODES: Readonly<Record<Exclude<Verdict, 'again'>, ProblemCode | undefined>> = {
@@ -105,11 +107,20 @@ export function runBatch(options: KvRoutesOptions, exchange: Exchange, batch: Re
   const callers = callersOf(exchange, count) ?? routing.callers
   const running = { name, request, calls, tokenName, isDirect, isLoad }
   const how = { isDirect, deadlineMs, retryMs, tokenName, callers }
-  if (kind === 'poll') options.traffic.polls += 1
-  options.gateway.execute(request, how, (reply, isDefinite, attempts, tries) => {
-    if (kind === 'poll') options.traffic.polls -= 1
-    const outcome = { reply, isDefinite, attempts, tries }
-    exchange.guard(() => exchange.respond(responseOf(options, exchange, running, outcome)))
+  const start = (done?: () => void): void =>
+    options.gateway.execute(request, how, (reply, isDefinite, attempts, tries) => {
+      done?.()
+      const outcome = { reply, isDefinite, attempts, tries }
+      exchange.guard(() => exchange.respond(responseOf(options, exchange, running, outcome)))
+    })
+  const gathering = gatherings
+    .getOrInsertComputed(options.gateway, () => new Gatherings())
+    .of(calls)
+  if (gathering !== null) return gathering.add(done => exchange.guard(() => start(done)))
+  if (kind !== 'poll') return start()
+  options.traffic.polls += 1
+  start(() => {
+    options.traffic.polls -= 1
   })
 }
 

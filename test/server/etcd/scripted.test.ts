@@ -407,8 +407,8 @@ test('what must notice a lost leader does not queue behind patient calls', async
     new Promise((_, reject) => (timeoutMs > LEADERLESS_MS ? patient.push(reject) : reject(timeout)))
   const { etcd, url } = await start(script, 'open')
   closing.unshift(() => patient.map(reject => reject(timeout)))
-  // At most two batches of each kind are in flight, but only one for watches.
-  for (const sent of [3, 5]) {
+  // Two batches of reads are in flight at most, one of renewals, and one for watches.
+  for (const sent of [3, 4]) {
     etcd.stream('Watch').call.write({})
     etcd.call('Range', { key: 'a' }).catch(() => null)
     etcd.stream('LeaseKeepAlive').call.write({ ID: 1n })
@@ -422,8 +422,9 @@ test('what must notice a lost leader does not queue behind patient calls', async
   assert.is((await fetch(`${url}/health`)).status, 503)
 })
 
-test('unhurried calls gather while they keep coming, but a lone one and others go at once', async () => {
+test('unhurried calls gather while they keep coming, but a lone one and a get go at once', async () => {
   const calls = [
+    [{ type: 'renew', lease: 1n }, {}],
     [{ type: 'status' }, { isUnhurried: true }],
     [{ type: 'status' }, {}],
   ]
@@ -452,8 +453,9 @@ test('unhurried calls gather while they keep coming, but a lone one and others g
     await Promise.all(results)
     seen.push(steps)
   }
-  assert.equal(seen[0], [1, 1, 1, 6, 'pause', 5, 'pause'])
-  assert.not.ok(seen[1].includes('pause'))
+  const gathered = [1, 1, 1, 6, 'pause', 5, 'pause']
+  assert.equal(seen.slice(0, 2), [gathered, gathered])
+  assert.not.ok(seen[2].includes('pause'))
 })
 
 test('a front that has had no client is healthy while the keyspace of any token responds', async () => {
