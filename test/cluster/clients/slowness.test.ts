@@ -138,8 +138,13 @@ prepare(test, async () => {
   // Starting processes would add to the slowness of the cells that have begun.
   await Promise.all(cells.flat().map(cell => cell.run({ op: 'none' })))
   await Promise.all(cells.flat().map(cell => cell.open()))
-  for (const [index, declared] of rows.entries())
+  const start = (declared, index) => {
     declared.cells = cells[index].map(cell => failureOf(cell, declared.check))
+    return Promise.all(declared.cells)
+  }
+  // Amid the others, its mock could be late enough for a resend, which no refusal has caused.
+  for (const [index, one] of rows.entries()) if (one.setting.isPrompt) await start(one, index)
+  for (const [index, one] of rows.entries()) if (!one.setting.isPrompt) void start(one, index)
 })
 
 test.after(() => rmSync(folder, { recursive: true, force: true }))
@@ -196,7 +201,7 @@ row('a frozen machine behind one address is left', { wasQuick: true, isTls: true
   await cell.put(CALLERS)
 })
 
-row('a retry is marked, so that the call counts once', {}, async cell => {
+row('a retry is marked, so that the call counts once', { isPrompt: true }, async cell => {
   const marks = []
   cell.begin(({ request, response, isProbe }) => {
     if (isProbe) return true
