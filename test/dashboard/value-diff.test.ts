@@ -25,7 +25,7 @@ test('protobuf is compared field by field, although a field has grown', () => {
   ])
 })
 
-test('a diff of short texts has all lines of both, in their order', () => {
+test('a diff of short texts has all lines of both, in their order', async () => {
   const text = fc.array(fc.constantFrom('a', 'b', ''), { minLength: 1, maxLength: 3 })
   const isFaithful = (before, after) => {
     const lines = diff(before.join('\n'), after.join('\n'))
@@ -33,7 +33,7 @@ test('a diff of short texts has all lines of both, in their order', () => {
     if (before.join() === after.join()) assert.deepEqual(lines, [])
     else assert.deepEqual([without('+'), without('-')], [before, after])
   }
-  fc.assert(fc.property(text, text, isFaithful), { numRuns: 1_000 })
+  await fc.assert(fc.property(text, text, isFaithful), { numRuns: 1_000 })
 })
 
 test('two edits far apart in a long value are two edits', () => {

@@ -152,9 +152,9 @@ const anySpan = fc
     }),
   )
 
-test('any spans: protobuf, JSON and blocks agree', () => {
+test('any spans: protobuf, JSON and blocks agree', async () => {
   const encoder = new BlockEncoder()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anySpan, { minLength: 1, maxLength: 8 }), spans => {
       const { spans: read } = decoder.decode(protobufBody(spans))
       assert.is(read.length, spans.length)
@@ -179,9 +179,9 @@ function plain(span: object): unknown {
   return JSON.parse(JSON.stringify(span))
 }
 
-test('mutated protobuf is read, or refused as a bad body: nothing else happens', () => {
+test('mutated protobuf is read, or refused as a bad body: nothing else happens', async () => {
   const body = protobufBody([everything, instanceSpan({ slot: 1, startMicros: MICROS })])
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.nat(body.length - 1), fc.nat(255)), { minLength: 1, maxLength: 6 }),
       fc.nat(body.length),
@@ -196,8 +196,8 @@ test('mutated protobuf is read, or refused as a bad body: nothing else happens',
   )
 })
 
-test('any bytes, and any JSON, are read or refused as a bad body', () => {
-  fc.assert(
+test('any bytes, and any JSON, are read or refused as a bad body', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), bytes => {
       isReadOrRefused(() => decoder.decode(Buffer.from(bytes)))
       isReadOrRefused(() => decodeJsonSpans(Buffer.from(bytes)))
@@ -220,7 +220,7 @@ test('any bytes, and any JSON, are read or refused as a bad body', () => {
       fc.dictionary(known, tie('node'), { maxKeys: 3 }),
     ),
   })).node
-  fc.assert(
+  await fc.assert(
     fc.property(tree, value => {
       isReadOrRefused(() => decodeJsonSpans(Buffer.from(JSON.stringify(value))))
     }),
@@ -236,8 +236,8 @@ function isReadOrRefused(read: () => { readonly spans: readonly unknown[] }): vo
   }
 }
 
-test('nanoseconds become microseconds without the error of doubles', () => {
-  fc.assert(
+test('nanoseconds become microseconds without the error of doubles', async () => {
+  await fc.assert(
     fc.property(fc.bigInt({ min: 0n, max: 2n ** 62n }), nanos => {
       const [high, low] = [Number(nanos >> 32n), Number(nanos & 0xffffffffn)]
       assert.is(microsOf(high, low), Number(nanos / 1000n))

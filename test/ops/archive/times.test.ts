@@ -101,9 +101,9 @@ test('text that is not a time is refused', () => {
   for (const text of ['5', '', '1y 6M', '6mo']) assert.is(durationOf(text), null, text)
 })
 
-test('every printed time can be parsed back', () => {
+test('every printed time can be parsed back', async () => {
   const micros = fc.integer({ min: 1e15, max: 4e15 })
-  fc.assert(
+  await fc.assert(
     fc.property(micros, moment => {
       const ms = Math.floor(moment / 1e3) * 1e3
       assert.is(timeOf(timeText(moment), 0), moment)
@@ -114,7 +114,7 @@ test('every printed time can be parsed back', () => {
     }),
   )
   const lengths = fc.integer({ min: 0, max: 40 * 24 * HOUR })
-  fc.assert(
+  await fc.assert(
     fc.property(lengths, length => {
       for (const write of [durationText, pages.micros]) {
         const text = write(length)

@@ -164,7 +164,7 @@ test('200 wrong calls of the shardmaster client are refused alike', async () => 
   await Promise.all([client.close(), master.close()])
 })
 
-test('a client with invalid options is not created', () => {
+test('a client with invalid options is not created', async () => {
   const right = { shardmasters: ['http://127.0.0.1:1'], token: 't' }
   const wrong = fc.oneof(
     noOptions,
@@ -187,7 +187,7 @@ test('a client with invalid options is not created', () => {
       )
     }
   })
-  fc.assert(property, { numRuns: 200 })
+  await fc.assert(property, { numRuns: 200 })
 })
 
 test('a wrong operation of a batch fails alone', async () => {

@@ -19,8 +19,8 @@ const steps = fc.array(
   { maxLength: 300 },
 )
 
-test('no number is issued twice or acknowledged while in flight, and lanes stay narrow', () => {
-  fc.assert(
+test('no number is issued twice or acknowledged while in flight, and lanes stay narrow', async () => {
+  await fc.assert(
     fc.property(steps, script => {
       const numbering = new Numbering()
       const out: { numbers: Numbers; left: number }[] = []

@@ -65,7 +65,7 @@ const frames = oneof(
   record({ type: constant('callReply'), id: uint, reply: replies }),
 )
 
-test('a binary call decodes as its JSON form does, and retains none of the frame', () => {
+test('a binary call decodes as its JSON form does, and retains none of the frame', async () => {
   let count = 0
   const check = frame => {
     const bytes = encode(frame)
@@ -75,7 +75,7 @@ test('a binary call decodes as its JSON form does, and retains none of the frame
     bytes.fill(0xff)
     assert.equal(decoded, decodeFrameOf(schema, encodeFrameOf(schema, frame).subarray(4)))
   }
-  fc.assert(fc.property(frames, check), { numRuns: 1_000 })
+  await fc.assert(fc.property(frames, check), { numRuns: 1_000 })
   assert.ok(count > 200, `${count} had a binary form`)
 })
 

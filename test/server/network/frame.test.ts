@@ -105,7 +105,7 @@ test('a compact frame with anything but its fields is refused', () => {
   for (const [what, frame] of bad) assert.throws(() => decodeFrame(frame), isDecodeError, what)
 })
 
-test('any keys and values survive', () => {
+test('any keys and values survive', async () => {
   const key = fc.uint8Array({ maxLength: 40 }).map(bytes => Buffer.from(bytes).toString('latin1'))
   const entry = fc.tuple(key, fc.uint8Array({ maxLength: 300 }))
   const chunk = fc.record({
@@ -116,7 +116,7 @@ test('any keys and values survive', () => {
     isLast: fc.boolean(),
     checksum: fc.nat(),
   })
-  fc.assert(fc.property(chunk, message => assertRoundTrip(messageSchema, message)))
+  await fc.assert(fc.property(chunk, message => assertRoundTrip(messageSchema, message)))
 })
 
 test('a value of a small frame does not pin the chunk that it came in', () => {

@@ -124,13 +124,13 @@ test('the sync of an older record releases no prepare', () => {
   assert.is(group.wire.filter(ofType('prepare')).length, 2)
 })
 
-test('ballots are in one total order, and those of two incarnations are never the same', () => {
+test('ballots are in one total order, and those of two incarnations are never the same', async () => {
   const ballot = fc.record<Ballot>({
     round: fc.nat(3),
     replica: fc.nat(2),
     incarnation: fc.constantFrom('a', 'b', 'c'),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(ballot, ballot, ballot, (a, b, c) => {
       const isSame = (['round', 'replica', 'incarnation'] as const).every(key => a[key] === b[key])
       assert.is(compareBallots(a, b) === 0, isSame)

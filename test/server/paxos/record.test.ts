@@ -34,8 +34,8 @@ const record: fc.Arbitrary<LogRecord> = fc.oneof(
   }),
 )
 
-test('every record is decoded as it was written', () => {
-  fc.assert(
+test('every record is decoded as it was written', async () => {
+  await fc.assert(
     fc.property(record, one => {
       assert.equal(decodeRecord(encodeRecord(one)), one)
     }),
@@ -43,8 +43,8 @@ test('every record is decoded as it was written', () => {
   )
 })
 
-test('a record cut short, longer, or of an unknown kind is refused', () => {
-  fc.assert(
+test('a record cut short, longer, or of an unknown kind is refused', async () => {
+  await fc.assert(
     fc.property(record, fc.nat(), (one, cut) => {
       const bytes = encodeRecord(one)
       assert.throws(() => decodeRecord(bytes.subarray(0, cut % bytes.length)))
@@ -66,8 +66,8 @@ function decodeBatch(bytes: Uint8Array) {
   return { wallMs, commands }
 }
 
-test('every batch is decoded as it was written', () => {
-  fc.assert(
+test('every batch is decoded as it was written', async () => {
+  await fc.assert(
     fc.property(uint, fc.array(value, { maxLength: 40 }), (wallMs, commands) => {
       assert.equal(decodeBatch(encodeBatch({ wallMs, commands })), { wallMs, commands })
     }),

@@ -107,12 +107,12 @@ test('a chunk waits for the pacer as repair, unless the receiver asks again', ()
   assert.equal([sentAfter(0).length, sentAfter(7).length, spent.length], [1, 0, 2])
 })
 
-test('any keys and values come out of a packed chunk as they went in', () => {
+test('any keys and values come out of a packed chunk as they went in', async () => {
   const key = fc.uint8Array({ maxLength: 200 }).map(bytes => Buffer.from(bytes).toString('latin1'))
   const value = fc.uint8Array({ maxLength: 300 }).map(bytes => Buffer.from(bytes))
   const isSame = (entries: readonly StoreEntry[]): void =>
     assert.equal(decodeChunk(encodeChunk(entries, true)), entries)
-  fc.assert(fc.property(fc.array(fc.tuple(key, value)), isSame))
+  await fc.assert(fc.property(fc.array(fc.tuple(key, value)), isSame))
 })
 
 test('a packed chunk with one flipped bit, or the same bit flipped in two words, is rejected', () => {

@@ -103,7 +103,7 @@ test('a record that does not say how large its sample is has one key in sixteen'
   assert.equal([decoded.counting, decoded.sampledKeys, decoded.sample], ['sample', 5, 16])
 })
 
-test('a record is decoded as it was written', () => {
+test('a record is decoded as it was written', async () => {
   const uint = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
   const shard = rec({
     cancelled: fc.constantFrom('no', 'automatic', 'requested'),
@@ -126,7 +126,7 @@ test('a record is decoded as it was written', () => {
     isSuspended: fc.boolean(),
     isLost: fc.boolean(),
   })
-  fc.assert(fc.property(shard, one => assert.equal(decodeShard(encodeShard(one)), one)))
+  await fc.assert(fc.property(shard, one => assert.equal(decodeShard(encodeShard(one)), one)))
 })
 
 test.run()

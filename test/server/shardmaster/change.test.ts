@@ -209,8 +209,8 @@ function withServers(change: { op: string; gid: number; shard?: number }): Chang
   return op === 'leave' ? { op, gid } : { op: 'move', gid, shard }
 }
 
-test('every configuration is valid after any sequence of changes', () => {
-  fc.assert(
+test('every configuration is valid after any sequence of changes', async () => {
+  await fc.assert(
     fc.property(runs, list => {
       const chain = new Chain(8)
       for (const change of list.map(withServers)) {
@@ -241,8 +241,8 @@ function checkStep(before: Config, after: Config): void {
   assert.equal(decodeConfig(encodeConfig(after)), after)
 }
 
-test('a plan is what applying gives, or the same refusal', () => {
-  fc.assert(
+test('a plan is what applying gives, or the same refusal', async () => {
+  await fc.assert(
     fc.property(runs, fc.constantFrom(null, 0, 3), (list, keys) => {
       const chain = new Chain(8)
       chain.lastLeaveKeys = keys

@@ -79,13 +79,13 @@ test('a pinned shard stays, alone in its group, until it is unpinned or the grou
   assert.equal([left.pinned, countOf(left, 1)], [undefined, 0])
 })
 
-test('with any pins, all shards have a group, pinned ones stay, and groups without pins are even', () => {
+test('with any pins, all shards have a group, pinned ones stay, and groups without pins are even', async () => {
   const drawn = fc.record({
     shards: fc.array(fc.integer({ min: 0, max: 6 }), { minLength: 1, maxLength: 40 }),
     gids: fc.uniqueArray(fc.integer({ min: 1, max: 6 }), { minLength: 1 }),
     pins: fc.array(fc.nat({ max: 39 }), { maxLength: 8 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(drawn, ({ shards, gids, pins }) => {
       const present = [...gids].sort((one, two) => one - two)
       const isHeld = (shard: number) => present.includes(shards[shard] ?? 0)

@@ -46,8 +46,8 @@ function fewestMoves(shards: readonly number[], gids: readonly number[]): number
   return best
 }
 
-test('a rebalance is even within one and gives every shard to an existing group', () => {
-  fc.assert(
+test('a rebalance is even within one and gives every shard to an existing group', async () => {
+  await fc.assert(
     fc.property(situations, ({ shards, gids }) => {
       const next = rebalance(shards, gids)
       assert.is(next.length, shards.length)
@@ -58,8 +58,8 @@ test('a rebalance is even within one and gives every shard to an existing group'
   )
 })
 
-test('a rebalance leaves an even assignment as it is', () => {
-  fc.assert(
+test('a rebalance leaves an even assignment as it is', async () => {
+  await fc.assert(
     fc.property(situations, ({ shards, gids }) => {
       const even = rebalance(shards, gids)
       assert.equal(rebalance(even, gids), even)
@@ -82,12 +82,12 @@ test('a rebalance moves no more shards than the best of all even assignments, fr
   assert.is(cases, 5 * (4 + 16 + 64 + 256 + 1024))
 })
 
-test('a rebalance is also minimal with six shards and more uneven starts', () => {
+test('a rebalance is also minimal with six shards and more uneven starts', async () => {
   const small = fc.record({
     shards: fc.array(fc.integer({ min: 0, max: 4 }), { minLength: 6, maxLength: 7 }),
     gids: fc.constantFrom([1, 2], [1, 3, 4], [2, 3, 5]),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(small, ({ shards, gids }) => {
       assert.is(countMoves(shards, rebalance(shards, gids)), fewestMoves(shards, gids))
     }),
@@ -95,8 +95,8 @@ test('a rebalance is also minimal with six shards and more uneven starts', () =>
   )
 })
 
-test('after a join, shards move to the newcomer alone', () => {
-  fc.assert(
+test('after a join, shards move to the newcomer alone', async () => {
+  await fc.assert(
     fc.property(situations, ({ shards, gids }) => {
       const even = rebalance(shards, gids)
       const newcomer = 1000
@@ -108,8 +108,8 @@ test('after a join, shards move to the newcomer alone', () => {
   )
 })
 
-test('after a leave, no shard moves between groups that stay, also with more groups than shards', () => {
-  fc.assert(
+test('after a leave, no shard moves between groups that stay, also with more groups than shards', async () => {
+  await fc.assert(
     fc.property(situations, fc.nat(), ({ shards, gids }, choice) => {
       const even = rebalance(shards, gids)
       const leaver = gids[choice % gids.length]!

@@ -286,8 +286,8 @@ const commands = fc.oneof(
   }),
 )
 
-test('a command is read from the log as it was written, and no part of it passes for one', () => {
-  fc.assert(
+test('a command is read from the log as it was written, and no part of it passes for one', async () => {
+  await fc.assert(
     fc.property(commands, (command: Command) => {
       const bytes = encodeCommand(command)
       assert.equal(decodeCommand(bytes), JSON.parse(JSON.stringify(command)))

@@ -106,7 +106,7 @@ test('a small shard is counted exactly, a large one by its sample, and it can sw
   assert.equal([shard.state.counting, shard.state.keys], ['both', 3])
 })
 
-test('the counts match the stored keys after any writes', () => {
+test('the counts match the stored keys after any writes', async () => {
   const key = fc.nat(300).map(number => `k${number}`)
   const write = fc.record({
     key,
@@ -114,7 +114,7 @@ test('the counts match the stored keys after any writes', () => {
     times: fc.integer({ min: 1, max: 9 }),
   })
   const countings = new Set<string>()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(write, { minLength: 50, maxLength: 150 }), writes => {
       const shard = new Shard()
       for (const { key: first, length, times } of writes) {

@@ -28,12 +28,12 @@ function check(keys: readonly string[]): void {
   assert.is(found[wrong], wanted[wrong])
 }
 
-test('keys are sorted in byte order', () => {
+test('keys are sorted in byte order', async () => {
   const byte = fc.oneof(fc.constantFrom(0, 1, 255), fc.nat(255))
   const end = fc.array(byte, { maxLength: 12 }).map(bytes => String.fromCharCode(...bytes))
   const start = fc.constantFrom('', 'k\0', 'key '.repeat(20))
   const key = fc.tuple(start, end).map(parts => parts.join(''))
-  fc.assert(fc.property(fc.array(key, { maxLength: 100 }), check))
+  await fc.assert(fc.property(fc.array(key, { maxLength: 100 }), check))
 })
 
 test('many keys with a common prefix are sorted, more than one piece can hold', () => {
