@@ -17,7 +17,7 @@ const STATUSES_MS = 5
  */
 const STATUSES_MIN = 3
 
-/** Those of one replica. */
+/** The gatherings of one replica. */
 export class Gatherings {
   private readonly renewals = new Gathering(RENEWALS_MS)
   private readonly statuses = new Gathering(STATUSES_MS)
