@@ -6,7 +6,7 @@ import { ERRORS } from '../../../../server/etcd/errors.ts'
 import { Random } from '../../random.ts'
 import { startFrontCluster } from '../front-cluster.ts'
 import { startRealEtcd } from '../real-etcd.ts'
-import { Contention } from './contention.ts'
+import { Contention, contendWithoutLease } from './contention.ts'
 import { Endpoint } from './endpoint.ts'
 import { assertSame, normalize } from './normal.ts'
 import { bulkKey, LEASES, Requests } from './requests.ts'
@@ -40,6 +40,7 @@ export async function compareWithEtcd({ seed, rounds, calls, heavyCalls }: Optio
       await comparison.largeValues(heavyCalls)
       await comparison.manyKeys(heavyCalls)
     }
+    await contendWithoutLease(comparison.endpoints)
     await comparison.moving
     assert.equal(rig.faults, [])
     return comparison.counts
@@ -70,9 +71,9 @@ class Comparison {
     errors: {},
   }
   moving = Promise.resolve()
+  readonly endpoints: readonly Endpoint[]
   private readonly random: Random
   private readonly draw: Requests
-  private readonly endpoints: readonly Endpoint[]
   private readonly streams: readonly WatchPair[]
   private readonly move: () => Promise<void>
 

@@ -39,6 +39,23 @@ async function soon(what: string, holds: () => unknown): Promise<void> {
   }
 }
 
+/** Each server grants a lease with an id of its own, so their histories differ from here on. */
+export async function contendWithoutLease(endpoints: readonly Endpoint[]): Promise<void> {
+  for (const method of ['Lock', 'Campaign']) {
+    const seen = []
+    for (const endpoint of endpoints) {
+      const { body } = await endpoint.call(method, { name: 'q' }, 'json')
+      const ID = BigInt(`0x${atob(body.key ?? body.leader.key).slice('q/'.length)}`)
+      const { grantedTTL, keys } = (
+        await endpoint.call('LeaseTimeToLive', { ID, keys: true }, 'json')
+      ).body
+      seen.push([body.header.revision, grantedTTL, keys.length, body.leader?.lease === `${ID}`])
+      await endpoint.call('LeaseRevoke', { ID })
+    }
+    assertSame(...seen, `${method} without a lease`)
+  }
+}
+
 export class Contention {
   private readonly parts: Parts
   private readonly random: Random
@@ -60,7 +77,6 @@ export class Contention {
     // Other phases may have left keys below the names.
     await call('DeleteRange', { key: '\0', range_end: '\0' })
     for (const ID of LEASES) await call('LeaseGrant', { ID, TTL: 86_400 })
-    await this.withoutLease()
     const weighted = [
       [8, () => this.contend()],
       [3, () => this.remove(key => call('Unlock', { key }, this.transport()))],
@@ -86,23 +102,6 @@ export class Contention {
 
   private transport(): Transport {
     return this.random.pick(['grpc', 'json'])
-  }
-
-  /** Each server grants a lease with an id of its own. */
-  private async withoutLease(): Promise<void> {
-    for (const method of ['Lock', 'Campaign']) {
-      const seen = []
-      for (const endpoint of this.parts.endpoints) {
-        const { body } = await endpoint.call(method, { name: 'q' }, 'json')
-        const ID = BigInt(`0x${atob(body.key ?? body.leader.key).slice('q/'.length)}`)
-        const { grantedTTL, keys } = (
-          await endpoint.call('LeaseTimeToLive', { ID, keys: true }, 'json')
-        ).body
-        seen.push([body.header.revision, grantedTTL, keys.length, body.leader?.lease === `${ID}`])
-        await endpoint.call('LeaseRevoke', { ID })
-      }
-      assertSame(...seen, `${method} without a lease`)
-    }
   }
 
   private async contend(): Promise<void> {
