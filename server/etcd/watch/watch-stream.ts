@@ -46,6 +46,8 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   private nextId = 0n
   /** The highest revision of any event that was sent. */
   private highestSent = 0
+  /** The highest revision of any status that it has read. */
+  private confirmed = 0
   /** The requests for progress that await their report, and the revision that it must reach. */
   private progress = { requests: 0, revision: 0 }
   private isReporting = false
@@ -92,12 +94,17 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
 
   onRequest(request: WatchRequest): void {
     const { create_request: create, cancel_request: cancel, progress_request: progress } = request
-    // Each request takes effect at a revision that includes all writes acknowledged before it.
+    if (create === null && cancel !== null)
+      return this.sequence.add(
+        async () => cancel.watch_id,
+        id => this.cancel(id),
+      )
+    // These take effect at a revision that includes all writes acknowledged before them.
     this.sequence.add(
       () => this.status(),
       status => {
+        this.confirmed = Math.max(this.confirmed, status.revision)
         if (create !== null) this.create({ ...create, key: create.key || '\0' }, status)
-        else if (cancel !== null) this.cancel(cancel.watch_id, status)
         else if (progress !== null) this.wantProgress(status)
       },
     )
@@ -166,9 +173,11 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     return this.nextId++
   }
 
-  private cancel(id: bigint, { revision }: Status): void {
+  /** Needs no leader. Its response has the highest revision that the stream knows of. */
+  private cancel(id: bigint): void {
     const watcher = this.watchers.get(id)
     if (watcher === undefined) return
+    const revision = Math.max(this.confirmed, this.highestSent, this.options.feed.revision)
     this.drop(watcher)
     this.send({ header: { revision }, watch_id: id, canceled: true })
     this.onAdvanced()

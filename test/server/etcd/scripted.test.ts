@@ -481,6 +481,18 @@ test('a watcher keeps only as much of its request as can matter', async () => {
   assert.equal([key.length, range_end.length, kept.length], [BOUND_BYTES_MAX, BOUND_BYTES_MAX, 1])
 })
 
+test('a watch is cancelled without a call to the leader', async () => {
+  let reads = 0
+  const { etcd } = await start(({ type }) => {
+    reads += Number(type === 'status')
+    return type === 'status' ? STATUS : new Promise(() => {})
+  })
+  const stream = etcd.stream('Watch')
+  await stream.ask({ create_request: { key: 'a' } })
+  const { canceled, header } = await stream.ask({ cancel_request: { watch_id: 0n } })
+  assert.equal([canceled, header.revision, reads], [true, STATUS.revision, 1])
+})
+
 test('each watcher that the front refuses or ends is a failure of its client', async () => {
   const failed = failure => ({ type: 'failed', failure, compacted: 20 })
   const many = Array.from({ length: 4 }, () => ({ entry: entryOf('slow', 6), previous: null }))
