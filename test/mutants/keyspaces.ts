@@ -7,6 +7,7 @@ const CORE = 'server/shardkv/keyspaces'
 const WATCH = 'server/etcd/watch'
 const SEGMENTS = 'test/server/shardkv/keyspaces/segments.test.ts'
 const TOMBSTONES = 'test/server/shardkv/keyspaces/tombstones.test.ts'
+const QUIET_SPANS = 'test/server/shardkv/keyspaces/quiet-spans.test.ts'
 const FEED = 'test/server/etcd/feed.test.ts'
 
 function seeds(from: number, count = 6): Mutant['by'] {
@@ -203,6 +204,27 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
       file: 'test/server/shardkv/keyspaces/keyspaces.test.ts',
       test: 'a key that changes often',
     },
+  },
+  {
+    name: 'keyspace-skip-passes-a-tombstone',
+    file: `${CORE}/quiet-spans.ts`,
+    find: 'revision >= from && overlap(tombstone, span)',
+    replace: 'false',
+    by: { file: QUIET_SPANS, test: 'each kind of change' },
+  },
+  {
+    name: 'keyspace-skip-passes-replaced-changes',
+    file: `${CORE}/quiet-spans.ts`,
+    find: 'rows.before(position, budget)?.previous ?? null',
+    replace: 'null',
+    by: { file: QUIET_SPANS, test: 'each kind of change' },
+  },
+  {
+    name: 'keyspace-skip-passes-unexamined-keys',
+    file: `${CORE}/quiet-spans.ts`,
+    find: 'if (budget.isSpent) return from',
+    replace: 'if (budget.isSpent) return next',
+    by: { file: QUIET_SPANS, test: 'a span with too many keys' },
   },
   {
     name: 'keyspace-tombstone-covers-later-keys',

@@ -16,10 +16,11 @@ import {
   skipTo,
   statusOf,
 } from './header.ts'
-import { changesFrom, countDeleted, folderOf, scanAt } from './history.ts'
+import { countDeleted, folderOf, scanAt } from './history.ts'
 import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { runLoad, servesRenewals } from './load.ts'
 import { pastOf } from './past.ts'
+import { readChanges } from './quiet-spans.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
 import { EVERYTHING } from './rows.ts'
 import { runTxn } from './txn.ts'
@@ -67,7 +68,7 @@ function readPage(view: View, call: Call, servedSince: number, budget: Budget): 
     case 'status':
       return readStatus(view, call.deletedAt)
     case 'changes':
-      return changesFrom(view.rows, view.header, call, budget)
+      return readChanges(view, call, budget)
     case 'past':
       return pastOf(view.rows, view.header, call, budget)
     case 'folder':
