@@ -75,9 +75,9 @@ export async function range(
   const counter = isPage && whole.revision > 0 ? counts.counter(scope, whole) : null
   const scan = counter === null ? whole : { ...whole, counts: false }
   return restarting(async () => {
-    const { revision, page } = await readPage(scope, scan)
+    const [{ revision, page }, counted] = await Promise.all([readPage(scope, scan), counter?.()])
     const collected = await collectRange(scope, request, scan, page)
-    const count = counter === null ? collected.count : await counter()
+    const count = counted ?? collected.count
     const last = isPage && scan.filter === null ? collected.entries[request.limit - 1] : undefined
     if (last !== undefined) {
       const rest = { from: `${last.key}\0`, count: count - request.limit }

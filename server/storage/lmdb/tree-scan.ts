@@ -20,9 +20,9 @@ type TreeEntry = {
   readonly end: number
 }
 
-/** The entries in the first page. Each further page doubles, up to the maximum. */
+/** The entries in the first page. Each further page doubles, up to what a scan may read in vain. */
 const ENTRIES_MIN = 16
-const ENTRIES_MAX = 1024
+const ENTRIES_MAX = 128
 /**
  * Small values are copied into shared buffers, which come from Node's pool. Each is as large as the
  * page so far, within these bounds.
