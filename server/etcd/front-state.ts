@@ -91,8 +91,7 @@ export class FrontState {
    * id: Patroni, which compares the ids of its calls, passes over a missing one.
    */
   stamped(response: object, grant: Grant | null): object {
-    const { revision } =
-      (response as { readonly header?: { revision?: number } | null }).header ?? {}
+    const revision = revisionOf(response)
     const cluster_id = grant === null ? 0n : clusterIdOf(grant.keyspace)
     const header = { cluster_id, member_id: this.memberId, revision, raft_term: TERM }
     return { ...response, header }
@@ -187,6 +186,10 @@ export class FrontState {
     const granted = new Set(tokens.keyspaceIds?.() ?? used)
     for (const id of this.metrics.keys()) if (!granted.has(id)) this.metrics.delete(id)
   }
+}
+
+export function revisionOf(response: object): number | undefined {
+  return (response as { readonly header?: { revision?: number } | null }).header?.revision
 }
 
 /**

@@ -39,7 +39,8 @@ function openWatch(
   const { front, needsLeader } = rpc
   const granted = requiredGrant(rpc)
   const keyspace = { client: front.clientOf(granted, needsLeader), feed: front.feedOf(granted) }
-  const shared = { rooms: front.watcherRoomsOf(granted), toError: front.toError }
+  const { statuses, toError } = front
+  const shared = { rooms: front.watcherRoomsOf(granted), statuses, toError }
   const onFailure = (cause: Ending): void => front.usage.onFailure(rpc, 'Watch', cause)
   return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader, onFailure })
 }

@@ -6,6 +6,7 @@ import { KEYSPACE_REQUEST_BYTES_MAX } from '../base/limits.ts'
 import { collectAfter } from '../process/young-garbage.ts'
 import { CODES, ERRORS, type EtcdError, ownError } from './errors.ts'
 import { finalError } from './failover.ts'
+import { revisionOf } from './front-state.ts'
 import { atDeadline } from './metadata.ts'
 import { type Method, presentedGrant, type Rpc, requiredGrant } from './method.ts'
 import type { CallCounts } from './metrics.ts'
@@ -64,12 +65,13 @@ export async function runUnary(
   const startedAt = front.options.environment.nowMs()
   const counts = countStart(method, rpc)
   let request: unknown = null
+  let response: object | null = null
   let code = OK
   connection.open += 1
   try {
     if (connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
     request = decoded(decode)
-    const response = await method.run(rpc, request as never)
+    response = await method.run(rpc, request as never)
     front.usage.onCall(rpc, { op, startedAt, request, response })
     if (rpc.context.isCancelled?.()) front.usage.onFailure(rpc, op, 'abandoned')
     return front.stamped(response, rpc.admitted ?? presentedGrant(rpc))
@@ -84,9 +86,14 @@ export async function runUnary(
     const known = counts ?? countStart(method, rpc)
     known?.onHandled(code, ms)
     countBytes(rpc, 'bytesIn', requestBytes)
-    if (rpc.grant !== undefined && op !== 'Status') front.statuses.forget(rpc.grant.keyspace.id)
+    if (op !== 'Status') noteResponse(rpc, response)
+    if (op === 'Compact' && rpc.grant) front.statuses.forget(rpc.grant.keyspace.id)
     connection.open -= 1
   }
+}
+
+function noteResponse({ front, grant }: Rpc, response: object | null): void {
+  if (grant) front.statuses.onResponse(grant.keyspace.id, response ? revisionOf(response) : 0)
 }
 
 /** Counts the bytes of a call, or of a part of a stream. */
@@ -186,7 +193,7 @@ export class OpenStream implements Outlet<object> {
   send(response: object): void {
     if (this.isEnded) return
     const { front, grant = null } = this.rpc
-    if (grant !== null) front.statuses.forget(grant.keyspace.id)
+    noteResponse(this.rpc, response)
     const pieces = this.sink.encode(front.stamped(response, grant))
     const bytes = sizeOf(pieces)
     this.unsentBytes += WRITE_BYTES + bytes

@@ -1,8 +1,8 @@
 // Runs calls on one keyspace. Calls that arrive while earlier batches are in flight share the next.
 // Reads, writes and renewals queue apart, so a large delete or list holds up no lease.
 //
-// A batch costs far more than a call in it. So calls that are in no hurry, as all renewals are,
-// have one batch in flight, and gather for a moment while they keep coming. A lone one goes at once.
+// A batch costs far more than a call in it. So renewals, which are in no hurry, have one batch in
+// flight, and gather for a moment while they keep coming. A lone one goes at once.
 //
 // Each batch in flight has a session of its own, whose only reply is that batch's. No reply is
 // therefore evicted before its retry, however large the others are.
@@ -43,8 +43,6 @@ export type CallContext = {
   readonly trace?: CallTrace | null | undefined
   /** For a caller that can go to another front. By default a call waits until its deadline. */
   readonly withoutLeader?: keyof typeof PATIENCE_MS
-  /** The call may wait a few ms for others that are in no hurry. */
-  readonly isUnhurried?: boolean
   /** Counts the writes in this context. Those that were not refused may have run. */
   readonly writes?: { begun: number; refused: number }
 }
@@ -71,7 +69,6 @@ type Waiting = {
 type Session = { readonly client: string; number: number }
 type Lane = {
   readonly kind: CallKind
-  readonly isUnhurried: boolean
   readonly queue: Fifo<Waiting>
   readonly inFlight: Set<readonly Waiting[]>
   bytes: number
@@ -85,9 +82,9 @@ export const CALL_TIMEOUT_MS = 15_000
 const CALL_TIMEOUT_MS_MAX = 60_000
 /** Batches of one kind in flight: one in the log, and the next on its way there. */
 const SENDERS_MAX = 2
-/** The pause between the batches of unhurried calls that keep coming. */
+/** The pause between the batches of renewals that keep coming. */
 export const GATHER_MS = 4
-/** A stream opens its watches one after another, so pauses would delay one or two streams too much. */
+/** One or two callers gain too little from a pause. */
 const GATHER_CALLS_MIN = 3
 /** A batch is sent once it has this size, which fills a slot. */
 const BATCH_BYTES = 512 * 1024
@@ -108,7 +105,7 @@ export class KeyspaceClient {
   readonly id: number
   readonly environment: Environment
   private readonly options: KeyspaceClientOptions
-  private readonly lanes = new Map<string, Lane>()
+  private readonly lanes = new Map<CallKind, Lane>()
   private readonly idleSessions: Session[] = []
 
   constructor(options: KeyspaceClientOptions) {
@@ -157,22 +154,19 @@ export class KeyspaceClient {
       // The batch's count takes one more byte.
       if (encoded.length >= KEYSPACE_BATCH_BYTES_MAX)
         throw unsent('too-large', 'the call exceeds the size of a batch')
-      const lane = this.laneOf(kindOf(call), context)
+      const lane = this.laneOf(kindOf(call))
       if (lane.queue.length >= QUEUED_CALLS_MAX || lane.bytes >= QUEUED_BYTES_MAX)
         throw unsent('overloaded', 'too many calls wait for this keyspace')
       lane.queue.push({ call, encoded, deadlineAt, context, resolve, reject })
       lane.bytes += encoded.length
-      const sendersMax = lane.isUnhurried ? 1 : SENDERS_MAX
+      const sendersMax = lane.kind === 'renew' ? 1 : SENDERS_MAX
       if (!lane.isStarting && lane.senders < sendersMax) void this.drain(lane)
     })
   }
 
-  private laneOf(kind: CallKind, context: CallContext): Lane {
+  private laneOf(kind: CallKind): Lane {
     // A poll is always alone, and waits for no other.
-    if (kind === 'poll') return newLane(kind, false)
-    const isUnhurried = kind === 'renew' || context.isUnhurried === true
-    const name = isUnhurried ? `unhurried ${kind}` : kind
-    return this.lanes.getOrInsertComputed(name, () => newLane(kind, isUnhurried))
+    return kind === 'poll' ? newLane(kind) : this.lanes.getOrInsertComputed(kind, newLane)
   }
 
   private async drain(lane: Lane): Promise<void> {
@@ -298,14 +292,13 @@ export class KeyspaceClient {
 }
 
 /** Whether calls keep coming after a batch of `sent`, but too few to fill the next. */
-function shouldGather({ isUnhurried, queue }: Lane, sent: number): boolean {
-  return isUnhurried && sent >= GATHER_CALLS_MIN && queue.length < KEYSPACE_CALLS_MAX
+function shouldGather({ kind, queue }: Lane, sent: number): boolean {
+  return kind === 'renew' && sent >= GATHER_CALLS_MIN && queue.length < KEYSPACE_CALLS_MAX
 }
 
-function newLane(kind: CallKind, isUnhurried: boolean): Lane {
+function newLane(kind: CallKind): Lane {
   return {
     kind,
-    isUnhurried,
     queue: new Fifo(),
     inFlight: new Set(),
     bytes: 0,

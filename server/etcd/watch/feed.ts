@@ -22,6 +22,8 @@ export class Feed {
   /** Each is called whenever `revision` may have risen. */
   readonly listeners = new Set<() => void>()
   readonly client: KeyspaceClient
+  /** While it polls, `revision` lags by about one round trip. */
+  isPolling = false
   private readonly synced = new WatcherGroup()
   private readonly unsynced = new Unsynced({
     read: (query, from) => this.read(query, from),
@@ -32,7 +34,6 @@ export class Feed {
   })
   /** The number of synced watchers that want previous values. */
   private wantingPrevious = 0
-  private isPolling = false
 
   constructor(client: KeyspaceClient) {
     this.client = client

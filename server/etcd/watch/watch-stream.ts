@@ -5,7 +5,8 @@ import { ShardglassError } from '../../client/problem.ts'
 import type { Ending } from '../../http/clients/endings.ts'
 import type { Status } from '../../shardkv/keyspaces/results.ts'
 import { ERRORS, type EtcdError } from '../errors.ts'
-import { type Scope, statusOf } from '../scope.ts'
+import type { RecentStatuses } from '../recent-statuses.ts'
+import type { Scope } from '../scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from '../stream.ts'
 import { endingOf } from '../usage.ts'
 import type { Sent } from '../wire/descriptor.ts'
@@ -13,11 +14,14 @@ import type { WatchCreate, WatchRequest, WatchResponse } from '../wire/messages.
 import type { Feed } from './feed.ts'
 import { type Owner, type Unreadable, Watcher } from './watcher.ts'
 
+type Start = Pick<Status, 'revision' | 'compacted'>
+
 export type Room = { left: number }
 
 export type WatchStreamOptions = {
   readonly client: Scope['client']
   readonly feed: Feed
+  readonly statuses: RecentStatuses
   readonly outlet: Outlet<Sent<WatchResponse>>
   /** The client wants the stream ended if the group cannot be reached. */
   readonly needsLeader: boolean
@@ -46,8 +50,8 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   private nextId = 0n
   /** The highest revision of any event that was sent. */
   private highestSent = 0
-  /** The highest revision of any status that it has read. */
-  private confirmed = 0
+  /** The highest revision that any request has found. */
+  private reached = 0
   /** The requests for progress that await their report, and the revision that it must reach. */
   private progress = { requests: 0, revision: 0 }
   private isReporting = false
@@ -94,20 +98,22 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
 
   onRequest(request: WatchRequest): void {
     const { create_request: create, cancel_request: cancel, progress_request: progress } = request
-    if (create === null && cancel !== null)
-      return this.sequence.add(
+    const { sequence } = this
+    if (create !== null)
+      sequence.add(
+        () => this.startOf(create),
+        start => this.create({ ...create, key: create.key || '\0' }, start),
+      )
+    else if (cancel !== null)
+      sequence.add(
         async () => cancel.watch_id,
         id => this.cancel(id),
       )
-    // These take effect at a revision that includes all writes acknowledged before them.
-    this.sequence.add(
-      () => this.status(),
-      status => {
-        this.confirmed = Math.max(this.confirmed, status.revision)
-        if (create !== null) this.create({ ...create, key: create.key || '\0' }, status)
-        else if (progress !== null) this.wantProgress(status)
-      },
-    )
+    else if (progress !== null)
+      sequence.add(
+        () => this.status(),
+        status => this.wantProgress(status),
+      )
   }
 
   /** Watches outlast the requests. */
@@ -126,14 +132,21 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     return { count: this.watchers.size, behindMs: nowMs - behindAt }
   }
 
+  /** A watch that names no revision shares a read only if the feed follows the writes since. */
+  private async startOf({ start_revision: revision }: WatchCreate): Promise<Start> {
+    const { client, feed, statuses } = this.options
+    return ((revision > 0 || feed.isPolling) && statuses.startOf(client)) || this.status()
+  }
+
+  /** It includes all writes that were acknowledged before the call. */
   private async status(): Promise<Status> {
-    const { client, needsLeader } = this.options
+    const { client, needsLeader, statuses } = this.options
     const { environment } = client
     for (;;) {
       const limit = needsLeader && { deadlineAt: environment.nowMs() + LEADERLESS_MS }
       try {
         const { isCancelled } = this.sequence
-        return await statusOf({ client, context: { isCancelled, isUnhurried: true, ...limit } })
+        return await statuses.confirm({ client, context: { isCancelled, ...limit } })
       } catch (error) {
         if (!(error instanceof ShardglassError) || this.sequence.isClosed) throw error
         if (needsLeader) throw ERRORS.noLeader
@@ -142,7 +155,15 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     }
   }
 
-  private create(request: WatchCreate, { revision, compacted }: Status): void {
+  /** The newest revision that the stream knows of, once a request has found this one. */
+  private advanceTo(revision: number): number {
+    this.reached = Math.max(this.reached, revision, this.highestSent, this.options.feed.revision)
+    return this.reached
+  }
+
+  private create(request: WatchCreate, found: Start): void {
+    const { compacted } = found
+    const revision = this.advanceTo(found.revision)
     const header = { revision }
     const refusal = this.refusalOf(request)
     if (refusal !== null) {
@@ -173,13 +194,11 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     return this.nextId++
   }
 
-  /** Needs no leader. Its response has the highest revision that the stream knows of. */
   private cancel(id: bigint): void {
     const watcher = this.watchers.get(id)
     if (watcher === undefined) return
-    const revision = Math.max(this.confirmed, this.highestSent, this.options.feed.revision)
     this.drop(watcher)
-    this.send({ header: { revision }, watch_id: id, canceled: true })
+    this.send({ header: { revision: this.advanceTo(0) }, watch_id: id, canceled: true })
     this.onAdvanced()
   }
 
@@ -190,6 +209,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   }
 
   private wantProgress({ revision }: Status): void {
+    this.advanceTo(revision)
     this.progress = { requests: this.progress.requests + 1, revision }
     this.options.feed.listeners.add(this.onAdvanced)
     this.onAdvanced()

@@ -25,7 +25,7 @@ import type { RequestSummary } from '../request-trace.ts'
 import { contentHeaders } from '../route.ts'
 import { batchCallersOf } from '../spans/sampled-calls.ts'
 import { recordActs } from './keyspace-acts.ts'
-import { Gatherings } from './keyspace-gathering.ts'
+import { Gathering } from './keyspace-gathering.ts'
 import { summaryOf } from './keyspace-trace.ts'
 import { isFailed, type KvRoutesOptions, replyProblem } from './kv-replies.ts'
 
@@ -53,7 +53,7 @@ type Running = Pick<ReceivedBatch, 'name'> & {
 
 export const MEDIA_TYPE = 'application/octet-stream'
 const HEADERS = contentHeaders(MEDIA_TYPE)
-const gatherings = new WeakMap<KvRoutesOptions['gateway'], Gatherings>()
+const gatherings = new WeakMap<KvRoutesOptions['gateway'], Gathering>()
 
 /** How metrics count a call that has run. None is a failure of the cluster. */
 const CODES: Readonly<Record<Exclude<Verdict, 'again'>, ProblemCode | undefined>> = {
@@ -113,10 +113,10 @@ export function runBatch(options: KvRoutesOptions, exchange: Exchange, batch: Re
       const outcome = { reply, isDefinite, attempts, tries }
       exchange.guard(() => exchange.respond(responseOf(options, exchange, running, outcome)))
     })
-  const gathering = gatherings
-    .getOrInsertComputed(options.gateway, () => new Gatherings())
-    .of(calls)
-  if (gathering !== null) return gathering.add(done => exchange.guard(() => start(done)))
+  if (kind === 'renew')
+    return gatherings
+      .getOrInsertComputed(options.gateway, () => new Gathering())
+      .add(done => exchange.guard(() => start(done)))
   if (kind !== 'poll') return start()
   options.traffic.polls += 1
   start(() => {

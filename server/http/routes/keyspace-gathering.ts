@@ -1,37 +1,16 @@
-// Lets the batches that are in no hurry share a slot, or a confirmation of the leader, which cost far
-// more than the calls in them. Each front and keyspace sends its own, so only the host can bring them
-// together. Their senders tend to come back together, so a batch waits for as many as were under way
-// the last time. A lone one goes at once.
-
-import type { Call } from '../../shardkv/keyspaces/calls.ts'
+// Lets batches of renewals share a confirmation of the leader, or a slot, which cost far more than the
+// calls in them. Each front and keyspace sends its own, so only the host can bring them together.
+// Their senders tend to come back together, so a batch waits for as many as were under way the last
+// time. A lone one goes at once.
 
 /** Must call `done` once, when its batch has ended. */
 type Start = (done: () => void) => void
 
-/** The longest waits for batches that do not come. */
-const RENEWALS_MS = 20
-const STATUSES_MS = 5
-/**
- * Each watch begins with a read of the status, and a stream opens its watches one after another. So a
- * wait would delay a few streams with many watches far too much.
- */
-const STATUSES_MIN = 3
+/** The longest wait for batches that do not come. */
+const WAIT_MS_MAX = 20
 
-/** The gatherings of one replica. */
-export class Gatherings {
-  private readonly renewals = new Gathering(RENEWALS_MS)
-  private readonly statuses = new Gathering(STATUSES_MS)
-
-  /** Null if the batch must not wait. */
-  of(calls: readonly Call[]): Gathering | null {
-    if (calls[0]?.type === 'renew') return this.renewals
-    const isStatuses = calls.length >= STATUSES_MIN && calls.every(({ type }) => type === 'status')
-    return isStatuses ? this.statuses : null
-  }
-}
-
-class Gathering {
-  private readonly waitMsMax: number
+/** The gathering of one replica. */
+export class Gathering {
   private waiting: Start[] = []
   /** The batches that have started and not ended. */
   private running = 0
@@ -39,15 +18,11 @@ class Gathering {
   private expected = 1
   private timer: NodeJS.Timeout | undefined
 
-  constructor(waitMsMax: number) {
-    this.waitMsMax = waitMsMax
-  }
-
   add(start: Start): void {
     const count = this.waiting.push(start)
     this.expected = Math.max(this.expected, count + this.running)
     if (count === this.expected) this.release()
-    else this.timer ??= setTimeout(() => this.release(), this.waitMsMax)
+    else this.timer ??= setTimeout(() => this.release(), WAIT_MS_MAX)
   }
 
   private release(): void {

@@ -374,6 +374,34 @@ test('calls of Status share a read, until it is old or the front has sent someth
   assert.equal(await twice(), [5, 5])
 })
 
+test('watches share a read, but begin after each write and compaction of their front', async () => {
+  let now = REAL_ENVIRONMENT.nowMs()
+  const { nowMs } = REAL_ENVIRONMENT
+  closing.push(() => Object.assign(REAL_ENVIRONMENT, { nowMs }))
+  REAL_ENVIRONMENT.nowMs = () => now
+  const status = { ...STATUS, revision: 7 }
+  let reads = 0
+  const { etcd } = await start(({ type }) => {
+    if (type === 'changes') return new Promise(() => {})
+    reads += Number(type === 'status')
+    return type === 'status' ? { ...status } : done(null)
+  })
+  const open = async (start_revision = 0) => {
+    const request = { create_request: { key: 'a', start_revision } }
+    return [(await etcd.stream('Watch').ask(request)).header.revision, reads]
+  }
+  assert.equal(await open(6), [7, 1])
+  assert.equal(await open(6), [7, 1])
+  assert.equal(await open(), [7, 2], 'no feed follows the writes yet')
+  await etcd.put('a', '')
+  status.revision = 11
+  assert.equal(await open(), [10, 2])
+  now += STATUS_AGE_MS_MAX + 1
+  assert.equal(await open(), [11, 3])
+  await etcd.call('Compact', { revision: 10 })
+  assert.equal(await open(6), [11, 4])
+})
+
 test('pipelined calls run one after the other', async () => {
   const steps = []
   const { pipeline } = await start(async ({ success: [{ key }] }) => {
@@ -407,29 +435,25 @@ test('what must notice a lost leader does not queue behind patient calls', async
     new Promise((_, reject) => (timeoutMs > LEADERLESS_MS ? patient.push(reject) : reject(timeout)))
   const { etcd, url } = await start(script, 'open')
   closing.unshift(() => patient.map(reject => reject(timeout)))
-  // Two batches of reads are in flight at most, one of renewals, and one for watches.
-  for (const sent of [3, 4]) {
-    etcd.stream('Watch').call.write({})
-    etcd.call('Range', { key: 'a' }).catch(() => null)
+  // Two batches of reads are in flight at most, and one of renewals.
+  for (const sent of [2, 3]) {
+    if (sent === 2) etcd.stream('Watch').call.write({ progress_request: {} })
+    else etcd.call('Range', { key: 'a' }).catch(() => null)
     etcd.stream('LeaseKeepAlive').call.write({ ID: 1n })
     await until('the calls are in flight', () => patient.length === sent)
   }
   etcd.metadata.set('hasleader', 'true')
   const streams = ['Watch', 'LeaseKeepAlive'].map(name => etcd.stream(name))
-  for (const stream of streams) stream.call.write({})
+  streams[0].call.write({ progress_request: {} })
+  streams[1].call.write({ ID: 1n })
   await until('the streams end', () => streams.every(({ error }) => error !== null))
   for (const { error } of streams) assert.is(error.details, 'etcdserver: no leader')
   assert.is((await fetch(`${url}/health`)).status, 503)
 })
 
-test('unhurried calls gather while they keep coming, but a lone one and a get go at once', async () => {
-  const calls = [
-    [{ type: 'renew', lease: 1n }, {}],
-    [{ type: 'status' }, { isUnhurried: true }],
-    [{ type: 'status' }, {}],
-  ]
+test('renewals gather while they keep coming, but a lone one and a get go at once', async () => {
   const seen = []
-  for (const [call, context] of calls) {
+  for (const call of [{ type: 'renew', lease: 1n }, { type: 'status' }]) {
     const steps = []
     const sleep = async ms => {
       if (ms === GATHER_MS) steps.push('pause')
@@ -442,20 +466,19 @@ test('unhurried calls gather while they keep coming, but a lone one and a get go
       return results
     }
     const client = new KeyspaceClient({ id: 1, link, environment: { ...REAL_ENVIRONMENT, sleep } })
-    await client.call(call, context)
-    await client.call(call, context)
+    await client.call(call)
+    await client.call(call)
     await sleep(1)
     const results = []
     for (let left = 12; left > 0; left--) {
-      results.push(client.call(call, context))
+      results.push(client.call(call))
       await setImmediate()
     }
     await Promise.all(results)
     seen.push(steps)
   }
-  const gathered = [1, 1, 1, 6, 'pause', 5, 'pause']
-  assert.equal(seen.slice(0, 2), [gathered, gathered])
-  assert.not.ok(seen[2].includes('pause'))
+  assert.equal(seen[0], [1, 1, 1, 6, 'pause', 5, 'pause'])
+  assert.not.ok(seen[1].includes('pause'))
 })
 
 test('a front that has had no client is healthy while the keyspace of any token responds', async () => {
@@ -468,8 +491,9 @@ test('a front that has had no client is healthy while the keyspace of any token 
 test('a watcher keeps only as much of its request as can matter', async () => {
   const added = []
   const stream = new WatchStream({
-    client: { call: async () => STATUS },
-    feed: { add: watcher => added.push(watcher) },
+    statuses: { confirm: async () => STATUS },
+    client: {},
+    feed: { revision: 0, add: watcher => added.push(watcher) },
     outlet: { send: () => {} },
     rooms: [{ left: 1 }],
   })

@@ -1,13 +1,12 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Gatherings } from '../../../server/http/routes/keyspace-gathering.ts'
-import { txnOf } from '../../../server/shardkv/keyspaces/calls.ts'
+import { Gathering } from '../../../server/http/routes/keyspace-gathering.ts'
 import { until } from '../../support/until.ts'
 
-const test = suite('the gathering of unhurried batches')
+const test = suite('the gathering of renewals')
 
 function rig() {
-  const gathering = new Gatherings().of([{ type: 'renew', lease: 1n }])
+  const gathering = new Gathering()
   /** The `done` of each batch that has started. */
   const started = []
   const add = () => gathering.add(done => started.push(done))
@@ -39,14 +38,6 @@ test('batches that overlap start together, until one has come alone', async () =
   end()
   add()
   assert.is(started.length, 1)
-})
-
-test('a batch with a range, or with the reads of only two watch streams, does not wait', () => {
-  const gatherings = new Gatherings()
-  const statuses = (count: number) => Array(count).fill({ type: 'status' })
-  assert.ok(gatherings.of(statuses(3)))
-  assert.is(gatherings.of(statuses(2)), null)
-  assert.is(gatherings.of([...statuses(3), txnOf()]), null)
 })
 
 test.run()

@@ -149,7 +149,10 @@ export class Clients {
       const close = (): void => done({ error: ERRORS.timeout })
       front.connections.add(close)
       serve(scope, front).then(
-        response => done({ response }),
+        response => {
+          front.onResponse(id, response?.header?.revision)
+          done({ response })
+        },
         error => done({ error: etcdErrorOf(error) ?? this.fail(error) }),
       )
     })

@@ -5,6 +5,7 @@ import { KeyspaceClient } from '../../../server/client/keyspaces/keyspace-client
 import type { Batch } from '../../../server/client/keyspaces/link.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { Counts } from '../../../server/etcd/counts.ts'
+import { RecentStatuses } from '../../../server/etcd/recent-statuses.ts'
 import { Feed } from '../../../server/etcd/watch/feed.ts'
 import { addsData, decodeCalls, kindOf } from '../../../server/shardkv/keyspaces/calls.ts'
 import { decode } from '../../../server/shardkv/keyspaces/form.ts'
@@ -30,6 +31,7 @@ const IN_A_MOMENT = ['shardMoving', 'overloaded', 'keyHeld']
 
 export class Front {
   readonly counts = new Counts()
+  readonly statuses = new RecentStatuses()
   /** Each is called when the front is killed. */
   readonly connections = new Set<() => void>()
   isKilled = false
@@ -38,6 +40,8 @@ export class Front {
   private readonly random: Random
   private readonly place: number
   private readonly served = new Map<number, { client: KeyspaceClient; feed: Feed }>()
+  /** By keyspace id: the highest revision in the front's responses. */
+  private readonly told = new Map<number, number>()
   private readonly routes = new Map<number, Route>()
 
   constructor({ cluster, tasks }: Place, random: Random) {
@@ -60,6 +64,15 @@ export class Front {
       this.served.set(id, { client, feed: new Feed(client) })
     }
     return this.served.get(id)!
+  }
+
+  onResponse(id: number, revision = 0): void {
+    this.statuses.onResponse(id, revision)
+    this.told.set(id, Math.max(this.toldOf(id), revision))
+  }
+
+  toldOf(id: number): number {
+    return this.told.get(id) ?? 0
   }
 
   kill(): void {

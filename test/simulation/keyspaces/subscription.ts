@@ -21,8 +21,9 @@ export class Subscription {
     this.wanted = { ...WATCH_CREATE.create(), ...wanted }
   }
 
-  request(id: bigint): WatchCreate {
-    this.floor = this.checker.floor
+  /** `floor` is the least revision at which it may be created. */
+  request(id: bigint, floor: number): WatchCreate {
+    this.floor = floor
     this.last = 0
     return { ...this.wanted, watch_id: id, start_revision: this.next }
   }

@@ -2,6 +2,7 @@
 // resumes at any front when its stream ends.
 
 import { etcdErrorOf } from '../../../server/etcd/errors.ts'
+import { STATUS_AGE_MS_MAX } from '../../../server/etcd/recent-statuses.ts'
 import { WatchStream } from '../../../server/etcd/watch/watch-stream.ts'
 import type { Checker } from './checker.ts'
 import type { Clients } from './clients.ts'
@@ -55,8 +56,10 @@ export class Watching {
     const { clients, checker, subscriptions } = this
     const { random } = clients
     const front = clients.anyFront()
+    const { promise: closed, resolve: onClosed } = Promise.withResolvers()
     const close = (): void => {
       this.isOpen = false
+      onClosed()
       front.connections.delete(close)
       stream.close()
     }
@@ -66,12 +69,15 @@ export class Watching {
         return self.isCongested
       },
       drained: () => this.drained(),
-      send: response =>
-        clients.guard(() => front.connections.has(close) && this.onResponse(response, close)),
+      send: response => {
+        front.onResponse(this.id, response.header.revision)
+        clients.guard(() => front.connections.has(close) && this.onResponse(response, close))
+      },
       end: () => front.connections.has(close) && close(),
     }
     const stream = new WatchStream({
       ...front.of(this.id),
+      statuses: front.statuses,
       outlet,
       needsLeader: random.chance(0.3),
       rooms: [{ left: subscriptions.length }],
@@ -82,8 +88,18 @@ export class Watching {
     this.isOpen = true
     this.created.clear()
     this.floors = []
-    for (const [index, subscription] of subscriptions.entries())
-      stream.onRequest({ ...NO_REQUEST, create_request: subscription.request(BigInt(index + 1)) })
+    // A watch may lag other fronts' responses by this time, and its own front's by none.
+    const { floor } = checker
+    await Promise.race([front.of(this.id).client.environment.sleep(STATUS_AGE_MS_MAX + 1), closed])
+    for (const [index, subscription] of subscriptions.entries()) {
+      if (random.chance(0.5)) await clients.pause(30)
+      if (!this.isOpen) return
+      const request = subscription.request(
+        BigInt(index + 1),
+        Math.max(floor, front.toldOf(this.id)),
+      )
+      stream.onRequest({ ...NO_REQUEST, create_request: request })
+    }
     for (await clients.pause(800); this.isOpen; await clients.pause(800)) {
       if (clients.isOver || (!clients.isQuiet && random.chance(0.05))) return close()
       if (this.floors.length > 3) continue
