@@ -151,6 +151,8 @@ export type Rules = {
   readonly hasTombstones: boolean
   /** An index row has the size of its key's newest change, and the positions of earlier ones. */
   readonly hasIndexHints: boolean
+  /** A leader acknowledges most renewals of leases before it logs them (keyspaces/renewals.ts). */
+  readonly defersRenewals: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -216,6 +218,7 @@ const VERSION_0 = {
   slicesTxns: false,
   hasTombstones: false,
   hasIndexHints: false,
+  defersRenewals: false,
 } as const
 
 const VERSION_1 = {
@@ -295,6 +298,7 @@ const VERSION_7 = {
   slicesTxns: true,
   hasTombstones: true,
   hasIndexHints: true,
+  defersRenewals: true,
 } as const
 
 /**

@@ -168,6 +168,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.applier = new TaskApplier({ state, sessions, changes, loads, recent, dueKeys, held })
     this.keyspaces = new Keyspaces({ state, sessions, changes, loads, recent })
+    this.configs.upkeep = this.keyspaces.upkeep
     this.keyCounts = new KeyCounts(state, this.keyspaces.upkeep)
     this.lockWaits = new LockWaits(held, state.taskTimeout)
     this.runner = new TaskRunner(state, this.applier, held, this.lockWaits)

@@ -120,8 +120,8 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'lease-without-grace',
     file: `${KEYSPACES}/leases.ts`,
-    find: 'servedSince + graceMs(lease, view.rules)',
-    replace: '0',
+    find: 'servedSince + grace,',
+    replace: '',
     by: { file: CORE, test: 'a lease has its TTL to be renewed' },
   },
   {
@@ -155,8 +155,8 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'read-below-the-floor',
     file: `${KEYSPACES}/keyspaces.ts`,
-    find: 'return BUSY\n    raiseFloor(header, state.epochOf(shard))',
-    replace: 'return BUSY',
+    find: 'raiseFloor(header, state.epochOf(shard))\n    const time',
+    replace: 'void 0\n    const time',
     by: { file: CORE, test: 'a new epoch lifts the revision' },
   },
   {

@@ -8,6 +8,8 @@ const WATCH = 'server/etcd/watch'
 const SEGMENTS = 'test/server/shardkv/keyspaces/segments.test.ts'
 const TOMBSTONES = 'test/server/shardkv/keyspaces/tombstones.test.ts'
 const QUIET_SPANS = 'test/server/shardkv/keyspaces/quiet-spans.test.ts'
+const RENEWALS = 'test/server/shardkv/keyspaces/renewals.test.ts'
+const SCRIPTED = 'test/server/etcd/scripted.test.ts'
 const FEED = 'test/server/etcd/feed.test.ts'
 
 function seeds(from: number, count = 6): Mutant['by'] {
@@ -204,6 +206,55 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
       file: 'test/server/shardkv/keyspaces/keyspaces.test.ts',
       test: 'a key that changes often',
     },
+  },
+  {
+    name: 'keyspace-deferred-renewal-never-logged',
+    file: `${CORE}/upkeep.ts`,
+    find: 'renewals: plan.renewals.all(),',
+    replace: '',
+    by: seeds(1),
+  },
+  {
+    name: 'keyspace-move-loses-deferred-renewals',
+    file: `${CORE}/upkeep.ts`,
+    find: 'plan.renewals.hasUnproposed && ',
+    replace: 'false && ',
+    by: { file: RENEWALS, test: 'a renewal moves' },
+  },
+  {
+    name: 'keyspace-renewal-deferred-behind-a-move',
+    file: `${CORE}/upkeep.ts`,
+    find: ' && state.config?.num !== this.endingConfig',
+    replace: '',
+    by: { file: RENEWALS, test: 'a renewal is logged once' },
+  },
+  {
+    name: 'keyspace-renewal-deferred-behind-its-expiry',
+    file: `${CORE}/leases.ts`,
+    find: ' || row.dueAt <= time',
+    replace: '',
+    by: { file: RENEWALS, test: 'a renewal after' },
+  },
+  {
+    name: 'keyspace-election-loses-a-long-renewal',
+    file: `${CORE}/leases.ts`,
+    find: ', Math.min(lost, lease.dueAt + grace)',
+    replace: '',
+    by: { file: RENEWALS, test: 'a long lease keeps' },
+  },
+  {
+    name: 'keyspace-renewal-deferred-beyond-grace',
+    file: `${CORE}/leases.ts`,
+    find: ' && time + row.seconds * SECOND_MS <= row.dueAt + rules.leaseGraceMs',
+    replace: '',
+    by: { file: RENEWALS, test: 'a long lease is renewed' },
+  },
+  {
+    name: 'keyspace-watch-begins-behind-its-front',
+    file: 'server/etcd/recent-statuses.ts',
+    find: 'Math.max(revision, recent.revision)',
+    replace: 'revision',
+    by: { file: SCRIPTED, test: 'watches share a read' },
   },
   {
     name: 'keyspace-skip-passes-a-tombstone',

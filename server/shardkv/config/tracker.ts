@@ -21,6 +21,7 @@ import type { RateEstimator } from '../handoff/rate-estimator.ts'
 import { undoneBy, voidedIn } from '../handoff/voided-moves.ts'
 import { keysOf } from '../inventory.ts'
 import type { KeyCounts } from '../key-counts.ts'
+import type { Upkeep } from '../keyspaces/upkeep.ts'
 import type { Loads } from '../load/loads.ts'
 import { isNewRecovery } from '../recovery/reconciler.ts'
 import { changeOf, isReadyFor, isServed } from '../shard.ts'
@@ -86,6 +87,7 @@ export class ConfigTracker {
   readonly missing: MissingData
   /** Null unless the replica has a disk to save them on. */
   keptCopies: KeptCopies | null = null
+  upkeep: Pick<Upkeep, 'prepareForConfig'> | null = null
   /** Whether the group may start without its earlier data; `once` is set by `--begin-empty`. */
   private readonly mayBeginEmpty: boolean | 'once'
   /**
@@ -212,6 +214,7 @@ export class ConfigTracker {
     const skipped = voidedIn(next.num, this.received.values())
     if (!canAdopt(this.state, next, rules, skipped) || this.keptCopies?.holdsBack(next, skipped))
       return this.proposeMembers(context)
+    if (this.upkeep?.prepareForConfig(context) === false) return
     const command = adoptionOf(this.state.config, { config: next, skipped: [...skipped] })
     if (context.propose(encodeCommand(command), null) === 'taken') this.proposed = next.num
   }

@@ -17,7 +17,7 @@ import {
   statusOf,
 } from './header.ts'
 import { countDeleted, folderOf, scanAt } from './history.ts'
-import { grant, listLeases, readLease, renew, revoke } from './leases.ts'
+import { deferRenewal, grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { runLoad, servesRenewals } from './load.ts'
 import { pastOf } from './past.ts'
 import { readChanges } from './quiet-spans.ts'
@@ -27,7 +27,7 @@ import { runTxn } from './txn.ts'
 
 /** With this much in its reply a batch ends, since a session has to keep that reply. */
 const REPLY_BYTES = 1024 * 1024
-const AGAIN: Result = { type: 'again' }
+export const AGAIN: Result = { type: 'again' }
 /** The calls that run during a load. Watchers wait for its end in `changes`. */
 const DURING_LOAD = new Set<Call['type']>([
   ...(['beginLoad', 'load', 'endLoad', 'allKeys', 'allLeases'] as const),
@@ -75,6 +75,8 @@ function readPage(view: View, call: Call, servedSince: number, budget: Budget): 
       return folderOf(view.rows, view.header, call, budget)
     case 'lease':
       return readLease(view, call, servedSince, budget)
+    case 'renew':
+      return deferRenewal(view, call.lease)
     case 'leases':
     case 'allLeases':
       return listLeases(view, call.from, budget)

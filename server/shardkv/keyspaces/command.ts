@@ -2,6 +2,7 @@
 // measured them.
 
 import * as form from './form.ts'
+import type { Renewal } from './renewals.ts'
 
 export type KeyspaceCommand =
   /** Runs a batch of calls, at most once. */
@@ -26,6 +27,8 @@ export type KeyspaceCommand =
       readonly sweepTo: number
       /** Set if a disk of the group is tight, and the keyspace has history that can give way. */
       readonly isDiskTight?: boolean | undefined
+      /** Their times are the shard's. */
+      readonly renewals?: readonly Renewal[] | undefined
     }
 
 const { uint } = form
@@ -59,5 +62,6 @@ export const keyspaceCommandForm = form.union<KeyspaceCommand>({
     servedSince: signedTime,
     sweepTo: uint,
     isDiskTight: form.added(0, form.flag),
+    renewals: form.added(1, form.list(form.struct<Renewal>({ lease: form.int64, at: uint }))),
   },
 })

@@ -9,6 +9,7 @@ import { encode } from './form.ts'
 import type { Header, QueuedDelete } from './header.ts'
 import { indexOf, isLive, liveIndexOf } from './history.ts'
 import { DELETED_KEY_BYTES } from './long-history.ts'
+import type { Renewals } from './renewals.ts'
 import {
   ATTACHED,
   attached,
@@ -42,6 +43,7 @@ export type View = {
   readonly time: number
   /** Only for reads that are not logged. */
   readonly segments?: Segments | undefined
+  readonly renewals?: Renewals | undefined
 }
 
 /** An index row names at most this many earlier changes. */

@@ -15,14 +15,14 @@ import type { GroupState } from '../state.ts'
 import type { RecentChanges } from '../watch/recent.ts'
 import { encodeCommand } from '../wire/command.ts'
 import type { KeyReply, ShardkvReply } from '../wire/reply.ts'
-import { runBatch, runRead, runWrite } from './batch.ts'
+import { AGAIN, runBatch, runRead, runWrite } from './batch.ts'
 import { Budget, BYTES_PER_COST, sliceBudget, WRITE_COST } from './budget.ts'
 import { type Call, decodeCalls, isLogged, type KeyspaceRequest, keyOf, kindOf } from './calls.ts'
 import type { KeyspaceCommand } from './command.ts'
 import { deleteSlice } from './deletion.ts'
-import { Editor } from './editor.ts'
+import { Editor, type View } from './editor.ts'
 import { compactExpired, type Header, initialHeader, mark, nameOf, raiseFloor } from './header.ts'
-import { expireLeases } from './leases.ts'
+import { expireLeases, logRenewals, mayDefer } from './leases.ts'
 import { compactForRoom } from './long-history.ts'
 import { Polls } from './polls.ts'
 import { type Result, verdictOf } from './results.ts'
@@ -70,6 +70,8 @@ export class Keyspaces {
     if (!context.isLeader) return 'notLeader'
     if (request.kind === 'read') return context.read(id, request, request.count)
     if (request.kind === 'poll') return this.poll(id, request, shard, context)
+    if (request.kind === 'renew' && this.defers(request, shard, context))
+      return context.read(id, request, request.count)
     const refusal = this.writeRefusal(request, shard, context)
     if (refusal !== null || request.session === undefined) {
       context.reply(id, refusal ?? MALFORMED)
@@ -84,6 +86,15 @@ export class Keyspaces {
       calls: request.calls,
     } as const
     return context.propose(encodeCommand(command), id)
+  }
+
+  /** Whether all the batch's renewals can do without the log. */
+  private defers({ id, calls }: KeyspaceRequest, shard: number, context: Context): boolean {
+    if (!this.upkeep.defersRenewals(id, shard, context)) return false
+    const view = this.viewOf(id, shard, context)
+    return (decodeCalls(calls) ?? []).every(
+      one => one.type === 'renew' && mayDefer(view, one.lease),
+    )
   }
 
   /** Keeps a batch out of the log if it would be logged in vain, or the disks are full. */
@@ -124,24 +135,34 @@ export class Keyspaces {
     const shard = state.shardOfKey(rowPrefix(request.id))
     const refusal = state.refusal(shard, rules)
     if (refusal !== null || shard === null) return refusal ?? { type: 'noGroup', config: 0 }
-    if (state.stepReads.isSpent(context)) return { type: 'overloaded' }
+    const isRenewal = request.kind === 'renew'
+    if (!isRenewal && state.stepReads.isSpent(context)) return { type: 'overloaded' }
     const calls = decodeCalls(request.calls)
     if (calls === null || kindOf(calls[0]) !== request.kind) return MALFORMED
-    const rows = new Rows(shard, request.id, context.store)
-    const header = rows.header() ?? initialHeader(request.id, rules)
+    const view = this.viewOf(request.id, shard, context)
+    const { header } = view
     if (this.isBusy(header, shard, false)) return BUSY
-    raiseFloor(header, state.epochOf(shard))
-    const time = state.timeAt(shard, context.now.micros)
-    const view = { rows, header, rules, time, segments: this.upkeep.segmentsOf(request.id) }
+    const isHeld = isRenewal && !this.upkeep.defersRenewals(request.id, shard, context)
     const servedSince = this.upkeep.servedSince(request.id) + state.shard(shard).timeOffset
     const budget = sliceBudget(rules)
     const sample = this.samplerOf(request.id, shard, header, context)
     const value = runBatch(calls, budget, call =>
-      sample(call, runRead(view, call, servedSince, budget), false),
+      isHeld ? AGAIN : sample(call, runRead(view, call, servedSince, budget), false),
     )
     state.stepReads.add(budget.spent * BYTES_PER_COST, context)
-    if (request.kind === 'read') loads.onKeyspaceCalls(shard, calls.length)
+    if (request.kind !== 'poll') loads.onKeyspaceCalls(shard, calls.length)
     return { type: 'ok', version: 0, value, slot: state.slot }
+  }
+
+  private viewOf(id: number, shard: number, context: Context): View {
+    const { state } = this.dependencies
+    const rules = context.rules.current
+    const rows = new Rows(shard, id, context.store)
+    const header = rows.header() ?? initialHeader(id, rules)
+    if (header.deletion === null) raiseFloor(header, state.epochOf(shard))
+    const time = state.timeAt(shard, context.now.micros)
+    const { segments, renewals } = this.upkeep.memoryOf(id) ?? {}
+    return { rows, header, rules, time, segments, renewals }
   }
 
   apply(command: KeyspaceCommand, place: Place, context: Context): KeyReply | null {
@@ -259,6 +280,11 @@ export class Keyspaces {
     const { state } = this.dependencies
     const { header } = editor
     const budget = sliceBudget(editor.rules)
+    const { id, renewals } = command
+    if (renewals !== undefined) {
+      logRenewals(editor, renewals, this.slot.budget)
+      this.upkeep.memoryOf(id)?.renewals.onLogged(renewals)
+    }
     if (header.wipeFrom !== null) wipe(editor, header.wipeFrom, budget)
     else if (header.deletion !== null) deleteSlice(editor, budget)
     else if (header.load === null) {

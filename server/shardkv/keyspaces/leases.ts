@@ -4,6 +4,9 @@
 // That clock also counts time in which no client could renew. So a leader states when the last
 // outage ended (handoff/grace-periods.ts), and a lease that falls due within its grace from then is
 // extended instead.
+//
+// That grace also covers the renewals that an earlier leader did not log (renewals.ts). If a TTL is
+// longer than the grace, they reach at most one grace beyond the logged expiry, which is extended so.
 
 import { assert } from '../../base/assert.ts'
 import type { ByteString } from '../../base/bytes.ts'
@@ -12,6 +15,7 @@ import { type Budget, SCAN_COST, sliceBudget, WRITE_COST } from './budget.ts'
 import { deleteSlice, isAttached } from './deletion.ts'
 import { type Editor, leaseOf, type View } from './editor.ts'
 import { failed } from './header.ts'
+import type { Renewal } from './renewals.ts'
 import type { Result } from './results.ts'
 import {
   attached,
@@ -39,10 +43,46 @@ export function grant(editor: Editor, lease: bigint, seconds: number): Result {
 export function renew(editor: Editor, lease: bigint): Result {
   const before = leaseOf(editor.rows, lease)
   if (before === null || editor.header.deletion?.lease === lease) return leaseResult(editor, 0)
-  const after = restarted(editor, before.seconds)
+  extend(editor, { lease, at: editor.time }, before)
+  return leaseResult(editor, before.seconds)
+}
+
+/** A lease that was granted anew since its renewal ends later already. */
+export function logRenewals(editor: Editor, renewals: readonly Renewal[], budget: Budget): void {
+  assert(editor.rules.defersRenewals, 'renewals are deferred only from cluster version 7 on')
+  for (const renewal of renewals) {
+    const before = leaseOf(editor.rows, renewal.lease)
+    if (before?.floor === editor.header.floor && before.dueAt !== UNSTARTED)
+      extend(editor, renewal, before)
+  }
+  budget.charge(renewals.length * (1 + WRITE_COST))
+}
+
+function extend(editor: Editor, { lease, at }: Renewal, before: LeaseRow): void {
+  const { header, rules } = editor
+  const mayDefer = (rules.defersRenewals && isLong(before, rules)) || undefined
+  const after = { ...restarted({ header, time: at }, before.seconds), mayDefer }
   const extendsLease = after.floor > before.floor || after.dueAt > before.dueAt
   if (extendsLease) editor.setLease(lease, before, after)
-  return leaseResult(editor, before.seconds)
+}
+
+/** Whether the lease would keep a renewal that is not logged, also after an election. */
+export function mayDefer(view: View, lease: bigint, row = leaseOf(view.rows, lease)): boolean {
+  const { header, rules, time, renewals } = view
+  if (row === null || renewals === undefined || renewals.isFull) return false
+  if (!header.exists || header.load !== null || header.deletion?.lease === lease) return false
+  // A command that ends the lease may be on its way.
+  if (row.floor !== header.floor || row.dueAt <= time) return false
+  if (!isLong(row, rules)) return true
+  return row.mayDefer === true && time + row.seconds * SECOND_MS <= row.dueAt + rules.leaseGraceMs
+}
+
+/** Runs on the leader, as a read. After `again` the renewal is logged. */
+export function deferRenewal(view: View, lease: bigint): Result {
+  const row = leaseOf(view.rows, lease)
+  if (row === null || !mayDefer(view, lease, row)) return { type: 'again' }
+  view.renewals?.add({ lease, at: view.time })
+  return leaseResult(view, row.seconds)
 }
 
 export function revoke(editor: Editor, lease: bigint, total: Budget): Result {
@@ -82,7 +122,7 @@ export function expireLeases(editor: Editor, servedSince: number, budget: Budget
     }
     const dueAt = expiryOf(editor, before, servedSince)
     if (dueAt > time || before.floor !== header.floor)
-      editor.setLease(lease, before, { ...before, floor: header.floor, dueAt })
+      editor.setLease(lease, before, { seconds: before.seconds, floor: header.floor, dueAt })
     else {
       assert(before.floor === header.floor && before.dueAt <= time, 'no lease ends early')
       end(editor, lease, budget)
@@ -108,12 +148,14 @@ export function readLease(
 ): Result {
   const row = leaseOf(view.rows, lease)
   if (row === null) return leaseResult(view, 0)
-  const remainingMs = Math.max(0, expiryOf(view, row, servedSince) - view.time)
+  const dueAt = Math.max(expiryOf(view, row, servedSince), deferredExpiry(view, lease, row))
+  const remainingMs = Math.max(0, dueAt - view.time)
   const page = keysFrom === null ? {} : keysOf(view, lease, keysFrom, budget)
   return { ...leaseResult(view, row.seconds), remainingMs, ...page }
 }
 
-export function listLeases({ rows, header }: View, from: bigint | null, budget: Budget): Result {
+export function listLeases(view: View, from: bigint | null, budget: Budget): Result {
+  const { rows, header } = view
   const leases: bigint[] = []
   const dueAt: number[] = []
   const page = { type: 'leases', revision: header.revision, leases, dueAt } as const
@@ -121,8 +163,10 @@ export function listLeases({ rows, header }: View, from: bigint | null, budget: 
   for (const row = rows.cursor(LEASE, span); row.next();) {
     if (budget.isSpent) return { ...page, next: leaseIn(row.name) }
     budget.charge(2 * SCAN_COST)
-    leases.push(leaseIn(row.name))
-    dueAt.push(row.read(leaseForm).dueAt)
+    const lease = leaseIn(row.name)
+    const logged = row.read(leaseForm)
+    leases.push(lease)
+    dueAt.push(Math.max(logged.dueAt, deferredExpiry(view, lease, logged)))
   }
   return { ...page, next: null }
 }
@@ -147,14 +191,26 @@ function keysOf(
 function expiryOf(view: View, lease: LeaseRow, servedSince: number): number {
   if (lease.floor !== view.header.floor) return restarted(view, lease.seconds).dueAt
   if (lease.dueAt === UNSTARTED) return restarted(view, lease.seconds).dueAt
-  return Math.max(lease.dueAt, servedSince + graceMs(lease, view.rules))
+  const grace = graceMs(lease, view.rules)
+  const lost = lease.mayDefer ? servedSince + lease.seconds * SECOND_MS : 0
+  return Math.max(lease.dueAt, servedSince + grace, Math.min(lost, lease.dueAt + grace))
+}
+
+/** 0 if the log has the lease's last renewal. */
+function deferredExpiry({ renewals }: View, lease: bigint, { seconds }: LeaseRow): number {
+  const at = renewals?.timeOf(lease)
+  return at === undefined ? 0 : at + seconds * SECOND_MS
+}
+
+function isLong({ seconds }: LeaseRow, { leaseGraceMs }: Rules): boolean {
+  return seconds * SECOND_MS > leaseGraceMs
 }
 
 function graceMs({ seconds }: LeaseRow, { leaseGraceMs }: Rules): number {
   return Math.min(seconds * SECOND_MS, leaseGraceMs)
 }
 
-function restarted({ header, time }: View, seconds: number): LeaseRow {
+function restarted({ header, time }: Pick<View, 'header' | 'time'>, seconds: number): LeaseRow {
   return { seconds, floor: header.floor, dueAt: time + seconds * SECOND_MS }
 }
 

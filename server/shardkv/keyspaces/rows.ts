@@ -59,7 +59,13 @@ export type DeletionList = {
   readonly previous: readonly Position[]
 }
 /** `dueAt` is in ms of the shard's clock, and means nothing once the header has another `floor`. */
-export type LeaseRow = { readonly seconds: number; readonly floor: number; readonly dueAt: number }
+export type LeaseRow = {
+  readonly seconds: number
+  readonly floor: number
+  readonly dueAt: number
+  /** Set if its TTL exceeds a grace period, and renewals that are not logged may follow. */
+  readonly mayDefer?: boolean | undefined
+}
 
 const metadata = { version: form.uint, createRevision: form.uint, lease: form.int64 }
 const previous = form.nullable(positionForm)
@@ -107,6 +113,7 @@ export const leaseForm = form.struct<LeaseRow>({
   seconds: form.uint,
   floor: form.uint,
   dueAt: form.uint,
+  mayDefer: form.added(0, form.flag),
 })
 
 export const HEADER = 'h'
@@ -144,6 +151,7 @@ export function changeBytes(size: number): number {
 export function hasVersion7Form(row: ByteString, value: Uint8Array): boolean {
   try {
     if (row.startsWith(INDEX)) return form.decode(indexForm, value).hints !== undefined
+    if (row.startsWith(LEASE)) return form.decode(leaseForm, value).mayDefer !== undefined
     if (!row.startsWith(CHANGE)) return row === TOMBSTONES
     const stored = form.decode(historyForm, value)
     return 'keys' in stored || stored.deletedAt !== undefined

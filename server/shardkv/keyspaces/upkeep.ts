@@ -13,6 +13,7 @@ import { encodeCommand } from '../wire/command.ts'
 import { type Header, nameOf, retainedUntil } from './header.ts'
 import { firstTimerAt } from './leases.ts'
 import { compactionForRoom } from './long-history.ts'
+import { Renewals } from './renewals.ts'
 import { Rows } from './rows.ts'
 import { Segments } from './segments.ts'
 
@@ -28,6 +29,7 @@ type Plan = {
   /** As it was last read or written; null until then. */
   header: Header | null
   readonly segments: Segments
+  readonly renewals: Renewals
 }
 
 export type KeyspaceFigures = Readonly<Pick<Header, 'name' | 'revision' | 'bytes' | 'quota'>> & {
@@ -58,6 +60,8 @@ export class Upkeep {
   private isDiskTight = false
   /** The epoch as of the last search of all shards; −1 if this leader has made none. */
   private epoch = -1
+  /** The number of the last configuration whose successor this leader has been about to propose. */
+  private endingConfig: number | undefined
 
   constructor(state: GroupState) {
     this.state = state
@@ -70,6 +74,7 @@ export class Upkeep {
     this.wakeAt = NEVER
     this.isProposed = false
     this.epoch = -1
+    this.endingConfig = undefined
   }
 
   /** Has the ids of all keyspaces with a row in the shards that this leader serves. */
@@ -77,9 +82,25 @@ export class Upkeep {
     return this.plans
   }
 
-  /** What this leader's reads have learnt of the keyspace's index; undefined if it has no row. */
-  segmentsOf(id: number): Segments | undefined {
-    return this.plans.get(id)?.segments
+  /** What only this leader knows of the keyspace; undefined if it has no row. */
+  memoryOf(id: number): Pick<Plan, 'segments' | 'renewals'> | undefined {
+    return this.plans.get(id)
+  }
+
+  /** A shard that may leave must have all its renewals in the log. */
+  defersRenewals(id: number, shard: number, { rules, isLeader }: Context): boolean {
+    const { state } = this
+    const staysHere = state.shard(shard).gid === 0 && state.config?.num !== this.endingConfig
+    return rules.current.defersRenewals && isLeader && staysHere && this.plans.has(id)
+  }
+
+  /** Proposes all deferred renewals, and defers no more. Returns whether a configuration may follow. */
+  prepareForConfig(context: Context): boolean {
+    this.endingConfig = this.state.config?.num
+    const time = this.state.time.at(context.now.micros)
+    for (const [id, plan] of this.plans)
+      if (plan.renewals.hasUnproposed && !this.propose(id, plan, time, context)) return false
+    return true
   }
 
   /** When the grace period of the keyspace's leases began, in ms of the group's time. */
@@ -164,22 +185,7 @@ export class Upkeep {
       if (plan.at > time) continue
       plan.at = this.examine(id, plan, time, context)
       if (plan.at > time) continue
-      const servedSince = this.servedSince(id)
-      assert(
-        servedSince >= 0 || context.rules.current.movesAddOnlyPause,
-        'a negative time is logged only from cluster version 7 on',
-      )
-      const sweepTo = plan.sweepAt <= time ? plan.sweepTo : 0
-      const isDiskTight = (this.isDiskTight && plan.header?.history !== undefined) || undefined
-      const command = {
-        type: 'keyspaceUpkeep',
-        id,
-        time,
-        servedSince,
-        sweepTo,
-        isDiskTight,
-      } as const
-      this.isProposed = context.propose(encodeCommand(command), null) === 'taken'
+      this.isProposed = this.propose(id, plan, time, context)
       this.pausedUntil = context.now.micros + PAUSE_MICROS
       // The keyspace goes to the end, so that a long sweep delays no other's leases.
       this.plans.delete(id)
@@ -188,6 +194,26 @@ export class Upkeep {
     }
     this.earliest = NEVER
     for (const { at } of this.plans.values()) this.earliest = Math.min(this.earliest, at)
+  }
+
+  private propose(id: number, plan: Plan, time: number, context: Context): boolean {
+    const servedSince = this.servedSince(id)
+    assert(
+      servedSince >= 0 || context.rules.current.movesAddOnlyPause,
+      'a negative time is logged only from cluster version 7 on',
+    )
+    const command = {
+      type: 'keyspaceUpkeep',
+      id,
+      time,
+      servedSince,
+      sweepTo: plan.sweepAt <= time ? plan.sweepTo : 0,
+      isDiskTight: (this.isDiskTight && plan.header?.history !== undefined) || undefined,
+      renewals: plan.renewals.all(),
+    } as const
+    const isTaken = context.propose(encodeCommand(command), null) === 'taken'
+    if (isTaken) plan.renewals.hasUnproposed = false
+    return isTaken
   }
 
   private examine(id: number, plan: Plan, time: number, { store, rules }: Context): number {
@@ -208,6 +234,7 @@ export class Upkeep {
   private nextWork(plan: Plan, shard: number, header: Header, dueAt: number, time: number): number {
     const { deletion, wipeFrom, sweepAt, sweptTo, compacted } = header
     if (deletion !== null || wipeFrom !== null || sweepAt !== null) return NOW
+    if (plan.renewals.isFull) return NOW
     if (header.load !== null) return NEVER
     if (compactionForRoom(header, this.isDiskTight) !== null) return NOW
     const isFull = header.bytes >= header.quota
@@ -226,6 +253,7 @@ export class Upkeep {
       sweepAt: NEVER,
       header: null,
       segments: new Segments(),
+      renewals: new Renewals(),
     }
     this.plans.set(id, plan)
     return plan
