@@ -1,6 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { callLines } from './calls.ts'
+import { callLines, isClose, medianRun } from './calls.ts'
 
 const test = suite('the table of calls')
 
@@ -36,6 +36,15 @@ test('a missed aim fails no run, but a failed call does', () => {
   assert.is(linesAt([9, 9, 1], {}, { isAim: true })[0].isMet, null)
   const [line] = linesAt(null, { trouble: 'wrong response' }, { isAim: true })
   assert.equal([line.ours, line.isMet, line.note], ['FAILED', false, 'wrong response'])
+})
+
+test('a row near the bound, on either side, is judged by the median of its runs', () => {
+  const runAt = (ratio: number) => linesAt([1 + ratio, 1, 1])
+  assert.equal([2.2, 2.3, 3.9, 4.1].map(runAt).map(isClose), [false, true, true, false])
+  assert.is(medianRun([2.9, 3.3, 3.1].map(runAt))[0].isMet, false)
+  assert.is(medianRun([3.3, 2.5, 2.9].map(runAt))[0].isMet, true)
+  const failed = linesAt(null, { trouble: 'wrong response' })
+  assert.is(medianRun([runAt(2.5), failed, runAt(2.5)]), failed)
 })
 
 test('watchers that resume are also bounded in time', () => {

@@ -15,6 +15,9 @@ import type { System } from './system.ts'
 import { type Line, ratioLine, short, textTable } from './table.ts'
 
 const CPU_RATIO_MAX = 3
+/** A run varies by a third. So a ratio that is this close to the bound, on either side, is a median. */
+const CLOSE_FACTOR = 4 / 3
+const CLOSE_RUNS = 3
 const RESUME_SECONDS_MAX = 3
 /** The default of etcd's --backend-batch-interval. */
 const ETCD_FLUSH_MS = 100
@@ -75,20 +78,45 @@ export async function measureCalls(bench: Bench, options: CallsOptions): Promise
   })
   const rows: Measured[] = []
   let idle: readonly Usage[] = []
-  for await (const line of run([...flagsOf(options), '-sides', JSON.stringify(sides)])) {
-    if (line.idle === undefined) {
-      rows.push(line)
-      console.log(textTable(callLines(line, idle, parts)).replace(/.*\n/, ''))
-      continue
+  const measure = async (flags: readonly string[]): Promise<void> => {
+    for await (const line of run([...flags, '-sides', JSON.stringify(sides)])) {
+      if (line.idle === undefined) {
+        rows.push(line)
+        console.log(textTable(callLines(line, idle, parts)).replace(/.*\n/, ''))
+        continue
+      }
+      idle = line.idle.map((now, at) => lowerOf(now, idle[at] ?? now))
+      const percents = idle.map(one => short(100 * shareOf(one)))
+      console.log(`idle: ours ${percents.join(' % of a core, theirs ')} %`)
     }
-    idle = line.idle.map((now, at) => lowerOf(now, idle[at] ?? now))
-    const percents = idle.map(one => short(100 * shareOf(one)))
-    console.log(`idle: ours ${percents.join(' % of a core, theirs ')} %`)
   }
+  await measure(flagsOf(options))
+  const close = rows.filter(row => isClose(callLines(row, idle, parts))).map(({ row }) => row)
+  for (let runs = 1; runs < CLOSE_RUNS && close.length > 0 && !options.isRough; runs++)
+    await measure([...flagsOf(options), `-rows=^(${close.join('|')})$`])
   if (systems.some(({ pids }, at) => pids.join() !== sides[at].pids.join()))
     throw new Error('a process started while the CPU was measured')
-  const rank = ({ ratio, isMet }: Line): number => ratio?.median ?? (isMet ? 0 : Number.MAX_VALUE)
-  return rows.flatMap(row => callLines(row, idle, parts)).sort((a, b) => rank(b) - rank(a))
+  return [...Map.groupBy(rows, ({ row }) => row).values()]
+    .flatMap(runs => medianRun(runs.map(one => callLines(one, idle, parts))))
+    .sort((one, other) => rankOf(other) - rankOf(one))
+}
+
+function rankOf({ ratio, isMet }: Line): number {
+  return ratio?.median ?? (isMet ? 0 : Number.MAX_VALUE)
+}
+
+export function isClose([{ ratio }]: readonly Line[]): boolean {
+  if (ratio === null) return false
+  return Math.max(ratio.median / CPU_RATIO_MAX, CPU_RATIO_MAX / ratio.median) <= CLOSE_FACTOR
+}
+
+/** The lines of the run with the median ratio, or of one that has failed. */
+export function medianRun(runs: readonly (readonly Line[])[]): readonly Line[] {
+  const failed = runs.find(([{ ratio }]) => ratio === null)
+  if (failed !== undefined || runs.length === 1) return failed ?? runs[0]
+  const [cpu, ...others] = runs.toSorted(([a], [b]) => rankOf(a) - rankOf(b))[runs.length >> 1]
+  const ratios = runs.map(([line]) => short(rankOf(line))).join(', ')
+  return [{ ...cpu, note: `${cpu.note}; median of ${ratios}` }, ...others]
 }
 
 /** `parts`: the key of PARTS for each of our processes. */
