@@ -87,11 +87,15 @@ export class Upkeep {
     return this.plans.get(id)
   }
 
-  /** A shard that may leave must have all its renewals in the log. */
+  /**
+   * A shard that may leave must have all its renewals in the log. The command that logs them also ends
+   * leases, so the shard's grace period must have begun.
+   */
   defersRenewals(id: number, shard: number, { rules, isLeader }: Context): boolean {
     const { state } = this
     const staysHere = state.shard(shard).gid === 0 && state.config?.num !== this.endingConfig
-    return rules.current.defersRenewals && isLeader && staysHere && this.plans.has(id)
+    const isSearched = this.epoch !== -1 && !state.unsearched.has(shard) && this.plans.has(id)
+    return rules.current.defersRenewals && isLeader && staysHere && isSearched
   }
 
   /** Proposes all deferred renewals, and defers no more. Returns whether a configuration may follow. */
