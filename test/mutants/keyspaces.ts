@@ -257,6 +257,13 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     by: { file: SCRIPTED, test: 'watches share a read' },
   },
   {
+    name: 'keyspace-poll-lacks-a-new-watchers-keys',
+    file: `${WATCH}/feed.ts`,
+    find: 'this.uncovered.add(watcher)',
+    replace: 'void 0',
+    by: { file: FEED, test: 'each watcher gets its events' },
+  },
+  {
     name: 'keyspace-skip-passes-a-tombstone',
     file: `${CORE}/quiet-spans.ts`,
     find: 'revision >= from && overlap(tombstone, span)',

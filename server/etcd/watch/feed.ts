@@ -4,8 +4,10 @@
 import { assert } from '../../base/assert.ts'
 import type { KeyspaceClient } from '../../client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../client/problem.ts'
+import type { Span } from '../../shardkv/keyspaces/calls.ts'
 import { Holding, SMALL_BYTES, sizeOf } from '../pages.ts'
 import { LEADERLESS_MS } from '../stream.ts'
+import { coverOf } from './cover.ts'
 import { type Query, type Read, type Revisions, Unsynced } from './unsynced.ts'
 import { SharedChange, type Watcher } from './watcher.ts'
 import { WatcherGroup } from './watcher-group.ts'
@@ -34,6 +36,11 @@ export class Feed {
   })
   /** The number of synced watchers that want previous values. */
   private wantingPrevious = 0
+  /** It has the keys of all synced watchers, and only grows while the feed polls. */
+  private cover: Span | null = null
+  /** The span of the poll in flight, and the synced watchers whose keys it may lack. */
+  private polled: Span | null = null
+  private readonly uncovered = new Set<Watcher>()
 
   constructor(client: KeyspaceClient) {
     this.client = client
@@ -59,6 +66,8 @@ export class Feed {
     if (watcher.state === 'ended') return
     watcher.state = 'synced'
     watcher.wasSlow = false
+    this.cover = coverOf(this.isPolling ? this.cover : null, watcher.span)
+    if (coverOf(this.polled, watcher.span) !== this.polled) this.uncovered.add(watcher)
     this.synced.add(watcher)
     this.wantingPrevious += Number(watcher.request.prev_kv)
     if (!this.isPolling) {
@@ -72,6 +81,7 @@ export class Feed {
 
   private leave(watcher: Watcher): void {
     if (!this.synced.delete(watcher)) return
+    this.uncovered.delete(watcher)
     watcher.next = Math.max(watcher.next, this.revision + 1)
     this.wantingPrevious -= Number(watcher.request.prev_kv)
   }
@@ -91,7 +101,10 @@ export class Feed {
       for (let hasFailed = false; this.synced.size > 0;) {
         const usualMs = this.client.hasWatchedPolls ? WATCHED_POLL_WAIT_MS : POLL_WAIT_MS
         const waitMs: number = hasFailed ? 0 : usualMs
-        const query = { from: '', to: '', wantsPrevious: this.wantingPrevious > 0, waitMs }
+        assert(this.cover !== null, 'synced watchers have a cover')
+        this.polled = this.cover
+        this.uncovered.clear()
+        const query = { ...this.polled, wantsPrevious: this.wantingPrevious > 0, waitMs }
         let read = await this.read(query, this.revision + 1)
         if (read.type === 'failed' && read.failure === 'revisionTooLarge' && query.wantsPrevious) {
           // The watchers that want some of these previous values then read their own.
@@ -110,6 +123,7 @@ export class Feed {
   }
 
   private dispatch({ changes, through }: Revisions, hasPrevious: boolean): void {
+    if (through > this.revision) for (const watcher of [...this.uncovered]) this.unsync(watcher)
     for (const [watcher, own] of this.synced.match(changes)) {
       if (watcher.state !== 'synced') continue
       const isLacking = watcher.request.prev_kv && !hasPrevious

@@ -10,8 +10,8 @@
 
 import btree from 'sorted-btree'
 import { assert } from '../../base/assert.ts'
-import { type ChangesCall, type Span, spanOfPrefix } from '../../shardkv/keyspaces/calls.ts'
-import { LEAST_LIMITS } from '../../shardkv/keyspaces/limits.ts'
+import type { ChangesCall, Span } from '../../shardkv/keyspaces/calls.ts'
+import { coverOf } from './cover.ts'
 import type { SharedChange, Unreadable, Watcher } from './watcher.ts'
 import { WatcherGroup } from './watcher-group.ts'
 
@@ -249,18 +249,8 @@ export class Unsynced {
 
 /** Returns `query` itself if it already covers the watcher. */
 function covering(query: Query | null, { span, request }: Watcher): Query {
-  const own = { ...widened(span), wantsPrevious: request.prev_kv, waitMs: 0 }
-  if (query === null) return own
-  const from = own.from < query.from ? own.from : query.from
-  const to = query.to === '' || (own.to !== '' && own.to < query.to) ? query.to : own.to
-  const wantsPrevious = query.wantsPrevious || own.wantsPrevious
-  const isSame = from === query.from && to === query.to && wantsPrevious === query.wantsPrevious
-  return isSame ? query : { from, to, wantsPrevious, waitMs: 0 }
-}
-
-/** A span around this one whose bounds a host of any cluster version takes. */
-function widened({ from, to }: Span): Span {
-  const { keyBytes } = LEAST_LIMITS
-  const end = to.length > keyBytes ? spanOfPrefix(to.slice(0, keyBytes)).to : to
-  return { from: from.slice(0, keyBytes), to: end }
+  const cover = coverOf(query, span)
+  const wantsPrevious = query?.wantsPrevious === true || request.prev_kv
+  if (cover === query && wantsPrevious === query.wantsPrevious) return query
+  return { from: cover.from, to: cover.to, wantsPrevious, waitMs: 0 }
 }

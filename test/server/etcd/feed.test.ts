@@ -20,7 +20,7 @@ const changeOf = (key: string, modRevision: number) => ({
 
 /** Revision N changes `keys[N - 1]`. A page is read at once, and arrives after `delay`. */
 function feedOn(keys: string[], pageSize: number, delay = () => setImmediate()) {
-  const counts = { pages: 0 }
+  const counts = { pages: 0, changes: 0 }
   const call = async query => {
     const from = query.start.revision
     const page = keys.slice(from - 1, from - 1 + pageSize)
@@ -32,6 +32,7 @@ function feedOn(keys: string[], pageSize: number, delay = () => setImmediate()) 
       next: { revision: from + page.length, sub: 0 },
     }
     counts.pages += Number(page.length > 0)
+    counts.changes += result.changes.length
     await delay()
     return result
   }
@@ -99,6 +100,17 @@ test('each watcher gets its events once and in order, whenever it comes and its 
       assert.equal(owner.revisions, expected, `seed ${seed}`)
     }
   }
+})
+
+test('a feed gets only the changes between the keys of its watchers', async () => {
+  const keys = ['a']
+  const { feed, counts } = feedOn(keys, 500)
+  const watchers = ['c', 'e'].map(key => watcherOf({ key }, 2))
+  for (const watcher of watchers) feed.add(watcher, keys.length)
+  await setImmediate()
+  keys.push(...'abcdefg')
+  await untilSynced(feed, watchers, keys.length)
+  assert.equal([counts.changes, ...watchers.map(({ owner }) => owner.revisions)], [3, [4], [6]])
 })
 
 test('1,000 watchers that resume in any order read the history about twice, together', async () => {
