@@ -19,7 +19,7 @@ import {
   runTxn,
 } from './pages.ts'
 import { deleteFor, putFor, scanFor, spanOf, txnFor } from './requests.ts'
-import { deletionEnded, run, type Scope, statusOf, statusOnce } from './scope.ts'
+import { deletionEnded, run, type Scope, statusOf, sweepEnded } from './scope.ts'
 import type { Sent } from './wire/descriptor.ts'
 import {
   DELETE_REQUEST,
@@ -125,7 +125,7 @@ export async function compact(
   request: { readonly revision: number; readonly physical: boolean },
 ): Promise<{ readonly header: { readonly revision: number } }> {
   const { revision } = await run(scope, { type: 'compact', revision: request.revision }, 'done')
-  if (request.physical) await statusOnce(scope, status => !status.isSweeping)
+  if (request.physical) await sweepEnded(scope)
   return { header: { revision } }
 }
 

@@ -22,7 +22,7 @@ import {
   stream,
   unary,
 } from './method.ts'
-import { type Scope, statusOnce } from './scope.ts'
+import { type Scope, statusOf, sweepEnded } from './scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stream.ts'
 import { WatchStream } from './watch/watch-stream.ts'
 import type { MessageOf, Sent } from './wire/descriptor.ts'
@@ -112,13 +112,13 @@ async function alarm(
   const scope = scopeOf(rpc)
   if (action === ACTIVATE) throw ownError('unimplemented', 'an alarm cannot be raised by hand')
   const waits = action === DEACTIVATE
-  const { revision, bytes, quota } = await statusOnce(scope, now => !(waits && now.isSweeping))
+  const { revision, bytes, quota } = await (waits ? sweepEnded : statusOf)(scope)
   const alarms = bytes >= quota && !waits ? [{ memberID: rpc.front.memberId, alarm: NOSPACE }] : []
   return { header: { revision }, alarms }
 }
 
 async function defragment(scope: Scope): Promise<Sent<MessageOf<typeof wire.HEADER_RESPONSE>>> {
-  const { revision } = await statusOnce(scope, ({ isSweeping }) => !isSweeping)
+  const { revision } = await sweepEnded(scope)
   return { header: { revision } }
 }
 

@@ -38,15 +38,21 @@ export async function statusOf(scope: Scope): Promise<Status> {
 }
 
 /** Waits for work that the keyspace's leader does in slices. */
-export async function statusOnce(
+async function statusOnce(
   scope: Scope,
   holds: (status: Status) => boolean,
+  firstMs = POLL_MS_MIN,
 ): Promise<Status> {
-  for (let ms = POLL_MS_MIN; ; ms = Math.min(POLL_MS_MAX, ms + (ms >> 3))) {
+  for (let ms = firstMs; ; ms = Math.min(POLL_MS_MAX, ms + (ms >> 3))) {
     const status = await statusOf(scope)
     if (holds(status)) return status
     await scope.client.environment.sleep(ms)
   }
+}
+
+/** Waits until compacted history is deleted. That begins seconds after its compaction. */
+export function sweepEnded(scope: Scope): Promise<Status> {
+  return statusOnce(scope, status => !status.isSweeping, POLL_MS_MAX)
 }
 
 /** Waits until the large delete that began after `revision` has ended. */
