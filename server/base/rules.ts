@@ -149,7 +149,10 @@ export type Rules = {
   readonly slicesTxns: boolean
   /** A large delete leaves a tombstone, and the index rows as they are (keyspaces/tombstones.ts). */
   readonly hasTombstones: boolean
-  /** An index row has the size of its key's newest change, and the positions of earlier ones. */
+  /**
+   * An index row has the size of its key's newest change, and the positions of earlier ones. A put
+   * has the size of the change that it replaces.
+   */
   readonly hasIndexHints: boolean
   /** A leader acknowledges most renewals of leases before it logs them (keyspaces/renewals.ts). */
   readonly defersRenewals: boolean

@@ -264,6 +264,20 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     by: { file: FEED, test: 'each watcher gets its events' },
   },
   {
+    name: 'keyspace-sweep-deletes-a-row-twice',
+    file: `${CORE}/sweep.ts`,
+    find: 'position.revision === first || ',
+    replace: '',
+    by: { file: TOMBSTONES, test: 'ranges, events, leases' },
+  },
+  {
+    name: 'keyspace-sweep-trusts-a-restore',
+    file: `${CORE}/sweep.ts`,
+    find: ' || previous.revision <= header.resumed',
+    replace: '',
+    by: { file: 'test/server/shardkv/keyspaces/keyspaces.test.ts', test: 'a sweep counts no row' },
+  },
+  {
     name: 'keyspace-skip-passes-a-tombstone',
     file: `${CORE}/quiet-spans.ts`,
     find: 'revision >= from && overlap(tombstone, span)',

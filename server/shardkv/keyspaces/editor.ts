@@ -110,7 +110,8 @@ export class Editor implements View {
     const { history } = this.header
     if (history && index)
       history.bytes += isCreation ? -deletedKeyBytes(key, index) : this.newestBytes(index)
-    const change = { previous, version, createRevision, lease, key, value, deletedAt }
+    const previousSize = version > 1 ? index?.hints?.size : undefined
+    const change = { previous, version, createRevision, lease, key, value, deletedAt, previousSize }
     const size = rows.addChange(position, change)
     const earlier = isCreation ? NO_POSITIONS : earlierOf(index)
     const hints = this.rules.hasIndexHints && version > 0 ? { size, earlier } : undefined

@@ -52,6 +52,8 @@ export type ChangeRow = Metadata & {
   readonly value: Uint8Array
   /** Set if the tombstone at this position has deleted the key between `previous` and this change. */
   readonly deletedAt?: Position | undefined
+  /** Of a put: the size of the value of the row at `previous`, if the key's hints had it. */
+  readonly previousSize?: number | undefined
 }
 /** The keys that a tombstone has deleted at consecutive positions, and the last change of each. */
 export type DeletionList = {
@@ -83,9 +85,12 @@ export const changeForm = form.struct<ChangeRow>({
   key: boundForm,
   value: form.bytes,
   deletedAt: form.added(0, positionForm),
+  previousSize: form.added(1, form.uint),
 })
 /** Reads a change whose key is known, and makes no string of that. */
-export const changeStateForm = form.struct<Omit<ChangeRow, 'key' | 'deletedAt'> & { key: null }>({
+export const changeStateForm = form.struct<
+  Omit<ChangeRow, 'key' | 'deletedAt' | 'previousSize'> & { key: null }
+>({
   previous,
   ...metadata,
   key: form.skippedBytes,
@@ -154,7 +159,7 @@ export function hasVersion7Form(row: ByteString, value: Uint8Array): boolean {
     if (row.startsWith(LEASE)) return form.decode(leaseForm, value).mayDefer !== undefined
     if (!row.startsWith(CHANGE)) return row === TOMBSTONES
     const stored = form.decode(historyForm, value)
-    return 'keys' in stored || stored.deletedAt !== undefined
+    return 'keys' in stored || (stored.deletedAt ?? stored.previousSize) !== undefined
   } catch (error) {
     if (error instanceof DecodeError) return false
     throw error

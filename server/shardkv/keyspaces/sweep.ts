@@ -43,20 +43,34 @@ export function sweep(editor: Editor, target: number, budget: Budget): void {
   const freed = sliceBudget(rules)
   const { growth } = rows
   for (const one of found) {
-    const { previous, version } = one.change
     if (freed.isSpent) {
       header.sweepAt = one.position
       break
     }
-    if (previous !== null && previous.revision < sweptTo)
-      freed.chargePassed(0, rows.delete(CHANGE + positionKey(previous)))
-    if (version === 0 && one.position.revision < sweptTo) removeDeletion(editor, one)
+    freed.chargePassed(0, removeReplaced(editor, one, sweepAt.revision))
+    if (one.change.version === 0 && one.position.revision < sweptTo) removeDeletion(editor, one)
   }
   if (header.history) header.history.bytes += rows.growth - growth
   budget.charge(freed.spent)
   if (header.sweepAt !== null) return
   const kept = rows.tombstones.filter(({ position }) => position.revision >= sweptTo)
   if (kept.length < rows.tombstones.length) rows.setTombstones(kept)
+}
+
+/** Returns the size of the removed value. The slice has begun in the revision `first`. */
+function removeReplaced(
+  { rows, header }: Editor,
+  { position, change }: Found,
+  first: number,
+): number {
+  const { previous, previousSize } = change
+  if (previous === null || previous.revision >= header.sweptTo) return 0
+  const row = CHANGE + positionKey(previous)
+  // The last sweep may have examined that revision, and a restore may have left only some rows.
+  const mayBeGone = position.revision === first || previous.revision <= header.resumed
+  if (previousSize === undefined || mayBeGone) return rows.delete(row)
+  rows.overwrite(row, previousSize, null)
+  return previousSize
 }
 
 /** Removes the key from the index too, unless it has been put since. A list goes with its last key. */

@@ -348,6 +348,22 @@ test('a keyspace that lacks some of its rows stops no replica', () => {
   }
 })
 
+test('a sweep counts no row as deleted that a restore has left out', () => {
+  const space = new DirectedKeyspace()
+  space.fill(10)
+  const { store } = space.shards.life(1)
+  const rows = [...store.range(prefixRange(dataKey(1, `${rowPrefix(1)}r`)))]
+  store.transact(transaction => {
+    for (const [key] of rows) transaction.delete(key)
+  })
+  space.shards.decide(1, { type: 'recovery', step: { type: 'raise', epoch: EPOCH } })
+  space.fill(10)
+  const { bytes } = space.status
+  space.call({ type: 'compact', revision: space.status.revision })
+  space.shards.pass(2_500)
+  assert.equal([space.status.isSweeping, space.status.bytes], [false, bytes])
+})
+
 test('a long poll waits for a change, and ends when its shard leaves', () => {
   const space = new DirectedKeyspace()
   const first = space.send([space.changes(2, { waitMs: 5_000 })])

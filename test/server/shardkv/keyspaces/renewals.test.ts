@@ -75,6 +75,8 @@ test('a long lease keeps a renewal that an election has lost, and gains that tim
   assert.ok(renew(space), 'the first says that others may be deferred')
   space.shards.pass(20_000)
   assert.not.ok(renew(space))
+  // The next leader's clock goes on from the last logged time.
+  space.write(put('b'))
   space.shards.restart(1)
   space.shards.pass(99_000)
   assertEndsIn(space, 1_000)
