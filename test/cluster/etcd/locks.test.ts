@@ -159,7 +159,8 @@ test('many waiters are served in order, and a release wakes one', async () => {
     holding = null
     await release(lease)
   })
-  await until('all wait', async () => (await queued()).length === count + 1)
+  const allWait = until('all wait', async () => (await queued()).length === count + 1)
+  await Promise.race([allWait, ...turns])
   const order = await queuedLeases()
   assert.equal(served, [])
   await Promise.all([release(first), ...turns])
