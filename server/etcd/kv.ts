@@ -4,7 +4,7 @@
 import { assert } from '../base/assert.ts'
 import { kindOf, type Op, type Scan, scanOf, txnOf } from '../shardkv/keyspaces/calls.ts'
 import type { Limits } from '../shardkv/keyspaces/limits.ts'
-import type { Entry, Outcome, Page, ResultOf } from '../shardkv/keyspaces/results.ts'
+import type { Outcome, ResultOf } from '../shardkv/keyspaces/results.ts'
 import { NO_VALUE } from '../shardkv/keyspaces/rows.ts'
 import type { Counts } from './counts.ts'
 import { ERRORS } from './errors.ts'
@@ -20,6 +20,7 @@ import {
 } from './pages.ts'
 import { deleteFor, putFor, scanFor, spanOf, txnFor } from './requests.ts'
 import { deletionEnded, run, type Scope, statusOf, sweepEnded } from './scope.ts'
+import { collectRange, readFew, selectsFew, sorted } from './sorted.ts'
 import type { Sent } from './wire/descriptor.ts'
 import {
   DELETE_REQUEST,
@@ -33,8 +34,6 @@ import {
   type RangeResponse,
   type RequestOp,
   type ResponseOp,
-  SORT_ORDERS,
-  SORT_TARGETS,
   TXN_REQUEST,
   type TxnRequest,
   type TxnResponse,
@@ -56,14 +55,6 @@ type Done = {
 /** How often a read of the current state begins anew after a compaction has overtaken its pages. */
 const RESTARTS_MAX = 3
 
-const ORDERS: Readonly<Record<string, (one: Entry, other: Entry) => number>> = {
-  KEY: (one, other) => (one.key < other.key ? -1 : 1),
-  VERSION: (one, other) => one.version - other.version,
-  CREATE: (one, other) => one.createRevision - other.createRevision,
-  MOD: (one, other) => one.modRevision - other.modRevision,
-  VALUE: (one, other) => Buffer.compare(one.value, other.value),
-}
-
 export async function range(
   scope: Scope,
   request: RangeRequest,
@@ -75,6 +66,10 @@ export async function range(
   const counter = isPage && whole.revision > 0 ? counts.counter(scope, whole) : null
   const scan = counter === null ? whole : { ...whole, counts: false }
   return restarting(async () => {
+    if (selectsFew(request, scan)) {
+      const selected = await readFew(scope, request, scan)
+      return rangeResponse(request, selected.revision, selected)
+    }
     const [{ revision, page }, counted] = await Promise.all([readPage(scope, scan), counter?.()])
     const collected = await collectRange(scope, request, scan, page)
     const count = counted ?? collected.count
@@ -246,26 +241,6 @@ async function countDeleted({ scope, began }: Done, scan: Scan, first: number): 
   const count = await countKeys(scope, scan)
   await deletionEnded(scope, began)
   return count
-}
-
-function collectRange(
-  scope: Scope,
-  request: RangeRequest,
-  scan: Scan,
-  page: Page,
-): Promise<Collected> {
-  const kept = request.limit + 1
-  return collect(scope, scan, page, entries =>
-    kept > 1 && entries.length > 2 * kept ? sorted(request, entries).slice(0, kept) : entries,
-  )
-}
-
-/** Keys that compare equal stay in their order. */
-function sorted(request: RangeRequest, entries: readonly Entry[]): readonly Entry[] {
-  const order = ORDERS[SORT_TARGETS[request.sort_target] ?? '']
-  const isDescending = SORT_ORDERS[request.sort_order] === 'DESCEND'
-  if (order === undefined || (order === ORDERS.KEY && !isDescending)) return entries
-  return entries.toSorted(isDescending ? (one, other) => order(other, one) : order)
 }
 
 function rangeResponse(
