@@ -14,6 +14,7 @@ import {
   type KeyspaceRequest,
   kindOf,
 } from '../../shardkv/keyspaces/calls.ts'
+import { NO_SLOT } from '../../shardkv/keyspaces/renewals.ts'
 import { type Verdict, verdictsIn } from '../../shardkv/keyspaces/results.ts'
 import { type ShardkvReply, singleReply } from '../../shardkv/wire/reply.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
@@ -138,6 +139,7 @@ function responseOf(
   const verdicts = reply?.type === 'ok' ? verdictsIn(reply.value, count) : null
   if (kind === 'write' && (verdicts !== null || !outcome.isDefinite))
     recordActs(exchange, { id, name, calls, verdicts })
+  const isDeferred = kind === 'renew' && reply?.type === 'ok' && reply.slot === NO_SLOT
   const hasFailed = verdicts?.includes('noSpace') ?? isFailed(reply, isDirect)
   const summarize = (): RequestSummary => {
     const common = {
@@ -147,8 +149,8 @@ function responseOf(
       shard,
       config,
       gid: group,
-      slot: reply?.type === 'ok' ? reply.slot : null,
-      read: kind === 'read' ? 'linearizable' : null,
+      slot: reply?.type === 'ok' && !isDeferred ? reply.slot : null,
+      read: kind === 'read' || isDeferred ? 'linearizable' : null,
       attempts: outcome.attempts,
       tries: outcome.tries,
     } as const
@@ -169,7 +171,8 @@ function responseOf(
   const { value, slot } = reply
   const headers = [...HEADERS, ...location.headers, 'Shardglass-Slot', String(slot), ...trace]
   collectAfter(request.calls.length + value.length)
-  return { status: 200, headers, body: value, ...(isLogged(kind) && { slot, group }) }
+  const decided = isLogged(kind) && !isDeferred && { slot, group }
+  return { status: 200, headers, body: value, ...decided }
 }
 
 /** The contexts below the sampled callers' spans, for the leader. */

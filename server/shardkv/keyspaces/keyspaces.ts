@@ -25,6 +25,7 @@ import { compactExpired, type Header, initialHeader, mark, nameOf, raiseFloor } 
 import { expireLeases, logRenewals, mayDefer } from './leases.ts'
 import { compactForRoom } from './long-history.ts'
 import { Polls } from './polls.ts'
+import { NO_SLOT } from './renewals.ts'
 import { type Result, verdictOf } from './results.ts'
 import { Rows, RowWriter } from './rows.ts'
 import { sweep } from './sweep.ts'
@@ -151,7 +152,7 @@ export class Keyspaces {
     )
     state.stepReads.add(budget.spent * BYTES_PER_COST, context)
     if (request.kind !== 'poll') loads.onKeyspaceCalls(shard, calls.length)
-    return { type: 'ok', version: 0, value, slot: state.slot }
+    return { type: 'ok', version: 0, value, slot: isRenewal ? NO_SLOT : state.slot }
   }
 
   private viewOf(id: number, shard: number, context: Context): View {

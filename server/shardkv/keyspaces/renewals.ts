@@ -7,13 +7,19 @@
 /** `at` is in ms of the shard's clock. */
 export type Renewal = { readonly lease: bigint; readonly at: number }
 
+/** The slot in the reply to renewals that are not logged. Slots begin at 1. */
+export const NO_SLOT = 0
 /** From this many on, renewals go through the log, and the first of those has these logged too. */
-const RENEWALS_MAX = 1_000
+export const RENEWALS_MAX = 1_000
 
 export class Renewals {
   /** Whether one is in no proposed command. */
   hasUnproposed = false
   private readonly times = new Map<bigint, number>()
+
+  get size(): number {
+    return this.times.size
+  }
 
   get isFull(): boolean {
     return this.times.size >= RENEWALS_MAX

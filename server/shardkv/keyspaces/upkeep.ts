@@ -13,7 +13,7 @@ import { encodeCommand } from '../wire/command.ts'
 import { type Header, nameOf, retainedUntil } from './header.ts'
 import { firstTimerAt } from './leases.ts'
 import { compactionForRoom } from './long-history.ts'
-import { Renewals } from './renewals.ts'
+import { RENEWALS_MAX, Renewals } from './renewals.ts'
 import { Rows } from './rows.ts'
 import { Segments } from './segments.ts'
 
@@ -44,6 +44,8 @@ const SWEEP_DELAY_MS = 2_000
 const PAUSE_MICROS = 3_000
 /** The same while a follower or the store lags. Sweeps must still outpace the writers. */
 const LAGGING_PAUSE_MICROS = 30_000
+/** A command costs about as much as logging this many renewals. */
+const RENEWALS_PER_COMMAND = 20
 /** The most shards that one tick searches for keyspaces. */
 const SEARCHES_PER_TICK = 32
 
@@ -98,12 +100,20 @@ export class Upkeep {
     return rules.current.defersRenewals && isLeader && staysHere && isSearched
   }
 
-  /** Proposes all deferred renewals, and defers no more. Returns whether a configuration may follow. */
+  /**
+   * Defers no more renewals, and proposes a portion of the deferred ones. Returns whether none is
+   * left, so that a configuration may follow.
+   */
   prepareForConfig(context: Context): boolean {
     this.endingConfig = this.state.config?.num
     const time = this.state.time.at(context.now.micros)
-    for (const [id, plan] of this.plans)
-      if (plan.renewals.hasUnproposed && !this.propose(id, plan, time, context)) return false
+    let left = this.isProposed ? 0 : RENEWALS_MAX
+    for (const [id, plan] of this.plans) {
+      if (!plan.renewals.hasUnproposed) continue
+      if (left <= 0 || !this.propose(id, plan, time, context)) return false
+      this.isProposed = true
+      left -= RENEWALS_PER_COMMAND + plan.renewals.size
+    }
     return true
   }
 

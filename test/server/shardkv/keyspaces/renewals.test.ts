@@ -53,6 +53,34 @@ test('a renewal moves with its shard, which adds no grace', () => {
   assertEndsIn(space, 8_000)
 })
 
+test("a deferred renewal names no slot, which would be another command's", () => {
+  const space = leased(10)
+  const id = space.send([RENEW])
+  space.shards.sync(1)
+  assert.is(space.shards.replies.get(id).slot, 0)
+})
+
+test('the renewals of many keyspaces are logged in portions before their shard moves', () => {
+  const space = new DirectedKeyspace()
+  const create = { type: 'configure', creates: true, name: '', quota: null, retentionMs: null }
+  const ids = Array.from({ length: 120 }, (_, at) => 1 + 4 * at)
+  const each = (work: () => unknown) => {
+    for (space.id of ids) work()
+  }
+  each(() => space.batch([create, { type: 'grant', lease: 1n, seconds: 10 }]))
+  space.shards.pass(8_000)
+  each(() => assert.not.ok(renew(space)))
+  const { slots } = space
+  space.shards.configure(2, 2, 2, 2)
+  space.shards.tell(1)
+  space.shards.sync(1)
+  assert.ok(space.slots > slots)
+  assert.is(space.shards.phases(1)[1], 'serving')
+  space.shards.pass(5_000)
+  space.gid = 2
+  each(() => assert.is(space.call({ type: 'lease', lease: 1n, keysFrom: null }).seconds, 10))
+})
+
 test('a renewal is logged once a configuration is proposed', () => {
   const space = leased(10)
   space.shards.pass(1_000)
