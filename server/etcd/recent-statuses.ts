@@ -11,7 +11,7 @@ type Recent = {
   /** When that read began, and the number of responses before it. */
   askedAt: number
   responsesBefore: number
-  /** The number of the front's other responses, and the highest revision in them. */
+  /** The number of the front's other responses, and the highest revision in those and in the reads. */
   responses: number
   revision: number
 }
@@ -24,52 +24,58 @@ export class RecentStatuses {
 
   /** For a call of Status. A traced one always reads, so that its trace has spans. */
   async read(scope: Scope): Promise<Status> {
-    const recent = this.fresh(scope.client)
-    const isCurrent = recent?.responses === recent?.responsesBefore && !scope.context.trace
-    return (isCurrent && recent?.status) || this.confirm(scope)
+    const status = scope.context.trace ? null : this.recentOf(scope.client)
+    const { responses, responsesBefore, revision = 0 } = this.known.get(scope.client.id) ?? {}
+    const isCurrent =
+      status !== null && responses === responsesBefore && status.revision >= revision
+    return isCurrent ? status : this.confirm(scope)
   }
 
-  /** Where a watch may begin without a read; null if the last one is too old. */
-  startOf(client: Scope['client']): Pick<Status, 'revision' | 'compacted'> | null {
-    const recent = this.fresh(client)
-    if (!recent?.status) return null
-    const { revision, compacted } = recent.status
-    return { revision: Math.max(revision, recent.revision), compacted }
+  /** Null if the last read is too old. Other responses may have overtaken it: see `highestOf`. */
+  recentOf({ id, environment }: Scope['client']): Status | null {
+    const recent = this.known.get(id)
+    return recent && environment.nowMs() - recent.askedAt < STATUS_AGE_MS_MAX ? recent.status : null
+  }
+
+  /** The highest revision that the front has read or sent, since its first read. */
+  highestOf(id: number): number {
+    return this.known.get(id)?.revision ?? 0
   }
 
   /** Reads at the leader. */
   async confirm(scope: Scope): Promise<Status> {
     const { id, environment } = scope.client
     const askedAt = environment.nowMs()
-    const recent = this.known.getOrInsertComputed(id, () => {
-      return { status: null, askedAt, responsesBefore: 0, responses: 0, revision: 0 }
-    })
+    const recent = this.known.getOrInsertComputed(id, () => unread(0))
     const responsesBefore = recent.responses
     const status = await statusOf(scope)
-    if (askedAt >= recent.askedAt && status.revision >= (recent.status?.revision ?? 0))
-      Object.assign(recent, { status, askedAt, responsesBefore })
+    if (askedAt >= recent.askedAt) Object.assign(recent, { status, askedAt, responsesBefore })
+    this.raise(id, status.revision)
     return status
   }
 
   /** The front sends a response of this keyspace, other than a status. */
   onResponse(id: number, revision = 0): void {
     const recent = this.known.get(id)
-    if (recent === undefined) return
-    recent.responses += 1
-    recent.revision = Math.max(recent.revision, revision)
+    if (recent !== undefined) recent.responses += 1
+    this.raise(id, revision)
   }
 
   /** A client of this front may have compacted. No read that began before that is kept. */
   forget(id: number): void {
-    this.known.delete(id)
+    if (this.known.has(id)) this.known.set(id, unread(this.highestOf(id)))
   }
 
   clear(): void {
     this.known.clear()
   }
 
-  private fresh({ id, environment }: Scope['client']): Recent | undefined {
+  private raise(id: number, revision: number): void {
     const recent = this.known.get(id)
-    return recent && environment.nowMs() - recent.askedAt < STATUS_AGE_MS_MAX ? recent : undefined
+    if (recent !== undefined) recent.revision = Math.max(recent.revision, revision)
   }
+}
+
+function unread(revision: number): Recent {
+  return { status: null, askedAt: 0, responsesBefore: 0, responses: 0, revision }
 }

@@ -217,8 +217,8 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-move-loses-deferred-renewals',
     file: `${CORE}/upkeep.ts`,
-    find: 'plan.renewals.hasUnproposed && ',
-    replace: 'false && ',
+    find: 'if (!plan.renewals.hasUnproposed) continue',
+    replace: 'continue',
     by: { file: RENEWALS, test: 'a renewal moves' },
   },
   {
@@ -252,8 +252,8 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-watch-begins-behind-its-front',
     file: 'server/etcd/recent-statuses.ts',
-    find: 'Math.max(revision, recent.revision)',
-    replace: 'revision',
+    find: 'recent.revision = Math.max(recent.revision, revision)',
+    replace: '',
     by: { file: SCRIPTED, test: 'watches share a read' },
   },
   {

@@ -14,8 +14,6 @@ import type { WatchCreate, WatchRequest, WatchResponse } from '../wire/messages.
 import type { Feed } from './feed.ts'
 import { type Owner, type Unreadable, Watcher } from './watcher.ts'
 
-type Start = Pick<Status, 'revision' | 'compacted'>
-
 export type Room = { left: number }
 
 export type WatchStreamOptions = {
@@ -50,8 +48,6 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   private nextId = 0n
   /** The highest revision of any event that was sent. */
   private highestSent = 0
-  /** The highest revision that any request has found. */
-  private reached = 0
   /** The requests for progress that await their report, and the revision that it must reach. */
   private progress = { requests: 0, revision: 0 }
   private isReporting = false
@@ -133,9 +129,9 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   }
 
   /** A watch that names no revision shares a read only if the feed follows the writes since. */
-  private async startOf({ start_revision: revision }: WatchCreate): Promise<Start> {
+  private async startOf({ start_revision: revision }: WatchCreate): Promise<Status> {
     const { client, feed, statuses } = this.options
-    return ((revision > 0 || feed.isPolling) && statuses.startOf(client)) || this.status()
+    return ((revision > 0 || feed.isPolling) && statuses.recentOf(client)) || this.status()
   }
 
   /** It includes all writes that were acknowledged before the call. */
@@ -155,15 +151,15 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     }
   }
 
-  /** The newest revision that the stream knows of, once a request has found this one. */
-  private advanceTo(revision: number): number {
-    this.reached = Math.max(this.reached, revision, this.highestSent, this.options.feed.revision)
-    return this.reached
+  /** The newest revision that the front knows of, once a request has found this one. */
+  private newestOf(found: number): number {
+    const { client, feed, statuses } = this.options
+    return Math.max(found, statuses.highestOf(client.id), feed.revision)
   }
 
-  private create(request: WatchCreate, found: Start): void {
+  private create(request: WatchCreate, found: Status): void {
     const { compacted } = found
-    const revision = this.advanceTo(found.revision)
+    const revision = this.newestOf(found.revision)
     const header = { revision }
     const refusal = this.refusalOf(request)
     if (refusal !== null) {
@@ -198,7 +194,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     const watcher = this.watchers.get(id)
     if (watcher === undefined) return
     this.drop(watcher)
-    this.send({ header: { revision: this.advanceTo(0) }, watch_id: id, canceled: true })
+    this.send({ header: { revision: this.newestOf(0) }, watch_id: id, canceled: true })
     this.onAdvanced()
   }
 
@@ -209,7 +205,6 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   }
 
   private wantProgress({ revision }: Status): void {
-    this.advanceTo(revision)
     this.progress = { requests: this.progress.requests + 1, revision }
     this.options.feed.listeners.add(this.onAdvanced)
     this.onAdvanced()

@@ -193,11 +193,14 @@ test('a token gets half of the watchers of a front', async () => {
 test('a revision beyond the limit on responses ends only the watchers that need all of it', async () => {
   const keys = 1_500
   let loadedMax = 0
+  let polls = 0
   let commit = null
   const committed = new Promise(resolve => (commit = resolve))
   const { etcd } = await start(async ({ type, start, from, to, wantsPrevious }) => {
     if (type === 'status') return STATUS
     await (start.revision === 11 ? committed : new Promise(() => {}))
+    // The first poll is for the first watcher alone, and the next for both.
+    if (polls++ === 0) return { type: 'changes', revision: 10, changes: [], next: start }
     const changes = Array.from({ length: 100 }, (_, at) => `k${start.sub + at}`)
       .filter(key => key >= from && (to === '' || key < to))
       .map(key => ({
@@ -205,13 +208,12 @@ test('a revision beyond the limit on responses ends only the watchers that need 
         previous: wantsPrevious ? entryOf(key) : null,
       }))
     const sub = start.sub + 100
-    if (wantsPrevious && to === '') loadedMax = Math.max(loadedMax, sub)
+    if (wantsPrevious && to === 'l') loadedMax = Math.max(loadedMax, sub)
     const next = sub < keys ? { revision: 11, sub } : { revision: 12, sub: 0 }
     return { type: 'changes', revision: 11, changes, next }
   })
   const all = { key: 'k', range_end: 'l' }
   const [one, plain, whole] = [0, 1, 2].map(() => etcd.stream('Watch'))
-  // The first watcher decides whether the first poll asks for previous values.
   await one.ask({ create_request: { key: 'k7', prev_kv: true } })
   await plain.ask({ create_request: all })
   commit()
@@ -351,7 +353,7 @@ test('calls of Status share a read, until it is old or the front has sent someth
   const { etcd } = await start(async ({ type }) => {
     if (type === 'renew') return { type: 'lease', revision: 10, seconds: 5 }
     if (type !== 'status') return done(null)
-    const revision = ++reads
+    const revision = 10 + ++reads
     await held?.promise
     return { ...STATUS, revision }
   })
@@ -359,11 +361,11 @@ test('calls of Status share a read, until it is old or the front has sent someth
     const responses = [await etcd.call('Status'), await etcd.call('Status')]
     return responses.map(({ header }) => header.revision)
   }
-  assert.equal(await twice(), [1, 1])
+  assert.equal(await twice(), [11, 11])
   now += STATUS_AGE_MS_MAX + 1
-  assert.equal(await twice(), [2, 2])
+  assert.equal(await twice(), [12, 12])
   await etcd.stream('LeaseKeepAlive').ask({ ID: 1n })
-  assert.equal(await twice(), [3, 3])
+  assert.equal(await twice(), [13, 13])
   await etcd.put('a', '')
   held = Promise.withResolvers()
   const overtaken = etcd.call('Status')
@@ -371,7 +373,23 @@ test('calls of Status share a read, until it is old or the front has sent someth
   await etcd.put('a', '')
   held.resolve()
   await overtaken
-  assert.equal(await twice(), [5, 5])
+  assert.equal(await twice(), [15, 15])
+})
+
+test('no Status is older than one whose read began earlier and ended later', async () => {
+  const held = Promise.withResolvers()
+  let reads = 0
+  const { etcd } = await start(async () => {
+    const number = ++reads
+    if (number === 1) await held.promise
+    return { ...STATUS, revision: number === 2 ? 9 : 10 }
+  })
+  const slow = etcd.call('Status')
+  await until('the read is in flight', () => reads === 1)
+  assert.is((await etcd.call('Status')).header.revision, 9)
+  held.resolve()
+  await slow
+  assert.is((await etcd.call('Status')).header.revision, 10)
 })
 
 test('watches share a read, but begin after each write and compaction of their front', async () => {
@@ -400,6 +418,25 @@ test('watches share a read, but begin after each write and compaction of their f
   assert.equal(await open(), [11, 3])
   await etcd.call('Compact', { revision: 10 })
   assert.equal(await open(6), [11, 4])
+})
+
+test('a sorted range with a limit reads the values of its first keys and of those that it returns', async () => {
+  const all = Array.from({ length: 100 }, (_, at) => entryOf(`k${100 + at}`, at))
+  let values = 0
+  const pageOf = ({ from, to, take, hasValues }) => {
+    const found = all.filter(({ key }) => key >= from && key < to).slice(0, take)
+    values += hasValues ? found.length : 0
+    const entries = found.map(one => ({ ...one, value: Buffer.from(hasValues ? one.key : '') }))
+    return { revision: 10, entries, count: found.length, next: null }
+  }
+  const { etcd } = await start(({ success }) => done(...success.map(pageOf)))
+  const newest = async (range_end: string) => {
+    const request = { key: 'k', range_end, limit: 2, sort_order: 2, sort_target: 3 }
+    const { kvs, more, count } = await etcd.call('Range', request)
+    return [kvs.map(({ value }) => `${value}`), more, count, values]
+  }
+  assert.equal(await newest('l'), [['k199', 'k198'], true, 100, 34])
+  assert.equal(await newest('k105'), [['k104', 'k103'], true, 5, 39])
 })
 
 test('pipelined calls run one after the other', async () => {
@@ -491,7 +528,7 @@ test('a front that has had no client is healthy while the keyspace of any token 
 test('a watcher keeps only as much of its request as can matter', async () => {
   const added = []
   const stream = new WatchStream({
-    statuses: { confirm: async () => STATUS },
+    statuses: { confirm: async () => STATUS, highestOf: () => 0 },
     client: {},
     feed: { revision: 0, add: watcher => added.push(watcher) },
     outlet: { send: () => {} },
@@ -509,12 +546,14 @@ test('a watch is cancelled without a call to the leader', async () => {
   let reads = 0
   const { etcd } = await start(({ type }) => {
     reads += Number(type === 'status')
-    return type === 'status' ? STATUS : new Promise(() => {})
+    if (type === 'changes') return new Promise(() => {})
+    return type === 'status' ? { ...STATUS, revision: 7 } : done(null)
   })
   const stream = etcd.stream('Watch')
   await stream.ask({ create_request: { key: 'a' } })
+  await etcd.put('b', '')
   const { canceled, header } = await stream.ask({ cancel_request: { watch_id: 0n } })
-  assert.equal([canceled, header.revision, reads], [true, STATUS.revision, 1])
+  assert.equal([canceled, header.revision, reads], [true, 10, 1])
 })
 
 test('each watcher that the front refuses or ends is a failure of its client', async () => {
