@@ -129,7 +129,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     file: 'server/shardkv/handoff/source.ts',
     find: ', ...(epoch > 0 && { epoch })',
     replace: '',
-    by: seeds(6, 1),
+    by: seeds(12, 1),
   },
   {
     name: 'keyspace-sweep-keeps-deleted-keys',
@@ -253,7 +253,7 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     name: 'keyspace-watch-begins-behind-its-front',
     file: 'server/etcd/recent-statuses.ts',
     find: 'recent.revision = Math.max(recent.revision, revision)',
-    replace: '',
+    replace: 'void 0',
     by: { file: SCRIPTED, test: 'watches share a read' },
   },
   {

@@ -106,10 +106,10 @@ export class Upkeep {
    */
   prepareForConfig(context: Context): boolean {
     this.endingConfig = this.state.config?.num
-    const time = this.state.time.at(context.now.micros)
     let left = this.isProposed ? 0 : RENEWALS_MAX
     for (const [id, plan] of this.plans) {
       if (!plan.renewals.hasUnproposed) continue
+      const time = this.state.time.at(context.now.micros)
       if (left <= 0 || !this.propose(id, plan, time, context)) return false
       this.isProposed = true
       left -= RENEWALS_PER_COMMAND + plan.renewals.size
