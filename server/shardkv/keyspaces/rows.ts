@@ -52,7 +52,7 @@ export type ChangeRow = Metadata & {
   readonly value: Uint8Array
   /** Set if the tombstone at this position has deleted the key between `previous` and this change. */
   readonly deletedAt?: Position | undefined
-  /** Of a put: the size of the value of the row at `previous`, if the key's hints had it. */
+  /** The size of the value of the row at `previous`. Only a put on a key with hints has it. */
   readonly previousSize?: number | undefined
 }
 /** The keys that a tombstone has deleted at consecutive positions, and the last change of each. */
