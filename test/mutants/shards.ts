@@ -348,7 +348,7 @@ export const SHARDS_MUTANTS: readonly Mutant[] = [
   {
     name: 'head-outlives-its-value',
     file: 'server/storage/lmdb/head-cache.ts',
-    find: 'if (this.heads.size > 0) this.heads.delete(key)',
+    find: 'if (this.heads.size > 0) this.heads.delete(hash)',
     replace: '',
     by: { file: 'test/server/storage/store.test.ts', test: 'a head shows the current value' },
   },

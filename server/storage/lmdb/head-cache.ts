@@ -8,16 +8,18 @@ import { LARGE_VALUE_BYTES, type StoreValue, ValueHead } from '../../base/store.
 const HEADS_MAX = 16_384
 
 export class HeadCache {
-  private readonly heads = new Map<ByteString, ValueHead>()
+  /** By the key's hash, since a Map would intern each key that is written (key-table.ts). */
+  private readonly heads = new Map<number, { readonly key: ByteString; readonly head: ValueHead }>()
 
-  get(key: ByteString): ValueHead | undefined {
-    return this.heads.size === 0 ? undefined : this.heads.get(key)
+  get(key: ByteString, hash: number): ValueHead | undefined {
+    const known = this.heads.get(hash)
+    return known?.key === key ? known.head : undefined
   }
 
   /** Must be called for every change of a key. Null: its value is gone, or is not known. */
-  set(key: ByteString, value: StoreValue | ValueHead | null): void {
-    if (this.heads.size > 0) this.heads.delete(key)
+  set(key: ByteString, hash: number, value: StoreValue | ValueHead | null): void {
+    if (this.heads.size > 0) this.heads.delete(hash)
     if (value === null || value.length < LARGE_VALUE_BYTES || this.heads.size >= HEADS_MAX) return
-    this.heads.set(key, new ValueHead(value, 0))
+    this.heads.set(hash, { key, head: new ValueHead(value, 0) })
   }
 }

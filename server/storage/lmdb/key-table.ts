@@ -18,16 +18,15 @@ export class KeyTable<Value> {
   /** Open addressing, at most half full. A slot is a hash and an index in `keys` plus 1, or 0. */
   private pairs = new Int32Array(2 * SLOTS_MIN)
 
-  get(key: ByteString): Value | undefined {
+  get(key: ByteString, hash?: number): Value | undefined {
     if (this.keys.length === 0) return undefined
-    const number = this.pairs[this.slotOf(key, hashOf(key)) + 1] ?? 0
+    const number = this.pairs[this.slotOf(key, hash ?? tableHashOf(key)) + 1] ?? 0
     return number === 0 ? undefined : this.values[number - 1]
   }
 
   /** Returns the value that it has replaced. */
-  set(key: ByteString, value: Value): Value | undefined {
+  set(key: ByteString, value: Value, hash = tableHashOf(key)): Value | undefined {
     const { keys, values, pairs } = this
-    const hash = hashOf(key)
     const slot = this.slotOf(key, hash)
     const number = pairs[slot + 1] ?? 0
     if (number > 0) {
@@ -47,7 +46,7 @@ export class KeyTable<Value> {
     const { pairs } = this
     assert(this.keys.at(-1) === key, 'changes are undone in reverse order')
     const mask = pairs.length - 1
-    const slot = this.slotOf(key, hashOf(key))
+    const slot = this.slotOf(key, tableHashOf(key))
     pairs[slot + 1] = 0
     this.keys.pop()
     this.values.pop()
@@ -93,7 +92,7 @@ export class KeyTable<Value> {
  * A multilinear hash: each two bytes are multiplied by a secret factor of their own. Unlike in FNV,
  * no product waits for the one before.
  */
-function hashOf(key: ByteString): number {
+export function tableHashOf(key: ByteString): number {
   const { length } = key
   const words = wordsOf(key)
   const mask = FACTORS.length - 1

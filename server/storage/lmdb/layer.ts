@@ -2,7 +2,7 @@
 // so the changes are kept in a hash table. Their order is worked out only once a range is scanned.
 
 import type { ByteString } from '../../base/bytes.ts'
-import { asBytes, type StoreRange, type StoreValue } from '../../base/store.ts'
+import { asBytes, type StoreParts, type StoreRange, type StoreValue } from '../../base/store.ts'
 import { KeyOrder, type KeySlice } from './key-order.ts'
 import { KeyTable } from './key-table.ts'
 import { type ChangeCursor, NO_VALUE, type ValueSlot } from './merged-cursor.ts'
@@ -41,26 +41,27 @@ export class Layer {
   }
 
   /** The key's new value, null if it was deleted, or undefined if this layer has not changed it. */
-  get(key: ByteString): LayerValue | undefined {
-    return this.changes.get(key)
+  get(key: ByteString, hash?: number): LayerValue | undefined {
+    return this.changes.get(key, hash)
   }
 
   /** Records a change. Returns the key's previous entry, for `restore`. */
-  set(key: ByteString, value: LayerValue): LayerValue | undefined {
-    const before = this.changes.set(key, value)
+  set(key: ByteString, value: LayerValue, hash?: number): LayerValue | undefined {
+    const before = this.changes.set(key, value, hash)
     this.bytes += sizeOf(key, value) - (before === undefined ? 0 : sizeOf(key, before))
     this.bulkBytes += bulkOf(value) - bulkOf(before)
-    if (value !== null && !(value instanceof Uint8Array)) this.countSource(value.source)
+    if (value !== null && !(value instanceof Uint8Array)) this.countSource(value)
     return before
   }
 
   /**
    * Adds the size of the buffer that a value is a view on. Values from one buffer are put
-   * consecutively, so comparing with the last buffer counts each only once.
+   * consecutively, but for those that fill a buffer of their own. So comparing with the last shared
+   * buffer counts each only once.
    */
-  private countSource(source: Uint8Array): void {
+  private countSource({ source, length }: StoreParts): void {
     if (source === this.lastSource) return
-    this.lastSource = source
+    if (source.length > length) this.lastSource = source
     this.bytes += source.length
   }
 

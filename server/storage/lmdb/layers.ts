@@ -14,6 +14,7 @@ import type { StoreState } from '../durable-store.ts'
 import type { LmdbBase } from './base.ts'
 import type { StateNumber } from './file.ts'
 import { HeadCache } from './head-cache.ts'
+import { tableHashOf } from './key-table.ts'
 import { Layer, type LayerValue } from './layer.ts'
 import { MergedCursor } from './merged-cursor.ts'
 
@@ -47,16 +48,19 @@ export class Layers implements StoreState {
   }
 
   findHead(key: ByteString): StoreValue | ValueHead | undefined {
-    const known = this.heads.get(key) ?? this.unflushed(key)
+    const hash = tableHashOf(key)
+    const known = this.heads.get(key, hash) ?? this.unflushed(key, hash)
     if (known !== undefined) return known ?? undefined
     const found = this.base?.findHead(key)
-    if (found instanceof ValueHead) this.heads.set(key, found)
+    if (found instanceof ValueHead) this.heads.set(key, hash, found)
     return found
   }
 
-  private unflushed(key: ByteString): LayerValue | undefined {
-    const newest = this.active.get(key)
-    return newest === undefined ? this.frozen?.get(key) : newest
+  private unflushed(key: ByteString, hash?: number): LayerValue | undefined {
+    if (this.frozen === null) return this.active.get(key, hash)
+    const shared = hash ?? tableHashOf(key)
+    const newest = this.active.get(key, shared)
+    return newest === undefined ? this.frozen.get(key, shared) : newest
   }
 
   /** The entries of a range in key order, as they are when the iteration begins. */
@@ -87,12 +91,13 @@ export class Layers implements StoreState {
   }
 
   set(key: ByteString, value: LayerValue): LayerValue | undefined {
-    this.heads.set(key, value)
-    return this.active.set(key, value)
+    const hash = tableHashOf(key)
+    this.heads.set(key, hash, value)
+    return this.active.set(key, value, hash)
   }
 
   restore(key: ByteString, before: LayerValue | undefined): void {
-    this.heads.set(key, before ?? null)
+    this.heads.set(key, tableHashOf(key), before ?? null)
     this.active.restore(key, before)
   }
 
