@@ -28,7 +28,7 @@ export function uintLength(value: number): number {
  */
 const spares: Buffer[] = []
 const SPARES_MAX = 3
-const SPARE_BYTES = 4096
+export const SPARE_BYTES = 4096
 /** A scratch buffer that has grown beyond this size becomes the result. */
 const SPARE_BYTES_MAX = 2 * 1024 * 1024
 /** Up to this many bytes, a loop is faster than a call into Node's native code. */
@@ -62,7 +62,7 @@ export function writeU32(target: Uint8Array, at: number, value: number): number 
 }
 
 /** The bytes `[start, end)` of a buffer. */
-type Slice = { readonly source: Uint8Array; readonly start: number; readonly end: number }
+export type Slice = { readonly source: Uint8Array; readonly start: number; readonly end: number }
 
 /**
  * The bytes `[start, end)`, which must lie within `source`, without a copy. Cheaper than `subarray`
@@ -190,6 +190,12 @@ export class ByteWriter {
 
   get size(): number {
     return this.length
+  }
+
+  /** The bytes from `start` on, without a copy. The writer must have a large `capacity`. */
+  sliceFrom(start: number): Slice {
+    assert(!this.isScratch, 'no slice refers to a scratch buffer')
+    return { source: this.buffer, start, end: this.length }
   }
 
   private finish(allocate: (size: number) => Buffer): Buffer {

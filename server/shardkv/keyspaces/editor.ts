@@ -18,7 +18,6 @@ import {
   INDEX,
   type IndexHead,
   type IndexRow,
-  indexForm,
   indexSize,
   LEASE,
   LEASE_BYTES,
@@ -116,7 +115,7 @@ export class Editor implements View {
     const earlier = isCreation ? NO_POSITIONS : earlierOf(index)
     const hints = this.rules.hasIndexHints && version > 0 ? { size, earlier } : undefined
     const next = { position, version, createRevision, lease, hints }
-    rows.overwrite(INDEX + key, index && indexSize(index), encode(indexForm, next))
+    rows.setIndex(key, index, next)
     if (history && version === 0) history.bytes += changeBytes(size) + deletedKeyBytes(key, next)
     const before = index?.lease ?? 0n
     if (before === lease) return

@@ -11,7 +11,13 @@
 //   x                      the tombstones (tombstones.ts), last so that a wipe has them to its end
 
 import { assert, isStrict } from '../../base/assert.ts'
-import { ByteReader, type ByteString, DecodeError, uintLength } from '../../base/bytes.ts'
+import {
+  ByteReader,
+  type ByteString,
+  DecodeError,
+  type Slice,
+  uintLength,
+} from '../../base/bytes.ts'
 import { ROW_PREFIX_LENGTH, rowPrefix } from '../../base/keyspace-rows.ts'
 import {
   asBytes,
@@ -28,6 +34,7 @@ import type { Budget } from './budget.ts'
 import { boundForm, type LoadPurpose, type Position, positionForm, type Span } from './calls.ts'
 import * as form from './form.ts'
 import { type Header, headerForm } from './header.ts'
+import { Packer, wholeOf } from './packer.ts'
 import { type Tombstone, tombstonesForm } from './tombstones.ts'
 
 type Metadata = {
@@ -136,6 +143,7 @@ export const LEASE_BYTES = 8
 const leaseWord = new DataView(new ArrayBuffer(LEASE_BYTES))
 /** Room for a change's fields beside its key and value. */
 export const CHANGE_HEAD_BYTES = 64
+const INDEX_BYTES_MAX = 160
 const USUAL_KINDS = { set: 'put', gone: 'delete' } as const
 const LOAD_KINDS = {
   importing: { set: 'import', gone: 'delete' },
@@ -353,6 +361,7 @@ export class RowWriter extends Rows {
   private readonly record: ShardState
   private readonly keyPrefix: ByteString
   private readonly feed: WriteFeed
+  private readonly packer = new Packer()
   /** The shard's version up to which the feed has been told. */
   private reported: number
 
@@ -374,11 +383,16 @@ export class RowWriter extends Rows {
     const { key, value, version } = change
     this.reportRest()
     const size = CHANGE_HEAD_BYTES + key.length + value.length
-    const row = CHANGE + positionKey(position)
-    const encoded = form.encode(changeForm, change, size)
-    this.add(row, encoded)
+    const encoded = this.packer.pack(changeForm, change, size)
+    this.overwrite(CHANGE + positionKey(position), null, encoded)
     this.reportKey(key, version === 0, load)
-    return encoded.length
+    return encoded.end - encoded.start
+  }
+
+  /** `before` is the key's index row now. */
+  setIndex(key: ByteString, before: IndexRow | null, next: IndexRow): void {
+    const encoded = this.packer.pack(indexForm, next, INDEX_BYTES_MAX)
+    this.overwrite(INDEX + key, before && indexSize(before), encoded)
   }
 
   /**
@@ -433,11 +447,11 @@ export class RowWriter extends Rows {
 
   /** Writes a row that does not exist, which saves a look-up. */
   add(row: ByteString, value: Uint8Array): void {
-    this.overwrite(row, null, value)
+    this.overwrite(row, null, wholeOf(value))
   }
 
   put(row: ByteString, value: Uint8Array): void {
-    this.write(row, this.find(row, false), value)
+    this.write(row, this.find(row, false), wholeOf(value))
   }
 
   /** Returns the size of the deleted value; 0 if there was no such row. */
@@ -448,7 +462,7 @@ export class RowWriter extends Rows {
   }
 
   /** Writes or deletes a row whose value is known to have `size` (null: no row), without a look-up. */
-  overwrite(row: ByteString, size: number | null, value: Uint8Array | null): void {
+  overwrite(row: ByteString, size: number | null, value: Slice | null): void {
     if (isStrict)
       assert((this.find(row, false)?.size ?? null) === size, 'a row is as known', this.target.shard)
     this.write(row, size === null ? null : { size, version: 0, dueAt: 0 }, value)
@@ -458,13 +472,14 @@ export class RowWriter extends Rows {
   putHeader(header: Header): void {
     const current = this.find(HEADER, true)
     const value = form.encode(headerForm, header)
-    if (current === null || !value.equals(current.value)) this.write(HEADER, current, value)
+    if (current === null || !value.equals(current.value))
+      this.write(HEADER, current, wholeOf(value))
   }
 
-  private write(row: ByteString, current: Replaced | null, value: Uint8Array | null): void {
+  private write(row: ByteString, current: Replaced | null, value: Slice | null): void {
     const key = this.keyPrefix + row
     const version = this.record.version + 1
-    const next = value && new Versioned(version, value, 0, value.length)
+    const next = value && new Versioned(version, value.source, value.start, value.end)
     replace(this.target, this.record, key, { current, next, version })
     if (row === HEADER) return
     if (current !== null) this.growth -= key.length + current.size
