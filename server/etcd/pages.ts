@@ -2,6 +2,7 @@
 // go on in the same way.
 
 import { assert } from '../base/assert.ts'
+import { collectAfter } from '../process/young-garbage.ts'
 import { type Scan, type Txn, txnOf } from '../shardkv/keyspaces/calls.ts'
 import type { Entry, Outcome, Page, ResultOf } from '../shardkv/keyspaces/results.ts'
 import { ERRORS, ownError } from './errors.ts'
@@ -63,7 +64,10 @@ export async function collect(
   let count = 0
   let taken = 0
   const held = new Holding(scope.token)
-  const release = (): void => void held.resize(0)
+  const release = (): void => {
+    collectAfter(held.bytes)
+    held.resize(0)
+  }
   try {
     for (let page = first; ;) {
       for (const entry of page.entries) entries.push(entry)
