@@ -167,9 +167,11 @@ await build({
   splitting: true,
   inject: [NODE_CHECK],
   chunkNames: 'shared/[name]-[hash]',
-  // Bundled CommonJS packages load Node's modules with `require`.
+  // Bundled CommonJS packages load Node's modules with `require`. The global `Buffer` is a getter,
+  // which costs as much as a small copy.
+  define: { Buffer: '$Buffer' },
   banner: {
-    js: `import { createRequire as $from } from 'node:module'; const require = $from(import.meta.url)`,
+    js: `import { Buffer as $Buffer } from 'node:buffer'; import { createRequire as $from } from 'node:module'; const require = $from(import.meta.url)`,
   },
 })
 // The SDK is bundled and not installed, so its licence has to come along.
