@@ -1,5 +1,5 @@
 // etcd's Go client, by gRPC or by the JSON gateway. For the gateway, interceptors send each call
-// through net/http with HTTP/1.1, so that a kind of call is written once for both.
+// through net/http, so that a kind of call is written once for both.
 package main
 
 import (
@@ -40,7 +40,15 @@ var curves = map[string]tls.CurveID{
 	"X25519": tls.X25519, "prime256v1": tls.CurveP256, "secp384r1": tls.CurveP384, "secp521r1": tls.CurveP521,
 }
 
-func connect(s *side, byGateway bool) *client {
+type protocol int
+
+const (
+	byGRPC protocol = iota
+	byHTTP1
+	byHTTP2
+)
+
+func connect(s *side, by protocol) *client {
 	secure := &tls.Config{RootCAs: x509.NewCertPool(), CurvePreferences: []tls.CurveID{curves[s.Curve]}}
 	secure.RootCAs.AppendCertsFromPEM(must(os.ReadFile(s.CAFile)))
 	if s.CertDir != "" {
@@ -48,8 +56,9 @@ func connect(s *side, byGateway bool) *client {
 		secure.Certificates = []tls.Certificate{pair}
 	}
 	config := etcd.Config{Endpoints: s.URLs, TLS: secure}
-	if byGateway {
+	if by != byGRPC {
 		g := &gateway{urls: s.URLs, http: &http.Transport{TLSClientConfig: secure.Clone(), MaxIdleConnsPerHost: callersMax}}
+		g.http.ForceAttemptHTTP2 = by == byHTTP2
 		config.DialOptions = []grpc.DialOption{grpc.WithUnaryInterceptor(g.call), grpc.WithStreamInterceptor(g.open)}
 	}
 	return must(etcd.New(config))
@@ -99,7 +108,7 @@ func (g *gateway) open(ctx context.Context, _ *grpc.StreamDesc, _ *grpc.ClientCo
 	return &gatewayStream{gateway: g, ctx: ctx, method: method, results: make(chan result)}, nil
 }
 
-// Each message of a stream is a request of its own, so a watch has its own connection.
+// Each message of a stream is a request of its own, so by HTTP/1.1 a watch has its own connection.
 type gatewayStream struct {
 	grpc.ClientStream
 	gateway *gateway

@@ -21,7 +21,8 @@ type operation = func(number int)
 
 type kind struct {
 	name, work string
-	// Operations that are measured: enough for some tenths of a second of etcd's CPU.
+	// Operations that are measured: enough for about a second of etcd's CPU, or more if they write. The
+	// wait for a flush has idle work, which varies by some tenths of a second.
 	count, callers int
 	traits         int
 	prepare        func(r *round) operation
@@ -35,7 +36,7 @@ const (
 	// The bound on its CPU is only an aim.
 	countsLargeRange
 	readsHistory
-	// Its time has a bound too.
+	// Its time has a bound too. It calls the gateway by HTTP/2, or that time would be the handshakes'.
 	resumes
 	grpcOnly
 )
@@ -48,7 +49,7 @@ var kinds = []kind{
 	{"get-alone", "get of 256 B", 800, 1, sharesDataset, get()},
 	{"get-serializable", "serializable get", 4_000, 64, sharesDataset, get(etcd.WithSerializable())},
 	{"range-100", "range of 100 keys", 800, 16, sharesDataset, wholeRange(100)},
-	{"range-10000", "range of 10,000 keys", 24, 2, sharesDataset, wholeRange(10_000)},
+	{"range-10000", "range of 10,000 keys", 40, 2, sharesDataset, wholeRange(10_000)},
 	{"range-limit", "first 10 of 200 keys", 2_000, 16, sharesDataset, limitedRange(200)},
 	{"range-limit-large", "first 10 of 10,000 keys", 200, 4, sharesDataset | countsLargeRange, limitedRange(10_000)},
 	{"range-keys", "1,000 keys without values", 150, 4, sharesDataset, keysOnly},
@@ -72,12 +73,12 @@ var kinds = []kind{
 	{"txn-128-puts", "transaction of 128 puts", 100, 4, writes, manyPuts},
 	{"txn-128-gets", "transaction of 128 gets", 300, 4, 0, manyGets},
 	{"delete", "delete of a key", 3_000, 64, writes, deleteKey},
-	{"delete-range", "delete of 10,000 keys", 4, 1, writes, deleteRange},
+	{"delete-range", "delete of 10,000 keys", 6, 1, writes, deleteRange},
 	{"lease-grant", "grant", 2_000, 64, writes, grant},
 	{"lease-keep-alive", "keep-alive on a stream", 4_000, 16, 0, keepAlive},
 	{"lease-time-to-live", "time to live, with 10 keys", 2_000, 16, 0, timeToLive},
 	{"lease-revoke", "revoke with one key", 1_000, 64, writes, revoke(1)},
-	{"lease-revoke-large", "revoke with 5,000 keys", 4, 1, writes, revoke(5_000)},
+	{"lease-revoke-large", "revoke with 5,000 keys", 16, 1, writes, revoke(5_000)},
 	{"watch-few", "put to 3 watchers", 1_500, 16, writes, fanOut(3)},
 	{"watch-1000", "put to 1,000 watchers", 40, 1, writes, fanOut(1_000)},
 	{"watch-spread", "put to one of 1,000 watchers", 2_000, 64, writes | grpcOnly, watchSpread},
@@ -85,7 +86,7 @@ var kinds = []kind{
 	{"lock-service", "handover among 8, by Lock", 200, 8, writes, handover(lockService)},
 	{"lock-recipe", "handover among 8, by Go's Mutex", 200, 8, writes | grpcOnly, handover(lockRecipe)},
 	{"election", "handover among 8, by Campaign", 200, 8, writes, handover(election)},
-	{"compact", "compaction of 10,000 changes", 3, 1, writes | grpcOnly, compaction},
+	{"compact", "compaction of 10,000 changes", 8, 1, writes | grpcOnly, compaction},
 }
 
 // Spreads consecutive numbers over those below `count`.

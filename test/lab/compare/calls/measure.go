@@ -43,7 +43,8 @@ type side struct {
 	// How long after a write the system may begin to flush it.
 	FlushMs int
 
-	grpc, gateway *client
+	// The last two call the gateway, by HTTP/1.1 and by HTTP/2.
+	grpc, gateway, multiplexed *client
 	// The share of a core that all its processes use at rest.
 	idleShare float64
 	// When its last write ended.
@@ -226,7 +227,7 @@ func main() {
 	check(json.Unmarshal([]byte(*sidesJSON), &sides))
 	each(len(sides), len(sides), func(at int) {
 		s := sides[at]
-		s.grpc, s.gateway = connect(s, false), connect(s, true)
+		s.grpc, s.gateway, s.multiplexed = connect(s, byGRPC), connect(s, byHTTP1), connect(s, byHTTP2)
 		s.idleShare = restMargin // a guess, until it is measured
 		s.shared = writeDataset(s, needsHistory)
 	})

@@ -90,6 +90,9 @@ func newRound(s *side, k kind, transport string) *round {
 	count := float64(k.count) * *work
 	if transport == "gateway" {
 		r.client = s.gateway
+		if k.traits&resumes != 0 {
+			r.client = s.multiplexed
+		}
 		count /= 2 // each costs etcd twice as much, or more
 	}
 	r.count = int(math.Ceil(count))
