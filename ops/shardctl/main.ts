@@ -70,7 +70,7 @@ export async function main(): Promise<number> {
     if (!(error instanceof CommanderError)) throw error
     exitCode = error.exitCode === 0 ? CODE.ok : CODE.usage
     if (exitCode === CODE.usage && error.code !== 'commander.help')
-      sayFailure({ code: 'usage', detail: usageMessage(error, program.args) }, isJson)
+      sayFailure({ code: 'usage', detail: usageMessage(error, program) }, isJson)
   }
   if (exitCode === CODE.ok) heldWarnings.forEach(warn)
   return exitCode
@@ -122,7 +122,7 @@ const INSTEAD = new Map([
 ])
 
 /** Commander's error message in one line, with a hint on how to proceed. */
-function usageMessage({ code, message }: CommanderError, args: readonly string[]): string {
+function usageMessage({ code, message }: CommanderError, { args, commands }: Command): string {
   const [command = ''] = args
   const typed = [command, args.slice(0, 2).join(' ')].find(words => INSTEAD.has(words))
   if (typed !== undefined) return `there is no ${typed}; ${INSTEAD.get(typed)}`
@@ -134,6 +134,11 @@ function usageMessage({ code, message }: CommanderError, args: readonly string[]
     return 'history lists configurations; for the writes to a key, use shardctl key-history KEY'
   if (code === 'commander.excessArguments' && command === 'balance')
     return 'balance acts once and takes no argument; for automatic balancing, use shardctl balancer'
+  // A command that also acts alone takes a misspelt subcommand for an argument.
+  const subcommands = commands.find(one => one.name() === command)?.commands ?? []
+  const names = subcommands.map(one => one.name())
+  if (code === 'commander.excessArguments' && names.length > 0 && !names.includes(args[1] ?? ''))
+    return `${words}; the subcommands of ${command} are: ${names.join(', ')}`
   if (code === 'commander.unknownOption' && command === 'lock')
     return `${words}; put -- before the command to run`
   if (code === 'commander.missingArgument' && command === 'lock') return `${words}; ${LOCK_USAGE}`

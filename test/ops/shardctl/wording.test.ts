@@ -9,6 +9,8 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite } from 'uvu'
+import { declareCommands } from '../../../ops/shardctl/commands.ts'
+import { listedCommands } from '../../../ops/shardctl/help.ts'
 import { targetsOf } from '../../../server/runtime/discovery/targets-route.ts'
 import { configOf, refusal, scriptedNode } from '../../server/client/scripted-node.ts'
 import { replayShardctl } from '../../support/cluster/transcript.ts'
@@ -76,6 +78,19 @@ test('a mistake in the arguments is named, and leaves every file as it was', asy
   await replayShardctl(golden('usage'), setting)
   assert.deepEqual(readdirSync(cwd, { recursive: true }), ['admin.token', 'folder'])
   assert.equal(readFileSync(join(cwd, 'admin.token'), 'utf8'), 'sg_0123456789\n')
+})
+
+test('each command that also acts alone lists its subcommands after a misspelt one', async () => {
+  const parents = declareCommands(() => async () => {}).commands.filter(
+    ({ commands, registeredArguments }) => commands.length > 0 && registeredArguments.length === 0,
+  )
+  assert.ok(parents.some(parent => parent.name() === 'upgrade'))
+  for (const parent of parents) {
+    const name = listedCommands(parent)[0].name()
+    const { code, err } = await runShardctl([parent.name(), `${name}x`], env)
+    assert.equal(code, 2)
+    assert.match(err, new RegExp(`(Did you mean|subcommands of).* ${name}\\b`))
+  }
 })
 
 test('a cluster with a replica down is shown in tables, as a verdict and in a plan', async () => {
