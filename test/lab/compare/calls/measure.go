@@ -1,4 +1,4 @@
-// Runs each kind of call (kinds.go) on two systems in turn, for calls.ts, and prints a line of JSON
+// Runs each kind of call (kinds.go) on two systems in short turns, for calls.ts, and prints a line of JSON
 // for each. A measurement is a fixed number of operations. Its CPU time counts from a system at rest
 // until it is at rest again, so it includes the work that the system defers.
 package main
@@ -10,6 +10,7 @@ import (
 	"math"
 	"os"
 	"regexp"
+	"sync"
 	"syscall"
 	"time"
 	"unsafe"
@@ -31,6 +32,10 @@ const (
 	restWaitMax = 10 * time.Second
 	// The period of our dashboard's scrapes, which are the largest work at idle.
 	idleWindow = 10 * time.Second
+	// A shared machine's speed can halve within seconds, so both systems must work in the same ones.
+	turnsMax = 8
+	// The operations of each caller in a turn, unless it is alone.
+	turnOperationsMin = 4
 )
 
 // A system under measurement. calls.ts gives the exported fields.
@@ -59,7 +64,7 @@ type usage struct {
 	CPUSeconds []float64 `json:"cpuSeconds"`
 	// The time over which CPUSeconds was counted.
 	WindowSeconds float64 `json:"windowSeconds"`
-	// The time until the last operation ended.
+	// The time of its own turns.
 	Seconds    float64 `json:"seconds"`
 	Operations int     `json:"operations"`
 	Trouble    string  `json:"trouble,omitempty"`
@@ -125,8 +130,7 @@ func measureIdle(sides []*side) {
 	report(map[string]any{"idle": idle})
 }
 
-// Measures a kind by each transport. Both sides prepare at once, to save time. Theirs is measured
-// first, while ours waits for its flush.
+// Measures a kind by each transport. Both sides prepare at once, to save time.
 func measureKind(sides []*side, k kind, transports []string) {
 	rounds := make([][]*round, len(sides))
 	each(len(sides), len(sides), func(at int) {
@@ -136,8 +140,12 @@ func measureKind(sides []*side, k kind, transports []string) {
 			rounds[at] = append(rounds[at], r)
 		}
 	})
-	for at := len(sides) - 1; at >= 0; at-- {
-		sides[at].measure(rounds[at])
+	each(len(sides), len(sides), func(at int) { sides[at].settle() })
+	for at := range transports {
+		measureInTurns([]*round{rounds[0][at], rounds[1][at]})
+	}
+	if k.traits&writes != 0 {
+		each(len(sides), len(sides), func(at int) { sides[at].measureFlush(rounds[at]) })
 	}
 	each(len(sides), len(sides), func(at int) {
 		for _, r := range rounds[at] {
@@ -153,42 +161,65 @@ func measureKind(sides []*side, k kind, transports []string) {
 	}
 }
 
-// The rounds share the wait for the flush, and its CPU time in proportion to their operations.
-func (s *side) measure(rounds []*round) {
-	s.settle()
-	var measured []*usage
-	operations := 0
+// Measures the same round of each side. Its CPU also counts in the other's turns, for deferred work.
+func measureInTurns(rounds []*round) {
+	ended := make(chan bool)
+	var begun, counted sync.WaitGroup
 	for _, r := range rounds {
-		if r.used.Trouble == "" {
-			r.used = r.measure()
-			measured = append(measured, &r.used)
-			operations += r.count
+		r := r
+		begun.Add(1)
+		counted.Add(1)
+		go func() {
+			defer counted.Done()
+			used := r.side.usageOf(func() {
+				begun.Done()
+				<-ended
+				r.side.rest()
+			})
+			r.used.CPUSeconds, r.used.WindowSeconds, r.used.Operations = used.CPUSeconds, used.WindowSeconds, r.count
+		}()
+	}
+	begun.Wait()
+	turns := rounds[0].turns()
+	for turn := 0; turn < turns; turn++ {
+		for _, r := range rounds {
+			r.takeTurn(turn*r.count/turns, (turn+1)*r.count/turns)
 		}
 	}
-	if rounds[0].kind.traits&writes == 0 {
-		return
-	}
-	tail := s.usageOf(s.settle)
-	for _, used := range measured {
-		share := float64(used.Operations) / float64(operations)
-		used.WindowSeconds += share * tail.WindowSeconds
-		for at, seconds := range tail.CPUSeconds {
-			used.CPUSeconds[at] += share * seconds
-		}
-	}
+	close(ended)
+	counted.Wait()
 }
 
-func (r *round) measure() usage {
-	var trouble string
-	var elapsed time.Duration
-	used := r.side.usageOf(func() {
-		start := time.Now()
-		trouble = troubleOf(func() { r.run(r.warmUps, r.count) })
-		elapsed = time.Since(start)
-		r.side.rest()
-	})
-	used.Seconds, used.Operations, used.Trouble = elapsed.Seconds(), r.count, trouble
-	return used
+func (r *round) turns() int {
+	turns := r.count
+	if callers := r.kind.callers; callers > 1 {
+		turns /= turnOperationsMin * callers
+	}
+	return int(math.Max(1, math.Min(turnsMax, float64(turns))))
+}
+
+func (r *round) takeTurn(first, end int) {
+	if r.used.Trouble != "" {
+		return
+	}
+	start := time.Now()
+	r.used.Trouble = troubleOf(func() { r.run(r.warmUps+first, end-first) })
+	r.used.Seconds += time.Since(start).Seconds()
+}
+
+// The rounds share the wait for the flush, and its CPU time in proportion to their operations.
+func (s *side) measureFlush(rounds []*round) {
+	tail, operations := s.usageOf(s.settle), 0
+	for _, r := range rounds {
+		operations += r.count
+	}
+	for _, r := range rounds {
+		share := float64(r.count) / float64(operations)
+		r.used.WindowSeconds += share * tail.WindowSeconds
+		for at, seconds := range tail.CPUSeconds {
+			r.used.CPUSeconds[at] += share * seconds
+		}
+	}
 }
 
 func report(line any) {
