@@ -27,6 +27,8 @@ const MARKED_RANGES = 256
 
 /** Compacting one change costs about as much as searching this many runs for the start of a range. */
 const SEARCHES_PER_CHANGE = 1
+/** Or as much as a scan's passing this many changes of a run, with the look-ups of their rows. */
+const PASSES_PER_CHANGE = 5
 
 export class LmdbBase {
   /** The changes in all runs, as of the last `refresh`. */
@@ -40,8 +42,8 @@ export class LmdbBase {
   /** Cached scan positions, keyed by the end of the range, which all its pages share. */
   private marks = new Map<ByteString, Marks>()
 
-  /** The searches in runs that `countScan` has counted since the last compaction. */
-  private searches = 0
+  /** What the runs have cost scans since the last compaction, in changes that it would compact. */
+  private scanCost = 0
 
   /** `index` may already cover some of the state's runs; the others are indexed here. */
   constructor(
@@ -66,20 +68,20 @@ export class LmdbBase {
     this.list = readRuns(this.file, this.state)
     if (this.list.runs[0]?.first !== oldest?.first) {
       this.marks = new Map()
-      this.searches = 0
+      this.scanCost = 0
     }
     this.unmergedChanges = this.list.runs.reduce((sum, { changes }) => sum + changes, 0)
     this.index.follow(this.list, this.read)
   }
 
   /**
-   * Counts a scan, which searches every run however short it is. Returns true each time the searches
-   * have cost as much as a compaction would.
+   * Counts a scan, which searches every run however short it is. Returns true each time the runs
+   * have cost scans as much as a compaction would.
    */
   countScan(): boolean {
-    this.searches += this.list.runs.length
-    if (this.searches <= SEARCHES_PER_CHANGE * this.unmergedChanges) return false
-    this.searches = 0
+    this.scanCost += this.list.runs.length / SEARCHES_PER_CHANGE
+    if (this.scanCost <= this.unmergedChanges) return false
+    this.scanCost = 0
     return true
   }
 
@@ -121,10 +123,10 @@ export class LmdbBase {
    * finished within one event-loop turn.
    */
   cursors(range: StoreRange): ChangeCursor[] {
-    const { read, index } = this
+    const { read, index, onPassed } = this
     const tree = new TreeScan(this.file.views[this.state], this.held, range)
     if (this.list.runs.length === 0) return [tree]
-    const blocks = { read, near: index.near.bind(index), marks: this.marksOf(range) }
+    const blocks = { read, near: index.near.bind(index), marks: this.marksOf(range), onPassed }
     return [tree, ...cursorsOfRuns(this.list.runs, blocks, range)]
   }
 
@@ -147,6 +149,10 @@ export class LmdbBase {
     base.list = this.list
     base.marks = this.marks
     return { base, release }
+  }
+
+  private readonly onPassed = (changes: number): void => {
+    this.scanCost += changes / PASSES_PER_CHANGE
   }
 
   private readonly read = (number: number): Buffer => {

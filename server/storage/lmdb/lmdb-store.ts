@@ -198,7 +198,7 @@ export class LmdbStore extends DurableStore<Layers> {
     this.writeIfLarge(this.current)
   }
 
-  /** Many short scans get the runs compacted. Those of `range` are mostly long, or background work. */
+  /** Many scans get the runs compacted. Those of `range` are mostly done once, or background work. */
   override cursor(range: StoreRange): StoreCursor {
     const { base, number } = this.current
     if (base?.countScan()) this.parts.writer.merge(number)

@@ -18,6 +18,8 @@ export type Blocks = {
   readonly near?: (run: Run, key: ByteString) => Run
   /** The cached positions of this range. The scan reads and updates them. */
   readonly marks?: Marks | undefined
+  /** A forward scan has reached the end of a block with this many changes. */
+  readonly onPassed?: (changes: number) => void
 }
 
 /**
@@ -165,6 +167,7 @@ class RunCursor implements ChangeCursor {
 
   private readKey(): void {
     if (this.index === countOf(this.block)) {
+      this.blocks.onPassed?.(this.index)
       if (this.number + 1 === this.run.end) {
         this.key = null
         return

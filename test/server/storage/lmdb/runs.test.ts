@@ -298,6 +298,28 @@ on('runs are merged once short scans have searched them often', { isAlways: true
   assert.is(firstKey(), '7a')
 })
 
+on(
+  'runs are merged once long scans have passed their keys often',
+  { isAlways: true },
+  async rig => {
+    const { store, runs } = rig
+    store.transact(transaction => {
+      for (let index = 0; index < 5_000; index++) transaction.put(`k${index}`, bytes('v'))
+    })
+    await store.flush()
+    const countKeys = () => {
+      let count = 0
+      for (const cursor = store.cursor({ from: 'k', to: 'l' }); cursor.next();) count += 1
+      return count
+    }
+    for (let scan = 0; scan < 4; scan++) countKeys()
+    assert.is(runs(), 1)
+    for (let scan = 0; scan < 3; scan++) countKeys()
+    await until(() => store.unmergedChanges === 0)
+    assert.is(countKeys(), 5_000)
+  },
+)
+
 test('runs are merged once they delete many keys in a row', () => {
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'runs-'))
   const file = openLmdbFile({ dir, mapBytes: MAP_BYTES })
