@@ -42,6 +42,8 @@ const PASSES_PER_STEP = 25
 const LOGGED_PASSES_PER_STEP = 100
 /** After this many steps back through a key's changes, a read first tries `changeBefore`. */
 const HOPS_MAX = 16
+/** Passing this many changes costs about as much as asking whether a span is quiet. */
+const PASSED_CHANGES_MIN = 16
 
 /** A key's newest change, which may be a deletion or precede a tombstone; null if it has none. */
 export function indexOf(rows: Rows, key: ByteString): IndexRow | null {
@@ -224,8 +226,14 @@ export function entryOf(
 /**
  * Reads one page of changes. It reaches back to the sweep, not only to the compaction: a watcher
  * that is a moment behind then survives a compaction of the newest revision, as it does in etcd.
+ * If the page begins with other keys' changes, `isQuietFrom` may spare it the rest.
  */
-export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budget: Budget): Result {
+export function changesFrom(
+  { rows, header }: { readonly rows: Rows; readonly header: Header },
+  call: ChangesCall,
+  budget: Budget,
+  isQuietFrom: (revision: number) => boolean,
+): Result {
   const { revision, sweptTo, resumed } = header
   const { start } = call
   if (header.load !== null && start.revision <= revision) return failed(header, 'compacted')
@@ -234,11 +242,16 @@ export function changesFrom(rows: Rows, header: Header, call: ChangesCall, budge
   if (start.revision > revision) return { type: 'changes', revision, changes, next: start }
   // The slices of an unfinished delete lie beyond the end.
   const end = { revision: revision + 1, sub: 0 }
+  let passed = 0
   for (const cursor = new ChangeCursor(rows, start, revision); cursor.next();) {
     if (budget.isSpent) return { type: 'changes', revision, changes, next: cursor.position }
     budget.charge(1, cursor.size)
     const { change } = cursor
-    if (!isInSpan(change.key, call)) continue
+    if (!isInSpan(change.key, call)) {
+      const isDue = ++passed === PASSED_CHANGES_MIN && changes.length === 0
+      if (isDue && isQuietFrom(cursor.position.revision)) break
+      continue
+    }
     const { position } = cursor
     const isCreation = change.createRevision === position.revision
     const hasPrevious = call.wantsPrevious && !isCreation && position.revision > sweptTo

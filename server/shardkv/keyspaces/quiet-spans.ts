@@ -1,21 +1,30 @@
 // Lets the watchers of a few quiet keys skip the history of the others. Once a page of changes has
-// none of theirs, their index rows tell which revision has the next.
+// none of theirs, their index rows tell which revision has the next. If they are very few, that is
+// asked after the page's first changes too.
 
-import { type Budget, sliceBudget } from './budget.ts'
+import { Budget, sliceBudget } from './budget.ts'
 import { type ChangesCall, overlap, type Position, type Span } from './calls.ts'
 import type { View } from './editor.ts'
 import { changesFrom } from './history.ts'
 import type { Result } from './results.ts'
 import { INDEX, indexHeadForm } from './rows.ts'
 
+/** The index rows that are examined in the middle of a page. */
+const FEW_ROWS = 16
+
 export function readChanges(view: View, call: ChangesCall, total: Budget): Result {
-  const { rows, header, rules } = view
-  const page = changesFrom(rows, header, call, total)
+  const { header, rules } = view
+  const nextChange = (from: number, budget: Budget): number => {
+    const revision = nextChangeOf(view, call, from, budget)
+    total.charge(budget.spent)
+    return revision
+  }
+  const isQuietFrom = (from: number): boolean =>
+    nextChange(from, new Budget(FEW_ROWS)) > header.revision
+  const page = changesFrom(view, call, total, isQuietFrom)
   if (page.type !== 'changes' || page.changes.length > 0 || page.next.revision > header.revision)
     return page
-  const budget = sliceBudget(rules)
-  const revision = nextChangeOf(view, call, page.next.revision, budget)
-  total.charge(budget.spent)
+  const revision = nextChange(page.next.revision, sliceBudget(rules))
   return revision > page.next.revision ? { ...page, next: { revision, sub: 0 } } : page
 }
 

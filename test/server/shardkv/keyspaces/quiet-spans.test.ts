@@ -2,8 +2,11 @@
 
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { RULES } from '../../../../server/base/rules.ts'
+import { Budget } from '../../../../server/shardkv/keyspaces/budget.ts'
 import { isInSpan, spanOfPrefix } from '../../../../server/shardkv/keyspaces/calls.ts'
-import { EVERYTHING } from '../../../../server/shardkv/keyspaces/rows.ts'
+import { readChanges } from '../../../../server/shardkv/keyspaces/quiet-spans.ts'
+import { EVERYTHING, Rows } from '../../../../server/shardkv/keyspaces/rows.ts'
 import { DirectedKeyspace, put, remove } from '../../../support/core/directed-keyspace.ts'
 
 const test = suite('quiet spans')
@@ -52,6 +55,24 @@ test('a long history without a change of the span takes one page', () => {
   space.fill(3 * NOISE)
   const { revision } = space.write(put('q/a'))
   assert.equal(read(space, QUIET), { pages: 2, events: [`q/a ${revision} 1`] })
+})
+
+test('a few quiet keys spare a page the other changes, unless one of them changes in it', () => {
+  const space = new DirectedKeyspace()
+  space.write(put('q/a'))
+  const call = space.changes(space.status.revision + 1, QUIET)
+  space.fill(1_000)
+  const page = () => {
+    const rows = new Rows(1, 1, space.shards.life(space.gid).store)
+    const budget = new Budget(NOISE)
+    const view = { rows, header: rows.header(), rules: RULES.at(-1), time: 0 }
+    return { ...readChanges(view, call, budget), spent: budget.spent }
+  }
+  const quiet = page()
+  assert.equal([quiet.changes, quiet.next], [[], { revision: space.status.revision + 1, sub: 0 }])
+  assert.ok(quiet.spent < 50, `${quiet.spent} rows`)
+  space.write(put('q/a'))
+  assert.is(page().changes.length, 1)
 })
 
 test('a span with too many keys to examine is read page by page', () => {
