@@ -8,6 +8,7 @@ const WATCH = 'server/etcd/watch'
 const SEGMENTS = 'test/server/shardkv/keyspaces/segments.test.ts'
 const TOMBSTONES = 'test/server/shardkv/keyspaces/tombstones.test.ts'
 const QUIET_SPANS = 'test/server/shardkv/keyspaces/quiet-spans.test.ts'
+const FURTHER_PAGES = 'test/server/shardkv/keyspaces/further-pages.test.ts'
 const RENEWALS = 'test/server/shardkv/keyspaces/renewals.test.ts'
 const SCRIPTED = 'test/server/etcd/scripted.test.ts'
 const FEED = 'test/server/etcd/feed.test.ts'
@@ -276,6 +277,27 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
     find: ' || previous.revision <= header.resumed',
     replace: '',
     by: { file: 'test/server/shardkv/keyspaces/keyspaces.test.ts', test: 'a sweep counts no row' },
+  },
+  {
+    name: 'keyspace-first-page-unconfirmed',
+    file: `${CORE}/calls.ts`,
+    find: ' && only.cursor !== null',
+    replace: '',
+    by: { file: FURTHER_PAGES, test: 'anything current' },
+  },
+  {
+    name: 'keyspace-page-from-a-leader-that-is-behind',
+    file: `${CORE}/keyspaces.ts`,
+    find: ' && revision <= header.revision',
+    replace: '',
+    by: { file: FURTHER_PAGES, test: 'anything current' },
+  },
+  {
+    name: 'keyspace-skip-passes-the-last-revision',
+    file: `${CORE}/quiet-spans.ts`,
+    find: 'new Budget(FEW_ROWS)) > header.revision',
+    replace: 'new Budget(FEW_ROWS)) >= header.revision',
+    by: { file: QUIET_SPANS, test: 'a few quiet keys' },
   },
   {
     name: 'keyspace-skip-passes-a-tombstone',

@@ -438,6 +438,17 @@ export function kindOf(call: Call): CallKind {
   }
 }
 
+/**
+ * The revision at which the call goes on with an earlier read; null if it does anything else. No
+ * revision is issued twice, so any replica that has that one returns the same keys.
+ */
+export function continuedRevisionOf(call: Call): number | null {
+  if (call.type !== 'txn' || call.compares.length > 0) return null
+  const [only, second] = call.success
+  const isPage = only?.type === 'scan' && only.cursor !== null && second === undefined
+  return isPage && only.revision > 0 ? only.revision : null
+}
+
 export function isKeyspaceRequest(request: unknown): request is KeyspaceRequest {
   return isRecord(request) && request.type === 'keyspace'
 }

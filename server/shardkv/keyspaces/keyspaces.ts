@@ -17,7 +17,15 @@ import { encodeCommand } from '../wire/command.ts'
 import type { KeyReply, ShardkvReply } from '../wire/reply.ts'
 import { AGAIN, runBatch, runRead, runWrite } from './batch.ts'
 import { Budget, BYTES_PER_COST, sliceBudget, WRITE_COST } from './budget.ts'
-import { type Call, decodeCalls, isLogged, type KeyspaceRequest, keyOf, kindOf } from './calls.ts'
+import {
+  type Call,
+  continuedRevisionOf,
+  decodeCalls,
+  isLogged,
+  type KeyspaceRequest,
+  keyOf,
+  kindOf,
+} from './calls.ts'
 import type { KeyspaceCommand } from './command.ts'
 import { deleteSlice } from './deletion.ts'
 import { Editor, type View } from './editor.ts'
@@ -69,7 +77,7 @@ export class Keyspaces {
   submit(id: number, request: KeyspaceRequest, shard: number, context: Context): Taken {
     // Until a new leader has applied all earlier slots, its clock may lag behind the log's.
     if (!context.isLeader) return 'notLeader'
-    if (request.kind === 'read') return context.read(id, request, request.count)
+    if (request.kind === 'read') return this.takeRead(id, request, shard, context)
     if (request.kind === 'poll') return this.poll(id, request, shard, context)
     if (request.kind === 'renew' && this.defers(request, shard, context))
       return context.read(id, request, request.count)
@@ -87,6 +95,15 @@ export class Keyspaces {
       calls: request.calls,
     } as const
     return context.propose(encodeCommand(command), id)
+  }
+
+  /** A further page of a range needs no confirmation of the leader, which its first page has had. */
+  private takeRead(id: number, request: KeyspaceRequest, shard: number, context: Context): Taken {
+    const hasRoom = !this.dependencies.state.stepReads.isSpent(context)
+    if (!hasRoom || !isFurtherPage(request, shard, context))
+      return context.read(id, request, request.count)
+    context.reply(id, this.read(request, context))
+    return 'taken'
   }
 
   /** Whether all the batch's renewals can do without the log. */
@@ -298,4 +315,17 @@ export class Keyspaces {
     this.slot.budget.charge(budget.spent)
     return null
   }
+}
+
+/** Whether the batch only goes on with a read, at a revision that this replica has. */
+function isFurtherPage(
+  { id, count, calls }: KeyspaceRequest,
+  shard: number,
+  { store }: Context,
+): boolean {
+  const [call] = (count === 1 && decodeCalls(calls)) || []
+  const revision = call === undefined ? null : continuedRevisionOf(call)
+  if (revision === null) return false
+  const header = new Rows(shard, id, store).header()
+  return header !== null && revision <= header.revision
 }
