@@ -9,6 +9,7 @@ import { connect } from 'node:tls'
 import { STORE_FLUSH_MS } from '../../../server/base/limits.ts'
 import { costOf } from '../../support/cluster/process-cost.ts'
 import type { Bench } from './bench.ts'
+import { Deployed } from './deployed.ts'
 import { goCalls } from './go-load.ts'
 import type { SystemName } from './rows.ts'
 import type { System } from './system.ts'
@@ -65,7 +66,11 @@ export async function measureCalls(bench: Bench, options: CallsOptions): Promise
   await bench.have([])
   await bench.have(names)
   const systems = names.map(name => bench.system(name))
-  for (const system of systems) await system.leaderUrl()
+  for (const system of systems) {
+    await system.leaderUrl()
+    // It would defragment the stores after one row's unmeasured clean-up, during some later row.
+    if (system instanceof Deployed) await system.cluster.shardctl('balancer', 'off')
+  }
   const curve = await curveOf(systems[0])
   console.log(`key exchange: ${curve}`)
   const sides = systems.map(({ nodeUrls, caFile, certDir, pids }, at) => {
