@@ -156,6 +156,8 @@ export type Rules = {
   readonly hasIndexHints: boolean
   /** A leader acknowledges most renewals of leases before it logs them (keyspaces/renewals.ts). */
   readonly defersRenewals: boolean
+  /** In key history, a change of a keyspace's key also stands for the one row before it. */
+  readonly joinsRowReports: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -222,6 +224,7 @@ const VERSION_0 = {
   hasTombstones: false,
   hasIndexHints: false,
   defersRenewals: false,
+  joinsRowReports: false,
 } as const
 
 const VERSION_1 = {
@@ -302,6 +305,7 @@ const VERSION_7 = {
   hasTombstones: true,
   hasIndexHints: true,
   defersRenewals: true,
+  joinsRowReports: true,
 } as const
 
 /**

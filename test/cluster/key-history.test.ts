@@ -163,7 +163,7 @@ test('every file that changes a key reports the change', () => {
   ])
   assert.equal(calls(/\b(writeF|f)eed\.add\(/g), [
     'atomic/task-applier.ts 2',
-    'keyspaces/rows.ts 1',
+    'keyspaces/rows.ts 2',
     'kv/expiry.ts 1',
     'kv/writes.ts 1',
     'restore/loader.ts 1',

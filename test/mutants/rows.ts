@@ -36,6 +36,20 @@ export const ROWS_MUTANTS: readonly Mutant[] = [
     by: { file: 'test/cluster/key-history.test.ts', test: 'leave no gap' },
   },
   {
+    name: 'rows-joined-before-version-7',
+    file: 'server/shardkv/keyspaces/rows.ts',
+    find: ' || !this.target.applied.rules.joinsRowReports',
+    replace: '',
+    by: { file: 'test/server/shardkv/keyspaces/tombstones.test.ts', test: 'one record for each' },
+  },
+  {
+    name: 'rows-joined-count-one-version',
+    file: 'ops/archive/history/runs.ts',
+    find: '  if (code >= AFTER_ROW) return 2\n',
+    replace: '',
+    by: { file: 'test/ops/archive/key-history.test.ts', test: 'accounts for both versions' },
+  },
+  {
     name: 'rows-restored-within-native-limits',
     file: 'server/shardkv/restore/batch.ts',
     find: 'limitsOf(key)',

@@ -9,6 +9,7 @@ import { ByteReader, ByteWriter } from '../../../server/base/bytes.ts'
 import type { HistoryWrite } from '../../../server/telemetry/history/history-model.ts'
 import { HASH_BYTES } from '../../../server/telemetry/history/key-hasher.ts'
 import {
+  AFTER_ROW,
   FIELD,
   IN_TRANSACTION,
   KIND_CODES,
@@ -156,7 +157,7 @@ export function writesIn(run: Run, hash: Buffer): readonly PlacedWrite[] {
     if (head % 2 === 1) label = reader.uint()
     version += stepOf(label, view, at)
     if (match === at && !isRows(label)) {
-      const op = KIND_NAMES.get(label % IN_TRANSACTION) ?? 'write'
+      const op = KIND_NAMES.get((label % IN_TRANSACTION) % AFTER_ROW) ?? 'write'
       const entry: HistoryWrite = {
         type: 'write',
         atMs,
@@ -179,7 +180,9 @@ export function writesIn(run: Run, hash: Buffer): readonly PlacedWrite[] {
 /** By how much a write of this kind or label raises the shard's version. Its hash is at `at`. */
 function stepOf(kind: number, view: DataView, at: number): number {
   if (isRows(kind)) return view.getUint32(at, true)
-  return kind % IN_TRANSACTION === KIND_CODES.touch ? 0 : 1
+  const code = kind % IN_TRANSACTION
+  if (code >= AFTER_ROW) return 2
+  return code === KIND_CODES.touch ? 0 : 1
 }
 
 function isRows(kind: number): boolean {

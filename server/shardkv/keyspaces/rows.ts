@@ -19,6 +19,7 @@ import {
   uintLength,
 } from '../../base/bytes.ts'
 import { ROW_PREFIX_LENGTH, rowPrefix } from '../../base/keyspace-rows.ts'
+import type { Rules } from '../../base/rules.ts'
 import {
   asBytes,
   cursorOver,
@@ -175,7 +176,13 @@ export function hasVersion7Form(row: ByteString, value: Uint8Array): boolean {
 }
 
 export function positionKey({ revision, sub }: Position): ByteString {
-  return numberKey(revision) + uint32Key(sub)
+  const high = Math.floor(revision / 2 ** 32)
+  // biome-ignore format: a line for each number
+  return String.fromCharCode(
+    high >>> 16, (high >>> 8) & 255, high & 255,
+    revision >>> 24, (revision >>> 16) & 255, (revision >>> 8) & 255, revision & 255,
+    sub >>> 24, (sub >>> 16) & 255, (sub >>> 8) & 255, sub & 255,
+  )
 }
 
 export function positionIn(key: ByteString): Position {
@@ -281,16 +288,32 @@ export class RowCursor {
   }
 }
 
+/**
+ * Methods that end in `At` give or take a row's key in the store. V8 copies a concatenated string when
+ * it is first read, so the steps of a put share one.
+ */
 export class Rows {
   private readonly store: Source
   /** What precedes a row's name in the store. */
-  private readonly prefix: ByteString
+  protected readonly prefix: ByteString
+  private readonly changePrefix: ByteString
+  private lastIndex: { readonly key: ByteString; readonly at: ByteString } | null = null
   /** Null until they are needed. */
   protected knownTombstones: readonly Tombstone[] | null = null
 
   constructor(shard: number, id: number, store: Source) {
     this.store = store
     this.prefix = dataKey(shard, rowPrefix(id))
+    this.changePrefix = this.prefix + CHANGE
+  }
+
+  indexAt(key: ByteString): ByteString {
+    if (this.lastIndex?.key !== key) this.lastIndex = { key, at: this.prefix + INDEX + key }
+    return this.lastIndex.at
+  }
+
+  changeAt(position: Position): ByteString {
+    return this.changePrefix + positionKey(position)
   }
 
   header(): Header | null {
@@ -304,7 +327,11 @@ export class Rows {
   }
 
   get<T>(row: ByteString, rowForm: form.Form<T>): T | null {
-    const found = this.find(row, true)
+    return this.getAt(this.prefix + row, rowForm)
+  }
+
+  getAt<T>(at: ByteString, rowForm: form.Form<T>): T | null {
+    const found = findVersioned(this.store, at, true)
     return found && rowForm.read(new ByteReader(found.source, found.start, found.end), 0)
   }
 
@@ -354,10 +381,12 @@ export class Rows {
   }
 }
 
+type RowTarget = WriteTarget & { readonly applied: { readonly rules: Rules } }
+
 export class RowWriter extends Rows {
   /** By how much the rows have grown since this was last set to 0, without the header. */
   growth = 0
-  private readonly target: WriteTarget
+  private readonly target: RowTarget
   private readonly record: ShardState
   private readonly keyPrefix: ByteString
   private readonly feed: WriteFeed
@@ -365,7 +394,7 @@ export class RowWriter extends Rows {
   /** The shard's version up to which the feed has been told. */
   private reported: number
 
-  constructor(id: number, target: WriteTarget, record: ShardState, feed: WriteFeed) {
+  constructor(id: number, target: RowTarget, record: ShardState, feed: WriteFeed) {
     super(target.shard, id, target.transaction)
     this.target = target
     this.record = record
@@ -381,10 +410,11 @@ export class RowWriter extends Rows {
    */
   addChange(position: Position, change: ChangeRow, load: LoadPurpose | null = null): number {
     const { key, value, version } = change
-    this.reportRest()
+    const isJoined = this.record.version === this.reported + 1 && load === null
+    if (!isJoined || !this.target.applied.rules.joinsRowReports) this.reportRest()
     const size = CHANGE_HEAD_BYTES + key.length + value.length
     const encoded = this.packer.pack(changeForm, change, size)
-    this.overwrite(CHANGE + positionKey(position), null, encoded)
+    this.overwriteAt(this.changeAt(position), null, encoded)
     this.reportKey(key, version === 0, load)
     return encoded.end - encoded.start
   }
@@ -392,7 +422,7 @@ export class RowWriter extends Rows {
   /** `before` is the key's index row now. */
   setIndex(key: ByteString, before: IndexRow | null, next: IndexRow): void {
     const encoded = this.packer.pack(indexForm, next, INDEX_BYTES_MAX)
-    this.overwrite(INDEX + key, before && indexSize(before), encoded)
+    this.overwriteAt(this.indexAt(key), before && indexSize(before), encoded)
   }
 
   /**
@@ -432,16 +462,18 @@ export class RowWriter extends Rows {
 
   private reportKey(key: ByteString, isGone: boolean, load: LoadPurpose | null): void {
     const { shard } = this.target
-    assert(this.record.version === this.reported + 1, "a key's report has one version", shard)
+    const span = this.record.version - this.reported
+    assert(span === 1 || (span === 2 && load === null), "a key's report has one version", shard)
     const kinds = load === null ? USUAL_KINDS : LOAD_KINDS[load]
-    this.feed.add(isGone ? kinds.gone : kinds.set, shard, this.keyPrefix + INDEX + key)
+    this.feed.add(isGone ? kinds.gone : kinds.set, shard, this.dataKeyAt(this.indexAt(key)), span)
     this.reported = this.record.version
   }
 
   /** Reports the versions of the other rows, which the history of native keys would take for a gap. */
   reportRest(): void {
     const { version } = this.record
-    if (version > this.reported) this.feed.addRows(this.target.shard, version - this.reported)
+    if (version > this.reported)
+      this.feed.add('rows', this.target.shard, '', version - this.reported)
     this.reported = version
   }
 
@@ -451,37 +483,51 @@ export class RowWriter extends Rows {
   }
 
   put(row: ByteString, value: Uint8Array): void {
-    this.write(row, this.find(row, false), wholeOf(value))
+    this.writeAt(this.prefix + row, this.find(row, false), wholeOf(value))
   }
 
   /** Returns the size of the deleted value; 0 if there was no such row. */
   delete(row: ByteString): number {
     const current = row === HEADER ? null : this.find(row, false)
-    if (current !== null) this.write(row, current, null)
+    if (current !== null) this.writeAt(this.prefix + row, current, null)
     return current?.size ?? 0
   }
 
   /** Writes or deletes a row whose value is known to have `size` (null: no row), without a look-up. */
   overwrite(row: ByteString, size: number | null, value: Slice | null): void {
+    this.overwriteAt(this.prefix + row, size, value)
+  }
+
+  private overwriteAt(at: ByteString, size: number | null, value: Slice | null): void {
+    const { transaction, shard } = this.target
     if (isStrict)
-      assert((this.find(row, false)?.size ?? null) === size, 'a row is as known', this.target.shard)
-    this.write(row, size === null ? null : { size, version: 0, dueAt: 0 }, value)
+      assert(
+        (findVersioned(transaction, at, false)?.size ?? null) === size,
+        'a row is as known',
+        shard,
+      )
+    this.writeAt(at, size === null ? null : { size, version: 0, dueAt: 0 }, value)
   }
 
   /** Writes the header, unless it is stored like this already. */
   putHeader(header: Header): void {
     const current = this.find(HEADER, true)
     const value = form.encode(headerForm, header)
-    if (current === null || !value.equals(current.value))
-      this.write(HEADER, current, wholeOf(value))
+    if (current !== null && value.equals(current.value)) return
+    const { growth } = this
+    this.writeAt(this.prefix + HEADER, current, wholeOf(value))
+    this.growth = growth
   }
 
-  private write(row: ByteString, current: Replaced | null, value: Slice | null): void {
-    const key = this.keyPrefix + row
+  private dataKeyAt(at: ByteString): ByteString {
+    return at.slice(this.prefix.length - ROW_PREFIX_LENGTH)
+  }
+
+  private writeAt(storeKey: ByteString, current: Replaced | null, value: Slice | null): void {
+    const key = this.dataKeyAt(storeKey)
     const version = this.record.version + 1
     const next = value && new Versioned(version, value.source, value.start, value.end)
-    replace(this.target, this.record, key, { current, next, version })
-    if (row === HEADER) return
+    replace(this.target, this.record, key, { current, next, version, storeKey })
     if (current !== null) this.growth -= key.length + current.size
     if (next !== null) this.growth += key.length + next.size
   }

@@ -38,6 +38,8 @@ type Replacement = {
   readonly version: number
   /** The key is deleted because its TTL ran out. */
   readonly isExpired?: boolean
+  /** `dataKey` of the key, if the caller has it. */
+  readonly storeKey?: ByteString
 }
 
 const NOTHING = new Uint8Array(0)
@@ -47,7 +49,7 @@ export function replace(
   target: WriteTarget,
   state: ShardState,
   key: ByteString,
-  { current, next, version, isExpired = false }: Replacement,
+  { current, next, version, isExpired = false, storeKey }: Replacement,
 ): void {
   assert(version === state.version + 1, "a shard's versions have no gaps", target.shard)
   assert(
@@ -56,7 +58,7 @@ export function replace(
     target.shard,
   )
   if (isStrict) assert((current?.version ?? 0) < version, "a key's version rises", target.shard)
-  store(target, key, next)
+  store(target, key, next, storeKey)
   updateTtlIndex(target, key, current?.dueAt ?? 0, next?.dueAt ?? 0)
   countChange(state, key, current?.size ?? null, next?.size ?? null)
   const { exactKeys } = target.applied.rules
@@ -106,8 +108,8 @@ function store(
   { shard, transaction, changed }: WriteTarget,
   key: ByteString,
   next: Versioned | null,
+  at = dataKey(shard, key),
 ) {
-  const at = dataKey(shard, key)
   if (next === null) transaction.delete(at)
   else transaction.put(at, next)
   changed?.push(relativeDataKey(key))

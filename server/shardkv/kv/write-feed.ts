@@ -34,8 +34,8 @@ export type WriteObserver = {
   /** The name of the token behind a pending request. */
   tokenOf(requestId: number): string | null
   /**
-   * `version` is the shard's version after the write. A touch leaves it unchanged, `rows` raises it
-   * by `span`, and any other write by one.
+   * `version` is the shard's version after the write. A touch leaves it unchanged, and any other
+   * write raises it by `span`. That is 1, but for `rows`, and for a put or delete after one row.
    */
   onWrite(
     kind: WriteKind,
@@ -94,13 +94,8 @@ export class WriteFeed {
   }
 
   /** Reports a write. Call it after the shard's version is updated. */
-  add(kind: WriteKind, shard: number, key: ByteString): void {
-    this.observer?.onWrite(kind, key, shard, this.group.shard(shard).version, this.origin)
-  }
-
-  /** Reports that rows have taken the shard's last `span` versions. */
-  addRows(shard: number, span: number): void {
-    this.observer?.onWrite('rows', '', shard, this.group.shard(shard).version, this.origin, span)
+  add(kind: WriteKind, shard: number, key: ByteString, span = 1): void {
+    this.observer?.onWrite(kind, key, shard, this.group.shard(shard).version, this.origin, span)
   }
 
   /** Remembers the token of the local request that begins a transaction. */

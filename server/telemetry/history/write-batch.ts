@@ -30,6 +30,11 @@ export const KIND_CODES: Readonly<Record<WriteKind, number>> = {
   rows: 8,
   import: 9,
 }
+/**
+ * Added to the code of a put or delete that also accounts for the version before its own. In a
+ * keyspace that is the index row of the change before, so most changes need one record and not two.
+ */
+export const AFTER_ROW = 10
 /** Added to the code of a transaction's write. */
 export const IN_TRANSACTION = 16
 export const KINDS_END = 32

@@ -6,6 +6,7 @@ import type { ByteString } from '../../base/bytes.ts'
 import type { WriteKind, WriteOrigin } from '../../shardkv/kv/write-feed.ts'
 import { HASH_BYTES, KeyHasher } from './key-hasher.ts'
 import {
+  AFTER_ROW,
   encodeBatch,
   FIELD,
   IN_TRANSACTION,
@@ -64,7 +65,8 @@ export class WriteRecorder {
     if (by.epoch !== this.epoch || by.identity !== this.identity) this.flush()
     const hasher = this.hasher ?? this.open(by)
     const { view, length: at } = this
-    const code = KIND_CODES[kind] + (by.isTransaction ? IN_TRANSACTION : 0)
+    const afterRow = kind !== 'rows' && span > 1 ? AFTER_ROW : 0
+    const code = KIND_CODES[kind] + afterRow + (by.isTransaction ? IN_TRANSACTION : 0)
     if (kind === 'rows') this.records.writeUIntLE(span, at, HASH_BYTES)
     else hasher.write(key, view, at)
     view.setUint16(at + FIELD.token, this.numberOf(by.tokenName), true)

@@ -50,6 +50,20 @@ test('each kind of gap is named where it lies, with the number of its writes', (
   assert.is(linesOf({ head: 1003 }), `pending 1, 1002 app, missing 1, recovery null, ${old}`)
 })
 
+test('a put or delete after a row accounts for both versions, also at the start of a run', () => {
+  const recorder = rig.recorder()
+  for (const [kind, version] of [
+    ['put', 2],
+    ['delete', 4],
+    ['put', 7],
+  ])
+    recorder.onWrite(kind, 'a', 0, version, rig.origin(version, 'app'), 2)
+  recorder.flush()
+  assert.is(linesOf({ head: 7 }), '7 app, missing 1, 4 app, 2 app')
+  const ops = rig.read('a', { head: 7 }).entries.flatMap(({ op }) => op ?? [])
+  assert.equal(ops, ['put', 'delete', 'put'])
+})
+
 test("a new leader supplies a crashed leader's unsent writes, without tokens", () => {
   const follower = rig.recorder({ isLeading: false })
   put([1])

@@ -190,6 +190,20 @@ test('key history gets each deleted key, with the version that its past names', 
     assert.is(pastOf(space, key).at(-2).shardVersion, versions.get(key), key)
 })
 
+test('key history gets one record for each put of a transaction, from cluster version 7 on', () => {
+  const recordsAt = version => {
+    const space = new DirectedKeyspace(version)
+    space.write(put('first'))
+    const records = []
+    const onWrite = (kind, _row, _shard, _version, _origin, span) => records.push(`${kind} ${span}`)
+    space.shards.life(1).machine.observeWrites({ tokenOf: () => null, onWrite })
+    space.write(put('a'), put('b'), remove(spanOfKey('first')))
+    return records.join()
+  }
+  assert.is(recordsAt(6), 'put 1,rows 1,put 1,rows 1,delete 1,rows 2')
+  assert.is(recordsAt(7), 'put 1,put 2,delete 2,rows 2')
+})
+
 test('the journal of a backup has a record for each version, so that no shard is scanned again', () => {
   const space = new DirectedKeyspace()
   space.fill(300)
