@@ -53,7 +53,7 @@ export function accessProblem(
   wanted: { readonly role: Role; readonly scope?: 'key' | 'node' },
 ): string | null {
   const { grant } = session
-  if (grant.keyPrefix !== '' && wanted.scope !== 'key') {
+  if (grant.rights !== null && wanted.scope !== 'key') {
     return `The token ${grant.name} is restricted to a key prefix and can only open the Keys page.`
   }
   if (roleProblem(grant, wanted.role) === null) return null

@@ -55,7 +55,7 @@ export class Sessions {
   open(token: string, grant: Grant): Session {
     const now = this.nowMs()
     const id = secret()
-    const sealed = seal(JSON.stringify({ ...grant, token }), derive(id, 'key'))
+    const sealed = seal(JSON.stringify({ ...accessOf(grant), token }), derive(id, 'key'))
     this.save({ id: loginIdOf(id), sealed, openedAt: now, seenAt: now })
     return this.remember({ id, token, csrf: csrfOf(id), grant })
   }
@@ -107,7 +107,7 @@ export class Sessions {
     const sessions = [...this.byId.values()]
       .reverse()
       .filter(({ grant }) => !roleProblem(grant, role))
-    const found = sessions.find(session => session.grant.keyPrefix === '' && this.isValid(session))
+    const found = sessions.find(session => session.grant.rights === null && this.isValid(session))
     return found?.token ?? null
   }
 
@@ -121,7 +121,7 @@ export class Sessions {
     if (now - login.openedAt > SESSION_BOUNDS.ageMs) return false
     const grant = this.authenticate(session.token)
     if (!('role' in grant)) return false
-    return isSameAccess(grant, session.grant)
+    return isSameAccess(grant, accessOf(session.grant))
   }
 
   private unsealed(id: string): Session | null {
@@ -160,8 +160,12 @@ export function secret(): string {
   return randomBytes(32).toString('base64url')
 }
 
-function isSameAccess(grant: Grant, atLogin: Omit<z.infer<typeof SEALED>, 'token'>): boolean {
-  return grant.role === atLogin.role && grant.keyPrefix === atLogin.keyPrefix
+function accessOf({ role, rights }: Grant): Omit<z.infer<typeof SEALED>, 'token'> {
+  return { role, keyPrefix: rights?.name ?? '' }
+}
+
+function isSameAccess(grant: Grant, atLogin: ReturnType<typeof accessOf>): boolean {
+  return grant.role === atLogin.role && accessOf(grant).keyPrefix === atLogin.keyPrefix
 }
 
 function loginIdOf(cookie: string): string {

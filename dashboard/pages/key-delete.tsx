@@ -85,7 +85,8 @@ function targetOf(
   session: Session,
 ): Target & Pick<DeleteModel, 'problem'> {
   const prefix = keyOf(fields, 'prefix') ?? ''
-  const place = { delimiter: fields.get('delimiter') || DELIMITER, root: prefixOf(session) }
+  const root = prefixOf(session, fields.get('prefix'))
+  const place = { delimiter: fields.get('delimiter') || DELIMITER, root }
   if (typeof prefix === 'string') return { ...place, prefix, problem: null }
   return { ...place, prefix: '', problem: prefix.problem }
 }

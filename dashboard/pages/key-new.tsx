@@ -70,7 +70,7 @@ export const createKeyAction: Action = {
 /** What the key's field begins with: the folder in `fields`, if the token may write there. */
 function startOf(fields: URLSearchParams, session: Session): string {
   const prefix = keyOf(fields, 'prefix')
-  const root = prefixOf(session)
+  const root = prefixOf(session, typeof prefix === 'string' ? prefix : null)
   return typeof prefix === 'string' && prefix.startsWith(root) ? prefix : root
 }
 

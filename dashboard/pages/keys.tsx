@@ -1,6 +1,7 @@
 // The Keys page: lists a folder, or shows one key's value, place and history, and a form to edit it.
 
 import { type HistoryResult, readKeyHistory } from '../../ops/cluster-state/key-history.ts'
+import { textOf } from '../../server/base/bytes.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'
 import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
@@ -105,7 +106,8 @@ async function loadList(context: PageContext): Promise<SizedList> {
   const { query, session, services } = context
   const access = await keyAccessOf(context)
   // Programs that read the JSON form expect all keys, unless they name a delimiter.
-  const list = await listKeys(query, access, prefixOf(session), context.isJson ? '' : DELIMITER)
+  const root = prefixOf(session, query.get('prefix'))
+  const list = await listKeys(query, access, root, context.isJson ? '' : DELIMITER)
   if (query.get('order') === 'size' && list.search === null && list.delimiter !== '')
     return services.folderMeter.largest(access, list)
   const sizes = query.get('sizes') === 'true' ? await services.folderMeter.of(access, list) : null
@@ -170,7 +172,8 @@ function noticeOf(query: URLSearchParams): KeysModel['notice'] {
 export function Keys({ model, session }: { readonly model: KeysModel; readonly session: Session }) {
   const { key, found, notice, list } = model
   const mayWrite = hasRole(session, 'writer')
-  const root = prefixOf(session)
+  const root = prefixOf(session, list?.prefix ?? key)
+  const hasLinks = session.grant.rights === null
   const folder = list?.prefix ?? folderOf(key ?? '', DELIMITER)
   const place = { root, prefix: folder, delimiter: DELIMITER, reverse: false }
   return (
@@ -190,32 +193,45 @@ export function Keys({ model, session }: { readonly model: KeysModel; readonly s
           </div>
         ) : null}
       </div>
-      {root === '' ? null : (
-        <p class="keys-scope">
-          {`The token ${visible(session.grant.name)} is for keys that begin with `}
-          <code class="key">{visible(root)}</code> only.
-        </p>
-      )}
+      <Scope grant={session.grant} />
       {notice === null ? null : <Notice level={notice.level}>{visible(notice.text)}</Notice>}
       {list === null ? <KeyPath place={place} /> : <KeyBrowser list={list} session={session} />}
       {key === null || found === null ? (
         <LookUp start={folder || root} isOpen={list === null || list.problem !== null} />
       ) : (
         <div class="halves">
-          <ValuePanel model={{ ...model, key, found }} hasLinks={root === ''} />
+          <ValuePanel model={{ ...model, key, found }} hasLinks={hasLinks} />
           {mayWrite ? <Write model={{ ...model, key, found }} session={session} /> : null}
         </div>
       )}
-      {model.history === null ? null : (
-        <HistoryPanel history={model.history} hasLinks={root === ''} />
-      )}
+      {model.history === null ? null : <HistoryPanel history={model.history} hasLinks={hasLinks} />}
     </>
   )
 }
 
-/** The key prefix to which the session's token is restricted; '' for none. */
-export function prefixOf({ grant }: Session): string {
-  return Buffer.from(grant.keyPrefix, 'latin1').toString('utf8')
+function Scope({ grant }: Pick<Session, 'grant'>) {
+  const prefixes = grant.rights?.readable.map(textOf) ?? []
+  if (prefixes.length === 0 || prefixes.includes('')) return null
+  return (
+    <p class="keys-scope">
+      {`The token ${visible(grant.name)} is for keys that begin with `}
+      {prefixes.map((prefix, at) => (
+        <>
+          {at > 0 && ' or '}
+          <a href={`/keys?prefix=${encodeURIComponent(prefix)}`}>
+            <code class="key">{visible(prefix)}</code>
+          </a>
+        </>
+      ))}{' '}
+      only.
+    </p>
+  )
+}
+
+/** The prefix of the session's token that has this key, or else its first; '' if it has none. */
+export function prefixOf({ grant }: Session, key: string | null = null): string {
+  const prefixes = grant.rights?.readable.map(textOf) ?? []
+  return prefixes.toSorted().find(prefix => key?.startsWith(prefix)) ?? prefixes[0] ?? ''
 }
 
 /** The model once a key is selected. */

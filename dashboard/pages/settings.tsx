@@ -131,7 +131,7 @@ function Tokens({ model, session }: SettingsProps) {
       <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
         {model.tokens
           .slice(0, TOKENS_SHOWN)
-          .map(({ name, role, prefix, keyspaces, expiresAt, lastUsedAt }) => (
+          .map(({ name, role, prefix, keyspaces, permissions, expiresAt, lastUsedAt }) => (
             <tr>
               <th scope="row">
                 <ClientLink name={name} />
@@ -139,10 +139,15 @@ function Tokens({ model, session }: SettingsProps) {
               <td>{role}</td>
               <td>
                 {prefix === undefined ? (
-                  (keyspaces?.map(one => one.name).join(', ') ?? 'all')
+                  (keyspaces?.map(one => one.name).join(', ') ?? (permissions ? '' : 'all'))
                 ) : (
                   <code>{`${visible(prefix)}…`}</code>
                 )}
+                {permissions?.map(one => (
+                  <div>
+                    {one.access} <code>{`${visible(one.prefix)}…`}</code>
+                  </div>
+                ))}
               </td>
               <td>
                 {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}

@@ -56,7 +56,7 @@ export function refusalOfMonitor(auth: Auth, caller: Caller): Response | null {
   const grant = auth.authenticate(caller)
   const restricted = () => problem('forbidden', 'the token is restricted to a key prefix')
   const refusal =
-    'code' in grant ? grant : grant.keyPrefix === '' ? roleProblem(grant, 'monitor') : restricted()
+    'code' in grant ? grant : grant.rights === null ? roleProblem(grant, 'monitor') : restricted()
   if (refusal === null) return null
   const { status, headers, body } = problemResponse(refusal, false)
   const response = new Response(body, { status })

@@ -10,7 +10,8 @@ import { RETENTION_MS } from './journal.ts'
 const SAME_CHANGE_MS = 30_000
 
 /** The audit log's words for a creation. The prefix is part of a key, and so is left out. */
-export function creationText({ name, role, prefix }: Omit<TokenEntry, 'hash'>): string {
+export function creationText(token: Omit<TokenEntry, 'hash'>): string {
+  const { name, role, prefix = token.permissions } = token
   return `create the token ${name} with the role ${role}${prefix ? ' for a prefix' : ''}`
 }
 

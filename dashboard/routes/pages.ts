@@ -27,7 +27,7 @@ export function pageRoutes(site: Site): Hono<Env> {
   const app = new Hono<Env>()
   // A token restricted to a key prefix may not see the overview, so it starts at the keys.
   app.get('/', async (request, next) =>
-    request.var.session.grant.keyPrefix === '' ? next() : redirect('/keys'),
+    request.var.session.grant.rights === null ? next() : redirect('/keys'),
   )
   for (const page of site.pages) {
     const add = (route: string, respond: (visit: Visit) => Response | Promise<Response>): void => {

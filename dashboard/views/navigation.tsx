@@ -42,7 +42,7 @@ type NavigationProps = { readonly session: Session; readonly section: Section | 
 
 /** The areas and tabs that the session's token may open. */
 function areasOf({ grant }: Session): readonly Area[] {
-  if (grant.keyPrefix !== '') return AREAS.filter(area => has(area, 'keys'))
+  if (grant.rights !== null) return AREAS.filter(area => has(area, 'keys'))
   return AREAS.flatMap(({ name, tabs }) => {
     const [first, ...more] = tabs.filter(([, , , role = 'monitor']) =>
       includesRole(grant.role, role),

@@ -87,7 +87,7 @@ export class Responses {
         isReloading={isReloading}
         jsonHref={jsonHref}
         cluster={cluster}
-        status={frame.session?.grant.keyPrefix === '' ? reader.health.verdict().status : null}
+        status={frame.session?.grant.rights === null ? reader.health.verdict().status : null}
         assets={assets.urls}
       >
         {body}

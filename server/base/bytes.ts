@@ -362,6 +362,11 @@ function tooFewBytes(): DecodeError {
   return new DecodeError('too few bytes')
 }
 
+/** Encodes text as UTF-8. */
+export function bytesOf(text: string): ByteString {
+  return Buffer.from(text).toString('latin1')
+}
+
 /** Decodes a byte string as UTF-8. */
 export function textOf(bytes: ByteString): string {
   return Buffer.from(bytes, 'latin1').toString('utf8')

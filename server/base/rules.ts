@@ -158,6 +158,8 @@ export type Rules = {
   readonly defersRenewals: boolean
   /** In key history, a change of a keyspace's key also stands for the one row before it. */
   readonly joinsRowReports: boolean
+  /** A token may have permissions. */
+  readonly hasPermissions: boolean
 }
 
 export type SessionBounds = { readonly replies: number; readonly bytes: number }
@@ -225,6 +227,7 @@ const VERSION_0 = {
   hasIndexHints: false,
   defersRenewals: false,
   joinsRowReports: false,
+  hasPermissions: false,
 } as const
 
 const VERSION_1 = {
@@ -306,6 +309,7 @@ const VERSION_7 = {
   hasIndexHints: true,
   defersRenewals: true,
   joinsRowReports: true,
+  hasPermissions: true,
 } as const
 
 /**

@@ -47,6 +47,11 @@ export function hasJobRole({ role }: Pick<TokenEntry, 'role'>): boolean {
   return role === 'monitor' || role === 'backup'
 }
 
+/** Release 0.6.0 would ignore the permissions, and so must never see such a token. */
+export function hasPermissions({ permissions }: Pick<TokenEntry, 'permissions'>): boolean {
+  return permissions !== undefined
+}
+
 /** Whether the token is for the native API, and not for a keyspace. */
 export function isNative(entry: TokenEntry): entry is TokenEntry & TokenRecord {
   return entry.role !== 'keyspace'
@@ -60,6 +65,15 @@ export const TOKEN_BATCH_MAX = 100
 /** A DNS label, since a host name's first label selects among the keyspaces of a token. */
 export const KEYSPACE_NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
 export const TOKEN_KEYSPACES_MAX = 16
+
+/** A token's permissions, and the bytes of all their prefixes. Every process keeps every token. */
+export const PERMISSIONS_MAX = 32
+export const PERMISSION_BYTES_MAX = 1024
+
+/** etcd's types of permission, in the order of their numbers. */
+export const ACCESSES = ['read', 'write', 'readwrite'] as const
+const permission = object({ access: oneOf(...ACCESSES), prefix: text(PERMISSION_BYTES_MAX) })
+export type Permission = ValueOf<typeof permission>
 
 /** The ids begin after the catalog's, which no token reaches. */
 const namedKeyspace = object({ name: text(63, KEYSPACE_NAME), id: integer(1, KEYSPACE_ID_MAX) })
@@ -94,6 +108,8 @@ const clusterFields = {
   keyspaces: optional<readonly NamedKeyspace[] | undefined>(
     list(namedKeyspace, TOKEN_KEYSPACES_MAX),
   ),
+  /** If set, the token reaches only these keys (rights.ts). From cluster version 7 on. */
+  permissions: optional<readonly Permission[] | undefined>(list(permission, PERMISSIONS_MAX)),
 }
 export const tokenEntry = object({ ...recordFields, ...clusterFields, ...lifetimeFields })
 export type TokenEntry = ValueOf<typeof tokenEntry>

@@ -5,7 +5,10 @@
 import * as z from 'zod'
 import { KEYSPACE_ID_MAX } from '../base/keyspace-rows.ts'
 import {
+  ACCESSES,
   KEYSPACE_NAME,
+  PERMISSION_BYTES_MAX,
+  PERMISSIONS_MAX,
   ROLES,
   TOKEN_HASH,
   TOKEN_KEYSPACES_MAX,
@@ -36,11 +39,20 @@ const keyspace = z.object({
   name: z.string().regex(KEYSPACE_NAME),
   id: z.int().min(1).max(KEYSPACE_ID_MAX),
 })
-/** A token of the cluster, which unlike one of a file may have the role `keyspace`. */
+const permissions = z
+  .array(z.strictObject({ access: z.enum(ACCESSES), prefix: z.string() }))
+  .min(1)
+  .max(PERMISSIONS_MAX)
+  .refine(
+    all => Buffer.byteLength(all.map(({ prefix }) => prefix).join('')) <= PERMISSION_BYTES_MAX,
+    `the prefixes may have ${PERMISSION_BYTES_MAX} bytes together`,
+  )
+/** A token of the cluster, which unlike one of a file may have keyspaces and permissions. */
 export const CLUSTER_RECORD = z.object({
   ...TOKEN_RECORD.shape,
   role: z.enum(TOKEN_ROLES),
   keyspaces: z.array(keyspace).min(1).max(TOKEN_KEYSPACES_MAX).readonly().optional(),
+  permissions: permissions.readonly().optional(),
 })
 
 const time = z.int().min(0)
@@ -86,6 +98,8 @@ export const SYNC_REQUEST = z.object({
   takesSpaces: z.boolean().optional(),
   /** Without this, release 0.6.0 withholds the tokens with the role `keyspace`. */
   takesKeyspaces: z.boolean().optional(),
+  /** Release 0.6.0 does not set it, and gets no token that has permissions. */
+  takesPermissions: z.boolean().optional(),
 })
 
 export const SYNC_RESPONSE = z.object({

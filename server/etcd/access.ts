@@ -2,12 +2,18 @@
 // certificate, and reaches its first keyspace, or the one that the host name's first label names.
 
 import { DEFAULT_KEYSPACE } from '../base/keyspace-rows.ts'
+import type { Rights } from '../base/rights.ts'
 import { hashToken } from '../http/gate/auth.ts'
 import { ERRORS, ownError } from './errors.ts'
 import { labelOf } from './host-names.ts'
 
 export type KeyspaceName = { readonly name: string; readonly id: number }
-export type KeyspaceToken = { readonly name: string; readonly keyspaces: readonly KeyspaceName[] }
+export type KeyspaceToken = {
+  readonly name: string
+  readonly keyspaces: readonly KeyspaceName[]
+  /** They apply in each of its keyspaces. By default it has all. */
+  readonly rights?: Rights | null
+}
 
 export type Tokens = {
   /** The valid token with this SHA-256, in hex. */
@@ -51,9 +57,11 @@ export type Grant = {
   readonly tokenName: string | null
   readonly hash: string | null
   readonly keyspace: KeyspaceName
+  /** Null for a token that is not restricted, like etcd's `root`. */
+  readonly rights: Rights | null
 }
 
-const OPEN: Grant = { tokenName: null, hash: null, keyspace: DEFAULT_KEYSPACE }
+const OPEN: Grant = { tokenName: null, hash: null, keyspace: DEFAULT_KEYSPACE, rights: null }
 const UNKNOWN_CERTIFICATE = ownError(
   'permissionDenied',
   'the client certificate is unknown, expired or revoked: see shardctl keyspace credentials',
@@ -86,7 +94,7 @@ export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
   const label = labelOf(host)
   const keyspace = token.keyspaces.find(({ name }) => name === label) ?? first
   if (tokens.isMisdirected?.(host, keyspace.name)) throw OTHER_KEYSPACE
-  return { tokenName: token.name, hash, keyspace }
+  return { tokenName: token.name, hash, keyspace, rights: token.rights ?? null }
 }
 
 /**

@@ -59,6 +59,7 @@ export const ERRORS = {
   authFailed: etcd('invalidArgument', 'authentication failed, invalid user ID or password'),
   authNotEnabled: etcd('failedPrecondition', 'authentication is not enabled'),
   invalidToken: etcd('unauthenticated', 'invalid auth token'),
+  denied: etcd('permissionDenied', 'permission denied'),
   noLeader: etcd('unavailable', 'no leader'),
   // etcd's clients for Go and Java repeat a write after this text alone.
   unsent: new EtcdError('unavailable', 'there is no connection available'),

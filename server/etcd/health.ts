@@ -6,6 +6,7 @@ import type { Grant } from './access.ts'
 import { EtcdError } from './errors.ts'
 import type { FrontState } from './front-state.ts'
 import { type Method, presentedGrant, type Rpc, stream, unary } from './method.ts'
+import { anyToken } from './permissions.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import { enumOf, type MessageOf, message, type Sent } from './wire/descriptor.ts'
 import { EMPTY } from './wire/messages.ts'
@@ -32,11 +33,17 @@ const CHECKS = {
 }
 
 export const HEALTH_METHODS: readonly Method[] = [
-  unary('grpc.health.v1.Health/Check', [], [REQUEST, RESPONSE], async (rpc, { service }) => {
-    if (service !== SERVER) throw UNKNOWN_SERVICE
-    return check(rpc)
-  }),
-  unary('grpc.health.v1.Health/List', [], [EMPTY, LIST_RESPONSE], async rpc => ({
+  unary(
+    'grpc.health.v1.Health/Check',
+    [],
+    [REQUEST, RESPONSE],
+    anyToken,
+    async (rpc, { service }) => {
+      if (service !== SERVER) throw UNKNOWN_SERVICE
+      return check(rpc)
+    },
+  ),
+  unary('grpc.health.v1.Health/List', [], [EMPTY, LIST_RESPONSE], anyToken, async rpc => ({
     statuses: [{ key: SERVER, value: await check(rpc) }],
   })),
   { ...stream('grpc.health.v1.Health/Watch', '', [REQUEST, RESPONSE], openWatch), jsonPaths: [] },

@@ -69,6 +69,7 @@ export async function timeToLive(
     const page = await run(scope, { type: 'lease', lease: ID, keysFrom }, 'lease')
     const header = { revision: page.revision }
     if (page.seconds === 0) return { header, ID, TTL: -1 }
+    if (page.keys.some(key => scope.rights?.allowsKey('read', key) === false)) throw ERRORS.denied
     keys.push(...page.keys)
     keysFrom = page.next
     if (keysFrom === null)

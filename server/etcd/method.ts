@@ -5,6 +5,7 @@ import { type Caller, type Grant, grantOf } from './access.ts'
 import { ERRORS, EtcdError, ownError } from './errors.ts'
 import type { FrontState } from './front-state.ts'
 import type { KeyspaceMetrics } from './metrics.ts'
+import { anyToken, type Check } from './permissions.ts'
 import type { Scope } from './scope.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import type { Descriptor, Sent } from './wire/descriptor.ts'
@@ -32,7 +33,11 @@ export type Method = {
   readonly request: Descriptor<unknown>
   readonly response: Descriptor<unknown>
 } & (
-  | { readonly type: 'unary'; run(rpc: Rpc, request: never): Promise<object> }
+  | {
+      readonly type: 'unary'
+      readonly isAllowed: Check<never>
+      run(rpc: Rpc, request: never): Promise<object>
+    }
   | { readonly type: 'stream'; open(rpc: Rpc, outlet: Outlet<object>): StreamHandler<never> }
 )
 
@@ -42,10 +47,12 @@ function namesOf(name: string): Pick<Method, 'path' | 'op'> {
   return { path, op: name.slice(name.indexOf('/') + 1) }
 }
 
+/** `isAllowed` decides for restricted tokens, so that no method can be added without a check. */
 export function unary<Request, Response extends object>(
   name: string,
   jsonPaths: readonly string[],
   [request, response]: readonly [Descriptor<Request>, Descriptor<Response>],
+  isAllowed: Check<NoInfer<Request>>,
   run: (rpc: Rpc, request: Request) => Promise<NoInfer<Sent<Response>>>,
 ): Method {
   return {
@@ -54,6 +61,7 @@ export function unary<Request, Response extends object>(
     jsonPaths,
     request,
     response,
+    isAllowed,
     run,
   } as Method
 }
@@ -82,9 +90,15 @@ export function refused(
 ): Method[] {
   return Object.entries(methods).map(([name, jsonPath]) => {
     const error = ownError('unimplemented', `${name} is not supported: ${advice}`)
-    return unary(`${service}/${name}`, [jsonPath], [wire.EMPTY, wire.HEADER_RESPONSE], async () => {
-      throw error
-    })
+    return unary(
+      `${service}/${name}`,
+      [jsonPath],
+      [wire.EMPTY, wire.HEADER_RESPONSE],
+      anyToken,
+      async () => {
+        throw error
+      },
+    )
   })
 }
 
@@ -112,7 +126,13 @@ export function scopeOf(rpc: Rpc): Scope {
   const { front, context, ended } = rpc
   const granted = rpc.admitted ?? requiredGrant(rpc)
   rpc.grant = granted
-  return { client: front.clientOf(granted), context, ended, token: granted.hash }
+  return {
+    client: front.clientOf(granted),
+    context,
+    ended,
+    token: granted.hash,
+    rights: granted.rights,
+  }
 }
 
 export function scoped<Request, Response>(

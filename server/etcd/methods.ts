@@ -22,6 +22,14 @@ import {
   stream,
   unary,
 } from './method.ts'
+import {
+  anyToken,
+  mayChange,
+  mayCompact,
+  mayRead,
+  mayRunTxn,
+  onlyUnrestricted,
+} from './permissions.ts'
 import { type Scope, statusOf, sweepEnded } from './scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stream.ts'
 import { WatchStream } from './watch/watch-stream.ts'
@@ -40,7 +48,7 @@ function openWatch(
   const granted = requiredGrant(rpc)
   const keyspace = { client: front.clientOf(granted, needsLeader), feed: front.feedOf(granted) }
   const { statuses, toError } = front
-  const shared = { rooms: front.watcherRoomsOf(granted), statuses, toError }
+  const shared = { rooms: front.watcherRoomsOf(granted), rights: granted.rights, statuses, toError }
   const onFailure = (cause: Ending): void => front.usage.onFailure(rpc, 'Watch', cause)
   return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader, onFailure })
 }
@@ -126,29 +134,42 @@ const { EMPTY, HEADER_RESPONSE } = wire
 const leasePaths = (name: string): readonly string[] => [`lease/${name}`, `kv/lease/${name}`]
 
 export const METHODS: readonly Method[] = [
-  unary('KV/Range', ['kv/range'], [wire.RANGE_REQUEST, wire.RANGE_RESPONSE], (rpc, request) =>
-    range(scopeOf(rpc), request, rpc.front.counts),
+  unary(
+    'KV/Range',
+    ['kv/range'],
+    [wire.RANGE_REQUEST, wire.RANGE_RESPONSE],
+    mayRead,
+    (rpc, request) => range(scopeOf(rpc), request, rpc.front.counts),
   ),
-  unary('KV/Put', ['kv/put'], [wire.PUT_REQUEST, wire.PUT_RESPONSE], scoped(put)),
+  unary('KV/Put', ['kv/put'], [wire.PUT_REQUEST, wire.PUT_RESPONSE], mayChange, scoped(put)),
   unary(
     'KV/DeleteRange',
     ['kv/deleterange'],
     [wire.DELETE_REQUEST, wire.DELETE_RESPONSE],
+    mayChange,
     scoped(deleteRange),
   ),
-  unary('KV/Txn', ['kv/txn'], [wire.TXN_REQUEST, wire.TXN_RESPONSE], scoped(txn)),
-  unary('KV/Compact', ['kv/compaction'], [wire.COMPACT_REQUEST, HEADER_RESPONSE], scoped(compact)),
+  unary('KV/Txn', ['kv/txn'], [wire.TXN_REQUEST, wire.TXN_RESPONSE], mayRunTxn, scoped(txn)),
+  unary(
+    'KV/Compact',
+    ['kv/compaction'],
+    [wire.COMPACT_REQUEST, HEADER_RESPONSE],
+    mayCompact,
+    scoped(compact),
+  ),
   stream('Watch/Watch', 'watch', [wire.WATCH_REQUEST, wire.WATCH_RESPONSE], openWatch),
   unary(
     'Lease/LeaseGrant',
     ['lease/grant'],
     [wire.GRANT_REQUEST, wire.LEASE_RESPONSE],
+    anyToken,
     scoped(grant),
   ),
   unary(
     'Lease/LeaseRevoke',
     leasePaths('revoke'),
     [wire.LEASE_ID, HEADER_RESPONSE],
+    anyToken,
     scoped(revoke),
   ),
   stream(
@@ -161,12 +182,14 @@ export const METHODS: readonly Method[] = [
     'Lease/LeaseTimeToLive',
     leasePaths('timetolive'),
     [wire.TIME_TO_LIVE_REQUEST, wire.TIME_TO_LIVE_RESPONSE],
+    anyToken,
     scoped(timeToLive),
   ),
   unary(
     'Lease/LeaseLeases',
     leasePaths('leases'),
     [EMPTY, wire.LEASES_RESPONSE],
+    anyToken,
     scoped(listLeases),
   ),
   // Patroni asks for the members before it authenticates.
@@ -174,28 +197,38 @@ export const METHODS: readonly Method[] = [
     'Cluster/MemberList',
     ['cluster/member/list'],
     [EMPTY, wire.MEMBERS_RESPONSE],
+    anyToken,
     async rpc => {
       const { options, memberId } = rpc.front
       return { members: membersFor(rpc, options.members(), memberId, options.siblingsOf) }
     },
   ),
-  unary('Maintenance/Status', ['maintenance/status'], [EMPTY, wire.STATUS_RESPONSE], status),
+  unary(
+    'Maintenance/Status',
+    ['maintenance/status'],
+    [EMPTY, wire.STATUS_RESPONSE],
+    anyToken,
+    status,
+  ),
   unary(
     'Maintenance/Alarm',
     ['maintenance/alarm'],
     [wire.ALARM_REQUEST, wire.ALARM_RESPONSE],
+    anyToken,
     alarm,
   ),
   unary(
     'Maintenance/Defragment',
     ['maintenance/defragment'],
     [EMPTY, HEADER_RESPONSE],
+    onlyUnrestricted,
     scoped(defragment),
   ),
   unary(
     'Auth/Authenticate',
     ['auth/authenticate'],
     [wire.AUTHENTICATE_REQUEST, wire.AUTHENTICATE_RESPONSE],
+    anyToken,
     async (rpc, { name, password }) => {
       rpc.offered = password
       return { token: authenticate(rpc.front.options.tokens, name, password) }
@@ -205,6 +238,7 @@ export const METHODS: readonly Method[] = [
     'Auth/AuthStatus',
     ['auth/status'],
     [EMPTY, wire.AUTH_STATUS_RESPONSE],
+    onlyUnrestricted,
     async ({ front }) => ({
       enabled: front.options.tokens !== 'open',
     }),

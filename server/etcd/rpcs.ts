@@ -71,6 +71,8 @@ export async function runUnary(
   try {
     if (connection.open > OPEN_CALLS_MAX) throw ERRORS.tooManyRequests
     request = decoded(decode)
+    const rights = rpc.admitted?.rights
+    if (rights && !method.isAllowed(rights, request as never)) throw ERRORS.denied
     response = await method.run(rpc, request as never)
     front.usage.onCall(rpc, { op, startedAt, request, response })
     if (rpc.context.isCancelled?.()) front.usage.onFailure(rpc, op, 'abandoned')

@@ -1,8 +1,10 @@
 // What one call of etcd's protocol runs in: its keyspace, and its caller's deadline.
 
 import { assert } from '../base/assert.ts'
+import type { Rights } from '../base/rights.ts'
 import type { CallContext, KeyspaceClient } from '../client/keyspaces/keyspace-client.ts'
 import type { Call } from '../shardkv/keyspaces/calls.ts'
+import { guarded } from '../shardkv/keyspaces/lease-guard.ts'
 import type { Result, ResultOf, Status } from '../shardkv/keyspaces/results.ts'
 import { ERRORS } from './errors.ts'
 
@@ -13,6 +15,8 @@ export type Scope = {
   readonly ended?: () => Promise<void>
   /** The hash of the token against whose limit the response counts. */
   readonly token?: string | null
+  /** Those of a restricted token. */
+  readonly rights?: Rights | null
 }
 
 /** The pause between two polls grows by an eighth, so a long wait takes few and ends little late. */
@@ -21,11 +25,12 @@ const POLL_MS_MAX = 250
 
 /** Throws the call's failure as an EtcdError. */
 export async function run<Type extends Result['type']>(
-  { client, context }: Scope,
+  { client, context, rights }: Scope,
   call: Call,
   type: Type,
 ): Promise<ResultOf<Type>> {
-  const result: Result = await client.call(call, context)
+  const sent = rights ? guarded(call, () => rights.unwritable) : call
+  const result: Result = await client.call(sent, context)
   if (result.type === 'failed') throw ERRORS[result.failure]
   assert(isOfType(result, type), 'a call has the result of its kind')
   return result

@@ -43,6 +43,7 @@ const ENDINGS_BY_ERROR = new Map<EtcdError, Ending>([
   [ERRORS.leaseExists, 'condition-failed'],
   [ERRORS.compacted, 'condition-failed'],
   [ERRORS.future, 'condition-failed'],
+  [ERRORS.denied, 'forbidden'],
   [ERRORS.noSpace, 'quota-full'],
   [ERRORS.missing, 'no-keyspace'],
   [ERRORS.importing, 'restoring'],

@@ -331,7 +331,7 @@ export abstract class Exchange implements Caller {
     const result = shared.auth.authenticate(this)
     return (
       !('code' in result) &&
-      result.keyPrefix === grant.keyPrefix &&
+      result.rights?.name === grant.rights?.name &&
       !roleProblem(result, grant.role)
     )
   }

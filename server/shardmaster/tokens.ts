@@ -5,6 +5,7 @@ import type { Applied } from '../base/machine.ts'
 import { flag, list, object, text, uint, union, variant } from '../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../base/store.ts'
 import {
+  hasPermissions,
   newsFor,
   TOKEN_BATCH_MAX,
   type TokenEntry,
@@ -107,7 +108,7 @@ export class TokenTable {
   }
 
   private createRefusal(
-    { name, hash, role, prefix, keyspaces }: TokenEntry,
+    { name, hash, role, prefix, keyspaces, permissions }: TokenEntry,
     { wallMs, rules }: Applied,
   ): string | null {
     const same = this.byHash.get(hash)
@@ -116,6 +117,7 @@ export class TokenTable {
         same.name === name &&
         same.role === role &&
         same.prefix === prefix &&
+        JSON.stringify(same.permissions) === JSON.stringify(permissions) &&
         idsOf(same.keyspaces) === idsOf(keyspaces)
       return isRetry && tokenState(same, wallMs) === 'valid' ? null : 'this secret was used before'
     }
@@ -148,8 +150,13 @@ function idsOf(keyspaces: TokenEntry['keyspaces'] = []): string {
   return keyspaces.map(({ id }) => id).join()
 }
 
-export function isFullAdmin({ role, prefix }: TokenEntry): boolean {
-  return role === 'admin' && prefix === undefined
+/** Whether replicas below cluster version 7 could apply the action differently. */
+export function needsPermissions(action: TokenAction): boolean {
+  return (action.op === 'create' ? [action.entry] : action.entries).some(hasPermissions)
+}
+
+export function isFullAdmin({ role, prefix, permissions }: TokenEntry): boolean {
+  return role === 'admin' && prefix === undefined && permissions === undefined
 }
 
 /**

@@ -76,7 +76,7 @@ test('a token of one prefix opens the keys, and nothing that describes the clust
   const start = await rig.get('/', { cookie })
   assert.equal([start.status, start.headers.get('location')], [303, '/keys'], 'not an error')
   const page = await (await rig.get('/keys', { cookie })).text()
-  assert.match(page, /is for keys that begin with <code class="key">tenant\/<\/code>/)
+  assert.match(page, /is for keys that begin with <a [^>]+><code class="key">tenant\/<\/code>/)
   const offered = [...page.matchAll(/<a href="(\/[a-z]*)"/g)].map(([, path]) => path)
   assert.equal(offered, ['/keys'], 'no link to what it may not see')
 })

@@ -193,9 +193,9 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'prefix-anywhere-in-the-key',
-    file: 'server/http/gate/auth.ts',
-    find: 'key.startsWith(grant.keyPrefix)',
-    replace: 'key.includes(grant.keyPrefix)',
+    file: 'server/base/rights.ts',
+    find: 'from <= key && key < to',
+    replace: 'key.includes(from)',
     by: { file: AUTH, test: 'roles include' },
   },
   {
@@ -260,8 +260,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'top-names-keys-of-other-tenants',
     file: 'server/telemetry/keys/top-route.ts',
-    find: "grant?.keyPrefix ?? ''",
-    replace: "''",
+    find: 'grant?.rights ?? null',
+    replace: 'null',
     by: { file: 'test/server/telemetry/keys.test.ts', test: 'names only the keys' },
   },
   {
@@ -532,8 +532,8 @@ export const ACCESS_MUTANTS: readonly Mutant[] = [
   {
     name: 'prefix-token-sees-the-cluster',
     file: 'dashboard/auth/gate.ts',
-    find: "if (grant.keyPrefix !== '' && wanted.scope !== 'key') {",
-    replace: "if (grant.keyPrefix !== '' && wanted.scope === 'node') {",
+    find: "if (grant.rights !== null && wanted.scope !== 'key') {",
+    replace: "if (grant.rights !== null && wanted.scope === 'node') {",
     by: { file: GATE, test: 'a token of one prefix' },
   },
   {

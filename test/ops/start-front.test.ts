@@ -1,6 +1,6 @@
 // The front as a process, with the peer token and the cluster's tokens.
 
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
@@ -42,6 +42,12 @@ test('a password reaches its own keyspace until it is revoked, and no other toke
     assert.is((await (await call('range', shop.password)).json()).count, '1')
     const { header, count } = await (await call('range', other.password)).json()
     assert.equal([header.revision, count], ['1', undefined])
+    const reader = await ctl('keyspace credentials shop --read k')
+    assert.is((await call('range', reader.password)).status, 200)
+    assert.is((await call('put', reader.password)).status, 403)
+    // Release 0.6.0 refuses this format, where it would drop the permissions.
+    const copy = readFileSync(join(cluster.folder, 'front', 'cluster-tokens.json'), 'utf8')
+    assert.is(JSON.parse(copy).format, 2)
     for (const token of [TOKEN, PEER_TOKEN]) assert.is((await call('range', token)).status, 401)
     const headers = { authorization: `Bearer ${shop.password}` }
     assert.is((await fetch(`${cluster.shardmasterUrls[0]}/v1/config`, { headers })).status, 401)

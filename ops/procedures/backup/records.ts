@@ -9,7 +9,7 @@ import {
   DecodeError,
 } from '../../../server/base/bytes.ts'
 import { isRow, limitsOf } from '../../../server/base/keyspace-rows.ts'
-import { isNative, type TokenList, tokenList } from '../../../server/base/tokens.ts'
+import { hasPermissions, isNative, type TokenList, tokenList } from '../../../server/base/tokens.ts'
 import type { InventoryTaker } from '../../../server/shardkv/inventory.ts'
 import type { Partitioner } from '../../../server/shardmaster/config/config.ts'
 import type { ClusterIdentity } from '../../../server/shardmaster/config/identity.ts'
@@ -81,14 +81,17 @@ export type BackupRecord =
   | { readonly type: 'tokens'; readonly tokens: TokenList }
 
 /**
- * The last two are for the rows of keyspaces. A release without keyspaces refuses these kinds, where
- * it would take a row for a native key.
+ * The repeated kinds are for the rows of keyspaces, and for tokens of which some have permissions. An
+ * earlier release refuses them, where it would take a row for a native key, or drop the permissions.
  */
-const KINDS = ['put', 'delete', 'rescan', 'tokens', 'put', 'delete'] as const
+const KINDS = ['put', 'delete', 'rescan', 'tokens', 'put', 'delete', 'tokens'] as const
 
 export function writeRecord(writer: ByteWriter, record: BackupRecord): void {
-  const isOfRow = isKeyRecord(record) && isRow(record.key)
-  writer.u8(isOfRow ? KINDS.lastIndexOf(record.type) : KINDS.indexOf(record.type))
+  const isLater =
+    record.type === 'tokens'
+      ? record.tokens.entries.some(hasPermissions)
+      : isKeyRecord(record) && isRow(record.key)
+  writer.u8(isLater ? KINDS.lastIndexOf(record.type) : KINDS.indexOf(record.type))
   if (record.type === 'tokens') return void writer.json(record.tokens)
   writer.uint(record.shard)
   if (record.type !== 'rescan') writer.byteString(record.key)

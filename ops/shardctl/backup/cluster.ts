@@ -60,8 +60,9 @@ export class HttpSourceCluster implements SourceCluster {
   async tokens(origin: Origin, signal: AbortSignal): Promise<TokenList> {
     const { 0: urls = [] } = await this.session.shardmasters.members({ signal })
     const response = await this.calls.post(urls, () => jsonPost('/v1/tokens/export', {}))
-    const { cluster, identity, tokens, keyspaceTokens = [] } = fromJson(tokenExport, response)
-    const all = { ...tokens, entries: [...tokens.entries, ...keyspaceTokens] }
+    const exported = fromJson(tokenExport, response)
+    const { cluster, identity, tokens, keyspaceTokens = [], restrictedTokens = [] } = exported
+    const all = { ...tokens, entries: [...tokens.entries, ...keyspaceTokens, ...restrictedTokens] }
     if (isStill(origin, { cluster, ...(identity && { identity }) })) return all
     throw new Error('the shardmasters belong to another cluster now')
   }

@@ -12,6 +12,7 @@ import { columns } from '../../cluster-state/cluster-view.ts'
 import { bytesText } from '../../cluster-state/format.ts'
 import { confirm, warn } from '../confirmation.ts'
 import { optionsInContext } from '../context.ts'
+import { withPermissions } from '../permissions.ts'
 import { CODE, microsOf, type Run, type Session, say, show, UsageError } from '../session.ts'
 import { catalogOf } from './catalog.ts'
 import { type CredentialFlags, credentials } from './credentials.ts'
@@ -50,8 +51,7 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
     .command('list')
     .description('list the keyspaces; exits with 3 if one cannot be read')
     .action(run(list))
-  group
-    .command('credentials <name> [more...]')
+  withPermissions(group.command('credentials <name> [more...]'))
     .description('create a password or a certificate for these keyspaces; it is shown only once')
     .option('--user <name>', "the token's name (default: the first keyspace's)")
     .option('--cert-dir <dir>', 'write a client certificate and its key there, for no password')

@@ -4,7 +4,12 @@ import { createHash, randomBytes, X509Certificate } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SECOND } from '../../../server/base/duration.ts'
-import { type NamedKeyspace, TOKEN_KEYSPACES_MAX, TOKEN_NAME } from '../../../server/base/tokens.ts'
+import {
+  type NamedKeyspace,
+  type Permission,
+  TOKEN_KEYSPACES_MAX,
+  TOKEN_NAME,
+} from '../../../server/base/tokens.ts'
 import { ShardglassError } from '../../../server/client/clerk.ts'
 import type { Catalog } from '../../../server/client/keyspaces/catalog.ts'
 import { parseBaseUrl } from '../../../server/process/flag-values.ts'
@@ -15,10 +20,11 @@ import { readCertificates, toPem } from '../../../server/tls/certificates.ts'
 import { issueSelfSigned } from '../../machine/provision/x509.ts'
 import { warn } from '../confirmation.ts'
 import { refuseRemote } from '../local-path.ts'
+import { type PermissionFlags, permissionsOf } from '../permissions.ts'
 import { CODE, microsOf, type Session, say, show, UsageError } from '../session.ts'
 import { awaitFronts } from './fronts.ts'
 
-export type CredentialFlags = {
+export type CredentialFlags = PermissionFlags & {
   readonly user?: string
   readonly certDir?: string
   readonly ttl?: string
@@ -52,6 +58,7 @@ export async function credentials(
   const named = flags.front === undefined ? null : parseBaseUrl(flags.front)
   if (flags.front !== undefined && named === null)
     throw new UsageError(`--front must be an http:// or https:// URL, not "${flags.front}"`)
+  const permissions = permissionsOf(session, flags)
   const keyspaces: NamedKeyspace[] = []
   for (const name of names) keyspaces.push(await catalog.find(name))
   const name = flags.user ?? (await freeName(session, names[0] ?? ''))
@@ -59,7 +66,7 @@ export async function credentials(
     certDir === undefined ? password(name, tlsCa) : certificate(name, certDir, tlsCa)
   const { hash, fields, etcdctlFlags } = credential
   const delivery = await session.shardmasters.tokens
-    .createForKeyspaces({ name, keyspaces, hash, ttlMs })
+    .createForKeyspaces({ name, keyspaces, permissions, hash, ttlMs })
     .catch((error: unknown) => {
       if (error instanceof ShardglassError && error.outcome === 'not_applied') credential.discard()
       throw error
@@ -68,24 +75,13 @@ export async function credentials(
   const found = await awaitFronts(session)
   const endpoints = named === null ? found : [named]
   const front = endpoints.join()
-  const words = [
-    'etcdctl',
-    '--endpoints',
-    front,
-    ...etcdctlFlags,
-    'get',
-    '',
-    '--prefix',
-    '--keys-only',
-    '--limit',
-    '10',
-  ]
+  const words = ['etcdctl', '--endpoints', front, ...etcdctlFlags, ...firstCallOf(permissions)]
   const command = words.map(quoted).join(' ')
   const shown = { user: name, ...fields }
   const lines = Object.entries(shown).map(([label, value]) => `${label.padEnd(10)}${value}`)
   show(
     session,
-    { ...shown, keyspaces, endpoints, command, ...delivery },
+    { ...shown, keyspaces, permissions, endpoints, command, ...delivery },
     [...lines, command].join('\n'),
   )
   if (certDir !== undefined && !front.startsWith('https:'))
@@ -93,6 +89,13 @@ export async function credentials(
   if (delivery.unconfirmed.length > 0 && !session.isJson)
     say(`not yet known to: ${escaped(delivery.unconfirmed.join(', '))}`)
   return CODE.ok
+}
+
+/** A call that changes nothing, and that the token may make. */
+function firstCallOf(permissions: readonly Permission[] | undefined): readonly string[] {
+  const readable = permissions?.find(({ access }) => access !== 'write')
+  if (permissions !== undefined && readable === undefined) return ['endpoint', 'status']
+  return ['get', readable?.prefix ?? '', '--prefix', '--keys-only', '--limit', '10']
 }
 
 /** The keyspace's name, or with the first free number, so that a token can be rotated. */
@@ -151,6 +154,6 @@ function sha256(data: string | Buffer): string {
   return createHash('sha256').update(data).digest('hex')
 }
 
-function quoted(word: string): string {
+export function quoted(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`
 }

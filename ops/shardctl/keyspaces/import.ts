@@ -15,6 +15,7 @@ import { RestoreError } from '../../procedures/restore/target.ts'
 import { Progress } from '../progress.ts'
 import { microsOf, type Session, say, sayFailure, show, UsageError } from '../session.ts'
 import { catalogOf } from './catalog.ts'
+import { credentialCommands } from './import-users.ts'
 import { exitCodeOf, loaderOf, runLoad } from './loading.ts'
 
 const LEASE_WAIT = '5min'
@@ -56,8 +57,10 @@ export async function importEtcd(
       const { keys, leases, revision, etcdRevision } = imported
       const what = `${plural(keys, 'key')} and ${plural(leases, 'lease')}`
       const text = `imported ${what} as of etcd's revision ${etcdRevision}`
+      const credentials = await credentialCommands(etcd, name)
+      const lines = [`${text}; ${name} serves at revision ${revision}`, ...credentials]
       progress.clear()
-      show(session, { name, ...imported }, `${text}; ${name} serves at revision ${revision}`)
+      show(session, { name, ...imported, credentials }, lines.join('\n'))
     })
   } catch (error) {
     progress.clear()

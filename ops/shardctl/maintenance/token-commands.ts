@@ -10,19 +10,24 @@ import { memoryText } from '../../cluster-state/client-text.ts'
 import { columns } from '../../cluster-state/cluster-view.ts'
 import { warn } from '../confirmation.ts'
 import { usageIn } from '../observe/clients.ts'
+import { type PermissionFlags, permissionsOf, withPermissions } from '../permissions.ts'
 import { CODE, microsOf, type Run, type Session, say, show, UsageError } from '../session.ts'
 
-type CreateFlags = { readonly role: Role; readonly prefix?: string; readonly ttl?: string }
+type CreateFlags = PermissionFlags & {
+  readonly role?: Role
+  readonly prefix?: string
+  readonly ttl?: string
+}
 
 export function addTokenCommands(program: Command, run: Run): void {
   const group = program.command('token').description('create, list and revoke tokens')
-  group
-    .command('create <name>')
+  withPermissions(group.command('create <name>'), ['read', 'readwrite'])
     .description('create a token and print its secret; it is shown only once')
     .addOption(
-      new Option('--role <role>', 'monitor sees no keys; backup can only make backups')
-        .choices(ROLES)
-        .default('reader'),
+      new Option(
+        '--role <role>',
+        'monitor sees no keys; backup can only make backups (default: reader, or writer with --readwrite)',
+      ).choices(ROLES),
     )
     .option('--prefix <prefix>', 'restrict it to keys with this prefix')
     .option('--ttl <duration>', 'expire after this long, such as 90d')
@@ -40,12 +45,19 @@ export function addTokenCommands(program: Command, run: Run): void {
 }
 
 async function create(session: Session, name: string, flags: CreateFlags): Promise<number> {
-  const { role, prefix, ttl } = flags
+  const { role = flags.readwrite ? 'writer' : 'reader', prefix, ttl } = flags
+  const permissions = permissionsOf(session, flags)
   if (prefix === '') throw new UsageError('--prefix is empty: leave it out to allow all keys')
   if (prefix?.endsWith('*')) warn(session, 'a prefix is no pattern: these keys must contain the *')
   const micros = ttl === undefined ? null : microsOf(ttl, SECOND, '--ttl must be seconds')
   const ttlMs = micros === null ? undefined : Math.round(micros / 1e3)
-  const created = await session.shardmasters.tokens.create({ name, role, prefix, ttlMs })
+  const created = await session.shardmasters.tokens.create({
+    name,
+    role,
+    prefix,
+    permissions,
+    ttlMs,
+  })
   requireWholeOutput() // the token is shown only once
   show(session, created, created.token)
   if (created.unconfirmed.length > 0 && !session.isJson) {
@@ -71,11 +83,15 @@ function roleText({ role, keyspaces }: ListedToken): string {
   return keyspaces === undefined ? role : `${role}:${keyspaces.map(({ name }) => name).join()}`
 }
 
+function prefixText({ prefix = '-', permissions }: ListedToken): string {
+  return permissions?.map(one => `${one.access}:${one.prefix}`).join() ?? prefix
+}
+
 function rowOf(token: ListedToken & { readonly lastUsedAt: number | null }): string[] {
-  const { name, prefix, state, expiresAt, created, revoked, lastUsedAt } = token
+  const { name, state, expiresAt, created, revoked, lastUsedAt } = token
   const time = (ms: number): string => `${new Date(ms).toISOString().slice(0, 19)}Z`
   return [
-    ...[name, roleText(token), escaped(prefix ?? '-')],
+    ...[name, roleText(token), escaped(prefixText(token))],
     revoked ? `revoked ${time(revoked.at)} by ${revoked.by}` : state,
     expiresAt === undefined ? 'never' : time(expiresAt),
     created ? `created ${time(created.at)} by ${created.by}` : 'tokens file',

@@ -8,6 +8,7 @@ import {
   deliveryFields,
   type ListedToken,
   type NamedKeyspace,
+  type Permission,
   type Role,
 } from '../../base/tokens.ts'
 import { CALL_OPTIONS, checkOptions, isObject } from '../arguments.ts'
@@ -19,11 +20,13 @@ export type NewToken = {
   readonly name: string
   readonly role: Role
   readonly prefix?: string | undefined
+  /** In place of `prefix`: the only keys that the token may read or write. */
+  readonly permissions?: readonly Permission[] | undefined
   /** If omitted, the token does not expire. */
   readonly ttlMs?: number | undefined
 }
 
-export type NewKeyspaceToken = Pick<NewToken, 'name' | 'ttlMs'> & {
+export type NewKeyspaceToken = Pick<NewToken, 'name' | 'permissions' | 'ttlMs'> & {
   readonly keyspaces: readonly NamedKeyspace[]
   /** The SHA-256, in hex, of a password or of a certificate's DER. */
   readonly hash: string
@@ -42,7 +45,7 @@ export type Call = <T>(
 ) => Promise<T>
 
 /** Ignoring one of these would grant more than the caller meant, or act instead of trying. */
-const LIMITING = ['role', 'prefix', 'ttlMs', 'dryRun']
+const LIMITING = ['role', 'prefix', 'permissions', 'ttlMs', 'dryRun']
 
 export class TokenCalls {
   private readonly call: Call

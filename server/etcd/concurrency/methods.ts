@@ -3,6 +3,7 @@
 
 import { ERRORS, EtcdError } from '../errors.ts'
 import { type Method, type Rpc, requiredGrant, scopeOf, stream, unary } from '../method.ts'
+import { mayActAsCandidate, mayContend, mayObserve, mayWrite } from '../permissions.ts'
 import type { Scope } from '../scope.ts'
 import type { Outlet, StreamHandler } from '../stream.ts'
 import type { Sent } from '../wire/descriptor.ts'
@@ -109,13 +110,14 @@ function openObserve(
   rpc: Rpc,
   outlet: Outlet<Sent<wire.LeaderResponse>>,
 ): StreamHandler<wire.LeaderRequest> {
-  requiredGrant(rpc)
+  const { rights } = requiredGrant(rpc)
   const ending = new AbortController()
   ending.signal.addEventListener('abort', () => outlet.end(ending.signal.reason))
   let isStarted = false
   const start = ({ name }: wire.LeaderRequest): void => {
     if (isStarted) return
     isStarted = true
+    if (rights && !mayObserve(rights, { name })) throw ERRORS.denied
     asWatcher(rpc, ending, wait => observe(wait, name, outlet)).catch(error =>
       ending.abort(rpc.front.toError(error)),
     )
@@ -135,12 +137,14 @@ export const CONCURRENCY_METHODS: readonly Method[] = [
     'v3lockpb.Lock/Lock',
     ['lock/lock'],
     [wire.LOCK_REQUEST, wire.LOCK_RESPONSE],
+    mayContend,
     waiting(lock),
   ),
   unary(
     'v3lockpb.Lock/Unlock',
     ['lock/unlock'],
     [wire.UNLOCK_REQUEST, HEADER_RESPONSE],
+    mayWrite,
     (rpc, request) =>
       unlock(scopeOf(rpc), request, rpc.front.feedOf(requiredGrant(rpc))).catch(passOn),
   ),
@@ -148,20 +152,29 @@ export const CONCURRENCY_METHODS: readonly Method[] = [
     'v3electionpb.Election/Campaign',
     ['election/campaign'],
     [wire.CAMPAIGN_REQUEST, wire.CAMPAIGN_RESPONSE],
+    mayContend,
     waiting(campaign),
   ),
   unary(
     'v3electionpb.Election/Proclaim',
     ['election/proclaim'],
     [wire.PROCLAIM_REQUEST, HEADER_RESPONSE],
+    mayActAsCandidate,
     immediate(proclaim),
   ),
-  unary('v3electionpb.Election/Leader', ['election/leader'], LEADER_MESSAGES, immediate(leader)),
+  unary(
+    'v3electionpb.Election/Leader',
+    ['election/leader'],
+    LEADER_MESSAGES,
+    mayObserve,
+    immediate(leader),
+  ),
   stream('v3electionpb.Election/Observe', 'election/observe', LEADER_MESSAGES, openObserve),
   unary(
     'v3electionpb.Election/Resign',
     ['election/resign'],
     [wire.RESIGN_REQUEST, HEADER_RESPONSE],
+    mayActAsCandidate,
     immediate(resign),
   ),
 ]

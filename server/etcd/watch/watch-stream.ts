@@ -1,10 +1,12 @@
 // One stream of etcd's Watch service: its requests, which take effect in their order, and its reports
 // of progress. A report promises that every event up to its revision has been sent, and none after.
 
+import type { Rights } from '../../base/rights.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import type { Ending } from '../../http/clients/endings.ts'
 import type { Status } from '../../shardkv/keyspaces/results.ts'
 import { ERRORS, type EtcdError } from '../errors.ts'
+import { mayRead } from '../permissions.ts'
 import type { RecentStatuses } from '../recent-statuses.ts'
 import type { Scope } from '../scope.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from '../stream.ts'
@@ -25,6 +27,8 @@ export type WatchStreamOptions = {
   readonly needsLeader: boolean
   /** How many more watchers the process takes, and how many of the client's token. */
   readonly rooms: readonly Room[]
+  /** Those of a restricted token. */
+  readonly rights?: Rights | null
   readonly toError: (error: unknown) => EtcdError
   /** Counts a watcher that was refused, or has ended without being asked to. */
   readonly onFailure: (cause: Ending) => void
@@ -38,6 +42,9 @@ export const PROGRESS_MS = 5_000
 /** The id of a response that is about no watcher, or about all. */
 const NO_WATCHER = -1n
 const NO_ROOM = ERRORS.tooManyRequests.message
+/** etcd sends the whole text of its gRPC error. */
+const DENIED = `rpc error: code = PermissionDenied desc = ${ERRORS.denied.message}`
+const ENDINGS: Readonly<Record<string, Ending>> = { [NO_ROOM]: 'overloaded', [DENIED]: 'forbidden' }
 const RETRY_MS = 100
 
 export class WatchStream implements StreamHandler<WatchRequest>, Owner {
@@ -163,7 +170,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     const header = { revision }
     const refusal = this.refusalOf(request)
     if (refusal !== null) {
-      this.options.onFailure(refusal === NO_ROOM ? 'overloaded' : 'bad-request')
+      this.options.onFailure(ENDINGS[refusal] ?? 'bad-request')
       const refused = { created: true, canceled: true, cancel_reason: refusal }
       return this.send({ header, watch_id: NO_WATCHER, ...refused })
     }
@@ -178,7 +185,10 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     if (request.progress_notify && !this.isReporting) void this.reportPeriodically()
   }
 
-  private refusalOf({ key, range_end: end, watch_id: id }: WatchCreate): string | null {
+  private refusalOf(request: WatchCreate): string | null {
+    const { key, range_end: end, watch_id: id } = request
+    const { rights } = this.options
+    if (rights && !mayRead(rights, request)) return DENIED
     if (end !== '' && end !== '\0' && key >= end) return 'mvcc: watcher range is empty'
     if (id !== 0n && this.watchers.has(id))
       return 'mvcc: duplicate watch ID provided on the WatchStream'

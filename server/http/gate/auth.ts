@@ -4,6 +4,7 @@
 // marked `isForPeers`.
 
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto'
+import { type Access, Rights } from '../../base/rights.ts'
 import { includesRole, type Role, type TokenRecord } from '../../base/tokens.ts'
 import { AUTH_FAILURE_ADDRESSES_MAX, AUTH_FAILURES_PER_MINUTE } from './bounds.ts'
 import { type Problem, problem } from './problem.ts'
@@ -14,8 +15,8 @@ export type { Role, TokenRecord }
 export type Grant = {
   readonly name: string
   readonly role: Role
-  /** One character per UTF-8 byte; '' allows all keys. */
-  readonly keyPrefix: string
+  /** Null allows all keys. Otherwise only the routes for keys are open. */
+  readonly rights: Rights | null
 }
 
 export interface Auth {
@@ -64,10 +65,10 @@ export function hashToken(token: string): string {
 }
 
 /** The grant of a request that presents the peer token on a route marked `isForPeers`. */
-export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', keyPrefix: '' }
+export const PEER_GRANT: Grant = { name: 'peer', role: 'reader', rights: null }
 
 /** The grant of the token that `dashboardToken` derives. */
-export const DASHBOARD_GRANT: Grant = { name: 'dashboard', role: 'reader', keyPrefix: '' }
+export const DASHBOARD_GRANT: Grant = { name: 'dashboard', role: 'reader', rights: null }
 
 /**
  * Derives from the peer token the reader token with which the dashboard polls nodes. Every node can
@@ -146,17 +147,22 @@ export function roleProblem(grant: Grant, role: Role): Problem | null {
   return problem('forbidden', `this needs a token with the role ${role}, not ${grant.role}`)
 }
 
-/** Returns a `forbidden` problem, or null if the key has the grant's prefix. */
-export function keyProblem(grant: Grant, key: string): Problem | null {
-  if (key.startsWith(grant.keyPrefix)) return null
+/** Returns a `forbidden` problem, or null if the grant allows the key and all that begin with it. */
+export function keyProblem({ rights }: Grant, key: string, access: Access): Problem | null {
+  if (rights === null || rights.allowsKey(access, key)) return null
+  if (rights.allowsKey('read', key)) return problem('forbidden', 'this token may only read the key')
   return problem('forbidden', 'the key is outside the prefix of this token')
+}
+
+/** The prefix of a list or a watch that names none. */
+export function defaultPrefix(grant: Grant | null): string {
+  return grant?.rights?.readable[0] ?? ''
 }
 
 function grantsByHash(records: readonly TokenRecord[]): ReadonlyMap<string, Grant> {
   const grants = new Map<string, Grant>()
-  for (const { name, role, hash, prefix = '' } of records) {
-    grants.set(hash, { name, role, keyPrefix: Buffer.from(prefix, 'utf8').toString('latin1') })
-  }
+  for (const record of records)
+    grants.set(record.hash, { name: record.name, role: record.role, rights: Rights.of(record) })
   return grants
 }
 

@@ -55,7 +55,7 @@ function grantFor(
   // The dashboard token derives from the peer token, so it needs the cluster's certificate too.
   const uncertified = grant === DASHBOARD_GRANT ? peerCertificateProblem(exchange.connection) : null
   if (uncertified !== null) return uncertified
-  if (route.scope !== 'key' && grant.keyPrefix !== '') {
+  if (route.scope !== 'key' && grant.rights !== null) {
     return problem('forbidden', 'the token is restricted to a key prefix')
   }
   return admits(route, grant.role) ? grant : (roleProblem(grant, route.role) ?? grant)

@@ -280,7 +280,7 @@ export function requestIdOf(exchange: Exchange): RequestId | null | Problem {
 export function sessionOf(exchange: Exchange): RequestId | null | Problem {
   const id = requestIdOf(exchange)
   if (id === null || 'code' in id || !exchange.grant) return id
-  return scoped(id, exchange.grant.keyPrefix)
+  return scoped(id, exchange.grant.rights?.name ?? '')
 }
 
 function idOfUniqueKey(header: string): RequestId | Problem {

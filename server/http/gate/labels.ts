@@ -12,10 +12,10 @@ import type { BatchOp } from '../../shardkv/wire/batch-form.ts'
 /** Matches the client names that `requestNamed` derives from a one-off key, such as a UUID. */
 const ONE_REQUEST = /^k-[\w-]{43}$/
 
-/** Scopes a request id to the tokens of one key prefix. A Clerk's random name needs no scope. */
-export function scoped(id: RequestId, keyPrefix: string): RequestId {
+/** Scopes a request id to the tokens with these rights. A Clerk's random name needs no scope. */
+export function scoped(id: RequestId, rightsName: string): RequestId {
   if (isGeneratedName(id.client)) return id
-  return { ...id, label: keyPrefix === '' ? '#all' : `#${digest(keyPrefix)}` }
+  return { ...id, label: rightsName === '' ? '#all' : `#${digest(rightsName)}` }
 }
 
 /**

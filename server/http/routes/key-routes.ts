@@ -26,9 +26,11 @@ export function keyRoutes(
 ): readonly Route<KvRoutesOptions>[] {
   const common = { ...rest, scope: 'key' } as const
   const prefix = `${path}/`
+  const access = rest.role === 'reader' ? 'read' : 'write'
   const handle = (exchange: Exchange, options: KvRoutesOptions, key: ByteString | Problem) => {
     if (typeof key !== 'string') return key
-    const routing = (exchange.grant && keyProblem(exchange.grant, key)) ?? routingOf(exchange)
+    const routing =
+      (exchange.grant && keyProblem(exchange.grant, key, access)) ?? routingOf(exchange)
     return isProblem(routing) ? routing : handler({ options, exchange, key, routing })
   }
   const inPath: Route<KvRoutesOptions>['handle'] = (exchange, options) =>

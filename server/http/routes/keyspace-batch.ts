@@ -73,6 +73,7 @@ const CODES: Readonly<Record<Exclude<Verdict, 'again'>, ProblemCode | undefined>
   restoring: 'restoring',
   notEmpty: 'conflict',
   superseded: 'conflict',
+  denied: 'forbidden',
 }
 
 /** Responds through the exchange, now or later. */

@@ -95,7 +95,10 @@ function withTrace(exchange: Exchange, response: HttpResponse | Problem): HttpRe
 
 function grantProblem(grant: Grant, items: readonly Item[]): Problem | null {
   for (const { key, write } of items) {
-    const denied = (write === null ? null : roleProblem(grant, 'writer')) ?? keyProblem(grant, key)
+    const denied =
+      write === null
+        ? keyProblem(grant, key, 'read')
+        : (roleProblem(grant, 'writer') ?? keyProblem(grant, key, 'write'))
     if (denied !== null) return denied
   }
   return null

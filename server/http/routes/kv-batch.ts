@@ -141,7 +141,7 @@ function batchProblem(
   const denied = needsWriter ? roleProblem(grant, 'writer') : null
   if (denied !== null) return denied
   for (const { key, write } of ops) {
-    const foreign = keyProblem(grant, key)
+    const foreign = keyProblem(grant, key, write === null ? 'read' : 'write')
     if (foreign !== null) return foreign
     if (write === null || bytesOf(write).length <= VALUE_BYTES_MAX) continue
     return problem('too-large', `a value exceeds ${VALUE_BYTES_MAX} bytes`)

@@ -46,7 +46,7 @@ async function handleDelete(
   options: KvRoutesOptions,
   exchange: Exchange,
 ): Promise<HttpResponse | Problem> {
-  const request = scopeProblem(exchange) ?? pageRequestOf(exchange, LIST_KEYS_MAX)
+  const request = scopeProblem(exchange) ?? pageRequestOf(exchange, LIST_KEYS_MAX, 'write')
   if (isProblem(request)) return request
   const routing = routingOf(exchange)
   if (isProblem(routing)) return routing

@@ -5,7 +5,7 @@
 import type { ByteString } from '../../base/bytes.ts'
 import { LIST_KEYS_MAX, REQUEST_TIMEOUT_MS } from '../../base/limits.ts'
 import type { Exchange, HttpResponse } from '../exchange.ts'
-import { keyProblem } from '../gate/auth.ts'
+import { defaultPrefix, keyProblem } from '../gate/auth.ts'
 import { routingOf } from '../gate/headers.ts'
 import { isProblem, type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
@@ -169,8 +169,8 @@ function watchedBy(
 function keysOf({ query, grant }: Exchange): Pick<Watched, 'prefix' | 'isExact'> | Problem {
   const isExact = query.has('key')
   if (isExact && query.has('prefix')) return problem('bad-request', 'give key or prefix, not both')
-  const prefix = query.get('key') ?? query.get('prefix') ?? grant?.keyPrefix ?? ''
-  const denied = grant === null ? null : keyProblem(grant, prefix)
+  const prefix = query.get('key') ?? query.get('prefix') ?? defaultPrefix(grant)
+  const denied = grant === null ? null : keyProblem(grant, prefix, 'read')
   if (denied !== null) return denied
   const checked = prefix === '' && !isExact ? prefix : checkedKey(prefix)
   return typeof checked === 'string' ? { prefix, isExact } : checked

@@ -1,9 +1,10 @@
 // Reads the query of `/v1/keys`, and confines it to the prefix of the caller's token.
 
 import { LIST_KEYS_MAX, SNAPSHOT_KEYS_MAX } from '../../base/limits.ts'
+import type { Access } from '../../base/rights.ts'
 import { listedAfter } from '../../shardkv/kv/list-order.ts'
 import type { Exchange } from '../exchange.ts'
-import { keyProblem } from '../gate/auth.ts'
+import { defaultPrefix, keyProblem } from '../gate/auth.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import { checkedKey } from '../gate/target.ts'
 import { type PageRequest, rangeOf } from './key-pages.ts'
@@ -11,10 +12,10 @@ import { type PageRequest, rangeOf } from './key-pages.ts'
 export function pageRequestOf(
   { query, grant }: Exchange,
   usualLimit: number,
+  access: Access = 'read',
 ): PageRequest | Problem {
-  const tokenPrefix = grant?.keyPrefix ?? ''
-  const prefix = query.get('prefix') ?? tokenPrefix
-  const denied = grant === null ? null : keyProblem(grant, prefix)
+  const prefix = query.get('prefix') ?? defaultPrefix(grant)
+  const denied = grant === null ? null : keyProblem(grant, prefix, access)
   if (denied !== null) return denied
   const [after = '', from = '', to = ''] = ['after', 'from', 'to'].map(name => query.get(name))
   const delimiter = query.get('delimiter') ?? ''

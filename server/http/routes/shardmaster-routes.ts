@@ -385,7 +385,7 @@ function responseOf(
 /** Hides the author and reason of a change from tokens that are limited to a key prefix. */
 function viewFor(grant: Grant | null, config: Config): Readonly<Record<string, unknown>> {
   const view = configView(config)
-  return grant === null || grant.keyPrefix === '' ? view : { ...view, cause: {} }
+  return grant === null || grant.rights === null ? view : { ...view, cause: {} }
 }
 
 type FailureReply = Exclude<

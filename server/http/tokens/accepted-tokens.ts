@@ -5,7 +5,9 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import * as z from 'zod'
+import { Rights } from '../../base/rights.ts'
 import {
+  hasPermissions,
   isNative,
   mergeTokens,
   type NamedKeyspace,
@@ -25,9 +27,16 @@ import { replaceInBackground } from '../../storage/atomic-file.ts'
 import { type Auth, bearerToken, type Caller, createAuth, hashToken } from '../gate/auth.ts'
 
 export const COPY_FILE = 'cluster-tokens.json'
-const COPY = z.object({ format: z.literal(1), cluster: z.string(), tokens: TOKEN_LIST })
+/** Format 2 has tokens with permissions, and release 0.6.0 refuses it. */
+const COPY = z.object({ format: z.literal([1, 2]), cluster: z.string(), tokens: TOKEN_LIST })
 /** Expiry is checked at this interval, not by one timer, because the wall clock may be set. */
 const EXPIRY_CHECK_MS = 1_000
+
+type KeyspaceToken = {
+  readonly name: string
+  readonly keyspaces: readonly NamedKeyspace[]
+  readonly rights: Rights | null
+}
 
 export class AcceptedTokens {
   readonly auth: Auth
@@ -40,6 +49,7 @@ export class AcceptedTokens {
   onFileChange: (() => void) | null = null
   /** Folder → the tokens in its copy. */
   private readonly copies = new Map<string, TokenList>()
+  private readonly keyspaceTokens = new WeakMap<TokenEntry, KeyspaceToken>()
   private saving: Promise<void> | null = null
   private isFailureLogged = false
   private stopExpiryChecks: (() => void) | null = null
@@ -108,11 +118,15 @@ export class AcceptedTokens {
   }
 
   /** The valid token with this hash, if it has the role `keyspace`. */
-  keyspaceToken(hash: string): { name: string; keyspaces: readonly NamedKeyspace[] } | undefined {
+  keyspaceToken(hash: string): KeyspaceToken | undefined {
     const entry = this.byHash.get(hash)
     if (entry === undefined || isNative(entry)) return undefined
     if (tokenState(entry, Date.now()) !== 'valid') return undefined
-    return { name: entry.name, keyspaces: entry.keyspaces ?? [] }
+    return this.keyspaceTokens.getOrInsertComputed(entry, ({ name, keyspaces = [] }) => ({
+      name,
+      keyspaces,
+      rights: Rights.of(entry),
+    }))
   }
 
   stop(): void {
@@ -171,7 +185,8 @@ export class AcceptedTokens {
   }
 
   private async saveIn(folder: string, tokens: TokenList): Promise<void> {
-    const text = `${JSON.stringify({ format: 1, cluster: this.cluster, tokens })}\n`
+    const format = tokens.entries.some(hasPermissions) ? 2 : 1
+    const text = `${JSON.stringify({ format, cluster: this.cluster, tokens })}\n`
     const check = (): void => {
       if (!this.copies.has(folder)) throw new Error(`this process has left ${folder}`)
     }

@@ -32,6 +32,7 @@ export const CREATE_BODY = z.strictObject({
   role: CLUSTER_RECORD.shape.role,
   keyspaces: CLUSTER_RECORD.shape.keyspaces,
   prefix: TOKEN_RECORD.shape.prefix,
+  permissions: CLUSTER_RECORD.shape.permissions,
   ttlMs: z
     .int()
     .refine(ms => ms >= 1_000 && ms <= TEN_YEARS_MS, 'must be from 1 second to 10 years')
@@ -51,6 +52,8 @@ export const tokenExport = object({
   tokens: opaque(tokenList),
   /** Kept apart, because a backup of format 1 cannot hold them in `tokens`. */
   keyspaceTokens: optional(opaque(anyList(tokenEntry))),
+  /** Those with permissions, of either kind. Release 0.6.0 would save them without. */
+  restrictedTokens: optional(opaque(anyList(tokenEntry))),
 })
 
 function json(shape: z.ZodType, more: object = {}) {
@@ -80,7 +83,9 @@ export const CREATE_DOC: OperationDoc = {
       description: 'the token exists',
       ...jsonWith({ token: nullable(anyText), ...deliveryFields }),
     },
-    409: { description: 'conflict: the name is taken, or the cluster version is below 3' },
+    409: {
+      description: 'conflict: the name is taken, or permissions need a later cluster version',
+    },
   },
 }
 

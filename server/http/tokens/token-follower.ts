@@ -109,6 +109,7 @@ export class TokenFollower {
       // Each response retries a failed save.
       takesSpaces: tokens.isSaved,
       takesKeyspaces: true,
+      takesPermissions: true,
       fileTokens: reported.filter(record => !hasJobRole(record)),
       jobTokens: reported.filter(hasJobRole),
     }

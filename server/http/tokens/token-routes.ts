@@ -1,7 +1,14 @@
 // A shardmaster's routes for tokens. Changes go through the leader's log. The replica that received
 // the request then waits until the cluster's processes confirm the change.
 
-import { isNative, TOKEN_BATCH_MAX, takesPrefix, tokenState } from '../../base/tokens.ts'
+import {
+  hasPermissions,
+  isNative,
+  TOKEN_BATCH_MAX,
+  type TokenEntry,
+  takesPrefix,
+  tokenState,
+} from '../../base/tokens.ts'
 import {
   SYNC_HOLD_MS,
   SYNC_HOLDS_MAX,
@@ -80,11 +87,8 @@ const create: Handler = async (options, exchange) => {
   if (isProblem(body)) return body
   const secret = newToken()
   const { ttlMs, hash = hashToken(secret), ...record } = body
-  if (!takesPrefix(record.role) && record.prefix !== undefined) {
-    return problem('bad-request', `${record.role} tokens cannot be restricted to a prefix`)
-  }
-  if ((record.role === 'keyspace') !== (record.keyspaces !== undefined))
-    return problem('bad-request', 'the role keyspace needs keyspaces, and no other role takes them')
+  const mistake = mistakeIn(record)
+  if (mistake !== null) return problem('bad-request', mistake)
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
   const inFiles = options.roster.tokens().filter(({ created, revoked }) => !created && !revoked)
@@ -93,6 +97,21 @@ const create: Handler = async (options, exchange) => {
   const entry = { ...record, hash, ...(ttlMs !== undefined && { expiresAt: Date.now() + ttlMs }) }
   const token = body.hash === undefined ? secret : null
   return change(options, exchange, { op: 'create', entry, actor: actorOf(exchange) }, { token })
+}
+
+function mistakeIn(token: Omit<TokenEntry, 'hash'>): string | null {
+  const { role, prefix, keyspaces, permissions } = token
+  if (!takesPrefix(role) && prefix !== undefined)
+    return `${role} tokens cannot be restricted to a prefix`
+  if ((role === 'keyspace') !== (keyspaces !== undefined))
+    return 'the role keyspace needs keyspaces, and no other role takes them'
+  if (permissions === undefined || role === 'keyspace') return null
+  if (!takesPrefix(role)) return `${role} tokens cannot have permissions`
+  if (prefix !== undefined) return 'give a prefix or permissions, not both'
+  if (permissions.some(({ access }) => access === 'write'))
+    return "a native write can return the key's value, so its permission must be readwrite"
+  const writes = permissions.some(({ access }) => access === 'readwrite')
+  return writes && role === 'reader' ? 'a permission to write needs the role writer' : null
 }
 
 const revoke: Handler = async (options, exchange) => {
@@ -125,12 +144,15 @@ const exportAll: Handler = async (options, exchange) => {
   if (failure !== null) return failure
   const { cluster, config, roster } = options
   const { entries, forgottenUpTo } = roster.table.list()
-  const keyspaceTokens = entries.filter(entry => !isNative(entry))
+  const restrictedTokens = entries.filter(hasPermissions)
+  const others = entries.filter(entry => !hasPermissions(entry))
+  const keyspaceTokens = others.filter(entry => !isNative(entry))
   return jsonResponse({
     cluster,
     identity: config()?.identity ?? null,
-    tokens: { entries: entries.filter(isNative), forgottenUpTo },
+    tokens: { entries: others.filter(isNative), forgottenUpTo },
     ...(keyspaceTokens.length > 0 && { keyspaceTokens }),
+    ...(restrictedTokens.length > 0 && { restrictedTokens }),
   })
 }
 
@@ -159,7 +181,7 @@ const sync: Handler = async (options, exchange) => {
 /** The body of the response to a process's poll. */
 export async function* nextChange(
   options: TokenRoutesOptions,
-  { position, missing, takesSpaces }: SyncRequest,
+  { position, missing, takesSpaces, takesPermissions }: SyncRequest,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const { roster, gateway, cluster } = options
@@ -175,7 +197,9 @@ export async function* nextChange(
     if (isChanged) break
     if (holds > 1) yield ' '
   }
-  const tokens = isAhead || hasNews() ? roster.table.list() : null
+  const all = isAhead || hasNews() ? roster.table.list() : null
+  const isSent = (entry: TokenEntry): boolean => takesPermissions || !hasPermissions(entry)
+  const tokens = all && { ...all, entries: all.entries.filter(isSent) }
   yield JSON.stringify({ cluster, position: roster.position, tokens, takesNeighbours: true })
 }
 

@@ -17,6 +17,7 @@ import {
   statusOf,
 } from './header.ts'
 import { countDeleted, folderOf, scanAt } from './history.ts'
+import { guardFailure } from './lease-guard.ts'
 import { deferRenewal, grant, listLeases, readLease, renew, revoke } from './leases.ts'
 import { runLoad, servesRenewals } from './load.ts'
 import { pastOf } from './past.ts'
@@ -107,6 +108,8 @@ export function runWrite(editor: Editor, call: Call, total: Budget): Result {
   const refusal = loadRefusal(editor, call)
   if (refusal !== null) return refusal
   if (mustWait(header, call)) return AGAIN
+  const denial = guardFailure(editor, call, total)
+  if (denial !== null) return failed(header, denial)
   if (header.bytes >= header.quota && addsData(call)) return failed(header, 'noSpace')
   const { revision } = header
   const result = write(editor, call, total)

@@ -153,8 +153,11 @@ export type LoadCall = { readonly loader: number } & (
   | { readonly type: 'endLoad'; readonly revision: number }
 )
 
+/** The call fails if a lease that it names has a key in these spans (lease-guard.ts). */
+type Guard = { readonly unwritable?: readonly Span[] | undefined }
+
 export type Call =
-  | (Txn & { readonly progress?: Progress | undefined })
+  | (Txn & Guard & { readonly progress?: Progress | undefined })
   | ChangesCall
   | PastCall
   | FolderCall
@@ -167,7 +170,7 @@ export type Call =
   | { readonly type: 'compact'; readonly revision: number }
   | { readonly type: 'grant'; readonly lease: bigint; readonly seconds: number }
   | { readonly type: 'renew'; readonly lease: bigint }
-  | { readonly type: 'revoke'; readonly lease: bigint }
+  | (Guard & { readonly type: 'revoke'; readonly lease: bigint })
   /** Reads a lease, and a page of its keys from `keysFrom` on unless that is null. */
   | { readonly type: 'lease'; readonly lease: bigint; readonly keysFrom: ByteString | null }
   | { readonly type: 'leases'; readonly from: bigint | null }
@@ -263,6 +266,7 @@ type Parts = {
   readonly cursor: form.Form<Cursor | null>
   readonly limits: typeof raisedLimitFields
   readonly progress: typeof progressForm
+  readonly unwritable: form.Form<readonly Span[] | undefined>
 }
 
 const VERSION_6_BOUND = form.byteString(LEAST_LIMITS.keyBytes + 2)
@@ -279,6 +283,7 @@ const VERSION_6_PARTS: Parts = {
   ),
   limits: { txnOps: form.absent, requestBytes: form.absent },
   progress: form.absent,
+  unwritable: form.absent,
 }
 const NEWEST_PARTS: Parts = {
   key: form.byteString(GREATEST_LIMITS.keyBytes),
@@ -287,6 +292,7 @@ const NEWEST_PARTS: Parts = {
   cursor: form.nullable(cursorForm),
   limits: raisedLimitFields,
   progress: progressForm,
+  unwritable: form.added(1, form.list(form.struct<Span>({ from: boundForm, to: boundForm }))),
 }
 
 const lease = form.int64
@@ -353,9 +359,9 @@ function loadFields({ key, value }: Parts): form.FieldsOf<Extract<Call, { type: 
 }
 
 function callFormOf(parts: Parts): form.Form<Call> {
-  const { bound } = parts
+  const { bound, unwritable } = parts
   return form.union<Call>({
-    txn: { ...txnFields(parts), progress: parts.progress },
+    txn: { ...txnFields(parts), progress: parts.progress, unwritable },
     changes: {
       from: bound,
       to: bound,
@@ -367,7 +373,7 @@ function callFormOf(parts: Parts): form.Form<Call> {
     compact: { revision: form.int },
     grant: { lease: newLease, seconds },
     renew: { lease },
-    revoke: { lease },
+    revoke: { lease, unwritable },
     lease: { lease, keysFrom: form.nullable(bound) },
     leases: { from: form.nullable(lease) },
     configure: {

@@ -77,6 +77,7 @@ export const FAILURES = [
   ...LOAD_PURPOSES,
   'notEmpty',
   'superseded',
+  'denied',
 ] as const
 export type Failure = (typeof FAILURES)[number]
 

@@ -91,7 +91,7 @@ export function clientLocksRoute(): Route<{ readonly locks: LockActivity }> {
       const rows = activity
         .all()
         .filter(({ key }) => key === (query.get('key') ?? key))
-        .filter(({ key }) => key.startsWith(grant?.keyPrefix ?? ''))
+        .filter(({ key }) => grant?.rights?.allowsKey('read', key) ?? true)
         .filter(row => name === undefined || row.holder === name || row.waiters.includes(name))
       const locks = rows.slice(0, LOCKS_LISTED_MAX).map(row => ({ ...row, key: textOf(row.key) }))
       return jsonResponse({ count: rows.length, locks })

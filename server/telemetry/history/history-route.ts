@@ -95,7 +95,7 @@ async function handleHistory(
   const key =
     id === null ? checkedKey(name) : ((grant && roleProblem(grant, 'admin')) ?? rowOf(id, name))
   if (typeof key !== 'string') return key
-  const page = (grant && keyProblem(grant, key)) ?? pageOf(query)
+  const page = (grant && keyProblem(grant, key, 'read')) ?? pageOf(query)
   if (isProblem(page)) return page
   const { archive } = options
   if (archive === null) return problem('conflict', NO_ARCHIVE)

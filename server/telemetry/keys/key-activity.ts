@@ -3,6 +3,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { isRow } from '../../base/keyspace-rows.ts'
+import type { Rights } from '../../base/rights.ts'
 import type { KeyEvent } from '../../shardkv/load/key-event.ts'
 import {
   addStats,
@@ -45,9 +46,9 @@ export type KeyQuery = {
   readonly limit: number
   readonly shard?: number | undefined
   /**
-   * Reports only keys with this prefix. Shard totals are then omitted, as they cover other keys.
+   * Reports only the keys that these allow. Shard totals are then omitted, as they cover other keys.
    */
-  readonly prefix?: ByteString
+  readonly rights?: Rights | null
   /** Omits the keys of keyspaces, each of which is ROW_MARK and `keyspace:key`. */
   readonly isNative?: boolean
 }
@@ -69,19 +70,20 @@ export class KeyActivity {
   /**
    * Sums the window into a report. Its keys are byte strings, and `limit` does not cut `shards`.
    */
-  report({ limit, shard: only, prefix = '', isNative }: KeyQuery, micros: number): KeyReport {
+  report({ limit, shard: only, rights = null, isNative }: KeyQuery, micros: number): KeyReport {
     this.tableAt(micros)
     const perSecond = 1 / (KEY_WINDOW_SECONDS - 1 + ((micros / SECOND) % 1))
     const isWanted = (shard: number): boolean => only === undefined || shard === only
     const rows = [...this.sumKeys(perSecond)]
-      .filter(([key, entry]) => isWanted(entry.shard) && key.startsWith(prefix) && isNotable(entry))
+      .filter(([, entry]) => isWanted(entry.shard) && isNotable(entry))
+      .filter(([key]) => rights?.allowsKey('read', key) ?? true)
       .filter(([key]) => !(isNative && isRow(key)))
       .map(([key, entry]) => {
         const load = isMeasured(entry) ? {} : { reads: 0, writes: 0 }
         return { key, shard: entry.shard, ...entry.stats, ...load }
       })
     const shards = [...this.sumShards(perSecond)]
-      .filter(([shard]) => prefix === '' && isWanted(shard))
+      .filter(([shard]) => rights === null && isWanted(shard))
       .map(([shard, stats]) => ({ shard, ...stats }))
       .sort((one, other) => operationsOf(other) - operationsOf(one))
     const hottest = topBy(rows, operationsOf, limit)

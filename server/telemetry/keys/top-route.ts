@@ -76,7 +76,7 @@ function handleTop(
     return problem('bad-request', `shard must be 0 to ${count - 1}`)
   }
   const isNative = grant?.role !== 'admin'
-  const found = report({ limit, shard, prefix: grant?.keyPrefix ?? '', isNative })
+  const found = report({ limit, shard, rights: grant?.rights ?? null, isNative })
   const named = (row: KeyStats): KeyStats => ({ ...rounded(row), ...nameOf(row.key) })
   return jsonResponse({
     seconds: found.seconds,

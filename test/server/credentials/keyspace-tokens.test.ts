@@ -40,7 +40,7 @@ test('no native port accepts a keyspace token, and its client is told why', asyn
 test('the front accepts only valid keyspace tokens', async () => {
   const tokens = await accepted()
   const found = entries.flatMap(({ hash }) => tokens.keyspaceToken(hash) ?? [])
-  assert.equal(found, [{ name: 'valid', keyspaces }])
+  assert.equal(found, [{ name: 'valid', keyspaces, rights: null }])
 })
 
 test('no token can list the catalog, and no tokens file can have the role', () => {

@@ -71,6 +71,22 @@ test('one request lasts while nothing changes, and is replaced if the shardmaste
   assert.is(quiet.merges, 2)
 })
 
+test('a process of release 0.6.0 gets no token that has permissions', async () => {
+  const entries = [{ name: 'plain' }, { name: 'restricted', permissions: [] }]
+  const roster = new Roster({ revision: 1, list: () => ({ entries, forgottenUpTo: 0 }) })
+  const namesFor = async takesPermissions => {
+    const request = { position: null, missing: [], takesPermissions }
+    const [text] = await Array.fromAsync(
+      nextChange({ roster }, request, new AbortController().signal),
+    )
+    return JSON.parse(text).tokens.entries.map(({ name }) => name)
+  }
+  assert.equal(
+    [await namesFor(undefined), await namesFor(true)],
+    [['plain'], ['plain', 'restricted']],
+  )
+})
+
 test('a new replica of the process is reported without waiting for a response', async () => {
   const rig = await follow()
   rig.names = ['1/0', '2/0']

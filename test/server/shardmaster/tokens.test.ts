@@ -85,6 +85,18 @@ test('the limit counts valid tokens only', () => {
   assert.is(create(token('b')).type, 'tokens')
 })
 
+test('permissions enter the log only from cluster version 7 on, and never change', () => {
+  const entry = token('app', { permissions: [{ access: 'read', prefix: 'a' }] })
+  const old = masters(RULES[6])
+  const restored = { ...entry, created: { at: 1, by: 'a' } }
+  for (const reply of [old.create(entry), old.ask({ op: 'merge', entries: [restored] })])
+    assert.match(reply.detail, 'cluster version 7')
+  const { create, list } = masters(RULES[7])
+  assert.equal([create(entry).revision, create(entry).revision], [1, 1])
+  assert.match(create(token('app')).detail, 'used before')
+  assert.equal(list().entries[0].permissions, entry.permissions)
+})
+
 test('a keyspace token never gains a keyspace', () => {
   const entry = token('etcd', { role: 'keyspace', keyspaces: [{ name: 'shop', id: 70 }] })
   const current = masters(RULES[6])

@@ -1,5 +1,6 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Rights } from '../../../../server/base/rights.ts'
 import { decodeTokens } from '../../../../server/credentials/tokens-file.ts'
 import {
   createAuth,
@@ -19,7 +20,7 @@ function caller(token: string | null, address = '10.0.0.1', connection: object |
 
 test('a known token gives its grant, whatever the case of the scheme', () => {
   const auth = createAuth(AUTH_OPTIONS)
-  const grant = { name: 'w', role: 'writer', keyPrefix: '' }
+  const grant = { name: 'w', role: 'writer', rights: null }
   assert.equal(auth.authenticate(caller(TOKENS.writer)), grant)
   const lower = { ...caller(null), authorization: `bearer ${TOKENS.writer}` }
   assert.equal(auth.authenticate(lower), grant)
@@ -61,16 +62,16 @@ test("peers and clients cannot use each other's credential", () => {
 })
 
 test('roles include those below, and a prefix only its keys', () => {
-  const grant = { name: 'x', role: 'writer', keyPrefix: 'tenant/' } as const
+  const grant = { name: 'x', role: 'writer', rights: Rights.of({ prefix: 'tenant/' }) } as const
   assert.is(roleProblem(grant, 'reader'), null)
   assert.is(roleProblem(grant, 'writer'), null)
   assert.is(roleProblem(grant, 'admin')?.code, 'forbidden')
   for (const role of ['monitor', 'backup'] as const) {
     assert.is(roleProblem({ ...grant, role }, 'reader')?.code, 'forbidden')
   }
-  assert.is(keyProblem(grant, 'tenant/a'), null)
-  assert.is(keyProblem(grant, 'tenant')?.code, 'forbidden')
-  assert.is(keyProblem(grant, 'other/tenant/a')?.code, 'forbidden')
+  assert.is(keyProblem(grant, 'tenant/a', 'read'), null)
+  assert.is(keyProblem(grant, 'tenant', 'read')?.code, 'forbidden')
+  assert.is(keyProblem(grant, 'other/tenant/a', 'read')?.code, 'forbidden')
 })
 
 test('the 21st wrong token of an address within a minute gets 429, others and right ones do not', () => {
@@ -106,7 +107,7 @@ test('a replaced token stops working, on open connections too', () => {
   assert.equal(auth.authenticate(caller('new-token', '10.0.0.1', connection)), {
     name: 'n',
     role: 'admin',
-    keyPrefix: '',
+    rights: null,
   })
 })
 

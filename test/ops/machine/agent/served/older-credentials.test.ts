@@ -186,7 +186,7 @@ const WAYS: Record<string, () => Promise<void> | void> = {
     await tokens.merge('one', listOf(...entries))
     const sessions = new Sessions(tokens.auth, Date.now)
     const ids = entries.map(
-      ({ name }) => sessions.open(name, { name, role: 'admin', keyPrefix: '' }).id,
+      ({ name }) => sessions.open(name, { name, role: 'admin', rights: null }).id,
     )
     const older = sessions.logins.values().map(login => ({ ...login, seenAt: login.seenAt + 1 }))
     sessions.close(ids[0])

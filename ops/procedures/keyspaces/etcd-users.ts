@@ -1,0 +1,57 @@
+// Reads the users of an etcd, and turns their roles into the permissions of tokens. A token has only
+// prefixes, so a permission on one key or on another range is left out: it is never widened.
+
+import { isUtf8 } from 'node:buffer'
+import { type ByteString, textOf } from '../../../server/base/bytes.ts'
+import { ACCESSES, type Permission } from '../../../server/base/tokens.ts'
+import { type MessageOf, message } from '../../../server/etcd/wire/descriptor.ts'
+import { EMPTY, HEADER } from '../../../server/etcd/wire/messages.ts'
+import { spanOfPrefix } from '../../../server/shardkv/keyspaces/calls.ts'
+import type { EtcdConnection } from './etcd-connection.ts'
+
+export type EtcdUser = {
+  readonly name: string
+  /** Null for the role `root`, which may do everything. */
+  readonly permissions: readonly Permission[] | null
+  /** The permissions that are no prefix in UTF-8. */
+  readonly others: readonly EtcdPermission[]
+}
+
+export type EtcdPermission = MessageOf<typeof PERMISSION>
+
+const NAME = message({ name: [1, 'string'] })
+const NAMES = message({ header: [1, HEADER], names: [2, 'string', 'repeated'] })
+/** `type` is an index in ACCESSES. */
+const PERMISSION = message({ type: [1, 'int'], key: [2, 'key'], end: [3, 'key'] })
+const ROLE = message({ header: [1, HEADER], permissions: [2, PERMISSION, 'repeated'] })
+
+/** Needs the role `root`, or an etcd without authentication. */
+export async function readUsers(etcd: EtcdConnection): Promise<readonly EtcdUser[]> {
+  const users: EtcdUser[] = []
+  for (const name of (await etcd.call(['Auth/UserList', EMPTY, NAMES], {})).names) {
+    const { names: roles } = await etcd.call(['Auth/UserGet', NAME, NAMES], { name })
+    if (roles.includes('root')) {
+      users.push({ name, permissions: null, others: [] })
+      continue
+    }
+    const all: EtcdPermission[] = []
+    for (const role of roles)
+      all.push(...(await etcd.call(['Auth/RoleGet', NAME, ROLE], { name: role })).permissions)
+    const permissions = all.flatMap(one => permissionOf(one) ?? [])
+    users.push({ name, permissions, others: all.filter(one => permissionOf(one) === null) })
+  }
+  return users
+}
+
+function permissionOf({ type, key, end }: EtcdPermission): Permission | null {
+  const access = ACCESSES[type]
+  const isEverything = end === '\0' && key <= '\0'
+  if (access === undefined || !(isEverything || isPrefix(key, end))) return null
+  return { access, prefix: isEverything ? '' : textOf(key) }
+}
+
+/** No argument of a command can have a zero byte. */
+function isPrefix(key: ByteString, end: ByteString): boolean {
+  const isText = isUtf8(Buffer.from(key, 'latin1')) && !key.includes('\0')
+  return isText && key !== '' && end === spanOfPrefix(key).to
+}

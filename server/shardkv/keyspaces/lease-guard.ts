@@ -1,0 +1,51 @@
+// Keeps a restricted token from the leases of keys that it may not write. Revoking such a lease would
+// delete those keys, and attaching a key to it would keep their owner from revoking it. As in etcd the
+// check is part of the write, so no key can be attached in between.
+
+import { type Budget, sliceBudget } from './budget.ts'
+import type { Call, Op, Span, Txn } from './calls.ts'
+import { isAttached } from './deletion.ts'
+import type { View } from './editor.ts'
+import type { Failure } from './results.ts'
+import { attached, type Rows } from './rows.ts'
+
+const SEEK_COST = 4
+
+/** The call with the spans that its leases must have no key in, if it names a lease. */
+export function guarded(call: Call, unwritable: () => readonly Span[]): Call {
+  if (call.type !== 'revoke' && (call.type !== 'txn' || leasesOf(call).size === 0)) return call
+  return { ...call, unwritable: unwritable() }
+}
+
+/** Why the call must not run; null if it may. */
+export function guardFailure({ rows, rules }: View, call: Call, total: Budget): Failure | null {
+  if ((call.type !== 'txn' && call.type !== 'revoke') || call.unwritable === undefined) return null
+  const budget = sliceBudget(rules)
+  let failure: Failure | null = null
+  for (const lease of call.type === 'txn' ? leasesOf(call) : [call.lease])
+    for (const span of call.unwritable) failure ??= failureIn(rows, lease, span, budget)
+  total.charge(budget.spent)
+  return failure
+}
+
+/** A key under a tombstone keeps its row until the next compaction, so a search may pass many. */
+function failureIn(rows: Rows, lease: bigint, span: Span, budget: Budget): Failure | null {
+  if (budget.isSpent) return 'tooMuchWork'
+  budget.charge(SEEK_COST)
+  for (const row = rows.cursor(attached(lease), span); row.next(); budget.charge(1)) {
+    if (isAttached(rows, lease, row.name)) return 'denied'
+    if (budget.isSpent) return 'tooMuchWork'
+  }
+  return null
+}
+
+/** Those of the puts of all branches. */
+function leasesOf({ success, failure }: Txn, leases = new Set<bigint>()): ReadonlySet<bigint> {
+  const add = (op: Op): void => {
+    if (op.type === 'txn') leasesOf(op, leases)
+    else if (op.type === 'put' && op.lease) leases.add(op.lease)
+  }
+  success.forEach(add)
+  failure.forEach(add)
+  return leases
+}
