@@ -23,13 +23,13 @@ const RETENTIONS = ['--keep', '--retention']
  * keys, drop a condition, or grant the wrong rights.
  */
 const SINGLE: Readonly<Record<string, readonly string[]>> = {
-  put: ['--if-version'],
+  put: ['--if-version', '--keyspace'],
   touch: ['--if-version'],
   add: ['--if-version'],
   puthash: ['--if-version'],
-  del: ['--if-version', '--prefix'],
-  import: ['--prefix'],
-  export: ['--from', '--to', '--dir'],
+  del: ['--if-version', '--prefix', '--keyspace'],
+  import: ['--prefix', '--keyspace'],
+  export: ['--from', '--to', '--dir', '--keyspace'],
   backup: ['--follow', '--dir'],
   recover: ['--from', '--readmit'],
   restore: ['--keyspace', '--as'],

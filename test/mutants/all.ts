@@ -18,6 +18,7 @@ import { KEYSPACE_MUTANTS } from './keyspaces.ts'
 import { LOCK_MUTANTS } from './locks.ts'
 import { MACHINES_MUTANTS } from './machines.ts'
 import type { Mutant } from './mutant.ts'
+import { PERMISSION_MUTANTS } from './permissions.ts'
 import { READS_MUTANTS } from './reads.ts'
 import { RELOCATION_MUTANTS } from './relocations.ts'
 import { ROLLBACK_MUTANTS } from './rollbacks.ts'
@@ -50,5 +51,6 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...FLOOR_MUTANTS,
   ...HISTORY_MUTANTS,
   ...ROWS_MUTANTS,
+  ...PERMISSION_MUTANTS,
   ...ACCESS_MUTANTS,
 ]

@@ -9,8 +9,10 @@ import { keyBytes } from '../../../server/client/calls/operation.ts'
 import { ArgumentError, type Operation, ShardglassError } from '../../../server/client/clerk.ts'
 import { givenPath, invocation, isInputDirectory } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
+import { GREATEST_LIMITS } from '../../../server/shardkv/keyspaces/limits.ts'
 import { jsonValue } from '../../cluster-state/export-line.ts'
 import { ttlMsOf } from '../keys/keys.ts'
+import { type KeyspaceFlag, keysOf, keyspaceOption } from '../keys/keyspace-flag.ts'
 import {
   CODE,
   codeOf,
@@ -26,11 +28,12 @@ import { excerpt, FORMATS, type Pair } from './fields.ts'
 import type { FileOptions } from './files.ts'
 import { withoutShorterTtls } from './ttls.ts'
 
-type ImportFlags = Omit<FileOptions, 'onNote'> & {
-  readonly prefix?: string
-  readonly leaseTtl?: string
-  readonly dryRun?: boolean
-}
+type ImportFlags = Omit<FileOptions, 'onNote'> &
+  KeyspaceFlag & {
+    readonly prefix?: string
+    readonly leaseTtl?: string
+    readonly dryRun?: boolean
+  }
 type Put = Extract<Operation, { readonly op: 'put' }>
 
 /** A dry run shows this many keys: enough to see a wrong column or encoding. */
@@ -50,6 +53,7 @@ export function addImportCommand(program: Command, run: Run): void {
     .option('--allow-empty-values', 'accept an etcd dump in which no key has a value')
     .option('--lease-ttl <time>', 'the TTL of keys that have an etcd lease, or never')
     .option('--prefix <text>', 'prepend this to each key')
+    .addOption(keyspaceOption())
     .action(
       run(importKeys, (output, file, flags) =>
         flags.dryRun === true ? dryRun(output, file, flags) : null,
@@ -59,7 +63,8 @@ export function addImportCommand(program: Command, run: Run): void {
 
 /** Imports the file. Stops at the first invalid entry, and reports how many keys were imported. */
 async function importKeys(session: Session, file: string, flags: ImportFlags): Promise<number> {
-  const batches = new Batches(withoutShorterTtls(session.clerk))
+  const keys = await keysOf(session, flags)
+  const batches = new Batches(flags.keyspace === undefined ? withoutShorterTtls(keys) : keys)
   let last = ''
   function* putsOf(pairs: Iterable<Pair>): Generator<Put> {
     for (const pair of pairs) {
@@ -134,18 +139,31 @@ async function* read(file: string, flags: ImportFlags): AsyncIterable<Iterable<P
  * Builds the put for one entry, and validates it as a node would. An error thus names its place in
  * the file, and nothing after it is sent.
  */
-function putOf(pair: Pair, { prefix = '', leaseTtl }: ImportFlags): Put {
+function putOf(pair: Pair, { prefix = '', leaseTtl, keyspace }: ImportFlags): Put {
   const { key, value, where, isLeased } = pair
   const ttlMs = pair.ttlMs ?? (isLeased && leaseTtlMsOf(leaseTtl, where))
   try {
     const put = { op: 'put', key: prefix + key, value } as const
-    keyBytes(put.key)
-    operationOf(put, ttlMs === undefined ? NO_OPTIONS : { ttlMs })
+    if (keyspace === undefined) {
+      keyBytes(put.key)
+      operationOf(put, ttlMs === undefined ? NO_OPTIONS : { ttlMs })
+    } else checkForKeyspace(put, where)
     return ttlMs === undefined ? put : { ...put, ttlMs }
   } catch (error) {
     if (!(error instanceof ShardglassError || error instanceof ArgumentError)) throw error
     throw new UsageError(`${where}: ${error.detail}`)
   }
+}
+
+/** A keyspace's own limit on a request may be lower, and then fails the put. */
+function checkForKeyspace({ key, value }: Put, where: string): void {
+  const { keyBytes, requestBytes } = GREATEST_LIMITS
+  if (key === '' || !key.isWellFormed() || Buffer.byteLength(key) > keyBytes)
+    throw new UsageError(`${where}: the key must be text of 1 to ${keyBytes} bytes`)
+  if (Buffer.byteLength(value) > requestBytes)
+    throw new UsageError(`${where}: the value exceeds ${requestBytes} bytes`)
+  if (typeof value === 'string' && !value.isWellFormed())
+    throw new UsageError(`${where}: the value has half a surrogate pair`)
 }
 
 /** No default is safe: a lock must not stay for ever, and a long lease must not end early. */

@@ -11,6 +11,7 @@ import { addDuCommand } from './du.ts'
 import { exportDirectory } from './export-directory.ts'
 import { addKeyHistoryCommand } from './key-history.ts'
 import * as keys from './keys.ts'
+import { keyspaceOption } from './keyspace-flag.ts'
 import * as lists from './lists.ts'
 import { lock, lockInfo } from './lock.ts'
 import { watch } from './watch.ts'
@@ -37,6 +38,7 @@ function addSingleKeyCommands(program: Command, run: Run): void {
       '--known-version <n>',
       'with --wait: the version to wait out; 0: absent; default: the current',
     )
+    .addOption(keyspaceOption('stale', 'wait', 'knownVersion'))
     .action(run(keys.get))
 
   withConditions(
@@ -44,6 +46,7 @@ function addSingleKeyCommands(program: Command, run: Run): void {
   )
     .option('--ttl <time>', 'expire after this time: seconds, or a duration such as 30min')
     .option('--keep-ttl', 'keep the current expiry; by default a put removes it')
+    .addOption(keyspaceOption())
     .action(run(keys.put))
 
   withConditions(program.command('touch <key> <ttl>'))
@@ -62,6 +65,7 @@ function addSingleKeyCommands(program: Command, run: Run): void {
     .option('--yes', 'with --prefix: do not ask for confirmation')
     .option('--fast', 'with --prefix: do not yield to other clients')
     .option('--skip-lost', 'with --prefix: leave out shards whose data was lost')
+    .addOption(keyspaceOption('fast', 'skipLost'))
     .action(run((session, key: string | undefined, flags: DeleteFlags) => del(session, key, flags)))
 
   withConditions(program.command('puthash <key> <value>'))
@@ -105,6 +109,7 @@ function addListCommands(program: Command, run: Run): void {
     .option('--limit <n>', 'print at most this many keys and folders')
     .option('--count', 'print only the number of keys')
     .option('--snapshot', SNAPSHOT_HELP)
+    .addOption(keyspaceOption('reverse', 'delimiter', 'skipLost'))
     .action(
       run((session, prefix: string | undefined, flags: lists.ListFlags) =>
         lists.list(session, prefix, flags),
@@ -117,12 +122,14 @@ function addListCommands(program: Command, run: Run): void {
     .option('--key <key>', 'watch this key instead of a prefix')
     .option('--after <cursor>', 'resume an earlier watch; --json prints cursors')
     .option('--no-list', 'print only changes from now on, not the existing keys')
+    .addOption(keyspaceOption())
     .action(run((session, prefix: string | undefined, flags) => watch(session, prefix, flags)))
 
   withRange(program.command('export [prefix]'))
-    .description('export native keys and values as JSON lines')
+    .description('export keys and values as JSON lines')
     .option('--snapshot', SNAPSHOT_HELP)
     .option('--dir <path>', 'read a stopped or quarantined data directory instead of the cluster')
+    .addOption(keyspaceOption('dir', 'skipLost'))
     .action(
       run(
         (session, prefix: string | undefined, flags: lists.RangeFlags & { dir?: string }) =>
@@ -152,10 +159,10 @@ function withConditions(command: Command): Command {
 type DeleteFlags = keys.ConditionFlags & PrefixFlags & { readonly prefix?: string }
 
 function del(session: Session, key: string | undefined, flags: DeleteFlags): Promise<number> {
-  const { prefix, yes = false, fast = false, skipLost = false, ...conditions } = flags
-  if (key !== undefined && prefix === undefined) return keys.del(session, key, conditions)
+  const { prefix, yes = false, fast = false, skipLost = false, keyspace, ...conditions } = flags
+  if (key !== undefined && prefix === undefined) return keys.del(session, key, flags)
   if (key !== undefined || prefix === undefined || Object.keys(conditions).length > 0) {
     throw new UsageError('del takes a key, or --prefix alone')
   }
-  return deleteKeys(session, prefix, { yes, fast, skipLost })
+  return deleteKeys(session, prefix, { yes, fast, skipLost, keyspace })
 }

@@ -6,8 +6,9 @@ import { invocation } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
 import { plural } from '../../cluster-state/format.ts'
 import { CODE, type Session, sayFailure, show, UsageError } from '../session.ts'
+import { type Keys, type KeyspaceFlag, keysOf } from './keyspace-flag.ts'
 
-export type PrefixFlags = {
+export type PrefixFlags = KeyspaceFlag & {
   readonly yes?: boolean
   readonly fast?: boolean
   readonly skipLost?: boolean
@@ -19,13 +20,14 @@ type Selection = { readonly prefix: string; readonly skipLost: boolean }
 export async function deleteKeys(
   session: Session,
   prefix: string,
-  { yes = false, fast = false, skipLost = false }: PrefixFlags,
+  { yes = false, fast = false, skipLost = false, keyspace }: PrefixFlags,
 ): Promise<number> {
   if (prefix === '') throw new UsageError('--prefix must not be empty')
   const selection = { prefix, skipLost }
-  if (!yes && !(await confirmed(session, selection))) return CODE.usage
+  const keys = await keysOf(session, { keyspace })
+  if (!yes && !(await confirmed(keys, selection))) return CODE.usage
   try {
-    const deleted = await session.clerk.deletePrefix(prefix, { fast, skipLost })
+    const deleted = await keys.deletePrefix(prefix, { fast, skipLost })
     show(session, { deleted }, `${plural(deleted, 'key')} deleted`)
     return CODE.ok
   } catch (error) {
@@ -36,11 +38,11 @@ export async function deleteKeys(
   }
 }
 
-async function confirmed(session: Session, selection: Selection): Promise<boolean> {
+async function confirmed(keys: Keys, selection: Selection): Promise<boolean> {
   if (!invocation().stdin.isTTY) {
     throw new UsageError('--prefix deletes many keys: pass --yes when not running in a terminal')
   }
-  const count = await session.clerk.count(selection)
+  const count = await keys.count(selection)
   const lines = createInterface({ input: invocation().stdin, output: invocation().stderr })
   const answer = await lines.question(
     `Delete ${plural(count, 'key')} with the prefix ${escaped(selection.prefix)}? [y/N] `,

@@ -1,7 +1,7 @@
 // shardctl's commands on single keys.
 
 import { SECOND } from '../../../server/base/duration.ts'
-import { VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
+import { KEYSPACE_REQUEST_BYTES_MAX, VALUE_BYTES_MAX } from '../../../server/base/limits.ts'
 import {
   type Entry,
   type PutOptions,
@@ -11,6 +11,7 @@ import {
 import { invocation, isInputDirectory } from '../../../server/process/invocation.ts'
 import { jsonValue } from '../../cluster-state/export-line.ts'
 import { CODE, microsOf, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
+import { type KeyspaceFlag, keysOf } from './keyspace-flag.ts'
 
 export type ConditionFlags = {
   readonly ifVersion?: string
@@ -18,7 +19,7 @@ export type ConditionFlags = {
   readonly ifPresent?: boolean
 }
 
-export type GetFlags = {
+export type GetFlags = KeyspaceFlag & {
   readonly stale?: boolean
   readonly ttl?: boolean
   readonly wait?: string
@@ -31,8 +32,9 @@ export async function get(session: Session, key: string, flags: GetFlags): Promi
   if (flags.wait !== undefined)
     return getChanged(session, key, ttlMsOf(flags.wait, '--wait'), flags)
   if (flags.knownVersion !== undefined) throw new UsageError('--known-version needs --wait')
+  const keys = await keysOf(session, flags)
   const consistency = flags.stale === true ? 'stale' : 'linearizable'
-  return printEntry(session, key, await session.clerk.get(key, { consistency }), flags)
+  return printEntry(session, key, await keys.get(key, { consistency }), flags)
 }
 
 async function getChanged(
@@ -67,10 +69,12 @@ export async function put(
   session: Session,
   key: string,
   value: string,
-  flags: WriteFlags,
+  flags: WriteFlags & KeyspaceFlag,
 ): Promise<number> {
   const options = optionsOf(flags)
-  const { version } = await session.clerk.put(key, await readValue(value), options)
+  const bytesMax = flags.keyspace === undefined ? VALUE_BYTES_MAX : KEYSPACE_REQUEST_BYTES_MAX
+  const keys = await keysOf(session, flags)
+  const { version } = await keys.put(key, await readValue(value, bytesMax), options)
   show(session, { key, version }, `version ${version}`)
   return CODE.ok
 }
@@ -118,8 +122,13 @@ export async function putHash(
   return CODE.ok
 }
 
-export async function del(session: Session, key: string, flags: ConditionFlags): Promise<number> {
-  const wasThere = await session.clerk.delete(key, conditionOf(flags))
+export async function del(
+  session: Session,
+  key: string,
+  flags: ConditionFlags & KeyspaceFlag,
+): Promise<number> {
+  const keys = await keysOf(session, flags)
+  const wasThere = await keys.delete(key, conditionOf(flags))
   if (!wasThere) return absent(session, key)
   show(session, { key, deleted: true }, 'deleted')
   return CODE.ok
@@ -136,11 +145,11 @@ function absent(session: Session, key: string): number {
   return CODE.notMet
 }
 
-async function readValue(argument: string): Promise<Buffer> {
-  const value = argument === '-' ? await readInput(VALUE_BYTES_MAX) : Buffer.from(argument, 'utf8')
-  if (value.length <= VALUE_BYTES_MAX) return value
+async function readValue(argument: string, bytesMax = VALUE_BYTES_MAX): Promise<Buffer> {
+  const value = argument === '-' ? await readInput(bytesMax) : Buffer.from(argument, 'utf8')
+  if (value.length <= bytesMax) return value
   // Throw the error that the cluster would return, without sending the value first.
-  const detail = `the value exceeds the limit of ${VALUE_BYTES_MAX} bytes`
+  const detail = `the value exceeds the limit of ${bytesMax} bytes`
   throw new ShardglassError({ code: 'too-large', detail, outcome: 'not_applied', status: 413 })
 }
 

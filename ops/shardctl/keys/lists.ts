@@ -9,9 +9,10 @@ import { keyspacesJson, keyspacesText } from '../../cluster-state/inventory-text
 import { type LiveKeyspaces, liveKeyspaces } from '../../cluster-state/live-keyspaces.ts'
 import { catalogOf } from '../keyspaces/catalog.ts'
 import { CODE, type Session, say, show, UsageError, wholeNumber } from '../session.ts'
+import { type KeyspaceFlag, keysOf } from './keyspace-flag.ts'
 
 /** A key range: `from` is inclusive, `to` exclusive. */
-export type RangeFlags = {
+export type RangeFlags = KeyspaceFlag & {
   readonly from?: string
   readonly to?: string
   readonly skipLost?: boolean
@@ -35,9 +36,10 @@ export async function list(
   { count: isCounted, limit, ...range }: ListFlags,
 ): Promise<number> {
   const options = optionsOf(prefix, range)
+  const keys = await keysOf(session, range)
   if (isCounted === true) {
     if (limit !== undefined) throw new UsageError('--count and --limit exclude each other')
-    const count = await session.clerk.count(options)
+    const count = await keys.count(options)
     const others = await keyspacesBeside(session, prefix, range)
     show(session, { count, ...keyspacesJson(others?.keyspaces ?? []) }, String(count))
     if (others !== null && !session.isJson)
@@ -45,7 +47,7 @@ export async function list(
     return CODE.ok
   }
   const limited = limit === undefined ? {} : { limit: wholeNumber(limit, '--limit') }
-  await print(session.clerk.list({ ...options, ...limited }), ({ key, version, isFolder }) => {
+  await print(keys.list({ ...options, ...limited }), ({ key, version, isFolder }) => {
     if (session.isJson) return JSON.stringify({ key, version, isFolder })
     // A key must not inject control sequences into a terminal.
     return invocation().stdout.isTTY ? escaped(key) : key
@@ -62,7 +64,8 @@ export async function exportKeys(
   prefix: string | undefined,
   range: RangeFlags,
 ): Promise<number> {
-  await printExport(session.clerk.list({ ...optionsOf(prefix, range), values: true }))
+  const keys = await keysOf(session, range)
+  await printExport(keys.list({ ...optionsOf(prefix, range), values: true }))
   const others = await keyspacesBeside(session, prefix, range)
   if (others?.isForbidden) say(`shardctl: note: ${UNLISTED}`)
   else if (others !== null) sayLeftOut(others, 'the export', 'shardctl backup saves all')
@@ -80,7 +83,8 @@ async function keyspacesBeside(
   prefix: string | undefined,
   range: RangeFlags,
 ): Promise<LiveKeyspaces | null> {
-  return isEverything(prefix, range) ? liveKeyspaces(catalogOf(session)) : null
+  const isAll = range.keyspace === undefined && isEverything(prefix, range)
+  return isAll ? liveKeyspaces(catalogOf(session)) : null
 }
 
 function sayLeftOut({ keyspaces, problems }: LiveKeyspaces, subject: string, hint: string): void {
@@ -89,7 +93,10 @@ function sayLeftOut({ keyspaces, problems }: LiveKeyspaces, subject: string, hin
   for (const problem of problems) say(`shardctl: note: ${escaped(problem)}`)
 }
 
-function optionsOf(prefix: string | undefined, { snapshot, ...range }: RangeFlags): ListOptions {
+function optionsOf(
+  prefix: string | undefined,
+  { snapshot, keyspace: _, ...range }: RangeFlags,
+): ListOptions {
   return { prefix: prefix ?? '', ...range, ...(snapshot && { consistency: 'snapshot' }) }
 }
 

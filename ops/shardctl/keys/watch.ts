@@ -5,11 +5,15 @@ import { escaped } from '../../../server/process/log.ts'
 import { writeOutput } from '../../../server/process/standard-output.ts'
 import { jsonValue } from '../../cluster-state/export-line.ts'
 import { CODE, type Session, say } from '../session.ts'
+import { type KeyspaceFlag, keysOf } from './keyspace-flag.ts'
 
 export async function watch(
   session: Session,
   prefix: string | undefined,
-  flags: { readonly after?: string; readonly key?: string; readonly list?: boolean },
+  {
+    keyspace,
+    ...flags
+  }: KeyspaceFlag & { readonly after?: string; readonly key?: string; readonly list?: boolean },
 ): Promise<number> {
   let isStalled = false
   let isFirst = flags.after === undefined
@@ -18,7 +22,8 @@ export async function watch(
     if (session.isJson) say(JSON.stringify({ type: 'stalled', detail }))
     else say(`shardctl: the watch is stalled and keeps retrying: ${escaped(detail)}`)
   }
-  for await (const event of session.clerk.watch({ prefix: prefix ?? '', ...flags, onStalled })) {
+  const keys = await keysOf(session, { keyspace })
+  for await (const event of keys.watch({ prefix: prefix ?? '', ...flags, onStalled })) {
     if (!session.isJson && event.type === 'reset' && !isFirst) {
       say(`shardctl: reset (${escaped(event.reason)}): ${escaped(event.detail)}`)
     }
