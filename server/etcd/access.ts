@@ -36,6 +36,8 @@ export type Connection = {
   readonly localPort: number
   /** Its calls and streams in progress. */
   open: number
+  /** What its last valid credentials reached. Behind a proxy, that is one of several clients. */
+  owner: Grant | null
   /** The last password that it sent, with its hash. */
   hashed: { readonly password: string; readonly hash: string } | null
 }
@@ -94,7 +96,8 @@ export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
   const label = labelOf(host)
   const keyspace = token.keyspaces.find(({ name }) => name === label) ?? first
   if (tokens.isMisdirected?.(host, keyspace.name)) throw OTHER_KEYSPACE
-  return { tokenName: token.name, hash, keyspace, rights: token.rights ?? null }
+  connection.owner = { tokenName: token.name, hash, keyspace, rights: token.rights ?? null }
+  return connection.owner
 }
 
 /**

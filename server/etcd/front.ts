@@ -16,6 +16,7 @@ import { poll } from '../process/poll.ts'
 import { encode } from '../shardkv/keyspaces/form.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { Connection } from './access.ts'
+import { Connections } from './connections.ts'
 import { FrontState, type FrontStateOptions } from './front-state.ts'
 import { Gateway } from './gateway.ts'
 import { Http2Connections } from './grpc.ts'
@@ -24,6 +25,7 @@ import { REPORT_MS } from './usage.ts'
 export type FrontOptions = Omit<FrontStateOptions, 'environment'> & {
   readonly address: HostPort
   readonly tls: TlsContext | null
+  readonly connectionsMax?: number
 }
 
 export type Front = { readonly port: number; stop(): Promise<void> }
@@ -32,16 +34,18 @@ export type Front = { readonly port: number; stop(): Promise<void> }
 const PREFACE = Buffer.from('PRI ')
 /** A proxy that offers both may have gRPC to send. */
 const PROTOCOLS = ['h2', 'http/1.1']
+/** Connections beyond the limit whose handshakes are unfinished. Each then takes another's place. */
+const HANDSHAKES_MAX = 500
 /** How long a stop waits for the calls in progress. */
 const STOP_GRACE_MS = 1_000
 const STOP_POLLING = { intervalMs: 10, timeoutMs: STOP_GRACE_MS }
 
 export async function startFront(options: FrontOptions): Promise<Front> {
-  const { address, tls, tokens } = options
+  const { address, tls, tokens, connectionsMax = CONNECTIONS_MAX } = options
   if (tokens === 'open' && !['127.0.0.1', '::1'].includes(address.host))
     throw new Refusal('a front without credentials listens only on loopback')
   const state = new FrontState({ ...options, environment: REAL_ENVIRONMENT })
-  const connections = new Map<Socket, Connection>()
+  const connections = new Connections(connectionsMax)
   const gateway = new Gateway(state)
   const http2 = new Http2Connections(state, gateway)
   const server = createServer({
@@ -49,12 +53,13 @@ export async function startFront(options: FrontOptions): Promise<Front> {
     keepAlive: true,
     keepAliveInitialDelay: TCP_IDLE_MS,
   })
-  server.maxConnections = CONNECTIONS_MAX
+  server.maxConnections = connectionsMax + HANDSHAKES_MAX
   server.on('connection', socket => {
     const connection = connectionOf(socket)
-    connections.set(socket, connection)
+    const closed = connections.add(socket, connection)
+    if (closed?.owner) state.usage.onFailure({ grant: closed.owner }, 'Connect', 'overloaded')
     socket.on('error', () => socket.destroy())
-    socket.once('close', () => connections.delete(socket))
+    socket.once('close', () => connections.open.delete(socket))
     whenKnown(socket, isHttp2 => (isHttp2 ? http2 : gateway).serve(socket, connection))
   })
   const clients = { hasPeers: false, takesAnyCertificate: true, protocols: PROTOCOLS }
@@ -76,10 +81,10 @@ export async function startFront(options: FrontOptions): Promise<Front> {
       state.close()
       http2.close()
       const isIdle = (): boolean =>
-        http2.size === 0 && connections.values().every(({ open }) => open === 0)
+        http2.size === 0 && connections.open.values().every(({ open }) => open === 0)
       await poll(isIdle, Boolean, STOP_POLLING)
       gateway.close()
-      for (const socket of connections.keys()) socket.destroy()
+      for (const socket of connections.open.keys()) socket.destroy()
     },
   }
 }
@@ -106,6 +111,7 @@ function connectionOf(socket: Socket): Connection {
     isSecure: secure !== null,
     localPort: socket.localPort ?? 0,
     open: 0,
+    owner: null,
     hashed: null,
   }
 }

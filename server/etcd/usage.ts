@@ -100,7 +100,7 @@ export class Usage {
     else this.onFailure(caller, op, endingOf(error))
   }
 
-  onFailure(caller: Caller, op: string, cause: Ending): void {
+  onFailure(caller: Pick<Caller, 'grant'>, op: string, cause: Ending): void {
     const failures = this.tallyOf(caller)?.failures
     const count = 1 + (failures?.get(cause)?.count ?? 0)
     failures?.set(cause, { cause, op, count })
@@ -169,7 +169,7 @@ export class Usage {
     return [...sums.values()]
   }
 
-  private tallyOf({ grant }: Caller): Tally | null {
+  private tallyOf({ grant }: Pick<Caller, 'grant'>): Tally | null {
     if (!grant?.tokenName) return null
     const known = this.tallies.get(grant.tokenName)
     if (known !== undefined) return known

@@ -1,0 +1,47 @@
+// The connections of a front. When there are too many, one of whoever has the most is closed, so a
+// program that leaks connections locks nobody else out.
+
+import type { Socket } from 'node:net'
+import type { Connection } from './access.ts'
+
+type Closable = Pick<Socket, 'destroy'>
+type Open = readonly [Closable, Connection]
+
+/** The share of those that have shown no credentials, as every new one has. Beyond it they go first. */
+const ANONYMOUS_SHARE = 0.1
+
+export class Connections {
+  /** The oldest comes first. */
+  readonly open = new Map<Closable, Connection>()
+  private readonly max: number
+
+  constructor(max: number) {
+    this.max = max
+  }
+
+  /** Returns the connection that it has closed to make room, if any. */
+  add(socket: Closable, connection: Connection): Connection | null {
+    const [victim, closed = null] = (this.open.size >= this.max && this.victim()) || []
+    if (victim !== undefined) {
+      this.open.delete(victim)
+      victim.destroy()
+    }
+    this.open.set(socket, connection)
+    return closed
+  }
+
+  /** The oldest idle one, or else the newest, since old streams carry the leases that are in use. */
+  private victim(): Open | undefined {
+    const all = [...this.open]
+    const anonymous = all.filter(([, { owner }]) => owner === null)
+    const ofKeyspace = largest(all, ({ owner }) => owner?.keyspace.id)
+    const isFlood = anonymous.length > ANONYMOUS_SHARE * this.max
+    const some = isFlood ? anonymous : largest(ofKeyspace, ({ owner }) => owner?.hash)
+    return some.find(([, { open }]) => open === 0) ?? some.at(-1)
+  }
+}
+
+function largest(all: readonly Open[], keyOf: (one: Connection) => unknown): readonly Open[] {
+  const groups = Map.groupBy(all, ([, connection]) => keyOf(connection)).values()
+  return groups.reduce((most, group) => (group.length > most.length ? group : most), [] as Open[])
+}
