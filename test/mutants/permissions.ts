@@ -16,7 +16,6 @@ const caughtBy = (by: Mutant['by'], rows: readonly (readonly string[])[]): Mutan
 export const PERMISSION_MUTANTS: readonly Mutant[] = [
   ...caughtBy(ORACLE, [
     ['range-end', 'server/base/rights.ts', ' && end <= to', ''],
-    ['adjacent-prefixes', 'server/base/rights.ts', 'last.to < from', 'last.to <= from'],
     ['range', METHODS, '    mayRead,\n    (rpc', '    anyToken,\n    (rpc'],
     ['put', METHODS, 'mayChange, scoped(put)', 'anyToken, scoped(put)'],
     [
@@ -42,9 +41,12 @@ export const PERMISSION_MUTANTS: readonly Mutant[] = [
     ['lock-read', CHECKS, 'mayObserve(rights, { name }) &&', ''],
     ['lock-write', CHECKS, 'mayWrite(rights, lease ?', 'mayRead(rights, lease ?'],
     ['unlock', LOCKS, '    mayWrite,\n', '    () => true,\n'],
-    ['leader', LOCKS, 'mayObserve, immediate', '() => true, immediate'],
+    ['leader', LOCKS, '    mayObserve,\n    immediate', '    () => true,\n    immediate'],
     ['candidate-read', CHECKS, 'mayRead(rights, leader) && ', ''],
     ['candidate-write', CHECKS, ' && mayWrite(rights, leader)', ''],
+  ]),
+  ...caughtBy({ ...ORACLE, test: 'adjacent prefixes' }, [
+    ['adjacent-prefixes', 'server/base/rights.ts', 'last.to < from', 'last.to <= from'],
   ]),
   ...caughtBy({ ...ORACLE, test: 'Observe needs' }, [
     ['observe', LOCKS, 'rights && !mayObserve', 'false && !mayObserve'],

@@ -210,6 +210,16 @@ test('random calls by random users are denied exactly where etcd denies them', a
   assert.equal(await keysAt(root.ours), await keysAt(root.theirs))
 })
 
+test('adjacent prefixes allow the ranges that etcd allows', async () => {
+  if (users === undefined) return
+  const { ours, theirs } = users[3]
+  for (const key of KEYS)
+    for (const range_end of KEYS.filter(one => one > key)) {
+      const call = ['Range', { key, range_end }]
+      assert.is(await isDenied(ours, call), await isDenied(theirs, call), `${key} to ${range_end}`)
+    }
+})
+
 test('Observe needs the right to read the election, and a revocation ends an open watch', async () => {
   if (users === undefined) return
   const { name, ours } = users[4]

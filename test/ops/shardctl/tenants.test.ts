@@ -45,7 +45,7 @@ test('each native route allows a key only with its right', async () => {
   const { url } = rig.cluster.access
   const READS = {
     get: key => ['GET', `/v1/kv/${key}`],
-    list: key => ['GET', `/v1/kv?prefix=${key}`],
+    list: key => ['GET', `/v1/keys?prefix=${key}`],
     sizes: key => ['GET', `/v1/sizes?prefix=${key}`],
     watch: key => ['GET', `/v1/watch?prefix=${key}`],
     history: key => ['GET', `/v1/history?key=${key}`],
@@ -61,7 +61,7 @@ test('each native route allows a key only with its right', async () => {
     put: key => ['PUT', `/v1/kv/${key}`, 1],
     add: key => ['POST', `/v1/add/${key}`, 1],
     delete: key => ['DELETE', `/v1/kv/${key}`],
-    deleteAll: key => ['DELETE', `/v1/kv?prefix=${key}`],
+    deleteAll: key => ['DELETE', `/v1/keys?prefix=${key}`],
     lock: key => ['POST', `/v1/locks/${key}?ttl=10`],
     batch: key => ['POST', '/v1/batch', { ops: [{ op: 'delete', key }] }],
     atomic: key => ['POST', '/v1/atomic', { ops: [{ op: 'delete', key }] }],

@@ -237,7 +237,8 @@ test('wrong addresses, certificates and passwords are named, and create no keysp
   const args = ['keyspace', 'import', 'new', '--from', secure, '--idle-for', '0', '--json']
   const { out } = await runShardctl([...args, ...unchecked, ...as(own)], env)
   const expected = { name: 'new', revision: 3, keys: 1, leases: 0, etcdRevision: 2 }
-  assert.deepEqual(JSON.parse(String(out)), expected)
+  const credentials = ['# app has no prefix', 'shardctl keyspace credentials new --user=root']
+  assert.deepEqual(JSON.parse(String(out)), { ...expected, credentials })
 })
 
 test('etcdctl make-mirror copies keys and values out, but no revision, version or lease', async () => {
