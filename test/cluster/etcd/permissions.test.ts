@@ -55,7 +55,8 @@ async function addUser(name, permissions) {
 }
 
 async function logIn(name) {
-  const [ours, theirs] = [rig.connect(rig.url), rig.connect(etcd.url)]
+  const ours = rig.connect(rig.url)
+  const theirs = rig.connect(etcd.url)
   ours.metadata.set('token', name)
   theirs.metadata.set(
     'token',

@@ -41,8 +41,13 @@ test('a program that logs in and leaks its connections costs another keyspace no
     return { name: ['quiet', 'leaky'][id], keyspaces: [{ name: `k${id}`, id: id + 1 }] }
   }
   const front = await startFront({
-    ...{ address: { host: '127.0.0.1', port: 0 }, tls: null, link: {}, connectionsMax: 20 },
-    ...{ tokens: { byHash, onChange: () => () => {} }, members: () => [], log() {} },
+    address: { host: '127.0.0.1', port: 0 },
+    tls: null,
+    link: {},
+    connectionsMax: 20,
+    tokens: { byHash, onChange: () => () => {} },
+    members: () => [],
+    log() {},
   })
   const logIn = async name => {
     const socket = connect(front.port, '127.0.0.1').on('error', () => {})
