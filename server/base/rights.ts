@@ -17,7 +17,9 @@ export class Rights {
   readonly name: ByteString
   /** The prefixes that may be read, in the order in which they were given. */
   readonly readable: readonly ByteString[]
-  /** Sorted, and with a gap between any two. They end with NO_END in place of ''. */
+  /** The spans of all keys that may not be written. */
+  readonly unwritable: readonly Span[]
+  /** The allowed spans, sorted and with gaps between them. An open one ends with NO_END. */
   private readonly spans: Readonly<Record<Access, readonly Span[]>>
 
   /** Null for a token that is not restricted. */
@@ -33,6 +35,7 @@ export class Rights {
     this.name = name
     this.readable = prefixesFor('read')
     this.spans = { read: spansOf(this.readable), write: spansOf(prefixesFor('write')) }
+    this.unwritable = gapsBetween(this.spans.write)
   }
 
   /** If a key is allowed, so are all keys that begin with it. */
@@ -46,17 +49,16 @@ export class Rights {
       ({ from, to }) => from <= span.from && span.from < to && end <= to,
     )
   }
+}
 
-  /** The spans of all keys that may not be written. */
-  get unwritable(): readonly Span[] {
-    const gaps: Span[] = []
-    let from = ''
-    for (const span of this.spans.write) {
-      if (span.from > from) gaps.push({ from, to: span.from })
-      from = span.to
-    }
-    return from === NO_END ? gaps : [...gaps, { from, to: '' }]
+function gapsBetween(spans: readonly Span[]): readonly Span[] {
+  const gaps: Span[] = []
+  let from = ''
+  for (const span of spans) {
+    if (span.from > from) gaps.push({ from, to: span.from })
+    from = span.to
   }
+  return from === NO_END ? gaps : [...gaps, { from, to: '' }]
 }
 
 function spansOf(prefixes: readonly ByteString[]): readonly Span[] {

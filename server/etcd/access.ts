@@ -11,7 +11,7 @@ export type KeyspaceName = { readonly name: string; readonly id: number }
 export type KeyspaceToken = {
   readonly name: string
   readonly keyspaces: readonly KeyspaceName[]
-  /** They apply in each of its keyspaces. By default it has all. */
+  /** The token's rights in each of its keyspaces. Without them it is not restricted. */
   readonly rights?: Rights | null
 }
 
@@ -36,7 +36,7 @@ export type Connection = {
   readonly localPort: number
   /** Its calls and streams in progress. */
   open: number
-  /** What its last valid credentials reached. Behind a proxy, that is one of several clients. */
+  /** The grant of the connection's last valid credentials. Behind a proxy, that is one of several clients. */
   owner: Grant | null
   /** The last password that it sent, with its hash. */
   hashed: { readonly password: string; readonly hash: string } | null

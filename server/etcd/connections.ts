@@ -7,7 +7,7 @@ import type { Connection } from './access.ts'
 type Closable = Pick<Socket, 'destroy'>
 type Open = readonly [Closable, Connection]
 
-/** The share of those that have shown no credentials, as every new one has. Beyond it they go first. */
+/** Connections that have yet to show credentials are closed first, once they exceed this share. */
 const ANONYMOUS_SHARE = 0.1
 
 export class Connections {
@@ -30,7 +30,7 @@ export class Connections {
     return closed
   }
 
-  /** The oldest idle one, or else the newest, since old streams carry the leases that are in use. */
+  /** The holder's oldest idle connection, or else its newest: old streams renew the leases in use. */
   private victim(): Open | undefined {
     const all = [...this.open]
     const anonymous = all.filter(([, { owner }]) => owner === null)

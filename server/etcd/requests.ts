@@ -28,8 +28,9 @@ import {
 
 type Bounded = { readonly key: ByteString; readonly range_end: ByteString }
 
-const TARGETS = ['version', 'create', 'mod', 'value', 'lease'] as const
-const RELATIONS = ['equal', 'greater', 'less', 'unequal'] as const
+/** A comparison's targets and relations, in the order of their numbers in the protocol. */
+export const TARGETS = ['version', 'create', 'mod', 'value', 'lease'] as const
+export const RELATIONS = ['equal', 'greater', 'less', 'unequal'] as const
 
 /** No end means one key, and the end `\0` means all keys from there on. */
 export function spanOf({ key, range_end: end }: Bounded, { keyBytes } = GREATEST_LIMITS): Span {

@@ -15,7 +15,7 @@ export type Scope = {
   readonly ended?: () => Promise<void>
   /** The hash of the token against whose limit the response counts. */
   readonly token?: string | null
-  /** Those of a restricted token. */
+  /** The rights of the caller's token, if it is restricted. */
   readonly rights?: Rights | null
 }
 
@@ -29,7 +29,7 @@ export async function run<Type extends Result['type']>(
   call: Call,
   type: Type,
 ): Promise<ResultOf<Type>> {
-  const sent = rights ? guarded(call, () => rights.unwritable) : call
+  const sent = rights ? guarded(call, rights.unwritable) : call
   const result: Result = await client.call(sent, context)
   if (result.type === 'failed') throw ERRORS[result.failure]
   assert(isOfType(result, type), 'a call has the result of its kind')

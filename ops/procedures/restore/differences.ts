@@ -1,6 +1,6 @@
 // Compares a part of a backup with the same part of a live cluster, key by key.
 
-import { type ByteString, textOf } from '../../../server/base/bytes.ts'
+import { type ByteString, bytesOf, textOf } from '../../../server/base/bytes.ts'
 import { isRow } from '../../../server/base/keyspace-rows.ts'
 import { isHiddenEntry } from '../../../server/base/lock-entries.ts'
 import type { Clerk, ConfigView, ListedKey } from '../../../server/client/clerk.ts'
@@ -38,7 +38,6 @@ export type Difference = { readonly key: string } & (
 /** Sort keys begin with the shard's number, since selected shards are listed one by one. */
 const SHARD_DIGITS = 7
 const sortKey = (shard: number, key: ByteString) => String(shard).padStart(SHARD_DIGITS, '0') + key
-const bytesOf = (text: string): ByteString => Buffer.from(text).toString('latin1')
 
 export class Comparison {
   private readonly clerk: Pick<Clerk, 'list'>

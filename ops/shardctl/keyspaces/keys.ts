@@ -22,6 +22,7 @@ import { CODES, ERRORS, EtcdError } from '../../../server/etcd/errors.ts'
 import { deleteRange, txn } from '../../../server/etcd/kv.ts'
 import { grant, revoke } from '../../../server/etcd/leases.ts'
 import { readPage } from '../../../server/etcd/pages.ts'
+import { RELATIONS, TARGETS } from '../../../server/etcd/requests.ts'
 import { run, type Scope, statusOf } from '../../../server/etcd/scope.ts'
 import * as wire from '../../../server/etcd/wire/messages.ts'
 import {
@@ -38,10 +39,6 @@ import { escapedBytes } from '../../../server/telemetry/keys/key-text.ts'
 import type { Keys } from '../keys/keyspace-flag.ts'
 import { UsageError, wholeNumber } from '../session.ts'
 
-/** A comparison's target and results, by their numbers in the protocol. */
-const MOD = 2
-const EQUAL = 0
-const GREATER = 1
 const POLL_MS = 5_000
 const RETRY_MS = 1_000
 
@@ -137,8 +134,8 @@ export class KeyspaceKeys implements Keys {
     const put = async (operation: Operation): Promise<BatchResult> => {
       assert(operation.op === 'put', 'an import only puts')
       const { key, value, ttlMs } = operation
-      const seconds = ttlMs && 1000 * Math.ceil(ttlMs / 1000)
-      const lease = await leases.getOrInsertComputed(seconds, () => this.leaseFor(seconds))
+      const roundedMs = ttlMs && 1000 * Math.ceil(ttlMs / 1000)
+      const lease = await leases.getOrInsertComputed(roundedMs, () => this.leaseFor(roundedMs))
       const { revision } = await this.write(
         bytesOf(key),
         putOf(bytesOf(key), value, lease, !!lease),
@@ -252,9 +249,10 @@ function opOf(op: Partial<wire.RequestOp>): wire.RequestOp {
 }
 
 function compareOf(key: ByteString, condition: WriteCondition): wire.CompareRequest {
-  const result = 'ifPresent' in condition ? GREATER : EQUAL
+  const target = TARGETS.indexOf('mod')
+  const result = RELATIONS.indexOf('ifPresent' in condition ? 'greater' : 'equal')
   const revision = BigInt('ifVersion' in condition ? condition.ifVersion : 0)
-  return { ...wire.COMPARE.create(), key, target: MOD, result, mod_revision: revision }
+  return { ...wire.COMPARE.create(), key, target, result, mod_revision: revision }
 }
 
 function spanOf({ prefix = '', from = '', to = '' }: ListOptions): Span {

@@ -27,7 +27,7 @@ export type WatchStreamOptions = {
   readonly needsLeader: boolean
   /** How many more watchers the process takes, and how many of the client's token. */
   readonly rooms: readonly Room[]
-  /** Those of a restricted token. */
+  /** The rights of the client's token, if it is restricted. */
   readonly rights?: Rights | null
   readonly toError: (error: unknown) => EtcdError
   /** Counts a watcher that was refused, or has ended without being asked to. */

@@ -52,7 +52,7 @@ export const tokenExport = object({
   tokens: opaque(tokenList),
   /** Kept apart, because a backup of format 1 cannot hold them in `tokens`. */
   keyspaceTokens: optional(opaque(anyList(tokenEntry))),
-  /** Those with permissions, of either kind. Release 0.6.0 would save them without. */
+  /** The tokens that have permissions. They are apart, since release 0.6.0 would drop that field. */
   restrictedTokens: optional(opaque(anyList(tokenEntry))),
 })
 

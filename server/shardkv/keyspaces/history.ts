@@ -47,7 +47,7 @@ const PASSED_CHANGES_MIN = 16
 
 /** A key's newest change, which may be a deletion or precede a tombstone; null if it has none. */
 export function indexOf(rows: Rows, key: ByteString): IndexRow | null {
-  return rows.getAt(rows.indexAt(key), indexForm)
+  return rows.getAt(rows.indexKey(key), indexForm)
 }
 
 export function isLive(rows: Rows, key: ByteString, index: IndexHead): boolean {
@@ -62,7 +62,7 @@ export function liveIndexOf(rows: Rows, key: ByteString): IndexRow | null {
 
 /** The key as of a change that its index row or a later change names; null if that is swept. */
 export function changeAt(rows: Rows, position: Position): Omit<ChangeRow, 'key'> | null {
-  return rows.getAt(rows.changeAt(position), changeStateForm)
+  return rows.getAt(rows.changeKey(position), changeStateForm)
 }
 
 /** A read sees the changes up to `revision`, but none from `end` on. */

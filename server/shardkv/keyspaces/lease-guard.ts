@@ -12,9 +12,9 @@ import { attached, type Rows } from './rows.ts'
 const SEEK_COST = 4
 
 /** The call with the spans that its leases must have no key in, if it names a lease. */
-export function guarded(call: Call, unwritable: () => readonly Span[]): Call {
+export function guarded(call: Call, unwritable: readonly Span[]): Call {
   if (call.type !== 'revoke' && (call.type !== 'txn' || leasesOf(call).size === 0)) return call
-  return { ...call, unwritable: unwritable() }
+  return { ...call, unwritable }
 }
 
 /** Why the call must not run; null if it may. */
@@ -39,7 +39,7 @@ function failureIn(rows: Rows, lease: bigint, span: Span, budget: Budget): Failu
   return null
 }
 
-/** Those of the puts of all branches. */
+/** The leases that the transaction's puts name, in all its branches. */
 function leasesOf({ success, failure }: Txn, leases = new Set<bigint>()): ReadonlySet<bigint> {
   const add = (op: Op): void => {
     if (op.type === 'txn') leasesOf(op, leases)

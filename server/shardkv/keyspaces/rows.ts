@@ -289,8 +289,8 @@ export class RowCursor {
 }
 
 /**
- * Methods that end in `At` give or take a row's key in the store. V8 copies a concatenated string when
- * it is first read, so the steps of a put share one.
+ * `indexKey` and `changeKey` give a row's key in the store, and the methods that end in `At` take one.
+ * V8 copies a concatenated string when it is first read, so the steps of a put share one.
  */
 export class Rows {
   private readonly store: Source
@@ -307,12 +307,12 @@ export class Rows {
     this.changePrefix = this.prefix + CHANGE
   }
 
-  indexAt(key: ByteString): ByteString {
+  indexKey(key: ByteString): ByteString {
     if (this.lastIndex?.key !== key) this.lastIndex = { key, at: this.prefix + INDEX + key }
     return this.lastIndex.at
   }
 
-  changeAt(position: Position): ByteString {
+  changeKey(position: Position): ByteString {
     return this.changePrefix + positionKey(position)
   }
 
@@ -414,7 +414,7 @@ export class RowWriter extends Rows {
     if (!isJoined || !this.target.applied.rules.joinsRowReports) this.reportRest()
     const size = CHANGE_HEAD_BYTES + key.length + value.length
     const encoded = this.packer.pack(changeForm, change, size)
-    this.overwriteAt(this.changeAt(position), null, encoded)
+    this.overwriteAt(this.changeKey(position), null, encoded)
     this.reportKey(key, version === 0, load)
     return encoded.end - encoded.start
   }
@@ -422,7 +422,7 @@ export class RowWriter extends Rows {
   /** `before` is the key's index row now. */
   setIndex(key: ByteString, before: IndexRow | null, next: IndexRow): void {
     const encoded = this.packer.pack(indexForm, next, INDEX_BYTES_MAX)
-    this.overwriteAt(this.indexAt(key), before && indexSize(before), encoded)
+    this.overwriteAt(this.indexKey(key), before && indexSize(before), encoded)
   }
 
   /**
@@ -465,7 +465,7 @@ export class RowWriter extends Rows {
     const span = this.record.version - this.reported
     assert(span === 1 || (span === 2 && load === null), "a key's report has one version", shard)
     const kinds = load === null ? USUAL_KINDS : LOAD_KINDS[load]
-    this.feed.add(isGone ? kinds.gone : kinds.set, shard, this.dataKeyAt(this.indexAt(key)), span)
+    this.feed.add(isGone ? kinds.gone : kinds.set, shard, this.dataKeyAt(this.indexKey(key)), span)
     this.reported = this.record.version
   }
 

@@ -16,6 +16,7 @@ export type KeySlice = {
 
 /** Sorting keys costs about as much as filtering them this many times. */
 const FILTERS_PER_SORT = 12
+/** A scan that finds more new keys than this is a long one, whose next page would sort them again. */
 const FOUND_MAX = 1_000
 /** Each sorted list is at least this many times as long as the next. */
 const GROWTH = 4
@@ -39,7 +40,6 @@ export class KeyOrder {
     const unsorted = this.keys.length - this.sorted
     this.filtered += unsorted + FILTERS_PER_SORT * found.length
     const slices: KeySlice[] = []
-    // A scan of many of the new keys is the first page of a long one, whose next would sort them again.
     if (this.filtered > FILTERS_PER_SORT * unsorted || found.length > FOUND_MAX) this.sort()
     else if (found.length > 0)
       slices.push({ indexes: found.sort(this.compare), start: 0, end: found.length })

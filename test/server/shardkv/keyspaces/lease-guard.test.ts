@@ -9,7 +9,7 @@ import { DirectedKeyspace, put, remove } from '../../../support/core/directed-ke
 
 const test = suite('lease guard')
 const rights = Rights.of({ permissions: [{ access: 'write', prefix: 'own/' }] })
-const own = call => guarded(call, () => rights.unwritable)
+const own = call => guarded(call, rights.unwritable)
 const ATTACH = own(txnOf(put('own/a', 'v', 1n)))
 const REVOKE = own({ type: 'revoke', lease: 1n })
 const outcomeOf = result => result.failure ?? result.type ?? result
