@@ -3,12 +3,15 @@
 import type { Command } from 'commander'
 import { ACCESSES, type Permission } from '../../server/base/tokens.ts'
 import { warn } from './confirmation.ts'
-import type { Session } from './session.ts'
+import { type Session, UsageError } from './session.ts'
 
 export type PermissionFlags = { readonly [Access in Permission['access']]?: readonly string[] }
 
+/** Stands for the empty prefix, which an unset shell variable would give by accident. */
+export const ALL_KEYS = '*'
+
 const HELP = {
-  read: 'allow reading the keys with this prefix, and deny what no such flag allows; repeatable',
+  read: 'allow reading the keys with this prefix (* for all), and deny what no such flag allows; repeatable',
   write: 'likewise for writing, which does not include reading',
   readwrite: 'likewise for both',
 } as const
@@ -29,11 +32,15 @@ export function permissionsOf(
 ): readonly Permission[] | undefined {
   // A native token's first prefix is the default of its lists, so its own keys come first.
   const permissions = ACCESSES.toReversed().flatMap(access =>
-    (flags[access] ?? []).map(prefix => ({ access, prefix })),
+    (flags[access] ?? []).map(text => ({ access, prefix: prefixOf(session, access, text) })),
   )
-  for (const { access, prefix } of permissions) {
-    if (prefix === '') warn(session, `--${access} is empty, and so applies to all keys`)
-    if (prefix.endsWith('*')) warn(session, 'a prefix is no pattern: these keys must contain the *')
-  }
   return permissions.length === 0 ? undefined : permissions
+}
+
+function prefixOf(session: Session, access: Permission['access'], text: string): string {
+  if (text === '')
+    throw new UsageError(`--${access} is empty: give '${ALL_KEYS}' to allow all keys`)
+  if (text === ALL_KEYS) return ''
+  if (text.endsWith('*')) warn(session, 'a prefix is no pattern: these keys must contain the *')
+  return text
 }

@@ -50,8 +50,8 @@ function permissionOf({ type, key, end }: EtcdPermission): Permission | null {
   return { access, prefix: isEverything ? '' : textOf(key) }
 }
 
-/** No argument of a command can have a zero byte. */
+/** No argument of a command can have a zero byte, and shardctl takes `*` for all keys. */
 function isPrefix(key: ByteString, end: ByteString): boolean {
   const isText = isUtf8(Buffer.from(key, 'latin1')) && !key.includes('\0')
-  return isText && key !== '' && end === spanOfPrefix(key).to
+  return isText && key !== '' && key !== '*' && end === spanOfPrefix(key).to
 }

@@ -6,6 +6,7 @@ import { escaped } from '../../../server/process/log.ts'
 import type { EtcdConnection } from '../../procedures/keyspaces/etcd-connection.ts'
 import { type EtcdUser, readUsers } from '../../procedures/keyspaces/etcd-users.ts'
 import { RestoreError } from '../../procedures/restore/target.ts'
+import { ALL_KEYS } from '../permissions.ts'
 import { quoted } from './credentials.ts'
 
 /** Lines for a shell, in which what cannot be matched is a comment. */
@@ -29,7 +30,9 @@ function linesOf({ name, permissions, others }: EtcdUser, keyspace: string): rea
   // Without a flag, the token would reach every key.
   if (permissions?.length === 0) return [...comments, escaped(`# ${name} has no prefix`)]
   const user = TOKEN_NAME.test(name) ? name : name.replace(/[^\w.@-]/g, '-').slice(0, 64)
-  const flags = (permissions ?? []).map(({ access, prefix }) => `--${access}=${quoted(prefix)}`)
+  const flags = (permissions ?? []).map(
+    ({ access, prefix }) => `--${access}=${quoted(prefix || ALL_KEYS)}`,
+  )
   const command = ['shardctl keyspace credentials', keyspace, `--user=${user}`, ...new Set(flags)]
   const line = command.join(' ')
   // A prefix with a control character would be printed as another one.

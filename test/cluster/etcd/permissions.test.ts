@@ -239,6 +239,7 @@ test("an import prints commands with the users' prefixes, and widens no other pe
   const asRoot = (...words) => etcdctl('--user', 'root:secret', ...words)
   await asRoot('role', 'grant-permission', 'u2', 'read', 'one\nkey')
   await asRoot('role', 'grant-permission', 'u2', 'write', "it's ", '--prefix')
+  await asRoot('role', 'grant-permission', 'u3', 'write', '*', '--prefix')
   await asRoot('user', 'add', 'idle:secret')
   const { shardmasters, token } = rig.cluster.access
   const env = { SHARDGLASS_SHARDMASTERS: shardmasters.join(), SHARDGLASS_TOKEN: token }
@@ -249,13 +250,14 @@ test("an import prints commands with the users' prefixes, and widens no other pe
     return String(out).trim().split('\n').slice(1)
   }
   const command = 'shardctl keyspace credentials moved --user='
-  assert.equal((await importAs('moved', 'root')).slice(0, 7), [
+  assert.equal((await importAs('moved', 'root')).slice(0, 8), [
     '# idle has no prefix',
     `${command}root`,
-    `${command}u0 --read=''`,
-    `${command}u1 --write=''`,
+    `${command}u0 --read='*'`,
+    `${command}u1 --write='*'`,
     '# u2 also has read on the key one\\u000akey, which is no prefix',
     `${command}u2 --readwrite=a --readwrite=b --write='it'\\''s '`,
+    '# u3 also has write on [*, +), which is no prefix',
     `${command}u3 --readwrite=a/ --read=b --write=c`,
   ])
   assert.match((await importAs('other', 'u0')).join(), 'needs its role root')

@@ -92,9 +92,12 @@ test('permissions that could not hold are refused', async () => {
     ['--role admin --read a', 'cannot have permissions'],
     ['--role reader --readwrite a', 'needs the role writer'],
     ['--prefix a --read b', 'not both'],
+    ['--readwrite=', '--readwrite is empty'],
     [`--read ${'a'.repeat(1025)}`, '1024 bytes together'],
   ])
     assert.match(await ctl(`token create wrong ${flags}`), message)
+  const all = await ctl('token create all --read *')
+  assert.match(await ctl('get any', all), 'no such key')
   const permissions = [{ access: 'write', prefix: 'a' }]
   const response = await post('/v1/tokens', { name: 'wrong', role: 'writer', permissions })
   assert.match((await response.json()).detail, 'must be readwrite')
