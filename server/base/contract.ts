@@ -52,7 +52,12 @@ export type Voucher = {
 
 export type Input<Request> =
   | { readonly type: 'message'; readonly from: Sender; readonly message: Message }
-  | { readonly type: 'request'; readonly id: number; readonly request: Request }
+  | {
+      readonly type: 'request'
+      readonly id: number
+      readonly request: Request
+      readonly tokenName?: string | undefined
+    }
   /**
    * All records up to number `upTo`, counted from 1 since this core started, became durable at time
    * `at` (µs).

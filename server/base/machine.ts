@@ -94,6 +94,8 @@ export interface MachineContext<Reply> {
   readonly space: Space
   /** Whether a voter's disk is tight or full; false on a follower. It is not replicated either. */
   readonly hasTightDisk: boolean
+  /** Whether no reachable majority has a disk that is not tight. Likewise only on the leader. */
+  readonly isShortOfSpace: boolean
   /** The host's pacer of bulk work. It is not replicated, so `apply` must not depend on it. */
   readonly pacer: Pacer
   readonly store: Store
@@ -146,7 +148,8 @@ export type LowerLayerMessage = Messages[Extract<
 export interface Machine<Request, Reply> {
   /** Loads the in-memory state from the store, at startup and after a snapshot is installed. */
   load(store: StoreReader): void
-  onRequest(id: number, request: Request, context: MachineContext<Reply>): void
+  /** `tokenName` may decide whether a request is admitted, but never what its command does. */
+  onRequest(id: number, request: Request, context: MachineContext<Reply>, tokenName?: string): void
   /**
    * The redirect that `onRequest` would reply with, or null if the request must be submitted.
    * Changes nothing.

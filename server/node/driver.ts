@@ -193,7 +193,7 @@ export class Driver<Request, Reply> implements Backend<Request, Reply> {
       return
     }
     this.counters.requests += 1
-    this.feed({ type: 'request', id: this.waiters.add(done, tokenName), request })
+    this.feed({ type: 'request', id: this.waiters.add(done, tokenName), request, tokenName })
   }
 
   redirect(request: Request): Reply | null {

@@ -16,6 +16,7 @@ type ReplicaParts<Reply> = Pick<MachineContext<Reply>, PassedThrough> & {
   readonly isLeader: () => boolean
   readonly space: () => Space
   readonly hasTightDisk: () => boolean
+  readonly isShortOfSpace: () => boolean
 }
 
 export function createContext<Reply>(
@@ -55,6 +56,9 @@ export function createContext<Reply>(
     },
     get space() {
       return gate.space
+    },
+    get isShortOfSpace() {
+      return parts.isShortOfSpace()
     },
     get hasTightDisk() {
       return parts.hasTightDisk()

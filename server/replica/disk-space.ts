@@ -42,6 +42,12 @@ export class DiskSpace {
     return membership.members.some(({ replica }) => (this.tightUntil.get(replica) ?? now) > now)
   }
 
+  get isShortOfSpace(): boolean {
+    const { leadership, now } = this.peer
+    if (leadership === null || this.tightUntil.size === 0) return false
+    return this.lacksQuorum(leadership, replica => (this.tightUntil.get(replica) ?? now) > now)
+  }
+
   onOwnDisk(level: DiskLevel): void {
     const { self, now } = this.peer
     const wasTight = this.tightUntil.has(self.replica)
@@ -62,7 +68,7 @@ export class DiskSpace {
     if (now >= this.reportAt) this.report()
     if (this.fullUntil.size === 0 && this.writeStop === null) return
     for (const [replica, until] of this.fullUntil) if (until <= now) this.fullUntil.delete(replica)
-    if (leadership === null || !this.isGroupFull(leadership)) {
+    if (leadership === null || !this.lacksQuorum(leadership, one => this.fullUntil.has(one))) {
       this.writeStop = null
       return
     }
@@ -97,10 +103,14 @@ export class DiskSpace {
     this.reportAt = isTight ? now + REPORT_MICROS : Number.POSITIVE_INFINITY
   }
 
-  private isGroupFull({ followers }: Leadership): boolean {
+  /** Whether the reachable voters with space are no majority. */
+  private lacksQuorum(
+    { followers }: Leadership,
+    lacksSpace: (replica: number) => boolean,
+  ): boolean {
     const { membership, self, now } = this.peer
     const voters = membership?.members ?? []
-    const withSpace = voters.filter(({ replica }) => !this.fullUntil.has(replica))
+    const withSpace = voters.filter(({ replica }) => !lacksSpace(replica))
     if (withSpace.length === voters.length) return false
     const reachable = withSpace.filter(({ replica }) => {
       const lastContactAt = replica === self.replica ? now : followers.get(replica)?.lastContactAt

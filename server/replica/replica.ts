@@ -227,7 +227,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
         return this.onMessage(input.from, input.message)
       case 'request':
         if (isStrict) this.unanswered.add(input.id)
-        return this.onRequest(input.id, input.request)
+        return this.onRequest(input.id, input.request, input.tokenName)
       case 'durable':
         return onDurable(this.peer, input.upTo, input.at ?? this.now.micros)
       case 'flushed':
@@ -249,8 +249,9 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
   }
 
   /** Below the floor, a request goes on to the leader, which serves it once it can. */
-  private onRequest(id: number, request: Request): void {
-    if (!this.rules.isBelowFloor) return this.machine.onRequest(id, request, this.context)
+  private onRequest(id: number, request: Request, tokenName?: string): void {
+    if (!this.rules.isBelowFloor)
+      return this.machine.onRequest(id, request, this.context, tokenName)
     const leader = this.peer.leadership === null ? leaderOf(this.peer) : null
     this.replies.push({ id, reply: { type: 'notLeader', leader } })
   }
@@ -543,6 +544,7 @@ export class GroupReplica<Request, Reply> implements Replica<Request, Reply | Gr
       isLeader: () => this.machineLeadership !== null,
       space: () => this.disks.space,
       hasTightDisk: () => this.disks.hasTightDisk,
+      isShortOfSpace: () => this.disks.isShortOfSpace,
       propose: (command, waiter) => this.enqueue(command, waiter),
       read: (id, request, count, voucher) => this.enqueueRead(id, request, count, voucher),
       timeRequest: (id, rounds) => this.delays.onRequest(id, rounds),

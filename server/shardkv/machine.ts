@@ -34,6 +34,7 @@ import { KeyCounts } from './key-counts.ts'
 import { Keyspaces } from './keyspaces/keyspaces.ts'
 import { admitsMessage } from './kv/admission.ts'
 import { DueKeys } from './kv/expiry.ts'
+import { Growth } from './kv/growth.ts'
 import { isRead, type ShardkvRequest } from './kv/operation.ts'
 import type { WriteObserver } from './kv/write-feed.ts'
 import { Writes } from './kv/writes.ts'
@@ -126,6 +127,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
   private readonly feeds: Feeds
   private readonly writes: Writes
   readonly keyspaces: Keyspaces
+  readonly growth: Growth
   readonly keyCounts: KeyCounts
   private readonly sessionExpiry: SessionExpiry
   readonly dueKeys: DueKeys
@@ -167,7 +169,9 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     this.loader = new RestoreLoader(state, dueKeys)
     this.writes = new Writes({ state, sessions, changes, loads, recent, dueKeys, held })
     this.applier = new TaskApplier({ state, sessions, changes, loads, recent, dueKeys, held })
-    this.keyspaces = new Keyspaces({ state, sessions, changes, loads, recent })
+    const growth = new Growth(state)
+    this.growth = growth
+    this.keyspaces = new Keyspaces({ state, sessions, changes, loads, recent, growth })
     this.configs.upkeep = this.keyspaces.upkeep
     this.keyCounts = new KeyCounts(state, this.keyspaces.upkeep)
     this.lockWaits = new LockWaits(held, state.taskTimeout)
@@ -181,6 +185,7 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
       loader: this.loader,
       backups: this.backups,
       keyspaces: this.keyspaces,
+      growth,
     })
     this.components = new Components(this.listComponents())
   }
@@ -323,13 +328,13 @@ export class ShardkvMachine implements Machine<ShardkvRequest, ShardkvReply> {
     return (this.state.config?.num ?? -1) > this.settled
   }
 
-  onRequest(id: number, request: ShardkvRequest, context: Context): void {
+  onRequest(id: number, request: ShardkvRequest, context: Context, tokenName?: string): void {
     if (this.configs.missing.isMissing) {
       const config = this.state.config?.num ?? 0
       return context.reply(id, { type: 'noGroup', config, missing: this.state.gid })
     }
     if (this.mayWait(request) || isBulk(request)) this.components.invalidateTimers()
-    this.requests.handle(id, request, context)
+    this.requests.handle(id, request, context, tokenName)
   }
 
   /** Whether the request may start a timer. Gets and writes do so only for a handoff or a lock. */

@@ -17,6 +17,7 @@ import { isKeyspaceRequest, type KeyspaceRequest } from './keyspaces/calls.ts'
 import type { Keyspaces } from './keyspaces/keyspaces.ts'
 import { addsData, admitsWrite, UnadmittedWrite, type WritingRequest } from './kv/admission.ts'
 import { withCounterTtl } from './kv/counter-ttl.ts'
+import type { Growth } from './kv/growth.ts'
 import { onList } from './kv/list.ts'
 import {
   type AtomicRequest,
@@ -27,6 +28,7 @@ import {
   type ShardkvRequest,
   splitByKey,
   ttlOf,
+  type Write,
 } from './kv/operation.ts'
 import { isBlocked, Reads } from './kv/reads.ts'
 import { storedReply } from './kv/write.ts'
@@ -62,6 +64,7 @@ type Dependencies = {
   readonly views: SnapshotViews
   readonly pauses: WritePauses
   readonly keyspaces: Keyspaces
+  readonly growth: Growth
 }
 
 /** A request waits for a frozen shard for this many timeouts of the handoff. */
@@ -83,9 +86,31 @@ export class Requests {
     return this.held.wakeAt
   }
 
-  handle(id: number, request: ShardkvRequest, context: Context): void {
+  handle(id: number, request: ShardkvRequest, context: Context, tokenName?: string): void {
+    const isCounted = this.dependencies.growth.isCounting(context) && tokenName !== undefined
+    if (isCounted && this.refusesGrowth(id, asLogged(request), tokenName, context)) return
     if (isBulk(request)) this.paced.add(id, request, context)
     else this.run(id, request, context)
+  }
+
+  /** Returns whether it has refused the request, as full disks would. */
+  private refusesGrowth(
+    id: number,
+    request: ReturnType<typeof asLogged>,
+    tokenName: string,
+    context: Context,
+  ): boolean {
+    const { growth } = this.dependencies
+    if (request.type === 'atomic') {
+      if (growth.admitsWrites(tokenName, request.items, context)) return false
+      context.reply(id, { type: 'diskFull' })
+      return true
+    }
+    if (request.type !== 'write' && request.type !== 'writes') return false
+    const served = writesOf(request).filter(({ key }) => this.isServed(key, context))
+    if (growth.admitsWrites(tokenName, served, context)) return false
+    rejectUnlessTaken(id, context.read(id, new UnadmittedWrite(request), 0), context)
+    return true
   }
 
   private run(id: number, received: ShardkvRequest, context: Context): void {
@@ -165,7 +190,7 @@ export class Requests {
   private submitWrite(id: number, request: WritingRequest, context: Context): Taken {
     const { pauses } = this.dependencies
     if (pauses.isIdle) return this.submitUnpaused(id, request, context)
-    const writes = request.type === 'writes' ? request.writes : [request]
+    const writes = writesOf(request)
     const resume = (later: Context) =>
       rejectUnlessTaken(id, this.submitUnpaused(id, request, later), later)
     return pauses.holds(writes, resume) ? 'taken' : this.submitUnpaused(id, request, context)
@@ -203,7 +228,7 @@ export class Requests {
 
   private locksOn(request: WritingRequest, { store, rules }: Context): readonly Lock[] {
     const { state, held } = this.dependencies
-    return (request.type === 'writes' ? request.writes : [request]).flatMap(({ key, write }) => {
+    return writesOf(request).flatMap(({ key, write }) => {
       const shard = state.shardOfKey(key)
       if (shard === null || !isServed(state.shard(shard))) return []
       const lock = held.of(shard, key, store)
@@ -363,9 +388,12 @@ function commandOf(request: WritingRequest, time: number): Command {
   return { type: 'write', request, time }
 }
 
+function writesOf(request: WritingRequest): readonly { key: ByteString; write: Write }[] {
+  return request.type === 'write' ? [request] : request.writes
+}
+
 function hasTtl(request: WritingRequest): boolean {
-  const writes = request.type === 'write' ? [request] : request.writes
-  return writes.some(({ write }) => ttlOf(write) > 0)
+  return writesOf(request).some(({ write }) => ttlOf(write) > 0)
 }
 
 function rejectUnlessTaken(id: number, taken: Taken, context: Context): void {

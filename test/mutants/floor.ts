@@ -37,7 +37,7 @@ export const FLOOR_MUTANTS: readonly Mutant[] = [
   {
     name: 'floor-requests-served-below',
     file: 'server/replica/replica.ts',
-    find: 'if (!this.rules.isBelowFloor) return this.machine.onRequest',
+    find: 'if (!this.rules.isBelowFloor)\n      return this.machine.onRequest',
     replace: 'return this.machine.onRequest',
     by: { file: FLOOR, test: 'gets no request' },
   },

@@ -426,8 +426,8 @@ export const WRITES_MUTANTS: readonly Mutant[] = [
   {
     name: 'expiry-by-a-batch-that-comes-too-soon',
     file: 'server/shardkv/requests.ts',
-    find: '[request] : request.writes',
-    replace: '[request] : []',
+    find: 'return writesOf(request).some(',
+    replace: "return request.type === 'write' && writesOf(request).some(",
     by: { file: EXPIRY, test: 'a new leader writes no time' },
   },
   {

@@ -28,6 +28,8 @@ export type AdmissionPolicy<Request, Reply> = {
   keysOf(request: Request): readonly string[]
   /** Whether the request may keep a lock alive. Such requests queue apart from others. */
   isRenewal?(request: Request): boolean
+  /** Whether the request waits in no queue. Its senders must bound how many there are. */
+  goesFirst?(request: Request): boolean
   /** The reply to a request that cannot be served in time. */
   refusal(retryAfterMs: number): Reply
   /** The reply at a limit of size, which may clear at any moment. */
@@ -112,7 +114,8 @@ export class Admission<Request, Reply> {
   submit(request: Request, done: (reply: Reply) => void, requester: Requester): void {
     const { policy, start, nowMicros } = this.options
     const kind = policy.kindOf(request)
-    if (kind === null) return start(request, done, requester.tokenName)
+    if (kind === null || policy.goesFirst?.(request))
+      return start(request, done, requester.tokenName)
     const stage = kind === 'read' ? this.reads : this.writes
     const cost = policy.costOf(request)
     const isFree = stage.queue.length === 0 && stage.window.hasRoom

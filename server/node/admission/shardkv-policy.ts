@@ -83,8 +83,10 @@ export const SHARDKV_ADMISSION: AdmissionPolicy<ShardkvRequest, ShardkvReply> = 
     }
   },
 
+  // A front has one batch of renewals in flight for each token.
+  goesFirst: request => request.type === 'keyspace' && request.kind === 'renew',
+
   isRenewal(request) {
-    if (request.type === 'keyspace') return request.kind === 'renew'
     if (request.type === 'writes') return request.writes.every(isRenewal)
     return request.type === 'write' && isRenewal(request)
   },

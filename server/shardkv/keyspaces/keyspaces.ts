@@ -8,6 +8,7 @@ import { ROW_MARK, rowPrefix } from '../../base/keyspace-rows.ts'
 import type { Applied, MachineContext, Taken } from '../../base/machine.ts'
 import type { StoreTransaction } from '../../base/store.ts'
 import type { ChangeTracker } from '../handoff/changes.ts'
+import type { Growth } from '../kv/growth.ts'
 import { relativeSessionKey } from '../layout.ts'
 import type { Loads } from '../load/loads.ts'
 import type { OpenSessions } from '../sessions/open-sessions.ts'
@@ -51,6 +52,7 @@ type Dependencies = {
   readonly changes: ChangeTracker
   readonly loads: Loads
   readonly recent: RecentChanges
+  readonly growth: Growth
 }
 
 /** The keyspace has to finish a large delete first. Gateways and the front retry. */
@@ -120,7 +122,12 @@ export class Keyspaces {
     if (request.addsData && context.space !== 'free')
       return { type: context.space === 'full' ? 'diskFull' : 'overloaded' }
     const header = new Rows(shard, request.id, context.store).header()
-    return header !== null && this.isBusy(header, shard, request.kind === 'write') ? BUSY : null
+    if (header === null) return null
+    const { growth } = this.dependencies
+    const isCounted = request.addsData && growth.isCounting(context)
+    if (isCounted && !growth.admitsKeyspace(nameOf(request.id, header), header.bytes, context))
+      return { type: 'diskFull' }
+    return this.isBusy(header, shard, request.kind === 'write') ? BUSY : null
   }
 
   /** Writers wait for a large delete. Everybody does if the revision must be raised after it. */
@@ -168,6 +175,7 @@ export class Keyspaces {
       isHeld ? AGAIN : sample(call, runRead(view, call, servedSince, budget), false),
     )
     state.stepReads.add(budget.spent * BYTES_PER_COST, context)
+    this.upkeep.memoryOf(request.id)?.work.add(budget.spent, context.now.micros)
     if (request.kind !== 'poll') loads.onKeyspaceCalls(shard, calls.length)
     return { type: 'ok', version: 0, value, slot: isRenewal ? NO_SLOT : state.slot }
   }
@@ -197,14 +205,19 @@ export class Keyspaces {
     const { spent } = this.slot.budget
     const changed: ByteString[] | null = state.shard(shard).phase === 'copying' ? [] : null
     const editor = this.open(command.id, shard, place, changed)
-    const { revision } = editor.header
+    const { revision, leases } = editor.header
     const reply =
       command.type === 'keyspaceCalls'
         ? this.applyCalls(command, editor, { ...place, shard, changed }, context)
         : this.applyUpkeep(command, editor, shard)
     this.close(command.id, shard, editor, revision, context)
     if (changed !== null) changes.note(shard, changed)
-    this.cost += this.slot.budget.spent - spent
+    const cost = this.slot.budget.spent - spent
+    this.cost += cost
+    const memory = this.upkeep.memoryOf(command.id)
+    memory?.work.add(cost, context.now.micros)
+    if (command.type === 'keyspaceUpkeep' && editor.header.exists)
+      memory?.lapses.add(Math.max(0, leases - editor.header.leases), context.now.micros)
     return reply
   }
 

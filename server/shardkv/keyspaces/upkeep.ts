@@ -7,6 +7,7 @@ import { CATALOG_ID, keyspaceOfRow, ROW_MARK, rowPrefix } from '../../base/keysp
 import type { MachineContext } from '../../base/machine.ts'
 import { prefixRange, type Store } from '../../base/store.ts'
 import { dataKey } from '../layout.ts'
+import { DecayingRate } from '../load/decaying-rate.ts'
 import { isServed } from '../shard.ts'
 import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
@@ -30,10 +31,18 @@ type Plan = {
   header: Header | null
   readonly segments: Segments
   readonly renewals: Renewals
+  /** The cost of its calls and commands (budget.ts), and its leases that have expired. */
+  readonly work: DecayingRate
+  readonly lapses: DecayingRate
 }
 
-export type KeyspaceFigures = Readonly<Pick<Header, 'name' | 'revision' | 'bytes' | 'quota'>> & {
+export type KeyspaceFigures = Readonly<
+  Pick<Header, 'name' | 'revision' | 'bytes' | 'quota' | 'leases'>
+> & {
   readonly isClosed: boolean
+  /** Both are per second. */
+  readonly work: number
+  readonly lapses: number
 }
 
 const NEVER = Number.POSITIVE_INFINITY
@@ -85,7 +94,7 @@ export class Upkeep {
   }
 
   /** What only this leader knows of the keyspace; undefined if it has no row. */
-  memoryOf(id: number): Pick<Plan, 'segments' | 'renewals'> | undefined {
+  memoryOf(id: number): Pick<Plan, 'segments' | 'renewals' | 'work' | 'lapses'> | undefined {
     return this.plans.get(id)
   }
 
@@ -126,14 +135,16 @@ export class Upkeep {
   }
 
   /** The keyspaces that this replica serves as the leader. */
-  figures(): readonly KeyspaceFigures[] {
+  figures(nowMicros: number): readonly KeyspaceFigures[] {
     const { state } = this
-    return [...this.plans].flatMap(([id, { header }]) => {
+    return [...this.plans].flatMap(([id, { header, work, lapses }]) => {
       const shard = state.shardOfKey(rowPrefix(id))
       const isHere = shard !== null && isServed(state.shard(shard))
       if (!isHere || !header?.exists || id === CATALOG_ID) return []
-      const { revision, bytes, quota } = header
-      return { name: nameOf(id, header), revision, bytes, quota, isClosed: header.load !== null }
+      const { revision, bytes, quota, leases } = header
+      const rates = { work: work.perSecond(nowMicros), lapses: lapses.perSecond(nowMicros) }
+      const isClosed = header.load !== null
+      return { name: nameOf(id, header), revision, bytes, quota, leases, isClosed, ...rates }
     })
   }
 
@@ -268,6 +279,8 @@ export class Upkeep {
       header: null,
       segments: new Segments(),
       renewals: new Renewals(),
+      work: new DecayingRate(),
+      lapses: new DecayingRate(),
     }
     this.plans.set(id, plan)
     return plan

@@ -73,8 +73,11 @@ export type RefusedReply =
   /** The request needs a newer cluster version. `isPending`: the group is about to adopt one. */
   | { readonly type: 'olderRules'; readonly isPending?: boolean }
   | { readonly type: 'notLeader'; readonly leader: number | null }
-  /** The write would add data, and the group's disks are full: kv/admission.ts. */
-  | { readonly type: 'diskFull' }
+  /**
+   * The write would add data, and the group's disks are full: kv/admission.ts. Only a gateway's own
+   * refusal has `quota`, which names a prefix's quota instead.
+   */
+  | { readonly type: 'diskFull'; readonly quota?: string }
   /** With `retryAfterMs`, admission could not have served the request in time; else a queue is full. */
   | { readonly type: 'overloaded'; readonly retryAfterMs?: number }
   | { readonly type: 'unknown' }

@@ -3,8 +3,15 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
+import { txnOf } from '../../../server/shardkv/keyspaces/calls.ts'
+import { ALLOWANCE_BYTES } from '../../../server/shardkv/kv/growth.ts'
 import { applyChange, recordCancelled } from '../../../server/shardmaster/changes/change.ts'
 import { ledGroup } from '../../support/core/directed-group.ts'
+import {
+  DirectedKeyspace,
+  remove as keyspaceDelete,
+  put as keyspacePut,
+} from '../../support/core/directed-keyspace.ts'
 import { DirectedShards } from '../../support/core/directed-shards.ts'
 
 const test = suite('full disks')
@@ -167,6 +174,66 @@ test('a frozen shard arrives on a tight disk, even if its copy begins again', ()
     world.pass(5_000)
     assert.is(world.read(2, 'd'), 'ok(old)')
   }
+})
+
+/** Requests of a token, on a group whose disk is tight. Each returns the reply's type. */
+function tightGroup() {
+  const { world, result } = cluster()
+  let count = 0
+  const send = (tokenName, request) => {
+    const session = { client: `t${++count}`, number: 1, acked: 0 }
+    const id = 1e6 + count
+    world.step(1, { type: 'request', id, request: { ...request, session }, tokenName })
+    return result(`1/${id}`).replace('()', '')
+  }
+  const large = key => ({ key, condition, write: { op: 'put', value: Buffer.alloc(2 ** 20) } })
+  world.step(1, TIGHT)
+  return { world, send, large, write: (token, item) => send(token, { type: 'write', ...item }) }
+}
+
+test('on tight disks a token that grows is refused before the others, and can still delete', () => {
+  const { world, send, large, write } = tightGroup()
+  const replies = Array.from({ length: 20 }, (_, at) => write('filler', large(`d${at}`)))
+  assert.is(replies.indexOf('diskFull'), ALLOWANCE_BYTES / 2 ** 20)
+  assert.is(send('filler', { type: 'atomic', items: [put('d')] }), 'diskFull')
+  assert.is(write('quiet', put('e')), 'ok')
+  assert.equal([write('filler', remove('d0')), write('filler', large('d0'))], ['ok', 'ok'])
+  assert.is(write('filler', put('d99')), 'diskFull')
+  world.step(1, FREE)
+  assert.is(write('filler', put('d99')), 'ok')
+})
+
+test('on tight disks a token that overwrites its keys is not refused', () => {
+  const { large, write } = tightGroup()
+  for (let count = 0; count < 20; count++) assert.is(write('steady', large('d')), 'ok')
+})
+
+test('on tight disks a keyspace may grow by the allowance, whatever it had', () => {
+  const keyspace = new DirectedKeyspace()
+  const large = { ...keyspacePut('k'), value: Buffer.alloc(2 ** 20) }
+  const send = op => {
+    const id = keyspace.send([txnOf(op)])
+    keyspace.shards.settle()
+    return keyspace.shards.replies.get(id).type
+  }
+  for (let count = 0; count < 20; count++) assert.is(send(large), 'ok')
+  keyspace.shards.step(keyspace.gid, TIGHT)
+  const replies = Array.from({ length: 20 }, () => send(large))
+  assert.is(replies.indexOf('diskFull'), ALLOWANCE_BYTES / 2 ** 20)
+  assert.is(send(keyspaceDelete()), 'ok')
+})
+
+test('a group is short of space once a majority is tight', () => {
+  const group = ledGroup()
+  let context = null
+  group.life(0).machine.onApplied = given => (context = given)
+  group.request(0, 'x')
+  const shortAfter = [1, 2].map(replica => {
+    group.step(replica, TIGHT)
+    group.pass(1_000)
+    return context.isShortOfSpace
+  })
+  assert.equal(shortAfter, [false, true])
 })
 
 test('the leader knows of a single tight or full disk while it is reported', () => {

@@ -1,5 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Admission } from '../../../../server/node/admission/admission.ts'
+import { SHARDKV_ADMISSION } from '../../../../server/node/admission/shardkv-policy.ts'
 import {
   atomic,
   batch,
@@ -94,6 +96,19 @@ test('a flood of puts delays no renewal of the same token', () =>
     assert.ok(renewals.goodWhileSending >= 8, summary(renewals))
     assertAllGood(await flood)
   }))
+
+test('renewals of leases pass a full queue', () => {
+  const started = []
+  const start = request => started.push(request.kind)
+  const admission = new Admission({ policy: SHARDKV_ADMISSION, start, nowMicros: () => 0 })
+  const submit = kind => {
+    const batch = { type: 'keyspace', kind, count: 1_000, calls: Buffer.alloc(0) }
+    admission.submit(batch, () => {}, { tokenName: kind, timeoutMs: 1_000 })
+  }
+  while (admission.queued === 0) submit('write')
+  submit('renew')
+  assert.equal([started.at(-1), admission.queued], ['renew', 1])
+})
 
 test('a stall of all disks refuses nothing that can wait for its end', () =>
   OverloadRig.play(async rig => {
