@@ -21,6 +21,8 @@ export type ProblemCode =
   | 'tls-required'
   | 'request-mismatch'
   | 'too-many-requests'
+  | 'over-limit'
+  | 'quota-full'
   | 'headers-too-large'
   | 'internal'
   | 'no-leader'

@@ -158,7 +158,7 @@ export type Rules = {
   readonly defersRenewals: boolean
   /** In key history, a change of a keyspace's key also stands for the one row before it. */
   readonly joinsRowReports: boolean
-  /** A token may have permissions. */
+  /** A token may have permissions, and the shardmasters keep limits (tenant-limits.ts). */
   readonly hasPermissions: boolean
 }
 

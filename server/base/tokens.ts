@@ -17,6 +17,7 @@ import {
   uint,
   type ValueOf,
 } from './schema.ts'
+import { type LimitList, laterLimits, limitList } from './tenant-limits.ts'
 
 export const ROLES = ['monitor', 'reader', 'writer', 'backup', 'admin'] as const
 export type Role = (typeof ROLES)[number]
@@ -72,6 +73,8 @@ export const PERMISSION_BYTES_MAX = 1024
 
 /** etcd's types of permission, in the order of their numbers. */
 export const ACCESSES = ['read', 'write', 'readwrite'] as const
+/** Stands for the empty prefix, which an unset shell variable would give by accident. */
+export const ALL_KEYS = '*'
 const permission = object({ access: oneOf(...ACCESSES), prefix: text(PERMISSION_BYTES_MAX) })
 export type Permission = ValueOf<typeof permission>
 
@@ -118,6 +121,8 @@ export const tokenList = object({
   entries: anyList(tokenEntry),
   /** A token that was created up to this time and has no entry was revoked or has expired. */
   forgottenUpTo: uint,
+  /** From cluster version 7 on. */
+  limits: optional<LimitList | undefined>(limitList),
 })
 export type TokenList = ValueOf<typeof tokenList>
 
@@ -180,7 +185,8 @@ export function mergeTokens(one: TokenList, other: TokenList): TokenList {
   const all = [...newer.entries, ...newsFor(newer, older.entries)]
   const entries = [...new Map(all.map(entry => [entry.hash, entry])).values()]
   if (isStrict) assertRevocationsKept([...one.entries, ...other.entries], entries)
-  return { entries, forgottenUpTo: newer.forgottenUpTo }
+  const limits = laterLimits(one.limits, other.limits)
+  return { entries, forgottenUpTo: newer.forgottenUpTo, ...(limits && { limits }) }
 }
 
 /**

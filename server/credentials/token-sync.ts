@@ -4,6 +4,7 @@
 
 import * as z from 'zod'
 import { KEYSPACE_ID_MAX } from '../base/keyspace-rows.ts'
+import { LIMITED_KINDS, LIMITED_MAX, LIMITED_NAME_LENGTH_MAX } from '../base/tenant-limits.ts'
 import {
   ACCESSES,
   KEYSPACE_NAME,
@@ -64,7 +65,20 @@ const entry = z.object({
   created: signature,
   revoked: signature,
 })
-export const TOKEN_LIST = z.object({ entries: z.array(entry), forgottenUpTo: time })
+const amount = z.int().min(0).optional()
+export const TENANT_LIMITS = z.strictObject({
+  kind: z.enum(LIMITED_KINDS),
+  name: z.string().min(1).max(LIMITED_NAME_LENGTH_MAX),
+  callsPerSecond: amount,
+  bytesPerSecond: amount,
+  connections: amount,
+  watchers: amount,
+  quota: amount,
+})
+const limits = z
+  .object({ at: time, entries: z.array(TENANT_LIMITS.strip()).max(LIMITED_MAX).readonly() })
+  .optional()
+export const TOKEN_LIST = z.object({ entries: z.array(entry), forgottenUpTo: time, limits })
 
 /**
  * A version of a shardmaster's token list. `run` is a random id of the shardmaster's current
@@ -91,6 +105,8 @@ export const SYNC_REQUEST = z.object({
   jobTokens: z.array(TOKEN_RECORD).max(REPORTED_TOKENS_MAX).optional(),
   /** Entries that the sender has and the last response lacked. The shardmaster merges them. */
   missing: z.array(entry),
+  /** The sender's limits, if they are later than those of the last response. */
+  laterLimits: limits,
   /**
    * The shardmaster may show that it is alive by a space before its response's JSON, which costs
    * both sides less than a new request.

@@ -40,7 +40,7 @@ import { isOtherIncarnation, LastContacts } from './recovery/incarnations.ts'
 import { onWritesLost } from './recovery/rollback.ts'
 import { refuseAsFollower, refuseUnlessTaken } from './refusals.ts'
 import { ShardmasterState } from './state.ts'
-import { needsPermissions, type TokenAction } from './tokens.ts'
+import { laterFeatureOf, type TokenAction } from './tokens.ts'
 import { Upgrade } from './upgrade.ts'
 
 /** The settings of a shardmaster. `shardCount` and `partitioner` apply only to a new cluster. */
@@ -407,8 +407,9 @@ export class ShardmasterMachine implements Machine<ShardmasterRequest, Shardmast
     const { latest } = this.state.history
     if (!context.isLeader || latest === null) return refuseAsFollower(id, context)
     if (action === null) return refuseUnlessTaken(id, context.read(id, this.tokens), context)
-    if (needsPermissions(action) && !context.rules.current.hasPermissions) {
-      const detail = 'tokens with permissions need cluster version 7: see shardctl upgrade'
+    const feature = laterFeatureOf(action)
+    if (feature !== null && !context.rules.current.hasPermissions) {
+      const detail = `${feature} need cluster version 7: see shardctl upgrade`
       return context.reply(id, { type: 'refused', kind: 'conflict', detail, latest: latest.num })
     }
     refuseUnlessTaken(id, context.propose(encodeCommand({ type: 'tokens', action }), id), context)

@@ -1,9 +1,17 @@
-// The replicated table of tokens (base/tokens.ts), stored under `t` + hash, with its counters under
-// `t` alone. Every action is idempotent, so none needs a session.
+// The replicated table of tokens (base/tokens.ts), stored under `t` + hash, with its counters and
+// the limits under `t` alone. Every action is idempotent, so none needs a session.
 
 import type { Applied } from '../base/machine.ts'
-import { flag, list, object, text, uint, union, variant } from '../base/schema.ts'
+import { flag, list, object, optional, text, uint, union, variant } from '../base/schema.ts'
 import { prefixRange, type StoreReader, type StoreTransaction } from '../base/store.ts'
+import {
+  changedLimits,
+  type LimitList,
+  laterLimits,
+  limitList,
+  type TenantLimits,
+  tenantLimits,
+} from '../base/tenant-limits.ts'
 import {
   hasPermissions,
   newsFor,
@@ -16,7 +24,7 @@ import {
 } from '../base/tokens.ts'
 import { fromJson } from './config/schema.ts'
 
-export type TokenAction =
+type EntryAction =
   | { readonly op: 'create'; readonly entry: TokenEntry; readonly actor: string }
   | {
       readonly op: 'revoke'
@@ -31,6 +39,13 @@ export type TokenAction =
    */
   | { readonly op: 'merge'; readonly entries: readonly TokenEntry[] }
 
+type LimitAction =
+  | { readonly op: 'limit'; readonly limits: TenantLimits }
+  /** Takes the list of a node's copy or a backup, if that is the later one. */
+  | { readonly op: 'mergeLimits'; readonly list: LimitList }
+
+export type TokenAction = EntryAction | LimitAction
+
 const entries = list(tokenEntry, TOKEN_BATCH_MAX)
 const actor = text(64)
 
@@ -38,15 +53,21 @@ export const tokenAction = union<TokenAction, 'op'>('op', {
   create: variant({ entry: tokenEntry, actor }),
   revoke: variant({ entries, fileAdmins: entries, force: flag, actor }),
   merge: variant({ entries }),
+  limit: variant({ limits: tenantLimits }),
+  mergeLimits: variant({ list: limitList }),
 })
 
 /**
  * The table's revision, and the latest creation time among the invalid entries that were dropped.
  */
-type Counters = { readonly revision: number; readonly forgottenUpTo: number }
+type Counters = Omit<TokenList, 'entries'> & { readonly revision: number }
 
 const PREFIX = 't'
-const counters = object<Counters>({ revision: uint, forgottenUpTo: uint })
+const counters = object<Counters>({
+  revision: uint,
+  forgottenUpTo: uint,
+  limits: optional(limitList),
+})
 
 export class TokenTable {
   private readonly byHash = new Map<string, TokenEntry>()
@@ -58,7 +79,8 @@ export class TokenTable {
   }
 
   list(): TokenList {
-    return { entries: [...this.byHash.values()], forgottenUpTo: this.counters.forgottenUpTo }
+    const { revision: _, ...rest } = this.counters
+    return { entries: [...this.byHash.values()], ...rest }
   }
 
   load(store: StoreReader): void {
@@ -77,6 +99,7 @@ export class TokenTable {
     transaction: StoreTransaction,
     applied: Applied,
   ): readonly TokenEntry[] | string {
+    if (isOfLimits(action)) return this.applyLimits(action, transaction, applied) ?? []
     const wanted = this.entriesAfter(action, applied)
     if (typeof wanted === 'string') return wanted
     const changed = newsFor(this.list(), wanted)
@@ -89,12 +112,32 @@ export class TokenTable {
     // `forgottenUpTo` would invalidate the tokens that are still to be merged.
     const forgotten = action.op === 'create' ? this.forgetOldest(transaction, applied) : 0
     const forgottenUpTo = Math.max(this.counters.forgottenUpTo, forgotten)
-    this.counters = { revision: this.revision + 1, forgottenUpTo }
-    transaction.put(PREFIX, Buffer.from(JSON.stringify(this.counters)))
+    this.save({ forgottenUpTo }, transaction)
     return changed
   }
 
-  private entriesAfter(action: TokenAction, applied: Applied): readonly TokenEntry[] | string {
+  /** Returns why the action is refused, or null. */
+  private applyLimits(
+    action: LimitAction,
+    transaction: StoreTransaction,
+    { wallMs }: Applied,
+  ): string | null {
+    const { limits: before } = this.counters
+    const limits =
+      action.op === 'limit'
+        ? changedLimits(before, action.limits, wallMs)
+        : laterLimits(before, action.list)
+    if (typeof limits === 'string') return limits
+    if (limits !== before) this.save({ limits }, transaction)
+    return null
+  }
+
+  private save(change: Partial<Counters>, transaction: StoreTransaction): void {
+    this.counters = { ...this.counters, ...change, revision: this.revision + 1 }
+    transaction.put(PREFIX, Buffer.from(JSON.stringify(this.counters)))
+  }
+
+  private entriesAfter(action: EntryAction, applied: Applied): readonly TokenEntry[] | string {
     const { wallMs } = applied
     if (action.op === 'merge') return action.entries
     const by = action.actor
@@ -150,9 +193,15 @@ function idsOf(keyspaces: TokenEntry['keyspaces'] = []): string {
   return keyspaces.map(({ id }) => id).join()
 }
 
-/** Whether replicas below cluster version 7 could apply the action differently. */
-export function needsPermissions(action: TokenAction): boolean {
-  return (action.op === 'create' ? [action.entry] : action.entries).some(hasPermissions)
+function isOfLimits(action: TokenAction): action is LimitAction {
+  return action.op === 'limit' || action.op === 'mergeLimits'
+}
+
+/** What replicas below cluster version 7 could not apply of the action; null if they can. */
+export function laterFeatureOf(action: TokenAction): string | null {
+  if (isOfLimits(action)) return 'limits'
+  const all = action.op === 'create' ? [action.entry] : action.entries
+  return all.some(hasPermissions) ? 'tokens with permissions' : null
 }
 
 export function isFullAdmin({ role, prefix, permissions }: TokenEntry): boolean {

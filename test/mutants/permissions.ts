@@ -62,12 +62,7 @@ export const PERMISSION_MUTANTS: readonly Mutant[] = [
     ['delete-prefix', 'server/http/routes/kv-delete-prefix.ts', "MAX, 'write')", 'MAX)'],
   ]),
   ...caughtBy({ file: 'test/server/shardmaster/tokens.test.ts', test: 'version 7 on' }, [
-    [
-      'before-version-7',
-      'server/shardmaster/machine.ts',
-      'needsPermissions(action) &&',
-      'false &&',
-    ],
+    ['before-version-7', 'server/shardmaster/tokens.ts', 'all.some(hasPermissions)', 'false'],
   ]),
   ...caughtBy({ file: 'test/server/credentials/token-sync.test.ts', test: 'gets no token' }, [
     ['sent-to-0.6.0', 'server/http/tokens/token-routes.ts', 'takesPermissions ||', 'true ||'],

@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ByteWriter } from '../../../server/base/bytes.ts'
-import type { TokenEntry } from '../../../server/base/tokens.ts'
+import type { TokenEntry, TokenList } from '../../../server/base/tokens.ts'
 import {
   type ConfigView,
   placesOf,
@@ -49,9 +49,9 @@ export class HttpTarget implements Target {
     await this.clock.measure(connections, urls, this.timeoutMs).finally(() => connections.close())
   }
 
-  async importTokens(entries: readonly TokenEntry[]): Promise<void> {
+  async importTokens(entries: readonly TokenEntry[], limits?: TokenList['limits']): Promise<void> {
     const { 0: urls = [] } = await this.shardmasters.members()
-    await this.calls.post(urls, () => jsonPost('/v1/tokens/import', { entries }))
+    await this.calls.post(urls, () => jsonPost('/v1/tokens/import', { entries, limits }))
   }
 
   async query(): Promise<ConfigView> {

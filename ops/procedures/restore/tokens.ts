@@ -15,6 +15,7 @@ export type TokenPlan = {
    * could not finish.
    */
   readonly own: TokenEntry | null
+  readonly limits?: TokenList['limits']
   readonly created: number
   readonly revoked: number
 }
@@ -24,14 +25,19 @@ export const NO_TOKEN_PLAN: TokenPlan = { others: [], own: null, created: 0, rev
 const RESTORED_SUFFIX = '@restored'
 const NAME_LENGTH_MAX = 64
 
-export function planTokens({ entries }: TokenList, ownToken: string, nowMs: number): TokenPlan {
+export function planTokens(
+  { entries, limits }: TokenList,
+  ownToken: string,
+  nowMs: number,
+): TokenPlan {
   const ownHash = createHash('sha256').update(ownToken).digest('hex')
   const all = entries.map(byHashOnly)
   const endsToken = ({ revoked, expiresAt = Number.POSITIVE_INFINITY }: TokenEntry): boolean =>
     revoked !== undefined || expiresAt <= nowMs
   const own = all.find(entry => entry.hash === ownHash && endsToken(entry)) ?? null
   const revoked = all.filter(entry => entry.revoked !== undefined).length
-  return { others: all.filter(entry => entry !== own), own, created: all.length - revoked, revoked }
+  const others = all.filter(entry => entry !== own)
+  return { others, own, created: all.length - revoked, revoked, ...(limits && { limits }) }
 }
 
 /**

@@ -225,7 +225,7 @@ async function restoreAll(
   const onBegin = (): void => {
     hasBegun = true
   }
-  const beforeFinish = (): Promise<void> => importTokens(target, granted)
+  const beforeFinish = (): Promise<void> => importTokens(target, granted, tokens.limits)
   const hooks = { onRead, throttle, onRecord, onBegin, beforeFinish }
   const restoring = restoreCluster(target, snapshot, hooks)
   const { config, isResumed } = await restoring.catch(async error => {

@@ -34,8 +34,10 @@ export async function tokenPlanOf(
 export async function importTokens(
   target: HttpTarget,
   entries: readonly TokenEntry[],
+  limits?: TokenPlan['limits'],
 ): Promise<void> {
   try {
+    if (limits?.entries.length) await target.importTokens([], limits)
     for (const batch of batchesOf(entries)) await target.importTokens(batch)
   } catch (error) {
     if (!(error instanceof ShardglassError && error.status === 409)) throw error

@@ -4,6 +4,7 @@
 
 import { CATALOG_ID, DEFAULT_KEYSPACE, KEYSPACE_ID_MAX } from '../../base/keyspace-rows.ts'
 import { KEYSPACES_MAX } from '../../base/limits.ts'
+import { TRAFFIC_LIMITS } from '../../base/tenant-limits.ts'
 import { KEYSPACE_NAME, type ListedToken, type NamedKeyspace } from '../../base/tokens.ts'
 import {
   type Call,
@@ -15,7 +16,7 @@ import {
 } from '../../shardkv/keyspaces/calls.ts'
 import { LEAST_LIMITS, type RaisedLimits } from '../../shardkv/keyspaces/limits.ts'
 import type { ResultOf, Status } from '../../shardkv/keyspaces/results.ts'
-import { ShardglassError } from '../problem.ts'
+import { hasCode, ShardglassError } from '../problem.ts'
 import type { ShardmasterClient } from '../shardmaster/client.ts'
 import { type Environment, type FinalResult, KeyspaceClient } from './keyspace-client.ts'
 import type { Link } from './link.ts'
@@ -178,8 +179,22 @@ export class Catalog {
     const meanwhile = await this.revokeTokens(keyspace, onChange)
     // The entry stays as it is if the keyspace has been created again.
     if (isStored) await this.write({ ...keyspace, isDeleted: true }, { key: keyspace.name, since })
+    await this.removeLimits(keyspace)
     const revoked = [...before.revoked, ...meanwhile.revoked]
     return { revoked, unconfirmed: (meanwhile.revoked.length > 0 ? meanwhile : before).unconfirmed }
+  }
+
+  /** They would apply to a new keyspace of that name. */
+  private async removeLimits({ name }: NamedKeyspace): Promise<void> {
+    const { tokens } = this.options.shardmasters
+    // Shardmasters of release 0.6.0 have no such route, and no limits.
+    const all = await tokens.limits().catch(error => {
+      if (hasCode(error, 'not-found')) return []
+      throw error
+    })
+    if (!all.some(one => one.kind === 'keyspace' && one.name === name)) return
+    const none = Object.fromEntries(TRAFFIC_LIMITS.map(limit => [limit, 0]))
+    await tokens.limit({ kind: 'keyspace', name, ...none })
   }
 
   private async revokeTokens(keyspace: NamedKeyspace, onChange: () => void): Promise<Revocations> {
@@ -338,7 +353,7 @@ export class Catalog {
     return listed
   }
 
-  private async describe(keyspace: NamedKeyspace): Promise<ListedKeyspace> {
+  async describe(keyspace: NamedKeyspace): Promise<ListedKeyspace> {
     const { shards } = await this.options.shardmasters.query()
     return { ...placeOf(keyspace, shards), status: await this.statusOf(keyspace.id) }
   }

@@ -3,6 +3,7 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { isRecord } from '../../base/json.ts'
 import { object } from '../../base/schema.ts'
+import type { TenantLimits } from '../../base/tenant-limits.ts'
 import {
   type Delivery,
   deliveryFields,
@@ -86,6 +87,19 @@ export class TokenCalls {
     { force = false, ...options }: CallOptions & { readonly force?: boolean } = {},
   ): Promise<Delivery> {
     return this.post('/v1/tokens/revoke', { name, force }, options, ['dryRun'])
+  }
+
+  /** Lists the limits of tokens, keyspaces and prefixes. */
+  async limits(options: CallOptions = {}): Promise<readonly TenantLimits[]> {
+    const request = { method: 'GET', path: '/v1/limits', headers: {} } as const
+    return this.call(request, callOptionsOf(options), value =>
+      isRecord(value) && Array.isArray(value.limits) ? value.limits : null,
+    )
+  }
+
+  /** Removes the limits that are 0, and leaves those that are absent. Safe to repeat. */
+  limit(change: TenantLimits, options: CallOptions = {}): Promise<Delivery> {
+    return this.post('/v1/limits', change, options, ['dryRun'])
   }
 
   private async post(

@@ -155,6 +155,7 @@ export class AcceptedTokens {
       else if (!isNative(entry))
         reasons.set(entry.hash, `the token ${entry.name} is for etcd clients, at the front's port`)
     }
+    this.auth.meters.replace(this.fromCluster.limits)
     this.auth.replaceTokens(valid.filter(isNative), reasons)
     this.stopExpiryChecks?.()
     const next = Math.min(...valid.flatMap(({ expiresAt }) => expiresAt ?? []))

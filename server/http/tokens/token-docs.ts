@@ -44,6 +44,7 @@ export const REVOKE_BODY = z.strictObject({ name, force: z.boolean().optional() 
 
 export const IMPORT_BODY = z.strictObject({
   entries: TOKEN_LIST.shape.entries.max(TOKEN_BATCH_MAX),
+  limits: TOKEN_LIST.shape.limits,
 })
 
 export const tokenExport = object({

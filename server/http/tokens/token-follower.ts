@@ -2,6 +2,7 @@
 // shardmaster. token-sync.ts defines the protocol.
 
 import { setTimeout as sleep } from 'node:timers/promises'
+import { laterLimits } from '../../base/tenant-limits.ts'
 import { hasJobRole, newsFor, TOKEN_BATCH_MAX } from '../../base/tokens.ts'
 import { type CallError, type CallResult, callJson } from '../../client/connection/call-node.ts'
 import { Connections } from '../../client/connection/connections.ts'
@@ -32,7 +33,7 @@ export type FollowerOptions = Pick<SyncRequest, 'cluster' | 'usesArchive'> & {
 type Synced = ReturnType<typeof SYNC_RESPONSE.parse>
 /** A waiting request, and the `summary` when it was sent. */
 type Poll = { readonly summary: string; readonly cancels: (() => void)[] }
-type Progress = Pick<SyncRequest, 'position' | 'missing'>
+type Progress = Pick<SyncRequest, 'position' | 'missing' | 'laterLimits'>
 
 const RETRY_MS = 500
 /** The pause after a 4xx response. */
@@ -130,7 +131,12 @@ export class TokenFollower {
     const saved = tokens.merge(response.cluster, response.tokens)
     if (!tokens.isSaved) await Promise.race([saved, sleep(SAVE_MS, null, { ref: false })])
     const missing = response.tokens ? newsFor(response.tokens, tokens.fromCluster.entries) : []
-    return { position: response.position, missing: missing.slice(0, TOKEN_BATCH_MAX) }
+    const later = response.tokens && laterLimits(response.tokens.limits, tokens.fromCluster.limits)
+    return {
+      position: response.position,
+      missing: missing.slice(0, TOKEN_BATCH_MAX),
+      ...(later && later !== response.tokens?.limits && { laterLimits: later }),
+    }
   }
 
   private pauseAfter(error?: CallError | null): number {

@@ -37,7 +37,10 @@ export type TokenRoutesOptions = {
   readonly config: () => Config | null
 }
 
-type Handler = (options: TokenRoutesOptions, exchange: Exchange) => Promise<HttpResponse | Problem>
+export type Handler = (
+  options: TokenRoutesOptions,
+  exchange: Exchange,
+) => Promise<HttpResponse | Problem>
 
 const DELIVERY_MS = 2_000
 /**
@@ -48,7 +51,7 @@ const LAG_MS = 1_000
 const IMPORT_BYTES_MAX = 1024 * 1024
 const SYNC_BYTES_MAX = 16 * 1024 * 1024
 
-type WithTokens = { readonly tokens: TokenRoutesOptions }
+export type WithTokens = { readonly tokens: TokenRoutesOptions }
 
 export function tokenRoutes(): readonly Route<WithTokens>[] {
   const by = (handler: Handler): Pick<Route<WithTokens>, 'role' | 'handle'> => ({
@@ -143,14 +146,14 @@ const exportAll: Handler = async (options, exchange) => {
   const failure = await catchUp(options, exchange)
   if (failure !== null) return failure
   const { cluster, config, roster } = options
-  const { entries, forgottenUpTo } = roster.table.list()
+  const { entries, forgottenUpTo, limits } = roster.table.list()
   const restrictedTokens = entries.filter(hasPermissions)
   const others = entries.filter(entry => !hasPermissions(entry))
   const keyspaceTokens = others.filter(entry => !isNative(entry))
   return jsonResponse({
     cluster,
     identity: config()?.identity ?? null,
-    tokens: { entries: others.filter(isNative), forgottenUpTo },
+    tokens: { entries: others.filter(isNative), forgottenUpTo, limits },
     ...(keyspaceTokens.length > 0 && { keyspaceTokens }),
     ...(restrictedTokens.length > 0 && { restrictedTokens }),
   })
@@ -159,6 +162,10 @@ const exportAll: Handler = async (options, exchange) => {
 const importSome: Handler = async (options, exchange) => {
   const body = await readJson(exchange, docs.IMPORT_BODY, IMPORT_BYTES_MAX)
   if (isProblem(body)) return body
+  if (body.limits !== undefined) {
+    const merged = await callLeader(options, exchange, { op: 'mergeLimits', list: body.limits })
+    if (typeof merged !== 'number') return merged
+  }
   const response = await change(options, exchange, { op: 'merge', entries: body.entries })
   if (!isProblem(response)) exchange.record('importTokens', { count: body.entries.length })
   return response
@@ -181,14 +188,17 @@ const sync: Handler = async (options, exchange) => {
 /** The body of the response to a process's poll. */
 export async function* nextChange(
   options: TokenRoutesOptions,
-  { position, missing, takesSpaces, takesPermissions }: SyncRequest,
+  { position, missing, laterLimits, takesSpaces, takesPermissions }: SyncRequest,
   signal: AbortSignal,
 ): AsyncGenerator<string> {
   const { roster, gateway, cluster } = options
   const hasNews = (): boolean => !roster.includes(position, roster.table.revision)
-  const isAhead = missing.length > 0
+  const isAhead = missing.length > 0 || laterLimits !== undefined
   if (isAhead && !(await roster.until(hasNews, LAG_MS, signal)) && !signal.aborted) {
-    const action = { op: 'merge', entries: missing.slice(0, TOKEN_BATCH_MAX) } as const
+    const action: TokenAction =
+      missing.length === 0 && laterLimits !== undefined
+        ? { op: 'mergeLimits', list: laterLimits }
+        : { op: 'merge', entries: missing.slice(0, TOKEN_BATCH_MAX) }
     await gateway.call({ type: 'tokens', action }, { deadlineMs: LAG_MS, isDirect: false })
   }
   for (let holds = takesSpaces && !isAhead ? SYNC_HOLDS_MAX : 1; holds > 0; holds--) {
@@ -203,7 +213,7 @@ export async function* nextChange(
   yield JSON.stringify({ cluster, position: roster.position, tokens, takesNeighbours: true })
 }
 
-async function change(
+export async function change(
   options: TokenRoutesOptions,
   exchange: Exchange,
   action: TokenAction,
@@ -217,7 +227,10 @@ async function change(
 }
 
 /** Makes the local table at least as new as the leader's was when the request arrived. */
-async function catchUp(options: TokenRoutesOptions, exchange: Exchange): Promise<Problem | null> {
+export async function catchUp(
+  options: TokenRoutesOptions,
+  exchange: Exchange,
+): Promise<Problem | null> {
   const revision = await callLeader(options, exchange, null)
   if (typeof revision !== 'number') return revision
   const { roster } = options

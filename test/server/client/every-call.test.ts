@@ -77,6 +77,8 @@ const MASTER_CALLS = {
   'tokens.create': ({ tokens }, options) => tokens.create({ name: 'n', role: 'reader' }, options),
   'tokens.createForKeyspaces': ({ tokens }, options) =>
     tokens.createForKeyspaces({ name: 'n', hash: '0'.repeat(64), keyspaces: [] }, options),
+  'tokens.limits': ({ tokens }, options) => tokens.limits(options),
+  'tokens.limit': ({ tokens }, options) => tokens.limit({ kind: 'token', name: 'n' }, options),
   'tokens.revoke': ({ tokens }, options) => tokens.revoke('n', options),
   'recovery.planRebuild': ({ recovery }, options) => recovery.planRebuild(options),
   'recovery.rebuild': ({ recovery }, options) => recovery.rebuild([], '', options),

@@ -22,16 +22,25 @@ test.after.each(() => {
 })
 
 /** Resolves once the second request waits. `earlier` fields replace those of each request. */
-async function follow(earlier = {}) {
+async function follow(earlier = {}, fromCluster = NO_TOKENS) {
   const table = { revision: 1, list: () => NO_TOKENS }
   const roster = new Roster(table)
-  const rig = { table, roster, requests: [], names: ['1/0'], merges: 0, isSilent: false }
+  const rig = {
+    table,
+    roster,
+    requests: [],
+    names: ['1/0'],
+    merges: 0,
+    isSilent: false,
+    actions: [],
+  }
+  const gateway = { call: ({ action }) => rig.actions.push(action) }
   const server = createServer(async (incoming, outgoing) => {
     const request = { ...SYNC_REQUEST.parse(await json(incoming)), ...earlier }
     rig.requests.push(request)
     const control = new AbortController()
     outgoing.on('close', () => control.abort()).flushHeaders()
-    for await (const text of nextChange({ roster, cluster: 'c' }, request, control.signal))
+    for await (const text of nextChange({ roster, gateway, cluster: 'c' }, request, control.signal))
       if (!rig.isSilent) outgoing.write(text)
     outgoing.end()
   })
@@ -40,7 +49,7 @@ async function follow(earlier = {}) {
     cluster: 'c',
     usesArchive: false,
     names: () => rig.names,
-    tokens: { fromFile: [], fromCluster: NO_TOKENS, isSaved: true, merge: () => rig.merges++ },
+    tokens: { fromFile: [], fromCluster, isSaved: true, merge: () => rig.merges++ },
     shardmasters: () => [url],
     credential: () => 'peer',
   })
@@ -85,6 +94,13 @@ test('a process of release 0.6.0 gets no token that has permissions', async () =
     [await namesFor(undefined), await namesFor(true)],
     [['plain'], ['plain', 'restricted']],
   )
+})
+
+test('shardmasters that have lost the limits get them back from a copy', async () => {
+  const limits = { at: 5, entries: [{ kind: 'token', name: 'app', watchers: 1 }] }
+  const { actions } = await follow({}, { ...NO_TOKENS, limits })
+  await until(() => actions.length > 0, 'the merge')
+  assert.equal(actions[0], { op: 'mergeLimits', list: limits })
 })
 
 test('a new replica of the process is reported without waiting for a response', async () => {

@@ -1,6 +1,7 @@
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { RULES } from '../../../server/base/rules.ts'
+import { LIMITED_PREFIXES_MAX } from '../../../server/base/tenant-limits.ts'
 import { mergeTokens, NO_TOKENS, tokenState, withFileTokens } from '../../../server/base/tokens.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { Group } from './group.ts'
@@ -95,6 +96,37 @@ test('permissions enter the log only from cluster version 7 on, and never change
   assert.equal([create(entry).revision, create(entry).revision], [1, 1])
   assert.match(create(token('app')).detail, 'used before')
   assert.equal(list().entries[0].permissions, entry.permissions)
+})
+
+test('limits enter the log only from cluster version 7 on, and the later list wins', () => {
+  const limit = amounts => ({ op: 'limit', limits: { kind: 'token', name: 'app', ...amounts } })
+  const merge = (at, entries = []) => ({ op: 'mergeLimits', list: { at, entries } })
+  for (const action of [limit({ watchers: 1 }), merge(1)])
+    assert.match(masters(RULES[6]).ask(action).detail, 'cluster version 7')
+  const { ask, list, create } = masters(RULES[7])
+  ask(limit({ watchers: 1, connections: 2 }))
+  const earlier = list()
+  ask(limit({ watchers: 0, callsPerSecond: 3 }))
+  create(token('other'))
+  const entries = [{ kind: 'token', name: 'app', callsPerSecond: 3, connections: 2 }]
+  ask(merge(earlier.limits.at))
+  assert.equal(list().limits.entries, entries)
+  for (const copies of [
+    [earlier, list()],
+    [list(), earlier],
+    [NO_TOKENS, list()],
+  ])
+    assert.equal(mergeTokens(...copies).limits.entries, entries)
+  ask(merge(list().limits.at + 1))
+  assert.equal(list().limits.entries, [])
+})
+
+test('only so many prefixes have a quota', () => {
+  const { ask } = masters(RULES[7])
+  const set = (name, quota = 1) => ask({ op: 'limit', limits: { kind: 'prefix', name, quota } })
+  for (let at = 0; at < LIMITED_PREFIXES_MAX; at++) set(`p${at}`)
+  assert.match(set('more').detail, 'at most 100')
+  assert.equal([set('p0', 0).type, set('more').type], ['tokens', 'tokens'])
 })
 
 test('a keyspace token never gains a keyspace', () => {
