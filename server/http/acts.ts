@@ -14,6 +14,7 @@ export const ACTS = {
   restoreKeys: 'restoring keys',
   deletePrefix: 'deleting the keys of a prefix',
   importTokens: "imported a backup's tokens",
+  setLimits: 'changed limits',
   retireJob: 'retired a backup job',
 } as const
 

@@ -10,10 +10,18 @@ import type { Fields } from '../process/log.ts'
 import type { Act, OnAct } from './acts.ts'
 import type { Outcomes } from './clients/client-report.ts'
 import type { Ending } from './clients/endings.ts'
-import { type Auth, type Caller, FORWARDED_FOR, type Grant, roleProblem } from './gate/auth.ts'
-import { BODIES_BYTES_MAX } from './gate/bounds.ts'
+import {
+  type Auth,
+  type Caller,
+  FORWARDED_FOR,
+  type Grant,
+  PEER_GRANT,
+  roleProblem,
+} from './gate/auth.ts'
+import { Bodies } from './gate/bodies.ts'
 import { Cors } from './gate/cors.ts'
 import { traceParentOf, traceStateOf } from './gate/headers.ts'
+import type { Closing, Meter } from './gate/meters.ts'
 import {
   forAttempt,
   type Problem,
@@ -77,7 +85,7 @@ const REVOKED = problem('unauthorized', 'the token was revoked or changed during
 
 export abstract class Exchange implements Caller {
   protected abstract readonly socketAddress: string
-  abstract readonly connection: object | null
+  abstract readonly connection: Closing | null
   /** The connection has closed, so no response can reach the client. */
   abstract readonly isClientGone: boolean
   readonly method: string
@@ -104,7 +112,11 @@ export abstract class Exchange implements Caller {
   startedAt = 0
   /** When the request's body was complete, on the same clock. */
   protected bodyReadAt = 0
-  /** Bytes of the request body that count against BODIES_BYTES_MAX until the response. */
+  /** Its token's, if that has limits. */
+  meter: Meter | null = null
+  /** Operation → its count, for a batch. */
+  methods: ReadonlyMap<string, number> | null = null
+  /** Bytes of the request body that count in `bodies` until the response. */
   heldBytes = 0
   /** How long the request has waited for a lock or a change, which does not make it slow. */
   waitedMs = 0
@@ -339,23 +351,28 @@ export abstract class Exchange implements Caller {
   /** Returns why a body of `length` bytes is rejected, or null. `length` includes `heldBytes`. */
   protected bodyProblem(length: number, bytesMax: number): Problem | null {
     if (length > bytesMax) return problem('too-large', `the body exceeds ${bytesMax} bytes`)
-    if (this.shared.bodies.bytes + length - this.heldBytes <= BODIES_BYTES_MAX) return null
+    const { grant, shared } = this
+    if (shared.bodies.admits(grant, length - this.heldBytes)) return null
+    if (grant !== null && grant !== PEER_GRANT)
+      shared.traffic.excesses.note({ kind: 'token', name: grant.name }, 'memory')
     return problem('overloaded', 'too many bodies are being received')
   }
 
   protected chargeBody(bytes: number): void {
     this.heldBytes += bytes
-    this.shared.bodies.bytes += bytes
+    this.shared.bodies.add(this.grant, bytes)
   }
 
   protected releaseBody(): void {
-    this.shared.bodies.bytes -= this.heldBytes
+    this.shared.bodies.add(this.grant, -this.heldBytes)
     this.heldBytes = 0
   }
 
   /** Records the response in the metrics and releases the request body. */
   protected end(response: HttpResponse, bytesOut: number): void {
     if (this.shared.open.delete(this)) this.shared.traffic.end(this, response, bytesOut)
+    this.meter?.calls.add(Math.max(0, this.operations - 1))
+    this.meter?.bytes.add(this.heldBytes + bytesOut)
     this.releaseBody()
   }
 
@@ -390,8 +407,7 @@ export type ExchangeShared = {
   isClosing: boolean
   /** A connection is closed if its client does not read the response for this long. */
   readonly responseTimeoutMs: number
-  /** Total size of the bodies of the process's requests in flight. */
-  readonly bodies: { bytes: number }
+  readonly bodies: Bodies
   /** The requests that have begun and have no response yet. */
   readonly open: Set<Exchange>
   readonly isOwnHost: (host: string) => boolean
@@ -415,7 +431,7 @@ export function newShared(options: SharedOptions): ExchangeShared {
   const { auth, onFault, corsOrigins = [], trace, traffic = new Traffic() } = options
   const {
     responseTimeoutMs = REQUEST_TIMEOUT_MS_MAX,
-    bodies = { bytes: 0 },
+    bodies = new Bodies(),
     ownHosts = [],
   } = options
   const hosts = new Set(ownHosts.map(host => host.toLowerCase()))

@@ -79,7 +79,7 @@ export function hostReadsRoute<Entry extends KvEntry>(
 class BatchedRead extends Exchange {
   readonly isClientGone = false
   protected readonly socketAddress: string
-  readonly connection: object | null
+  readonly connection: Exchange['connection']
   private readonly batch: Exchange
   private readonly settle: Settle
 

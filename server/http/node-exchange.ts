@@ -1,6 +1,7 @@
 // The exchange on Node's request and response objects. Serves whatever the fast path does not.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { peerAddress } from '../process/address-families.ts'
 import type { ClientCounters } from './clients/client-counters.ts'
 import {
@@ -14,11 +15,14 @@ import {
   isEventStream,
 } from './exchange.ts'
 import { DRAIN_BYTES_MAX, UNSENT_BODY_MS } from './gate/bounds.ts'
+import type { Closing, Meter } from './gate/meters.ts'
 import type { Problem } from './gate/problem.ts'
 import { Body, CHUNK_BYTES } from './responses/body.ts'
 import { sendBody } from './responses/sender.ts'
 
 export type NodeObjects = { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse }
+
+const LIMITED_PAUSE_MS_MAX = 250
 
 export class NodeExchange extends Exchange {
   private readonly incoming: IncomingMessage
@@ -34,7 +38,7 @@ export class NodeExchange extends Exchange {
     return peerAddress(this.incoming.socket) ?? ''
   }
 
-  get connection(): object {
+  get connection(): Closing {
     return this.incoming.socket
   }
 
@@ -164,9 +168,17 @@ export class NodeExchange extends Exchange {
         throw new Error('its token has expired, or was revoked or changed')
       client?.onStreamed(byteLength(event))
       await sendBody(this.outgoing, event, this.shared, this)
+      if (this.meter !== null) await this.pay(this.meter, byteLength(event))
       // The next event of a watch that was cut off may be a reset, which would count it again.
       if (this.isClientGone) return
     }
+  }
+
+  /** Holds a stream back until its token's limit on bytes allows more. That may be raised meanwhile. */
+  private async pay({ bytes }: Meter, sent: number): Promise<void> {
+    bytes.add(sent)
+    while (!this.isClientGone && !this.shared.isClosing && bytes.waitMs(performance.now()) > 0)
+      await sleep(Math.min(LIMITED_PAUSE_MS_MAX, bytes.waitMs(performance.now())))
   }
 
   private breakOff(error?: Error): void {

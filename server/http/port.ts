@@ -27,6 +27,8 @@ export type DrainLimits = {
 }
 
 const IDLE_CHECK_MS = 25
+/** A full port closes this part of its connections at once, since finding them takes a pass over all. */
+const CLOSED_PART = 0.01
 
 export class Port {
   /** 0 until it listens. */
@@ -43,11 +45,12 @@ export class Port {
     const tcp = { noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_IDLE_MS }
     this.server = createServer({ ...tcp, allowHalfOpen: true }, socket => {
       const ends = endsOf(socket)
+      if (this.sockets.size >= options.connectionsMax && !this.makeRoom())
+        return void socket.destroy()
       this.sockets.set(ends, socket)
       socket.on('close', () => this.sockets.delete(ends))
       options.onConnection(socket)
     })
-    this.server.maxConnections = options.connectionsMax
   }
 
   /** With `socket`, it accepts on that one instead of binding the address. */
@@ -115,6 +118,24 @@ export class Port {
     }
     for (const socket of this.sockets.values()) socket.destroy()
     app.endStreams()
+  }
+
+  /**
+   * Closes the oldest idle connections of the token that has the most, so that a program that leaks
+   * them locks nobody out. Returns whether there were any.
+   */
+  private makeRoom(): boolean {
+    const { app, isBusy, connectionsMax } = this.options
+    const { auth, traffic } = app.shared
+    const idle = this.sockets.entries().filter(([, one]) => !this.channels.has(one) && !isBusy(one))
+    const byOwner = [...Map.groupBy(idle, ([, socket]) => auth.ownerOf(socket))]
+    const [name, own = []] = byOwner.sort((one, other) => other[1].length - one[1].length)[0] ?? []
+    for (const [ends, socket] of own.slice(0, Math.ceil(CLOSED_PART * connectionsMax))) {
+      this.sockets.delete(ends)
+      socket.destroy()
+    }
+    if (name !== undefined) traffic.excesses.note({ kind: 'token', name }, 'connections')
+    return own.length > 0
   }
 
   private stopAccepting(): void {

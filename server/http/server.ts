@@ -30,6 +30,7 @@ import type { TlsContext } from '../tls/tls-context.ts'
 import type { HttpApp } from './app.ts'
 import { problemText } from './exchange.ts'
 import { PlainConnections } from './fast/plain-connections.ts'
+import { Bodies } from './gate/bodies.ts'
 import { KEEP_ALIVE_MS, PIPELINED_MAX, WATCHERS_MAX } from './gate/bounds.ts'
 import { type Problem, parserProblem, problem, problemResponse } from './gate/problem.ts'
 import { isHost } from './gate/target.ts'
@@ -107,7 +108,7 @@ export class Listener {
   private readonly ports = new Set<Port>()
   private readonly portOf = new WeakMap<Duplex, Port>()
   /** Peers have a separate budget for bodies, so that clients cannot starve them. */
-  private readonly peerBodies = { bytes: 0 }
+  private readonly peerBodies = new Bodies()
   /** Runs while there are ports. */
   private timer: NodeJS.Timeout | undefined
 

@@ -7,6 +7,7 @@ import { OPERATION_NAMES } from '../base/operations.ts'
 import type { Outcomes } from './clients/client-report.ts'
 import { ClientTable, type RefusedRequest } from './clients/client-table.ts'
 import { classOf, type Ending } from './clients/endings.ts'
+import { Excesses } from './clients/excess.ts'
 import { FrontReports } from './clients/front-reports.ts'
 import type { HttpResponse } from './exchange.ts'
 import type { Grant } from './gate/auth.ts'
@@ -72,6 +73,7 @@ type EndedRequest = RefusedRequest & {
   readonly retries: number
   readonly operationProblems: readonly { readonly code: ProblemCode }[] | null
   readonly outcomes: Outcomes | null
+  readonly methods: ReadonlyMap<string, number> | null
   header(name: string): string | undefined
   readonly ending: Ending | null
   readonly isClientGone: boolean
@@ -125,6 +127,7 @@ export class Traffic {
   readonly watches = new Set<{ backlog(): WatchBacklog }>()
   readonly clients: ClientTable
   readonly fronts: FrontReports
+  readonly excesses = new Excesses()
   /** The fronts' polls for changes that are in flight. */
   polls = 0
   readonly responses: ResponseBudget
@@ -152,7 +155,7 @@ export class Traffic {
     this.responses = responses
     this.gid = gid
     this.clients = new ClientTable(gid !== 0)
-    this.fronts = new FrontReports(this.clients)
+    this.fronts = new FrontReports(this.clients, this.excesses)
     this.durations = new Map(REQUEST_OPS.map(op => [op, new ExemplarHistogram(LATENCY_SECONDS)]))
   }
 
@@ -195,6 +198,8 @@ export class Traffic {
     if (request.op === 'other' || (problem === 'wrong-group' && !request.operationProblems)) return
     const { totals } = client
     totals.requests += request.operations
+    if (!request.methods) client.addCalls(request.op, 1)
+    else for (const [op, calls] of request.methods) client.addCalls(op, calls)
     totals.retries += request.retries
     totals.bytesIn += request.heldBytes
     totals.bytesOut += bytesOut

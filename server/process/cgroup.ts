@@ -2,19 +2,34 @@
 // Node does not tell which cgroup sets a limit, and system-usage.ts reads that one's counters.
 
 import { readFileSync } from 'node:fs'
-import { availableParallelism } from 'node:os'
+import { availableParallelism, totalmem } from 'node:os'
 import { join } from 'node:path'
+import { bytesIn, MIB } from '../base/size.ts'
+import { Refusal } from './lifecycle.ts'
 
 /** A limit and the cgroup that sets it. */
 export type Limit = { readonly folder: string; readonly value: number }
+
+const SIZE_UNITS = { bare: 1, kilo: 1024 } as const
+/** A smaller setting is a forgotten unit. */
+const MEMORY_BYTES_MIN = 512 * MIB
 
 export function usableCores(root = '/', cores: number = availableParallelism()): number {
   return Math.min(cores, cpuQuota(root)?.value ?? cores)
 }
 
-/** In MiB; Infinity without a limit. */
-export function memoryLimit(root = '/'): number {
-  return (memoryQuota(root)?.value ?? Number.POSITIVE_INFINITY) / 2 ** 20
+/** In MiB; Infinity without a limit. Throws a Refusal for a wrong setting. */
+export function memoryLimit(root = '/', setting = process.env.SHARDGLASS_MEMORY ?? ''): number {
+  const given = setting.trim() === '' ? Number.POSITIVE_INFINITY : bytesIn(setting, SIZE_UNITS)
+  if (given !== null && given >= MEMORY_BYTES_MIN)
+    return Math.min(given, memoryQuota(root)?.value ?? given) / MIB
+  const rule = 'SHARDGLASS_MEMORY must be a size of 512MiB or more, such as 2GiB'
+  throw new Refusal(`${rule}, not ${JSON.stringify(setting)}`)
+}
+
+/** What all processes of the machine may use together, in bytes. */
+export function machineMemory(): number {
+  return Math.min(totalmem(), MIB * memoryLimit())
 }
 
 /** In cores. */

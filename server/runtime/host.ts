@@ -3,6 +3,7 @@
 
 import { type FollowedPeerTokens, followPeerTokens } from '../credentials/peer-tokens.ts'
 import { followArchive } from '../credentials/services-file.ts'
+import { Bodies } from '../http/gate/bodies.ts'
 import { ResponseBudget } from '../http/responses/budget.ts'
 import { Listener } from '../http/server.ts'
 import type { Traffic } from '../http/traffic.ts'
@@ -38,7 +39,7 @@ export class Host {
   readonly syncTurns = new SyncTurns()
   readonly responses = new ResponseBudget()
   readonly traffics = new Set<Traffic>()
-  readonly bodies = { bytes: 0 }
+  readonly bodies = new Bodies()
   readonly processMetrics: ReturnType<typeof watchProcess>['sources']
   private peerTokens: FollowedPeerTokens | undefined
   private credentials: HostCredentials | undefined

@@ -14,10 +14,12 @@ import {
   shardmasterRoutes,
 } from '../http/routes/shardmaster-routes.ts'
 import { nodeTable } from '../http/routes/status-routes.ts'
+import { limitRoutes } from '../http/tokens/limit-routes.ts'
 import { type TokenRoutesOptions, tokenRoutes } from '../http/tokens/token-routes.ts'
 import type { Traffic } from '../http/traffic.ts'
 import { ClusterFeed } from '../http/watch/cluster-feed.ts'
 import type { NetworkReport } from '../network/links/report.ts'
+import type { KeyspaceFigures } from '../shardkv/keyspaces/upkeep.ts'
 import { clientLocksRoute, clientRoutes } from '../telemetry/clients/client-routes.ts'
 import type { LockActivity } from '../telemetry/clients/lock-activity.ts'
 import type { ArchiveLink } from '../telemetry/history/archive-link.ts'
@@ -50,6 +52,7 @@ export type ShardkvEntry = NodeEntry &
   KvEntry & {
     readonly locks: LockActivity
     readonly top: TopOptions
+    readonly servedKeyspaces: () => readonly KeyspaceFigures[]
     readonly statusHeaders: readonly string[]
   }
 
@@ -79,6 +82,7 @@ export function shardmasterTable(): RouteTable<ShardmasterEntry> {
     ...shardmasterRoutes(),
     ...nodeRoutes(),
     ...tokenRoutes(),
+    ...limitRoutes(),
   ]
   return nodeTable(routes, 'shardmaster')
 }

@@ -9,7 +9,7 @@ import { followShardmasters } from '../credentials/services-file.ts'
 import { appOf } from '../http/app.ts'
 import { LANE_OUTSTANDING_MAX } from '../http/gate/bounds.ts'
 import { serveFrame } from '../http/routes/keyspace-frames.ts'
-import { createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
+import { type ClusterLayout, createGateway, KeyLocations } from '../http/routes/kv-replies.ts'
 import { SHARDKV_ADMISSION } from '../node/admission/shardkv-policy.ts'
 import type { RequestObserver } from '../node/driver-options.ts'
 import type { Running } from '../process/lifecycle.ts'
@@ -87,7 +87,8 @@ export async function startShardkv(
           status: cachedFor(READING_MS, () => machine.status()),
           shardCount,
           expiryBacklog: () => machine.dueKeys.backlog(nowMicros()),
-          keyspaces: () => machine.keyspaces.upkeep.figures(),
+          keyspaces: () => machine.keyspaces.upkeep.figures(nowMicros()),
+          growers: () => machine.growth.refused,
           shards: events.shards,
           traffic,
           locks,
@@ -97,6 +98,17 @@ export async function startShardkv(
       addresses,
       found,
       createApp: (common, { gatewayOptions, counted: { events, nowMicros } }) => {
+        const gateway = createGateway({
+          ...gatewayOptions,
+          state: host.gateway,
+          groups: () => ({ ...config()?.groups, ...membersConfig()?.groups }),
+          movedSince: (num, other) => addresses.movedSince(num, other),
+        })
+        const layout = (): ClusterLayout => ({
+          ...locations.cluster(),
+          identity: addresses.identity,
+          sourceOf: (shard: number) => machine.sourceOf(shard),
+        })
         const own: ShardkvEntry = {
           ...common,
           gid,
@@ -106,18 +118,10 @@ export async function startShardkv(
           // A status costs too much to read for each request.
           isReady: cachedFor(HEARTBEAT_MS, () => run.guard(() => run.status?.().isReady) === true),
           numbering: new Numbering(LANE_OUTSTANDING_MAX),
-          gateway: createGateway({
-            ...gatewayOptions,
-            state: host.gateway,
-            groups: () => ({ ...config()?.groups, ...membersConfig()?.groups }),
-            movedSince: (num, other) => addresses.movedSince(num, other),
-          }),
+          gateway: host.quotas.guard({ gateway, cluster: layout }, common.shared.auth.meters),
           describe: key => locations.of(key),
-          cluster: () => ({
-            ...locations.cluster(),
-            identity: addresses.identity,
-            sourceOf: (shard: number) => machine.sourceOf(shard),
-          }),
+          cluster: layout,
+          servedKeyspaces: () => machine.keyspaces.upkeep.figures(nowMicros()),
           top: {
             shardCount,
             report: query => events.shards.byKey.activity.report(query, nowMicros()),

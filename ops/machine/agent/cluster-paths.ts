@@ -13,7 +13,7 @@ const PATHS: readonly (readonly [PathKind, readonly string[]])[] = [
   ['keys', ['/v1/locks', '/v1/watch', '/v1/changes', '/v1/history', '/v1/key-hash', '/v1/sizes']],
   ['keys', ['/v1/keyspace-calls', '/v1/keyspace-usage']],
   ['shardmasters', ['/v1/config', '/v1/machines', '/v1/tokens', '/v1/upgrade', '/v1/rebuild']],
-  ['shardmasters', ['/v1/last-backup', '/v1/backup-jobs']],
+  ['shardmasters', ['/v1/last-backup', '/v1/backup-jobs', '/v1/limits']],
   ['any', ['/v1/members', '/v1/targets']],
   ['agent', ['/v1/cluster']],
   ['port', ['/healthz', '/readyz', '/docs', '/openapi.json']],

@@ -15,7 +15,7 @@ import { ROOT } from './foreman.ts'
  * dashboard's flags; a test compares the two lists.
  */
 const DASHBOARD_ONLY = ['NODES', 'GRAFANA', 'PEER_URL', 'READER_TOKEN_FILE', 'LINK_TOKEN_FILE']
-const WITHOUT_FLAG = ['LOG', 'DIRECT_SOCKETS', 'WATCHDOG']
+const WITHOUT_FLAG = ['LOG', 'DIRECT_SOCKETS', 'WATCHDOG', 'MEMORY']
 
 export const PROCESS_VARIABLES: ReadonlySet<string> = new Set([
   ...[SHARDKV_FLAGS, SHARDMASTER_FLAGS, ARCHIVE_FLAGS, FRONT_FLAGS].flatMap(variableNames),

@@ -26,6 +26,8 @@ type Checkpoint = {
   readonly latency: readonly number[]
   /** The failures within the period. */
   causes: Map<Ending, number> | null
+  /** The calls within the period, by method. */
+  readonly methods: Map<string, number>
 }
 
 /** A client's requests and failures within FAILURE_WINDOW_SECONDS. */
@@ -65,8 +67,15 @@ export class ClientCounters {
       totals: { ...this.totals },
       latency: [...this.latency.counts],
       causes: null,
+      methods: new Map(),
     })
     if (this.checkpoints.length > FAILURE_PERIODS) this.checkpoints.shift()
+  }
+
+  /** Call `advance` first. */
+  addCalls(method: string, count: number): void {
+    const { methods } = this.checkpoints.at(-1) ?? {}
+    methods?.set(method, (methods.get(method) ?? 0) + count)
   }
 
   /** Adds failures to the recent calls. Call `advance` first. */
@@ -131,6 +140,9 @@ export class ClientCounters {
     const start = this.checkpoints.find(({ period }) => period >= first)
     const rateOf = (count: number, before = count): number =>
       Math.round((100 * (count - before)) / seconds) / 100
+    const calls = new Map<string, number>()
+    for (const { methods } of this.checkpoints.filter(({ period }) => period >= first))
+      for (const [method, count] of methods) calls.set(method, (calls.get(method) ?? 0) + count)
     const usedAt = watches > 0 ? nowMs : this.usedAt
     return {
       name,
@@ -141,6 +153,7 @@ export class ClientCounters {
       lastRefusal,
       lastFailure,
       watchLagSeconds,
+      methods: [...calls].map(([method, count]) => ({ method, rate: rateOf(count, 0) })),
     }
   }
 }

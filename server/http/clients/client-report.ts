@@ -106,6 +106,15 @@ const clientRow = object({
   /** When a request with the token was last accepted. */
   lastUsedAt: nullable(time),
   lastRefusal: nullable(refusal),
+  methods: withDefault(anyList(object({ method: anyText, rate })), []),
+  /** Only the row of a keyspace has it, at its leader. */
+  held: optional(
+    object({
+      bytes: measured,
+      leases: measured,
+      lapses: described(rate, 'per second: leases that have expired'),
+    }),
+  ),
 })
 export type ClientRow = ValueOf<typeof clientRow>
 
@@ -118,6 +127,7 @@ export const clientsReport = object({
   requests: described(rate, 'per second, of all clients, whether listed or not'),
   bytes: optional(described(rate, 'per second, in and out, of all clients')),
   hasMore: flag,
+  hasKeyspaces: optional(described(flag, 'whether `of=keyspaces` would list any')),
   clients: anyList(clientRow),
   handshakes: optional(
     described(
@@ -141,6 +151,9 @@ export function bytesOf(rows: readonly ClientRates[]): number {
 export function failuresOf({ errors, otherFailures }: ClientRates): number {
   return errors + otherFailures
 }
+
+/** What the rows of a report are of. The name of a keyspace's method is `KEYSPACE/Method`. */
+export const REPORT_SUBJECTS = ['tokens', 'keyspaces', 'methods'] as const
 
 export const CLIENT_ORDERS = [...CLIENT_RATES, 'p99', 'watches', 'lastUsedAt', 'name'] as const
 export type ClientOrder = (typeof CLIENT_ORDERS)[number]
@@ -178,8 +191,18 @@ export function sumClients(name: string, rows: readonly ClientRow[]): ClientRow 
     rows.reduce((total, row) => total + read(row), 0)
   const refusals = rows.flatMap(({ lastRefusal }) => lastRefusal ?? [])
   const failures = rows.flatMap(({ lastFailure }) => lastFailure ?? [])
+  const methods = Map.groupBy(
+    rows.flatMap(row => row.methods),
+    ({ method }) => method,
+  )
+  const held = rows.find(row => row.held)?.held
   return {
     name,
+    ...(held && { held }),
+    methods: [...methods].map(([method, own]) => ({
+      method,
+      rate: own.reduce((total, one) => total + one.rate, 0),
+    })),
     ...ratesOf(rate => sum(row => row[rate])),
     latency: rows[0]?.latency.map((_, bucket) => sum(row => row.latency[bucket] ?? 0)) ?? [],
     watches: sum(row => row.watches),

@@ -43,6 +43,10 @@ export class ClientTable {
     this.servesKeys = servesKeys
   }
 
+  get size(): number {
+    return this.byName.size
+  }
+
   /** Null on public routes, and for the cluster's own processes. */
   of(grant: Sender['grant']): ClientCounters | null {
     if (!grant || grant === PEER_GRANT || grant === DASHBOARD_GRANT) return null

@@ -7,6 +7,7 @@ import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypt
 import { type Access, Rights } from '../../base/rights.ts'
 import { includesRole, type Role, type TokenRecord } from '../../base/tokens.ts'
 import { AUTH_FAILURE_ADDRESSES_MAX, AUTH_FAILURES_PER_MINUTE } from './bounds.ts'
+import { Meters } from './meters.ts'
 import { type Problem, problem } from './problem.ts'
 
 export type { Role, TokenRecord }
@@ -20,6 +21,10 @@ export type Grant = {
 }
 
 export interface Auth {
+  /** The limits that an operator has set. */
+  readonly meters: Meters
+  /** The token that the connection has last shown, since the tokens last changed. */
+  ownerOf(connection: object): string | undefined
   authenticate(caller: Caller): Grant | Problem
   /** Returns null if the caller has the peer token. Failures count towards the rate limit. */
   peerProblem(caller: Caller): Problem | null
@@ -124,7 +129,16 @@ export function createAuth(options: AuthOptions): Auth {
     listeners.add(listener)
     return () => void listeners.delete(listener)
   }
-  return { authenticate, peerProblem, isPeer, replaceTokens, onChange, ...addressSigning(options) }
+  return {
+    meters: new Meters(),
+    ownerOf: connection => verified.get(connection)?.grant.name,
+    authenticate,
+    peerProblem,
+    isPeer,
+    replaceTokens,
+    onChange,
+    ...addressSigning(options),
+  }
 }
 
 function addressSigning({ peerTokens }: AuthOptions): Pick<Auth, 'signAddress' | 'signedAddress'> {

@@ -24,7 +24,7 @@ export const JSON_DEPTH_MAX = 32
 export const JSON_MEMBERS_MAX = 10_000
 /** Total size of the values in a batch's response. Further values are omitted. */
 export const BATCH_RESPONSE_BYTES_MAX = 32 * 1024 * 1024
-/** Total size of the bodies of requests in flight. */
+/** Total size of the bodies of requests in flight, on a machine of 2 GiB or more. */
 export const BODIES_BYTES_MAX = 256 * 1024 * 1024
 /** The range of the budget for responses (responses/budget.ts), which is a quarter of the heap. */
 export const RESPONSES_BYTES_MIN = 64 * 1024 * 1024

@@ -1,5 +1,5 @@
 // The gate that a routed request passes before its handler. It checks the origin, token, role,
-// query and body headers, in that order.
+// limits, query and body headers, in that order.
 
 import type { Exchange, ExchangeShared } from '../exchange.ts'
 import { admits, type Route } from '../route.ts'
@@ -34,6 +34,8 @@ function admissionProblem(
   const grant = grantFor(shared, route, exchange)
   if (grant !== null && isProblem(grant)) return grant
   exchange.grant = grant
+  const limited = limitProblem(shared, route, exchange)
+  if (limited !== null) return limited
   const query = parseQuery(exchange.search, route.query ?? [])
   if (isProblem(query)) return query
   exchange.query = query
@@ -59,6 +61,23 @@ function grantFor(
     return problem('forbidden', 'the token is restricted to a key prefix')
   }
   return admits(route, grant.role) ? grant : (roleProblem(grant, route.role) ?? grant)
+}
+
+/** Only the requests on keys are limited, so no limit locks an operator out. */
+function limitProblem(
+  { auth }: ExchangeShared,
+  route: Route<never>,
+  exchange: Exchange,
+): Problem | null {
+  const { grant, connection } = exchange
+  const meter = grant !== null && route.scope === 'key' && auth.meters.of('token', grant.name)
+  if (!meter || meter.limits === undefined) return null
+  const refusal =
+    (connection && meter.connectionRefusal(connection)) ?? meter.rateRefusal(exchange.startedAt)
+  if (refusal !== null) return problem('over-limit', refusal)
+  meter.calls.add(1)
+  exchange.meter = meter
+  return null
 }
 
 /** Rejects a browser's request from an origin that is not allowed, even with a valid token. */

@@ -27,6 +27,8 @@ const TITLES = {
   'tls-required': [421, 'This port accepts only TLS'],
   'request-mismatch': [422, 'The Idempotency-Key was used for a different request'],
   'too-many-requests': [429, 'Too many failed authentication attempts'],
+  'over-limit': [429, 'The token has reached a limit'],
+  'quota-full': [409, 'The prefix has reached its quota'],
   'headers-too-large': [431, 'The request target or headers are too large'],
   internal: [500, 'The node failed to handle the request'],
   'no-leader': [503, 'No leader can be reached'],
@@ -74,6 +76,7 @@ const RETRY_AFTER: Readonly<Partial<Record<ProblemCode, string>>> = {
   'key-locked': '1',
   'given-up': '1',
   'not-ready': '1',
+  'over-limit': '1',
   'no-room': '5',
   restoring: '1',
 }

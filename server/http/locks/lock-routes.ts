@@ -77,7 +77,7 @@ class Locks {
   async acquire({ exchange, name, keys }: LockCall): Promise<Result> {
     const request = await acquireRequestOf(exchange, name)
     if (isProblem(request)) return request
-    const rejection = request.waitMs > 0 ? feedProblem(keys.options) : null
+    const rejection = request.waitMs > 0 ? feedProblem(keys.options, exchange) : null
     if (rejection !== null) return rejection
     try {
       if (this.count(name, 1) > ACQUIRES_MAX) {

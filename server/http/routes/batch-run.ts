@@ -73,6 +73,8 @@ export class BatchRun {
   /** The problems of the operations that failed, in order of completion. */
   readonly problems: Problem[] = []
   readonly outcomes = { reads: 0, misses: 0, writes: 0, conflicts: 0 }
+  /** Operation → its count. */
+  readonly methods = new Map<string, number>()
   /** Set in place of the results if admission refused the whole batch. */
   refusal: Problem | null = null
   readonly trace: BatchTrace
@@ -280,9 +282,11 @@ export class BatchRun {
     return { reply, isDefinite }
   }
 
-  private countOutcome({ write, condition }: BatchOp, code: ProblemCode | undefined): void {
-    const { outcomes } = this
+  private countOutcome({ name, write, condition }: BatchOp, code: ProblemCode | undefined): void {
+    const { outcomes, methods } = this
     if (code === 'wrong-group') return
+    const method = name === 'cas' ? 'put' : name
+    methods.set(method, (methods.get(method) ?? 0) + 1)
     outcomes[write === null ? 'reads' : 'writes'] += 1
     if (write === null && code === 'no-such-key') outcomes.misses += 1
     if (code === 'condition-failed' && condition.type !== 'ifAbsent') outcomes.conflicts += 1

@@ -120,6 +120,7 @@ async function handleBatch(
 function countOutcomes(exchange: Exchange, batch: BatchRun): Pick<HttpResponse, 'problem'> {
   exchange.operationProblems = batch.problems
   exchange.outcomes = batch.outcomes
+  exchange.methods = batch.methods
   for (const { code } of batch.problems) {
     // The client sends a redirected operation again, to a node that counts it.
     if (code === 'wrong-group') exchange.operations -= 1

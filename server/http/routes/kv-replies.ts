@@ -189,10 +189,11 @@ export function isFailed(reply: KeyReply | null, isDirect: boolean): boolean {
     case 'shardMoving':
     case 'shardLost':
     case 'noGroup':
-    case 'diskFull':
     case 'overloaded':
     case 'unknown':
       return true
+    case 'diskFull':
+      return reply.quota === undefined
     case 'wrongGroup':
     case 'notLeader':
       // A client that does its own routing follows the redirect.
@@ -293,6 +294,7 @@ export function replyProblem(
       if (reply.retryAfterMs === undefined) return rejectionProblem(reply, isDefinite, DETAILS)
       return shedProblem(reply.retryAfterMs, outcome)
     case 'diskFull':
+      if (reply.quota !== undefined) return problem('quota-full', reply.quota, { outcome })
       return problem('disk-full', DISK_FULL, { outcome })
     case 'restoring':
       return problem('restoring', RESTORING, { outcome })
@@ -355,7 +357,8 @@ function lostDetail(shard: number): string {
 }
 
 export const KEY_LOCKED = 'a transaction has not released its lock yet: retry the request'
-const DISK_FULL = "the group's disks are full: delete keys, move shards away or add space"
+const DISK_FULL =
+  "the group's disks are full, or nearly so: delete keys, move shards away or add space"
 export const RESTORING = 'a backup is being restored: retry when that has finished'
 const NOT_NUMBER = 'the value or the sum is not a whole number up to 2^53 - 1: nothing was added'
 const GIVEN_UP =

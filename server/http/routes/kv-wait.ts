@@ -47,7 +47,10 @@ export class WaitingReads {
       return problem('bad-request', detail)
     }
     if (waitMs === 0 || known === '') return this.respond(read)
-    return feedProblem(read.options) ?? exchange.wait(signal => this.wait(read, waitMs, signal))
+    return (
+      feedProblem(read.options, exchange) ??
+      exchange.wait(signal => this.wait(read, waitMs, signal))
+    )
   }
 
   private async wait(read: KeyCall, waitMs: number, signal: AbortSignal): Promise<Result> {

@@ -156,7 +156,7 @@ function watchedBy(
     return problem('bad-request', 'list must be true or false')
   const ping = pingFor(exchange)
   if (typeof ping !== 'string') return ping
-  const rejection = feedProblem(options)
+  const rejection = feedProblem(options, exchange)
   if (rejection !== null) return rejection
   const given = exchange.header('last-event-id') || cursor || START
   const after = parseCursor(given)

@@ -7,7 +7,8 @@ import { machineProblem } from '../../base/machine-problem.ts'
 import type { Exchange } from '../exchange.ts'
 import { type Problem, problem } from '../gate/problem.ts'
 import type { KvRoutesOptions } from '../routes/kv-replies.ts'
-import { WATCH_CAPACITY, watchUsage } from './capacity.ts'
+import type { Traffic } from '../traffic.ts'
+import { hasReserveFor, WATCH_CAPACITY, watchUsage } from './capacity.ts'
 
 /** The longest wait. It bounds what a client costs that vanished without closing its connection. */
 const WAIT_MS_MAX = 3_600_000
@@ -29,7 +30,10 @@ export function waitMsOf({ query }: Exchange): number | Problem {
 }
 
 /** Returns why this node cannot follow changes for one more client, or null. */
-export function feedProblem({ cluster, status, traffic }: KvRoutesOptions): Problem | null {
+export function feedProblem(
+  { cluster, status, traffic }: KvRoutesOptions,
+  { grant, meter }: Pick<Exchange, 'grant' | 'meter'>,
+): Problem | null {
   const { shards, gids } = cluster()
   if (gids.length === 0) {
     return problem('no-group', machineProblem(status()) ?? 'no group has joined')
@@ -38,6 +42,13 @@ export function feedProblem({ cluster, status, traffic }: KvRoutesOptions): Prob
     const detail = `watches support up to ${WATCH_SHARDS_MAX} shards, and this cluster has ${shards}`
     return problem('bad-request', detail)
   }
-  if (watchUsage(traffic) < 1) return null
+  const ownOf = ({ clients }: Traffic): number => clients.of(grant)?.watches ?? 0
+  const refusal = meter?.watcherRefusal(
+    [...traffic.inProcess].reduce((sum, one) => sum + ownOf(one), 0),
+  )
+  if (refusal) return problem('over-limit', refusal)
+  if (watchUsage(traffic) < 1 || hasReserveFor(traffic, ownOf(traffic))) return null
+  if (grant !== null && ownOf(traffic) > WATCH_CAPACITY / 2)
+    traffic.excesses.note({ kind: 'token', name: grant.name }, 'watchers')
   return problem('overloaded', `this node already serves ${WATCH_CAPACITY} watches and waits`)
 }

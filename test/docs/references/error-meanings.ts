@@ -25,6 +25,10 @@ export const HTTP_MEANINGS = {
   'tls-required': 'Plain HTTP was sent to a [TLS](../operate/tls.md) port.',
   'request-mismatch': 'The `Idempotency-Key` was used for a different request.',
   'too-many-requests': 'Too many invalid tokens came from this address. Wait for `Retry-After`.',
+  'over-limit':
+    'The token has reached a [limit](../operate/tenants.md#set-limits), which `detail` names. Retry after `Retry-After`. In a Clerk it is the `cause` of a `timeout`.',
+  'quota-full':
+    "The key's prefix has reached its [quota](../operate/tenants.md#give-a-prefix-a-quota). Reads and deletes still work.",
   internal: "See the node's log. The outcome is `unknown`.",
   'no-leader': "The key's shard is unavailable. Retry after `Retry-After`.",
   'no-group': "The key's shard is unavailable. Retry after `Retry-After`.",

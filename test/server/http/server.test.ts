@@ -1,3 +1,5 @@
+import { Bodies } from '../../../server/http/gate/bodies.ts'
+import { until } from '../../support/until.ts'
 import '../../support/steady-clock.ts'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
@@ -171,19 +173,41 @@ test('half a request ends with 408, and others are served meanwhile', async () =
 
 const TIMED_OUT = { status: 408, code: 'request-timeout' }
 
-test('connections beyond the bound are closed, and accepted again below it', async () => {
+test('a full port closes an idle connection of the token with the most, and never a busy one', async () => {
   const node = new KvNode()
   const work = async ({ port }: { port: number }) => {
-    const held = [connect(port, '127.0.0.1'), connect(port, '127.0.0.1')]
-    await Promise.all(held.map(socket => new Promise(resolve => socket.on('connect', resolve))))
-    const request = `GET /healthz HTTP/1.1\r\nHost: x\r\n${END}`
-    assert.is(await rawExchange(port, request), '')
-    for (const socket of held) socket.destroy()
-    let received = ''
-    while (received === '') received = await rawExchange(port, request)
-    assert.is(parsed(received).status, 200)
+    const open = async (token: string, rest = 'GET /v1/kv/a HTTP/1.1\r\n') => {
+      const socket = connect(port, '127.0.0.1').on('error', () => {})
+      socket.write(`${rest}Host: x\r\nAuthorization: Bearer ${token}\r\n\r\n`)
+      await Promise.race([once(socket, 'data'), once(socket, 'close')])
+      return socket.resume()
+    }
+    const unfinished = 'PUT /v1/kv/a HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 1\r\n'
+    const kept = [await open(TOKENS.reader), await open(TOKENS.writer, unfinished)]
+    const leaked = []
+    while (leaked.length < 10) leaked.push(await open(TOKENS.writer))
+    kept.push(await open(TOKENS.reader))
+    await until('3 are left', () => leaked.filter(one => !one.destroyed).length === 3)
+    assert.not(kept.some(one => one.destroyed))
+    const [{ resource }] = node.app.shared.traffic.excesses.recent()
+    assert.is(resource, 'connections')
+    for (let count = 0; count < 5; count++) kept.push(await open(TOKENS.writer, unfinished))
+    assert.is(await rawExchange(port, `GET /healthz HTTP/1.1\r\nHost: x\r\n${END}`), '')
+    for (const socket of [...kept, ...leaked]) socket.destroy()
   }
-  await withServer(node.app, work, { bounds: { connectionsMax: 2 } })
+  await withServer(node.app, work, { bounds: { connectionsMax: 6 } })
+})
+
+test('when bodies fill their total, only the tokens that hold little get the reserve', () => {
+  const bodies = new Bodies(1_600)
+  const [large, small] = ['large', 'small'].map(name => ({ name }))
+  bodies.add(large, 1_600)
+  const admitted = () => [large, small, null].map(grant => bodies.admits(grant, 100))
+  assert.equal(admitted(), [false, true, false])
+  bodies.add(small, 100)
+  assert.equal(admitted(), [false, false, false])
+  bodies.add(large, -200)
+  assert.equal(admitted(), [true, true, true])
 })
 
 test('a client that takes a node for a proxy is told so, and HTTP/1.0 needs no Host', async () => {

@@ -8,7 +8,11 @@ import { createAuth } from '../../../server/http/gate/auth.ts'
 import { WATCHERS_MAX } from '../../../server/http/gate/bounds.ts'
 import type { Route } from '../../../server/http/route.ts'
 import { BOUNDS } from '../../../server/http/server.ts'
-import { watchCapacityOf } from '../../../server/http/watch/capacity.ts'
+import {
+  hasReserveFor,
+  WATCH_CAPACITY,
+  watchCapacityOf,
+} from '../../../server/http/watch/capacity.ts'
 import { AUTH_OPTIONS, TOKENS, withServer } from '../../support/http/kv-node.ts'
 
 const test = suite('streams')
@@ -49,6 +53,19 @@ test('a stream sends nothing more once its token is revoked, or is for other key
   assert.is(await heardAcross(others), 'before broken')
   assert.is(await heardAcross([{ ...reader, prefix: 'tenant/' }]), 'before broken')
   assert.is(await heardAcross([reader]), 'before after')
+})
+
+test('beyond its capacity a node has a reserve of watches for the tokens that have few', () => {
+  const reserveAt = (size: number, own: number): boolean =>
+    hasReserveFor(
+      { watches: { size }, waits: { size: 0 }, inProcess: { size: 1, *[Symbol.iterator]() {} } },
+      own,
+    )
+  const full = WATCH_CAPACITY
+  assert.equal(
+    [reserveAt(full, 0), reserveAt(full, full), reserveAt(2 * full, 0)],
+    [true, false, false],
+  )
 })
 
 test('a node with all its watchers has connections left for requests and peers', () => {

@@ -1,6 +1,7 @@
 // Reads the flags of `shardglass serve`, and checks the variables that its children will inherit.
 // A child would find a mistake only once it is assigned, perhaps after a rollout has moved on.
 
+import { memoryLimit } from '../../../../server/process/cgroup.ts'
 import {
   checkFlags,
   readFlags,
@@ -63,4 +64,5 @@ function checkChildren(): void {
   shardkvOptions(flagsOf(replicaProgram(surroundings, { ...replica, gid: 1 })))
   archiveOptions(flagsOf(serviceProgram(surroundings, 'archive')))
   hostCount(process.env[HOSTS_VARIABLE])
+  memoryLimit()
 }

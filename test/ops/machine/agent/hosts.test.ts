@@ -158,4 +158,10 @@ test('the tightest limits of any enclosing cgroup bound the cores and the memory
   }
 })
 
+test('SHARDGLASS_MEMORY sets the limit, and a forgotten unit is refused', () => {
+  const limitWith = setting => memoryLimit('/absent', setting)
+  assert.equal(['2GiB', '1.5 GB', ' '].map(limitWith), [2_048, 1_536, Number.POSITIVE_INFINITY])
+  for (const setting of ['2048', 'much']) assert.throws(() => limitWith(setting), /such as 2GiB/)
+})
+
 test.run()
