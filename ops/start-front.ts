@@ -137,6 +137,7 @@ function accessOf(
       byHash: hash => tokens.keyspaceToken(hash),
       keyspaceIds: () => granted.map(({ id }) => id),
       isMisdirected: (host, keyspace) => names.isMisdirected(host, keyspace),
+      meters: tokens.auth.meters,
       onChange: tokens.auth.onChange,
     },
     siblingsOf: host => names.siblingsOf(host),

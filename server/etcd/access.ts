@@ -1,9 +1,11 @@
 // Decides which keyspace a caller reaches. A token is presented as a password or as a self-signed
 // certificate, and reaches its first keyspace, or the one that the host name's first label names.
 
+import type { Socket } from 'node:net'
 import { DEFAULT_KEYSPACE } from '../base/keyspace-rows.ts'
 import type { Rights } from '../base/rights.ts'
 import { hashToken } from '../http/gate/auth.ts'
+import type { Meters } from '../http/gate/meters.ts'
 import { ERRORS, ownError } from './errors.ts'
 import { labelOf } from './host-names.ts'
 
@@ -22,12 +24,15 @@ export type Tokens = {
   keyspaceIds?(): readonly number[]
   /** Whether the host name asks for another keyspace than this one: see `HostNames`. */
   isMisdirected?(host: string, keyspace: string): boolean
+  /** The limits that an operator has set. */
+  readonly meters?: Meters
   /** Calls the listener after each change, until the returned function is called. */
   onChange(listener: () => void): () => void
 }
 
 /** What a connection has shown of its client. */
 export type Connection = {
+  readonly socket: Pick<Socket, 'once' | 'destroy'>
   readonly address: string
   /** The SHA-256 of the client's certificate, in hex. */
   readonly certificate: string | null
@@ -36,8 +41,12 @@ export type Connection = {
   readonly localPort: number
   /** Its calls and streams in progress. */
   open: number
+  /** What its calls and streams have written, and the socket has yet to take (outbox.ts). */
+  unsentBytes: number
   /** The grant of the connection's last valid credentials. Behind a proxy, that is one of several clients. */
   owner: Grant | null
+  /** It has shown the credentials of several tokens, as a proxy's does. */
+  isShared: boolean
   /** The last password that it sent, with its hash. */
   hashed: { readonly password: string; readonly hash: string } | null
 }
@@ -96,6 +105,7 @@ export function grantOf(tokens: Tokens | 'open', caller: Caller): Grant | null {
   const label = labelOf(host)
   const keyspace = token.keyspaces.find(({ name }) => name === label) ?? first
   if (tokens.isMisdirected?.(host, keyspace.name)) throw OTHER_KEYSPACE
+  connection.isShared ||= connection.owner !== null && connection.owner.hash !== hash
   connection.owner = { tokenName: token.name, hash, keyspace, rights: token.rights ?? null }
   return connection.owner
 }

@@ -66,6 +66,7 @@ export const ERRORS = {
   stopped: etcd('unavailable', 'server stopped'),
   timeout: etcd('unavailable', 'request timed out'),
   deadline: new EtcdError('deadlineExceeded', 'context deadline exceeded'),
+  hungUp: new EtcdError('cancelled', 'context canceled'),
   missing: ownError(
     'failedPrecondition',
     'the keyspace does not exist: see shardctl keyspace list',
@@ -75,6 +76,19 @@ export const ERRORS = {
     'the transaction touches too many keys or bytes: split it, or send its large delete alone',
   ),
   unfinished: ownError('resourceExhausted', 'the request arrives too slowly'),
+  noMemory: ownError(
+    'resourceExhausted',
+    "the keyspace's calls take more than its share of the front's memory: make fewer at once",
+  ),
+  responseTooLarge: ownError(
+    'resourceExhausted',
+    'the responses in progress take too much memory: read the range in pages, with a limit',
+  ),
+  // etcd's clients open a stream again only after this code.
+  streamTooLarge: ownError(
+    'unavailable',
+    "the keyspace's streams take more than its share of the front's memory",
+  ),
   revisionTooLarge: ownError(
     'resourceExhausted',
     'the events of one revision are too large: list again, and watch from there',

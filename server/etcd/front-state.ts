@@ -7,20 +7,21 @@ import {
   KeyspaceClient,
 } from '../client/keyspaces/keyspace-client.ts'
 import type { Link } from '../client/keyspaces/link.ts'
+import { type Meter, Meters } from '../http/gate/meters.ts'
+import { machineMemory } from '../process/cgroup.ts'
 import { describe } from '../process/lifecycle.ts'
 import type { Log } from '../process/log.ts'
 import type { Grant, KeyspaceName, Tokens } from './access.ts'
-import { Bodies } from './bodies.ts'
 import { Counts } from './counts.ts'
 import { ERRORS, type EtcdError, etcdErrorOf, ownError } from './errors.ts'
 import { ETCD_VERSION } from './front-flags.ts'
 import { idOf } from './members.ts'
 import { KeyspaceMetrics } from './metrics.ts'
 import { RecentStatuses } from './recent-statuses.ts'
+import { Budget } from './shares/budget.ts'
 import { LEADERLESS_MS, type Outlet } from './stream.ts'
 import { Usage } from './usage.ts'
 import { Feed } from './watch/feed.ts'
-import { type Room, TOKEN_WATCHERS_MAX, WATCHERS_MAX } from './watch/watch-stream.ts'
 
 export type FrontStateOptions = {
   readonly link: Link
@@ -33,6 +34,8 @@ export type FrontStateOptions = {
   readonly siblingsOf?: (host: string) => readonly string[]
   /** The version of etcd to report. */
   readonly version?: string
+  /** The memory of which the front's budget is a part. Default: the machine's. */
+  readonly memoryBytes?: number
   readonly log: Log
 }
 
@@ -50,14 +53,13 @@ export class FrontState {
   readonly counts = new Counts()
   readonly statuses = new RecentStatuses()
   readonly usage: Usage
-  readonly bodies: Bodies
+  readonly budget: Budget
   readonly streams = new Set<Pick<Outlet<never>, 'end'>>()
   /** By keyspace id and token name. */
   private readonly clients = new Map<string, Granted>()
   private readonly feeds = new Map<number, Feed>()
   private readonly metrics = new Map<number, KeyspaceMetrics>()
-  private readonly watcherRoom = { left: WATCHERS_MAX }
-  private readonly tokenRooms = new Map<Grant['hash'], Room>()
+  private readonly meters: Meters
   private readonly stopForgetting: (() => void) | null
   /** The probes in progress, by keyspace id. */
   private readonly probes = new Map<number, Promise<FinalResult | null>>()
@@ -67,8 +69,9 @@ export class FrontState {
     this.options = options
     this.version = options.version ?? ETCD_VERSION
     this.usage = new Usage(options.environment)
-    this.bodies = new Bodies(options.environment)
-    const { tokens } = options
+    const { tokens, environment, memoryBytes = machineMemory() } = options
+    this.budget = new Budget(memoryBytes, environment)
+    this.meters = (tokens !== 'open' && tokens.meters) || new Meters()
     this.stopForgetting = tokens === 'open' ? null : tokens.onChange(() => this.forgetEnded(tokens))
   }
 
@@ -110,20 +113,19 @@ export class FrontState {
     return client
   }
 
-  feedOf({ keyspace }: Grant): Feed {
-    const feed = this.feeds.get(keyspace.id) ?? new Feed(this.newClient(keyspace, null))
-    this.feeds.set(keyspace.id, feed)
-    return feed
+  feedOf(grant: Grant): Feed {
+    const { keyspace } = grant
+    const create = (): Feed => new Feed(this.newClient(keyspace, null), this.budget.shareOf(grant))
+    return this.feeds.getOrInsertComputed(keyspace.id, create)
   }
 
   metricsOf({ keyspace }: Grant): KeyspaceMetrics {
     return this.metrics.getOrInsertComputed(keyspace.id, () => new KeyspaceMetrics())
   }
 
-  watcherRoomsOf({ hash }: Grant): readonly Room[] {
-    const own = this.tokenRooms.get(hash) ?? { left: TOKEN_WATCHERS_MAX }
-    this.tokenRooms.set(hash, own)
-    return [this.watcherRoom, own]
+  metersOf({ tokenName, keyspace }: Grant): readonly Meter[] {
+    if (tokenName === null) return []
+    return [this.meters.of('token', tokenName), this.meters.of('keyspace', keyspace.name)]
   }
 
   /**
@@ -178,13 +180,15 @@ export class FrontState {
     this.statuses.clear()
     for (const [name, { hash }] of this.clients)
       if (hash !== null && tokens.byHash(hash) === undefined) this.clients.delete(name)
-    for (const hash of this.tokenRooms.keys())
-      if (hash !== null && tokens.byHash(hash) === undefined) this.tokenRooms.delete(hash)
     const used = this.usedIds()
     for (const id of this.feeds.keys()) if (!used.has(id)) this.feeds.delete(id)
     // The counters outlast a rotation of the token, whose successor may not have called yet.
     const granted = new Set(tokens.keyspaceIds?.() ?? used)
     for (const id of this.metrics.keys()) if (!granted.has(id)) this.metrics.delete(id)
+    this.budget.forget({
+      keyspace: id => !granted.has(id) && !used.has(id),
+      token: hash => tokens.byHash(hash) === undefined,
+    })
   }
 }
 

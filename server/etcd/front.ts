@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { CONNECTIONS_MAX, HEADERS_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
+import { HEADERS_TIMEOUT_MS, TCP_IDLE_MS } from '../base/limits.ts'
 import { REAL_ENVIRONMENT } from '../client/keyspaces/environment.ts'
 import { frontReportForm } from '../http/clients/front-reports.ts'
 import { serveTls } from '../http/tls-listener.ts'
@@ -16,7 +16,6 @@ import { poll } from '../process/poll.ts'
 import { encode } from '../shardkv/keyspaces/form.ts'
 import type { TlsContext } from '../tls/tls-context.ts'
 import type { Connection } from './access.ts'
-import { Connections } from './connections.ts'
 import { FrontState, type FrontStateOptions } from './front-state.ts'
 import { Gateway } from './gateway.ts'
 import { Http2Connections } from './grpc.ts'
@@ -25,7 +24,6 @@ import { REPORT_MS } from './usage.ts'
 export type FrontOptions = Omit<FrontStateOptions, 'environment'> & {
   readonly address: HostPort
   readonly tls: TlsContext | null
-  readonly connectionsMax?: number
 }
 
 export type Front = { readonly port: number; stop(): Promise<void> }
@@ -41,11 +39,11 @@ const STOP_GRACE_MS = 1_000
 const STOP_POLLING = { intervalMs: 10, timeoutMs: STOP_GRACE_MS }
 
 export async function startFront(options: FrontOptions): Promise<Front> {
-  const { address, tls, tokens, connectionsMax = CONNECTIONS_MAX } = options
+  const { address, tls, tokens } = options
   if (tokens === 'open' && !['127.0.0.1', '::1'].includes(address.host))
     throw new Refusal('a front without credentials listens only on loopback')
   const state = new FrontState({ ...options, environment: REAL_ENVIRONMENT })
-  const connections = new Connections(connectionsMax)
+  const { connections } = state.budget
   const gateway = new Gateway(state)
   const http2 = new Http2Connections(state, gateway)
   const server = createServer({
@@ -53,11 +51,12 @@ export async function startFront(options: FrontOptions): Promise<Front> {
     keepAlive: true,
     keepAliveInitialDelay: TCP_IDLE_MS,
   })
-  server.maxConnections = connectionsMax + HANDSHAKES_MAX
+  server.maxConnections = connections.max + HANDSHAKES_MAX
   server.on('connection', socket => {
     const connection = connectionOf(socket)
     const closed = connections.add(socket, connection)
     if (closed?.owner) state.usage.onFailure({ grant: closed.owner }, 'Connect', 'overloaded')
+    if (closed) state.usage.onExcess(closed.owner?.keyspace.name ?? null, 'connections')
     socket.on('error', () => socket.destroy())
     socket.once('close', () => connections.open.delete(socket))
     whenKnown(socket, isHttp2 => (isHttp2 ? http2 : gateway).serve(socket, connection))
@@ -70,14 +69,14 @@ export async function startFront(options: FrontOptions): Promise<Front> {
     throw new Refusal(`cannot listen on ${formatHostPort(address)}`, { cause })
   }
   gateway.start()
+  const stopSweeps = startSweeps(state)
   const stopReports = startReports(state)
-  const stopTrimming = every(REPORT_MS, () => state.bodies.trim())
   return {
     port: (server.address() as AddressInfo).port,
     async stop() {
       server.close()
       stopReports()
-      stopTrimming()
+      stopSweeps()
       state.close()
       http2.close()
       const isIdle = (): boolean =>
@@ -87,6 +86,17 @@ export async function startFront(options: FrontOptions): Promise<Front> {
       for (const socket of connections.open.keys()) socket.destroy()
     },
   }
+}
+
+function startSweeps({ budget, usage }: FrontState): () => void {
+  let before = performance.eventLoopUtilization()
+  return every(REPORT_MS, () => {
+    const now = performance.eventLoopUtilization()
+    const { utilization } = performance.eventLoopUtilization(now, before)
+    before = now
+    for (const { keyspace, resource } of budget.sweep(utilization))
+      usage.onExcess(keyspace, resource)
+  })
 }
 
 /** While a report is under way, the counts wait for the next. */
@@ -105,13 +115,16 @@ function connectionOf(socket: Socket): Connection {
   const secure = socket instanceof TLSSocket ? socket : null
   const certificate = secure?.getPeerX509Certificate()?.raw
   return {
+    socket,
     address: socket.remoteAddress ?? '',
     certificate: certificate ? createHash('sha256').update(certificate).digest('hex') : null,
     serverName: secure?.servername || null,
     isSecure: secure !== null,
     localPort: socket.localPort ?? 0,
     open: 0,
+    unsentBytes: 0,
     owner: null,
+    isShared: false,
     hashed: null,
   }
 }

@@ -11,8 +11,7 @@ import {
 } from 'node:http'
 import { type Http2ServerRequest, Http2ServerResponse } from 'node:http2'
 import type { Socket } from 'node:net'
-import { Readable } from 'node:stream'
-import { pipeline } from 'node:stream/promises'
+import type { Writable } from 'node:stream'
 import { getRequestListener, type HttpBindings } from '@hono/node-server'
 import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import { type Context, Hono } from 'hono'
@@ -27,17 +26,24 @@ import { addHealthPaths } from './health.ts'
 import { atDeadline, type Metadata, parseTimeout, rpcOf } from './metadata.ts'
 import { type Method, presentedGrant, type Rpc } from './method.ts'
 import { METHODS } from './methods.ts'
+import { OpenStream } from './open-stream.ts'
+import { Outbox } from './outbox.ts'
+import { claimUnsent, PORTION_BYTES, sendInPortions, type Writer } from './outgoing.ts'
 import {
+  beginCall,
   checkSize,
   countBytes,
   decoded,
+  type Incoming,
+  LARGE_BYTES,
   type MethodOf,
   OPEN_CALLS_MAX,
-  OpenStream,
   runUnary,
   sizeOf,
 } from './rpcs.ts'
 import { scrape } from './scrape.ts'
+import { CALL_BYTES } from './shares/admission.ts'
+import { type Claim, onHeap } from './shares/claim.ts'
 import { decodeJson, encodeJson, PIECE_CHARS } from './wire/json.ts'
 import { JsonSplitter } from './wire/json-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
@@ -52,6 +58,7 @@ const JSON_TYPE = 'application/json'
 /** Clients choose among these by the server's version. */
 const PREFIXES = ['/v3/', '/v3beta/']
 
+const CHUNK_END = Buffer.from('\r\n')
 const NO_SUCH_PATH = "no such path: this port serves etcd's v3 API"
 
 const STATUSES: Readonly<Record<number, readonly [number, string]>> = {
@@ -232,24 +239,63 @@ function requestOf({ request }: Method, text: string): unknown {
 }
 
 async function serve(method: Method, rpc: Rpc, bindings: HttpBindings): Promise<Response> {
-  const { incoming, outgoing } = bindings
   if (method.type === 'stream') return serveStream(method, rpc, bindings)
-  const text = await bodyOf(incoming, rpc.front)
-  const running = runUnary(method, rpc, () => requestOf(method, text), text.length)
+  const body = new Body(rpc, bindings.incoming, text => requestOf(method, text))
+  const { claim } = body
+  let running: Promise<object> | undefined
+  // A call that has been passed on holds its memory until it ends.
+  bindings.outgoing.once('close', () => {
+    const release = (): void => claim.release()
+    if (running !== undefined && claim.use === 'calls') running.then(release, release)
+    else release()
+  })
+  await body.arrived
+  running = runUnary(method, rpc, claim, body)
   const response = await (rpc.context.deadlineAt === undefined ? running : inTime(rpc, running))
-  const pieces = encodeJson(method.response, response as never)
-  const first: string = pieces.next().value
-  countBytes(rpc, 'bytesOut', first.length)
+  await respond({ rpc, claim }, encodeJson(method.response, response as never), bindings.outgoing)
+  return RESPONSE_ALREADY_SENT
+}
+
+/** The text is made as it is sent, so the response's entries stay until its end. */
+async function respond(
+  { rpc, claim }: { readonly rpc: Rpc; readonly claim: Claim },
+  texts: Generator<string>,
+  outgoing: ServerResponse,
+): Promise<void> {
+  const { replies } = claim.share.lanes
+  if (replies.isBusy) await replies.turn()
+  if (claim.isOver) throw ERRORS.timeout
+  const first: string = texts.next().value
+  const reset = (): void => void outgoing.destroy()
+  replies.spend(1, first.length)
   if (first.length < PIECE_CHARS) {
     const headers = { 'content-type': JSON_TYPE, 'content-length': first.length }
-    outgoing.writeHead(200, headers).end(first, 'latin1')
-    return RESPONSE_ALREADY_SENT
+    countBytes(rpc, 'bytesOut', first.length)
+    claimUnsent(rpc, claim, CALL_BYTES + first.length, reset)
+    return void outgoing.writeHead(200, headers).end(first, 'latin1')
   }
-  outgoing.writeHead(200, { 'content-type': JSON_TYPE }).write(first, 'latin1')
-  const rest = Readable.from(counted(rpc, pieces), { highWaterMark: 1 })
-  // A failure means that the client has gone.
-  await pipeline(rest, outgoing).catch(() => outgoing.destroy())
-  return RESPONSE_ALREADY_SENT
+  outgoing.writeHead(200, { 'content-type': JSON_TYPE })
+  const outbox = outboxOf(rpc, outgoing, outgoing)
+  const writer: Writer = {
+    get isOver() {
+      return rpc.context.isCancelled?.() === true
+    },
+    write: (pieces, done) => outbox.write(pieces, done),
+    reset,
+  }
+  const pieces = Iterator.concat([first], texts).map(text => Buffer.from(text, 'latin1'))
+  const heldBytes = claim.bytes + first.length + 2 * PORTION_BYTES
+  if (await sendInPortions({ rpc, claim, writer }, pieces, heldBytes)) outgoing.end()
+}
+
+/** `sink` is the response, or its socket. */
+function outboxOf({ front, connection }: Rpc, outgoing: ServerResponse, sink: Writable): Outbox {
+  const outbox = new Outbox(connection, front.budget.connections, (pieces, done) => {
+    const [only] = pieces
+    sink.write(pieces.length === 1 ? only : Buffer.concat(pieces), done)
+  })
+  outgoing.once('close', () => outbox.close())
+  return outbox
 }
 
 function inTime(rpc: Rpc, running: Promise<object>): Promise<object> {
@@ -259,29 +305,39 @@ function inTime(rpc: Rpc, running: Promise<object>): Promise<object> {
   })
 }
 
-/** What follows the limit is read and dropped, since a reset could swallow the response. */
-function bodyOf(incoming: IncomingMessage, { bodies }: FrontState): Promise<string> {
-  return new Promise((resolve, reject) => {
-    let chunks: Buffer[] | null = []
-    let bytes = 0
+/** The request of a unary call. What follows a refusal is dropped: a reset could swallow the response. */
+class Body implements Incoming<string> {
+  readonly claim: Claim
+  readonly arrived: Promise<void>
+  readonly decode: (text: string) => unknown
+  private chunks: Buffer[] | null = []
+  private bytes = 0
+
+  constructor(rpc: Rpc, incoming: IncomingMessage, decode: Body['decode']) {
+    const { promise, resolve, reject } = Promise.withResolvers<void>()
     const refuse = (error: EtcdError): void => {
-      chunks = null
+      this.chunks = null
       reject(error)
     }
-    const body = bodies.begin(() => refuse(ERRORS.unfinished))
+    this.arrived = promise
+    this.decode = decode
+    this.claim = beginCall(rpc, () => refuse(ERRORS.unfinished))
     incoming.on('data', (chunk: Buffer) => {
-      bytes += chunk.length
-      bodies.resize(body, bytes)
-      if (bytes > BODY_BYTES_MAX) refuse(ERRORS.tooLarge)
-      else chunks?.push(chunk)
+      this.bytes += chunk.length
+      if (this.bytes > BODY_BYTES_MAX) refuse(ERRORS.tooLarge)
+      if (this.chunks?.push(chunk)) this.claim.add(chunk.length)
     })
-    incoming.on('end', () => {
-      bodies.release(body)
-      resolve(Buffer.concat(chunks?.splice(0) ?? []).toString())
-    })
-    incoming.on('close', () => bodies.release(body))
+    incoming.on('end', resolve)
     for (const event of ['error', 'aborted']) incoming.on(event, () => reject(ERRORS.stopped))
-  })
+  }
+
+  get isLarge(): boolean {
+    return this.bytes > LARGE_BYTES
+  }
+
+  take(): string {
+    return Buffer.concat(this.chunks?.splice(0) ?? []).toString()
+  }
 }
 
 function serveStream(
@@ -291,21 +347,30 @@ function serveStream(
 ): Response {
   outgoing.setHeader('content-type', JSON_TYPE)
   outgoing.setHeader('x-accel-buffering', 'no')
+  // Some clients take each chunk of the body for one line, so a line's writes must share a chunk.
+  const socket = outgoing instanceof Http2ServerResponse ? null : outgoing.socket
+  const outbox = outboxOf(rpc, outgoing, socket ?? outgoing)
+  const splitter = new JsonSplitter()
+  const decode = (text: string): unknown => requestOf(method, text)
   const stream = new OpenStream(method, rpc, {
     carrier: outgoing,
     framingBytes: 0,
-    // Some clients take each chunk of the body for one line.
     encode: response => [lineOf(method, response)],
-    write: ([line = ''], done) => outgoing.write(line, done),
-    end: error => endStream(outgoing, error),
+    write(pieces, done) {
+      if (socket !== null && !outgoing.headersSent) outgoing.flushHeaders()
+      outbox.write(socket !== null && outgoing.chunkedEncoding ? asChunk(pieces) : pieces, done)
+    },
+    end: error => outbox.afterWrites(() => endStream(outgoing, error)),
+    reset: () => outgoing.destroy(),
+    dropRequest: () => splitter.drop(),
   })
-  const splitter = new JsonSplitter()
   incoming.on('data', (chunk: Buffer) => {
     if (stream.isEnded) return
     try {
       for (const text of decoded(() => splitter.push(chunk)))
-        stream.onRequest(() => requestOf(method, text), text.length)
+        stream.onRequest({ take: () => text, decode }, onHeap(text.length))
       if (splitter.pendingBytes > BODY_BYTES_MAX) throw ERRORS.tooLarge
+      stream.onPartial(splitter.pendingBytes)
     } catch (error) {
       stream.end(rpc.front.toError(error))
     }
@@ -317,19 +382,16 @@ function serveStream(
   return RESPONSE_ALREADY_SENT
 }
 
+function asChunk(pieces: readonly Uint8Array[]): readonly Uint8Array[] {
+  return [Buffer.from(`${sizeOf(pieces).toString(16)}\r\n`), ...pieces, CHUNK_END]
+}
+
 function lineOf({ response }: Method, message: object): Buffer {
   const pieces = ['{"result":', ...encodeJson(response, message as never), '}\n']
   const line = Buffer.allocUnsafe(sizeOf(pieces))
   let length = 0
   for (const piece of pieces) length += line.write(piece, length, 'latin1')
   return line
-}
-
-function* counted(rpc: Rpc, pieces: Iterable<string>): Generator<Buffer> {
-  for (const piece of pieces) {
-    countBytes(rpc, 'bytesOut', piece.length)
-    yield Buffer.from(piece, 'latin1')
-  }
 }
 
 function statusOf({ code }: EtcdError): readonly [number, string] {

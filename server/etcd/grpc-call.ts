@@ -2,18 +2,32 @@
 // directions, and then a status in the trailers.
 
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2'
+import { assert } from '../base/assert.ts'
 import type { Connection } from './access.ts'
-import type { Body } from './bodies.ts'
 import { ERRORS, EtcdError } from './errors.ts'
 import type { FrontState } from './front-state.ts'
 import { atDeadline, parseTimeout, rpcOf } from './metadata.ts'
 import type { Method, Rpc } from './method.ts'
 import { METHODS } from './methods.ts'
-import { checkSize, countBytes, type MethodOf, OpenStream, runUnary, sizeOf } from './rpcs.ts'
+import { OpenStream } from './open-stream.ts'
+import { Outbox } from './outbox.ts'
+import { claimUnsent, PORTION_BYTES, sendInPortions } from './outgoing.ts'
+import {
+  beginCall,
+  checkSize,
+  countBytes,
+  type Incoming,
+  LARGE_BYTES,
+  type MethodOf,
+  runUnary,
+  sizeOf,
+} from './rpcs.ts'
 import type { SendQueue } from './send-queue.ts'
+import { CALL_BYTES } from './shares/admission.ts'
+import type { Claim } from './shares/claim.ts'
 import { ENCODINGS, GrpcSplitter, PREFIX_BYTES } from './wire/grpc-splitter.ts'
 import { REQUEST_BOUNDS } from './wire/messages.ts'
-import { decodeProtobuf, encodeGrpcMessage } from './wire/protobuf.ts'
+import { decodeProtobuf, encodeGrpcMessage, encodeInSlices } from './wire/protobuf.ts'
 
 /** What the calls of one HTTP/2 connection share. */
 export type Channel = {
@@ -37,6 +51,9 @@ const UNPRINTABLE = /[^ -$&-~]+|^ | $/g
 /** A negative or fractional timeout, which counts as none. */
 const TOLERATED_TIMEOUT = /^-?[\d.]+[HMSmun]$/
 
+/** A slice of a long response is as much work as so many small messages. */
+const SLICE_COST = 32
+
 const UNKNOWN_METHOD = new EtcdError('unimplemented', 'unknown method')
 const MALFORMED_TIMEOUT = new EtcdError('internal', 'malformed grpc-timeout')
 const NOT_ONE_REQUEST = new EtcdError('unimplemented', 'grpc: a unary call takes one message')
@@ -47,7 +64,7 @@ export function serveGrpc(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
 ): void {
-  const reply = new Reply(stream, channel.queue)
+  const reply = new Reply(stream, channel)
   const method = BY_PATH.get(headers[':path'] ?? '')
   if (method === undefined) return reply.refuse(UNKNOWN_METHOD)
   const metadata = headers as Readonly<Record<string, string | undefined>>
@@ -84,12 +101,14 @@ function listen(stream: ServerHttp2Stream, given: Reader): void {
 /** The server's half of the stream. All of it goes through the connection's queue. */
 class Reply {
   readonly stream: ServerHttp2Stream
-  private readonly queue: SendQueue
+  private readonly channel: Channel
+  /** A response of one small message needs none. */
+  private outbox: Outbox | null = null
   private hasStatus = false
 
-  constructor(stream: ServerHttp2Stream, queue: SendQueue) {
+  constructor(stream: ServerHttp2Stream, channel: Channel) {
     this.stream = stream
-    this.queue = queue
+    this.channel = channel
   }
 
   /** Whether the client has reset the stream, or its status is decided. */
@@ -99,14 +118,18 @@ class Reply {
 
   /** `done` is called once the pieces have left, or never will. */
   write(pieces: readonly Uint8Array[], done: () => void): void {
-    this.queue.add(() => (this.isClosed ? done() : this.writeNow(pieces, done)))
+    this.outbox ??= this.newOutbox()
+    this.outbox.write(pieces, done)
   }
 
-  /** Only the first status counts. `last` is a message to send before it. */
+  /** Only the first status counts. `last` is a small message to send before it. */
   end(error: EtcdError | null, last?: readonly Uint8Array[]): void {
     if (this.hasStatus) return
     this.hasStatus = true
-    this.queue.add(() => this.isClosed || this.endNow(error === null ? OK : statusOf(error), last))
+    const status = error === null ? OK : statusOf(error)
+    const end = (): void => this.channel.queue.add(() => this.isClosed || this.endNow(status, last))
+    if (this.outbox === null) end()
+    else this.outbox.afterWrites(end)
   }
 
   /** The request is read and dropped, so that the stream can close. */
@@ -115,14 +138,23 @@ class Reply {
     this.end(error)
   }
 
-  /** gRPC's clients report this as ResourceExhausted. */
-  reset(): void {
-    this.stream.close(constants.NGHTTP2_ENHANCE_YOUR_CALM)
+  /** gRPC's clients report the default as ResourceExhausted. */
+  reset(code: number = constants.NGHTTP2_ENHANCE_YOUR_CALM): void {
+    this.stream.close(code)
     this.stream.destroy()
   }
 
   private get isClosed(): boolean {
     return this.stream.closed || this.stream.destroyed
+  }
+
+  private newOutbox(): Outbox {
+    const { connection, front, queue } = this.channel
+    const outbox = new Outbox(connection, front.budget.connections, (pieces, done) =>
+      queue.add(() => (this.isClosed ? setImmediate(done) : this.writeNow(pieces, done))),
+    )
+    this.stream.once('close', () => outbox.close())
+    return outbox
   }
 
   private writeNow(pieces: readonly Uint8Array[], done?: () => void): void {
@@ -146,62 +178,113 @@ class Reply {
 }
 
 /** Runs once its client has sent one message and ended its half of the stream. */
-class UnaryCall implements Reader {
+class UnaryCall implements Reader, Incoming<Buffer> {
   private readonly method: MethodOf<'unary'>
   private readonly rpc: Rpc
   private readonly reply: Reply
   private readonly splitter: GrpcSplitter
-  private readonly body: Body
+  private readonly claim: Claim
   private readonly deadline: NodeJS.Timeout | undefined
   private request: Buffer | null = null
+  private isCompressed = false
+  private isRunning = false
 
   constructor(method: MethodOf<'unary'>, rpc: Rpc, reply: Reply, splitter: GrpcSplitter) {
     this.method = method
     this.rpc = rpc
     this.reply = reply
     this.splitter = splitter
-    this.body = rpc.front.bodies.begin(() => reply.reset())
+    this.claim = beginCall(rpc, () => this.onLost())
     this.deadline = atDeadline(rpc, () => reply.end(ERRORS.deadline))
   }
 
-  onMessage(message: Buffer): void {
+  get isLarge(): boolean {
+    return this.isCompressed || (this.request?.length ?? 0) > LARGE_BYTES
+  }
+
+  take(): Buffer {
+    const { request } = this
+    assert(request !== null, 'a request is taken once')
+    this.request = null
+    return this.isCompressed ? this.splitter.decompressed(request) : request
+  }
+
+  decode(bytes: Buffer): unknown {
+    return requestOf(this.method, bytes)
+  }
+
+  onMessage(message: Buffer, isCompressed: boolean): void {
     if (this.request !== null) throw NOT_ONE_REQUEST
     this.request = message
+    this.isCompressed = isCompressed
   }
 
   onData(chunk: Buffer): void {
-    const { front } = this.rpc
     try {
       this.splitter.push(chunk, this)
-      // A compressed message counts with the size that it has expanded to.
-      front.bodies.resize(this.body, this.splitter.pendingBytes + (this.request?.length ?? 0))
+      this.claim.add(chunk.length)
     } catch (error) {
       this.request = null
-      this.reply.refuse(front.toError(error))
+      this.reply.refuse(this.rpc.front.toError(error))
     }
   }
 
   onEnd(): void {
-    this.rpc.front.bodies.release(this.body)
     if (!this.reply.isOver) void this.run()
   }
 
+  /** A call that has been passed on holds its memory until it ends. */
   onClose(): void {
-    this.rpc.front.bodies.release(this.body)
+    if (!this.isRunning || this.claim.use !== 'calls') this.claim.release()
     clearTimeout(this.deadline)
   }
 
+  /** A call that awaits its turn gets a status. */
+  private onLost(): void {
+    this.request = null
+    if (!this.isRunning) this.reply.reset()
+  }
+
   private async run(): Promise<void> {
-    const { method, rpc, reply, request } = this
+    const { method, rpc, reply, claim } = this
     if (this.splitter.pendingBytes > 0) return reply.end(CUT_SHORT)
-    if (request === null) return reply.end(NOT_ONE_REQUEST)
+    if (this.request === null) return reply.end(NOT_ONE_REQUEST)
+    this.isRunning = true
     try {
-      const response = await runUnary(method, rpc, () => requestOf(method, request), request.length)
-      const pieces = encodeGrpcMessage(method.response, response as never)
-      countBytes(rpc, 'bytesOut', sizeOf(pieces) - PREFIX_BYTES)
-      reply.end(null, pieces)
+      const pieces = await this.encoded(await runUnary(method, rpc, claim, this))
+      const bytes = sizeOf(pieces)
+      if (claim.isOver) return reply.end(ERRORS.timeout)
+      if (bytes <= PORTION_BYTES) {
+        claimUnsent(rpc, claim, CALL_BYTES + bytes, () => reply.reset())
+        countBytes(rpc, 'bytesOut', bytes - PREFIX_BYTES)
+        if (bytes <= LARGE_BYTES) return reply.end(null, pieces)
+        reply.write(pieces, () => {})
+        return reply.end(null)
+      }
+      const sending = { rpc, claim, writer: reply }
+      if (await sendInPortions(sending, pieces, CALL_BYTES + bytes)) reply.end(null)
     } catch (error) {
       reply.end(rpc.front.toError(error))
+    } finally {
+      this.isRunning = false
+      if (reply.stream.destroyed) claim.release()
+    }
+  }
+
+  /** Only a response of several pages can be long. */
+  private async encoded(response: object): Promise<readonly Uint8Array[]> {
+    const { replies } = this.claim.share.lanes
+    if (replies.isBusy) await replies.turn()
+    if (this.claim.use !== 'responses') {
+      const pieces = encodeGrpcMessage(this.method.response, response as never)
+      replies.spend(1, sizeOf(pieces))
+      return pieces
+    }
+    const slices = encodeInSlices(this.method.response, response as never)
+    for (let slice = slices.next(); ; slice = slices.next()) {
+      if (slice.done) return slice.value
+      replies.spend(SLICE_COST)
+      if (replies.isBusy) await replies.turn()
     }
   }
 }
@@ -218,14 +301,23 @@ function streamReader(
     encode: response => encodeGrpcMessage(method.response, response as never),
     write: (pieces, done) => reply.write(pieces, done),
     end: error => reply.end(error),
+    // After this code, etcd's clients open the stream again.
+    reset: () => reply.reset(constants.NGHTTP2_INTERNAL_ERROR),
+    dropRequest: () => splitter.drop(),
   })
+  const decode = (bytes: Buffer): unknown => requestOf(method, bytes)
   const receiver = {
-    onMessage: (bytes: Buffer) => open.onRequest(() => requestOf(method, bytes), bytes.length),
+    onMessage(bytes: Buffer, isCompressed: boolean): void {
+      const take = (): Buffer => (isCompressed ? splitter.decompressed(bytes) : bytes)
+      open.onRequest({ take, decode }, bytes.length)
+    },
   }
   return {
     onData(chunk) {
       try {
-        if (!open.isEnded) splitter.push(chunk, receiver)
+        if (open.isEnded) return
+        splitter.push(chunk, receiver)
+        open.onPartial(splitter.pendingBytes)
       } catch (error) {
         open.end(rpc.front.toError(error))
       }

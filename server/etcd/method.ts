@@ -1,12 +1,16 @@
 // How a method of etcd's protocol is declared, and how its call finds its keyspace.
 
+import { assert } from '../base/assert.ts'
 import type { CallContext } from '../client/keyspaces/keyspace-client.ts'
+import type { Meter } from '../http/gate/meters.ts'
 import { type Caller, type Grant, grantOf } from './access.ts'
 import { ERRORS, EtcdError, ownError } from './errors.ts'
 import type { FrontState } from './front-state.ts'
 import type { KeyspaceMetrics } from './metrics.ts'
 import { anyToken, type Check } from './permissions.ts'
 import type { Scope } from './scope.ts'
+import { WatcherRoom } from './shares/admission.ts'
+import type { Claim } from './shares/claim.ts'
 import type { Outlet, StreamHandler } from './stream.ts'
 import type { Descriptor, Sent } from './wire/descriptor.ts'
 import * as wire from './wire/messages.ts'
@@ -16,7 +20,12 @@ export type Rpc = Caller & {
   readonly front: FrontState
   readonly context: CallContext
   readonly needsLeader: boolean
-  readonly ended: NonNullable<Scope['ended']>
+  /** Resolves once the response has left this process, or its client has gone. */
+  readonly ended: () => Promise<void>
+  /** The memory of a call, or what a stream keeps. */
+  claim?: Claim
+  /** Its token's and its keyspace's, once it runs. */
+  meters?: readonly Meter[]
   /** What its credentials reached when it began to run. */
   admitted?: Grant
   /** The metrics of its keyspace, once that is known. */
@@ -123,16 +132,15 @@ export function presentedGrant(rpc: Rpc): Grant | null {
 }
 
 export function scopeOf(rpc: Rpc): Scope {
-  const { front, context, ended } = rpc
+  const { front, context, claim } = rpc
   const granted = rpc.admitted ?? requiredGrant(rpc)
   rpc.grant = granted
-  return {
-    client: front.clientOf(granted),
-    context,
-    ended,
-    token: granted.hash,
-    rights: granted.rights,
-  }
+  return { client: front.clientOf(granted), context, claim, rights: granted.rights }
+}
+
+export function watcherRoomOf({ claim, meters = [] }: Rpc): WatcherRoom {
+  assert(claim !== undefined, 'a call or stream that runs has its claim')
+  return new WatcherRoom(claim, meters)
 }
 
 export function scoped<Request, Response>(

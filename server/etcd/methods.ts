@@ -21,6 +21,7 @@ import {
   scopeOf,
   stream,
   unary,
+  watcherRoomOf,
 } from './method.ts'
 import {
   anyToken,
@@ -44,11 +45,11 @@ function openWatch(
   rpc: Rpc,
   outlet: Outlet<Sent<wire.WatchResponse>>,
 ): StreamHandler<wire.WatchRequest> {
-  const { front, needsLeader } = rpc
+  const { front, needsLeader, claim } = rpc
   const granted = requiredGrant(rpc)
   const keyspace = { client: front.clientOf(granted, needsLeader), feed: front.feedOf(granted) }
   const { statuses, toError } = front
-  const shared = { rooms: front.watcherRoomsOf(granted), rights: granted.rights, statuses, toError }
+  const shared = { room: watcherRoomOf(rpc), claim, rights: granted.rights, statuses, toError }
   const onFailure = (cause: Ending): void => front.usage.onFailure(rpc, 'Watch', cause)
   return new WatchStream({ ...keyspace, ...shared, outlet, needsLeader, onFailure })
 }
@@ -64,7 +65,7 @@ function openKeepAlive(
     const known = front.toError(error)
     return needsLeader && known === ERRORS.timeout ? ERRORS.noLeader : known
   }
-  const sequence = new Sequence(outlet, toError)
+  const sequence = new Sequence(outlet, toError, rpc.claim)
   const context: CallContext = {
     isCancelled: sequence.isCancelled,
     trace,

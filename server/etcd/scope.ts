@@ -7,14 +7,13 @@ import type { Call } from '../shardkv/keyspaces/calls.ts'
 import { guarded } from '../shardkv/keyspaces/lease-guard.ts'
 import type { Result, ResultOf, Status } from '../shardkv/keyspaces/results.ts'
 import { ERRORS } from './errors.ts'
+import type { Claim } from './shares/claim.ts'
 
 export type Scope = {
   readonly client: KeyspaceClient
   readonly context: CallContext
-  /** Resolves once the response has left this process, or its client has gone. */
-  readonly ended?: () => Promise<void>
-  /** The hash of the token against whose limit the response counts. */
-  readonly token?: string | null
+  /** The memory that its response counts in. Only a front has a budget. */
+  readonly claim?: Claim | undefined
   /** The rights of the caller's token, if it is restricted. */
   readonly rights?: Rights | null
 }

@@ -1,12 +1,15 @@
-// Counts the front's calls, refusals and watchers by token, and reports them to one node, which
-// shows them with its own clients (http/clients/front-reports.ts). So the cluster's own
+// Counts the front's calls, refusals and watchers by token and by keyspace, and reports them to one
+// node, which shows them with its own clients (http/clients/front-reports.ts). So the cluster's own
 // monitoring scrapes no front.
 
 import { Histogram, LATENCY_SECONDS } from '../base/histogram.ts'
 import type { Environment } from '../client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../client/problem.ts'
 import { classOf, type Ending, isEnding } from '../http/clients/endings.ts'
+import type { Resource } from '../http/clients/excess.ts'
 import {
+  type Calls,
+  type Excess,
   type Failures,
   type FrontReport,
   type Refusals,
@@ -16,6 +19,7 @@ import {
 } from '../http/clients/front-reports.ts'
 import { type Caller, type Grant, hashOf, isRefusal } from './access.ts'
 import { CODES, ERRORS, EtcdError } from './errors.ts'
+import { LimitError } from './shares/admission.ts'
 import type { StreamHandler } from './stream.ts'
 import type { RangeRequest, RangeResponse, TxnRequest, TxnResponse } from './wire/messages.ts'
 
@@ -24,6 +28,8 @@ type Tally = {
   readonly latency: Histogram
   readonly failures: Map<string, Failures>
 }
+type TokenTally = Tally & { readonly methods: Map<string, number> }
+type Counted = Pick<Caller, 'grant'>
 
 /** `request` is null if it was malformed, and `response` if the call has failed. */
 export type EndedCall = {
@@ -45,6 +51,9 @@ const ENDINGS_BY_ERROR = new Map<EtcdError, Ending>([
   [ERRORS.future, 'condition-failed'],
   [ERRORS.denied, 'forbidden'],
   [ERRORS.noSpace, 'quota-full'],
+  [ERRORS.noMemory, 'over-share'],
+  [ERRORS.responseTooLarge, 'over-share'],
+  [ERRORS.streamTooLarge, 'over-share'],
   [ERRORS.missing, 'no-keyspace'],
   [ERRORS.importing, 'restoring'],
   [ERRORS.restoring, 'restoring'],
@@ -70,7 +79,10 @@ export class Usage {
   readonly streams = new Map<Pick<StreamHandler<never>, 'watching'>, Grant>()
   private readonly environment: Environment
   private readonly front: number
-  private readonly tallies = new Map<string, Tally>()
+  private readonly tallies = new Map<string, TokenTally>()
+  /** By keyspace and method. */
+  private readonly keyspaces = new Map<string, Map<string, Tally>>()
+  private readonly excesses = new Map<string, Excess>()
   private readonly refusals = new Map<string, Refusals>()
   /** The watchers of the last report: when they were listed, and their checksum then. */
   private listed = { at: 0, checksum: 0, watchers: [] as Watchers[] }
@@ -80,19 +92,32 @@ export class Usage {
     this.front = environment.randomId()
   }
 
-  /** Null for a caller without a token. */
-  totalsOf(caller: Caller): Totals | null {
-    return this.tallyOf(caller)?.totals ?? null
+  onBytes(caller: Counted, direction: 'bytesIn' | 'bytesOut', bytes: number): void {
+    for (const { totals } of this.talliesOf(caller, '')) totals[direction] += bytes
   }
 
   /** The node counts a refused call with its refusal. */
   onCall(caller: Caller, call: EndedCall, error: unknown = null): void {
-    const tally = error !== null && isRefusal(error) ? null : this.tallyOf(caller)
     if (error !== null) this.onError(caller, call.op, error)
-    if (tally === null) return
-    tally.totals.requests += 1
-    if (call.request !== null) countOutcome(tally.totals, call)
-    if (error === null) tally.latency.add((this.environment.nowMs() - call.startedAt) / 1000)
+    if (error !== null && isRefusal(error)) return
+    const seconds = (this.environment.nowMs() - call.startedAt) / 1000
+    for (const { totals, latency } of this.onMessage(caller, call.op)) {
+      if (call.request !== null) countOutcome(totals, call)
+      if (error === null) latency.add(seconds)
+    }
+  }
+
+  /** Counts a call, or a request on a stream. Returns where. */
+  onMessage(caller: Counted, op: string): readonly Tally[] {
+    const tallies = this.talliesOf(caller, op)
+    for (const { totals } of tallies) totals.requests += 1
+    const methods = tallies[1]?.methods
+    methods?.set(op, (methods.get(op) ?? 0) + 1)
+    return tallies
+  }
+
+  onExcess(keyspace: string | null, resource: Resource): void {
+    this.excesses.set(`${keyspace} ${resource}`, { keyspace, resource })
   }
 
   onError(caller: Caller, op: string, error: unknown): void {
@@ -100,10 +125,9 @@ export class Usage {
     else this.onFailure(caller, op, endingOf(error))
   }
 
-  onFailure(caller: Pick<Caller, 'grant'>, op: string, cause: Ending): void {
-    const failures = this.tallyOf(caller)?.failures
-    const count = 1 + (failures?.get(cause)?.count ?? 0)
-    failures?.set(cause, { cause, op, count })
+  onFailure(caller: Counted, op: string, cause: Ending): void {
+    for (const { failures } of this.talliesOf(caller, op))
+      failures.set(cause, { cause, op, count: 1 + (failures.get(cause)?.count ?? 0) })
   }
 
   /** The watchers of one keyspace, of all tokens. */
@@ -122,19 +146,23 @@ export class Usage {
     const checksum = this.watchersChecksum(at)
     const isDue = listed.watchers.length > 0 && at - listed.at > WATCHERS_REPORT_MS - REPORT_MS / 2
     const isListedAnew = isDue || checksum !== listed.checksum
-    if (tallies.size + this.refusals.size === 0 && !isListedAnew) return null
+    const news = this.keyspaces.size + this.refusals.size + this.excesses.size
+    if (news === 0 && !isListedAnew) return null
     if (isListedAnew) this.listed = { at, checksum, watchers: this.watchers(at) }
     const { watchers } = this.listed
-    const clients = [...tallies].map(([name, { totals, latency, failures }]) => ({
-      name,
-      totals,
-      latency: [...latency.counts],
-      failures: [...failures.values()],
-    }))
+    const clients = [...tallies].map(([name, tally]) => callsOf(name, tally))
     const refusals = [...this.refusals.values()]
-    tallies.clear()
-    this.refusals.clear()
-    return { front, clients, refusals, watchers }
+    const tenants = {
+      methods: [...tallies].flatMap(([token, { methods }]) =>
+        [...methods].map(([method, count]) => ({ token, method, count })),
+      ),
+      keyspaces: [...this.keyspaces].flatMap(([name, byMethod]) =>
+        [...byMethod].map(([method, tally]) => callsOf(`${name}/${method}`, tally)),
+      ),
+      excesses: [...this.excesses.values()],
+    }
+    for (const counted of [tallies, this.refusals, this.keyspaces, this.excesses]) counted.clear()
+    return { front, clients, refusals, watchers, tenants }
   }
 
   private onRefusal(caller: Caller, op: string): void {
@@ -169,26 +197,33 @@ export class Usage {
     return [...sums.values()]
   }
 
-  private tallyOf({ grant }: Pick<Caller, 'grant'>): Tally | null {
-    if (!grant?.tokenName) return null
-    const known = this.tallies.get(grant.tokenName)
-    if (known !== undefined) return known
-    const tally = {
-      totals: {
-        requests: 0,
-        reads: 0,
-        misses: 0,
-        writes: 0,
-        conflicts: 0,
-        bytesIn: 0,
-        bytesOut: 0,
-      },
-      latency: new Histogram(LATENCY_SECONDS),
-      failures: new Map(),
-    }
-    this.tallies.set(grant.tokenName, tally)
-    return tally
+  /** That of the keyspace's method, and the token's, as far as the caller has them. */
+  private talliesOf(
+    { grant }: Counted,
+    op: string,
+  ): readonly [] | readonly [Tally] | readonly [Tally, TokenTally] {
+    if (grant === undefined) return []
+    const byMethod = this.keyspaces.getOrInsertComputed(grant.keyspace.name, () => new Map())
+    const own = byMethod.getOrInsertComputed(op, newTally)
+    if (grant.tokenName === null) return [own]
+    return [own, this.tallies.getOrInsertComputed(grant.tokenName, newTokenTally)]
   }
+}
+
+function newTally(): Tally {
+  return {
+    totals: { requests: 0, reads: 0, misses: 0, writes: 0, conflicts: 0, bytesIn: 0, bytesOut: 0 },
+    latency: new Histogram(LATENCY_SECONDS),
+    failures: new Map(),
+  }
+}
+
+function newTokenTally(): TokenTally {
+  return { ...newTally(), methods: new Map() }
+}
+
+function callsOf(name: string, { totals, latency, failures }: Tally): Calls {
+  return { name, totals, latency: [...latency.counts], failures: [...failures.values()] }
 }
 
 function countOutcome(totals: Totals, { op, request, response }: EndedCall): void {
@@ -209,6 +244,7 @@ function countOutcome(totals: Totals, { op, request, response }: EndedCall): voi
 }
 
 export function endingOf(error: unknown): Ending {
+  if (error instanceof LimitError) return 'over-limit'
   if (error instanceof EtcdError)
     return ENDINGS_BY_ERROR.get(error) ?? ENDINGS_BY_CODE[error.code] ?? 'bad-request'
   if (!(error instanceof ShardglassError) || !isEnding(error.code)) return 'internal'

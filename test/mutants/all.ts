@@ -24,6 +24,7 @@ import { RELOCATION_MUTANTS } from './relocations.ts'
 import { ROLLBACK_MUTANTS } from './rollbacks.ts'
 import { ROWS_MUTANTS } from './rows.ts'
 import { SHARDS_MUTANTS } from './shards.ts'
+import { TENANT_MUTANTS } from './tenants.ts'
 import { TIMEOUT_MUTANTS } from './timeouts.ts'
 import { WRITES_MUTANTS } from './writes.ts'
 
@@ -53,4 +54,5 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...ROWS_MUTANTS,
   ...PERMISSION_MUTANTS,
   ...ACCESS_MUTANTS,
+  ...TENANT_MUTANTS,
 ]

@@ -211,7 +211,7 @@ export const KEYSPACE_UPKEEP_MUTANTS: readonly Mutant[] = [
   {
     name: 'feed-reads-any-revision-whole',
     file: 'server/etcd/watch/feed.ts',
-    find: 'held.bytes > SMALL_BYTES',
+    find: '!held.fits',
     replace: 'false',
     by: { file: SCRIPTED, test: 'a revision beyond the limit on responses' },
   },

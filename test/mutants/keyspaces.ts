@@ -44,8 +44,8 @@ export const KEYSPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'keyspace-watch-out-of-order',
     file: `${WATCH}/watcher-group.ts`,
-    find: '() => []).push(change)',
-    replace: '() => []).unshift(change)',
+    find: 'undefined) offers.getOrInsertComputed(watchers, () => []).push',
+    replace: 'undefined) offers.getOrInsertComputed(watchers, () => []).unshift',
     by: seeds(1),
   },
   {

@@ -51,7 +51,9 @@ export function hasRevision(key: ByteString, target: 'create' | 'mod', revision:
 }
 
 /** Its memory counts only until it is returned, since its caller may wait for days. */
-export async function list({ ended: _, ...scope }: Scope, name: ByteString): Promise<Listing> {
+export async function list(caller: Scope, name: ByteString): Promise<Listing> {
+  using claim = caller.claim?.account.claim('responses')
+  const scope = { ...caller, claim }
   const request = { ...RANGE_REQUEST.create(), ...keysOf(name) }
   const scan = keyScanOf(spanOf(request, await limitsFor(scope, RANGE_REQUEST, request)))
   const { page } = await readPage(scope, scan)

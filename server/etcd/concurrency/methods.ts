@@ -2,7 +2,15 @@
 // client, its credentials, or the front's stop. Each such call counts as a watcher.
 
 import { ERRORS, EtcdError } from '../errors.ts'
-import { type Method, type Rpc, requiredGrant, scopeOf, stream, unary } from '../method.ts'
+import {
+  type Method,
+  type Rpc,
+  requiredGrant,
+  scopeOf,
+  stream,
+  unary,
+  watcherRoomOf,
+} from '../method.ts'
 import { mayActAsCandidate, mayContend, mayObserve, mayWrite } from '../permissions.ts'
 import type { Scope } from '../scope.ts'
 import type { Outlet, StreamHandler } from '../stream.ts'
@@ -14,7 +22,6 @@ import type { Wait } from './wait.ts'
 
 /** How long the error of a wait is held back for the withdrawal of its key. A stop waits longer. */
 const WITHDRAWAL_MS = 500
-const HUNG_UP = new EtcdError('cancelled', 'context canceled')
 /** etcd's services call its KV service as a client, and pass on only the text of these errors. */
 const PASSED_ON = new Map<unknown, EtcdError>(
   [ERRORS.emptyKey, ERRORS.leaseNotFound, ERRORS.noSpace, ERRORS.tooLarge].map(error => [
@@ -38,19 +45,19 @@ async function asWatcher<T>(
   const { front, needsLeader } = rpc
   const { signal } = ending
   const granted = requiredGrant(rpc)
-  const rooms = front.watcherRoomsOf(granted)
-  if (rooms.some(({ left }) => left <= 0)) throw ERRORS.tooManyRequests
+  const room = watcherRoomOf(rpc)
+  const refusal = room.take(0)
+  if (refusal !== null) throw refusal
   // A write that outlives the client's deadline still has to report its key, for the withdrawal.
   const { deadlineAt: _, ...unlimited } = rpc.context
   const scope = { ...scopeOf(rpc), context: { ...unlimited, isCancelled: () => signal.aborted } }
   const onLeaderless = (): void => void (needsLeader && ending.abort(ERRORS.noLeader))
   const counted = { watching: () => ONE_WATCHER }
   front.usage.streams.set(counted, granted)
-  for (const room of rooms) room.left -= 1
   try {
     return await work({ scope, feed: front.feedOf(granted), signal, onLeaderless })
   } finally {
-    for (const room of rooms) room.left += 1
+    room.give(0)
     front.usage.streams.delete(counted)
   }
 }
@@ -69,7 +76,7 @@ function endLikeStream(rpc: Rpc, ending: AbortController): () => void {
   }
   const stopChecks = tokens === 'open' ? null : tokens.onChange(checkCredentials)
   front.streams.add(open)
-  void rpc.ended().then(() => ending.abort(HUNG_UP))
+  void rpc.ended().then(() => ending.abort(ERRORS.hungUp))
   return () => {
     front.streams.delete(open)
     stopChecks?.()
@@ -87,6 +94,7 @@ function waiting<Request, Response>(
       void rpc.front.options.environment.idle(WITHDRAWAL_MS).then(() => reject(signal.reason))
     signal.addEventListener('abort', onAbort)
     const stopEnding = endLikeStream(rpc, ending)
+    rpc.claim?.become('watchers', rpc.claim.bytes, () => ending.abort(ERRORS.noMemory))
     asWatcher(rpc, ending, wait => run(wait, request)).then(resolve, reject)
     try {
       return await promise
@@ -125,7 +133,7 @@ function openObserve(
   return {
     onRequest: start,
     onRequestsEnd: () => start(wire.LEADER_REQUEST.create()),
-    close: () => ending.abort(HUNG_UP),
+    close: () => ending.abort(ERRORS.hungUp),
   }
 }
 

@@ -4,7 +4,7 @@
 
 import type { ByteString } from '../../base/bytes.ts'
 import { ERRORS, ownError } from '../errors.ts'
-import { Holding } from '../pages.ts'
+import { type Claim, onHeap } from '../shares/claim.ts'
 import type { Feed } from '../watch/feed.ts'
 import { follow } from '../watch/follow.ts'
 import type { KeyValue } from '../wire/messages.ts'
@@ -34,7 +34,7 @@ export class Queue {
   revision = 0
   private readonly feed: Feed
   private readonly name: ByteString
-  private readonly held: Holding
+  private readonly held: Claim
   /** Key → create revision, in the order of creation. */
   private readonly keys = new Map<ByteString, number>()
   private readonly waiters = new Map<ByteString, Set<Waiter>>()
@@ -47,7 +47,7 @@ export class Queue {
   private constructor(feed: Feed, name: ByteString) {
     this.feed = feed
     this.name = name
-    this.held = new Holding(feed)
+    this.held = feed.claim()
   }
 
   static find(feed: Feed, name: ByteString): Queue | undefined {
@@ -131,7 +131,8 @@ export class Queue {
 
   private async keepCurrent(signal: AbortSignal): Promise<never> {
     const { feed, name } = this
-    const scope = { client: feed.client, context: { isCancelled: () => signal.aborted } }
+    const context = { isCancelled: () => signal.aborted }
+    const scope = { client: feed.client, context, claim: this.held }
     const onLeaderless = (): void => {
       for (const waiter of this.allWaiters()) waiter.onLeaderless()
     }
@@ -142,7 +143,7 @@ export class Queue {
       for (const key of this.waiters.keys()) this.wakeIfDue(key)
       const onChanges = (changes: readonly KeyValue[]): boolean => this.apply(changes)
       const watch = { keys: keysOf(name), after: listing.revision, signal, onChanges, onLeaderless }
-      if (!this.fits(0) || (await follow(feed, watch))) throw TOO_LONG
+      if (!this.held.fits || (await follow(feed, watch))) throw TOO_LONG
       await feed.client.environment.idle(RETRY_MS)
     }
   }
@@ -158,7 +159,7 @@ export class Queue {
   private apply(changes: readonly KeyValue[]): boolean {
     for (const { key, create_revision: created, mod_revision: revision, version } of changes) {
       if (version > 0) this.set(key, created)
-      else if (this.keys.delete(key)) this.fits(-ENTRY_BYTES - key.length)
+      else if (this.keys.delete(key)) this.held.add(-sizeOf(key))
       this.revision = revision
     }
     for (const { key } of changes) this.wakeIfDue(key)
@@ -168,16 +169,12 @@ export class Queue {
       if (createRevision !== lowest) break
       this.wakeIfDue(key)
     }
-    return this.fits(0)
+    return this.held.fits
   }
 
   private set(key: ByteString, createRevision: number): void {
-    if (!this.keys.has(key)) this.fits(ENTRY_BYTES + key.length)
+    if (!this.keys.has(key)) this.held.add(sizeOf(key))
     this.keys.set(key, createRevision)
-  }
-
-  private fits(moreBytes: number): boolean {
-    return this.held.resize(this.held.bytes + moreBytes)
   }
 
   private wakeIfDue(key: ByteString): void {
@@ -202,6 +199,11 @@ export class Queue {
     this.lingersUntil = null
     if (this.users > 0) return
     this.following?.abort(ERRORS.stopped)
+    this.held.release()
     queues.get(this.feed)?.delete(this.name)
   }
+}
+
+function sizeOf(key: ByteString): number {
+  return onHeap(ENTRY_BYTES + key.length)
 }

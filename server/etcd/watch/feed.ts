@@ -1,11 +1,15 @@
 // Follows one keyspace's history with a long poll, and delivers it to the synced watchers. The feed
-// waits for nobody: a watcher whose client does not read becomes unsynced (unsynced.ts).
+// waits only for its keyspace's turn and memory (../shares/). A watcher whose client does not read
+// becomes unsynced (unsynced.ts).
 
 import { assert } from '../../base/assert.ts'
 import type { KeyspaceClient } from '../../client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import type { Span } from '../../shardkv/keyspaces/calls.ts'
-import { Holding, SMALL_BYTES, sizeOf } from '../pages.ts'
+import { sizeOf } from '../pages.ts'
+import { type Claim, onHeap } from '../shares/claim.ts'
+import type { Lane } from '../shares/lanes.ts'
+import type { Share } from '../shares/share.ts'
 import { LEADERLESS_MS } from '../stream.ts'
 import { coverOf } from './cover.ts'
 import { type Query, type Read, type Revisions, Unsynced } from './unsynced.ts'
@@ -17,6 +21,8 @@ const POLL_WAIT_MS = 5_000
 /** A channel's pings do that for all its polls, so an idle keyspace costs almost nothing. */
 const WATCHED_POLL_WAIT_MS = 50_000
 const RETRY_MS = 100
+/** The memory of a change's event and its encoding, beside its entries. */
+const EVENT_BYTES = onHeap(300)
 
 export class Feed {
   /** Synced watchers have been sent all their events up to this revision. */
@@ -27,13 +33,11 @@ export class Feed {
   /** While it polls, `revision` lags by about one round trip. */
   isPolling = false
   private readonly synced = new WatcherGroup()
-  private readonly unsynced = new Unsynced({
-    read: (query, from) => this.read(query, from),
-    isSynced: (next, current) => this.isSynced(next, current),
-    sync: (watcher, current) => this.sync(watcher, current),
-    onUnavailable: watchers => this.onUnavailable(watchers),
-    idle: ms => this.client.environment.idle(ms),
-  })
+  private readonly unsynced: Unsynced
+  private readonly share: Share
+  private readonly lane: Lane
+  /** The revision up to which the last page has changes. It is above `revision` while they are sent. */
+  private dispatched = 0
   /** The number of synced watchers that want previous values. */
   private wantingPrevious = 0
   /** It has the keys of all synced watchers, and only grows while the feed polls. */
@@ -42,8 +46,24 @@ export class Feed {
   private polled: Span | null = null
   private readonly uncovered = new Set<Watcher>()
 
-  constructor(client: KeyspaceClient) {
+  constructor(client: KeyspaceClient, share: Share) {
     this.client = client
+    this.share = share
+    this.lane = share.lanes.events
+    this.unsynced = new Unsynced({
+      lane: this.lane,
+      claim: () => this.claim(),
+      read: (query, from, held) => this.read(query, from, held),
+      isSynced: (next, current) => this.isSynced(next, current),
+      sync: (watcher, current) => this.sync(watcher, current),
+      onUnavailable: watchers => this.onUnavailable(watchers),
+      idle: ms => client.environment.idle(ms),
+    })
+  }
+
+  /** For memory that all watchers of the keyspace have in common. */
+  claim(): Claim {
+    return this.share.accountOf(null).claim('watchers')
   }
 
   /** `current` is a revision that the keyspace has reached. */
@@ -59,7 +79,7 @@ export class Feed {
   }
 
   private isSynced(next: number, current: number): boolean {
-    return next > (this.isPolling ? this.revision : current)
+    return next > (this.isPolling ? this.dispatched : current)
   }
 
   private sync(watcher: Watcher, current: number): void {
@@ -72,6 +92,7 @@ export class Feed {
     this.wantingPrevious += Number(watcher.request.prev_kv)
     if (!this.isPolling) {
       this.revision = current
+      this.dispatched = current
       this.follow().catch(error => {
         for (const { owner } of [...this.synced]) owner.fail(error)
       })
@@ -105,13 +126,14 @@ export class Feed {
         this.polled = this.cover
         this.uncovered.clear()
         const query = { ...this.polled, wantsPrevious: this.wantingPrevious > 0, waitMs }
-        let read = await this.read(query, this.revision + 1)
+        using held = this.claim()
+        let read = await this.read(query, this.revision + 1, held)
         if (read.type === 'failed' && read.failure === 'revisionTooLarge' && query.wantsPrevious) {
           // The watchers that want some of these previous values then read their own.
           query.wantsPrevious = false
-          read = await this.read(query, this.revision + 1)
+          read = await this.read(query, this.revision + 1, held)
         }
-        if (read.type === 'revisions') this.dispatch(read, query.wantsPrevious)
+        if (read.type === 'revisions') await this.dispatch(read, query.wantsPrevious)
         // Each watcher finds out for itself whether the failure ends it.
         else if (read.type === 'failed') for (const one of [...this.synced]) this.unsync(one)
         else if (waitMs === 0) await this.onUnavailable([...this.synced])
@@ -122,15 +144,19 @@ export class Feed {
     }
   }
 
-  private dispatch({ changes, through }: Revisions, hasPrevious: boolean): void {
+  private async dispatch({ changes, through }: Revisions, hasPrevious: boolean): Promise<void> {
+    const { lane } = this
+    assert(through >= this.revision, 'a feed never goes back')
+    this.dispatched = through
     if (through > this.revision) for (const watcher of [...this.uncovered]) this.unsync(watcher)
-    for (const [watcher, own] of this.synced.match(changes)) {
-      if (watcher.state !== 'synced') continue
+    for (const [watcher, offered] of this.synced.offer(changes)) {
+      if (lane.isBusy) await lane.turn()
+      const own = watcher.select(offered, lane)
+      if (watcher.state !== 'synced' || own.length === 0) continue
       const isLacking = watcher.request.prev_kv && !hasPrevious
       if (isLacking || watcher.owner.isCongested) this.unsync(watcher)
-      else watcher.deliver(own)
+      else watcher.deliver(own, lane)
     }
-    assert(through >= this.revision, 'a feed never goes back')
     this.revision = through
     for (const listener of [...this.listeners]) listener()
   }
@@ -140,14 +166,10 @@ export class Feed {
     await this.client.environment.idle(RETRY_MS)
   }
 
-  private read(query: Query, from: number): Promise<Read> {
-    const held = new Holding(this)
-    return this.readPages(query, from, held).finally(() => held.resize(0))
-  }
-
   /** Reads pages from revision `from` on, until they hold a whole revision or reach the end. */
-  private async readPages(query: Query, from: number, held: Holding): Promise<Read> {
+  private async read(query: Query, from: number, held: Claim): Promise<Read> {
     const { client } = this
+    held.resize(0)
     const changes: SharedChange[] = []
     for (let start = { revision: from, sub: 0 }; ;) {
       // The node keeps a share of the time for its response, which must leave it the whole wait.
@@ -170,8 +192,8 @@ export class Feed {
       const entries = result.changes.flatMap(({ entry, previous }) =>
         previous ? [entry, previous] : [entry],
       )
-      if (!held.resize(held.bytes + sizeOf(entries)) && held.bytes > SMALL_BYTES)
-        return { type: 'failed', failure: 'revisionTooLarge', compacted: from + 1 }
+      held.add(sizeOf(entries) + EVENT_BYTES * result.changes.length)
+      if (!held.fits) return { type: 'failed', failure: 'revisionTooLarge', compacted: from + 1 }
       start = next
     }
   }

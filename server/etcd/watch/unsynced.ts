@@ -11,6 +11,8 @@
 import btree from 'sorted-btree'
 import { assert } from '../../base/assert.ts'
 import type { ChangesCall, Span } from '../../shardkv/keyspaces/calls.ts'
+import type { Claim } from '../shares/claim.ts'
+import type { Lane } from '../shares/lanes.ts'
 import { coverOf } from './cover.ts'
 import type { SharedChange, Unreadable, Watcher } from './watcher.ts'
 import { WatcherGroup } from './watcher-group.ts'
@@ -27,7 +29,10 @@ export type Read =
 export type Query = Span & Pick<ChangesCall, 'wantsPrevious' | 'waitMs'>
 
 export type History = {
-  read(query: Query, from: number): Promise<Read>
+  readonly lane: Lane
+  claim(): Claim
+  /** The changes count in `held`. */
+  read(query: Query, from: number, held: Claim): Promise<Read>
   /** Whether a watcher that needs this revision next is synced. `current` is the keyspace's. */
   isSynced(next: number, current: number): boolean
   sync(watcher: Watcher, current: number): void
@@ -193,7 +198,8 @@ export class Unsynced {
   private async serve(cohort: Cohort): Promise<void> {
     const { query, history } = this
     assert(query !== null, 'a cohort has a query')
-    const read = await history.read(query, cohort.next)
+    using held = history.claim()
+    const read = await history.read(query, cohort.next, held)
     if (read.type === 'unavailable') return history.onUnavailable([...this.cohortOf.keys()])
     if (read.type === 'failed') {
       for (const watcher of this.dissolve(cohort))
@@ -205,21 +211,26 @@ export class Unsynced {
     if (query === this.query)
       for (const [, other] of this.waiting.getRange(cohort.next, read.through, true))
         this.merge(other, cohort)
-    this.deliver(cohort, read)
+    await this.deliver(cohort, read)
   }
 
-  private deliver(cohort: Cohort, { changes, through, current }: Revisions): void {
-    const matched = cohort.watchers.match(changes)
-    for (const [watcher, own] of matched) {
+  private async deliver(cohort: Cohort, { changes, through, current }: Revisions): Promise<void> {
+    const { lane } = this.history
+    const matched: Watcher[] = []
+    for (const [watcher, offered] of cohort.watchers.offer(changes)) {
+      if (lane.isBusy) await lane.turn()
+      const own = watcher.select(offered, lane)
+      if (watcher.state !== 'unsynced' || own.length === 0) continue
+      matched.push(watcher)
       if (watcher.owner.isCongested) this.pause(watcher)
-      else if (watcher.state === 'unsynced') watcher.deliver(own)
+      else watcher.deliver(own, lane)
     }
     cohort.next = Math.max(cohort.next, through + 1)
     if (this.history.isSynced(cohort.next, current))
       for (const watcher of this.dissolve(cohort)) this.history.sync(watcher, current)
     // The next page is not read for a client that has yet to take this one.
-    for (const watcher of matched.keys())
-      if (watcher.owner.isCongested && this.cohortOf.has(watcher)) this.pause(watcher)
+    for (const watcher of matched)
+      if (watcher.owner.isCongested && this.cohortOf.get(watcher) === cohort) this.pause(watcher)
   }
 
   /** Leaves the watcher out until its client has read what it was sent. */
@@ -234,10 +245,13 @@ export class Unsynced {
     const { owner } = watcher
     const readOwn = async (): Promise<void> => {
       if (watcher.state !== 'unsynced' || owner.isCongested) return
-      const read = await this.history.read(covering(null, watcher), watcher.next)
+      const { lane } = this.history
+      using held = this.history.claim()
+      const read = await this.history.read(covering(null, watcher), watcher.next, held)
+      if (lane.isBusy) await lane.turn()
       if (watcher.state !== 'unsynced' || read.type === 'unavailable') return
       if (read.type === 'failed') return owner.end(watcher, read, watcher.wasSlow)
-      watcher.deliver(read.changes.filter(change => watcher.wants(change)))
+      watcher.deliver(watcher.select(read.changes, lane), lane)
       watcher.next = Math.max(watcher.next, read.through + 1)
     }
     this.lastAlone = this.lastAlone.then(readOwn).then(

@@ -4,19 +4,20 @@
 import type { Rights } from '../../base/rights.ts'
 import { ShardglassError } from '../../client/problem.ts'
 import type { Ending } from '../../http/clients/endings.ts'
+import { BOUND_BYTES_MAX } from '../../shardkv/keyspaces/calls.ts'
 import type { Status } from '../../shardkv/keyspaces/results.ts'
 import { ERRORS, type EtcdError } from '../errors.ts'
 import { mayRead } from '../permissions.ts'
 import type { RecentStatuses } from '../recent-statuses.ts'
 import type { Scope } from '../scope.ts'
+import type { WatcherRoom } from '../shares/admission.ts'
+import type { Claim } from '../shares/claim.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from '../stream.ts'
 import { endingOf } from '../usage.ts'
 import type { Sent } from '../wire/descriptor.ts'
 import type { WatchCreate, WatchRequest, WatchResponse } from '../wire/messages.ts'
 import type { Feed } from './feed.ts'
 import { type Owner, type Unreadable, Watcher } from './watcher.ts'
-
-export type Room = { left: number }
 
 export type WatchStreamOptions = {
   readonly client: Scope['client']
@@ -25,8 +26,9 @@ export type WatchStreamOptions = {
   readonly outlet: Outlet<Sent<WatchResponse>>
   /** The client wants the stream ended if the group cannot be reached. */
   readonly needsLeader: boolean
-  /** How many more watchers the process takes, and how many of the client's token. */
-  readonly rooms: readonly Room[]
+  readonly room: Pick<WatcherRoom, 'take' | 'give'>
+  /** Counts the requests that await their responses. */
+  readonly claim?: Claim | undefined
   /** The rights of the client's token, if it is restricted. */
   readonly rights?: Rights | null
   readonly toError: (error: unknown) => EtcdError
@@ -34,17 +36,12 @@ export type WatchStreamOptions = {
   readonly onFailure: (cause: Ending) => void
 }
 
-export const WATCHERS_MAX = 100_000
-/** One token leaves room for the others. */
-export const TOKEN_WATCHERS_MAX = WATCHERS_MAX / 2
 /** How often a quiet watcher that asked for it is told the revision. */
 export const PROGRESS_MS = 5_000
 /** The id of a response that is about no watcher, or about all. */
 const NO_WATCHER = -1n
-const NO_ROOM = ERRORS.tooManyRequests.message
 /** etcd sends the whole text of its gRPC error. */
 const DENIED = `rpc error: code = PermissionDenied desc = ${ERRORS.denied.message}`
-const ENDINGS: Readonly<Record<string, Ending>> = { [NO_ROOM]: 'overloaded', [DENIED]: 'forbidden' }
 const RETRY_MS = 100
 
 export class WatchStream implements StreamHandler<WatchRequest>, Owner {
@@ -61,7 +58,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
 
   constructor(options: WatchStreamOptions) {
     this.options = options
-    this.sequence = new Sequence(options.outlet, options.toError)
+    this.sequence = new Sequence(options.outlet, options.toError, options.claim)
   }
 
   get isCongested(): boolean {
@@ -106,6 +103,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
       sequence.add(
         () => this.startOf(create),
         start => this.create({ ...create, key: create.key || '\0' }, start),
+        keyBytesOf(create) + 8 * create.filters.length,
       )
     else if (cancel !== null)
       sequence.add(
@@ -169,20 +167,24 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     const revision = this.newestOf(found.revision)
     const header = { revision }
     const refusal = this.refusalOf(request)
-    if (refusal !== null) {
-      this.options.onFailure(ENDINGS[refusal] ?? 'bad-request')
-      const refused = { created: true, canceled: true, cancel_reason: refusal }
-      return this.send({ header, watch_id: NO_WATCHER, ...refused })
-    }
+    if (refusal !== null)
+      return this.refuse(revision, refusal, refusal === DENIED ? 'forbidden' : 'bad-request')
+    const noRoom = this.options.room.take(keptBytesOf(request))
+    if (noRoom !== null) return this.refuse(revision, noRoom.message, endingOf(noRoom))
     const id = request.watch_id || this.freeId()
     const start = request.start_revision || revision + 1
     const watcher = new Watcher(this, request, { id, next: Math.max(0, start), compacted })
     this.watchers.set(id, watcher)
-    for (const room of this.options.rooms) room.left -= 1
     this.send({ header, watch_id: id, created: true })
     if (start < compacted) return this.end(watcher, { failure: 'compacted', compacted }, false)
     this.options.feed.add(watcher, revision)
     if (request.progress_notify && !this.isReporting) void this.reportPeriodically()
+  }
+
+  private refuse(revision: number, reason: string, cause: Ending): void {
+    this.options.onFailure(cause)
+    const refused = { created: true, canceled: true, cancel_reason: reason }
+    this.send({ header: { revision }, watch_id: NO_WATCHER, ...refused })
   }
 
   private refusalOf(request: WatchCreate): string | null {
@@ -192,7 +194,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
     if (end !== '' && end !== '\0' && key >= end) return 'mvcc: watcher range is empty'
     if (id !== 0n && this.watchers.has(id))
       return 'mvcc: duplicate watch ID provided on the WatchStream'
-    return this.options.rooms.every(({ left }) => left > 0) ? null : NO_ROOM
+    return null
   }
 
   private freeId(): bigint {
@@ -211,7 +213,7 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
   private drop(watcher: Watcher): void {
     this.options.feed.remove(watcher)
     this.watchers.delete(watcher.id)
-    for (const room of this.options.rooms) room.left += 1
+    this.options.room.give(keptBytesOf(watcher.request))
   }
 
   private wantProgress({ revision }: Status): void {
@@ -254,4 +256,13 @@ export class WatchStream implements StreamHandler<WatchRequest>, Owner {
       }
     }
   }
+}
+
+function keyBytesOf({ key, range_end: end }: WatchCreate): number {
+  return key.length + end.length
+}
+
+/** A watcher keeps only as much of its bounds as can matter. */
+function keptBytesOf({ key, range_end: end }: WatchCreate): number {
+  return Math.min(key.length, BOUND_BYTES_MAX) + Math.min(end.length, BOUND_BYTES_MAX)
 }

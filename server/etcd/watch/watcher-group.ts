@@ -7,6 +7,12 @@ import type { SharedChange, Watcher } from './watcher.ts'
 
 /** Sorts after every byte string. */
 const NO_END = '\u0100'
+/**
+ * With more offers than both of these allow, the ranges overlap so much that a list for each would take
+ * long and much memory. Each range is then offered all changes.
+ */
+const OFFERS_MIN = 100_000
+const OFFERS_PER_CHANGE = 4
 
 export class WatcherGroup implements Iterable<Watcher> {
   private readonly all = new Set<Watcher>()
@@ -46,21 +52,36 @@ export class WatcherGroup implements Iterable<Watcher> {
     return true
   }
 
-  /** The watchers that want any of these changes, each with its own in their order. */
-  match(changes: readonly SharedChange[]): ReadonlyMap<Watcher, readonly SharedChange[]> {
-    const matched = new Map<Watcher, SharedChange[]>()
-    const offer = (watchers: Iterable<Watcher>, change: SharedChange): void => {
-      for (const watcher of watchers)
-        if (watcher.wants(change)) matched.getOrInsertComputed(watcher, () => []).push(change)
+  /**
+   * The watchers that may want some of these changes, each with those in their order. Watchers of the
+   * same keys share one list. A watcher that leaves during the iteration is skipped.
+   */
+  *offer(changes: readonly SharedChange[]): Generator<readonly [Watcher, readonly SharedChange[]]> {
+    const offers = this.rangeOffers(changes)
+    for (const change of this.byKey.size > 0 ? changes : []) {
+      const watchers = this.byKey.get(change.change.entry.key)
+      if (watchers !== undefined) offers.getOrInsertComputed(watchers, () => []).push(change)
     }
+    for (const [watchers, offered] of offers)
+      for (const watcher of watchers) yield [watcher, offered]
+  }
+
+  private rangeOffers(changes: readonly SharedChange[]): Map<Set<Watcher>, SharedChange[]> {
+    const offers = new Map<Set<Watcher>, SharedChange[]>()
     // The keys of a bulk write are mostly neighbours, so one search can rule out all ranges.
-    const hasRanges = this.byRange.size > 0 && this.ranges.intersect_any(boundsOf(changes))
+    if (this.byRange.size === 0 || !this.ranges.intersect_any(boundsOf(changes))) return offers
+    let left = Math.max(OFFERS_MIN, OFFERS_PER_CHANGE * changes.length)
     for (const change of changes) {
       const { key } = change.change.entry
-      if (hasRanges) for (const watchers of this.ranges.search([key, key])) offer(watchers, change)
-      offer(this.byKey.get(key) ?? [], change)
+      const ranges: readonly Set<Watcher>[] = this.ranges.search([key, key])
+      for (const watchers of ranges) offers.getOrInsertComputed(watchers, () => []).push(change)
+      left -= ranges.length
+      if (left >= 0) continue
+      const all = [...changes]
+      const overlapped: readonly Set<Watcher>[] = this.ranges.search(boundsOf(changes))
+      return new Map(overlapped.map(watchers => [watchers, all]))
     }
-    return matched
+    return offers
   }
 
   private addRange(span: Span): Set<Watcher> {

@@ -6,6 +6,7 @@ import { BOUND_BYTES_MAX, isInSpan, type Span } from '../../shardkv/keyspaces/ca
 import type { Change, Failure } from '../../shardkv/keyspaces/results.ts'
 import { keyValueOf } from '../pages.ts'
 import { spanOf } from '../requests.ts'
+import type { Lane } from '../shares/lanes.ts'
 import type { Sent } from '../wire/descriptor.ts'
 import type { WatchCreate, WatchEvent, WatchResponse } from '../wire/messages.ts'
 
@@ -16,6 +17,9 @@ const DELETE = 1
 const RESPONSE_BYTES = 512 * 1024
 /** About what an event takes beside its keys and values. */
 const EVENT_BYTES = 64
+/** An event is as much work as sending so many more bytes, and a message as so many offers. */
+const EVENT_WORK_BYTES = 256
+const OFFERS_PER_MESSAGE = 1_000
 
 /** A change with its two events, each of which is encoded once for all watchers. */
 export class SharedChange {
@@ -98,8 +102,14 @@ export class Watcher {
     return !this.request.filters.includes(type)
   }
 
+  /** The changes that it wants, of those that its group has offered it. */
+  select(offered: readonly SharedChange[], lane: Lane): readonly SharedChange[] {
+    lane.spend(offered.length / OFFERS_PER_MESSAGE)
+    return offered.filter(change => this.wants(change))
+  }
+
   /** Sends changes of whole revisions. A revision is split only into fragments, if those were asked for. */
-  deliver(changes: readonly SharedChange[]): void {
+  deliver(changes: readonly SharedChange[], lane: Lane): void {
     const { prev_kv: wantsPrevious, fragment: mayFragment } = this.request
     let events: WatchEvent[] = []
     let bytes = 0
@@ -113,8 +123,10 @@ export class Watcher {
       }
       events.push(event)
       bytes += sizeOf(event)
+      lane.spend(0, EVENT_WORK_BYTES + sizeOf(event))
       const following = changes[index + 1]
       if (following && (following.revision === revision || bytes < RESPONSE_BYTES)) continue
+      lane.spend(1)
       this.owner.send({ header: { revision }, watch_id: this.id, events })
       events = []
       bytes = 0

@@ -111,6 +111,14 @@ export function descriptorOf(kind: Kind): Descriptor<unknown> | null {
   return typeof kind === 'function' ? kind() : kind
 }
 
+/** Whether the message has a list at any depth, and so may be of any size. */
+export function hasLists({ fields }: Descriptor<unknown>): boolean {
+  return fields.some(({ kind, isRepeated }) => {
+    const inner = descriptorOf(kind)
+    return isRepeated || (inner !== null && hasLists(inner))
+  })
+}
+
 /** Whether proto3 leaves this value of a single field out. An empty message is not left out. */
 export function isDefault(value: unknown): boolean {
   return !value || (value instanceof Uint8Array && value.length === 0)

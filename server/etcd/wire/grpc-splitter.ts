@@ -29,7 +29,7 @@ export class GrpcSplitter {
   }
 
   /** Passes on each message that the chunk completes. Throws an EtcdError at one that it refuses. */
-  push(chunk: Buffer, receiver: { onMessage(message: Buffer): void }): void {
+  push(chunk: Buffer, receiver: { onMessage(message: Buffer, isCompressed: boolean): void }): void {
     let bytes = chunk
     if (this.pendingBytes > 0) {
       this.pending.push(chunk)
@@ -47,11 +47,16 @@ export class GrpcSplitter {
         return
       }
       const message = bytes.subarray(start + PREFIX_BYTES, start + this.neededBytes)
-      receiver.onMessage(bytes[start] === 0 ? message : this.decompressed(message))
+      receiver.onMessage(message, bytes[start] !== 0)
     }
   }
 
-  private decompressed(message: Buffer): Buffer {
+  /** Lets go of the incomplete message. Nothing may be pushed afterwards. */
+  drop(): void {
+    this.pending = []
+  }
+
+  decompressed(message: Buffer): Buffer {
     const decompress = DECOMPRESSORS.get(this.encoding)
     if (decompress === undefined) {
       const code = this.encoding === 'identity' ? 'internal' : 'unimplemented'

@@ -37,6 +37,11 @@ export class JsonSplitter {
     return texts
   }
 
+  /** Lets go of the incomplete object. Nothing may be pushed afterwards. */
+  drop(): void {
+    this.pieces = []
+  }
+
   private closesObject(byte: number): boolean {
     if (this.isEscaped) this.isEscaped = false
     else if (byte === QUOTE) this.isInString = !this.isInString

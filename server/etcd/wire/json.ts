@@ -11,6 +11,7 @@ import {
   type Enum,
   type Field,
   type Fields,
+  hasLists,
   isDefault,
   type Kind,
   type Sent,
@@ -157,13 +158,6 @@ function memberOf({ name, kind, isRepeated }: Field): Member {
   const descriptor = descriptorOf(kind)
   const inner = descriptor !== null && hasLists(descriptor) ? descriptor : null
   return { name, label, isRepeated, inner, print: printerOf(kind) }
-}
-
-function hasLists({ fields }: Descriptor<unknown>): boolean {
-  return fields.some(({ kind, isRepeated }) => {
-    const inner = descriptorOf(kind)
-    return isRepeated || (inner !== null && hasLists(inner))
-  })
 }
 
 function printerOf(kind: Kind): Member['print'] {

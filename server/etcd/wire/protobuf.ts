@@ -13,6 +13,7 @@ import {
   type Descriptor,
   descriptorOf,
   type Fields,
+  hasLists,
   type Kind,
   type Sent,
   Tally,
@@ -21,6 +22,8 @@ import {
 
 const VARINT = 0
 const DELIMITED = 2
+/** The items of a list that are encoded in one go. */
+export const SLICE_ITEMS = 2_000
 
 /** Reads a value that lies within `depth` messages. */
 type Read<T = unknown> = (reader: Reader, tally: Tally, depth: number) => T
@@ -54,6 +57,57 @@ export function encodeGrpcMessage<T>(descriptor: Descriptor<T>, value: Sent<T>):
   writerOf(descriptor)(mainWriter, value as never)
   mainWriter.grpcPrefix()
   return mainWriter.finish()
+}
+
+/** As `encodeGrpcMessage`, but pauses after each slice of a long list. */
+export function* encodeInSlices<T>(
+  descriptor: Descriptor<T>,
+  value: Sent<T>,
+): Generator<void, Uint8Array[]> {
+  const pieces = yield* slicedPieces(descriptor, value as Fields)
+  const prefix = Buffer.alloc(5)
+  prefix.writeUInt32BE(lengthOf(pieces), 1)
+  return [prefix].concat(pieces as Buffer<ArrayBuffer>[])
+}
+
+/** A message may be written as several, each with some of its fields or of a list's items. */
+function* slicedPieces(
+  descriptor: Descriptor<unknown>,
+  value: Fields,
+): Generator<void, Uint8Array[]> {
+  const parts: Uint8Array[][] = []
+  const add = (write: () => void): void => {
+    mainWriter.begin()
+    write()
+    parts.push(mainWriter.finish())
+  }
+  const addFields = (some: Fields): void =>
+    add(() => writerOf(descriptor)(mainWriter, some as never))
+  for (const { name, number, kind, isRepeated } of descriptor.fields) {
+    const given = value[name]
+    const inner = descriptorOf(kind)
+    if (!given) continue
+    if (inner !== null && hasLists(inner))
+      for (const item of (isRepeated ? given : [given]) as readonly Fields[]) {
+        const pieces = yield* slicedPieces(inner, item)
+        add(() => {
+          mainWriter.int(lengthOf(pieces))
+          mainWriter.int(tagOf(number, kind))
+        })
+        parts.push(pieces)
+      }
+    else if (!Array.isArray(given)) addFields({ [name]: given })
+    else
+      for (let at = 0; at < given.length; at += SLICE_ITEMS) {
+        addFields({ [name]: given.slice(at, at + SLICE_ITEMS) })
+        yield
+      }
+  }
+  return parts.flat()
+}
+
+function lengthOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, piece) => sum + piece.length, 0)
 }
 
 /** The function reads up to `reader.len`. */

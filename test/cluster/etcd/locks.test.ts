@@ -12,6 +12,7 @@ import { LINGER_MS, Queue } from '../../../server/etcd/concurrency/queue.ts'
 import { CODES, ERRORS } from '../../../server/etcd/errors.ts'
 import { startFront } from '../../../server/etcd/front.ts'
 import { FrontState } from '../../../server/etcd/front-state.ts'
+import { Budget } from '../../../server/etcd/shares/budget.ts'
 import { Feed } from '../../../server/etcd/watch/feed.ts'
 import { encodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
@@ -227,6 +228,7 @@ test('a lock is found behind more than a page of released keys', async () => {
   }
   const feed = new Feed(
     new KeyspaceClient({ id: 1, caller: null, link: linkOf(rig.clerk), environment }),
+    new Budget(2 ** 34, environment).shareOf(null),
   )
   const isKept = () => {
     const again = Queue.use(feed, name)

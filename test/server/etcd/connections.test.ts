@@ -4,8 +4,8 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { Connections } from '../../../server/etcd/connections.ts'
 import { startFront } from '../../../server/etcd/front.ts'
+import { CONNECTION_BYTES, Connections } from '../../../server/etcd/shares/connections.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 import { until } from '../../support/until.ts'
 
@@ -13,7 +13,7 @@ const test = suite('connections of a front')
 
 /** Each word is KEYSPACE:TOKEN or `-`, with `*` if it has a call. Returns the index of the closed. */
 function closedAmong(words: string): number {
-  const connections = new Connections(words.split(' ').length)
+  const connections = new Connections(CONNECTION_BYTES * words.split(' ').length)
   const closed = []
   for (const [at, word] of [...words.split(' '), '-'].entries()) {
     const [id, hash] = word.replace('*', '').split(':')
@@ -44,7 +44,8 @@ test('a program that logs in and leaks its connections costs another keyspace no
     address: { host: '127.0.0.1', port: 0 },
     tls: null,
     link: {},
-    connectionsMax: 20,
+    // This has room for 20 connections.
+    memoryBytes: 23 * 2 ** 20,
     tokens: { byHash, onChange: () => () => {} },
     members: () => [],
     log() {},

@@ -3,6 +3,8 @@
 import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Budget } from '../../../server/etcd/shares/budget.ts'
+import { TURN_COST } from '../../../server/etcd/shares/lanes.ts'
 import { Feed } from '../../../server/etcd/watch/feed.ts'
 import { SharedChange, Watcher } from '../../../server/etcd/watch/watcher.ts'
 import { WatcherGroup } from '../../../server/etcd/watch/watcher-group.ts'
@@ -40,7 +42,8 @@ function feedOn(keys: string[], pageSize: number, delay = () => setImmediate()) 
   const idle = async (ms: number) => {
     for (let left = ms; left > 0; left--) await setImmediate()
   }
-  return { feed: new Feed({ call, environment: { nowMs: () => 0, idle } }), counts }
+  const share = new Budget(2 ** 34, { sleep: () => setImmediate() }).shareOf(null)
+  return { feed: new Feed({ call, environment: { nowMs: () => 0, idle } }, share), counts, share }
 }
 
 function watcherOf(request: object, next = 1) {
@@ -78,7 +81,7 @@ test('each watcher gets its events once and in order, whenever it comes and its 
     const random = new Random(seed, 'feed')
     const keyOf = () => random.pick([...'abcdefgh', '\xff', 'a\0'])
     const keys = Array.from({ length: 60 }, keyOf)
-    const { feed } = feedOn(keys, 7, async () => {
+    const { feed, share } = feedOn(keys, 7, async () => {
       for (let turns = random.between(1, 4); turns > 0; turns--) await setImmediate()
     })
     const starts = new Map<Watcher, number>()
@@ -86,6 +89,12 @@ test('each watcher gets its events once and in order, whenever it comes and its 
       if (random.chance(0.3)) keys.push(keyOf())
       if (step === 0 || random.chance(0.2)) {
         const watcher = watcherOf(randomRequest(random, keyOf), random.between(1, keys.length + 1))
+        const { send } = watcher.owner
+        // A delivery may use up the turn, so that watchers come and go in the middle of a page.
+        watcher.owner.send = response => {
+          if (random.chance(0.5)) share.lanes.events.spend(TURN_COST)
+          send(response)
+        }
         starts.set(watcher, watcher.next)
         feed.add(watcher, keys.length)
       }
@@ -192,10 +201,10 @@ test('a watcher that is barely behind does not wait for one that is far behind',
 
 test('a page is offered to a range that lies between its first key and its last', () => {
   const group = new WatcherGroup()
-  group.add(watcherOf({ key: 'b', range_end: 'c' }))
+  group.add(watcherOf({ key: 'b', range_end: 'bb' }))
   for (const keys of ['abc', 'cba', 'acb', 'cab', 'b', 'ac', '']) {
     const changes = [...keys].map(key => new SharedChange(changeOf(key, 1)))
-    assert.is(group.match(changes).size, Number(keys.includes('b')), keys)
+    assert.is([...group.offer(changes)].length, Number(keys.includes('b')), keys)
   }
 })
 
@@ -208,11 +217,35 @@ test('a change is offered to the watchers of its key, and to no others', () => {
     else group.add(watcherOf(randomRequest(random, keyOf)))
     const change = new SharedChange(changeOf(keyOf(), 1))
     const expected = new Set([...group].filter(watcher => watcher.wants(change)))
-    assert.is(expected.symmetricDifference(group.match([change])).size, 0, `step ${step}`)
+    const offered = new Map(group.offer([change]))
+    assert.ok(expected.isSubsetOf(offered), `step ${step}`)
+    const { key } = change.change.entry
+    for (const [{ span }] of offered) assert.ok(isInSpan(key, span) || key === span.to)
   }
-  for (const watcher of group)
-    if (watcher.span.to !== '') watcher.wants = () => assert.unreachable('it was asked')
-  assert.ok(group.match([new SharedChange(changeOf('other', 1))]).size > 0)
+})
+
+test('ranges that overlap in a large revision share one list of its changes', () => {
+  const group = new WatcherGroup()
+  for (let at = 0; at < 100; at++) group.add(watcherOf({ key: 'k', range_end: `l${at}` }))
+  group.add(watcherOf({ key: 'x', range_end: 'y' }))
+  const changes = Array.from({ length: 2_000 }, (_, at) => new SharedChange(changeOf(`k${at}`, 1)))
+  const lists = [...group.offer(changes)].map(([, offered]) => offered)
+  assert.equal([lists.length, new Set(lists).size, lists[0].length], [100, 1, 2_000])
+})
+
+test('a change with many watchers is delivered over many turns', async () => {
+  const keys = []
+  const { feed } = feedOn(keys, 1)
+  const watchers = Array.from({ length: 10 * TURN_COST }, () => watcherOf({ key: 'a' }))
+  for (const watcher of watchers) feed.add(watcher, 0)
+  keys.push('a')
+  const served = () => watchers.filter(({ owner }) => owner.revisions.length > 0).length
+  for (let before = 0; before < watchers.length; before = served()) {
+    assert.is(feed.revision, 0, 'no progress is reported meanwhile')
+    await setImmediate()
+    assert.ok(served() - before <= 2 * TURN_COST)
+  }
+  await untilSynced(feed, watchers, 1)
 })
 
 test.run()

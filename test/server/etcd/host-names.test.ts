@@ -23,7 +23,7 @@ function namesOf(aliases: string, fronts = BY_ADDRESS) {
 const callerAt = (authority: string) => ({
   authority,
   password: 'any',
-  connection: { serverName: null, isSecure: true, localPort: 4379, hashed: null },
+  connection: { serverName: null, isSecure: true, localPort: 4379, hashed: null, owner: null },
 })
 
 test("another keyspace's label is refused before a name of the machines", () => {

@@ -1,9 +1,5 @@
-// What a front holds, waits for and reports, against a link whose results each test scripts.
-
-import { once } from 'node:events'
-import { type IncomingMessage, request } from 'node:http'
+import { request } from 'node:http'
 import { connect as connectHttp2, constants } from 'node:http2'
-import { connect } from 'node:net'
 import { json } from 'node:stream/consumers'
 import { setImmediate } from 'node:timers/promises'
 import { suite } from 'uvu'
@@ -17,178 +13,28 @@ import {
 } from '../../../server/client/keyspaces/keyspace-client.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { grantOf } from '../../../server/etcd/access.ts'
-import { startFront } from '../../../server/etcd/front.ts'
 import { FrontState } from '../../../server/etcd/front-state.ts'
-import { METHODS } from '../../../server/etcd/methods.ts'
 import { STATUS_AGE_MS_MAX } from '../../../server/etcd/recent-statuses.ts'
 import { OPEN_CALLS_MAX } from '../../../server/etcd/rpcs.ts'
 import { LEADERLESS_MS } from '../../../server/etcd/stream.ts'
 import { WatchStream } from '../../../server/etcd/watch/watch-stream.ts'
 import { WATCH_CREATE } from '../../../server/etcd/wire/messages.ts'
-import { frontReportForm } from '../../../server/http/clients/front-reports.ts'
-import { hashToken } from '../../../server/http/gate/auth.ts'
-import { BODIES_BYTES_MAX } from '../../../server/http/gate/bounds.ts'
 import { BOUND_BYTES_MAX, decodeCalls } from '../../../server/shardkv/keyspaces/calls.ts'
-import { decode } from '../../../server/shardkv/keyspaces/form.ts'
-import { GrpcClient } from '../../support/etcd/grpc-client.ts'
+import {
+  closeAll,
+  closing,
+  done,
+  entryOf,
+  MIB,
+  STATUS,
+  start,
+  tokensOf,
+} from '../../support/etcd/scripted-front.ts'
 import { until } from '../../support/until.ts'
 
 const test = suite('etcd front on a scripted link')
-const MIB = Buffer.alloc(2 ** 20)
-const STATUS = { type: 'status', revision: 10, compacted: 5, loading: null }
-const closing = []
 
-test.after.each(async () => {
-  for (const close of closing.splice(0)) await close()
-})
-
-/** Each token's password is its name. */
-function tokensOf(keyspaceIds: Record<string, number>) {
-  const listeners = new Set<() => void>()
-  const valid = new Map(
-    Object.entries(keyspaceIds).map(([name, id]) => [
-      hashToken(name),
-      { name, keyspaces: [{ name: `space${id}`, id }] },
-    ]),
-  )
-  return {
-    byHash: hash => valid.get(hash),
-    keyspaceIds: () => Object.values(keyspaceIds),
-    onChange(listener) {
-      listeners.add(listener)
-      return () => listeners.delete(listener)
-    },
-    revoke(name: string) {
-      valid.delete(hashToken(name))
-      for (const listener of listeners) listener()
-    },
-  }
-}
-
-/** `script` gets each call and its batch, and returns the call's result. */
-async function start(script, tokens = tokensOf({ app: 1 })) {
-  const failures = {}
-  const reports = []
-  const link = batch => Promise.all(decodeCalls(batch.calls).map(call => script(call, batch)))
-  link.report = async body => {
-    reports.push(decode(frontReportForm, body))
-    for (const { op, cause, count } of reports.at(-1).clients[0]?.failures ?? [])
-      failures[`${op} ${cause}`] = count + (failures[`${op} ${cause}`] ?? 0)
-  }
-  const address = { host: '127.0.0.1', port: 0 }
-  const log = assert.unreachable
-  const front = await startFront({ address, tls: null, link, tokens, members: () => [], log })
-  const url = `http://127.0.0.1:${front.port}`
-  const etcd = new GrpcClient(url)
-  etcd.metadata.set('token', 'app')
-  closing.push(() => etcd.close(), front.stop)
-  /** Resolves to the response, of which it reads nothing. */
-  const post = async (path: string, body: object, token = 'app'): Promise<IncomingMessage> => {
-    const options = { method: 'POST', headers: { authorization: token }, agent: false }
-    const sent = request(`${url}/v3/${path}`, options).end(JSON.stringify(body))
-    closing.unshift(() => sent.on('error', () => {}).destroy())
-    return (await once(sent, 'response'))[0]
-  }
-  /** Sends requests on one connection, without waiting for their responses. */
-  const pipeline = (path: string, bodies: readonly object[]) => {
-    const socket = connect(front.port, address.host).on('error', () => {})
-    closing.unshift(() => socket.destroy())
-    const head = `POST /v3/${path} HTTP/1.1\r\nhost: front\r\nauthorization: app\r\n`
-    const texts = bodies.map(body => JSON.stringify(body))
-    socket.write(texts.map(text => `${head}content-length: ${text.length}\r\n\r\n${text}`).join(''))
-    return socket.resume()
-  }
-  return { front, url, etcd, post, pipeline, failures, reports }
-}
-
-function entryOf(key: string, modRevision = 1) {
-  return { key, value: MIB, createRevision: 1, modRevision, version: 1, lease: 0n }
-}
-
-function done(...pages) {
-  const outcomes = pages.map(page => ({ type: 'op', revision: 10, page, deleted: 0 }))
-  const outcome = { type: 'txn', isMet: true, outcomes }
-  return { type: 'done', revision: 10, isDeleting: false, outcome }
-}
-
-/** Gives every range two pages, with this many MiB in all. The values share their memory. */
-function rangesOf(mib: number) {
-  const entries = Array(mib / 2).fill(entryOf('a'))
-  const next = { key: 'b', hop: null }
-  const pageOf = ({ cursor }) => ({ revision: 10, entries, count: 0, next: cursor ? null : next })
-  return ({ success }) => done(...success.map(pageOf))
-}
-
-/** The front reads the values for their order, and sends none. */
-const BY_VALUE = { key: 'a', range_end: 'z', keys_only: true, sort_target: 4 }
-
-test('the ranges of a transaction count together, until its response is sent', async () => {
-  const { etcd } = await start(rangesOf(400))
-  const codeOf = (ranges: number) =>
-    etcd.call('Txn', { success: Array(ranges).fill({ request_range: BY_VALUE }) }).then(
-      () => 0,
-      ({ code }) => code,
-    )
-  assert.is(await codeOf(3), 8)
-  for (let round = 0; round < 2; round++)
-    await until('the earlier response is released', async () => (await codeOf(2)) === 0)
-})
-
-test('a response counts while its client does not read it, and small ones have a limit too', async () => {
-  let mib = 1_020
-  const { post } = await start(call => rangesOf(mib)(call))
-  const range = { key: btoa('a'), range_end: btoa('z') }
-  const unread = await post('kv/range', range)
-  assert.is(unread.statusCode, 200)
-  assert.is((await post('kv/range', range)).statusCode, 429)
-  mib = 10
-  const success = Array(128).fill({ request_range: range })
-  assert.is((await post('kv/txn', { success })).statusCode, 429)
-  await until('a small range passes', async () => (await post('kv/range', range)).statusCode < 400)
-  mib = 900
-  unread.destroy()
-  await until('it is released', async () => (await post('kv/range', range)).statusCode === 200)
-})
-
-test('a token whose clients do not read leaves room for the responses of others', async () => {
-  let mib = 10
-  const { post } = await start(call => rangesOf(mib)(call), tokensOf({ app: 1, b: 2, c: 3 }))
-  const range = { key: btoa('a'), range_end: btoa('z') }
-  const success = Array(100).fill({ request_range: range })
-  assert.is((await post('kv/txn', { success })).statusCode, 200)
-  assert.is((await post('kv/txn', { success })).statusCode, 429)
-  mib = 700
-  assert.is((await post('kv/range', range, 'b')).statusCode, 200)
-  assert.is((await post('kv/range', range, 'c')).statusCode, 429)
-})
-
-test('a token gets half of the watchers of a front', async () => {
-  const link = ({ calls, isLongPoll }) =>
-    isLongPoll ? new Promise(() => {}) : decodeCalls(calls).map(() => STATUS)
-  const tokens = tokensOf({ app: 1, b: 2, c: 3 })
-  const front = new FrontState({ link, environment: REAL_ENVIRONMENT, tokens, members: () => [] })
-  const { open } = METHODS.find(({ path }) => path.endsWith('/Watch'))
-  const create_request = { ...WATCH_CREATE.create(), key: 'a' }
-  const watch = async (password: string, count: number) => {
-    const responses = []
-    const outlet = { send: response => responses.push(response) }
-    const stream = open({ front, connection: { hashed: null }, authority: '', password }, outlet)
-    for (let left = count; left > 0; left--) stream.onRequest({ create_request })
-    await until('the responses', () => responses.length === count)
-    return { stream, created: responses.filter(({ canceled }) => !canceled).length }
-  }
-  const fill = async (password: string) => {
-    for (let round = 0; round < 4; round++) await watch(password, 10_000)
-    const last = await watch(password, 10_000)
-    assert.equal([last.created, (await watch(password, 1)).created], [10_000, 0])
-    return last.stream
-  }
-  const stream = await fill('app')
-  await fill('b')
-  assert.is((await watch('c', 1)).created, 0)
-  stream.close()
-  for (const password of ['c', 'app']) assert.is((await watch(password, 1)).created, 1)
-})
+test.after.each(closeAll)
 
 test('a revision beyond the limit on responses ends only the watchers that need all of it', async () => {
   const keys = 1_500
@@ -196,22 +42,26 @@ test('a revision beyond the limit on responses ends only the watchers that need 
   let polls = 0
   let commit = null
   const committed = new Promise(resolve => (commit = resolve))
-  const { etcd } = await start(async ({ type, start, from, to, wantsPrevious }) => {
-    if (type === 'status') return STATUS
-    await (start.revision === 11 ? committed : new Promise(() => {}))
-    // The first poll is for the first watcher alone, and the next for both.
-    if (polls++ === 0) return { type: 'changes', revision: 10, changes: [], next: start }
-    const changes = Array.from({ length: 100 }, (_, at) => `k${start.sub + at}`)
-      .filter(key => key >= from && (to === '' || key < to))
-      .map(key => ({
-        entry: { ...entryOf(key, 11), value: Buffer.alloc(0), version: 0 },
-        previous: wantsPrevious ? entryOf(key) : null,
-      }))
-    const sub = start.sub + 100
-    if (wantsPrevious && to === 'l') loadedMax = Math.max(loadedMax, sub)
-    const next = sub < keys ? { revision: 11, sub } : { revision: 12, sub: 0 }
-    return { type: 'changes', revision: 11, changes, next }
-  })
+  const { etcd } = await start(
+    async ({ type, start, from, to, wantsPrevious }) => {
+      if (type === 'status') return STATUS
+      await (start.revision === 11 ? committed : new Promise(() => {}))
+      // The first poll is for the first watcher alone, and the next for both.
+      if (polls++ === 0) return { type: 'changes', revision: 10, changes: [], next: start }
+      const changes = Array.from({ length: 100 }, (_, at) => `k${start.sub + at}`)
+        .filter(key => key >= from && (to === '' || key < to))
+        .map(key => ({
+          entry: { ...entryOf(key, 11), value: Buffer.alloc(0), version: 0 },
+          previous: wantsPrevious ? entryOf(key) : null,
+        }))
+      const sub = start.sub + 100
+      if (wantsPrevious && to === 'l') loadedMax = Math.max(loadedMax, sub)
+      const next = sub < keys ? { revision: 11, sub } : { revision: 12, sub: 0 }
+      return { type: 'changes', revision: 11, changes, next }
+    },
+    undefined,
+    1_024,
+  )
   const all = { key: 'k', range_end: 'l' }
   const [one, plain, whole] = [0, 1, 2].map(() => etcd.stream('Watch'))
   await one.ask({ create_request: { key: 'k7', prev_kv: true } })
@@ -292,22 +142,21 @@ test('a call whose request stays unfinished is refused in time, and a stream is 
   assert.equal(calls, ['renew', 'renew'])
 })
 
-test('beyond their total size the oldest unfinished requests are refused, and new calls run', async () => {
-  const { url, etcd } = await start(() => done(null))
+test('beyond the budget the oldest of the largest unfinished requests is refused, and new calls run', async () => {
+  const { url, etcd } = await start(() => done(null), undefined, 64)
   const ends = await stuckPuts(url)
   const body = Buffer.alloc(2 * MIB.length)
   const refused = []
-  for (let index = 0; index < BODIES_BYTES_MAX / body.length; index++) {
+  for (let index = 0; index < 32; index++) {
     const sent = request(`${url}/v3/kv/put`, { method: 'POST', agent: false })
     closing.unshift(() => sent.on('error', () => {}).destroy())
     sent.on('response', () => refused.push(index))
     await new Promise(resolve => sent.write(body, resolve))
   }
-  await until('the oldest are refused', () => ends.filter(Boolean).length === REFUSED.length)
-  assert.equal(ends, REFUSED)
+  await until('one is refused', () => refused.length > 0)
   assert.is((await etcd.put('a', MIB)).header.revision, 10)
-  await until('one more is refused', () => refused.length > 0)
-  assert.equal(refused, [0])
+  await until('one more is refused', () => refused.length > 1)
+  assert.equal([refused.slice(0, 2), ends], [[0, 1], []])
 })
 
 test('a stop waits for a JSON call in progress', async () => {
@@ -532,7 +381,7 @@ test('a watcher keeps only as much of its request as can matter', async () => {
     client: {},
     feed: { revision: 0, add: watcher => added.push(watcher) },
     outlet: { send: () => {} },
-    rooms: [{ left: 1 }],
+    room: { take: () => null },
   })
   const span = { key: 'a'.repeat(500_000), range_end: 'b'.repeat(500_000) }
   const filters = Array.from({ length: 40_000 }, (_, index) => index + 1)
@@ -596,7 +445,7 @@ test('a front forgets the clients of ended tokens, and the feeds that no token i
     members: () => [],
   })
   const grants = ['old', 'current', 'lone'].map(password =>
-    grantOf(tokens, { connection: { hashed: null }, authority: '', password }),
+    grantOf(tokens, { connection: { hashed: null, owner: null }, authority: '', password }),
   )
   const held = () => grants.flatMap(grant => [front.clientOf(grant), front.feedOf(grant)])
   const before = held()

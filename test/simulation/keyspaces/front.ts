@@ -6,6 +6,7 @@ import type { Batch } from '../../../server/client/keyspaces/link.ts'
 import { ShardglassError } from '../../../server/client/problem.ts'
 import { Counts } from '../../../server/etcd/counts.ts'
 import { RecentStatuses } from '../../../server/etcd/recent-statuses.ts'
+import { Budget } from '../../../server/etcd/shares/budget.ts'
 import { Feed } from '../../../server/etcd/watch/feed.ts'
 import { addsData, decodeCalls, kindOf } from '../../../server/shardkv/keyspaces/calls.ts'
 import { decode } from '../../../server/shardkv/keyspaces/form.ts'
@@ -61,7 +62,12 @@ export class Front {
       }
       const link = (batch: Batch) => this.send(batch)
       const client = new KeyspaceClient({ id, caller: null, link, environment })
-      this.served.set(id, { client, feed: new Feed(client) })
+      const share = new Budget(2 ** 34, environment).shareOf(null)
+      // A few deliveries fill a turn, so that streams act in the middle of a page.
+      const { events } = share.lanes
+      const spend = events.spend.bind(events)
+      events.spend = messages => spend(40 * messages)
+      this.served.set(id, { client, feed: new Feed(client, share) })
     }
     return this.served.get(id)!
   }

@@ -80,7 +80,7 @@ export class Watching {
       statuses: front.statuses,
       outlet,
       needsLeader: random.chance(0.3),
-      rooms: [{ left: subscriptions.length }],
+      room: { take: () => null, give: () => undefined },
       toError: error => etcdErrorOf(error) ?? clients.fail(error),
       onFailure: () => undefined,
     })

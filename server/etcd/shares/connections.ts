@@ -2,21 +2,33 @@
 // program that leaks connections locks nobody else out.
 
 import type { Socket } from 'node:net'
-import type { Connection } from './access.ts'
+import { CONNECTIONS_MAX } from '../../base/limits.ts'
+import type { Connection } from '../access.ts'
 
 type Closable = Pick<Socket, 'destroy'>
 type Open = readonly [Closable, Connection]
 
 /** Connections that have yet to show credentials are closed first, once they exceed this share. */
 const ANONYMOUS_SHARE = 0.1
+/** What TLS and HTTP/2 keep for a connection. */
+export const CONNECTION_BYTES = 96 * 1024
+const WRITE_BYTES_MAX = 4 * 1024 * 1024
 
 export class Connections {
   /** The oldest comes first. */
   readonly open = new Map<Closable, Connection>()
-  private readonly max: number
+  readonly max: number
+  private readonly bytesMax: number
 
-  constructor(max: number) {
-    this.max = max
+  /** `bytesMax` is their part of the front's memory. */
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax
+    this.max = Math.min(CONNECTIONS_MAX, Math.floor(bytesMax / CONNECTION_BYTES))
+  }
+
+  /** The largest write. The more connections there are, the less each may keep. */
+  get writeBytesMax(): number {
+    return Math.min(WRITE_BYTES_MAX, Math.floor(this.bytesMax / (2 * this.open.size)))
   }
 
   /** Returns the connection that it has closed to make room, if any. */
@@ -28,6 +40,13 @@ export class Connections {
     }
     this.open.set(socket, connection)
     return closed
+  }
+
+  /** The keyspace that has over half of all the room. */
+  get hog(): string | undefined {
+    if (this.open.size <= this.max / 2) return undefined
+    const most = largest([...this.open], ({ owner }) => owner?.keyspace.id)
+    return most.length > this.max / 2 ? most[0]?.[1].owner?.keyspace.name : undefined
   }
 
   /** The holder's oldest idle connection, or else its newest: old streams renew the leases in use. */
