@@ -12,6 +12,7 @@ import {
   clientsReport,
   type HandshakeFailure,
   latencyOf,
+  type REPORT_SUBJECTS,
   sortClients,
   sumClients,
   usageReport,
@@ -46,6 +47,8 @@ export { lockQueue } from '../../server/http/locks/lock-docs.ts'
 type Call = Omit<NodeCall, 'path'>
 
 export type ClientQuery = {
+  /** Default: tokens. */
+  readonly of?: (typeof REPORT_SUBJECTS)[number] | undefined
   readonly name?: string | undefined
   readonly search?: string | undefined
   readonly sort: ClientOrder
@@ -71,6 +74,8 @@ export type ClientList = Memory & {
   /** Per second, of all clients. */
   readonly requests: number
   readonly hasMore: boolean
+  /** Absent unless a node knows of a keyspace. */
+  readonly hasKeyspaces?: true
   readonly clients: readonly Client[]
   /** The most frequent first. Absent if there are none. */
   readonly handshakes?: readonly HandshakeFailure[]
@@ -108,6 +113,7 @@ export async function readClients(
   return {
     ...coverage,
     ...(handshakes.length > 0 && { handshakes }),
+    ...(reports.some(report => report.hasKeyspaces) && { hasKeyspaces: true }),
     since: latestStart(reports),
     seconds: CLIENT_WINDOW_SECONDS,
     requests,

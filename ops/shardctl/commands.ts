@@ -13,6 +13,7 @@ import { addKeyspaceCommands } from './keyspaces/commands.ts'
 import { addMachineCommands } from './machines/commands.ts'
 import { addMaintenanceCommands } from './maintenance/commands.ts'
 import { addDefragCommand } from './maintenance/defrag.ts'
+import { addLimitCommands } from './maintenance/limit-commands.ts'
 import { addTokenCommands } from './maintenance/token-commands.ts'
 import * as upgrades from './maintenance/upgrade.ts'
 import * as memberships from './members/members.ts'
@@ -208,6 +209,7 @@ export function declareCommands(run: Run): Command {
   addMaintenanceCommands(program, run)
   addTokenCommands(program, run)
   addKeyspaceCommands(program, run)
+  addLimitCommands(program, run)
   addDefragCommand(program, run)
   addBalancerCommands(program, run)
   addTraceCommands(program, run)

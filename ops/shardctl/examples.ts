@@ -47,5 +47,10 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'keyspace import shop --from https://10.0.0.9:2379 --cacert ca.crt',
     'keyspace credentials kube kube-events --cert-dir pki',
   ],
+  limit: [
+    'limit set keyspace shop --calls-per-second 500 --watchers 2000',
+    'limit set token batch --bytes-per-second 5MB',
+    'limit set prefix logs/ --quota 10GB',
+  ],
   token: ['token create shop --role writer --prefix shop/ --ttl 90d'],
 }

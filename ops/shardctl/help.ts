@@ -17,7 +17,7 @@ export const HEADINGS: Readonly<Record<string, readonly string[]>> = {
   'Backup and recovery': ['backup', 'restore', 'recover', 'reopen', 'abandon'],
   Administration: [
     ...['create', 'machine', 'repair', 'members', 'leader', 'upgrade', 'defrag', 'token'],
-    ...['keyspace', 'targets', 'completion', 'help'],
+    ...['keyspace', 'limit', 'targets', 'completion', 'help'],
   ],
 }
 

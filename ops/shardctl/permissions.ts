@@ -1,14 +1,11 @@
 // The flags that restrict a new token to some keys. They are named as etcd's types of permission.
 
 import type { Command } from 'commander'
-import { ACCESSES, type Permission } from '../../server/base/tokens.ts'
+import { ACCESSES, ALL_KEYS, type Permission } from '../../server/base/tokens.ts'
 import { warn } from './confirmation.ts'
 import { type Session, UsageError } from './session.ts'
 
 export type PermissionFlags = { readonly [Access in Permission['access']]?: readonly string[] }
-
-/** Stands for the empty prefix, which an unset shell variable would give by accident. */
-export const ALL_KEYS = '*'
 
 const HELP = {
   read: 'allow reading the keys with this prefix (* for all), and deny what no such flag allows; repeatable',

@@ -247,6 +247,11 @@ export function microsOf(text: string, unit: number, what: string): number {
   throw new UsageError(ambiguityOf(text) ?? expected)
 }
 
+/** The flag of an option's name in camel case. */
+export function flagOf(name: string): string {
+  return `--${name.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)}`
+}
+
 const TIMEOUT_SECONDS_MAX = 3_600
 
 function timeoutOf(text: string): number {

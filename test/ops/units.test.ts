@@ -75,11 +75,12 @@ test('a reserve above the size of the disk is named, with both sizes and the uni
 const OPERANDS = {
   ...{ get: 'k', put: 'k v', add: 'k 1', puthash: 'k v', lock: 'k true', backup: '--follow out' },
   ...{ join: '9 URL', restore: 'file', 'keyspace import': 'k --from URL' },
+  'limit set': 'token t',
 }
 const SHARDCTL_COUNTS = /^--(limit|shards?|spans|replicas|(if-)?config|(if|known)-version)$/
 /** Points in time, which test/ops/archive/times.test.ts covers. */
 const MOMENTS = ['--since', '--until', '--at']
-const SIZES = ['--rate', '--quota', '--max-request-bytes']
+const SIZES = ['--rate', '--quota', '--max-request-bytes', '--bytes-per-second']
 
 function shardctlCases(command): string[][] {
   const path = command.parent === null ? 'config' : pathOf(command)

@@ -1,32 +1,24 @@
 // `shardctl keyspace`: create, list, change, import and delete the keyspaces that etcd clients use.
 
 import type { Command } from 'commander'
-import { periodText, SECOND } from '../../../server/base/duration.ts'
-import { TTL_MS_MAX } from '../../../server/base/limits.ts'
-import { bytesIn } from '../../../server/base/size.ts'
-import type { ListedKeyspace, Settings } from '../../../server/client/keyspaces/catalog.ts'
+import { periodText } from '../../../server/base/duration.ts'
+import type { ListedKeyspace } from '../../../server/client/keyspaces/catalog.ts'
 import { escaped } from '../../../server/process/log.ts'
-import { GREATEST_LIMITS, LEAST_LIMITS } from '../../../server/shardkv/keyspaces/limits.ts'
+import { LEAST_LIMITS } from '../../../server/shardkv/keyspaces/limits.ts'
 import type { Status } from '../../../server/shardkv/keyspaces/results.ts'
 import { columns } from '../../cluster-state/cluster-view.ts'
 import { bytesText } from '../../cluster-state/format.ts'
+import { type SettingName, settingsOf, type Texts } from '../../cluster-state/tenant-settings.ts'
 import { confirm, warn } from '../confirmation.ts'
 import { optionsInContext } from '../context.ts'
 import { withPermissions } from '../permissions.ts'
-import { CODE, microsOf, type Run, type Session, say, show, UsageError } from '../session.ts'
+import { CODE, flagOf, type Run, type Session, say, show, UsageError } from '../session.ts'
 import { catalogOf } from './catalog.ts'
 import { type CredentialFlags, credentials } from './credentials.ts'
 import type { ImportFlags } from './import.ts'
 
-type SettingFlags = {
-  readonly quota?: string
-  readonly retention?: string
-  readonly maxTxnOps?: string
-  readonly maxRequestBytes?: string
-}
+type SettingFlags = Texts<SettingName>
 
-/** A smaller quota is a forgotten unit. */
-const QUOTA_BYTES_MIN = 1024 ** 2
 const HEAD = [
   'NAME',
   'SHARD',
@@ -110,7 +102,7 @@ function withSettings(command: Command): Command {
 }
 
 async function create(session: Session, name: string, flags: SettingFlags): Promise<number> {
-  const { keyspace, isNew } = await catalogOf(session).create(name, settingsOf(flags))
+  const { keyspace, isNew } = await catalogOf(session).create(name, settingsOf(flags, flagOf))
   const next = `shardctl keyspace credentials ${name} gives access`
   const title = isNew ? `created ${name}; ${next}` : `${name} exists already`
   show(session, { ...jsonOf(keyspace), isNew }, `${title}\n${tableOf([keyspace])}`)
@@ -120,7 +112,7 @@ async function create(session: Session, name: string, flags: SettingFlags): Prom
 async function set(session: Session, name: string, flags: SettingFlags): Promise<number> {
   if (Object.keys(flags).length === 0)
     throw new UsageError('give --quota, --retention, --max-txn-ops or --max-request-bytes')
-  const keyspace = await catalogOf(session).configure(name, settingsOf(flags))
+  const keyspace = await catalogOf(session).configure(name, settingsOf(flags, flagOf))
   const { status } = keyspace
   if (status !== null && status.bytes >= status.quota)
     warn(session, `${name} is over its quota, and refuses puts until it shrinks`)
@@ -165,45 +157,6 @@ async function remove(
   }
   show(session, { ...keyspace, revoked, unconfirmed }, lines.join('\n'))
   return unconfirmed.length === 0 ? CODE.ok : CODE.unavailable
-}
-
-function settingsOf({ quota, retention, maxTxnOps, maxRequestBytes }: SettingFlags): Settings {
-  return {
-    quota: quota === undefined ? null : quotaOf(quota),
-    retentionMs: retention === undefined ? null : retentionOf(retention),
-    txnOps: maxTxnOps === undefined ? undefined : txnOpsOf(maxTxnOps),
-    requestBytes: maxRequestBytes === undefined ? undefined : requestBytesOf(maxRequestBytes),
-  }
-}
-
-function txnOpsOf(text: string): number {
-  const min = LEAST_LIMITS.txnOps
-  const max = GREATEST_LIMITS.txnOps
-  const count = /^\d+$/.test(text) ? Number(text) : 0
-  if (count >= min && count <= max) return count
-  throw new UsageError(`--max-txn-ops must be a number from ${min} to ${max}, not "${text}"`)
-}
-
-function requestBytesOf(text: string): number {
-  const bytes = bytesIn(text, { bare: 1, kilo: 1024 }) ?? 0
-  if (bytes >= LEAST_LIMITS.requestBytes && bytes <= GREATEST_LIMITS.requestBytes) return bytes
-  const sizes = 'a size from 1.5MiB to 4MiB, such as 2MiB'
-  throw new UsageError(`--max-request-bytes must be ${sizes}, not "${text}"`)
-}
-
-function quotaOf(text: string): number {
-  const bytes = bytesIn(text, { bare: 1, kilo: 1024 })
-  if (bytes !== null && bytes >= QUOTA_BYTES_MIN && Number.isSafeInteger(bytes)) return bytes
-  throw new UsageError(`--quota must be a size of 1MB or more, such as 8GB, not "${text}"`)
-}
-
-/** A bare number is refused: etcd's flag counts hours, and shardctl's others count seconds. */
-function retentionOf(text: string): number {
-  if (text.trim().toLowerCase() === 'never') return 0
-  const rule = '--retention must be never'
-  const ms = Number.isNaN(Number(text)) ? Math.round(microsOf(text, SECOND, rule) / 1e3) : 0
-  if (ms >= 1_000 && ms <= TTL_MS_MAX) return ms
-  throw new UsageError(`${rule}, or from 1s to 10y with a unit, not "${text}"`)
 }
 
 function jsonOf({ status, ...place }: ListedKeyspace): object {

@@ -1,12 +1,11 @@
 // After an import: the commands that give each of etcd's users the same rights in the keyspace.
 
 import { textOf } from '../../../server/base/bytes.ts'
-import { ACCESSES, TOKEN_NAME } from '../../../server/base/tokens.ts'
+import { ACCESSES, ALL_KEYS, TOKEN_NAME } from '../../../server/base/tokens.ts'
 import { escaped } from '../../../server/process/log.ts'
 import type { EtcdConnection } from '../../procedures/keyspaces/etcd-connection.ts'
 import { type EtcdUser, readUsers } from '../../procedures/keyspaces/etcd-users.ts'
 import { RestoreError } from '../../procedures/restore/target.ts'
-import { ALL_KEYS } from '../permissions.ts'
 import { quoted } from './credentials.ts'
 
 /** Lines for a shell, in which what cannot be matched is a comment. */
