@@ -4,38 +4,51 @@
 
 import { textOf } from '../../base/bytes.ts'
 import type { Schema } from '../../base/schema.ts'
+import { ClientCounters } from '../../http/clients/client-counters.ts'
 import {
   bytesOf,
   CLIENT_LIMIT,
   CLIENT_LIMIT_MAX,
   CLIENT_ORDERS,
   CLIENT_WINDOW_SECONDS,
+  type ClientRow,
   clientsReport,
+  REPORT_SUBJECTS,
   sortClients,
   usageReport,
 } from '../../http/clients/client-report.ts'
-import type { ClientTable } from '../../http/clients/client-table.ts'
 import { failedHandshakes } from '../../http/clients/failed-handshakes.ts'
 import type { Exchange, HttpResponse } from '../../http/exchange.ts'
 import { type Problem, problem } from '../../http/gate/problem.ts'
 import { jsonBody, jsonResponse, type OperationDoc, type Route } from '../../http/route.ts'
+import type { Traffic } from '../../http/traffic.ts'
+import type { KeyspaceFigures } from '../../shardkv/keyspaces/upkeep.ts'
 import type { LockActivity } from './lock-activity.ts'
 import { LOCKS_LISTED_MAX, locksReport } from './lock-report.ts'
 
-export function clientRoutes(): readonly Route<{
-  readonly traffic: { readonly clients: ClientTable }
-}>[] {
+type Reporting = {
+  readonly traffic: Pick<Traffic, 'clients' | 'fronts'>
+  /** Those that this replica leads. */
+  readonly servedKeyspaces?: () => readonly KeyspaceFigures[]
+}
+
+export function clientRoutes(): readonly Route<Reporting>[] {
   const limit = { type: 'integer', minimum: 1, maximum: CLIENT_LIMIT_MAX, default: CLIENT_LIMIT }
   return [
     {
       method: 'GET',
       path: '/v1/clients',
       role: 'monitor',
-      query: ['name', 'search', 'sort', 'limit'],
+      query: ['of', 'name', 'search', 'sort', 'limit'],
       doc: {
         operationId: 'clients',
         summary: `This node's requests in the last ${CLIENT_WINDOW_SECONDS} seconds, by the name of their token`,
         parameters: [
+          parameter('of', 'the calls of etcd clients can also be listed by keyspace and method', {
+            type: 'string',
+            enum: REPORT_SUBJECTS,
+            default: 'tokens',
+          }),
           parameter('name', 'only the token with this name'),
           parameter('search', 'only names that contain this text, in any case'),
           parameter('sort', 'highest first', {
@@ -47,7 +60,7 @@ export function clientRoutes(): readonly Route<{
         ],
         responses: responsesOf(clientsReport),
       },
-      handle: (exchange, { traffic }) => listClients(traffic.clients, exchange),
+      handle: (exchange, entry) => listClients(entry, exchange),
     },
     {
       method: 'GET',
@@ -99,7 +112,20 @@ export function clientLocksRoute(): Route<{ readonly locks: LockActivity }> {
   }
 }
 
-function listClients(table: ClientTable, { query }: Exchange): HttpResponse | Problem {
+function keyspaceRows({ traffic, servedKeyspaces }: Reporting): readonly ClientRow[] {
+  const rows = new Map(traffic.fronts.keyspaces.rows().map(row => [row.name, row]))
+  for (const { name, bytes, leases, lapses } of servedKeyspaces?.() ?? []) {
+    const row = rows.get(name) ?? new ClientCounters().row(name, performance.now())
+    rows.set(name, { ...row, held: { bytes, leases, lapses: Math.round(100 * lapses) / 100 } })
+  }
+  return [...rows.values()]
+}
+
+function listClients(entry: Reporting, { query }: Exchange): HttpResponse | Problem {
+  const { clients: table, fronts } = entry.traffic
+  const subject = REPORT_SUBJECTS.find(one => one === (query.get('of') ?? 'tokens'))
+  if (subject === undefined)
+    return problem('bad-request', `of must be one of ${REPORT_SUBJECTS.join(', ')}`)
   const order = CLIENT_ORDERS.find(one => one === (query.get('sort') ?? 'requests'))
   if (order === undefined)
     return problem('bad-request', `sort must be one of ${CLIENT_ORDERS.join(', ')}`)
@@ -108,7 +134,11 @@ function listClients(table: ClientTable, { query }: Exchange): HttpResponse | Pr
     return problem('bad-request', `limit must be 1 to ${CLIENT_LIMIT_MAX}`)
   }
   const [only, search] = [query.get('name'), query.get('search')?.toLowerCase() ?? '']
-  const all = table.rows()
+  const all =
+    subject === 'keyspaces'
+      ? keyspaceRows(entry)
+      : (subject === 'tokens' ? table : fronts.methods).rows()
+  const hasKeyspaces = fronts.keyspaces.size > 0 || Boolean(entry.servedKeyspaces?.().length)
   const failures = failedHandshakes.rows()
   const rows = all.filter(
     ({ name }) => name === (only ?? name) && name.toLowerCase().includes(search),
@@ -118,6 +148,7 @@ function listClients(table: ClientTable, { query }: Exchange): HttpResponse | Pr
     requests: all.reduce((sum, row) => sum + row.requests, 0),
     bytes: bytesOf(all),
     hasMore: rows.length > limit,
+    ...(hasKeyspaces && { hasKeyspaces }),
     clients: sortClients(rows, order).slice(0, limit),
     ...(failures.length > 0 && { handshakes: { process: failedHandshakes.id, failures } }),
   })

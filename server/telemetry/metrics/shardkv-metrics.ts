@@ -3,26 +3,25 @@
 import type { Traffic } from '../../http/traffic.ts'
 import { RESET_REASONS } from '../../http/watch/reset.ts'
 import { keysOf } from '../../shardkv/inventory.ts'
-import type { KeyspaceFigures } from '../../shardkv/keyspaces/upkeep.ts'
 import type { ShardkvStatus } from '../../shardkv/status.ts'
 import type { LockActivity } from '../clients/lock-activity.ts'
 import { lockSources } from './client-metrics.ts'
 import { type KeyNumbers, keySources } from './key-metrics.ts'
-import { keyspaceSources } from './keyspace-metrics.ts'
+import { type KeyspaceNumbers, keyspaceSources } from './keyspace-metrics.ts'
 import { SHARD_SERIES_MAX } from './metric-family.ts'
 import { by, histogramsBy, type Sample, type SourcesOf } from './metric-sources.ts'
 import type { OwnSources, ShardkvSources } from './node-metrics.ts'
 import { outcomes } from './node-sources.ts'
 import { isMoving, type ShardMetrics } from './shard-metrics.ts'
 
-export type ShardkvNumbers = KeyNumbers & {
-  readonly status: () => ShardkvStatus
-  /** Returns the cluster's number of shards, or 0 before the first configuration. */
-  readonly shardCount: () => number
-  readonly shards: ShardMetrics
-  readonly locks: LockActivity
-  readonly keyspaces: () => readonly KeyspaceFigures[]
-}
+export type ShardkvNumbers = KeyNumbers &
+  KeyspaceNumbers & {
+    readonly status: () => ShardkvStatus
+    /** Returns the cluster's number of shards, or 0 before the first configuration. */
+    readonly shardCount: () => number
+    readonly shards: ShardMetrics
+    readonly locks: LockActivity
+  }
 
 export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
   const { status, shards, traffic } = numbers
@@ -31,7 +30,7 @@ export function shardkvSources(numbers: ShardkvNumbers): OwnSources {
     ...handoffSources(numbers),
     ...keySources(shards.byKey, numbers),
     ...lockSources(numbers.locks),
-    ...keyspaceSources(numbers.keyspaces, traffic.fronts),
+    ...keyspaceSources(numbers),
     batch_operations_total: () => outcomes(traffic.batchOps()),
     operations_total: () =>
       by('kind', [

@@ -111,6 +111,26 @@ export const SERVICE_CASES: readonly AlertCase[] = [
     },
   },
   {
+    alert: 'ShardglassTenantOverShare',
+    fires: {
+      what: 'a keyspace that takes too much memory',
+      series: {
+        [of('tenant_over_share_seconds', {}, 'kind="keyspace",tenant="a",resource="memory"')]:
+          '9x99',
+      },
+      at: '6m',
+    },
+    spares: {
+      what: 'the only keyspace in use, which keeps its leader busy',
+      series: {
+        [of('tenant_over_share_seconds', {}, 'kind="keyspace",tenant="a",resource="leader"')]:
+          '15x99',
+        [of('keyspace_requests_per_second', {}, 'keyspace="a"')]: '900x99',
+      },
+      at: '6m',
+    },
+  },
+  {
     alert: 'ShardglassKeyspaceClosed',
     stepSeconds: 60,
     fires: {

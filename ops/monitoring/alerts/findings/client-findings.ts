@@ -12,6 +12,7 @@ import {
   endingsOf,
   isEnding,
 } from '../../../../server/http/clients/endings.ts'
+import { RESOURCES, type Resource } from '../../../../server/http/clients/excess.ts'
 import { figureText, topBy } from '../../../../server/telemetry/keys/key-report.ts'
 import {
   type ClientLoad,
@@ -31,6 +32,15 @@ export type TopClient = ClientLoad & {
   readonly errors: number
   /** In seconds, at the node where it is highest. */
   readonly p99: number | null
+}
+
+const TAKEN: Readonly<Record<Resource, string>> = {
+  memory: 'the memory for requests and responses',
+  watchers: 'the watchers',
+  connections: 'the connections',
+  thread: "a front's CPU time",
+  leader: "its leader's CPU time",
+  disk: 'the disk space that is left',
 }
 
 const FAILING_CONDITIONS = [
@@ -125,10 +135,31 @@ export function clientFailures(
         action: 'Wait if the restore or import is running; otherwise run it again.',
       }),
       ...(cause === 'quota-full' && {
-        action: 'Find its keyspace with shardctl keyspace list, and raise the quota.',
+        action: 'Find the quota with shardctl keyspace list or limit list, and raise it.',
       }),
+      ...(cause === 'over-limit' && { action: 'See its limits with shardctl limit list.' }),
     }
   }
+}
+
+export function overShare({ series: { labels } }: Evidence): Explanation {
+  const { kind, tenant, resource } = labels
+  const taken = TAKEN[RESOURCES.find(one => one === resource) ?? 'memory']
+  if (tenant === UNKNOWN_CLIENT)
+    return {
+      text: `Callers without valid credentials take more than their share of ${taken}.`,
+      action: "Find their address in the machine's connections to the front, and block it.",
+    }
+  const text = `The ${kind} ${tenant} takes more than its share of ${taken}.`
+  const href = kind === 'token' ? `/clients?token=${tenant}` : `/clients/keyspace?name=${tenant}`
+  if (resource !== 'disk')
+    return {
+      text,
+      href,
+      action: `Correct the program, or limit it with shardctl limit set ${kind} ${tenant}.`,
+    }
+  const action = 'Its writes are refused. Delete its keys or add space, and give it a quota.'
+  return { text, href, action, impact: 'failing' }
 }
 
 export function clientDropped({ series: { labels } }: Evidence): Explanation {

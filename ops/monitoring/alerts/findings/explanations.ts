@@ -7,7 +7,7 @@ import type { Finding } from './verdict.ts'
 
 /** Overrides the fields rendered from the alert's templates. */
 export type Explanation = Partial<
-  Pick<Finding, 'text' | 'action' | 'nodes' | 'impact' | 'unreachableMachine'>
+  Pick<Finding, 'text' | 'action' | 'href' | 'nodes' | 'impact' | 'unreachableMachine'>
 >
 
 /** A former leader that responded for longer after the change did not fail as the leader. */

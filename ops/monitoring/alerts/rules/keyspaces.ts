@@ -1,12 +1,33 @@
-// The alerts on a keyspace that refuses its clients, or soon will.
+// The alerts on a keyspace that refuses its clients or soon will, and on a tenant that takes too much.
 
 import type { Alert } from '../alert.ts'
+import { overShare } from '../findings/client-findings.ts'
 
 const BYTES = 'shardglass_keyspace_bytes'
 const QUOTA = 'shardglass_keyspace_quota_bytes'
 const SHARE = `${BYTES} / ${QUOTA}`
+const OVER_SHARE = 'shardglass_tenant_over_share_seconds'
+const HAS_NEIGHBOURS =
+  'count by (cluster) (max by (cluster, keyspace) (shardglass_keyspace_requests_per_second)) > 1'
 
 export const KEYSPACE_ALERTS: readonly Alert[] = [
+  {
+    name: 'ShardglassTenantOverShare',
+    // A leader does not know whether other groups of its host are in use.
+    expr: `max by (cluster, kind, tenant, resource) (${OVER_SHARE}{resource!="leader"} or (${OVER_SHARE} and on (cluster) ${HAS_NEIGHBOURS})) >= 3`,
+    forSeconds: 300,
+    findingSeconds: 0,
+    kind: 'workload',
+    impact: 'slow',
+    severity: 'warning',
+    summary:
+      'The {{ $labels.kind }} {{ $labels.tenant }} takes more than its share: {{ $labels.resource }}',
+    description: 'It waits or is refused. Other tenants keep their share, but may be slower.',
+    action: 'Correct the program, or limit it with shardctl limit set.',
+    explain: overShare,
+    page: '/clients',
+    panel: ['shards-and-handoff', 'Tenants over their share'],
+  },
   {
     name: 'ShardglassKeyspaceFilling',
     // The history grows until its retention has passed, so a trend counts only in the upper half.

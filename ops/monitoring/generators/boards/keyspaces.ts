@@ -6,6 +6,12 @@ import { maxBy, selected, sumBy, topOf } from '../query.ts'
 const PANEL = { kind: 'lines', width: 4, page: '/clients' } as const
 const WRITTEN = { legend: '{{keyspace}}', emptyWhile: 'no keyspace has been written' }
 const WATCHED = { legend: '{{keyspace}}', emptyWhile: 'no etcd client watches' }
+const CALLED = { legend: '{{keyspace}}', emptyWhile: 'no etcd client calls' }
+const TRAFFIC = [
+  ['Keyspace calls', 'Which tenant calls most?', 'keyspace_requests_per_second', 'perSecond'],
+  ['Keyspace failures', 'Whose calls fail?', 'keyspace_failures_per_second', 'perSecond'],
+  ['Keyspace traffic', 'Who transfers most?', 'keyspace_throughput_bytes', 'bytesPerSecond'],
+] as const
 const BYTES = selected('keyspace_bytes')
 
 const highest = (expr: string): string => topOf('keyspace', maxBy('keyspace', expr))
@@ -13,6 +19,48 @@ const highest = (expr: string): string => topOf('keyspace', maxBy('keyspace', ex
 export const KEYSPACES: Row = {
   title: 'Keyspaces',
   panels: [
+    ...TRAFFIC.map(([title, question, family, unit]) => ({
+      ...PANEL,
+      title,
+      question,
+      description: 'Measured at the fronts, over 10 s.',
+      unit,
+      queries: [{ ...CALLED, expr: topOf('keyspace', sumBy('keyspace', selected(family))) }],
+    })),
+    {
+      ...PANEL,
+      title: 'Keyspace latency',
+      question: 'Which tenant is slow?',
+      description: 'The p99 of its calls, at the node where that is highest.',
+      unit: 'seconds',
+      queries: [{ ...CALLED, expr: highest(selected('keyspace_latency_p99_seconds')) }],
+    },
+    {
+      ...PANEL,
+      title: 'Keyspace leases',
+      question: 'Does a client leak leases?',
+      description: 'The leases that exist.',
+      unit: 'count',
+      queries: [{ ...WRITTEN, expr: highest(selected('keyspace_leases')) }],
+    },
+    {
+      ...PANEL,
+      title: 'Tenants over their share',
+      question: 'Who takes more than a fair share, and of what?',
+      description: 'In how many of the last 15 s that was so.',
+      unit: 'seconds',
+      alerts: ['ShardglassTenantOverShare'],
+      queries: [
+        {
+          legend: '{{tenant}}: {{resource}}',
+          emptyWhile: 'no tenant takes more than its share',
+          expr: topOf(
+            'tenant, resource',
+            maxBy('tenant, resource', selected('tenant_over_share_seconds')),
+          ),
+        },
+      ],
+    },
     {
       ...PANEL,
       title: 'Keyspace quota in use',

@@ -78,11 +78,25 @@ test('of many keyspaces, the closed, the fullest and those whose watchers lag ha
     const behindMs = keyspace === 'k500' ? 1_000 : 0
     return { token: null, keyspace, count: 1, behindMs }
   })
-  const { fronts } = new Traffic()
-  for (const front of [1, 2, 2]) fronts.add({ front, clients: [], refusals: [], watchers })
-  const sources = keyspaceSources(() => served, fronts)
-  for (const source of Object.values(sources))
-    assert.is(samples(source).length, KEYSPACE_SERIES_MAX)
+  const traffic = new Traffic()
+  for (const front of [1, 2, 2]) traffic.fronts.add({ front, clients: [], refusals: [], watchers })
+  const totals = {
+    requests: 9,
+    reads: 0,
+    misses: 0,
+    writes: 0,
+    conflicts: 0,
+    bytesIn: 9,
+    bytesOut: 9,
+  }
+  const failures = [{ cause: 'internal', op: 'Put', count: 1 }]
+  const keyspaces = names.map(name => ({ name: `${name}/Put`, totals, latency: [9], failures }))
+  const excesses = names.map(keyspace => ({ keyspace, resource: 'memory' }))
+  const tenants = { methods: [], keyspaces, excesses }
+  traffic.fronts.add({ front: 3, clients: [], refusals: [], watchers: [], tenants })
+  const sources = keyspaceSources({ keyspaces: () => served, traffic, growers: () => [] })
+  for (const [name, source] of Object.entries(sources))
+    assert.is(samples(source).length, KEYSPACE_SERIES_MAX, name)
   assert.equal(samples(sources.keyspace_closed)[0], { labels: { keyspace: 'k7' }, value: 1 })
   assert.is(samples(sources.keyspace_bytes)[1].labels.keyspace, 'k999')
   assert.equal(samples(sources.keyspace_watchers)[0], { labels: { keyspace: 'k500' }, value: 2 })

@@ -173,6 +173,7 @@ function fresh(kind: 'shardkv' | 'shardmaster') {
       : shardkvSources({
           locks: { awaited: () => [] },
           keyspaces: () => [],
+          growers: () => [],
           status: () => IDLE,
           shardCount: () => 0,
           expiryBacklog: () => ({ shards: 0, overdueMs: 0 }),
