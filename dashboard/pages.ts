@@ -31,6 +31,7 @@ import { requestsPage } from './pages/requests.tsx'
 import { runbook } from './pages/runbook.tsx'
 import { createTokenAction, revokeTokenAction, settings } from './pages/settings.tsx'
 import { shardPage, shardsPage } from './pages/shards.tsx'
+import { configureTenantAction, credentialsAction, tenantPage } from './pages/tenant.tsx'
 import { timeline } from './pages/timeline.tsx'
 import { tracePage } from './pages/trace.tsx'
 import { traces } from './pages/traces.tsx'
@@ -40,6 +41,7 @@ import { finishUpgradeAction, upgradePage } from './pages/upgrade.tsx'
 export const PAGES: readonly AnyPage[] = [
   overview,
   clientsPage,
+  tenantPage,
   timeline,
   incidentPage,
   requestsPage,
@@ -93,6 +95,8 @@ export const ACTIONS: readonly Action[] = [
   deletePrefixAction,
   exportAction,
   revertAction,
+  configureTenantAction,
+  credentialsAction,
   createTokenAction,
   revokeTokenAction,
 ]

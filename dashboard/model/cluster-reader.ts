@@ -3,7 +3,7 @@
 // marked with an error, and keeps its last status together with that status's age.
 
 import { EventEmitter } from 'node:events'
-import { type ClientList, readClients } from '../../ops/cluster-state/clients.ts'
+import { type ClientList, type ClientQuery, readClients } from '../../ops/cluster-state/clients.ts'
 import { readStatus } from '../../ops/cluster-state/cluster-view.ts'
 import {
   decodeLoggedLines,
@@ -24,6 +24,7 @@ import {
   type Target,
 } from '../../ops/monitoring/alerts/scrape.ts'
 import { LearnedTimeout } from '../../server/base/learned-timeout.ts'
+import { KEYSPACES_MAX } from '../../server/base/limits.ts'
 import {
   type ConfigView,
   nodesOf,
@@ -75,7 +76,7 @@ export type ClusterReaderOptions = {
 
 export type ClusterSource = {
   config(token: string): Promise<ConfigView>
-  clients?(urls: readonly string[], token: string): Promise<ClientList>
+  clients?(urls: readonly string[], token: string, of?: ClientQuery['of']): Promise<ClientList>
   /** The newest configurations, newest first. */
   history(token: string, limit: number): Promise<readonly ConfigView[]>
   links(url: string, token: string): Promise<NodeReport>
@@ -162,9 +163,13 @@ export class ClusterReader {
     const headers = selecting([...this.health.samples, ...DRAWN_SAMPLES])
     this.source = options.source ?? {
       config: token => this.master(token).query(-1, { timeoutMs: 1_000 }),
-      clients: (urls, token) => {
+      clients: (urls, token, of) => {
         const call = { token, connections: this.batches, timeoutMs: STATUS_TIMEOUT.maxMs }
-        return readClients(urls, { sort: 'requests', limit: CLIENTS_READ }, call)
+        return readClients(
+          urls,
+          { of, sort: 'requests', limit: of ? KEYSPACES_MAX : CLIENTS_READ },
+          call,
+        )
       },
       history: (token, limit) => this.master(token).history(limit, { timeoutMs: 1_000 }),
       machines: token => this.master(token).machines(FLEET_HISTORY, { timeoutMs: 1_000 }),
@@ -213,11 +218,12 @@ export class ClusterReader {
   }
 
   /** The busiest clients of all nodes. Null if the source has none. */
-  async clients(token: string): Promise<ClientList | null> {
+  async clients(token: string, of?: ClientQuery['of']): Promise<ClientList | null> {
     const { nodes } = this.view
     const list = await this.source.clients?.(
       nodes.filter(isResponding).map(({ url }) => url),
       token,
+      of,
     )
     const silent = nodes.flatMap(({ url, error }) => (error === null ? [] : { url, error }))
     return list === undefined ? null : { ...list, missing: [...list.missing, ...silent] }

@@ -14,6 +14,7 @@ import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import { RECORDED } from '../../ops/monitoring/health/recorded.ts'
 import { hasRole } from '../auth/gate.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'
+import { TENANT_PAGE } from '../model/tenant-reader.ts'
 import { linkTo, RECORDED_RANGE, rangeOf, type TimeRange } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
 import type { Recorder } from '../recorder/recorder.ts'
@@ -52,6 +53,7 @@ export const clientsPage = page<ClientsModel>({
     <>
       <div class="title-row">
         <h1>{titleOf(model)}</h1>
+        {!model.history && <a href={TENANT_PAGE}>By keyspace →</a>}
         {model.history && hasRole(session, 'reader') && (
           <a
             href={linkTo('/requests', {

@@ -35,6 +35,7 @@ import {
   readChange,
   readKeyPast,
 } from '../model/keyspace-reader.ts'
+import { TENANT_PAGE, tenantUrl } from '../model/tenant-reader.ts'
 import { diffOf } from '../model/value-diff.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
@@ -177,7 +178,7 @@ function problemOf(error: unknown): string {
   throw error
 }
 
-async function catalogOf(context: PageContext): Promise<Catalog> {
+export async function catalogOf(context: PageContext): Promise<Catalog> {
   const link = linkOver(await keyAccessOf(context), undefined)
   const { shardmasters } = context.services.clients.of(context.session.token)
   return new Catalog({ link, shardmasters, environment: REAL_ENVIRONMENT, timeoutMs: TIMEOUT_MS })
@@ -271,6 +272,9 @@ function Keyspace({ model, context }: { readonly model: Model; readonly context:
     <>
       <div class="title-row keys-title">
         <h1>Keys</h1>
+        <a href={KEYSPACE_NAME.test(name) ? tenantUrl(name) : TENANT_PAGE}>
+          Calls, settings and credentials →
+        </a>
       </div>
       {query.has('did') ? <Notice level="ok">Reverted.</Notice> : null}
       {problem === null ? null : <Notice level="bad">{visible(problem)}</Notice>}

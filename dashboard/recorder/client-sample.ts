@@ -13,6 +13,8 @@ import { PAST_MS } from './change/detector.ts'
 export const CLIENT_FIGURES = [
   ...(['requests', 'failed', 'reads', 'misses', 'writes', 'conflicts'] as const),
   ...(['bytes', 'watches', 'p50', 'p99', 'hangups', 'lockRefusals'] as const),
+  // Only a keyspace has these. Its size and leases are no rates.
+  ...(['stored', 'leases', 'lapses'] as const),
 ] as const
 export type ClientFigures = Readonly<Record<(typeof CLIENT_FIGURES)[number], number>>
 
@@ -85,11 +87,12 @@ function isActive({ requests, watches, hangups }: Client): boolean {
   return requests > 0 || watches > 0 || hangups > 0
 }
 
-function figuresOf(client: Client): ClientFigures {
+export function figuresOf(client: Client): ClientFigures {
   const { requests, retries } = client
   const successes = Math.max(0, requests - client.refused - failuresOf(client))
   // The failed attempts of a call that succeeds in the end are no failures.
   const calls = requests > retries ? requests - retries : requests
   const failed = calls > successes ? (requests * (calls - successes)) / calls : 0
-  return { ...client, failed, p50: client.p50 ?? 0, p99: client.p99 ?? 0 }
+  const { bytes: stored = 0, leases = 0, lapses = 0 } = client.held ?? {}
+  return { ...client, failed, p50: client.p50 ?? 0, p99: client.p99 ?? 0, stored, leases, lapses }
 }

@@ -14,11 +14,12 @@ import { Episodes } from './episodes.ts'
 import { EventLog, type TimelineEvent } from './event-log.ts'
 import { causesIn, FindingLines, stateOf } from './findings.ts'
 import { RETENTION_MS } from './journal.ts'
+import { KeyspaceMemory } from './keyspace-sample.ts'
 import { loggedCauses, MachineLogs } from './machine-logs.ts'
 import { MissedPolls } from './missed-polls.ts'
 import type { Prober } from './prober.ts'
 import type { ReaderToken } from './reader-token.ts'
-import { clientRowOf, rounded, rowOf, type Sample } from './sample.ts'
+import { methodsOf, rounded, rowOf, rowsOf, type Sample } from './sample.ts'
 import { type CopiedSamples, SampleStore, type Samples } from './sample-store.ts'
 import { moves, outages, recorderTrouble, unresponsiveNodes } from './states.ts'
 
@@ -47,6 +48,7 @@ export class Recorder {
   readonly eventLog: EventLog
   readonly changes: Changes
   readonly clients = new ClientMemory()
+  readonly keyspaces = new KeyspaceMemory()
   /** The findings of the detector of change and the logged causes, as of the last sample. */
   changed: readonly Finding[] = []
   private readonly options: RecorderOptions
@@ -273,15 +275,24 @@ export class Recorder {
       sample.shards[shard] = rounded(rate)
     this.probeCounts = new Map([...probes].map(([gid, { counts }]) => [gid, counts]))
     this.sampledAt = at
-    const { list, at: readAt = 0 } = this.clients.latest ?? {}
-    if (list !== undefined && Math.abs(at - readAt) < SAMPLE_MS_MAX) {
-      const rows = [...this.clients.figures(list)].map(([name, one]) => [name, clientRowOf(one)])
-      sample.clients = Object.fromEntries(rows)
-      if (list.handshakes !== undefined) sample.handshakes = list.handshakes
-    }
+    this.addClients(sample)
     this.store.add(sample)
     this.changeReport.add(sample)
     this.reportChanges(now)
+  }
+
+  private addClients(sample: Sample): void {
+    const isRecent = ({ at }: { readonly at: number }): boolean =>
+      Math.abs(sample.at - at) < SAMPLE_MS_MAX
+    const { latest: keyspaces } = this.keyspaces
+    const { latest } = this.clients
+    if (keyspaces !== null && isRecent(keyspaces)) sample.keyspaces = rowsOf(keyspaces.rows)
+    if (latest === null || !isRecent(latest)) return
+    const { list } = latest
+    const figures = this.clients.figures(list)
+    sample.clients = rowsOf(figures)
+    sample.methods = methodsOf(list.clients.filter(({ name }) => figures.has(name)))
+    if (list.handshakes !== undefined) sample.handshakes = list.handshakes
   }
 
   private reportChanges(now: number): void {

@@ -37,6 +37,16 @@ export function createRecording(options: RecordingOptions): Recording {
   const prober = new Prober(new HostBatches(connections, reader.hosts, nowMs), nowMs)
   const recorder = new Recorder({ ...options, prober })
   let clientsAt = Number.NEGATIVE_INFINITY
+  const readClients = async (secret: string): Promise<void> => {
+    const list = await reader.clients(secret)
+    if (list !== null) recorder.clients.note(list, nowMs())
+    if (!list?.hasKeyspaces) return
+    const [keyspaces, methods] = await Promise.all([
+      reader.clients(secret, 'keyspaces'),
+      reader.clients(secret, 'methods'),
+    ])
+    if (keyspaces && methods) recorder.keyspaces.note({ keyspaces, methods }, nowMs())
+  }
   const onPoll = (): void => {
     const { view } = reader
     token.note(view.nodes, view.at).catch(onFault)
@@ -46,10 +56,7 @@ export function createRecording(options: RecordingOptions): Recording {
       prober.probe(view, groupsOf(view), current).catch(onFault)
     if (!recorder.isStandby && current !== null && Math.abs(view.at - clientsAt) >= CLIENTS_MS) {
       clientsAt = view.at
-      reader
-        .clients(current)
-        .then(list => list && recorder.clients.note(list, nowMs()))
-        .catch(onFault)
+      readClients(current).catch(onFault)
     }
     recorder.onPoll()
   }

@@ -31,7 +31,7 @@ export class SampleStore {
   constructor(folder: string, now: number) {
     const common = { folder, schema: SAMPLE.loose() }
     this.detail = new Journal({ ...common, name: 'samples-v1', bytesMax: 128 * 2 ** 20 })
-    this.rollups = new Journal({ ...common, name: 'rollups-v1', bytesMax: 64 * 2 ** 20 })
+    this.rollups = new Journal({ ...common, name: 'rollups-v1', bytesMax: 160 * 2 ** 20 })
     const rolledUpTo = inOrder(this.rollups.load(this.rollups.newestAt ?? 0)).at(-1)?.at ?? 0
     const lastSegment = (this.detail.newestAt ?? now) - ROLLUP_MS
     this.recent = inOrder(this.detail.load(Math.min(now - MEMORY_MS, lastSegment)))

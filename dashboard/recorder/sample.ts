@@ -2,6 +2,7 @@
 // how samples are merged.
 
 import * as z from 'zod'
+import type { Client } from '../../ops/cluster-state/clients.ts'
 import { peakUsage } from '../model/machine-usage.ts'
 import {
   CLIENT_FIGURES,
@@ -9,6 +10,7 @@ import {
   type ClientFigures,
   clientFiguresOf,
 } from './client-sample.ts'
+import { KEYSPACE_ROWS_MAX, ownerOf } from './keyspace-sample.ts'
 
 /**
  * How each measurement is merged. The order is the stored order, so only append. Latencies keep
@@ -50,6 +52,10 @@ export const SAMPLE = z.object({
   machines: z.record(z.string(), z.array(z.number().nullable())).optional(),
   /** token → the figures of client-sample.ts. Absent if the nodes were not read. */
   clients: z.record(z.string(), z.array(z.number())).optional(),
+  /** token → method → calls per second. Merged samples have none. */
+  methods: z.record(z.string(), z.record(z.string(), z.number())).optional(),
+  /** keyspace, or `KEYSPACE/Method` → figures like a client's. */
+  keyspaces: z.record(z.string(), z.array(z.number())).optional(),
   /** Failed handshakes per second. Merged samples have none. */
   handshakes: z
     .array(z.object({ address: z.string(), cause: z.string(), rate: z.number() }))
@@ -71,6 +77,17 @@ export function rowOf(measurements: Partial<Measurements>): (number | null)[] {
 export function clientRowOf(figures: ClientFigures): number[] {
   const row = CLIENT_FIGURES.map(name => rounded(figures[name]))
   return row.slice(0, row.findLastIndex(value => value !== 0) + 1)
+}
+
+export function rowsOf(figures: ReadonlyMap<string, ClientFigures>): Record<string, number[]> {
+  return Object.fromEntries([...figures].map(([name, own]) => [name, clientRowOf(own)]))
+}
+
+export function methodsOf(clients: readonly Client[]): NonNullable<Sample['methods']> {
+  const ratesOf = ({ methods }: Client): Record<string, number> =>
+    Object.fromEntries(methods.map(({ method, rate }) => [method, rounded(rate)]))
+  const calling = clients.filter(({ methods }) => methods.length > 0)
+  return Object.fromEntries(calling.map(client => [client.name, ratesOf(client)]))
 }
 
 /** A token may have the name of a property that every object has. */
@@ -133,19 +150,23 @@ function merge(samples: readonly Sample[]): Sample {
     since: samples[0]?.since ?? 0,
     at: samples.at(-1)?.at ?? 0,
     groups: Object.fromEntries(rows),
-    ...(samples.some(({ clients }) => clients) && { clients: mergeClients(samples) }),
+    ...(samples.some(({ clients }) => clients) && { clients: mergeClients(samples, 'clients') }),
+    ...(samples.some(one => one.keyspaces) && { keyspaces: mergeClients(samples, 'keyspaces') }),
     machines: peakUsage(samples.flatMap(({ machines = {} }) => Object.entries(machines))),
     shards: Object.fromEntries(Object.entries(shards).map(([key, rate]) => [key, rounded(rate)])),
   }
 }
 
-/** Means over the time in which a client was recorded, and the peak of its p99. */
-function mergeClients(samples: readonly Sample[]): Record<string, number[]> {
+/** Means over the time in which a client or a keyspace was recorded, and the peak of its p99. */
+function mergeClients(
+  samples: readonly Sample[],
+  part: 'clients' | 'keyspaces',
+): Record<string, number[]> {
   const peak = CLIENT_FIGURES.indexOf('p99')
   const sums = new Map<string, { weight: number; readonly row: number[] }>()
   for (const sample of samples) {
     const weight = weightOf(sample)
-    for (const [name, row] of Object.entries(sample.clients ?? {})) {
+    for (const [name, row] of Object.entries(sample[part] ?? {})) {
       const sum = sums.getOrInsertComputed(name, () => ({
         weight: 0,
         row: CLIENT_FIGURES.map(() => 0),
@@ -158,10 +179,14 @@ function mergeClients(samples: readonly Sample[]): Record<string, number[]> {
     }
   }
   const longest = [...sums].sort(([, one], [, other]) => other.weight - one.weight)
-  const merged = longest.slice(0, CLIENTS_READ).map(([name, { weight, row }]) => {
-    const means = row.map((sum, index) => (index === peak ? sum : sum / weight))
-    return [name, clientRowOf(clientFiguresOf(means))]
-  })
+  const merged = longest
+    .slice(0, part === 'clients' ? CLIENTS_READ : KEYSPACE_ROWS_MAX)
+    .map(([name, { row }]) => {
+      // A method has no row while it is idle.
+      const weight = sums.get(ownerOf(name))?.weight ?? 1
+      const means = row.map((sum, index) => (index === peak ? sum : sum / weight))
+      return [name, clientRowOf(clientFiguresOf(means))]
+    })
   return Object.fromEntries(merged)
 }
 

@@ -13,10 +13,10 @@ export type ClientHistory = {
   readonly points: readonly { readonly at: number; readonly figures: ClientFigures | null }[]
 }
 
-type Plot = readonly [name: string, figure: keyof ClientFigures, unit: Unit, tone: string]
+export type Plot = readonly [name: string, figure: keyof ClientFigures, unit: Unit, tone: string]
 
-const perSecond: Unit = value => `${short(value)}/s`
-const ms: Unit = seconds => `${short(1000 * seconds)} ms`
+export const perSecond: Unit = value => `${short(value)}/s`
+export const ms: Unit = seconds => `${short(1000 * seconds)} ms`
 const PLOTS: readonly Plot[] = [
   ['Requests', 'requests', perSecond, 'accent'],
   ['Failed or refused', 'failed', perSecond, 'bad'],
@@ -27,7 +27,12 @@ const PLOTS: readonly Plot[] = [
   ['Data per second', 'bytes', bytes, 'accent'],
 ]
 
-export function ClientCharts({ range, stepMs, points }: ClientHistory) {
+export function Plots({
+  plots,
+  range,
+  stepMs,
+  points,
+}: ClientHistory & { readonly plots: readonly Plot[] }) {
   const plotOf = ([name, figure, unit, tone]: Plot) => {
     const samples = points.map(({ at, figures }) => ({ at, value: figures?.[figure] ?? null }))
     return (
@@ -40,12 +45,17 @@ export function ClientCharts({ range, stepMs, points }: ClientHistory) {
       </>
     )
   }
+  return <>{plots.map(plotOf)}</>
+}
+
+export function ClientCharts(history: ClientHistory) {
+  const { range, points } = history
   return (
     <Panel title="History">
       {points.some(({ figures }) => figures !== null) ? (
         <div class="timeline">
           <TimeAxis {...range} />
-          {PLOTS.map(plotOf)}
+          <Plots plots={PLOTS} {...history} />
         </div>
       ) : (
         <Empty>No request of this client was recorded in this time range.</Empty>

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'uvu'
 import { ChangeReport } from '../../dashboard/recorder/change/report.ts'
-import { ClientMemory } from '../../dashboard/recorder/client-sample.ts'
+import { ClientMemory, clientFiguresOf } from '../../dashboard/recorder/client-sample.ts'
 import { clientRowOf, downsample } from '../../dashboard/recorder/sample.ts'
 import { FailedHandshakes, SOURCES_MAX } from '../../server/http/clients/failed-handshakes.ts'
 import { clientList, steady } from '../support/dashboard/simulated-clients.ts'
@@ -47,6 +47,47 @@ function drawn(random: Random, rate: number, conflictShare = 0.02) {
   const latency = { p50: 0.001 + 0.002 * random.next(), p99: 0.005 + 0.05 * random.next() ** 4 }
   return { ...steady(counts.requests / STEP, latency), ...Object.fromEntries(rates) }
 }
+
+/** The notes after two minutes of one sample, and a minute of another. */
+function notesAfter(before: object, after: object): string {
+  const report = new ChangeReport()
+  for (let at = 1e4; at <= 18e4; at += 1e4)
+    report.add({ since: at - 1e4, at, groups: {}, shards: {}, ...(at > 12e4 ? after : before) })
+  return report
+    .findings(18e4, () => [])
+    .map(({ text }) => text)
+    .join(' ')
+}
+
+test('a client that turns to another method at the same rate is noted', () => {
+  const clients = { app: clientRowOf({ ...clientFiguresOf([]), ...steady(100) }) }
+  const calling = rates => ({ clients, methods: { app: rates } })
+  const usual = calling({ Range: 50, Put: 50 })
+  assert.equal(notesAfter(usual, usual), '')
+  assert.match(
+    notesAfter(usual, calling({ Range: 50, DeleteRange: 50 })),
+    /^app: began to send 50\S* DeleteRange calls/,
+  )
+  assert.equal(notesAfter({ clients }, usual), '', 'an earlier release recorded no methods')
+})
+
+test('a keyspace whose leases pile up or lapse is noted', () => {
+  const holding = figures => ({
+    keyspaces: { shop: clientRowOf({ ...clientFiguresOf([]), stored: 1, leases: 20, ...figures }) },
+  })
+  assert.match(
+    notesAfter(holding(), holding({ leases: 900 })),
+    /^Keyspace shop: 900 leases .* up from 20/,
+  )
+  assert.match(notesAfter(holding(), holding({ lapses: 3 })), /leases\/s expire without a renewal/)
+  assert.equal(notesAfter(holding(), holding({ stored: 0, leases: 0 })), '', 'its leader is silent')
+})
+
+test("the mean of a keyspace's method counts the time in which it was idle", () => {
+  const sampleAt = (at, keyspaces) => ({ since: at - 10, at, groups: {}, shards: {}, keyspaces })
+  const samples = [sampleAt(10, { a: [8], 'a/Put': [8] }), sampleAt(20, { a: [] })]
+  assert.deepEqual(downsample(samples, 100)[0].keyspaces, { a: [4], 'a/Put': [4] })
+})
 
 test('a healthy week raises no warning, and few notes', () => {
   const random = new Random(1, 'week')

@@ -14,10 +14,10 @@ type Clause = (change: { before: number; value: number; since: string; detail: s
 type Measure = Tolerance & { readonly clause: Clause }
 
 export type Series = {
-  readonly kind: 'client' | 'address' | 'group' | 'machine' | 'store'
+  readonly kind: 'client' | 'keyspace' | 'address' | 'group' | 'machine' | 'store'
   readonly subject: string
   readonly measure: keyof typeof MEASURES
-  /** The cause of failures. */
+  /** The cause of failures, or the method of calls. */
   readonly detail: string
 }
 
@@ -79,6 +79,17 @@ export const MEASURES = {
   },
   requests: { factor: 2.5, rise: 5, fall: 0.2, clause: rate('requests') },
   writes: { factor: 2.5, rise: 5, fall: 0.2, clause: rate('writes') },
+  calls: {
+    factor: 4,
+    rise: 2,
+    clause: change => rate(`${change.detail} calls`)({ ...change, detail: '' }),
+  },
+  lapses: {
+    factor: 3,
+    rise: 0.3,
+    clause: level(short, count => `${count} leases/s expire without a renewal`),
+  },
+  leases: { factor: 2, rise: 50, fall: 10, clause: level(whole, count => `${count} leases`) },
   conflicts: {
     factor: 1.5,
     rise: 0.25,
@@ -134,19 +145,27 @@ export const MEASURES = {
 
 type Given = Partial<Pick<Reading<Series>, 'calls' | 'prior'>> & { readonly detail?: string }
 
-/** `isWarm`: clients have been recorded for a while, so one that appears now is new. */
-export function readingsOf(sample: Sample, isWarm: boolean): readonly Reading<Series>[] {
+/** `isWarm`: the part has been recorded for a while, so what appears in it now is new. */
+export function readingsOf(
+  sample: Sample,
+  isWarm: (part: 'clients' | 'methods') => boolean,
+): readonly Reading<Series>[] {
   const readings: Reading<Series>[] = []
   const of =
     (kind: Series['kind'], subject: string) =>
     (measure: Series['measure'], value: number | null | undefined, given: Given = {}): void => {
       if (typeof value !== 'number' || !Number.isFinite(value)) return
       const { detail = '', ...rest } = given
-      const key = [kind, subject, measure, kind === 'address' ? detail : ''].join('/')
+      const key = [
+        kind,
+        subject,
+        measure,
+        kind === 'address' || measure === 'calls' ? detail : '',
+      ].join('/')
       const series = { kind, subject, measure, detail }
       readings.push({ key, series, value, tolerance: MEASURES[measure], ...rest })
     }
-  const fresh = isWarm ? { prior: 0 } : {}
+  const fresh = isWarm('clients') ? { prior: 0 } : {}
   for (const [name, row] of Object.entries(sample.clients ?? {})) {
     const { requests, failed, reads, misses, writes, conflicts, ...rest } = clientFiguresOf(row)
     const add = of('client', name)
@@ -165,6 +184,16 @@ export function readingsOf(sample: Sample, isWarm: boolean): readonly Reading<Se
     add('size', rest.bytes / requests, { calls: requests })
     for (const quantile of ['p50', 'p99'] as const)
       add(quantile, rest[quantile] || null, { calls: requests })
+  }
+  for (const [name, rates] of Object.entries(sample.methods ?? {}))
+    for (const [detail, calls] of Object.entries(rates))
+      of('client', name)('calls', calls, { detail, ...(isWarm('methods') && { prior: 0 }) })
+  for (const [name, row] of Object.entries(sample.keyspaces ?? {})) {
+    const { stored, leases, lapses } = clientFiguresOf(row)
+    // Only a leader that responds gives the size, and a method has none.
+    if (stored === 0) continue
+    of('keyspace', name)('leases', leases)
+    of('keyspace', name)('lapses', lapses, { calls: lapses })
   }
   for (const { address, cause: detail, rate: calls } of sample.handshakes ?? []) {
     const add = of('address', address)

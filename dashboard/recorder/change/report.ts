@@ -7,6 +7,7 @@ import { namesText } from '../../../ops/monitoring/alerts/findings/explanations.
 import { type Finding, unknown } from '../../../ops/monitoring/alerts/findings/verdict.ts'
 import { RECORDED } from '../../../ops/monitoring/health/recorded.ts'
 import { groupsBy } from '../../../server/base/group-by.ts'
+import { tenantUrl } from '../../model/tenant-reader.ts'
 import { around, linkTo } from '../../model/time-range.ts'
 import type { State } from '../episodes.ts'
 import type { TimelineEvent } from '../event-log.ts'
@@ -25,7 +26,7 @@ const EFFECTS: readonly TimelineEvent['kind'][] = ['finding', 'client', 'recorde
 const ORDER: readonly string[] = Object.keys(MEASURES)
 /** A change of the key makes those of its values redundant. */
 const IMPLIED: Partial<Record<Series['measure'], readonly Series['measure'][]>> = {
-  requests: ['writes', 'traffic'],
+  requests: ['writes', 'traffic', 'calls'],
   size: ['traffic'],
   p50: ['p99'],
   noWrite: ['conflicts'],
@@ -40,7 +41,8 @@ export class ChangeReport {
   /** The latest cause of a client's failures, in words; '' if none is known. */
   causeOf: (client: string) => string = () => ''
   private readonly detector = new Detector<Series>()
-  private clientsSince: number | null = null
+  /** When each part was first in a sample. */
+  private readonly recordedSince = new Map<string, number>()
   /** The addresses in the last sample that has the nodes' reports. */
   private failing: readonly Reading<Series>[] = []
 
@@ -54,8 +56,11 @@ export class ChangeReport {
   }
 
   add(sample: Sample): void {
-    if (sample.clients !== undefined) this.clientsSince ??= sample.at
-    const isWarm = sample.at - (this.clientsSince ?? sample.at) >= PAST_MS_MIN
+    const { recordedSince } = this
+    for (const part of ['clients', 'methods'] as const)
+      if (sample[part] !== undefined) recordedSince.getOrInsert(part, sample.at)
+    const isWarm = (part: string): boolean =>
+      sample.at - (recordedSince.get(part) ?? sample.at) >= PAST_MS_MIN
     const readings = readingsOf(sample, isWarm)
     // Nodes list only the addresses that fail.
     const listed = new Set(readings.map(({ key }) => key))
@@ -69,7 +74,7 @@ export class ChangeReport {
   states(now: number): readonly State[] {
     return this.notable().map(change => {
       const { key, since: at, series } = change
-      const kind = series.kind === 'client' || series.kind === 'address' ? 'client' : 'finding'
+      const kind = ['client', 'keyspace', 'address'].includes(series.kind) ? 'client' : 'finding'
       const text = this.sentenceOf([change], now)
       const gids = series.kind === 'group' ? [Number(series.subject)] : []
       return {
@@ -211,12 +216,14 @@ function byImportance(one: SeriesChange, other: SeriesChange): number {
 
 function subjectOf({ kind, subject }: Series): string {
   if (kind === 'group') return subject === '0' ? 'The shardmasters' : `Group ${subject}`
+  if (kind === 'keyspace') return `Keyspace ${subject}`
   if (kind === 'address') return `From ${subject}`
   return kind === 'machine' ? `Machine ${subject}` : subject
 }
 
 function hrefOf({ series: { kind, subject } }: SeriesChange): string {
   if (kind === 'client') return `/clients?token=${encodeURIComponent(subject)}`
+  if (kind === 'keyspace') return tenantUrl(subject)
   if (kind === 'machine') return `/machines/${encodeURIComponent(subject)}`
   return { address: '/clients', group: `/groups/${subject}`, store: '/timeline?view=groups' }[kind]
 }

@@ -18,6 +18,7 @@ const IDLE = {
   p50: null,
   p99: null,
   retries: 0,
+  methods: [],
   lastFailure: null,
   lastRefusal: null,
 }

@@ -1,0 +1,255 @@
+// The keyspaces as tenants: their calls, and for an admin their creation. With `?name=NAME`, one
+// keyspace with its history, settings, limits and credentials.
+
+import type { Client } from '../../ops/cluster-state/clients.ts'
+import { limitsOf, settingsOf } from '../../ops/cluster-state/tenant-settings.ts'
+import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
+import {
+  ACCESSES,
+  ALL_KEYS,
+  KEYSPACE_NAME,
+  type Permission,
+  TOKEN_NAME,
+} from '../../server/base/tokens.ts'
+import { ShardglassError } from '../../server/client/problem.ts'
+import { hashToken, newToken } from '../../server/http/gate/auth.ts'
+import { hasRole } from '../auth/gate.ts'
+import { sentence } from '../model/key-client.ts'
+import { keyspaceUrl } from '../model/keyspace-form.ts'
+import {
+  historyIn,
+  readSettings,
+  readTenants,
+  readTraffic,
+  TENANT_PAGE,
+  type TenantSettings,
+  type TenantTraffic,
+  tenantUrl,
+} from '../model/tenant-reader.ts'
+import { RECORDED_RANGE, rangeOf } from '../model/time-range.ts'
+import { type Action, errorText, Missing, type Outcome, type PageContext, page } from '../page.ts'
+import { creationText } from '../recorder/token-changes.ts'
+import { Findings } from '../views/findings.tsx'
+import { visible } from '../views/html.ts'
+import { Notice, Panel } from '../views/layout.tsx'
+import {
+  CREDENTIALS_PATH,
+  CreateForm,
+  CredentialsForm,
+  LIMIT_LABELS,
+  SETTING_LABELS,
+  SettingsForm,
+} from '../views/tenant-forms.tsx'
+import {
+  MethodTable,
+  TenantCharts,
+  type TenantHistory,
+  TenantTable,
+} from '../views/tenant-traffic.tsx'
+import { catalogOf } from './keyspace.tsx'
+
+type Tenant = TenantTraffic & {
+  readonly findings: readonly Finding[]
+  readonly history: TenantHistory
+  /** Null unless the viewer is an admin. A text says why they cannot be read. */
+  readonly settings: TenantSettings | string | null
+}
+
+/** `name` is '' for the list, and `tenant` then null. */
+type Model = {
+  readonly name: string
+  readonly tenants: readonly Client[]
+  readonly tenant: Tenant | null
+}
+
+/** What a form has led to. */
+type Result = {
+  readonly problem?: string
+  readonly draft?: URLSearchParams
+  readonly login?: { readonly user: string; readonly password: string }
+}
+
+const DAY_MS = 86_400_000
+const RECENT = 'last 10 s, at all fronts'
+
+export const tenantPage = page<Model>({
+  path: TENANT_PAGE,
+  role: 'monitor',
+  section: 'clients',
+  title: titleOf,
+  range: query => (query.get('name') ? RECORDED_RANGE : null),
+  load: context => load(context, context.query.get('name') ?? ''),
+  view: (model, context) => <Tenants model={model} context={context} />,
+})
+
+export const configureTenantAction = tenantAction(TENANT_PAGE, async (context, name, form) => {
+  const { services, session } = context
+  const typed = (labels: object): Record<string, string | undefined> =>
+    Object.fromEntries(Object.keys(labels).map(one => [one, form.get(one)?.trim() || undefined]))
+  const texts = typed(SETTING_LABELS)
+  const settings = settingsOf(texts, field => SETTING_LABELS[field])
+  const limits = limitsOf(typed(LIMIT_LABELS), field =>
+    field === 'quota' ? '' : LIMIT_LABELS[field],
+  )
+  const catalog = await catalogOf(context)
+  const audited = (what: string, work: () => Promise<unknown>): Promise<unknown> =>
+    services.audit.around(session.grant.name, `${what} the keyspace ${name}`, work)
+  if (form.has('creates')) await audited('create', () => catalog.create(name, settings))
+  else if (Object.values(texts).some(Boolean))
+    await audited('change the settings of', () => catalog.configure(name, settings))
+  if (Object.keys(limits).length > 0) {
+    await catalog.resolve(name)
+    const { tokens } = services.clients.of(session.token).shardmasters
+    await audited('change the limits of', () => tokens.limit({ kind: 'keyspace', name, ...limits }))
+  }
+  return { type: 'go', to: tenantUrl(name) }
+})
+
+export const credentialsAction = tenantAction(CREDENTIALS_PATH, async (context, name, form) => {
+  const { services, session } = context
+  const user = (form.get('user') ?? '').trim()
+  const days = (form.get('days') ?? '').trim()
+  if (!TOKEN_NAME.test(user))
+    throw new RangeError('a user must have 1 to 64 characters from A–Z a–z 0–9 . _ @ -')
+  if (!/^(?:[1-9]\d{0,3})?$/.test(days))
+    throw new RangeError('the expiry must be a whole number of days')
+  const password = newToken()
+  const token = {
+    name: user,
+    keyspaces: [await (await catalogOf(context)).find(name)],
+    permissions: permissionsIn(form),
+  }
+  const ttlMs = days === '' ? undefined : Number(days) * DAY_MS
+  const { tokens } = services.clients.of(session.token).shardmasters
+  await services.audit.around(
+    session.grant.name,
+    creationText({ ...token, role: 'keyspace' }),
+    () => tokens.createForKeyspaces({ ...token, hash: hashToken(password), ttlMs }),
+  )
+  return shown(context, name, 200, { login: { user, password } })
+})
+
+/** Undefined if no field restricts the token. */
+function permissionsIn(form: URLSearchParams): readonly Permission[] | undefined {
+  const permissions = ACCESSES.toReversed().flatMap(access =>
+    (form.get(access) ?? '')
+      .split('\n')
+      .map(line => line.trim())
+      .filter(Boolean)
+      .map(line => ({ access, prefix: line === ALL_KEYS ? '' : line })),
+  )
+  return permissions.length === 0 ? undefined : permissions
+}
+
+function tenantAction(
+  path: string,
+  work: (context: PageContext, name: string, form: URLSearchParams) => Promise<Outcome>,
+): Action {
+  const run: Action['run'] = async (context, form) => {
+    const name = (form.get('name') ?? '').trim()
+    try {
+      return await work(context, name, form)
+    } catch (error) {
+      const isOfCluster = error instanceof ShardglassError
+      if (!isOfCluster && !(error instanceof RangeError)) throw error
+      const problem = sentence(isOfCluster ? errorText(error) : `${error.message}.`)
+      const status = isOfCluster ? (error.status ?? 503) : 400
+      return shown(context, form.has('creates') ? '' : name, status, { problem, draft: form })
+    }
+  }
+  return { path, role: 'admin', run }
+}
+
+async function shown(
+  context: PageContext,
+  name: string,
+  status: number,
+  result: Result,
+): Promise<Outcome> {
+  const loaded = await load(context, name)
+  const model = loaded instanceof Missing ? { name: '', tenants: [], tenant: null } : loaded
+  const body = <Tenants model={model} context={context} {...result} />
+  return { type: 'show', status, section: 'clients', title: titleOf(model), body }
+}
+
+async function load(context: PageContext, name: string): Promise<Model | Missing> {
+  const { services, session, query } = context
+  const access = { ...services, view: await services.reader.current(), token: session.token }
+  if (name === '') return { name, tenants: await readTenants(access), tenant: null }
+  if (!KEYSPACE_NAME.test(name)) return new Missing(404, 'There is no keyspace of this name.')
+  const range = rangeOf(query, services.nowMs())
+  const [traffic, verdict, samples, settings] = await Promise.all([
+    readTraffic(access, name),
+    services.reader.health.current(),
+    services.recorder.samples(range.from, range.to),
+    hasRole(session, 'admin') ? settingsFor(context, name) : null,
+  ])
+  const findings = [...verdict.findings, ...verdict.notes].filter(
+    ({ href }) => href === tenantUrl(name),
+  )
+  const history = { range, stepMs: samples.stepMs, ...historyIn(samples, name) }
+  return { name, tenants: [], tenant: { ...traffic, findings, history, settings } }
+}
+
+async function settingsFor(context: PageContext, name: string): Promise<TenantSettings | string> {
+  const { shardmasters } = context.services.clients.of(context.session.token)
+  try {
+    return await readSettings(await catalogOf(context), shardmasters, name)
+  } catch (error) {
+    if (!(error instanceof ShardglassError)) throw error
+    return sentence(errorText(error))
+  }
+}
+
+function titleOf({ name }: Model): string {
+  return name === '' ? 'Keyspaces' : `Keyspace ${name}`
+}
+
+function Tenants(props: { readonly model: Model; readonly context: PageContext } & Result) {
+  const { model, problem, draft, login } = props
+  const { name, tenants, tenant } = model
+  const { session } = props.context
+  const isAdmin = hasRole(session, 'admin')
+  const form = { name, session, draft }
+  return (
+    <>
+      <div class="title-row">
+        <h1>{titleOf(model)}</h1>
+        {tenant && isAdmin && <a href={keyspaceUrl(name)}>Its keys →</a>}
+      </div>
+      {problem !== undefined && <Notice level="bad">{visible(problem)}</Notice>}
+      {login !== undefined && (
+        <Notice level="ok">
+          <p>{`The password of ${login.user} is shown only once. etcdctl takes it like this:`}</p>
+          <pre tabindex={0}>{`--user ${login.user}:${login.password}`}</pre>
+        </Notice>
+      )}
+      {tenant === null ? (
+        <>
+          <Panel title="Calls" note={RECENT}>
+            <TenantTable tenants={tenants} />
+          </Panel>
+          {isAdmin && <CreateForm {...form} />}
+        </>
+      ) : (
+        <>
+          <Findings findings={tenant.findings} notes={[]} />
+          {typeof tenant.settings === 'string' && (
+            <Notice level="bad">{visible(tenant.settings)}</Notice>
+          )}
+          <Panel title="Calls" note={RECENT}>
+            {tenant.total && <TenantTable tenants={[tenant.total]} />}
+            <MethodTable methods={tenant.methods} />
+          </Panel>
+          <TenantCharts {...tenant.history} />
+          {tenant.settings !== null && typeof tenant.settings !== 'string' && (
+            <div class="halves">
+              <SettingsForm {...form} {...tenant.settings} />
+              <CredentialsForm {...form} tokens={tenant.settings.tokens} />
+            </div>
+          )}
+        </>
+      )}
+    </>
+  )
+}
