@@ -13,6 +13,11 @@ export const TOOLS: Readonly<Record<string, Tool>> = {
     'connections, idle CPU and failover with every keyspace watched at three fronts',
     '[--keyspaces 1000] [--seconds 50] [--empty-seconds 15] [--settle-seconds 30] [--failovers 1] [--root CHECKOUT]',
   ],
+  noise: [
+    'noise/run-noise.ts',
+    'a quiet tenant beside noisy ones, on machines of 2 GiB; native-disks needs root',
+    '[--only NOISE,…] [--groups same,other] [--seconds 10] [--root CHECKOUT]',
+  ],
   'keyspace-size': [
     'keyspaces/run-keyspace-size.ts',
     'calls and a paged list as a keyspace grows tenfold',
