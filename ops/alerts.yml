@@ -1140,7 +1140,7 @@ groups:
     rules:
       - alert: ShardglassTenantOverShare
         expr: |
-          max by (cluster, kind, tenant, resource) ((shardglass_tenant_over_share_seconds{resource!="leader"} unless on (cluster, role, group, replica, instance) up == 0) or ((shardglass_tenant_over_share_seconds unless on (cluster, role, group, replica, instance) up == 0) and on (cluster) count by (cluster) (max by (cluster, keyspace) ((shardglass_keyspace_requests_per_second unless on (cluster, role, group, replica, instance) up == 0))) > 1)) >= 3
+          max by (cluster, kind, tenant, resource) ((shardglass_tenant_over_share_seconds{resource!="leader"} unless on (cluster, role, group, replica, instance) up == 0) or ((shardglass_tenant_over_share_seconds unless on (cluster, role, group, replica, instance) up == 0) and on (cluster) count by (cluster) (max by (cluster, keyspace) ((shardglass_keyspace_requests_per_second unless on (cluster, role, group, replica, instance) up == 0) or label_replace((shardglass_tenant_over_share_seconds{resource="leader"} unless on (cluster, role, group, replica, instance) up == 0), "keyspace", "$1", "tenant", "(.*)"))) > 1)) >= 3
         for: 300s
         labels:
           severity: warning

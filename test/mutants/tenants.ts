@@ -27,7 +27,7 @@ export const TENANT_MUTANTS: readonly Mutant[] = [
   ...caughtIn('etcd/feed', [
     [
       'synced-during-dispatch',
-      'once and in order',
+      'during a delivery',
       'server/etcd/watch/feed.ts',
       'this.isPolling ? this.dispatched',
       'this.isPolling ? this.revision',

@@ -184,7 +184,13 @@ async function runOnCluster(noises: readonly string[], hasSmallDisks: boolean): 
   } finally {
     quiet?.child.kill('SIGKILL')
     await Promise.all(MACHINES.map(number => cluster.kill(number)))
-    for (const disk of disks) await disk.unmount()
+    // The threads of a killed process may still hold its files.
+    const unmounts = disk =>
+      disk.unmount().then(
+        () => true,
+        () => false,
+      )
+    for (const disk of disks) await until('the disk is unmounted', () => unmounts(disk))
     await cluster.stop()
   }
 }

@@ -248,4 +248,17 @@ test('a change with many watchers is delivered over many turns', async () => {
   await untilSynced(feed, watchers, 1)
 })
 
+test('a watcher that comes during a delivery gets that change too', async () => {
+  const keys = []
+  const { feed } = feedOn(keys, 1)
+  const watchers = Array.from({ length: 10 * TURN_COST }, () => watcherOf({ key: 'a' }))
+  for (const watcher of watchers) feed.add(watcher, 0)
+  keys.push('a')
+  while (watchers[0].owner.revisions.length === 0) await setImmediate()
+  const late = watcherOf({ key: 'a', range_end: 'a\0' })
+  feed.add(late, 1)
+  await untilSynced(feed, [...watchers, late], 1)
+  assert.equal(late.owner.revisions, [1])
+})
+
 test.run()

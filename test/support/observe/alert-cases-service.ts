@@ -113,10 +113,11 @@ export const SERVICE_CASES: readonly AlertCase[] = [
   {
     alert: 'ShardglassTenantOverShare',
     fires: {
-      what: 'a keyspace that takes too much memory',
+      what: 'a keyspace whose unfinished scans keep its leader busy, while another is in use',
       series: {
-        [of('tenant_over_share_seconds', {}, 'kind="keyspace",tenant="a",resource="memory"')]:
-          '9x99',
+        [of('tenant_over_share_seconds', {}, 'kind="keyspace",tenant="a",resource="leader"')]:
+          '15x99',
+        [of('keyspace_requests_per_second', {}, 'keyspace="b"')]: '20x99',
       },
       at: '6m',
     },

@@ -7,8 +7,9 @@ const BYTES = 'shardglass_keyspace_bytes'
 const QUOTA = 'shardglass_keyspace_quota_bytes'
 const SHARE = `${BYTES} / ${QUOTA}`
 const OVER_SHARE = 'shardglass_tenant_over_share_seconds'
-const HAS_NEIGHBOURS =
-  'count by (cluster) (max by (cluster, keyspace) (shardglass_keyspace_requests_per_second)) > 1'
+/** A keyspace with long scans keeps its leader busy before any of its calls has ended. */
+const IN_USE = `shardglass_keyspace_requests_per_second or label_replace(${OVER_SHARE}{resource="leader"}, "keyspace", "$1", "tenant", "(.*)")`
+const HAS_NEIGHBOURS = `count by (cluster) (max by (cluster, keyspace) (${IN_USE})) > 1`
 
 export const KEYSPACE_ALERTS: readonly Alert[] = [
   {
