@@ -55,6 +55,14 @@ export const PERMISSION_MUTANTS: readonly Mutant[] = [
     ['last-gap', 'server/base/rights.ts', 'from === NO_END ? gaps', 'true ? gaps'],
     ['revoke', 'server/shardkv/keyspaces/lease-guard.ts', ': [call.lease]', ': []'],
   ]),
+  ...caughtBy({ file: GUARD, test: 'many prefixes' }, [
+    [
+      'skips-a-gap',
+      'server/shardkv/keyspaces/lease-guard.ts',
+      'span.to <= next',
+      'span.from <= next',
+    ],
+  ]),
   ...caughtBy(NATIVE, [
     ['key', 'server/http/routes/key-routes.ts', "? 'read' : 'write'", "? 'read' : 'read'"],
     ['batch', 'server/http/routes/kv-batch.ts', "? 'read' : 'write'", "? 'read' : 'read'"],

@@ -3,7 +3,7 @@
 // check is part of the write, so no key can be attached in between.
 
 import { type Budget, sliceBudget } from './budget.ts'
-import type { Call, Op, Span, Txn } from './calls.ts'
+import { type Call, isInSpan, type Op, type Span, type Txn } from './calls.ts'
 import { isAttached } from './deletion.ts'
 import type { View } from './editor.ts'
 import type { Failure } from './results.ts'
@@ -23,18 +23,37 @@ export function guardFailure({ rows, rules }: View, call: Call, total: Budget): 
   const budget = sliceBudget(rules)
   let failure: Failure | null = null
   for (const lease of call.type === 'txn' ? leasesOf(call) : [call.lease])
-    for (const span of call.unwritable) failure ??= failureIn(rows, lease, span, budget)
+    failure ??= failureIn(rows, lease, call.unwritable, budget)
   total.charge(budget.spent)
   return failure
 }
 
-/** A key under a tombstone keeps its row until the next compaction, so a search may pass many. */
-function failureIn(rows: Rows, lease: bigint, span: Span, budget: Budget): Failure | null {
-  if (budget.isSpent) return 'tooMuchWork'
-  budget.charge(SEEK_COST)
-  for (const row = rows.cursor(attached(lease), span); row.next(); budget.charge(1)) {
-    if (isAttached(rows, lease, row.name)) return 'denied'
+/**
+ * The spans are sorted, so a seek that finds a later key rules out all spans before that. A key under
+ * a tombstone keeps its row until the next compaction, so a search may pass many.
+ */
+function failureIn(
+  rows: Rows,
+  lease: bigint,
+  spans: readonly Span[],
+  budget: Budget,
+): Failure | null {
+  let next = ''
+  for (const span of spans) {
+    if (span.to !== '' && span.to <= next) continue
     if (budget.isSpent) return 'tooMuchWork'
+    budget.charge(SEEK_COST)
+    for (
+      const row = rows.cursor(attached(lease), { from: span.from, to: '' });
+      ;
+      budget.charge(1)
+    ) {
+      if (!row.next()) return null
+      next = row.name
+      if (!isInSpan(next, span)) break
+      if (isAttached(rows, lease, next)) return 'denied'
+      if (budget.isSpent) return 'tooMuchWork'
+    }
   }
   return null
 }

@@ -43,6 +43,25 @@ test('keys under a tombstone do not count, and too many of them fail the call', 
   }
 })
 
+test('many leases and many prefixes cost no seek for each pair, and a key in any gap denies', () => {
+  const prefixes = Array.from({ length: 30 }, (_, at) => `p${at + 10}/`)
+  const { unwritable } = Rights.of({
+    permissions: prefixes.map(prefix => ({ access: 'write', prefix })),
+  })
+  const space = new DirectedKeyspace()
+  const puts = Array.from({ length: 128 }, (_, at) => {
+    space.call({ type: 'grant', lease: BigInt(at + 1), seconds: 3_600 })
+    return put(prefixes[at % prefixes.length] + at, 'v', BigInt(at + 1))
+  })
+  const call = guarded(txnOf(...puts), unwritable)
+  assert.equal([space.call(call), space.call(call)].map(outcomeOf), ['done', 'done'])
+  for (const { from } of unwritable) {
+    space.write(put(from || 'a', 'v', 15n))
+    assert.is(outcomeOf(space.call(call)), 'denied', from)
+    space.write(put(from || 'a', 'v'))
+  }
+})
+
 test('a group below cluster version 7 refuses a guarded call, and does not run it unguarded', () => {
   const space = leased(6)
   assert.is(outcomeOf(space.call(ATTACH)), 'requestMismatch')
