@@ -102,7 +102,7 @@ function listen(stream: ServerHttp2Stream, given: Reader): void {
 class Reply {
   readonly stream: ServerHttp2Stream
   private readonly channel: Channel
-  /** A response of one small message needs none. */
+  /** A response of one small message needs no outbox. */
   private outbox: Outbox | null = null
   private hasStatus = false
 

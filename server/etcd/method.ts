@@ -24,7 +24,7 @@ export type Rpc = Caller & {
   readonly ended: () => Promise<void>
   /** The memory of a call, or what a stream keeps. */
   claim?: Claim
-  /** Its token's and its keyspace's, once it runs. */
+  /** The meters of the call's token and keyspace, once it runs. */
   meters?: readonly Meter[]
   /** What its credentials reached when it began to run. */
   admitted?: Grant

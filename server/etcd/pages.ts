@@ -6,7 +6,7 @@ import { type Scan, type Txn, txnOf } from '../shardkv/keyspaces/calls.ts'
 import type { Entry, Outcome, Page, ResultOf } from '../shardkv/keyspaces/results.ts'
 import { ERRORS } from './errors.ts'
 import { run, type Scope } from './scope.ts'
-import { type Claim, LOOKS_FOR_ITSELF, onHeap } from './shares/claim.ts'
+import { type Claim, IGNORE_LOSS, onHeap } from './shares/claim.ts'
 import type { KeyValue } from './wire/messages.ts'
 
 export type Collected = { readonly entries: readonly Entry[]; readonly count: number }
@@ -26,7 +26,7 @@ export async function collect(
 ): Promise<Collected> {
   if (first.next === null) return first
   const { claim } = scope
-  claim?.become('responses', claim.bytes, LOOKS_FOR_ITSELF)
+  claim?.become('responses', claim.bytes, IGNORE_LOSS)
   if (claim?.share.beginRead(claim) === false) throw ERRORS.responseTooLarge
   const claimed = claim?.bytes ?? 0
   let entries: Entry[] = []

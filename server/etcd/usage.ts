@@ -107,7 +107,7 @@ export class Usage {
     }
   }
 
-  /** Counts a call, or a request on a stream. Returns where. */
+  /** Counts a call, or a request on a stream. Returns the tallies that it counts in. */
   onMessage(caller: Counted, op: string): readonly Tally[] {
     const tallies = this.talliesOf(caller, op)
     for (const { totals } of tallies) totals.requests += 1
@@ -197,7 +197,7 @@ export class Usage {
     return [...sums.values()]
   }
 
-  /** That of the keyspace's method, and the token's, as far as the caller has them. */
+  /** The tallies of the keyspace's method and of the token, as far as the caller has those. */
   private talliesOf(
     { grant }: Counted,
     op: string,

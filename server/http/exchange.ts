@@ -112,7 +112,7 @@ export abstract class Exchange implements Caller {
   startedAt = 0
   /** When the request's body was complete, on the same clock. */
   protected bodyReadAt = 0
-  /** Its token's, if that has limits. */
+  /** The meter of the request's token, if that has limits. */
   meter: Meter | null = null
   /** Operation → its count, for a batch. */
   methods: ReadonlyMap<string, number> | null = null

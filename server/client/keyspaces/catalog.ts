@@ -184,7 +184,7 @@ export class Catalog {
     return { revoked, unconfirmed: (meanwhile.revoked.length > 0 ? meanwhile : before).unconfirmed }
   }
 
-  /** They would apply to a new keyspace of that name. */
+  /** A deleted keyspace's limits would apply to a new one of that name. */
   private async removeLimits({ name }: NamedKeyspace): Promise<void> {
     const { tokens } = this.options.shardmasters
     // Shardmasters of release 0.6.0 have no such route, and no limits.

@@ -100,7 +100,7 @@ export class Budget {
     })
   }
 
-  /** Their claims still count until they end. */
+  /** Drops ended keyspaces and tokens. Their claims count in the total until those end too. */
   forget(isEnded: { keyspace(id: number): boolean; token(hash: string): boolean }): void {
     for (const [id, share] of this.shares) {
       for (const hash of share.accounts.keys())

@@ -13,7 +13,7 @@ export type Use = 'requests' | 'calls' | 'responses' | 'events' | 'watchers'
 /** A claim of up to this part of the budget always fits. */
 export const SMALL_PART = 1 / 32
 /** The `onLost` of a holder that checks `isOver` as it goes on. */
-export const LOOKS_FOR_ITSELF = (): void => {}
+export const IGNORE_LOSS = (): void => {}
 const UNFILED = -1
 
 /** The heap is smaller than the budget, and needs room for garbage, so its bytes count threefold. */

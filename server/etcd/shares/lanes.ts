@@ -12,12 +12,12 @@ const SHARED_TURN_COST = 32
 const BYTES_PER_COST = 16 * 1024
 
 export class Lane {
-  /** All that it has spent. Its owner may reset this. */
+  /** The lane's work since the budget's last sweep. */
   spent = 0
   private readonly turns: Turns
   private readonly hasRoom: () => boolean
   private readonly waiting = new Fifo<() => void>()
-  /** What it has spent since its last turn began. */
+  /** The lane's work since its last turn began. */
   private cost = 0
 
   /** The lane also waits until `hasRoom`. Call `Turns.wake` when that may have changed. */

@@ -17,13 +17,13 @@ export class Share {
     events: 0,
     watchers: 0,
   }
-  /** By the token's hash. That of null has what the keyspace's tokens have in common. */
+  /** By the token's hash. The account of null holds the memory that the tokens have in common. */
   readonly accounts = new Map<string | null, Account>()
   /** Renewals of leases wait behind no other work, and never for memory. */
   readonly lanes: Readonly<
     Record<'renewals' | 'small' | 'large' | 'pages' | 'replies' | 'events', Lane>
   >
-  /** What it was refused or has lost, since the budget last looked. */
+  /** The resources that the keyspace was refused or has lost since the last sweep. */
   readonly exceeded = new Set<Resource>()
   /** The responses of several pages, oldest first. The first never waits, so one always finishes. */
   private readonly reads = new Set<Claim>()

@@ -57,7 +57,7 @@ export type FrontReport = {
   readonly clients: readonly Calls[]
   readonly refusals: readonly Refusals[]
   readonly watchers: readonly Watchers[]
-  /** A front of release 0.6.0 leaves it out. */
+  /** A front of release 0.6.0 sends no `tenants`. */
   readonly tenants?: Tenants | undefined
 }
 
