@@ -31,13 +31,14 @@ export function checkConnection(meters: readonly Meter[], connection: Connection
   }
 }
 
-/** Counts the call, unless it throws. */
+/** Counts the call, unless it throws. The token's meter comes first. */
 export function checkRates(meters: readonly Meter[], nowMs: number): void {
+  const [token] = meters
   for (const meter of meters) {
-    const refusal = meter.rateRefusal(nowMs)
+    const refusal = meter.rateRefusal(nowMs, token)
     if (refusal !== null) throw new LimitError(refusal)
   }
-  for (const { calls } of meters) calls.add(1)
+  for (const meter of meters) meter.onCall(token)
 }
 
 /** The watchers of one stream or call. `keyBytes` is the size of the keys that a watcher keeps. */

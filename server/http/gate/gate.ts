@@ -75,7 +75,7 @@ function limitProblem(
   const refusal =
     (connection && meter.connectionRefusal(connection)) ?? meter.rateRefusal(exchange.startedAt)
   if (refusal !== null) return problem('over-limit', refusal)
-  meter.calls.add(1)
+  meter.onCall()
   exchange.meter = meter
   return null
 }

@@ -7,6 +7,9 @@ import type { LimitList, TenantLimits } from '../../base/tenant-limits.ts'
 type Kind = 'token' | 'keyspace'
 export type Closing = { once(event: 'close', listener: () => void): unknown }
 
+/** A token within this part of its keyspace's calls is served while another has used them up. */
+const RESERVE_PART = 1 / 8
+
 /** A leaky bucket that takes one second's worth at once. */
 class Bucket {
   perSecond = 0
@@ -41,16 +44,26 @@ export class Meter {
   /** The connections that have made a call while there was a limit on them. */
   private readonly connections = new Set<Closing>()
 
+  /** For a keyspace, the calls of each token. */
+  private readonly reserves = new WeakMap<Meter, Bucket>()
+
   limit(limits: TenantLimits | undefined): void {
     this.limits = limits
     this.calls.limit(limits?.callsPerSecond)
     this.bytes.limit(limits?.bytesPerSecond)
   }
 
-  rateRefusal(nowMs: number): string | null {
+  /** `token` is the caller's meter. Calls from its reserve put the limit in debt, by a second at most. */
+  rateRefusal(nowMs: number, token: Meter = this): string | null {
     const { calls, bytes } = this
-    if (calls.waitMs(nowMs) > 0) return this.refusal(`${calls.perSecond} calls per second`)
+    const debtMs = this.reserveOf(token)?.waitMs(nowMs) === 0 ? 1000 : 0
+    if (calls.waitMs(nowMs) > debtMs) return this.refusal(`${calls.perSecond} calls per second`)
     return bytes.waitMs(nowMs) > 0 ? this.refusal(`${bytesText(bytes.perSecond)} per second`) : null
+  }
+
+  onCall(token: Meter = this): void {
+    this.calls.add(1)
+    this.reserveOf(token)?.add(1)
   }
 
   /** A connection that is not refused counts until it closes. */
@@ -67,6 +80,13 @@ export class Meter {
   watcherRefusal(watchers: number = this.watchers): string | null {
     const max = this.limits?.watchers
     return max !== undefined && watchers >= max ? this.refusal(`${max} watchers`) : null
+  }
+
+  private reserveOf(token: Meter): Bucket | null {
+    if (token === this || this.calls.perSecond === 0) return null
+    const reserve = this.reserves.getOrInsertComputed(token, () => new Bucket())
+    reserve.limit(RESERVE_PART * this.calls.perSecond)
+    return reserve
   }
 
   private refusal(limit: string): string {

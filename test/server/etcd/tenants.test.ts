@@ -9,6 +9,7 @@ import * as assert from 'uvu/assert'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import { Outbox } from '../../../server/etcd/outbox.ts'
 import { UNREAD_MS } from '../../../server/etcd/rpcs.ts'
+import { checkRates } from '../../../server/etcd/shares/admission.ts'
 import * as wire from '../../../server/etcd/wire/messages.ts'
 import {
   decodeProtobuf,
@@ -17,6 +18,7 @@ import {
   encodeProtobuf,
   SLICE_ITEMS,
 } from '../../../server/etcd/wire/protobuf.ts'
+import { Meters } from '../../../server/http/gate/meters.ts'
 import {
   closeAll,
   closing,
@@ -311,5 +313,29 @@ for (const [kind, name] of Object.entries({ token: 'app', keyspace: 'space1' }))
     await until('another is admitted', async () => (await put(connectAs('app'))) === '')
   })
 }
+
+test("a token that uses up its keyspace's calls leaves a few to the others, and repays them", () => {
+  const meters = new Meters()
+  meters.replace({ entries: [{ kind: 'keyspace', name: 'shop', callsPerSecond: 80 }] })
+  const admitted = (token: string, nowMs: number) => {
+    const own = [meters.of('token', token), meters.of('keyspace', 'shop')]
+    for (let count = 0; ; count++)
+      try {
+        checkRates(own, nowMs)
+      } catch {
+        return count
+      }
+  }
+  assert.equal(
+    [admitted('flood', 0), admitted('holder', 0), admitted('flood', 1_000)],
+    [80, 10, 70],
+  )
+  const crowd = Array.from({ length: 20 }, (_, at) => admitted(`token${at}`, 1_000))
+  assert.is(
+    crowd.reduce((sum, one) => sum + one),
+    80,
+    'one more second at most',
+  )
+})
 
 test.run()

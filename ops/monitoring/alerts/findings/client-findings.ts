@@ -137,7 +137,9 @@ export function clientFailures(
       ...(cause === 'quota-full' && {
         action: 'Find the quota with shardctl keyspace list or limit list, and raise it.',
       }),
-      ...(cause === 'over-limit' && { action: 'See its limits with shardctl limit list.' }),
+      ...(cause === 'over-limit' && {
+        action: "See its limits, and its keyspace's, with shardctl limit list.",
+      }),
     }
   }
 }
