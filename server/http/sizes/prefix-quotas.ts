@@ -19,7 +19,7 @@ type Sources = Pick<KvRoutesOptions, 'gateway' | 'cluster'>
 type KeyWrite = { readonly key: ByteString; readonly write: Write | null }
 
 const SURVEY_MS = 10_000
-/** Between two measurements lie at least this time, and so many times the duration of the last. */
+/** Unless the prefix may have filled up, measurements pause for this time and a multiple of the last. */
 const PAUSE_MS_MIN = 500
 const PAUSE_FACTOR = { near: 2, far: 10 }
 /** Other processes write too, so a measurement of this age is repeated whatever was written here. */
@@ -37,7 +37,7 @@ class Prefix {
   private size: number | null = null
   /** What this process has admitted since the last measurement began. */
   private written = 0
-  private measured = { at: Number.NEGATIVE_INFINITY, tookMs: 0 }
+  private measured = { at: Number.NEGATIVE_INFINITY, tookMs: 0, hasFailed: false }
   private measuring: Promise<void> | null = null
 
   constructor(name: string) {
@@ -61,9 +61,12 @@ class Prefix {
     const ageMs = performance.now() - this.measured.at
     const factor = this.written >= room ? PAUSE_FACTOR.near : PAUSE_FACTOR.far
     const isRested = ageMs >= Math.max(PAUSE_MS_MIN, factor * this.measured.tookMs)
-    if (isRested && (this.written >= ROOM_PART * room || ageMs >= AGE_MS_MAX))
-      this.measuring ??= this.measure(sources)
-    return room <= 0 ? this.measuring : null
+    const isDue = isRested && (this.written >= ROOM_PART * room || ageMs >= AGE_MS_MAX)
+    // While a group is down, waiting would only delay the writes to the others.
+    const mayWait = !this.measured.hasFailed
+    const mayBeFull = mayWait && this.written >= Math.max(room / 2, ROOM_PART * this.quota)
+    if (isDue || mayBeFull) this.measuring ??= this.measure(sources)
+    return mayBeFull || (mayWait && room <= 0) ? this.measuring : null
   }
 
   /** A measurement that fails leaves the last one in force. */
@@ -78,7 +81,8 @@ class Prefix {
       this.size = result.total.bytes
       this.written -= written
     }
-    this.measured = { at: performance.now(), tookMs: performance.now() - startedAt }
+    const at = performance.now()
+    this.measured = { at, tookMs: at - startedAt, hasFailed: result === null }
     this.measuring = null
   }
 }
