@@ -58,7 +58,9 @@ export function limitText(limits: TenantLimits | undefined, name: LimitName): st
 /** 0 is refused, since it means "no limit" in some systems and "nothing" in others. */
 function countOf(text: string, label: string): number {
   if (/^[1-9]\d{0,8}$/.test(text.trim())) return Number(text)
-  throw new RangeError(`${label} must be a whole number from 1 on, or ${NO_LIMIT}, not "${text}"`)
+  throw new RangeError(
+    `${label} must be a whole number from 1 to 999999999, or ${NO_LIMIT}, not "${text}"`,
+  )
 }
 
 function rateOf(text: string, label: string): number {

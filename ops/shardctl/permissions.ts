@@ -39,5 +39,6 @@ function prefixOf(session: Session, access: Permission['access'], text: string):
     throw new UsageError(`--${access} is empty: give '${ALL_KEYS}' to allow all keys`)
   if (text === ALL_KEYS) return ''
   if (text.endsWith('*')) warn(session, 'a prefix is no pattern: these keys must contain the *')
+  if (text.includes('/,')) warn(session, `this is one prefix: repeat --${access} for several`)
   return text
 }

@@ -26,6 +26,7 @@ import {
 } from '../session.ts'
 import { excerpt, FORMATS, type Pair } from './fields.ts'
 import type { FileOptions } from './files.ts'
+import { waitingForLimits } from './limited.ts'
 import { withoutShorterTtls } from './ttls.ts'
 
 type ImportFlags = Omit<FileOptions, 'onNote'> &
@@ -63,7 +64,7 @@ export function addImportCommand(program: Command, run: Run): void {
 
 /** Imports the file. Stops at the first invalid entry, and reports how many keys were imported. */
 async function importKeys(session: Session, file: string, flags: ImportFlags): Promise<number> {
-  const keys = await keysOf(session, flags)
+  const keys = waitingForLimits(await keysOf(session, flags))
   const batches = new Batches(flags.keyspace === undefined ? withoutShorterTtls(keys) : keys)
   let last = ''
   function* putsOf(pairs: Iterable<Pair>): Generator<Put> {

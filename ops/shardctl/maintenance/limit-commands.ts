@@ -44,6 +44,8 @@ async function set(
   if (name === '') throw new UsageError(`the ${kind} is empty`)
   const isLimited = Object.values(amounts).some(Boolean)
   if (kind === 'keyspace' && isLimited) await catalogOf(session).resolve(name)
+  if (kind === 'prefix' && isLimited && name === '*')
+    throw new UsageError('a prefix is no pattern, and all keys together cannot have a quota')
   if (kind === 'prefix' && isLimited && name.endsWith('*'))
     warn(session, 'a prefix is no pattern: these keys must contain the *')
   const { tokens } = session.shardmasters

@@ -1,6 +1,6 @@
 // `shardctl limit`, and the limits of native tokens and prefixes, on a cluster in this process.
 
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -62,11 +62,13 @@ test('a mistake is named, and sets nothing', async () => {
     'token nobody --watchers 1': 'no valid token named nobody',
     'keyspace nowhere --watchers 1': 'no keyspace named nowhere',
     'keyspace default': 'give one of --calls-per-second',
-    'keyspace default --watchers 0': '--watchers must be a whole number from 1 on, or none',
+    'keyspace default --watchers 0':
+      '--watchers must be a whole number from 1 to 999999999, or none',
     'keyspace default --bytes-per-second 10': '1kB or more',
     'keyspace default --quota 1GB': 'shardctl keyspace set',
     'prefix logs/ --watchers 1': 'only a quota',
     'prefix logs/ --quota 10': '1MB or more',
+    'prefix * --quota 1GB': 'no pattern',
     'group 1 --watchers 1': 'token, keyspace, prefix',
   }
   for (const [line, cause] of Object.entries(mistakes))
@@ -102,6 +104,28 @@ test('each operation of a batch counts as a call', async () => {
   const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
   assert.ok((await fetch(`${cluster.access.url}/v1/batch`, { method: 'POST', headers, body })).ok)
   assert.match(await refusalOf(token, '/v1/kv/a'), '5 calls per second')
+})
+
+test('an import waits for a limit beyond its timeout, and writes every key', async () => {
+  const token = await limitedToken('importer', '--calls-per-second 150')
+  const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))
+  closing.push(() => rmSync(folder, { recursive: true }))
+  const rows = Array.from({ length: 2_000 }, (_, at) => `slow/${at},1\n`)
+  writeFileSync(join(folder, 'keys.csv'), rows.join(''))
+  const access = { ...cluster.access, token }
+  const line = `--timeout 4 import ${folder}/keys.csv --no-header`
+  assert.is(await ctl(line, { access }), '2000 keys imported')
+  assert.is(await ctl('list slow/ --count'), '2000')
+})
+
+test('a prefix is measured again before one writer has filled it many times over', async () => {
+  const clerk = new Clerk({ endpoints: [cluster.access.url], token: cluster.access.token })
+  closing.push(() => clerk.close())
+  await ctl('limit set prefix fast/ --quota 1MiB')
+  let count = 0
+  const put = () => clerk.put(`fast/${count++}`, Buffer.alloc(100_000))
+  while ((await put().catch(({ code }) => code)) !== 'quota-full');
+  assert.ok(count < 20, `${count} puts`)
 })
 
 test('a full prefix refuses each kind of write, and takes them again after a delete', async () => {
