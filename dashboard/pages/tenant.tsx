@@ -131,6 +131,7 @@ export const credentialsAction = tenantAction(CREDENTIALS_PATH, async (context, 
 
 /** Undefined if no field restricts the token. */
 function permissionsIn(form: URLSearchParams): readonly Permission[] | undefined {
+  if (ACCESSES.every(access => !form.get(access))) return undefined
   const permissions = ACCESSES.toReversed().flatMap(access =>
     (form.get(access) ?? '')
       .split('\n')
@@ -138,7 +139,11 @@ function permissionsIn(form: URLSearchParams): readonly Permission[] | undefined
       .filter(Boolean)
       .map(line => ({ access, prefix: line === ALL_KEYS ? '' : line })),
   )
-  return permissions.length === 0 ? undefined : permissions
+  if (permissions.length === 0)
+    throw new RangeError('a field has only spaces: give a prefix, or empty it to allow all keys')
+  if (permissions.some(({ prefix }) => prefix.endsWith('*')))
+    throw new RangeError('a prefix is no pattern: leave out the * at its end')
+  return permissions
 }
 
 function tenantAction(

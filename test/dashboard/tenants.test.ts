@@ -72,6 +72,15 @@ test('credentials get their permissions, and their password is shown once', asyn
   assert.match(await (await post(CREDENTIALS_PATH, fields)).text(), /dns already exists/)
 })
 
+test('a blank prefix and a pattern are refused, and issue nothing', async () => {
+  for (const [read, cause] of Object.entries({ '  ': /only spaces/, 'a/*': /no pattern/ }))
+    assert.match(
+      await (await post(CREDENTIALS_PATH, { name: 'shop', user: 'x', read })).text(),
+      cause,
+    )
+  assert.ok((await masters.tokens.list()).every(({ name }) => name !== 'x'))
+})
+
 test('only an admin sees the forms, and may send them', async () => {
   assert.doesNotMatch(await get(tenantUrl('shop'), 'reader'), /Settings and limits|dns/)
   for (const path of [TENANT_PAGE, CREDENTIALS_PATH])
