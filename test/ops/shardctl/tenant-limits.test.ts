@@ -107,15 +107,15 @@ test('each operation of a batch counts as a call', async () => {
 })
 
 test('an import waits for a limit beyond its timeout, and writes every key', async () => {
-  const token = await limitedToken('importer', '--calls-per-second 150')
+  const token = await limitedToken('importer', '--calls-per-second 300')
   const folder = mkdtempSync(join(tmpdir(), 'shardglass-'))
   closing.push(() => rmSync(folder, { recursive: true }))
-  const rows = Array.from({ length: 2_000 }, (_, at) => `slow/${at},1\n`)
+  const rows = Array.from({ length: 3_100 }, (_, at) => `slow/${at},1\n`)
   writeFileSync(join(folder, 'keys.csv'), rows.join(''))
   const access = { ...cluster.access, token }
   const line = `--timeout 4 import ${folder}/keys.csv --no-header`
-  assert.is(await ctl(line, { access }), '2000 keys imported')
-  assert.is(await ctl('list slow/ --count'), '2000')
+  assert.is(await ctl(line, { access }), '3100 keys imported')
+  assert.is(await ctl('list slow/ --count'), '3100')
 })
 
 test('a prefix is measured again before one writer has filled it many times over', async () => {
