@@ -8,13 +8,11 @@ import {
   KEYSPACE_REQUEST_BYTES_MAX,
   TXN_OPS_MAX,
 } from '../../../server/base/limits.ts'
-import { PENDING_REQUESTS_MAX } from '../../../server/etcd/stream.ts'
 import { startFrontCluster } from '../../support/etcd/front-cluster.ts'
 import { Endpoint } from '../../support/etcd/oracle/endpoint.ts'
 
 const TOO_LARGE = 'etcdserver: request is too large'
 const TOO_MANY_OPS = 'etcdserver: too many operations in txn request'
-const TOO_MANY_REQUESTS = 'etcdserver: too many requests'
 const READ = { request_range: { key: 'a' } }
 
 let rig: Awaited<ReturnType<typeof startFrontCluster>>
@@ -99,11 +97,6 @@ test('JSON of the greatest size that is hard on a pattern is refused like any ot
     '['.repeat(size),
   ]
   for (const body of bodies) assert.is((await post('kv/range', body))[0], 400, body.slice(0, 40))
-})
-
-test('a stream ends if 10,000 of its requests await their responses', async () => {
-  const body = '{}'.repeat(PENDING_REQUESTS_MAX + 1)
-  assert.equal(await post('lease/keepalive', body), [429, TOO_MANY_REQUESTS])
 })
 
 test.run()

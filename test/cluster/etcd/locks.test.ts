@@ -16,6 +16,7 @@ import { Budget } from '../../../server/etcd/shares/budget.ts'
 import { Feed } from '../../../server/etcd/watch/feed.ts'
 import { encodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
+import { Meter } from '../../../server/http/gate/meters.ts'
 import { decodeCalls, kindOf } from '../../../server/shardkv/keyspaces/calls.ts'
 import { startFrontCluster } from '../../support/etcd/front-cluster.ts'
 import { methodOf } from '../../support/etcd/oracle/endpoint.ts'
@@ -329,14 +330,14 @@ test('a hang-up that races with the put leaves no key', async () => {
 
 test('a put that arrives after its retry holds the lock does not take the key back', async () => {
   const front = await tappedFront()
-  const room = limitWatchers(2)
+  const meter = limitWatchers(2)
   const writes = gate(front.before, 'write')
   const waiter = begin(front.etcd, await newLease())
   await until('the put', () => writes.count > 0)
   await hangUp(waiter, front)
   await rig.etcd.call('Lock', { name, lease: waiter.lease })
   writes.open()
-  await until('the call ends', () => room.left === 2)
+  await until('the call ends', () => meter.watchers === 0)
   assert.equal(await queuedLeases(), [waiter.lease])
 })
 
@@ -460,27 +461,28 @@ test('revoked credentials end a wait', async () => {
 
 test('waiters and observers count against the limit on watchers', async () => {
   const first = await holder('Campaign')
-  const room = limitWatchers(2)
+  const meter = limitWatchers(2)
   const waiter = await waiterAt(rig, 'Campaign')
   const observer = rig.etcd.stream('Observe')
   await observer.ask({ name })
-  assert.is(await outcomeOf(begin(rig.etcd, await newLease())), textOf(ERRORS.tooManyRequests))
+  assert.match(await outcomeOf(begin(rig.etcd, await newLease())), /^8 .*limit of 2 watchers/)
   const refused = rig.etcd.stream('Observe')
   await refused.ask({ name })
   assert.is(refused.error.code, CODES.resourceExhausted)
   assert.equal(await queuedLeases(), [first, waiter.lease])
   waiter.hangUp()
   observer.call.cancel()
-  await until('both have left', () => room.left === 2)
+  await until('both have left', () => meter.watchers === 0)
 })
 
-/** Gives all fronts one room for watchers, until the test ends. */
-function limitWatchers(left: number) {
-  const room = { left }
-  const { watcherRoomsOf } = FrontState.prototype
-  FrontState.prototype.watcherRoomsOf = () => [room]
-  closing.unshift(() => Object.assign(FrontState.prototype, { watcherRoomsOf }))
-  return room
+/** Gives all fronts one limit on watchers, until the test ends. */
+function limitWatchers(watchers: number) {
+  const meter = new Meter()
+  meter.limit({ kind: 'keyspace', name: 'default', watchers })
+  const { metersOf } = FrontState.prototype
+  FrontState.prototype.metersOf = () => [meter]
+  closing.unshift(() => Object.assign(FrontState.prototype, { metersOf }))
+  return meter
 }
 
 test.run()

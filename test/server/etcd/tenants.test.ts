@@ -10,6 +10,7 @@ import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.t
 import { Outbox } from '../../../server/etcd/outbox.ts'
 import { UNREAD_MS } from '../../../server/etcd/rpcs.ts'
 import { checkRates } from '../../../server/etcd/shares/admission.ts'
+import { PENDING_REQUESTS_MAX } from '../../../server/etcd/stream.ts'
 import * as wire from '../../../server/etcd/wire/messages.ts'
 import {
   decodeProtobuf,
@@ -224,6 +225,15 @@ test('watchers that do not read are cut off once they hold up those that do', as
   write()
   await until('the event', () => skip(UNREAD_MS) || reading.events().length === 1)
   await until('the report', () => failures['Watch unread'] >= 5)
+})
+
+test('a stream ends if 10,000 of its requests await their responses', async () => {
+  const { url } = await start(() => new Promise(() => {}))
+  const body = '{}'.repeat(PENDING_REQUESTS_MAX + 1)
+  const headers = { authorization: 'app' }
+  const response = await fetch(`${url}/v3/lease/keepalive`, { method: 'POST', headers, body })
+  const { error } = await response.json()
+  assert.equal([response.status, error.message], [429, 'etcdserver: too many requests'])
 })
 
 test('a keyspace gets half of the budget in watchers, and still makes calls', async () => {
