@@ -61,6 +61,7 @@ const SUMMARIES = `put, touch, add, del, atomic, lock-info, du, key-history, imp
   repair after, group, group add, group grow, token, token list, token revoke, defrag, trace, trace instance, trace handoff, trace slow, trace request,
   trace timeline, trace status, audit, audit acknowledge, backup check, backup record, backup jobs, backup retire,
   balancer, balancer status, balancer on, balancer off,
+  limit, limit list, limit set,
   keyspace, keyspace create, keyspace list, keyspace credentials, keyspace set, keyspace import, keyspace delete,
   shardglass refound, shardglass check-scale, shardglass adopt`
 /** Their output is a log, or that of another program. */
