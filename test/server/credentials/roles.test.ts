@@ -43,7 +43,7 @@ const ACCESS = {
   backup: ['/v1/backup/step', '/v1/last-backup', '/v1/backup-jobs', '/v1/tokens/export'],
 }
 const MONITOR_PAGES =
-  /^\/(overview|clients|timeline|incidents.*|charts|machines.*|network|nodes|upgrade|runbook.*|configs(?!.*undo).*|groups(\/\{gid\})?)$/
+  /^\/(overview|clients(\/keyspace)?|timeline|incidents.*|charts|machines.*|network|nodes|upgrade|runbook.*|configs(?!.*undo).*|groups(\/\{gid\})?)$/
 const KEY = 'confidential-key'
 const VALUE = 'confidential-value'
 
