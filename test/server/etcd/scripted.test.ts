@@ -142,21 +142,23 @@ test('a call whose request stays unfinished is refused in time, and a stream is 
   assert.equal(calls, ['renew', 'renew'])
 })
 
-test('beyond the budget the oldest of the largest unfinished requests is refused, and new calls run', async () => {
+test('beyond the budget the largest unfinished requests are refused, and new calls run', async () => {
   const { url, etcd } = await start(() => done(null), undefined, 64)
   const ends = await stuckPuts(url)
-  const body = Buffer.alloc(2 * MIB.length)
   const refused = []
-  for (let index = 0; index < 32; index++) {
+  // Bodies of one size arrive in any order, so the two that must go are larger than the rest.
+  for (const [index, mib] of [3, 3, ...Array(62).fill(1)].entries()) {
+    const body = Buffer.alloc(mib * MIB.length)
     const sent = request(`${url}/v3/kv/put`, { method: 'POST', agent: false })
     closing.unshift(() => sent.on('error', () => {}).destroy())
     sent.on('response', () => refused.push(index))
     await new Promise(resolve => sent.write(body, resolve))
   }
-  await until('one is refused', () => refused.length > 0)
+  await until('two are refused', () => refused.length > 1)
+  assert.equal(refused.toSorted(), [0, 1])
   assert.is((await etcd.put('a', MIB)).header.revision, 10)
-  await until('one more is refused', () => refused.length > 1)
-  assert.equal([refused.slice(0, 2), ends], [[0, 1], []])
+  await until('one more is refused', () => refused.length > 2)
+  assert.equal(ends, [])
 })
 
 test('a stop waits for a JSON call in progress', async () => {
