@@ -167,8 +167,14 @@ test('every family is exported where the catalog says, with its type, and has a 
     'closed',
     'watchers',
     'watch_lag_seconds',
+    'leases',
+    'requests_per_second',
+    'latency_p99_seconds',
+    'failures_per_second',
+    'throughput_bytes',
   ])
     seen.add(`${PREFIX}keyspace_${name}`)
+  seen.add(`${PREFIX}tenant_over_share_seconds`)
   assert.equal(
     nodes.map(({ name }) => name).filter(name => !seen.has(name) && !transient.test(name)),
     ['snapshot_duration_seconds', 'tls_expiry_timestamp_seconds'].map(name => PREFIX + name),
