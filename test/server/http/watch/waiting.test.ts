@@ -145,7 +145,8 @@ test('a mistaken wait is refused with its cause', async () => {
 
 test('a full node refuses waits and watches, and still serves reads', async () => {
   const node = new KvNode()
-  for (let count = 0; count < 10_000; count++) node.app.shared.traffic.waits.add({})
+  // This fills the capacity, and the reserve for tokens that have few.
+  for (let count = 0; count < 12_000; count++) node.app.shared.traffic.waits.add({})
   const headers = { 'if-none-match': '"0"' }
   const statusOf = async line => (await node.request(...line.split(' '), { headers })).status
   const lines = [
