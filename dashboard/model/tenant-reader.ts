@@ -1,4 +1,4 @@
-// Reads what the page of a keyspace shows: its traffic now and in the past, and for an admin its
+// Reads what the page of a keyspace shows: its live and recorded traffic, and for an admin its
 // settings, limits and tokens.
 
 import type { Client } from '../../ops/cluster-state/clients.ts'

@@ -28,7 +28,7 @@ import { LOCKS_LISTED_MAX, locksReport } from './lock-report.ts'
 
 type Reporting = {
   readonly traffic: Pick<Traffic, 'clients' | 'fronts'>
-  /** Those that this replica leads. */
+  /** The keyspaces that this replica serves as the leader. */
   readonly servedKeyspaces?: () => readonly KeyspaceFigures[]
 }
 
