@@ -9,6 +9,8 @@ import type { Environment } from '../../client/keyspaces/keyspace-client.ts'
 export const TURN_COST = 128
 /** Shorter turns make smaller batches, which costs CPU time, so a keyspace alone does not get them. */
 const SHARED_TURN_COST = 32
+/** Beside a neighbour, a lane that has overrun its turn sits out up to so many. */
+const SKIPPED_TURNS_MAX = 16
 const BYTES_PER_COST = 16 * 1024
 
 export class Lane {
@@ -17,7 +19,7 @@ export class Lane {
   private readonly turns: Turns
   private readonly hasRoom: () => boolean
   private readonly waiting = new Fifo<() => void>()
-  /** The lane's work since its last turn began. */
+  /** The lane's work since its last turn began, and what it had overrun before. */
   private cost = 0
 
   /** The lane also waits until `hasRoom`. Call `Turns.wake` when that may have changed. */
@@ -57,7 +59,8 @@ export class Lane {
 
   async serve(): Promise<void> {
     const max = this.turns.cost
-    this.cost = 0
+    const overrun = this.turns.isShared ? Math.max(0, this.cost - max) : 0
+    this.cost = Math.min(overrun, SKIPPED_TURNS_MAX * max)
     for (let left = max; left > 0 && this.cost < max && this.hasRoom(); left--) {
       const wake = this.waiting.shift()
       if (wake === undefined) return

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { EXCESS_WINDOW_SECONDS } from '../../../server/http/clients/excess.ts'
 import { ROOT } from '../../support/cluster/child.ts'
-import { costOf } from '../../support/cluster/process-cost.ts'
+import { costOf, ticksOf } from '../../support/cluster/process-cost.ts'
 import { isRunning, ServedCluster } from '../../support/cluster/served.ts'
 import { runShardctl } from '../../support/cluster/shardctl.ts'
 import { until } from '../../support/until.ts'
@@ -31,8 +31,8 @@ const DISK_MEGABYTES = 1_400
 /** A noise goes on for up to this long, until `health` has named it. */
 const NAMED_MS_MAX = 60_000
 const FULL_MS_MAX = 300_000
-/** The load of the data and the moves leave work behind, such as compaction. */
-const SETTLE_MS = 30_000
+/** Of one core, for all machines together, under the quiet tenant alone. */
+const SETTLED_SHARE = 0.6
 const names = values.only.split(',')
 const unknown = names.find(name => !Object.hasOwn(NOISES, name))
 if (unknown) throw new Error(`no noise is called ${unknown}: ${Object.keys(NOISES).join(', ')}`)
@@ -84,6 +84,18 @@ class Run {
     const away = noisy.filter(shard => shards[shard] !== 1)
     if (away.length > 0) await cluster.shardctl('move', away.join(), '1', '--wait')
     if (!isSame && shards[quiet] !== 2) await cluster.shardctl('move', `${quiet}`, '2', '--wait')
+  }
+
+  /** The load of the data and the moves leave work behind, such as compaction. */
+  async settle(): Promise<void> {
+    const pids = MACHINES.flatMap(number => this.cluster.children(number))
+    const ticks = () => pids.reduce((sum, pid) => sum + ticksOf(pid), 0)
+    const isSettled = async () => {
+      const before = ticks()
+      await sleep(3_000)
+      return ticks() - before < 300 * SETTLED_SHARE
+    }
+    await until('the machines have settled', isSettled, FULL_MS_MAX)
   }
 
   loginOf(tenant: string): string {
@@ -170,7 +182,7 @@ async function runOnCluster(noises: readonly string[], hasSmallDisks: boolean): 
     for (const group of values.groups.split(',')) {
       await run.place(group === 'same')
       quiet ??= await startProgram('start-quiet.ts', run.loginOf('quiet'))
-      await sleep(SETTLE_MS).then(quiet.ask)
+      await run.settle().then(quiet.ask)
       const usual = await sleep(1000 * Number(values.seconds)).then(quiet.ask)
       console.log(`${group} group, no noise: ${latencyText(usual)}`)
       for (const name of noises) {

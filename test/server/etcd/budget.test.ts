@@ -105,6 +105,19 @@ test('a backlog takes one turn at a time, in order, and delays no other lane', a
   )
 })
 
+test('beside a neighbour, a lane that overruns its turn sits out the next ones', async () => {
+  const { named, shareOf } = budgetOf()
+  const [wide, quiet] = ['a', 'b'].map(name => shareOf(name).lanes.events)
+  for (const lane of [wide, quiet]) lane.spend(1)
+  named()
+  wide.spend(1e6)
+  let hasTurn = false
+  wide.enqueue(() => (hasTurn = true))
+  let turns = 0
+  for (; !hasTurn; turns++) await quiet.turn().then(() => setImmediate())
+  assert.ok(turns > 4 && turns < 20, `${turns} turns`)
+})
+
 test('a keyspace that takes most of the thread or much memory is named only beside another', () => {
   const { claim, named, shareOf } = budgetOf()
   const work = (name: string, cost: number) => shareOf(name).lanes.small.spend(cost)
