@@ -164,7 +164,11 @@ class Run {
 }
 
 /** Returns whether all have passed. */
-async function runOnCluster(noises: readonly string[], hasSmallDisks: boolean): Promise<boolean> {
+async function runOnCluster(
+  noises: readonly string[],
+  groups: readonly string[],
+): Promise<boolean> {
+  const hasSmallDisks = noises.some(name => NOISES[name].fillsDisks)
   const cluster = await ServedCluster.init({ root: values.root, sharesSession: true })
   const disks = []
   let quiet = null
@@ -179,7 +183,7 @@ async function runOnCluster(noises: readonly string[], hasSmallDisks: boolean): 
     await cluster.shardctl('balancer', 'off')
     const run = new Run(cluster)
     await run.createTenants(noises)
-    for (const group of values.groups.split(',')) {
+    for (const group of groups) {
       await run.place(group === 'same')
       quiet ??= await startProgram('start-quiet.ts', run.loginOf('quiet'))
       await run.settle().then(quiet.ask)
@@ -226,5 +230,8 @@ function print(title: string, row, usualP99: number): void {
 }
 
 process.env.SHARDGLASS_MEMORY = String(MEMORY_BYTES)
+const placements = values.groups.split(',')
+// A store's file does not shrink, so disks can be filled only once.
 for (const [fillsDisks, noises] of Map.groupBy(names, name => NOISES[name].fillsDisks === true))
-  if (!(await runOnCluster(noises, fillsDisks))) process.exitCode = 1
+  for (const groups of fillsDisks ? placements.map(one => [one]) : [placements])
+    if (!(await runOnCluster(noises, groups))) process.exitCode = 1
