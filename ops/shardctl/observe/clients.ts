@@ -69,7 +69,7 @@ async function clients(
   ])
   if (list.nodes === 0) {
     // This fails with the usual message and exit code if the token or the network is the cause.
-    await session.shardmasters.query()
+    await session.shardmasters.upgrade()
     throw new Error(`no node reported its clients: ${list.missing[0]?.error}`)
   }
   const text = `${clientsText(list, name !== undefined)}\n\n${locksText(locks, limit)}`

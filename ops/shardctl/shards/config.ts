@@ -333,6 +333,7 @@ function configText(found: ConfigView, label = (url: string, _gid: number): stri
 
 function causeText({ cause }: ConfigView): string {
   const { op, actor, reason } = cause
+  if (op === undefined) return 'its cause is hidden from a token with a prefix'
   const who = typeof actor === 'string' && actor !== '' ? ` by ${actor}` : ''
   const why = typeof reason === 'string' && reason !== '' ? ` (${reason})` : ''
   const isOneMove = op === 'moves' && Array.isArray(cause.moves) && cause.moves.length === 1

@@ -73,6 +73,16 @@ function untilReady(count: number): Promise<void> {
   return until(`${count} ready replicas`, areReady, PATIENCE_MS)
 }
 
+test('a token with a prefix is told what it may not see', async () => {
+  const { token } = await cluster.shardmasters.tokens.create({
+    name: 'p',
+    role: 'reader',
+    prefix: 'a/',
+  })
+  assert.match((await run(`--token ${token} clients`)).text, 'restricted to a key prefix')
+  assert.match((await run(`--token ${token} config`)).text, 'its cause is hidden')
+})
+
 test('keys, streams and large bodies pass, however the nodes are hidden', async () => {
   const rows = Array.from(
     { length: 8 },
