@@ -93,6 +93,14 @@ export const ERRORS = {
     'resourceExhausted',
     'the events of one revision are too large: list again, and watch from there',
   ),
+  snapshotNeedsUpgrade: ownError(
+    'failedPrecondition',
+    'a snapshot needs cluster version 7: see shardctl upgrade',
+  ),
+  snapshotCompacted: ownError(
+    'outOfRange',
+    "the snapshot's revision was compacted before it had been read: take it again",
+  ),
   importing: ownError('unavailable', 'the keyspace is closed until shardctl keyspace import ends'),
   restoring: ownError('unavailable', 'the keyspace is closed until shardctl restore ends'),
   // Only a loader gets these two.

@@ -20,7 +20,7 @@ type Response<Descriptor> = Promise<Sent<MessageOf<Descriptor>>>
 type LeaseId = MessageOf<typeof LEASE_ID>
 
 /** etcd's default, to which it raises a shorter TTL. */
-const SECONDS_MIN = 2
+export const SECONDS_MIN = 2
 
 const lastIds = new WeakMap<KeyspaceClient, number>()
 

@@ -32,6 +32,7 @@ import {
   onlyUnrestricted,
 } from './permissions.ts'
 import { type Scope, statusOf, sweepEnded } from './scope.ts'
+import { SNAPSHOT_METHOD } from './snapshot/method.ts'
 import { LEADERLESS_MS, type Outlet, Sequence, type StreamHandler } from './stream.ts'
 import { WatchStream } from './watch/watch-stream.ts'
 import type { MessageOf, Sent } from './wire/descriptor.ts'
@@ -244,11 +245,7 @@ export const METHODS: readonly Method[] = [
       enabled: front.options.tokens !== 'open',
     }),
   ),
-  ...refused(
-    'etcdserverpb.Maintenance',
-    { Snapshot: 'maintenance/snapshot' },
-    'use shardctl backup',
-  ),
+  SNAPSHOT_METHOD,
   ...refused(
     'etcdserverpb.Maintenance',
     { Hash: 'maintenance/hash', HashKV: 'maintenance/hashkv' },

@@ -220,6 +220,12 @@ export const STATUS_RESPONSE = message({
   dbSizeInUse: [9, 'int'],
 })
 
+export const SNAPSHOT_RESPONSE = message({
+  header,
+  remaining_bytes: [2, 'int'],
+  blob: [3, 'bytes'],
+})
+
 export const AUTHENTICATE_REQUEST = message({ name: [1, 'string'], password: [2, 'string'] })
 export const AUTHENTICATE_RESPONSE = message({ header, token: [2, 'string'] })
 export const AUTH_STATUS_RESPONSE = message({ header, enabled: [2, 'bool'] })

@@ -27,6 +27,7 @@ const METHODS: Readonly<Record<Exclude<Call['type'], 'txn'>, string>> = {
   revoke: 'LeaseRevoke',
   lease: 'LeaseTimeToLive',
   leases: 'LeaseLeases',
+  snapshot: 'Snapshot',
   configure: 'configure',
   drop: 'drop',
   past: 'past',

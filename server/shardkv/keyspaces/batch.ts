@@ -24,6 +24,7 @@ import { pastOf } from './past.ts'
 import { readChanges } from './quiet-spans.ts'
 import { type Result, resultForm, VERDICTS, verdictOf } from './results.ts'
 import { EVERYTHING } from './rows.ts'
+import { snapshotPage } from './snapshot.ts'
 import { runTxn } from './txn.ts'
 
 /** With this much in its reply a batch ends, since a session has to keep that reply. */
@@ -58,7 +59,7 @@ export function runRead(view: View, call: Call, servedSince: number, total: Budg
   const refusal = loadRefusal(view, call)
   if (refusal !== null) return refusal
   if (call.type === 'txn') return runTxn(view, null, call, total)
-  const budget = sliceBudget(view.rules)
+  const budget = sliceBudget(view.rules, call.type === 'snapshot')
   const result = readPage(view, call, servedSince, budget)
   total.charge(1 + budget.spent)
   return result
@@ -74,13 +75,15 @@ function readPage(view: View, call: Call, servedSince: number, budget: Budget): 
       return pastOf(view.rows, view.header, call, budget)
     case 'folder':
       return folderOf(view.rows, view.header, call, budget)
+    case 'snapshot':
+      return snapshotPage(view, call, budget)
     case 'lease':
       return readLease(view, call, servedSince, budget)
     case 'renew':
       return deferRenewal(view, call.lease)
     case 'leases':
     case 'allLeases':
-      return listLeases(view, call.from, budget)
+      return listLeases(view, call, budget)
     case 'allKeys': {
       const { revision, load } = view.header
       const scan = { ...scanOf(EVERYTHING), cursor: call.cursor }
@@ -157,6 +160,7 @@ function write(editor: Editor, call: Call, total: Budget): Result {
     case 'lease':
     case 'leases':
     case 'folder':
+    case 'snapshot':
     case 'past':
     case 'allKeys':
     case 'allLeases':

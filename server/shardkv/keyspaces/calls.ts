@@ -120,6 +120,16 @@ export type FolderCall = {
   readonly take: number
 }
 
+/** Reads a page of the keys at `revision`, in the order of their changes (snapshot.ts). */
+export type SnapshotCall = {
+  readonly type: 'snapshot'
+  readonly revision: number
+  readonly start: Position
+  /** As in a `Cursor`, for the key of the change at `start`. */
+  readonly hop: Position | null
+  readonly hasValues: boolean
+}
+
 /** A key with the revisions that it has elsewhere. Version 0 deletes it. */
 export type LoadedKey = {
   readonly key: ByteString
@@ -161,6 +171,7 @@ export type Call =
   | ChangesCall
   | PastCall
   | FolderCall
+  | SnapshotCall
   | LoadCall
   /** These two read a page of all keys or leases, also during a load. */
   | { readonly type: 'allKeys'; readonly cursor: Cursor | null }
@@ -173,7 +184,12 @@ export type Call =
   | (Guard & { readonly type: 'revoke'; readonly lease: bigint })
   /** Reads a lease, and a page of its keys from `keysFrom` on unless that is null. */
   | { readonly type: 'lease'; readonly lease: bigint; readonly keysFrom: ByteString | null }
-  | { readonly type: 'leases'; readonly from: bigint | null }
+  /** `hasSeconds` needs cluster version 7, as a `snapshot` does. */
+  | {
+      readonly type: 'leases'
+      readonly from: bigint | null
+      readonly hasSeconds?: boolean | undefined
+    }
   /** Changes the settings that are given. With `creates`, the keyspace need not exist. */
   | (RaisedLimits & {
       readonly type: 'configure'
@@ -375,7 +391,7 @@ function callFormOf(parts: Parts): form.Form<Call> {
     renew: { lease },
     revoke: { lease, unwritable },
     lease: { lease, keysFrom: form.nullable(bound) },
-    leases: { from: form.nullable(lease) },
+    leases: { from: form.nullable(lease), hasSeconds: form.added(0, form.flag) },
     configure: {
       creates: form.flag,
       name: { ...nameForm, write: (writer, name = '') => nameForm.write(writer, name) },
@@ -396,6 +412,12 @@ function callFormOf(parts: Parts): form.Form<Call> {
     allKeys: { cursor: parts.cursor },
     allLeases: { from: form.nullable(lease) },
     folder: { prefix: bound, from: bound, take: form.uint },
+    snapshot: {
+      revision: form.uint,
+      start: positionForm,
+      hop: form.nullable(positionForm),
+      hasValues: form.flag,
+    },
   })
 }
 
@@ -436,6 +458,7 @@ export function kindOf(call: Call): CallKind {
     case 'leases':
     case 'past':
     case 'folder':
+    case 'snapshot':
     case 'allKeys':
     case 'allLeases':
       return 'read'
@@ -449,6 +472,7 @@ export function kindOf(call: Call): CallKind {
  * revision is issued twice, so any replica that has that one returns the same keys.
  */
 export function continuedRevisionOf(call: Call): number | null {
+  if (call.type === 'snapshot') return call.revision
   if (call.type !== 'txn' || call.compares.length > 0) return null
   const [only, second] = call.success
   const isPage = only?.type === 'scan' && only.cursor !== null && second === undefined

@@ -143,6 +143,24 @@ export function scanAt(
   return { revision, entries, count, next: null }
 }
 
+/**
+ * The key's last change up to the revision, which may be a deletion. If the budget ends the search,
+ * this is a later change, from which it can go on as `hop`.
+ */
+export function lastChangeAt(
+  rows: Rows,
+  key: ByteString,
+  { revision, hop }: { readonly revision: number; readonly hop: Position | null },
+  budget: Budget,
+): Position | null {
+  const asOf = { revision, end: undefined }
+  const index = indexOf(rows, key)
+  const deletedAt = index && deletionOf(rows.tombstones, key, index)
+  if (index === null || (deletedAt !== null && !isUnseen(deletedAt, asOf))) return null
+  if (!isUnseen(index.position, asOf)) return index.position
+  return walkBack(rows, key, hop ?? skipBack(index, asOf), asOf, budget)
+}
+
 function isUnseen(at: Position, { revision, end }: AsOf): boolean {
   return at.revision > revision || (at.revision === end?.revision && at.sub >= end.sub)
 }

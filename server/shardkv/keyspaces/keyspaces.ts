@@ -175,7 +175,11 @@ export class Keyspaces {
       isHeld ? AGAIN : sample(call, runRead(view, call, servedSince, budget), false),
     )
     state.stepReads.add(budget.spent * BYTES_PER_COST, context)
-    this.upkeep.memoryOf(request.id)?.work.add(budget.spent, context.now.micros)
+    const memory = this.upkeep.memoryOf(request.id)
+    memory?.work.add(budget.spent, context.now.micros)
+    for (const call of calls)
+      if (call.type === 'snapshot')
+        memory?.holds.hold(call.revision, state.time.at(context.now.micros))
     if (request.kind !== 'poll') loads.onKeyspaceCalls(shard, calls.length)
     return { type: 'ok', version: 0, value, slot: isRenewal ? NO_SLOT : state.slot }
   }

@@ -154,11 +154,22 @@ export function readLease(
   return { ...leaseResult(view, row.seconds), remainingMs, ...page }
 }
 
-export function listLeases(view: View, from: bigint | null, budget: Budget): Result {
+export function listLeases(
+  view: View,
+  { from, hasSeconds }: { readonly from: bigint | null; readonly hasSeconds?: boolean | undefined },
+  budget: Budget,
+): Result {
   const { rows, header } = view
   const leases: bigint[] = []
   const dueAt: number[] = []
-  const page = { type: 'leases', revision: header.revision, leases, dueAt } as const
+  const seconds: number[] = []
+  const page = {
+    type: 'leases',
+    revision: header.revision,
+    leases,
+    dueAt,
+    ...(hasSeconds && { seconds }),
+  } as const
   const span = { from: from === null ? '' : leaseKey(from), to: '' }
   for (const row = rows.cursor(LEASE, span); row.next();) {
     if (budget.isSpent) return { ...page, next: leaseIn(row.name) }
@@ -166,6 +177,7 @@ export function listLeases(view: View, from: bigint | null, budget: Budget): Res
     const lease = leaseIn(row.name)
     const logged = row.read(leaseForm)
     leases.push(lease)
+    seconds.push(logged.seconds)
     dueAt.push(Math.max(logged.dueAt, deferredExpiry(view, lease, logged)))
   }
   return { ...page, next: null }

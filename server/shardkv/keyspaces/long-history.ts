@@ -15,6 +15,10 @@ const FULL_SHARE = 0.8
 /** The least share of the expired revisions that one compaction takes, so that they are few. */
 const STEP_SHARE = 0.1
 
+export function isNearlyFull({ bytes, quota }: Header): boolean {
+  return bytes > FULL_SHARE * quota
+}
+
 /** The revision to compact up to for lack of room; null if there is no need, or nothing expired. */
 export function compactionForRoom(header: Header, isDiskTight: boolean): number | null {
   const { history, compacted, resumed } = header

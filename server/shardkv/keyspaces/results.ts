@@ -136,6 +136,8 @@ export type Result =
       /** When each falls due, in ms of the shard's clock. */
       readonly dueAt: readonly number[]
       readonly next: bigint | null
+      /** Their TTLs, if the call asked. */
+      readonly seconds?: readonly number[] | undefined
     }
   /** `deleted` answers the call's `deletedAt`. */
   | (Status & { readonly type: 'status'; readonly deleted?: number | undefined })
@@ -157,6 +159,14 @@ export type Result =
       readonly type: 'folder'
       readonly names: readonly FolderEntry[]
       readonly next: ByteString | null
+    }
+  /** `sizes` are those of the values, also if these are left out. `next` is null at the end. */
+  | {
+      readonly type: 'snapshot'
+      readonly entries: readonly Entry[]
+      readonly sizes: readonly number[]
+      readonly next: Position | null
+      readonly hop: Position | null
     }
 
 export type ResultOf<Type extends Result['type']> = Extract<Result, { type: Type }>
@@ -194,7 +204,13 @@ export const resultForm = form.union<Result>({
     keys: list(boundForm),
     next: nullable(boundForm),
   },
-  leases: { revision: uint, leases: list(int64), dueAt: list(uint), next: nullable(int64) },
+  leases: {
+    revision: uint,
+    leases: list(int64),
+    dueAt: list(uint),
+    next: nullable(int64),
+    seconds: form.added(0, list(uint)),
+  },
   status: {
     revision: uint,
     compacted: form.int,
@@ -225,6 +241,12 @@ export const resultForm = form.union<Result>({
   folder: {
     names: list(form.struct<FolderEntry>({ key: boundForm, revision: nullable(uint) })),
     next: nullable(boundForm),
+  },
+  snapshot: {
+    entries: list(entry),
+    sizes: list(uint),
+    next: nullable(positionForm),
+    hop: nullable(positionForm),
   },
 })
 

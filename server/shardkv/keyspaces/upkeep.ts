@@ -13,10 +13,11 @@ import type { GroupState } from '../state.ts'
 import { encodeCommand } from '../wire/command.ts'
 import { type Header, nameOf, retainedUntil } from './header.ts'
 import { firstTimerAt } from './leases.ts'
-import { compactionForRoom } from './long-history.ts'
+import { compactionForRoom, isNearlyFull } from './long-history.ts'
 import { RENEWALS_MAX, Renewals } from './renewals.ts'
 import { Rows } from './rows.ts'
 import { Segments } from './segments.ts'
+import { SweepHolds } from './sweep-holds.ts'
 
 type Context = MachineContext<never>
 
@@ -31,6 +32,7 @@ type Plan = {
   header: Header | null
   readonly segments: Segments
   readonly renewals: Renewals
+  readonly holds: SweepHolds
   /** The cost of its calls and commands (budget.ts), and its leases that have expired. */
   readonly work: DecayingRate
   readonly lapses: DecayingRate
@@ -94,7 +96,9 @@ export class Upkeep {
   }
 
   /** What only this leader knows of the keyspace; undefined if it has no row. */
-  memoryOf(id: number): Pick<Plan, 'segments' | 'renewals' | 'work' | 'lapses'> | undefined {
+  memoryOf(
+    id: number,
+  ): Pick<Plan, 'segments' | 'renewals' | 'holds' | 'work' | 'lapses'> | undefined {
     return this.plans.get(id)
   }
 
@@ -232,7 +236,7 @@ export class Upkeep {
       id,
       time,
       servedSince,
-      sweepTo: plan.sweepAt <= time ? plan.sweepTo : 0,
+      sweepTo: this.sweepDueAt(plan) <= time ? plan.sweepTo : 0,
       isDiskTight: (this.isDiskTight && plan.header?.history !== undefined) || undefined,
       renewals: plan.renewals.all(),
     } as const
@@ -268,7 +272,13 @@ export class Upkeep {
       plan.sweepAt = compacted <= sweptTo ? NEVER : time + (isFull ? 0 : SWEEP_DELAY_MS)
     }
     const expiresAt = Math.min(dueAt, retainedUntil(header))
-    return Math.min(plan.sweepAt, expiresAt - this.state.shard(shard).timeOffset)
+    return Math.min(this.sweepDueAt(plan), expiresAt - this.state.shard(shard).timeOffset)
+  }
+
+  /** A snapshot holds a sweep back only while there is room. */
+  private sweepDueAt({ header, holds, sweepAt, sweepTo }: Plan): number {
+    const needsRoom = this.isDiskTight || header === null || isNearlyFull(header)
+    return needsRoom ? sweepAt : Math.max(sweepAt, holds.endFor(sweepTo))
   }
 
   private planOf(id: number): Plan {
@@ -279,6 +289,7 @@ export class Upkeep {
       header: null,
       segments: new Segments(),
       renewals: new Renewals(),
+      holds: new SweepHolds(),
       work: new DecayingRate(),
       lapses: new DecayingRate(),
     }

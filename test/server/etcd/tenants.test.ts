@@ -6,6 +6,7 @@ import { connect } from 'node:http2'
 import { gzipSync } from 'node:zlib'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
+import { Rights } from '../../../server/base/rights.ts'
 import { REAL_ENVIRONMENT } from '../../../server/client/keyspaces/environment.ts'
 import { Outbox } from '../../../server/etcd/outbox.ts'
 import { UNREAD_MS } from '../../../server/etcd/rpcs.ts'
@@ -19,6 +20,7 @@ import {
   encodeProtobuf,
   SLICE_ITEMS,
 } from '../../../server/etcd/wire/protobuf.ts'
+import { hashToken } from '../../../server/http/gate/auth.ts'
 import { Meters } from '../../../server/http/gate/meters.ts'
 import {
   closeAll,
@@ -69,6 +71,50 @@ function rawSession(url: string) {
   return (path: string, more = {}) =>
     session.request({ ...headers, ':path': `/etcdserverpb.${path}`, ...more }).on('error', () => {})
 }
+
+/** A keyspace with this many values of 1 MiB. `reads` counts the pages that have values. */
+function snapshotsOf(mib: number, reads = { pages: 0 }) {
+  return ({ type, start, hasValues }) => {
+    if (type === 'status') return { ...STATUS, limits: {} }
+    if (type === 'leases') return { type, revision: 1_000, leases: [], next: null }
+    const revision = start.revision + 1
+    const next = revision < mib ? { revision, sub: 0 } : null
+    reads.pages += Number(hasValues)
+    const entries = [entryOf(`k${revision}`, revision)]
+    return { type, entries, sizes: [MIB.length], next, hop: null }
+  }
+}
+
+test('a snapshot needs the right to read every key', async () => {
+  const tokens = tokensOf({ app: 1, all: 1, writer: 1 })
+  const rights = { app: ['read', 'a'], all: ['read', ''], writer: ['write', ''] }
+  for (const [name, [access, prefix]] of Object.entries(rights))
+    tokens.byHash(hashToken(name)).rights = Rights.of({ permissions: [{ access, prefix }] })
+  const { post } = await start(snapshotsOf(1), tokens)
+  for (const name of Object.keys(rights)) {
+    const text = (await (await post('maintenance/snapshot', {}, name)).toArray()).join('')
+    assert.is(text.includes('permission denied'), name !== 'all', name)
+    assert.is(text.includes('"blob"'), name === 'all')
+  }
+})
+
+test("snapshots read only as fast as their clients, and take only their keyspace's share", async () => {
+  const reads = { pages: 0 }
+  const { url, post } = await start(snapshotsOf(40, reads), two(), 64)
+  const open = rawSession(url)
+  const statuses = []
+  for (let left = 4; left > 0; left--) {
+    const stream = open('Maintenance/Snapshot').end(Buffer.alloc(5))
+    statuses.push((await once(stream, 'response'))[0]['grpc-message'])
+  }
+  assert.equal(statuses, Array(4).fill(undefined))
+  const refused = await (await post('maintenance/snapshot', {})).toArray()
+  assert.match(refused.join(''), 'more than its share')
+  const { pages } = reads
+  const lines = (await (await post('maintenance/snapshot', {}, 'other')).toArray()).join('')
+  assert.is(atob(JSON.parse(lines.trim().split('\n').at(-1)).result.blob).length, 32)
+  assert.ok(reads.pages - 40 < 4 * 8, `${pages} pages, and then ${reads.pages}`)
+})
 
 test('the ranges of a transaction count together, until its response is sent', async () => {
   const { etcd } = await start(rangesOf(200), undefined, 560)
