@@ -45,6 +45,7 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     'keyspace create shop --quota 8GB --retention never',
     'keyspace credentials shop --ttl 90d',
     'keyspace import shop --from https://10.0.0.9:2379 --cacert ca.crt',
+    'keyspace import shop --from snapshot.db --prefix /shop/',
     'keyspace credentials kube kube-events --cert-dir pki',
   ],
   limit: [

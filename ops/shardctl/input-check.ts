@@ -33,7 +33,7 @@ const SINGLE: Readonly<Record<string, readonly string[]>> = {
   backup: ['--follow', '--dir'],
   recover: ['--from', '--readmit'],
   restore: ['--keyspace', '--as'],
-  'keyspace import': ['--from'],
+  'keyspace import': ['--from', '--prefix'],
   'token create': ['--role', '--prefix'],
 }
 

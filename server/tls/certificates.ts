@@ -32,9 +32,13 @@ export function certificateBlocks(pem: string): readonly string[] {
   return pem.match(BLOCK) ?? []
 }
 
-export function readKeyPair(paths: { readonly cert: string; readonly key: string }): KeyPair {
+/** By default, a key that other users can read is refused. */
+export function readKeyPair(
+  paths: { readonly cert: string; readonly key: string },
+  readKey: (path: string) => string = readSecret,
+): KeyPair {
   const chain = readCertificates(paths.cert)
-  const key = readPem(paths.key, readSecret)
+  const key = readPem(paths.key, readKey)
   if (!chain[0].checkPrivateKey(parseKey(key, paths.key))) {
     throw new Error(`the key ${paths.key} does not match the certificate ${paths.cert}`)
   }

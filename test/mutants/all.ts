@@ -6,6 +6,7 @@ import { CATCH_UP_MUTANTS } from './catch-up.ts'
 import { CONSENSUS_MUTANTS } from './consensus.ts'
 import { DETERMINISM_MUTANTS } from './determinism.ts'
 import { DURABILITY_MUTANTS } from './durability.ts'
+import { ETCD_FILE_MUTANTS } from './etcd-files.ts'
 import { FAILOVER_MUTANTS } from './failover.ts'
 import { FLOOR_MUTANTS } from './floor.ts'
 import { FOUNDING_MUTANTS } from './founding.ts'
@@ -55,4 +56,5 @@ export const ALL_MUTANTS: readonly Mutant[] = [
   ...PERMISSION_MUTANTS,
   ...ACCESS_MUTANTS,
   ...TENANT_MUTANTS,
+  ...ETCD_FILE_MUTANTS,
 ]

@@ -18,6 +18,7 @@ import {
   text,
   uint,
 } from '../../../server/base/schema.ts'
+import { beginsAsBolt } from '../../../server/etcd/snapshot/format.ts'
 import { collectAfter } from '../../../server/process/young-garbage.ts'
 import { identitySchema } from '../../../server/shardmaster/config/identity.ts'
 import { plural } from '../../cluster-state/format.ts'
@@ -238,6 +239,8 @@ async function readSignature(input: Input): Promise<Buffer> {
 }
 
 function hintFor(start: string): string {
+  if (beginsAsBolt(Buffer.from(start, 'latin1')))
+    return ": it is etcd's snapshot, which shardctl keyspace import NAME --from reads"
   if (start.startsWith('{"key"')) return ': it looks like an export, which shardctl import reads'
   if (start.startsWith('-----BEGIN AGE')) return ': it is in ASCII armor, so pipe it through age -d'
   if (start.startsWith('\x1f\x8b')) return ': it is compressed with gzip, so unpack it first'

@@ -1,7 +1,12 @@
 // The calls by which an import reads etcd, and the failures that it handles. They are apart from the
 // connection, so that the simulation runs the import without the gRPC library.
 
+import type { ByteString } from '../../../server/base/bytes.ts'
+import type { Sent } from '../../../server/etcd/wire/descriptor.ts'
 import * as wire from '../../../server/etcd/wire/messages.ts'
+import { RestoreError } from '../restore/target.ts'
+import type { Pages } from './differences.ts'
+import { pagesOf, type ReadPage } from './etcd-pages.ts'
 
 export const RANGE = ['KV/Range', wire.RANGE_REQUEST, wire.RANGE_RESPONSE] as const
 export const LEASES = ['Lease/LeaseLeases', wire.EMPTY, wire.LEASES_RESPONSE] as const
@@ -19,6 +24,25 @@ export class Setback extends Error {
 /** A response exceeds what the connection accepts. */
 export class TooLarge extends Error {
   override readonly name = 'TooLarge'
+}
+
+/** The user lacks a permission. */
+export class Denied extends RestoreError {}
+
+/** With the revision 0, each page is the current one. */
+export function keysOf(
+  etcd: {
+    call(method: typeof RANGE, request: Sent<wire.RangeRequest>): Promise<wire.RangeResponse>
+  },
+  prefix: ByteString,
+  revision: number,
+): Pages {
+  const read: ReadPage = request =>
+    etcd.call(RANGE, { ...request, revision }).catch((error: unknown) => {
+      if (error instanceof TooLarge && request.limit > 1) return null
+      throw error
+    })
+  return pagesOf(read, prefix)
 }
 
 export function compacted(): Setback {

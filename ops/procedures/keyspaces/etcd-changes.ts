@@ -1,5 +1,6 @@
-// Watches all keys of an etcd, and keeps the latest change of each until it is taken. Every revision
-// has an event, so the last one tells how far the watch has come.
+// Watches the keys of an etcd, and keeps the latest change of each until it is taken. Without a prefix
+// every revision has an event, so the last one tells how far the watch has come. With one, etcd must
+// be asked.
 
 import type { ByteString } from '../../../server/base/bytes.ts'
 import type { WatchResponse } from '../../../server/etcd/wire/messages.ts'
@@ -7,11 +8,11 @@ import type { LoadedKey } from '../../../server/shardkv/keyspaces/calls.ts'
 import { deletionOf } from './differences.ts'
 import { compacted, Setback } from './etcd-calls.ts'
 import type { EtcdConnection } from './etcd-connection.ts'
-import { ALL, loadedKeyOf } from './etcd-pages.ts'
+import { loadedKeyOf, rangeOf } from './etcd-pages.ts'
 
 export type Changes = {
   readonly keys: readonly LoadedKey[]
-  /** The revision of the last event. With `isPartial`, more events of it follow. */
+  /** The revision of the last event or report of progress. With `isPartial`, more events of it follow. */
   readonly revision: number
   readonly isPartial: boolean
   /** Whether a client has written. The deletion of a key with a lease counts as an expiry. */
@@ -19,6 +20,7 @@ export type Changes = {
 }
 
 const DELETE = 1
+const ALL_WATCHERS = -1n
 /** With this much untaken, the stream is paused. */
 const HELD_BYTES_MAX = 4 * 1024 * 1024
 const EVENT_BYTES = 250
@@ -33,13 +35,13 @@ export class EtcdChanges {
   private failure: Setback | null = null
 
   /** Watches what follows `revision`. */
-  constructor(etcd: Pick<EtcdConnection, 'watch'>, revision: number) {
+  constructor(etcd: Pick<EtcdConnection, 'watch'>, revision: number, prefix: ByteString) {
     this.revision = revision
     this.stream = etcd.watch()
     this.stream.on('data', (response: WatchResponse) => this.onResponse(response))
     this.stream.on('error', ({ message }) => this.onEnd(message))
     this.stream.on('end', () => this.onEnd('it was closed'))
-    const range = { key: ALL, range_end: ALL, start_revision: revision + 1 }
+    const range = { ...rangeOf(prefix), start_revision: revision + 1 }
     this.stream.write({ create_request: { ...range, prev_kv: true, fragment: true } })
   }
 
@@ -55,6 +57,11 @@ export class EtcdChanges {
     return { keys, revision, isPartial, isWritten }
   }
 
+  /** etcd ignores the request while the watch is behind. */
+  askForProgress(): void {
+    this.stream.write({ progress_request: {} })
+  }
+
   close(): void {
     this.stream.cancel()
   }
@@ -62,6 +69,8 @@ export class EtcdChanges {
   private onResponse(response: WatchResponse): void {
     if (response.compact_revision > 0) this.failure ??= compacted()
     if (response.canceled) this.onEnd(response.cancel_reason)
+    const isReport = response.watch_id === ALL_WATCHERS && !response.created
+    if (isReport) this.revision = Math.max(this.revision, response.header?.revision ?? 0)
     for (const { type, kv, prev_kv: previous } of response.events) {
       if (kv === null) continue
       this.held.set(kv.key, type === DELETE ? deletionOf(kv.key) : loadedKeyOf(kv))

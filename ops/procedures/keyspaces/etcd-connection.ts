@@ -16,8 +16,8 @@ import type { Descriptor, MessageOf, Sent } from '../../../server/etcd/wire/desc
 import * as wire from '../../../server/etcd/wire/messages.ts'
 import { decodeProtobuf, encodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
 import { RestoreError } from '../restore/target.ts'
-import { compacted, Setback, TooLarge } from './etcd-calls.ts'
-import { connectionFault, type EtcdTls, hostOf } from './etcd-probe.ts'
+import { compacted, Denied, Setback, TooLarge } from './etcd-calls.ts'
+import { connectionFault, type EtcdTls, hostOf, secureContextOf } from './etcd-probe.ts'
 
 export type EtcdAccess = {
   /** Members of one cluster, each with a port. */
@@ -34,6 +34,10 @@ type Answer = { readonly header: MessageOf<typeof wire.HEADER> | null }
 const WATCH = ['Watch/Watch', wire.WATCH_REQUEST, wire.WATCH_RESPONSE] as const
 const LOGIN = ['Auth/Authenticate', wire.AUTHENTICATE_REQUEST, wire.AUTHENTICATE_RESPONSE] as const
 
+const STATUS = ['Maintenance/Status', wire.EMPTY, wire.STATUS_RESPONSE] as const
+
+const NO_QUORUM =
+  'it has no leader, so its cluster lacks a quorum: repair that, or stop a member and give its member/snap/db to --from'
 const RESPONSE_BYTES_MAX = 32 * 1024 * 1024
 const RETRY_MS = 100
 const PASSING: readonly status[] = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED]
@@ -42,7 +46,7 @@ const STALE_LOGIN = /invalid auth token|revision of auth store is old|revision i
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/user name is empty/, 'give --user, or a --cert whose name is a user'],
   [/authentication failed/, 'check --user and its password'],
-  [/permission denied/, 'the user must be allowed to read all keys, as root is'],
+  [/permission denied/, 'the user must be allowed to read all keys, or those of --prefix'],
 ]
 
 export class EtcdConnection {
@@ -84,6 +88,11 @@ export class EtcdConnection {
         await sleep(RETRY_MS)
       }
     }
+  }
+
+  /** A member responds to this without a quorum. Null if it does not, or keeps it for root. */
+  status(): Promise<MessageOf<typeof wire.STATUS_RESPONSE> | null> {
+    return this.attempt(STATUS, {}).catch(() => null)
   }
 
   watch(): ClientDuplexStream<Sent<wire.WatchRequest>, wire.WatchResponse> {
@@ -146,13 +155,18 @@ export class EtcdConnection {
     const isEtcds = /^(etcdserver|auth|shardglass):/.test(details)
     const fault = isEtcds ? null : await connectionFault(url, this.access.tls, this.timeoutMs)
     const advice = ADVICE.find(([text]) => text.test(details))?.[1]
-    const cause = fault ?? (advice === undefined ? details : `${details}; ${advice}`)
     const kind = PASSING.includes(code) ? 'unavailable' : 'conflict'
-    return new RestoreError(kind, `cannot read etcd at ${url.origin}: ${cause}`)
+    const lacksQuorum =
+      fault === null && kind === 'unavailable' && (await this.status())?.leader === 0n
+    const cause = lacksQuorum
+      ? NO_QUORUM
+      : (fault ?? (advice === undefined ? details : `${details}; ${advice}`))
+    const Failure = code === status.PERMISSION_DENIED ? Denied : RestoreError
+    return new Failure(kind, `cannot read etcd at ${url.origin}: ${cause}`)
   }
 }
 
-function clientOf(url: URL, { ca, cert, key, rejectUnauthorized }: EtcdTls): Client {
+function clientOf(url: URL, tls: EtcdTls): Client {
   const host = hostOf(url)
   const options = {
     'grpc.enable_channelz': 0,
@@ -167,8 +181,8 @@ function clientOf(url: URL, { ca, cert, key, rejectUnauthorized }: EtcdTls): Cli
   const isSecure = url.protocol === 'https:'
   const address = `${url.hostname}:${url.port || (isSecure ? 443 : 80)}`
   if (!isSecure) return new Client(`dns:${address}`, credentials.createInsecure(), options)
-  const secure = credentials.createSsl(ca, key, cert, {
-    rejectUnauthorized,
+  const secure = credentials.createFromSecureContext(secureContextOf(tls), {
+    rejectUnauthorized: tls.rejectUnauthorized,
     checkServerIdentity: (_: string, peer: PeerCertificate) => checkServerIdentity(host, peer),
   })
   // The library would send an IP address as the server's name, which Node warns of.

@@ -5,18 +5,23 @@
 // The holder of a lock writes nothing, and only renews its lease, usually after a third of the TTL.
 // So a lease with keys counts as abandoned only after half its TTL without a renewal.
 
+import type { ByteString } from '../../../server/base/bytes.ts'
+import type { LoadedKey } from '../../../server/shardkv/keyspaces/calls.ts'
 import type { Status } from '../../../server/shardkv/keyspaces/results.ts'
 import { bytesText, durationText, plural } from '../../cluster-state/format.ts'
 import { RestoreError } from '../restore/target.ts'
-import { LEASES, RANGE, Setback, TIME_TO_LIVE, TooLarge } from './etcd-calls.ts'
+import type { Pages } from './differences.ts'
+import { Denied, keysOf, LEASES, RANGE, Setback, TIME_TO_LIVE, TooLarge } from './etcd-calls.ts'
 import { EtcdChanges } from './etcd-changes.ts'
 import type { EtcdConnection } from './etcd-connection.ts'
-import { ALL, type PageRequest, pagesOf } from './etcd-pages.ts'
+import { rangeOf } from './etcd-pages.ts'
 import type { Leases, Loader, Tally } from './loader.ts'
 
 export type ImportOptions = {
   readonly etcd: Pick<EtcdConnection, 'call' | 'watch' | 'timeoutMs'>
   readonly loader: Loader
+  /** Only these keys and their leases are copied, and only their clients have to stop. */
+  readonly prefix?: ByteString
   /** How long no client may have written, or renewed a lease. */
   readonly idleMs: number
   /** The longest wait for the next renewal of a lease that has keys. */
@@ -38,9 +43,14 @@ const EVENTS_POLL_MS = 5
 /** During a wait the leases are read this often, since one that has ended is not waited for. */
 const LEASES_POLL_MS = 10_000
 const LEASE_CALLS_MAX = 64
+/** In older releases a report of progress overtakes the events of a watch that has just begun. */
+const WATCH_START_MS = 500
 
 export class EtcdImport {
   private readonly options: ImportOptions
+  private readonly prefix: ByteString
+  /** The leases that keys with the prefix have had since the last pass began. */
+  private readonly seenLeases = new Set<bigint>()
   /** The revision of etcd whose keys the keyspace has; null before a whole pass. */
   private revision: number | null = null
   /** When a client of etcd was last seen to be active, or else when the copy began. */
@@ -56,6 +66,7 @@ export class EtcdImport {
 
   constructor(options: ImportOptions) {
     this.options = options
+    this.prefix = options.prefix ?? ''
   }
 
   async run(): Promise<Imported> {
@@ -101,9 +112,8 @@ export class EtcdImport {
     const speed = ({ bytes }: Tally): string =>
       `${bytesText(bytes)}, ${bytesText((1000 * bytes) / (this.now() - startedAt))}/s`
     const activity = isComparison ? 'comparing' : 'copying'
-    const tally = await loader.match(
-      pagesOf(request => this.readPage(request, revision)),
-      sofar => onProgress(`${activity}: ${sofar.keys} of ${plural(count, 'key')}, ${speed(sofar)}`),
+    const tally = await loader.match(this.pages(revision), sofar =>
+      onProgress(`${activity}: ${sofar.keys} of ${plural(count, 'key')}, ${speed(sofar)}`),
     )
     const keys = `${plural(tally.keys, 'key')} at revision ${revision} (${speed(tally)})`
     const { changed } = tally
@@ -117,22 +127,28 @@ export class EtcdImport {
   }
 
   private count(revision: number) {
-    return this.options.etcd.call(RANGE, { key: ALL, range_end: ALL, count_only: true, revision })
+    return this.options.etcd.call(RANGE, { ...rangeOf(this.prefix), count_only: true, revision })
   }
 
-  private readPage(request: PageRequest, revision: number) {
-    return this.options.etcd.call(RANGE, { ...request, revision }).catch((error: unknown) => {
-      if (error instanceof TooLarge && request.limit > 1) return null
-      throw error
-    })
+  private async *pages(revision: number): Pages {
+    this.seenLeases.clear()
+    for await (const page of keysOf(this.options.etcd, this.prefix, revision)) {
+      this.noteLeases(page)
+      yield page
+    }
+  }
+
+  private noteLeases(keys: readonly LoadedKey[]): void {
+    for (const { lease } of keys) if (lease !== 0n) this.seenLeases.add(lease)
   }
 
   /** Applies etcd's changes until it is idle, and copies its leases. Resolves to its revision. */
   private async follow(from: number): Promise<number> {
     const { etcd, loader } = this.options
-    const changes = new EtcdChanges(etcd, from)
+    const changes = new EtcdChanges(etcd, from, this.prefix)
     let rereadAt = this.now() + LEASES_POLL_MS
     try {
+      if (this.prefix !== '') await loader.environment.sleep(WATCH_START_MS)
       for (;;) {
         await this.catchUp(changes)
         if (this.idleInMs <= 0 || this.now() >= rereadAt) {
@@ -170,11 +186,13 @@ export class EtcdImport {
   /** Resolves to a revision that includes all that etcd had at the call. */
   private async catchUp(changes: EtcdChanges): Promise<number> {
     const { etcd, loader, onProgress } = this.options
-    const current = (await etcd.call(RANGE, { key: ALL, count_only: true })).header?.revision ?? 0
+    const { key } = rangeOf(this.prefix)
+    const current = (await etcd.call(RANGE, { key, count_only: true })).header?.revision ?? 0
     if (current < (this.revision ?? 0)) throw new Setback("etcd's revision has gone back")
     for (let heardAt = this.now(); ;) {
       const { keys, revision, isPartial, isWritten } = changes.take()
-      for (const key of keys) await loader.set(key)
+      this.noteLeases(keys)
+      for (const entry of keys) await loader.set(entry)
       await loader.flush()
       this.revision = revision
       this.isVerified &&= !isWritten
@@ -184,6 +202,7 @@ export class EtcdImport {
         return revision
       }
       onProgress(`catching up: revision ${revision} of ${current}`)
+      if (this.prefix !== '') changes.askForProgress()
       if (keys.length > 0) heardAt = this.now()
       else if (this.now() - heardAt < etcd.timeoutMs) await loader.environment.sleep(EVENTS_POLL_MS)
       else throw new Setback(`etcd has sent no event for revision ${revision + 1}`)
@@ -193,12 +212,15 @@ export class EtcdImport {
   /** A renewal changes no revision, but shows in the lease's remaining time. */
   private async readLeases(): Promise<Leases> {
     const { etcd } = this.options
-    const { leases: listed } = await etcd.call(LEASES, {})
+    const listed =
+      this.prefix === ''
+        ? (await etcd.call(LEASES, {})).leases.map(({ ID }) => ID)
+        : [...this.seenLeases]
     const leases = new Map<bigint, number>()
     this.leasesWatchedUntil = 0
-    const read = async ({ ID }: { readonly ID: bigint }): Promise<void> => {
+    const read = async (ID: bigint): Promise<void> => {
       const { TTL, grantedTTL } = await etcd.call(TIME_TO_LIVE, { ID })
-      if (grantedTTL <= 0) return
+      if (grantedTTL <= 0 || (this.prefix !== '' && !(await this.hasKeys(ID)))) return
       leases.set(ID, grantedTTL)
       // etcd rounds the remaining time down, so the renewal may be up to a second later than this.
       const renewedAt = this.now() - 1000 * Math.max(0, grantedTTL - TTL)
@@ -227,8 +249,9 @@ export class EtcdImport {
 
   private hasKeys(ID: bigint): Promise<boolean> {
     return this.options.etcd.call(TIME_TO_LIVE, { ID, keys: true }).then(
-      ({ keys }) => keys.length > 0,
-      (error: unknown) => error instanceof TooLarge || Promise.reject(error),
+      ({ keys }) => keys.some(key => key.startsWith(this.prefix)),
+      (error: unknown) =>
+        error instanceof TooLarge || error instanceof Denied || Promise.reject(error),
     )
   }
 

@@ -1,10 +1,10 @@
-// Reads all keys of an etcd at one revision. For each page etcd counts the whole rest of the range, so
+// Reads a range of an etcd's keys in pages. For each page etcd counts the whole rest of the range, so
 // plain paging takes quadratic time. A range with many pages left is therefore cut in two.
 
 import type { ByteString } from '../../../server/base/bytes.ts'
 import { KEYSPACE_KEY_BYTES_MAX } from '../../../server/base/limits.ts'
 import type { KeyValue, RangeResponse } from '../../../server/etcd/wire/messages.ts'
-import type { LoadedKey } from '../../../server/shardkv/keyspaces/calls.ts'
+import { type LoadedKey, spanOfPrefix } from '../../../server/shardkv/keyspaces/calls.ts'
 import type { Pages } from './differences.ts'
 
 export type PageRequest = {
@@ -27,9 +27,15 @@ const LIMIT_FIRST = 8
 /** Counting this many keys costs etcd about as much as the further call that a cut adds. */
 const REST_MAX = 10_000
 
-export async function* pagesOf(read: ReadPage): Pages {
-  const parts: Part[] = [{ end: ALL, first: null }]
-  let from = ALL
+export function rangeOf(prefix: ByteString): Omit<PageRequest, 'limit'> {
+  const { from, to } = spanOfPrefix(prefix)
+  return { key: from || ALL, range_end: to || ALL }
+}
+
+export async function* pagesOf(read: ReadPage, prefix: ByteString = ''): Pages {
+  const range = rangeOf(prefix)
+  const parts: Part[] = [{ end: range.range_end, first: null }]
+  let from = range.key
   let limit = LIMIT_FIRST
   for (let part = parts.at(-1); part !== undefined; part = parts.at(-1)) {
     const page = await read({ key: from, range_end: part.end, limit })

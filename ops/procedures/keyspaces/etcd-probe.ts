@@ -2,7 +2,12 @@
 
 import { once } from 'node:events'
 import { connect as connectPlain, type Socket } from 'node:net'
-import { connect as connectSecure, TLSSocket } from 'node:tls'
+import {
+  connect as connectSecure,
+  createSecureContext,
+  type SecureContext,
+  TLSSocket,
+} from 'node:tls'
 
 /** In PEM. Without `ca`, the system's CAs are trusted. */
 export type EtcdTls = {
@@ -25,10 +30,9 @@ export async function connectionFault(
 ): Promise<string | null> {
   const isSecure = url.protocol === 'https:'
   const place = { host: hostOf(url), port: Number(url.port || (isSecure ? 443 : 80)) }
-  const { ca, cert, key, rejectUnauthorized } = tls
-  const files = { ca: ca ?? undefined, cert: cert ?? undefined, key: key ?? undefined }
+  const secure = { secureContext: secureContextOf(tls), rejectUnauthorized: tls.rejectUnauthorized }
   const socket: Socket = isSecure
-    ? connectSecure({ ...place, ...files, rejectUnauthorized, ALPNProtocols: ['h2'] })
+    ? connectSecure({ ...place, ...secure, ALPNProtocols: ['h2'] })
     : connectPlain(place)
   socket.setTimeout(timeoutMs, () => socket.destroy(new Error('it does not respond')))
   socket.once('end', () => socket.destroy(Object.assign(new Error(), { code: 'ECONNRESET' })))
@@ -41,6 +45,12 @@ export async function connectionFault(
   } finally {
     socket.destroy()
   }
+}
+
+/** As in Go, any certificate in `ca` is trusted: also an intermediate one, or the server's own. */
+export function secureContextOf({ ca, cert, key }: EtcdTls): SecureContext {
+  const files = { ca: ca ?? undefined, cert: cert ?? undefined, key: key ?? undefined }
+  return createSecureContext({ ...files, allowPartialTrustChain: true })
 }
 
 export function hostOf({ hostname }: URL): string {

@@ -18,6 +18,11 @@ export type EtcdUser = {
 }
 
 export type EtcdPermission = MessageOf<typeof PERMISSION>
+/** As etcd stores them. */
+export type Accounts = {
+  readonly users: readonly MessageOf<typeof STORED_USER>[]
+  readonly roles: readonly MessageOf<typeof STORED_ROLE>[]
+}
 
 const NAME = message({ name: [1, 'string'] })
 const NAMES = message({ header: [1, HEADER], names: [2, 'string', 'repeated'] })
@@ -25,22 +30,33 @@ const NAMES = message({ header: [1, HEADER], names: [2, 'string', 'repeated'] })
 const PERMISSION = message({ type: [1, 'int'], key: [2, 'key'], end: [3, 'key'] })
 const ROLE = message({ header: [1, HEADER], permissions: [2, PERMISSION, 'repeated'] })
 
+export const STORED_USER = message({ name: [1, 'string'], roles: [3, 'string', 'repeated'] })
+export const STORED_ROLE = message({
+  name: [1, 'string'],
+  permissions: [2, PERMISSION, 'repeated'],
+})
+
 /** Needs the role `root`, or an etcd without authentication. */
-export async function readUsers(etcd: EtcdConnection): Promise<readonly EtcdUser[]> {
-  const users: EtcdUser[] = []
-  for (const name of (await etcd.call(['Auth/UserList', EMPTY, NAMES], {})).names) {
-    const { names: roles } = await etcd.call(['Auth/UserGet', NAME, NAMES], { name })
-    if (roles.includes('root')) {
-      users.push({ name, permissions: null, others: [] })
-      continue
-    }
-    const all: EtcdPermission[] = []
-    for (const role of roles)
-      all.push(...(await etcd.call(['Auth/RoleGet', NAME, ROLE], { name: role })).permissions)
-    const permissions = all.flatMap(one => permissionOf(one) ?? [])
-    users.push({ name, permissions, others: all.filter(one => permissionOf(one) === null) })
+export async function readAccounts(etcd: EtcdConnection): Promise<Accounts> {
+  const users: MessageOf<typeof STORED_USER>[] = []
+  for (const name of (await etcd.call(['Auth/UserList', EMPTY, NAMES], {})).names)
+    users.push({ name, roles: (await etcd.call(['Auth/UserGet', NAME, NAMES], { name })).names })
+  const roles: MessageOf<typeof STORED_ROLE>[] = []
+  for (const name of new Set(users.flatMap(user => user.roles)).difference(new Set(['root']))) {
+    const { permissions } = await etcd.call(['Auth/RoleGet', NAME, ROLE], { name })
+    roles.push({ name, permissions })
   }
-  return users
+  return { users, roles }
+}
+
+export function usersOf({ users, roles }: Accounts): readonly EtcdUser[] {
+  const byRole = new Map(roles.map(({ name, permissions }) => [name, permissions]))
+  return users.map(({ name, roles: own }) => {
+    if (own.includes('root')) return { name, permissions: null, others: [] }
+    const all = own.flatMap(role => byRole.get(role) ?? [])
+    const permissions = all.flatMap(one => permissionOf(one) ?? [])
+    return { name, permissions, others: all.filter(one => permissionOf(one) === null) }
+  })
 }
 
 function permissionOf({ type, key, end }: EtcdPermission): Permission | null {

@@ -2,6 +2,7 @@
 // does not take leases back in time: the live ones keep their live keys, and no key with a lease
 // comes from the backup. Only a keyspace that knows nothing of the backup's leases gets them.
 
+import type { LoadPurpose } from '../../../server/shardkv/keyspaces/calls.ts'
 import { UNSTARTED } from '../../../server/shardkv/keyspaces/leases.ts'
 import type { Status } from '../../../server/shardkv/keyspaces/results.ts'
 import { plural } from '../../cluster-state/format.ts'
@@ -10,6 +11,8 @@ import type { Loader, Tally } from './loader.ts'
 import type { SavedKeyspace } from './saved-keyspace.ts'
 
 export type RestorePlan = {
+  /** Default: `restoring`. */
+  readonly purpose?: LoadPurpose
   /** Whether the keyspace may have keys. */
   readonly replaces: boolean
   /** The time of the backup, in ms. */
@@ -34,9 +37,9 @@ export async function restoreInto(
   plan: RestorePlan,
   { onClearing, onProgress }: Listeners,
 ): Promise<Status> {
-  const { replaces, asOf, revision } = plan
+  const { purpose = 'restoring', replaces, asOf, revision } = plan
   await checkLeases(loader, plan)
-  await loader.begin({ purpose: 'restoring', replaces, asOf }, onClearing)
+  await loader.begin({ purpose, replaces, asOf }, onClearing)
   const keepsLeases = await keepsOwnLeases(loader, plan)
   // Loaded leases tell a repetition of this restore that it is to load the rest.
   if (!keepsLeases) await loader.matchLeases(saved.leases)

@@ -5,6 +5,7 @@ import type {
   Environment,
   KeyspaceClient,
 } from '../../../server/client/keyspaces/keyspace-client.ts'
+import { hasCode, ShardglassError } from '../../../server/client/problem.ts'
 import { collectAfter } from '../../../server/process/young-garbage.ts'
 import {
   type Call,
@@ -14,16 +15,11 @@ import {
   type LoadedLease,
   type LoadPurpose,
 } from '../../../server/shardkv/keyspaces/calls.ts'
-import {
-  GREATEST_LIMITS,
-  LEAST_LIMITS,
-  type Limits,
-} from '../../../server/shardkv/keyspaces/limits.ts'
+import { LEAST_LIMITS } from '../../../server/shardkv/keyspaces/limits.ts'
 import type { Result, ResultOf, Status } from '../../../server/shardkv/keyspaces/results.ts'
-import { keyText } from '../../../server/telemetry/keys/key-text.ts'
-import { bytesText } from '../../cluster-state/format.ts'
 import { RestoreError } from '../restore/target.ts'
 import { deletionOf, differences, type Pages } from './differences.ts'
+import { excessOf, overQuota } from './survey.ts'
 
 export type LoaderOptions = {
   readonly name: string
@@ -32,6 +28,8 @@ export type LoaderOptions = {
   readonly timeoutMs: number
   /** Awaited before this many bytes are sent. */
   readonly throttle?: (bytes: number) => Promise<void>
+  /** How long the cluster may be away during the load, and whom to tell. Default: not at all. */
+  readonly outages?: { readonly waitMs: number; readonly onWait: (cause: string) => void }
 }
 
 /** The keys that a pass has left in the keyspace so far, and how many keys it has changed. */
@@ -44,8 +42,9 @@ export type Leases = ReadonlyMap<bigint, number>
 const CALL_BYTES = 256 * 1024
 const CALLS_IN_FLIGHT_MAX = 4
 const POLL_MS = 20
-/** The characters of a key that a message shows. */
-const SHOWN_MAX = 120
+const OUTAGE_POLL_MS = 500
+/** The statuses of HTTP that waiting does not change. */
+const REFUSALS = [400, 401, 403, 409, 413]
 
 export class Loader {
   readonly name: string
@@ -54,7 +53,9 @@ export class Loader {
   /** Whether this loader may have closed the keyspace, and not opened it again. */
   isClosed = false
   private readonly options: LoaderOptions
-  private readonly loader: number
+  /** Each `begin` draws a new one, so that calls of an earlier attempt cannot arrive late. */
+  private loader = 0
+  private hasBegun = false
   private readonly inFlight: Promise<unknown>[] = []
   private unsent: LoadedKey[] = []
   private unsentBytes = 0
@@ -66,7 +67,6 @@ export class Loader {
     this.id = options.client.id
     this.environment = options.client.environment
     this.options = options
-    this.loader = this.environment.randomId()
   }
 
   status(): Promise<Status> {
@@ -80,8 +80,42 @@ export class Loader {
   ): Promise<void> {
     await this.wiped(onWait)
     this.isClosed = true
-    await this.call({ type: 'beginLoad', loader: this.loader, ...load }, 'done')
+    this.loader = this.environment.randomId()
+    // Another loader may have opened the keyspace since this one began.
+    const replaces = load.replaces && !this.hasBegun
+    await this.call({ type: 'beginLoad', loader: this.loader, ...load, replaces }, 'done')
+    this.hasBegun = true
     await this.wiped(onWait)
+  }
+
+  /** Repeats `load`, which calls `begin`, after each outage of the cluster. */
+  async persistently<T>(load: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await load()
+      } catch (error) {
+        const { loading } = await this.statusAfter(error)
+        if (this.hasBegun && loading === null) throw this.superseded()
+        this.inFlight.length = 0
+        this.unsent = []
+        this.unsentBytes = 0
+      }
+    }
+  }
+
+  /** Waits for the cluster, if `error` is of an outage. Otherwise it throws that. */
+  private async statusAfter(error: unknown): Promise<Status> {
+    const { outages } = this.options
+    if (outages === undefined || !isOutage(error)) throw error
+    outages.onWait(error.message)
+    for (const endAt = this.environment.nowMs() + outages.waitMs; ;) {
+      await this.environment.sleep(OUTAGE_POLL_MS)
+      try {
+        return await this.status()
+      } catch (again) {
+        if (!isOutage(again) || this.environment.nowMs() >= endAt) throw again
+      }
+    }
   }
 
   private async wiped(onWait: (status: Status) => void): Promise<void> {
@@ -173,7 +207,12 @@ export class Loader {
     if (status.bytes >= status.quota) throw this.overQuota(status)
     if (status.keys !== keys)
       throw new RestoreError('conflict', `${this.name} has ${status.keys} keys, not ${keys}`)
-    const ended = await this.call({ type: 'endLoad', loader: this.loader, revision }, 'done')
+    const ended = await this.call({ type: 'endLoad', loader: this.loader, revision }, 'done').catch(
+      async (error: unknown) => {
+        const after = await this.statusAfter(error)
+        return after.loading === null ? after : Promise.reject(error)
+      },
+    )
     this.isClosed = false
     return { ...status, revision: ended.revision }
   }
@@ -214,9 +253,9 @@ export class Loader {
   }
 }
 
-export function overQuota(name: string, quota: number, what: string): RestoreError {
-  const advice = `raise it with shardctl keyspace set ${name} --quota SIZE`
-  return new RestoreError('conflict', `${what} into the quota of ${bytesText(quota)}: ${advice}`)
+function isOutage(error: unknown): error is ShardglassError {
+  if (!(error instanceof ShardglassError) || hasCode(error, 'shard-lost', 'disk-full')) return false
+  return !REFUSALS.includes(error.status ?? 0)
 }
 
 export function notEmpty(name: string, { loading, keys, leases }: Status): RestoreError {
@@ -226,19 +265,4 @@ export function notEmpty(name: string, { loading, keys, leases }: Status): Resto
       : `has an unfinished ${loading === 'importing' ? 'import' : 'restore'}`
   const advice = `give another name, or run shardctl keyspace delete ${name}`
   return new RestoreError('not-empty', `the keyspace ${name} ${state}: ${advice}`)
-}
-
-/** Why the keyspace cannot take this key, and what to do; null if it can. */
-function excessOf({ key, value, version }: LoadedKey, limits: Limits, name: string): string | null {
-  const isLongKey = key.length > limits.keyBytes
-  if (!isLongKey && (version === 0 || value.length <= limits.requestBytes)) return null
-  const [what, bytes, limit] = isLongKey
-    ? (['the key', key.length, 'keyBytes'] as const)
-    : (['the value of', value.length, 'requestBytes'] as const)
-  const text = keyText(key)
-  const shown = JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text)
-  const size = `${what} ${shown} has ${bytes} bytes, and the limit is ${limits[limit]}`
-  if (bytes > GREATEST_LIMITS[limit]) return `${size}: delete or shorten it at the source`
-  if (isLongKey) return `${size} below cluster version 7: see shardctl upgrade`
-  return `${size}: raise it with shardctl keyspace set ${name} --max-request-bytes SIZE`
 }

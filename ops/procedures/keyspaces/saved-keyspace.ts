@@ -21,13 +21,12 @@ import { isoOf, type Snapshot } from '../backup/snapshot.ts'
 import { SortedEntries } from '../restore/sorted-entries.ts'
 import { RestoreError } from '../restore/target.ts'
 import type { Pages } from './differences.ts'
+import { rowBytesOf } from './survey.ts'
 
 type Source = Pick<Snapshot, 'writes' | 'inventory'>
 type OnRead = (bytes: number) => void
 
 const KINDS = [HEADER, LEASE, CHANGE]
-/** The most that the rows of a key take beside its value and three copies of its name. */
-const KEY_ROWS_BYTES = 110
 const LEASE_ROWS_BYTES = 70
 const PAGE_BYTES = 256 * 1024
 const NAMES_SHOWN_MAX = 10
@@ -61,10 +60,10 @@ export class SavedKeyspace {
     }
     let lacksLease = false
     for await (const page of this.pages()) {
-      for (const { key, value, lease } of page) {
+      for (const entry of page) {
         this.keys += 1
-        this.bytes += KEY_ROWS_BYTES + (lease === 0n ? 2 : 3) * key.length + value.length
-        lacksLease ||= lease !== 0n && !this.leases.has(lease)
+        this.bytes += rowBytesOf(entry)
+        lacksLease ||= entry.lease !== 0n && !this.leases.has(entry.lease)
       }
     }
     this.bytes += LEASE_ROWS_BYTES * this.leases.size

@@ -1,6 +1,7 @@
 // Decodes an input file as UTF-8, or in a named encoding. Invalid bytes are an error, never replaced.
 
 import { TextDecoder } from 'node:util'
+import { beginsAsBolt } from '../../../server/etcd/snapshot/format.ts'
 import { UsageError } from '../session.ts'
 
 /** Drops a byte-order mark. */
@@ -10,6 +11,8 @@ export async function* textOf(
 ): AsyncGenerator<string> {
   let decoder: TextDecoder | undefined
   for await (const chunk of input) {
+    if (decoder === undefined && beginsAsBolt(Buffer.from(chunk)))
+      throw new UsageError("the file is etcd's snapshot: use shardctl keyspace import NAME --from")
     // Not before the loop, which is what handles an error of the stream.
     decoder ??= decoderOf(encoding)
     yield decode(decoder, Buffer.from(chunk))

@@ -1,6 +1,6 @@
 // `shardctl keyspace`: create, list, change, import and delete the keyspaces that etcd clients use.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { periodText } from '../../../server/base/duration.ts'
 import type { ListedKeyspace } from '../../../server/client/keyspaces/catalog.ts'
 import { escaped } from '../../../server/process/log.ts'
@@ -61,16 +61,26 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
   withSettings(group.command('set <name>'))
     .description("change a keyspace's quota, retention or limits")
     .action(run(set))
-  group
-    .command('import <name>')
+  withEtcdctlFlags(group.command('import <name>'))
     .description(
-      'copy a running etcd into an empty keyspace; ends once etcd is idle. If interrupted, run it again',
+      'copy a running etcd, or its snapshot, into an empty keyspace. If interrupted, run it again',
     )
-    .requiredOption('--from <urls>', "etcd's client URLs, as for etcdctl --endpoints")
+    .option(
+      '--from <source>',
+      "etcd's client URLs (or ETCDCTL_ENDPOINTS), a snapshot, or a member's db",
+    )
+    .option(
+      '--prefix <prefix>',
+      'copy only the keys that begin so, and wait only for their clients',
+    )
+    .option('--replace', "delete the keyspace's keys for those of the file; its credentials stay")
     .option('--cacert <path>', "etcd's CA (or ETCDCTL_CACERT)")
     .option('--cert <path>', 'client certificate for etcd (or ETCDCTL_CERT)')
     .option('--key <path>', 'its key (or ETCDCTL_KEY)')
-    .option('--insecure-skip-tls-verify', "do not check etcd's certificate")
+    .option(
+      '--insecure-skip-tls-verify',
+      "do not check etcd's certificate (or ETCDCTL_INSECURE_SKIP_TLS_VERIFY)",
+    )
     .option('--user <name>', "etcd's user, or NAME:PASSWORD (or ETCDCTL_USER)")
     .option('--password <text>', 'its password (or ETCDCTL_PASSWORD)')
     .option('--idle-for <duration>', 'how long etcd must get no write or renewal', '15s')
@@ -88,6 +98,19 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
     .description('delete a keyspace with all its keys, and revoke its tokens')
     .option('--yes', 'do not ask for confirmation')
     .action(run(remove))
+}
+
+/** Scripts pass these to etcdctl. The help leaves them out. */
+function withEtcdctlFlags(command: Command): Command {
+  for (const name of ['command-timeout', 'dial-timeout', 'keepalive-time', 'keepalive-timeout'])
+    command.addOption(new Option(`--${name} <duration>`).hideHelp())
+  for (const value of [true, false])
+    for (const [flag, implied] of [
+      ['insecure-skip-tls-verify', { insecureSkipTlsVerify: value }],
+      ['insecure-transport', { insecureTransport: value }],
+    ] as const)
+      command.addOption(new Option(`--${flag}=${value}`).implies(implied).hideHelp())
+  return command
 }
 
 function withSettings(command: Command): Command {

@@ -3,22 +3,13 @@
 import { textOf } from '../../../server/base/bytes.ts'
 import { ACCESSES, ALL_KEYS, TOKEN_NAME } from '../../../server/base/tokens.ts'
 import { escaped } from '../../../server/process/log.ts'
-import type { EtcdConnection } from '../../procedures/keyspaces/etcd-connection.ts'
-import { type EtcdUser, readUsers } from '../../procedures/keyspaces/etcd-users.ts'
-import { RestoreError } from '../../procedures/restore/target.ts'
+import { type Accounts, type EtcdUser, usersOf } from '../../procedures/keyspaces/etcd-users.ts'
 import { quoted } from './credentials.ts'
 
 /** Lines for a shell, in which what cannot be matched is a comment. */
-export async function credentialCommands(
-  etcd: EtcdConnection,
-  keyspace: string,
-): Promise<readonly string[]> {
-  try {
-    return (await readUsers(etcd)).flatMap(user => linesOf(user, keyspace))
-  } catch (error) {
-    if (!(error instanceof RestoreError)) throw error
-    return ["# etcd's users could not be read: that needs its role root"]
-  }
+export function credentialCommands(accounts: Accounts | null, keyspace: string): readonly string[] {
+  if (accounts === null) return ["# etcd's users could not be read: that needs its role root"]
+  return usersOf(accounts).flatMap(user => linesOf(user, keyspace))
 }
 
 function linesOf({ name, permissions, others }: EtcdUser, keyspace: string): readonly string[] {

@@ -21,7 +21,7 @@ type Load = {
 export function loaderOf(
   session: Session,
   keyspace: NamedKeyspace,
-  pace: Pick<LoaderOptions, 'throttle'> = {},
+  pace: Pick<LoaderOptions, 'throttle' | 'outages'> = {},
 ): Loader {
   const client = clientOf(session, keyspace)
   return new Loader({ name: keyspace.name, client, timeoutMs: session.timeoutMs, ...pace })

@@ -15,8 +15,9 @@ import {
   type RestorePlan,
   restoreInto,
 } from '../../procedures/keyspaces/keyspace-restore.ts'
-import { type Loader, notEmpty, overQuota } from '../../procedures/keyspaces/loader.ts'
+import { type Loader, notEmpty } from '../../procedures/keyspaces/loader.ts'
 import { SavedKeyspace } from '../../procedures/keyspaces/saved-keyspace.ts'
+import { overQuota } from '../../procedures/keyspaces/survey.ts'
 import type { Target } from '../../procedures/restore/target.ts'
 import { backupJson, backupText, meter } from '../backup/source.ts'
 import { catalogOf } from '../keyspaces/catalog.ts'

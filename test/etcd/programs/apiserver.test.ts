@@ -9,6 +9,7 @@ import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
 import { freePorts } from '../../../ops/machine/local/ports.ts'
 import { assertListed, eventually, ProgramRig } from '../../support/etcd/program-rig.ts'
+import { etcdctl, startRealEtcd } from '../../support/etcd/real-etcd.ts'
 import { isInstalled } from '../../support/languages.ts'
 import { selfSigned } from '../../support/network/tls-files.ts'
 import { until } from '../../support/until.ts'
@@ -28,6 +29,9 @@ let agent = null
 let port = 0
 let watched = ''
 let secondPage = ''
+let apiserver = null
+let flags = []
+let etcd = null
 
 function open(method: string, path: string, body?: object) {
   const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json' }
@@ -87,6 +91,16 @@ function flagsOf(serving): readonly string[] {
   }).map(([name, value]) => `--${name}=${value}`)
 }
 
+async function startApiServer(): Promise<void> {
+  apiserver = rig.run('kube-apiserver', ['kube-apiserver', ...flags])
+  for (const path of ['/readyz', '/api/v1/namespaces/default']) {
+    await until(path, async () => {
+      assert.ok(apiserver.isRunning, apiserver.output)
+      return (await api('GET', path).catch(() => null))?.http === 200
+    })
+  }
+}
+
 const step = isInstalled('kube-apiserver') ? test : test.skip
 
 step('it becomes ready, in the version that the manual lists', async () => {
@@ -97,13 +111,8 @@ step('it becomes ready, in the version that the manual lists', async () => {
   const serving = selfSigned()
   agent = new Agent({ keepAlive: true, ca: serving.cert })
   port = (await freePorts(1))[0]
-  const apiserver = rig.run('kube-apiserver', ['kube-apiserver', ...flagsOf(serving)])
-  for (const path of ['/readyz', '/api/v1/namespaces/default']) {
-    await until(path, async () => {
-      assert.ok(apiserver.isRunning, apiserver.output)
-      return (await api('GET', path).catch(() => null))?.http === 200
-    })
-  }
+  flags = flagsOf(serving)
+  await startApiServer()
 })
 
 step(
@@ -248,7 +257,43 @@ step('it survives the kill of each machine: a write reaches its cache', async ()
   assert.equal(rig.faults, [])
 })
 
+step(
+  'it moves out to etcd with no object changed, and a watch resumes or lists again',
+  async () => {
+    const kinds = ['configmaps', 'secrets', 'namespaces', 'services'].map(kind => `/api/v1/${kind}`)
+    kinds.push('/apis/a.test/v1/things', '/apis/rbac.authorization.k8s.io/v1/clusterroles')
+    const objects = () => Promise.all(kinds.map(async path => (await api('GET', path)).items))
+    const before = await objects()
+    const seen = (await api('GET', MAPS)).metadata.resourceVersion
+    await apiserver.kill()
+    const snapshot = join(rig.folder, 'kube.db')
+    const { cert, key } = keyspaces.objects
+    const access = ['--cacert', rig.ca, '--cert', cert, '--key', key]
+    await etcdctl(rig.endpoints[0], ...access, 'snapshot', 'save', snapshot)
+    etcd = await startRealEtcd([], { snapshot })
+    flags = [...flags.filter(flag => !flag.startsWith('--etcd-')), `--etcd-servers=${etcd.url}`]
+    await startApiServer()
+    assert.ok(before.every(items => items.length > 0))
+    await eventually('all objects', async () => assert.equal(await objects(), before))
+    const listed = (await api('GET', MAPS)).metadata.resourceVersion
+    const added = await create(MAPS, configMap('moved', 'a'))
+    assert.ok(Number(added.metadata.resourceVersion) > Number(seen))
+    const firstEvent = async (from: string) => {
+      const query = `watch=1&timeoutSeconds=1&resourceVersion=${from}`
+      const { type, object } = JSON.parse(
+        (await textOf(await open('GET', `${MAPS}?${query}`))).split('\n')[0],
+      )
+      return `${type} ${object.code ?? object.metadata.name}`
+    }
+    assert.match(await firstEvent(seen), /^(ADDED moved|ERROR 410)$/)
+    assert.is(await firstEvent(versions[0]), 'ERROR 410')
+    assert.is(await firstEvent(listed), 'ADDED moved')
+  },
+)
+
 test.after(async () => {
+  await apiserver?.kill()
+  await etcd?.stop()
   agent?.destroy()
   await rig?.stop()
 })

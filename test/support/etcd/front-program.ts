@@ -1,12 +1,12 @@
-// A front as a process that tests can kill: front-program.ts PORT SHARDMASTERS PEER_TOKEN. The
-// password `N` reaches the keyspace with the id N, up to 9.
+// A front as a process that tests can kill: front-program.ts PORT SHARDMASTERS PEER_TOKEN [ID…].
+// The password `N` reaches the keyspace with the id N, up to 9 or among the IDs.
 
 import { openFront } from '../../../ops/machine/dev/front.ts'
 import { hashToken } from '../../../server/http/gate/auth.ts'
 
-const [port, shardmasters, peerToken] = process.argv.slice(2)
+const [port, shardmasters, peerToken, ...ids] = process.argv.slice(2)
 const byHash = new Map(
-  [1, 2, 3, 4, 5, 6, 7, 8, 9].map(id => [
+  [1, 2, 3, 4, 5, 6, 7, 8, 9, ...ids.map(Number)].map(id => [
     hashToken(String(id)),
     { name: `user${id}`, keyspaces: [{ name: `space${id}`, id }] },
   ]),

@@ -21,15 +21,19 @@ export class RealFront extends Child {
     this.cluster = cluster
   }
 
-  /** Starts it, after a kill on the same port. */
-  async start(): Promise<this> {
+  /** Starts it, after a kill on the same port. It also serves the keyspaces `ids`. */
+  async start(...ids: readonly number[]): Promise<this> {
     this.port ||= (await freePorts(1))[0]
     this.output = ''
     const flags = [String(this.port), this.cluster.shardmasterUrls.join(), PEER_TOKEN]
     const program = join(import.meta.dirname, 'front-program.ts')
-    this.run([process.execPath, '--import', 'tsx', program, ...flags])
+    this.run([process.execPath, '--import', 'tsx', program, ...flags, ...ids.map(String)])
     await until('the front is ready', () => this.output.includes('ready') || !this.isRunning)
     return this
+  }
+
+  get url(): string {
+    return `http://127.0.0.1:${this.port}`
   }
 
   /** A client of the keyspace with this id, on a connection of its own. */
@@ -38,7 +42,7 @@ export class RealFront extends Child {
       'grpc.initial_reconnect_backoff_ms': 100,
       'grpc.max_reconnect_backoff_ms': 200,
     }
-    const client = new GrpcClient(`http://127.0.0.1:${this.port}`, { options })
+    const client = new GrpcClient(this.url, { options })
     client.metadata.set('token', String(id))
     this.clients.push(client)
     return client

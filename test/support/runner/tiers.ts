@@ -124,6 +124,7 @@ export const CI: readonly string[] = [
   'test/ops/inventory.test.ts',
   'test/ops/procedures/keyspaces/import.test.ts',
   'test/ops/procedures/keyspaces/restore.test.ts',
+  'test/ops/procedures/keyspaces/snapshots.test.ts',
   'test/ops/machine/local/supervise.test.ts',
   'test/ops/monitoring/generators/alertmanager.test.ts',
   'test/ops/monitoring/generators/every-rule.test.ts',
@@ -286,6 +287,7 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
     'test/cluster/served/stolen-machine.test.ts',
   ],
   keyspaces: ['test/etcd/disturbances.test.ts', 'test/etcd/largest-requests.test.ts'],
+  imports: ['test/etcd/large-import.test.ts'],
   observers: ['test/cluster/observers/survival.test.ts'],
   upgrades: [
     'test/releases/machines.test.ts',
@@ -297,7 +299,6 @@ export const LONG: Readonly<Record<string, readonly string[]>> = {
   etcd: [
     'test/cluster/etcd/oracle-long.test.ts',
     'test/etcd/cut-off.test.ts',
-    'test/etcd/large-import.test.ts',
     'test/etcd/programs/',
   ],
   packages: [

@@ -1,22 +1,23 @@
-// `shardctl keyspace import` from a real etcd into a cluster in this process, and the way out.
+// `shardctl keyspace import` from a real etcd into a cluster in this process.
 
 import assert from 'node:assert/strict'
-import { execFile, spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { chmodSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { suite } from 'uvu'
 import { freePorts } from '../../../../ops/machine/local/ports.ts'
 import { createCa } from '../../../../ops/machine/provision/x509.ts'
 import { EtcdConnection } from '../../../../ops/procedures/keyspaces/etcd-connection.ts'
 import { EtcdImport } from '../../../../ops/procedures/keyspaces/etcd-import.ts'
 import { Loader } from '../../../../ops/procedures/keyspaces/loader.ts'
-import { Program } from '../../../lab/compare/program.ts'
+import { bytesOf } from '../../../../server/base/bytes.ts'
+import { linkOf } from '../../../../server/client/keyspaces/link.ts'
+import { ShardglassError } from '../../../../server/client/problem.ts'
+import { startFront } from '../../../../server/etcd/front.ts'
 import { RunningShardctl } from '../../../support/cluster/running-shardctl.ts'
 import { runShardctl } from '../../../support/cluster/shardctl.ts'
 import { startFrontCluster } from '../../../support/etcd/front-cluster.ts'
-import { ETCD, ETCDCTL, hasEtcd, startRealEtcd } from '../../../support/etcd/real-etcd.ts'
+import { etcdctl, etcdReleases, hasEtcd, startRealEtcd } from '../../../support/etcd/real-etcd.ts'
 import { fill } from '../../../support/etcd/real-fronts.ts'
 import { loopbackCertificate, tlsFiles } from '../../../support/network/tls-files.ts'
 import { until } from '../../../support/until.ts'
@@ -64,10 +65,7 @@ async function assertEqual(source): Promise<void> {
   assert.ok((await rig.etcd.put('next', '')).header.revision > header.revision)
 }
 
-const { stdout: installed } = spawnSync('etcd', ['--version'], { encoding: 'utf8' })
-const RELEASES = { '3.5': ETCD, ...(/Version: 3\.4\./.test(installed) && { '3.4': 'etcd' }) }
-
-for (const [release, path] of Object.entries(RELEASES)) {
+for (const [release, path] of Object.entries(etcdReleases())) {
   test(`it follows the writers of etcd ${release}, and ends equal once they stop`, async () => {
     const { url, etcd } = await startSource([], { path })
     await fill(etcd, 0, 1_000, 100)
@@ -91,7 +89,7 @@ for (const [release, path] of Object.entries(RELEASES)) {
     await assert.rejects(rig.etcd.call('Status'), closed)
     await write()
     assert.equal(await running.code, 0, running.err)
-    assert.match(running.err, /copying: 1 of 10\d\d keys.*compared .*: equal\n/s)
+    assert.match(running.err, /checking: \d+ keys.*copied 10\d\d keys.*compared .*: equal\n/s)
     assert.match(running.out, /^imported \d+ keys and 2 leases as of etcd's revision/)
     assert.deepEqual(
       rig.acts
@@ -103,6 +101,37 @@ for (const [release, path] of Object.entries(RELEASES)) {
     await assertEqual(etcd)
     const lease = await rig.etcd.call('LeaseTimeToLive', { ID: 2n ** 62n + 1n, keys: true })
     assert.deepEqual([lease.grantedTTL, lease.TTL > 500, lease.keys], [600, true, ['\0\xff']])
+  })
+
+  test(`one program leaves etcd ${release}, while another writes, renews and compacts`, async () => {
+    const { url, etcd } = await startSource(['--bcrypt-cost', '4'], { path })
+    for (const ID of [1n, 2n]) await etcd.call('LeaseGrant', { ID, TTL: 600 })
+    const prefix = bytesOf('/äpp/')
+    for (const name of ['gone', 'kept']) await etcd.put(prefix + name, name, { lease: 1n })
+    await etcd.put(bytesOf('/äpp0'), 'other', { lease: 2n })
+    const rights = ['role add r', 'role grant-permission r --prefix read /äpp/', 'user add app:app']
+    for (const line of [...rights, 'user grant-role app r', 'user add root:root', 'auth enable'])
+      await etcdctl(url, ...line.split(' '))
+    const { token } = await etcd.call('Authenticate', { name: 'root', password: 'root' })
+    etcd.metadata.set('token', token)
+    const flags = ['--prefix', '/äpp/', '--user', 'app:app', '--lease-wait', '0']
+    const running = new RunningShardctl([...argsOf(url, '1'), ...flags], env)
+    let code = null
+    running.code.then(ended => (code = ended))
+    const renewals = etcd.stream('LeaseKeepAlive')
+    const neighbour = async () => {
+      await renewals.ask({ ID: 2n })
+      return etcd.put('/other', 'v')
+    }
+    const own = () => neighbour().then(() => etcd.put(`${prefix}late`, 'v'))
+    await until('the note', () => own().then(() => running.err.includes('still being written')))
+    const { header } = await etcd.call('DeleteRange', { key: `${prefix}gone` })
+    await etcd.call('Compact', { revision: header.revision - 1 })
+    await until('the end', () => neighbour().then(() => code !== null))
+    assert.equal(code, 0, running.err)
+    assert.match(running.out, /^imported 2 keys and 1 lease /)
+    const { kvs } = await etcd.call('Range', { key: prefix, range_end: bytesOf('/äpp0') })
+    assert.deepEqual(await keysOf(rig.etcd), kvs)
   })
 }
 
@@ -125,27 +154,23 @@ test('a renewed lease keeps it waiting, and a second import takes over', async (
 
 test('each obstacle is named, and the import goes on once it is removed', async () => {
   const { url, etcd } = await startSource(['--max-request-bytes', '4000000'])
+  await fill(etcd, 0, 1_000, 3_000)
   await rig.etcd.put('mine', 'kept')
   assert.match(await imports(url), /default is not empty \(keys: 1, leases: 0\).*exit 4/s)
   assert.equal((await rig.etcd.call('DeleteRange', { key: 'mine' })).deleted, 1)
-  await fill(etcd, 0, 1_000, 3_000)
   await etcd.put('x'.repeat(1_881), '')
   await etcd.put('\xff'.repeat(1_880), '')
   await etcd.put('y', Buffer.alloc(2_000_000))
   const quota = size => runShardctl(['keyspace', 'set', 'default', '--quota', size], env)
   await quota('1MB')
-  assert.match(
-    await imports(url),
-    /quota of 1.* set default --quota.*refuses clients until.*exit 4/s,
-  )
-  assert.match(String((await runShardctl(['keyspace', 'list'], env)).out), /default .* importing/)
+  const refusal = await imports(url)
+  assert.match(refusal, /the key "x+…" has 1881 bytes, and the limit is 1880/)
+  assert.match(refusal, /the value of "y" has 2000000 bytes.*--max-request-bytes/)
+  assert.match(refusal, /nothing was copied: found 2 keys .* set default --quota.*exit 4/s)
+  assert.deepEqual(await keysOf(rig.etcd), [])
   await quota('1GB')
-  assert.match(await imports(url), /the key "x+…" has 1881 bytes, and the limit is 1880.*exit 4/s)
   await etcd.call('DeleteRange', { key: 'x', range_end: 'y' })
-  assert.match(
-    await imports(url),
-    /the value of "y" has 2000000 bytes.*--max-request-bytes.*exit 4/s,
-  )
+  assert.match(await imports(url), /found 1 key beyond the limits of default\n/)
   await runShardctl(['keyspace', 'set', 'default', '--max-request-bytes', '2MB'], env)
   await etcd.call('DeleteRange', { key: 'key/0000000', range_end: 'key/0000300' })
   assert.match(await imports(url), /imported 702 keys.*exit 0/s)
@@ -202,7 +227,7 @@ test('wrong addresses, certificates and passwords are named, and create no keysp
   )
   await etcd.put('a', 'v')
   for (const line of ['user add root:se:cret', 'user add app:app', 'auth enable'])
-    await promisify(execFile)(ETCDCTL, ['--endpoints', url, ...line.split(' ')])
+    await etcdctl(url, ...line.split(' '))
   const trust = ['--cacert', own.tlsCa]
   const as = ({ tlsCert, tlsKey }) => ['--cert', tlsCert, '--key', tlsKey]
   const mistakes = [
@@ -241,21 +266,82 @@ test('wrong addresses, certificates and passwords are named, and create no keysp
   assert.deepEqual(JSON.parse(String(out)), { ...expected, credentials })
 })
 
-test('etcdctl make-mirror copies keys and values out, but no revision, version or lease', async () => {
+test("etcdctl's variables, switches and files mean what they mean there", async () => {
+  const ca = createCa()
+  const own = tlsFiles(folder, loopbackCertificate(ca), ca.cert).options
+  const [port] = await freePorts(1)
+  const secure = `https://127.0.0.1:${port}`
+  const serving = ['--cert-file', own.tlsCert, '--key-file', own.tlsKey]
+  const { etcd } = await startSource([...serving, '--trusted-ca-file', own.tlsCa], {
+    alsoAt: [secure],
+  })
+  await etcd.put('a', 'v')
+  chmodSync(own.tlsKey, 0o644)
+  const client = { ETCDCTL_ENDPOINTS: secure, ETCDCTL_CERT: own.tlsCert, ETCDCTL_KEY: own.tlsKey }
+  const ways = [
+    [['--cacert', own.tlsCert, '--command-timeout=30s', '--dial-timeout', '3s'], {}, /^imported/],
+    [['--insecure-skip-tls-verify=true', '--insecure-transport=false'], {}, /^imported/],
+    [[], { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'True' }, /^imported/],
+    [
+      ['--insecure-skip-tls-verify=false'],
+      { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: '1' },
+      /not trusted/,
+    ],
+    [[], { ETCDCTL_INSECURE_SKIP_TLS_VERIFY: 'yes' }, /must be true or false/],
+    [[], { ETCDCTL_ENDPOINTS: '' }, /give --from/],
+  ]
+  for (const [at, [flags, variables, expected]] of ways.entries()) {
+    const args = ['keyspace', 'import', `k${at}`, '--idle-for', '0', ...flags]
+    const { out, err } = await runShardctl(args, { ...env, ...client, ...variables })
+    assert.match(`${out}${err}`, expected)
+  }
+})
+
+test('a source without v3 keys, of an old release, or without a quorum is named at once', async () => {
   const { url, etcd } = await startSource()
-  await rig.etcd.call('LeaseGrant', { ID: 5n, TTL: 600 })
-  for (const key of ['z', 'z', 'z', 'gone', 'a']) await rig.etcd.put(key, key, { lease: 5n })
-  const mirror = new Program(ETCDCTL, ['--endpoints', rig.url, 'make-mirror', url])
-  stops.push(() => mirror.stop())
-  await until('the copy', async () => mirror.pid > 0 && (await keysOf(etcd)).length === 3)
-  await rig.etcd.call('DeleteRange', { key: 'gone' })
-  await rig.etcd.put('later', 'later')
-  await until('the changes', async () => (await keysOf(etcd))[1].key === 'later')
-  const copied = (await keysOf(etcd)).map(
-    kv =>
-      `${kv.key}=${kv.value} ${kv.create_revision} ${kv.mod_revision} ${kv.version} ${kv.lease}`,
-  )
-  assert.deepEqual(copied, ['a=a 2 2 1 0', 'later=later 6 6 1 0', 'z=z 4 4 1 0'])
+  assert.match(await imports(url), /never had a key of the v3 API.*exit 4/s)
+  await etcd.put('a', 'v')
+  assert.match(await imports(url, ['--prefix', 'b']), /no key begins with "b".*exit 4/s)
+  const link = linkOf(rig.clerk)
+  const address = { host: '127.0.0.1', port: 0 }
+  const old = { link, address, tls: null, tokens: 'open', members: () => [], version: '3.2.26' }
+  const front = await startFront({ ...old, log() {} })
+  stops.push(front.stop)
+  assert.match(await imports(`127.0.0.1:${front.port}`), /older than 3\.4.*snapshot save.*exit 4/s)
+  const [absent] = await freePorts(1)
+  await etcdctl(url, 'member', 'add', 'absent', '--peer-urls', `http://127.0.0.1:${absent}`)
+  await until('no leader', async () => (await etcd.call('Status')).leader === 0n)
+  assert.match(await imports(url, ['--timeout', '1']), /lacks a quorum.*member\/snap\/db.*exit 3/s)
+  assert.equal((await rig.etcd.call('Status')).header.revision, 1)
+})
+
+test('it waits for a cluster that is away, and no call of before then arrives late', async () => {
+  const { url, etcd } = await startSource()
+  await fill(etcd, 0, 1_000, 10)
+  const tls = { ca: null, cert: null, key: null, rejectUnauthorized: true }
+  const source = new EtcdConnection({ urls: [new URL(url)], tls, user: null, timeoutMs: 60_000 })
+  stops.push(() => source.close())
+  const real = rig.keyspace(1)
+  const lost = new ShardglassError({ code: 'timeout', detail: 'away', outcome: 'unknown' })
+  const late = []
+  const seen = new Set()
+  // The first load is held back, and the response to the end is lost.
+  const call = async one => {
+    const isFirst = !seen.has(one.type) && seen.add(one.type)
+    if (isFirst && one.type === 'load') throw late.push(one) && lost
+    if (one.type === 'endLoad') assert.equal((await real.call(late[0])).failure, 'superseded')
+    const result = await real.call(one)
+    if (one.type === 'endLoad') throw lost
+    return result
+  }
+  const waits = []
+  const outages = { waitMs: 60_000, onWait: cause => waits.push(cause) }
+  const client = { id: 1, environment: real.environment, call }
+  const loader = new Loader({ name: 'default', client, timeoutMs: 60_000, outages })
+  const options = { etcd: source, loader, idleMs: 0, leaseWaitMs: 0, onNote() {}, onProgress() {} }
+  const { keys } = await loader.persistently(() => new EtcdImport(options).run())
+  assert.deepEqual([keys, waits.length], [1_000, 2])
+  await assertEqual(etcd)
 })
 
 all.run()
