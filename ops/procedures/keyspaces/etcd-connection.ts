@@ -46,7 +46,6 @@ const STALE_LOGIN = /invalid auth token|revision of auth store is old|revision i
 const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/user name is empty/, 'give --user, or a --cert whose name is a user'],
   [/authentication failed/, 'check --user and its password'],
-  [/permission denied/, 'the user must be allowed to read all keys, or those of --prefix'],
 ]
 
 export class EtcdConnection {

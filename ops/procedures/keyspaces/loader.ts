@@ -29,7 +29,11 @@ export type LoaderOptions = {
   /** Awaited before this many bytes are sent. */
   readonly throttle?: (bytes: number) => Promise<void>
   /** How long the cluster may be away during the load, and whom to tell. Default: not at all. */
-  readonly outages?: { readonly waitMs: number; readonly onWait: (cause: string) => void }
+  readonly outages?: {
+    readonly waitMs: number
+    readonly onWait: (cause: string) => void
+    readonly onBack: () => void
+  }
 }
 
 /** The keys that a pass has left in the keyspace so far, and how many keys it has changed. */
@@ -111,7 +115,9 @@ export class Loader {
     for (const endAt = this.environment.nowMs() + outages.waitMs; ;) {
       await this.environment.sleep(OUTAGE_POLL_MS)
       try {
-        return await this.status()
+        const status = await this.status()
+        outages.onBack()
+        return status
       } catch (again) {
         if (!isOutage(again) || this.environment.nowMs() >= endAt) throw again
       }

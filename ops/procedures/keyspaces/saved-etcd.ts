@@ -145,7 +145,7 @@ export class SavedEtcd {
     for (const { key: name, value, offset } of changes) {
       const { revision, isDeletion } = checkedRevision(name)
       this.revision = Math.max(this.revision, revision)
-      // `etcdutl snapshot restore --bump-revision` leaves a change without a key.
+      // A change without a key only marks a revision, as after `--bump-revision`.
       if (value.length === 0) continue
       const change = decoded(KEY_VALUE, value)
       if (change.key === '' || !(isDeletion || isPutAt(change, revision)))

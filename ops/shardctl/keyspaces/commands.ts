@@ -102,7 +102,7 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
 
 /** Scripts pass these to etcdctl. The help leaves them out. */
 function withEtcdctlFlags(command: Command): Command {
-  for (const name of ['command-timeout', 'dial-timeout', 'keepalive-time', 'keepalive-timeout'])
+  for (const name of ['command-timeout', 'dial-timeout'])
     command.addOption(new Option(`--${name} <duration>`).hideHelp())
   for (const value of [true, false])
     for (const [flag, implied] of [

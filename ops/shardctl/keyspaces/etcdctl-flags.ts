@@ -62,7 +62,9 @@ function urlOf(text: string, scheme: string): URL {
   const url = URL.canParse(whole) ? new URL(whole) : null
   if (url?.username || url?.password) throw new UsageError('--from takes no password: use --user')
   if (url !== null && /^https?:$/.test(url.protocol) && url.pathname === '/') return url
-  throw new UsageError(`--from must be URLs such as https://10.0.0.1:2379, not "${text}"`)
+  throw new UsageError(
+    `--from must be a file, or URLs such as https://10.0.0.1:2379, not "${text}"`,
+  )
 }
 
 function tlsOf({ cacert, cert, key, insecureSkipTlsVerify }: EtcdctlFlags): EtcdTls {

@@ -8,7 +8,7 @@ import { plural } from '../../cluster-state/format.ts'
 import { BadFile, type Bytes } from '../../procedures/keyspaces/bolt-reader.ts'
 import type { Pages } from '../../procedures/keyspaces/differences.ts'
 import type { Accounts } from '../../procedures/keyspaces/etcd-users.ts'
-import { restoreInto } from '../../procedures/keyspaces/keyspace-restore.ts'
+import { keepsOwnLeases, restoreInto } from '../../procedures/keyspaces/keyspace-restore.ts'
 import { SavedEtcd } from '../../procedures/keyspaces/saved-etcd.ts'
 import { RestoreError } from '../../procedures/restore/target.ts'
 import { UsageError } from '../session.ts'
@@ -21,6 +21,8 @@ export function fileSource(
   const file = openFile(path)
   const saved = new SavedEtcd(file, prefix === '' ? null : spanOfPrefix(prefix))
   let accounts: Accounts | null = null
+  /** The keys with a lease, as of the last pass. */
+  let leased = 0
   /** A file that changes looks damaged, so that is examined first. */
   const explained = (error: unknown): never => {
     file.checkUnchanged()
@@ -29,8 +31,12 @@ export function fileSource(
       : error
   }
   async function* pages(): Pages {
+    leased = 0
     try {
-      yield* saved.pages()
+      for await (const page of saved.pages()) {
+        leased += page.filter(({ lease }) => lease !== 0n).length
+        yield page
+      }
     } catch (error) {
       explained(error)
     }
@@ -57,6 +63,7 @@ export function fileSource(
       const floor = Math.max(saved.revision, revisionAt(nextEpoch(0, Date.now())))
       const canKeepLeases = (await loader.status()).limits !== undefined
       const plan = { replaces, asOf: 0, revision: floor, knowsLeases: false, canKeepLeases }
+      const keepsLeases = await keepsOwnLeases(loader, plan)
       const { keys, leases, revision } = await restoreInto(
         loader,
         { pages, leases: saved.leases },
@@ -66,7 +73,11 @@ export function fileSource(
           onProgress: tally => onProgress(`copying: ${tally.keys} of ${plural(total, 'key')}`),
         },
       )
-      return { revision, keys, leases, etcdRevision: saved.revision }
+      const revisions = { revision, etcdRevision: saved.revision }
+      if (!keepsLeases) return { ...revisions, keys, leases }
+      const kept = `${loader.name} has kept its ${plural(leases, 'lease')} with their keys`
+      onNote(`${kept}, in place of the file's ${plural(leased, 'key')} with a lease`)
+      return { ...revisions, keys: total - leased, leases: 0 }
     },
     accounts: async () => accounts,
     close: () => saved.close().finally(file.close),

@@ -3,7 +3,7 @@
 import type { ByteString } from '../../../server/base/bytes.ts'
 import { keyText } from '../../../server/telemetry/keys/key-text.ts'
 import type { Pages } from '../../procedures/keyspaces/differences.ts'
-import { keysOf, RANGE } from '../../procedures/keyspaces/etcd-calls.ts'
+import { Denied, keysOf, RANGE } from '../../procedures/keyspaces/etcd-calls.ts'
 import { type EtcdAccess, EtcdConnection } from '../../procedures/keyspaces/etcd-connection.ts'
 import {
   EtcdImport,
@@ -38,7 +38,19 @@ export function runningSource(
   const etcd = new EtcdConnection(access)
   return {
     async check() {
-      const { header, count } = await etcd.call(RANGE, { ...rangeOf(prefix), count_only: true })
+      const { header, count } = await etcd
+        .call(RANGE, { ...rangeOf(prefix), count_only: true })
+        .catch((error: unknown) => {
+          if (!(error instanceof Denied)) throw error
+          const needed =
+            prefix === ''
+              ? 'all keys, or give --prefix'
+              : `every key that begins with "${keyText(prefix)}"`
+          throw new Denied(
+            error.code,
+            `${error.message}; the user must be allowed to read ${needed}`,
+          )
+        })
       checkRelease((await etcd.status())?.version ?? '')
       if (count === 0) checkEmpty(header?.revision ?? 0, prefix)
     },
@@ -55,7 +67,8 @@ export function runningSource(
 /** Throws if a source without keys is probably not the one that was meant. */
 export function checkEmpty(revision: number, prefix: ByteString): void {
   if (revision <= 1) {
-    const cause = 'etcd has never had a key of the v3 API, and those of v2 cannot be imported'
+    const cause =
+      "the source has never had a key of the v3 API, and etcd's v2 keys cannot be imported"
     throw new RestoreError('conflict', `${cause}: for an empty keyspace, use keyspace create`)
   }
   if (prefix !== '')

@@ -5,7 +5,9 @@ import { bytesOf } from '../../../server/base/bytes.ts'
 import { SECOND } from '../../../server/base/duration.ts'
 import { givenPath } from '../../../server/process/invocation.ts'
 import { escaped } from '../../../server/process/log.ts'
+import type { Status } from '../../../server/shardkv/keyspaces/results.ts'
 import { durationText, plural } from '../../cluster-state/format.ts'
+import { keepsOwnLeases } from '../../procedures/keyspaces/keyspace-restore.ts'
 import { type Loader, notEmpty } from '../../procedures/keyspaces/loader.ts'
 import { checkFit } from '../../procedures/keyspaces/survey.ts'
 import { RestoreError } from '../../procedures/restore/target.ts'
@@ -43,15 +45,15 @@ export async function importEtcd(
     progress.clear()
     say(session.isJson ? JSON.stringify({ type: 'note', detail }) : escaped(detail))
   }
+  const { replace: replaces = false } = flags
   const source = sourceOf(session, flags, { onProgress, onNote })
   try {
     // A mistake in the flags or the source must leave no keyspace behind.
     await source.check()
-    const loader = await loaderFor(session, name, onNote)
+    const loader = await loaderFor(session, name, { replaces, onNote })
     const status = await loader.status()
-    const isFree =
-      status.loading === null ? status.keys + status.leases === 0 : status.loading === 'importing'
-    if (!isFree && !flags.replace) throw notEmpty(name, status)
+    if (!replaces) await checkFree(loader, status)
+    if (status.loading !== null) onNote(`taking over the unfinished load of ${name}`)
     const onChecked = (keys: number): void => onProgress(`checking: ${plural(keys, 'key')}`)
     const total = await checkFit(
       source.pages(),
@@ -88,7 +90,7 @@ function sourceOf(session: Session, flags: ImportFlags, listeners: Listeners): S
   // An unset shell variable must not import the keys of all programs.
   if (flags.prefix === '') throw new UsageError('--prefix is empty: leave it out for all keys')
   if (replaces && flags.prefix !== undefined)
-    throw new UsageError('--replace deletes all keys of the keyspace, and so takes no --prefix')
+    throw new UsageError('--replace concerns the whole keyspace, and so takes no --prefix')
   const options = { ...listeners, prefix: bytesOf(flags.prefix ?? '') }
   const isAddress = /:\/\/|^[^/]*:\d+\/?(?:$|[\s,])/.test(from) && !existsSync(givenPath(from))
   if (!isAddress) return fileSource(givenPath(from), { ...options, replaces })
@@ -100,15 +102,28 @@ function sourceOf(session: Session, flags: ImportFlags, listeners: Listeners): S
   return runningSource(access, { ...options, idleMs, leaseWaitMs })
 }
 
+/** A misspelt name must not make `--replace` succeed on a new keyspace. */
 async function loaderFor(
   session: Session,
   name: string,
-  onNote: Listeners['onNote'],
+  { replaces, onNote }: { readonly replaces: boolean; readonly onNote: Listeners['onNote'] },
 ): Promise<Loader> {
-  const settings = { quota: null, retentionMs: null }
-  const { keyspace, isNew } = await catalogOf(session).create(name, settings)
+  const catalog = catalogOf(session)
+  const { keyspace, isNew } = replaces
+    ? { keyspace: await catalog.find(name), isNew: false }
+    : await catalog.create(name, { quota: null, retentionMs: null })
   if (isNew) onNote(`created the keyspace ${name}`)
   const onWait = (cause: string): void =>
     onNote(`${cause}; waiting up to ${durationText(1000 * OUTAGE_MS)} for the cluster`)
-  return loaderOf(session, keyspace, { outages: { waitMs: OUTAGE_MS, onWait } })
+  const onBack = (): void => onNote('the cluster is back; going on with the keys copied so far')
+  return loaderOf(session, keyspace, { outages: { waitMs: OUTAGE_MS, onWait, onBack } })
+}
+
+/** An unfinished import counts as empty, unless it was to replace a keyspace that had leases. */
+async function checkFree(loader: Loader, status: Status): Promise<void> {
+  const { loading, keys, leases } = status
+  const isEmpty = loading === null ? keys + leases === 0 : loading === 'importing'
+  if (isEmpty && !(await keepsOwnLeases(loader, { knowsLeases: false }))) return
+  const { message } = notEmpty(loader.name, status)
+  throw new RestoreError('not-empty', `${message}; a file can also --replace its keys`)
 }

@@ -1,7 +1,7 @@
 // etcd's Snapshot call: a stream that sends the file as fast as its client reads.
 
 import { EVERYTHING } from '../../shardkv/keyspaces/rows.ts'
-import { ERRORS } from '../errors.ts'
+import { CODES, ERRORS, type EtcdError, ownError } from '../errors.ts'
 import { type Method, type Rpc, scopeOf, stream } from '../method.ts'
 import type { Scope } from '../scope.ts'
 import type { Outlet, StreamHandler } from '../stream.ts'
@@ -35,7 +35,7 @@ function openSnapshot(rpc: Rpc, outlet: Responses): StreamHandler<unknown> {
     state = 'sending'
     send({ ...keyspace, claim, context: own }, outlet).then(
       () => outlet.end(null),
-      error => outlet.end(rpc.front.toError(error)),
+      error => outlet.end(lasting(rpc.front.toError(error))),
     )
   }
   return {
@@ -45,6 +45,12 @@ function openSnapshot(rpc: Rpc, outlet: Responses): StreamHandler<unknown> {
       state = 'closed'
     },
   }
+}
+
+/** After `Unavailable`, etcdctl tries again without end, and a backup job would hang. */
+function lasting(error: EtcdError): EtcdError {
+  if (error.code !== CODES.unavailable) return error
+  return ownError('failedPrecondition', `the snapshot has failed (${error.message})`)
 }
 
 async function send(scope: Scope, outlet: Responses): Promise<void> {

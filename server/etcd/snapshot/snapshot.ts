@@ -6,6 +6,7 @@ import { assert } from '../../base/assert.ts'
 import { collectAfter } from '../../process/young-garbage.ts'
 import type { SnapshotCall } from '../../shardkv/keyspaces/calls.ts'
 import type { ResultOf } from '../../shardkv/keyspaces/results.ts'
+import { NO_VALUE } from '../../shardkv/keyspaces/rows.ts'
 import { ERRORS } from '../errors.ts'
 import { SECONDS_MIN } from '../leases.ts'
 import { keyValueOf } from '../pages.ts'
@@ -106,6 +107,8 @@ async function* fill(
     }
     yield
   }
+  // A jump has no change, and `etcdutl snapshot status` reports the revision of the last one.
+  if (last.revision < revision && revision > 1) writer.add(revisionKey(revision, 0, true), NO_VALUE)
   writer.endBucket('key')
   const ids = BigUint64Array.from(leases.keys()).sort()
   for (const [at, id] of ids.entries()) {
@@ -116,7 +119,7 @@ async function* fill(
     if ((at + 1) % LEASES_PER_TURN === 0) yield await scope.client.environment.sleep(0)
   }
   writer.endBucket('lease')
-  // The file has no history, and after a jump its revision has no change.
+  // The file has no history.
   for (const name of COMPACTION_KEYS) writer.add(Buffer.from(name), revisionKey(revision))
   writer.endBucket('meta')
   for (const name of EMPTY_BUCKETS) writer.endBucket(name)

@@ -87,6 +87,7 @@ for (const [release, path] of Object.entries(etcdReleases())) {
     const closed = { code: 14, details: /closed until shardctl keyspace import ends/ }
     await assert.rejects(keysOf(rig.etcd), closed)
     await assert.rejects(rig.etcd.call('Status'), closed)
+    await assert.rejects(etcdctl(rig.url, 'snapshot', 'save', join(folder, 'db')), closed.details)
     await write()
     assert.equal(await running.code, 0, running.err)
     assert.match(running.err, /checking: \d+ keys.*copied 10\d\d keys.*compared .*: equal\n/s)
@@ -335,7 +336,7 @@ test('it waits for a cluster that is away, and no call of before then arrives la
     return result
   }
   const waits = []
-  const outages = { waitMs: 60_000, onWait: cause => waits.push(cause) }
+  const outages = { waitMs: 60_000, onWait: cause => waits.push(cause), onBack() {} }
   const client = { id: 1, environment: real.environment, call }
   const loader = new Loader({ name: 'default', client, timeoutMs: 60_000, outages })
   const options = { etcd: source, loader, idleMs: 0, leaseWaitMs: 0, onNote() {}, onProgress() {} }
