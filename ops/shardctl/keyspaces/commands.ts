@@ -61,7 +61,7 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
   withSettings(group.command('set <name>'))
     .description("change a keyspace's quota, retention or limits")
     .action(run(set))
-  withEtcdctlFlags(group.command('import <name>'))
+  withEtcdctlSwitches(group.command('import <name>'))
     .description(
       'copy a running etcd, or its snapshot, into an empty keyspace. If interrupted, run it again',
     )
@@ -83,6 +83,11 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
     )
     .option('--user <name>', "etcd's user, or NAME:PASSWORD (or ETCDCTL_USER)")
     .option('--password <text>', 'its password (or ETCDCTL_PASSWORD)')
+    .option(
+      '--command-timeout <duration>',
+      'a longer --timeout for etcd (or ETCDCTL_COMMAND_TIMEOUT)',
+    )
+    .option('--dial-timeout <duration>', 'the same (or ETCDCTL_DIAL_TIMEOUT)')
     .option('--idle-for <duration>', 'how long etcd must get no write or renewal', '15s')
     .option(
       '--lease-wait <duration>',
@@ -100,10 +105,8 @@ export function addKeyspaceCommands(program: Command, run: Run): void {
     .action(run(remove))
 }
 
-/** Scripts pass these to etcdctl. The help leaves them out. */
-function withEtcdctlFlags(command: Command): Command {
-  for (const name of ['command-timeout', 'dial-timeout'])
-    command.addOption(new Option(`--${name} <duration>`).hideHelp())
+/** Scripts give etcdctl's switches a value, which commander's take only as flags of their own. */
+function withEtcdctlSwitches(command: Command): Command {
   for (const value of [true, false])
     for (const [flag, implied] of [
       ['insecure-skip-tls-verify', { insecureSkipTlsVerify: value }],

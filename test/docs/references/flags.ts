@@ -157,7 +157,7 @@ function commandBlocks(command: Command, shared: readonly string[][]): readonly 
   })
   const usage = code(['shardctl', path, ...operands].join(' '))
   const purpose = plain(command.description())
-  const rows = command.options.map(optionRow)
+  const rows = command.options.filter(({ hidden }) => !hidden).map(optionRow)
   const isShared = (row: string[]) => shared.some(one => `${one}` === `${row}`)
   const names = rows.filter(isShared).map(([flag]) => flag.replace(/ <.*>/, ''))
   return [
