@@ -9,7 +9,7 @@ import { suite } from 'uvu'
 import { TestCluster } from '../support/cluster/cluster.ts'
 import { hasProc } from '../support/cluster/process-cost.ts'
 import { settled } from '../support/cluster/settled.ts'
-import { shardctlSays } from '../support/cluster/shardctl.ts'
+import { runShardctl } from '../support/cluster/shardctl.ts'
 import { ShardctlProcess } from '../support/cluster/shardctl-process.ts'
 import { GrpcClient } from '../support/etcd/grpc-client.ts'
 import { etcdctl, hasEtcd, startRealEtcd } from '../support/etcd/real-etcd.ts'
@@ -64,9 +64,10 @@ function start(name: string, from = source.url): ShardctlProcess {
   return new ShardctlProcess(args, cluster.shardctlEnv)
 }
 
+/** The command fails while a keyspace is half created, but still lists all. */
 async function keyspaceOf(name: string) {
-  const listed = await shardctlSays(['keyspace', 'list', '--json'], cluster.shardctlEnv)
-  return JSON.parse(listed).keyspaces.find(one => one.name === name)
+  const { out } = await runShardctl(['keyspace', 'list', '--json'], cluster.shardctlEnv)
+  return JSON.parse(String(out)).keyspaces.find(one => one.name === name)
 }
 
 const untilCopying = name =>
