@@ -1,6 +1,6 @@
 // Planted bugs in the snapshots of keyspaces, and in the reading of etcd's files.
 
-import type { Mutant } from './mutant.ts'
+import { type Mutant, tableOf } from './mutant.ts'
 
 const PAGES = 'server/shardkv/keyspaces/snapshot.ts'
 const HISTORY = 'server/shardkv/keyspaces/history.ts'
@@ -8,12 +8,7 @@ const UPKEEP = 'server/shardkv/keyspaces/upkeep.ts'
 const FRONT = 'server/etcd/snapshot/snapshot.ts'
 const READER = 'ops/procedures/keyspaces/bolt-reader.ts'
 
-/** Each row is a name, a part of the test's name, a file, the text to find, and its replacement. */
-const caughtIn = (tests: string, rows: readonly (readonly string[])[]): Mutant[] =>
-  rows.map(([name, test, file, find, replace]) => {
-    const by = { file: `test/${tests}.test.ts`, test }
-    return { name: `etcd-file-${name}`, file, find, replace, by }
-  })
+const caughtIn = tableOf('etcd-file', 'test/')
 
 export const ETCD_FILE_MUTANTS: readonly Mutant[] = [
   ...caughtIn('server/shardkv/keyspaces/snapshot', [

@@ -29,6 +29,15 @@ export type Verdict =
   /** Something else went wrong: a crash, a hang, or other tests failed than the named one. */
   | { readonly type: 'unclear'; readonly why: string }
 
+/** Each row is a name, a part of the test's name, a file, the text to find, and its replacement. */
+export function tableOf(prefix: string, folder: string) {
+  return (tests: string, rows: readonly (readonly string[])[]): Mutant[] =>
+    rows.map(([name, test, file, find, replace]) => {
+      const by = { file: `${folder}${tests}.test.ts`, test }
+      return { name: `${prefix}-${name}`, file, find, replace, by }
+    })
+}
+
 /** The source with the bug in it, or how often the text to find is there. */
 export function plant(source: string, { find, replace }: Mutant): string | number {
   const parts = source.split(find)

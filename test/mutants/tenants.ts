@@ -1,18 +1,13 @@
 // Planted bugs in the isolation of tenants, and in their limits.
 
-import type { Mutant } from './mutant.ts'
+import { type Mutant, tableOf } from './mutant.ts'
 
 const BUDGET = 'server/etcd/shares/budget.ts'
 const SHARE = 'server/etcd/shares/share.ts'
 const LANES = 'server/etcd/shares/lanes.ts'
 const GROWTH = 'server/shardkv/kv/growth.ts'
 
-/** Each row is a name, a part of the test's name, a file, the text to find, and its replacement. */
-const caughtIn = (tests: string, rows: readonly (readonly string[])[]): Mutant[] =>
-  rows.map(([name, test, file, find, replace]) => {
-    const by = { file: `test/server/${tests}.test.ts`, test }
-    return { name: `tenant-${name}`, file, find, replace, by }
-  })
+const caughtIn = tableOf('tenant', 'test/server/')
 
 export const TENANT_MUTANTS: readonly Mutant[] = [
   ...caughtIn('etcd/budget', [

@@ -2,7 +2,7 @@
 
 import { assert } from '../../../server/base/assert.ts'
 import type { ByteString } from '../../../server/base/bytes.ts'
-import type { LoadedKey } from '../../../server/shardkv/keyspaces/calls.ts'
+import { LOAD_ITEMS_MAX, type LoadedKey } from '../../../server/shardkv/keyspaces/calls.ts'
 
 export type Pages = AsyncGenerator<readonly LoadedKey[], void>
 
@@ -16,6 +16,7 @@ export type Difference = {
 }
 
 const NO_VALUE = new Uint8Array(0)
+const PAGE_BYTES = 256 * 1024
 
 /** With `keepsLeases`, the present side decides which keys have a lease, and what they hold. */
 export async function* differences(
@@ -56,6 +57,26 @@ function differenceBesideLeases(entry: LoadedKey | null, present: LoadedKey | nu
 
 export function deletionOf(key: ByteString): LoadedKey {
   return { key, value: NO_VALUE, createRevision: 0, modRevision: 0, version: 0, lease: 0n }
+}
+
+/** The pages of a saved source. `keyOf` returns null for a deleted key. */
+export async function* pagesFrom<Row>(
+  rows: AsyncIterable<Row>,
+  keyOf: (row: Row) => LoadedKey | null,
+): Pages {
+  let page: LoadedKey[] = []
+  let bytes = 0
+  for await (const row of rows) {
+    const entry = keyOf(row)
+    if (entry === null) continue
+    page.push(entry)
+    bytes += entry.key.length + entry.value.length
+    if (page.length < LOAD_ITEMS_MAX && bytes < PAGE_BYTES) continue
+    yield page
+    page = []
+    bytes = 0
+  }
+  yield page
 }
 
 /** Reads one page ahead. */

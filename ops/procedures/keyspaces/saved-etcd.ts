@@ -15,13 +15,7 @@ import { type Descriptor, WireError } from '../../../server/etcd/wire/descriptor
 import { KEY_VALUE, type KeyValue, UNBOUNDED } from '../../../server/etcd/wire/messages.ts'
 import { decodeProtobuf } from '../../../server/etcd/wire/protobuf.ts'
 import { collectAfter } from '../../../server/process/young-garbage.ts'
-import {
-  isInSpan,
-  LOAD_ITEMS_MAX,
-  LOADED_NUMBER_MAX,
-  type LoadedKey,
-  type Span,
-} from '../../../server/shardkv/keyspaces/calls.ts'
+import { isInSpan, LOADED_NUMBER_MAX, type Span } from '../../../server/shardkv/keyspaces/calls.ts'
 import { AGE_SIGNATURE } from '../backup/encryption/envelope.ts'
 import { SIGNATURE } from '../backup/frames.ts'
 import { SortedEntries } from '../restore/sorted-entries.ts'
@@ -33,7 +27,7 @@ import {
   damaged,
   truncated,
 } from './bolt-reader.ts'
-import type { Pages } from './differences.ts'
+import { type Pages, pagesFrom } from './differences.ts'
 import { loadedKeyOf } from './etcd-pages.ts'
 import { type Accounts, STORED_ROLE, STORED_USER } from './etcd-users.ts'
 
@@ -96,20 +90,11 @@ export class SavedEtcd {
   }
 
   /** Yields the keys as of the file's revision. Can be called repeatedly. */
-  async *pages(): Pages {
-    let page: LoadedKey[] = []
-    let bytes = 0
-    for await (const { value: size, ttlMs: offset } of this.latest.all()) {
-      if (size === null) continue
-      const stored = this.file.read(offset, Buffer.from(size).readUInt32LE())
-      page.push(loadedKeyOf(decoded(KEY_VALUE, stored)))
-      bytes += stored.length
-      if (page.length < LOAD_ITEMS_MAX && bytes < CHUNK_BYTES) continue
-      yield page
-      page = []
-      bytes = 0
-    }
-    yield page
+  pages(): Pages {
+    return pagesFrom(this.latest.all(), ({ value: size, ttlMs: offset }) => {
+      const stored = size && this.file.read(offset, Buffer.from(size).readUInt32LE())
+      return stored && loadedKeyOf(decoded(KEY_VALUE, stored))
+    })
   }
 
   accounts(): Accounts {

@@ -3,7 +3,6 @@
 
 import { type ByteString, DecodeError } from '../../../server/base/bytes.ts'
 import { CATALOG_ID, DEFAULT_KEYSPACE, rowPrefix } from '../../../server/base/keyspace-rows.ts'
-import { LOAD_ITEMS_MAX, type LoadedKey } from '../../../server/shardkv/keyspaces/calls.ts'
 import { decode } from '../../../server/shardkv/keyspaces/form.ts'
 import { type Header, headerForm } from '../../../server/shardkv/keyspaces/header.ts'
 import {
@@ -20,7 +19,7 @@ import { BackupError } from '../backup/frames.ts'
 import { isoOf, type Snapshot } from '../backup/snapshot.ts'
 import { SortedEntries } from '../restore/sorted-entries.ts'
 import { RestoreError } from '../restore/target.ts'
-import type { Pages } from './differences.ts'
+import { type Pages, pagesFrom } from './differences.ts'
 import { rowBytesOf } from './survey.ts'
 
 type Source = Pick<Snapshot, 'writes' | 'inventory'>
@@ -28,7 +27,6 @@ type OnRead = (bytes: number) => void
 
 const KINDS = [HEADER, LEASE, CHANGE]
 const LEASE_ROWS_BYTES = 70
-const PAGE_BYTES = 256 * 1024
 const NAMES_SHOWN_MAX = 10
 const EARLIER = 'choose another backup or --at'
 
@@ -73,20 +71,12 @@ export class SavedKeyspace {
   }
 
   /** Yields the keys as of the keyspace's revision. Can be called repeatedly. */
-  async *pages(): Pages {
-    let page: LoadedKey[] = []
-    let bytes = 0
-    for await (const { value: row, ttlMs: modRevision } of this.latest.all()) {
-      if (row === null) continue
+  pages(): Pages {
+    return pagesFrom(this.latest.all(), ({ value: row, ttlMs: modRevision }) => {
+      if (row === null) return null
       const { key, value, createRevision, version, lease } = decode(changeForm, row)
-      page.push({ key, value, createRevision, modRevision, version, lease })
-      bytes += row.length
-      if (page.length < LOAD_ITEMS_MAX && bytes < PAGE_BYTES) continue
-      yield page
-      page = []
-      bytes = 0
-    }
-    yield page
+      return { key, value, createRevision, modRevision, version, lease }
+    })
   }
 
   close(): Promise<void> {

@@ -48,6 +48,7 @@ export async function startFrontCluster({ tokens, tls, ...options } = {}) {
     masters,
     faults,
     acts,
+    shardctlEnv: { SHARDGLASS_SHARDMASTERS: shardmasters.join(), SHARDGLASS_TOKEN: token },
     front,
     url: front.url,
     etcd: connect(front.url),

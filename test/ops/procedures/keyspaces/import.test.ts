@@ -32,8 +32,7 @@ let env = {}
 
 all.before.each(async () => {
   rig = await startFrontCluster({ groups: 1, replicas: 1 })
-  const { shardmasters, token } = rig.cluster.access
-  env = { SHARDGLASS_SHARDMASTERS: shardmasters.join(), SHARDGLASS_TOKEN: token }
+  env = rig.shardctlEnv
   stops.push(rig.stop)
 })
 all.after.each(async () => {

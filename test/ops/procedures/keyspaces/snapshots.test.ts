@@ -34,8 +34,7 @@ let env = {}
 
 async function startRig(options = {}) {
   rig = await startFrontCluster({ groups: 1, replicas: 1, ...options })
-  const { shardmasters, token } = rig.cluster.access
-  env = { SHARDGLASS_SHARDMASTERS: shardmasters.join(), SHARDGLASS_TOKEN: token }
+  env = rig.shardctlEnv
   stops.push(rig.stop)
 }
 
