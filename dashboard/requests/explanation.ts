@@ -1,6 +1,8 @@
 // Says in one sentence where a request's time went. It splits the request's span by the client's
 // retries, the node's attempts and the phases of the deciding instance, and names the largest part.
 
+import { causeText } from '../../ops/cluster-state/client-text.ts'
+import { classOf, isEnding } from '../../ops/cluster-state/clients.ts'
 import { awaitedText } from '../../ops/cluster-state/trace-text.ts'
 import type { ArchivedSpan, Attributes } from '../../server/telemetry/otlp/archive-responses.ts'
 import { ATTR, EVENT, SPAN } from '../../server/telemetry/otlp/span-model.ts'
@@ -152,9 +154,17 @@ function partFor(micros: number, outcome: string, gid: number | null): Part {
   const known = CAUSES.get(outcome)?.(gid === null ? 'a group' : theGroup(gid))
   return {
     micros,
-    cause: known ?? itWas(`refused with ${outcome}`),
+    cause: known ?? refusal(outcome),
     isVague: outcome === 'timeout',
   }
+}
+
+function refusal(code: string): Cause {
+  if (!isEnding(code)) return itWas(`refused with ${code}`)
+  const kind = classOf(code)
+  const why = causeText(code)
+  if (kind === 'refused' || kind === 'rejected') return itWas(`${kind}: ${why}`)
+  return fact(`it failed: ${why}`, `failed: ${why}`)
 }
 
 function waitParts({ request, related }: Evidence): readonly Part[] {
@@ -243,8 +253,7 @@ function lacksLeader(attempts: readonly Attempt[], gid: number): boolean {
 function executionCause({ attributes }: ArchivedSpan, gid: number | null): Cause {
   const outcome = String(attributes[ATTR.outcome])
   if (outcome === 'aborted') return itWaited('until it was aborted')
-  if (REJECTIONS.has(numberIn(attributes, 'http.response.status_code')))
-    return itWas(`refused with ${outcome}`)
+  if (REJECTIONS.has(numberIn(attributes, 'http.response.status_code'))) return refusal(outcome)
   if (attributes[ATTR.op] === 'watch') return fact('it opened the stream', 'opened the stream')
   if (gid === null) return itWaited('for the groups to respond')
   if (attributes[ATTR.readPath] === 'quorum')

@@ -5,6 +5,7 @@
 // yesterday's incident. Spans over that rate become `overflow`, which is evicted along with
 // ordinary spans.
 
+import { classOf as classOfEnding, isEnding } from '../../server/http/clients/endings.ts'
 import {
   type ClassRetention,
   RETENTION_CLASSES,
@@ -144,11 +145,18 @@ function headroom(name: ReservedClass, span: OtlpSpan): number {
       return isLost || span.name === SPAN.handoff || span.name === SPAN.action ? 0.25 : 0
     }
     case 'failed':
+      // One broken client can be rejected all week, and must leave room for an outage's requests.
+      if (isRejected(span)) return 0.5
       return span.name === SPAN.request || span.name === SPAN.accept ? 0.25 : 0
     case 'slow':
       if (span.durationMicros >= 1_000_000) return 0
       return span.durationMicros >= 250_000 ? 0.25 : 0.5
   }
+}
+
+function isRejected({ attributes }: OtlpSpan): boolean {
+  const reason = textAt(attributes, ATTR.reason) ?? ''
+  return isEnding(reason) && ['refused', 'rejected'].includes(classOfEnding(reason))
 }
 
 /**

@@ -9,7 +9,7 @@ import type { CallTrace } from '../client/trace/callers.ts'
 import type { Fields } from '../process/log.ts'
 import type { Act, OnAct } from './acts.ts'
 import type { Outcomes } from './clients/client-report.ts'
-import type { Ending } from './clients/endings.ts'
+import { classOf, type Ending } from './clients/endings.ts'
 import {
   type Auth,
   type Caller,
@@ -126,8 +126,9 @@ export abstract class Exchange implements Caller {
   batchCallers = NO_CALLERS
   protected shared: ExchangeShared
   private route: Route<never> | null = null
-  /** Whether the request was offered to the tracer. */
-  private isOffered = false
+  /** Set once the request was offered to the tracer. */
+  private summarize: (() => RequestSummary) | null = null
+  private isOfferedAsFailed = false
   /** Set if the request's span is kept. */
   private httpFacts: HttpFacts | null = null
   private knownChildTrace: CallTrace | null = null
@@ -206,7 +207,8 @@ export abstract class Exchange implements Caller {
   /** Sends the response, adding CORS headers. Must be called exactly once. */
   respond(result: HttpResponse | Problem): void {
     const plain = 'code' in result ? this.responseOf(result) : result
-    const response = this.isOffered ? plain : this.withDefaultSpan(plain)
+    const offered = this.summarize === null ? this.withDefaultSpan(plain) : plain
+    const response = this.withRejectionSpan(offered)
     if (this.httpFacts !== null) this.httpFacts.status = response.status
     const origin = this.header('origin')
     const { cors } = this.shared
@@ -224,6 +226,34 @@ export abstract class Exchange implements Caller {
     const isFailed = isCounted && response.status >= 500
     const headers = this.traced(isFailed, () => defaultSummary(this, route, outcome))
     return { ...response, headers: [...response.headers, ...headers] }
+  }
+
+  /** Traces a failure that the client's counters show, but that is no fault of the cluster. */
+  private withRejectionSpan(response: HttpResponse): HttpResponse {
+    const { route, shared, grant } = this
+    const rejection =
+      this.operationProblems?.find(isFailure)?.code ?? this.ending ?? response.problem
+    if (rejection === undefined || classOf(rejection) === 'expected') return response
+    if (route === null || this.op === 'other' || this.isOfferedAsFailed) return response
+    if (shared.trace === undefined || grant === PEER_GRANT || !shared.open.has(this))
+      return response
+    if (this.httpFacts !== null) {
+      this.httpFacts.rejection = rejection
+      return response
+    }
+    // A request whose token has ended, or lacks the role, has no grant.
+    const tokenName = (grant ?? shared.traffic.clients.tokens?.entryOf(this))?.name
+    if (tokenName === undefined || !shared.trace.isRejectionKept(tokenName, performance.now()))
+      return response
+    const summary = this.summarize?.() ?? defaultSummary(this, route, rejection)
+    this.httpFacts = { method: this.method, route: route.path, status: null, rejection }
+    // Only a caller with a grant may add spans to a trace of its choice.
+    const traceParent = grant === null ? null : traceParentOf(this)
+    const { bodyReadAt: startedAt, waitedMs, httpFacts: http } = this
+    const request = { startedAt, waitedMs, traceParent, isFailed: true, http }
+    const own = shared.trace.keep({ tokenName, ...summary, ...request })
+    if (traceParent !== null) return response
+    return { ...response, headers: [...response.headers, 'traceparent', own] }
   }
 
   private responseOf(result: Problem): HttpResponse {
@@ -304,7 +334,8 @@ export abstract class Exchange implements Caller {
     const { trace } = this.shared
     const { bodyReadAt: startedAt, waitedMs } = this
     let traceParent = traceParentOf(this)
-    this.isOffered = true
+    this.summarize = summarize
+    this.isOfferedAsFailed = isFailed
     if (trace) {
       const now = performance.now()
       const report = this.header(RETRIED_HEADER)
@@ -384,6 +415,10 @@ export abstract class Exchange implements Caller {
     }
     this.releaseBody()
   }
+}
+
+function isFailure({ code }: Problem): boolean {
+  return classOf(code) !== 'expected'
 }
 
 function afterCleanup(signal: AbortSignal): Promise<Problem> {

@@ -6,6 +6,7 @@ import type { ByteString } from '../base/bytes.ts'
 import type { Retried } from '../client/calls/retry-report.ts'
 import type { CallTrace } from '../client/trace/callers.ts'
 import type { RequestId } from '../replica/session.ts'
+import type { Ending } from './clients/endings.ts'
 import type { BatchCaller } from './spans/sampled-calls.ts'
 
 /** One attempt to run a request at one replica. */
@@ -36,8 +37,14 @@ export type CompletedRequest = RequestSummary & {
   readonly http?: HttpFacts
 }
 
-/** `route` is a path template, and so has no key. `status` is set with the response. */
-export type HttpFacts = { readonly method: string; readonly route: string; status: number | null }
+/** `route` is a path template, and so has no key. The other fields are set with the response. */
+export type HttpFacts = {
+  readonly method: string
+  readonly route: string
+  status: number | null
+  /** How the request has failed for its client, if its route has reported no failure. */
+  rejection?: Ending
+}
 
 /** One caller's part of a shared batch. */
 export type CallSummary = RequestSummary & {
@@ -63,7 +70,7 @@ export type RequestSummary = {
   readonly operations?: number
   /** The sampled calls that share a batch. Each gets a span in its caller's trace. */
   readonly calls?: readonly CallSummary[]
-  /** For a batch: the error code of an operation that was not served. */
+  /** The error code of a rejection, or of an operation of a batch that was not served. */
   readonly reason?: string | undefined
   readonly config: number | null
   /** The group and slot that decided a write, or the last slot that a read saw. */
@@ -84,6 +91,8 @@ export interface RequestTrace {
   isKept(startedAt: number, now: number, isFailed: boolean, traceParent: string | null): boolean
   /** Like `isKept` for a client's retry, judged by the duration of the client's whole call. */
   isRetryKept(callMs: number, now: number, summary: RequestSummary): boolean
+  /** Like `isKept` for a request that the cluster has refused or rejected. */
+  isRejectionKept(tokenName: string, now: number): boolean
   /** Records the request's span and returns its traceparent. */
   keep(request: CompletedRequest): string
 }

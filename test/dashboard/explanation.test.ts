@@ -146,7 +146,7 @@ for (const [sentence, ...evidence] of [
     instance(1, 90, 95),
   ],
   [
-    '2 of 2 ms: it was refused with too-large',
+    '2 of 2 ms: it was rejected: value or request too large (too-large)',
     request(2, [], { outcome: 'too-large', slot: null, http: { status: 413 } }),
   ],
   [

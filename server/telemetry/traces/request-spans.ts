@@ -50,6 +50,11 @@ const TROUBLED_PER_SECOND = 100
  * any attempt; few suffice, since it retries several times per second.
  */
 const REFUSED_RETRIES_PER_SECOND = 2
+/**
+ * The most refused or rejected requests traced per second. A broken client repeats one mistake, so
+ * a few of each token suffice, and leave room for the other tokens.
+ */
+const REJECTIONS_PER_SECOND = { all: 50, ofToken: 5 } as const
 /** Bounds the hashing of keys in batches and transactions to a few ms per second. */
 const HASHES_PER_SECOND = 1_000
 /** The most key hashes, and the most shard numbers, that one span lists. */
@@ -78,6 +83,10 @@ export class RequestSpans implements RequestTrace {
    */
   private readonly servedRetries = new Budget(TROUBLED_PER_SECOND)
   private readonly refusedRetries = new Budget(REFUSED_RETRIES_PER_SECOND)
+  private readonly rejections = new Budget(REJECTIONS_PER_SECOND.all)
+  /** Token name → its budget. It is emptied each second. */
+  private readonly rejectionsByToken = new Map<string, Budget>()
+  private rejectionsEndAt = Number.NEGATIVE_INFINITY
   private readonly hashes = new Budget(HASHES_PER_SECOND)
   private nextSampleAt = Number.NEGATIVE_INFINITY
 
@@ -112,16 +121,30 @@ export class RequestSpans implements RequestTrace {
     return (isServed ? this.servedRetries : this.refusedRetries).take(1, now)
   }
 
+  isRejectionKept(tokenName: string, now: number): boolean {
+    if (now < this.pausedUntil) return false
+    if (now >= this.rejectionsEndAt) {
+      this.rejectionsEndAt = now + 1_000
+      this.rejectionsByToken.clear()
+    }
+    const own = this.rejectionsByToken.getOrInsertComputed(
+      tokenName,
+      () => new Budget(REJECTIONS_PER_SECOND.ofToken),
+    )
+    return own.take(1, now) && this.rejections.take(1, now)
+  }
+
   keep({ calls = [], ...request }: CompletedRequest): string {
     const { startedAt, tokenName, http } = request
     const callers = calls.map(({ caller: { traceParent, traceState, childTrace }, ...call }) => {
       const own = { startedAt, tokenName, traceParent, traceState, childTrace }
-      return idsOf(this.emit({ ...call, ...own, ...(http && { http }) }, []))
+      return idsOf(this.emit({ ...call, ...own, ...(http && { http }) }, null))
     })
     return this.emit(request, callers)
   }
 
-  private emit({ keys, ...request }: CompletedRequest, callers: Span['links']): string {
+  /** `callers` is null for one call of a batch, which another call's rejection does not concern. */
+  private emit({ keys, ...request }: CompletedRequest, callers: Span['links'] | null): string {
     const [, traceId = randomTraceId(), parentSpanId = null] =
       TRACE_PARENT.exec(request.traceParent ?? '') ?? []
     const { childTrace } = request
@@ -134,8 +157,9 @@ export class RequestSpans implements RequestTrace {
     const isTroubled = request.isFailed || tookMs > this.options.slowMs
     const ofKeys = keys !== undefined && isTroubled ? this.keyAttributes(keys()) : {}
     // Build the span lazily: the linked instance may be recorded only at the end of this turn.
+    const ids = { traceId, spanId, parentSpanId, startedAt, endedAt }
     const span = (): Span =>
-      this.span(request, { traceId, spanId, parentSpanId, startedAt, endedAt }, ofKeys, callers)
+      this.span(callers === null ? request : withRejection(request), ids, ofKeys, callers ?? [])
     const source: SpanSource = { name: SPAN.request, isOrdinary: false, span }
     context.spans(source)
     return `00-${traceId}-${spanId}-01`
@@ -236,6 +260,11 @@ export class RequestSpans implements RequestTrace {
   hash(key: string, secret = this.options.keySecret()): string {
     return createHmac('sha256', secret).update(key, 'latin1').digest('hex').slice(0, 16)
   }
+}
+
+function withRejection(request: CompletedRequest): CompletedRequest {
+  const reason = request.http?.rejection
+  return reason === undefined ? request : { ...request, isFailed: true, reason }
 }
 
 /** The time that the client spent before this request, with which the span begins. */

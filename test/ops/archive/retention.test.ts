@@ -98,6 +98,22 @@ test('a flood leaves room for the important spans of its own class', () => {
   assert.is(rig.store(flood).duplicate, 1_000, 'overflow is deduplicated too')
 })
 
+test("a client that is refused all the time leaves room for an outage's requests", () => {
+  resize(16 * MB)
+  const requests = (reason: string, count: number) =>
+    Array.from({ length: count }, () =>
+      storedSpan('failed', rig.nowMs, { name: SPAN.request, attributes: [ATTR.reason, reason] }),
+    )
+  for (let batch = 0; batch < 24; batch++) {
+    rig.nowMs += 1
+    rig.store(requests('forbidden', 500))
+  }
+  const outage = requests('no-leader', 100)
+  rig.store([...requests('forbidden', 500), ...outage])
+  const kept = new Set(rig.scan({ classes: ['failed'] }).spans.map(span => span.spanId))
+  assert.ok(rig.retention.overflow.spans > 0 && outage.every(({ spanId }) => kept.has(spanId)))
+})
+
 test('a flood that lasts for nine days is sampled on every day, within its share', () => {
   resize(16 * MB)
   for (let hour = 0; hour < 9 * 24; hour += 6) {

@@ -5,6 +5,7 @@ import * as assert from 'uvu/assert'
 import type { CompletedRequest } from '../../../server/http/request-trace.ts'
 import { atomicIds, instanceIds } from '../../../server/telemetry/otlp/span-model.ts'
 import { keySecretOf, RequestSpans } from '../../../server/telemetry/traces/request-spans.ts'
+import { KvNode, TOKENS } from '../../support/http/kv-node.ts'
 import { SpanCollector } from '../../support/traces/span-collector.ts'
 
 const test = suite('spans of requests')
@@ -74,6 +75,48 @@ test('when all requests are slow, a hundred a second are traced, besides the sam
   now += 1_000
   assert.is(kept().filter(Boolean).length, 100)
 })
+
+test('five rejections a second are traced of each token, and fifty of all', () => {
+  const { requests } = tracer()
+  const kept = (token: string, now: number) =>
+    Array.from({ length: 20 }, () => requests.isRejectionKept(token, now)).filter(Boolean).length
+  const counts = Array.from({ length: 11 }, (_, token) => kept(`t${token}`, 1_000))
+  assert.equal(counts, [...new Array(10).fill(5), 0])
+  assert.ok(requests.isKept(1_000, 1_000, true, null), "the cluster's failures have their own")
+  assert.is(kept('t10', 2_000), 5)
+})
+
+for (const [how, random] of Object.entries({ unsampled: () => 1, sampled: () => 0 })) {
+  test(`a client's own failure has one span, which says so, when ${how}`, async () => {
+    const { collector, requests } = tracer(random, 'p', 1)
+    // As in a node, a span is built only after its response.
+    const sources = []
+    collector.context.spans = source => sources.push(source)
+    const node = new KvNode({ trace: requests })
+    const json = { 'content-type': 'application/json' }
+    const batch = JSON.stringify({ ops: [{ op: 'add', key: 'text', amount: 1 }] })
+    await node.request('PUT', '/v1/kv/text', { body: 'x' })
+    for (const [line, init, status, expected] of [
+      ['PUT /v1/kv/a', { token: TOKENS.prefixed }, 403, ['p forbidden']],
+      ['PUT /v1/kv/a?ttl=soon', {}, 400, ['boss bad-request']],
+      ['POST /v1/add/text', { body: '1' }, 409, ['boss conflict']],
+      ['POST /v1/batch', { body: batch, headers: json }, 200, ['boss conflict']],
+      ['PUT /v1/kv/text', { headers: { 'if-none-match': '*' } }, 412, []],
+      ['GET /v1/kv/absent', {}, 404, []],
+      ['PUT /v1/kv/a', { token: 'no-such-token-0123456789' }, 401, []],
+    ]) {
+      sources.length = 0
+      const response = await node.request(...line.split(' '), init)
+      const spans = sources.map(source => source.span())
+      const failures = spans
+        .filter(span => span.status === 'error')
+        .map(({ attributes }) => `${attributes['shardglass.token']} ${attributes['error.type']}`)
+      assert.equal([response.status, failures], [status, expected], line)
+      assert.ok(spans.length <= 1)
+      if (failures.length > 0) assert.match(response.headers.get('traceparent'), spans[0].traceId)
+    }
+  })
+}
 
 test('a busy node samples no more than twenty a second, unless all are wanted', () => {
   const keptOf = ({ requests }: ReturnType<typeof tracer>): number => {
