@@ -1,10 +1,11 @@
 // The time range of a page, from `from` and `to` in its URL. A time there is in UTC unless it names
 // a zone, or the URL has `zone`.
 
-import { endOf, timeOf, wallTimeOf } from '../../ops/archive/times.ts'
+import { endOf, instantsOf, timeOf, type WallTime, wallTimeOf } from '../../ops/archive/times.ts'
+import { DAY } from '../../server/base/duration.ts'
 import { RETENTION_MS } from '../recorder/journal.ts'
 import { time } from '../views/format.ts'
-import { instantOf, type TimeZone, wallOf } from './time-zone.ts'
+import type { TimeZone } from './time-zone.ts'
 
 /** A time interval; both ends are in ms since 1970. */
 export type Interval = { readonly from: number; readonly to: number }
@@ -58,16 +59,32 @@ export function rangeOf(query: URLSearchParams, now: number, use = RECORDED_RANG
 /** The query with `from` and `to`, which were typed in `zone`, in UTC. Ages stay as they are. */
 export function inUtc(query: URLSearchParams, zone: TimeZone, now: number): URLSearchParams {
   const converted = new URLSearchParams(query)
-  const nowMicros = 1000 * wallOf(now, zone)
-  let start = 0
+  let start = Number.NEGATIVE_INFINITY
   for (const name of ['from', 'to']) {
     const text = query.get(name) ?? ''
-    const wall = wallTimeOf(text)?.zone === '' ? endOf(text, start, nowMicros) : null
-    if (wall === null || wall <= 0) continue
-    converted.set(name, time(instantOf(wall / 1000, zone)))
-    start = wall
+    const wall = wallTimeOf(text)
+    const micros = wall?.zone === '' ? instantAfter(start, wall, zone, 1000 * now) : undefined
+    if (micros !== undefined && micros > 0) converted.set(name, time(micros / 1000))
+    start = micros ?? timeOf(text, 1000 * now) ?? start
   }
   return converted
+}
+
+/**
+ * When the zone's clocks show `wall`, in µs. Of a repeated time it takes the first occurrence after
+ * `start`, and without a date it may take that of the next day.
+ */
+function instantAfter(
+  start: number,
+  wall: WallTime,
+  zone: TimeZone,
+  nowMicros: number,
+): number | undefined {
+  const before = (end: number): readonly number[] =>
+    instantsOf({ ...wall, zone: 'local' }, end, zone.name)
+  const past = before(nowMicros)
+  const coming = wall.date === '' ? before(nowMicros + DAY) : []
+  return [...past, ...coming].find(micros => micros > start) ?? past[0]
 }
 
 /** Whether a field is an age such as `1h`, so that it moves with the present. */

@@ -18,6 +18,30 @@ const DAY_MS = 86_400_000
 const known = new Map<string, TimeZone>([[UTC.name, UTC]])
 const KNOWN_MAX = 1_000
 
+/** ICU, and so Node.js and Chromium, still calls these zones by names that IANA has replaced. */
+const RENAMED: ReadonlyMap<string, string> = new Map([
+  ['Africa/Asmera', 'Africa/Asmara'],
+  ['America/Buenos_Aires', 'America/Argentina/Buenos_Aires'],
+  ['America/Coral_Harbour', 'America/Atikokan'],
+  ['America/Godthab', 'America/Nuuk'],
+  ['Asia/Calcutta', 'Asia/Kolkata'],
+  ['Asia/Katmandu', 'Asia/Kathmandu'],
+  ['Asia/Rangoon', 'Asia/Yangon'],
+  ['Asia/Saigon', 'Asia/Ho_Chi_Minh'],
+  ['Atlantic/Faeroe', 'Atlantic/Faroe'],
+  ['Europe/Kiev', 'Europe/Kyiv'],
+  ['Pacific/Enderbury', 'Pacific/Kanton'],
+  ['Pacific/Ponape', 'Pacific/Pohnpei'],
+  ['Pacific/Truk', 'Pacific/Chuuk'],
+])
+
+/** The names of the zones from which a viewer chooses, in alphabetical order. */
+export function zoneNames(): readonly string[] {
+  return Intl.supportedValuesOf('timeZone')
+    .map(name => RENAMED.get(name) ?? name)
+    .sort()
+}
+
 /** Null if there is no such zone. */
 export function zoneNamed(name: string | null | undefined): TimeZone | null {
   if (!name || !NAME.test(name)) return null
@@ -25,7 +49,10 @@ export function zoneNamed(name: string | null | undefined): TimeZone | null {
   if (cached !== undefined) return cached
   const rules = new (luxon().IANAZone)(name)
   if (!rules.isValid) return null
-  const zone = { name, offsetAt: (atMs: number) => 60_000 * rules.offset(atMs) }
+  const zone = {
+    name: RENAMED.get(name) ?? name,
+    offsetAt: (atMs: number) => 60_000 * rules.offset(atMs),
+  }
   if (known.size < KNOWN_MAX) known.set(name, zone)
   return zone
 }
@@ -33,12 +60,6 @@ export function zoneNamed(name: string | null | undefined): TimeZone | null {
 /** What the zone's clocks show at `ms`, as the time at which clocks in UTC show the same. */
 export function wallOf(ms: number, { offsetAt }: TimeZone): number {
   return ms + offsetAt(ms)
-}
-
-/** The inverse of `wallOf`. Of a time that occurs twice, it gives the first occurrence. */
-export function instantOf(wallMs: number, { offsetAt }: TimeZone): number {
-  const before = offsetAt(wallMs - DAY_MS)
-  return wallMs - (offsetAt(wallMs - before) === before ? before : offsetAt(wallMs + DAY_MS))
 }
 
 /** Whether the clocks show this time twice, because daylight saving time ends. */

@@ -99,7 +99,7 @@ async function whole(visit: Visit): Promise<Response> {
       context: { ...context, query: kept },
       url: kept === query ? url : `${path}?${kept}`,
     },
-    { path, query: kept, range, use, zone: request.var.zone },
+    { path, query: kept, sent: query, range, use, zone: request.var.zone },
   )
   if ((query.has('from') || query.has('to')) && range.ignored.length === 0)
     response.headers.append('set-cookie', rangeCookie(site, range))

@@ -1,8 +1,10 @@
 // The control of the time range, which the frame shows on every page that has one.
 
+import { timeOf } from '../../ops/archive/times.ts'
 import { ANY_TIME, fieldsOf, isAge, type RangeUse, type TimeRange } from '../model/time-range.ts'
-import type { TimeZone } from '../model/time-zone.ts'
+import { type TimeZone, UTC, zoneNamed } from '../model/time-zone.ts'
 import { time } from './format.ts'
+import { type Html, visible } from './html.ts'
 import { localText } from './local-times.ts'
 import { Time } from './times.tsx'
 
@@ -20,6 +22,8 @@ const REPLACED = ['from', 'to', 'before', 'skip']
 export type RangeControlProps = {
   readonly path: string
   readonly query: URLSearchParams
+  /** The query as it was sent, before its times were converted to UTC. */
+  readonly sent: URLSearchParams
   readonly range: TimeRange
   readonly use: RangeUse
   readonly zone: TimeZone
@@ -91,6 +95,23 @@ function Step(props: {
   )
 }
 
+/** The range as the end of a sentence, such as that of an empty list. */
+export function RangeWords({ range: { from, to, fields } }: { readonly range: TimeRange }) {
+  const at = (ms: number): Html => <Time ms={ms} text={time(ms).slice(5)} />
+  if (fields.to !== '')
+    return from === 0 ? (
+      <>until {at(to)}</>
+    ) : (
+      <>
+        from {at(from)} to {at(to)}
+      </>
+    )
+  if (from === 0) return <>at any time</>
+  // An age that reaches beyond the page's greatest range is not the range.
+  const isWhole = isAge(fields.from) && timeOf(fields.from, 1000 * to) === 1000 * from
+  return isWhole ? <>in the last {fields.from}</> : <>since {at(from)}</>
+}
+
 function RangeText({ from, to, fields }: TimeRange) {
   if (fields.to === '' && isAge(fields.from)) return <>{`Last ${fields.from}`}</>
   const text = (ms: number): string => time(ms).slice(5, to - from < 600_000 ? 19 : 16)
@@ -103,8 +124,13 @@ function RangeText({ from, to, fields }: TimeRange) {
   )
 }
 
-function RangeForm({ path, range, zone, kept }: RangeControlProps & { readonly kept: Fields }) {
+function RangeForm(props: RangeControlProps & { readonly kept: Fields }) {
+  const { path, range, sent, kept } = props
+  const isRefused = range.ignored.length > 0
+  // Refused times stay as they were sent, and so in the zone in which they were meant.
+  const zone = isRefused ? (zoneNamed(sent.get('zone')) ?? UTC) : props.zone
   const typed = (end: 'from' | 'to'): string => {
+    if (isRefused) return sent.get(end) ?? ''
     const field = range.fields[end]
     if (field === '' || field === ANY_TIME) return ''
     return isAge(field) ? field : localText(time(range[end]), range[end], zone)
@@ -112,6 +138,11 @@ function RangeForm({ path, range, zone, kept }: RangeControlProps & { readonly k
   return (
     <form class="stack panel" method="get" action={path}>
       <Hidden fields={[...kept, ['zone', zone.name]]} />
+      {isRefused && (
+        <p class="bad" role="alert">
+          {visible(`Not applied: ${range.ignored.join('; ')}.`)}
+        </p>
+      )}
       <label>
         From
         <input name="from" value={typed('from')} autocomplete="off" />

@@ -1,7 +1,7 @@
 // The form that chooses the time zone.
 
 import type { Session } from '../auth/session.ts'
-import type { TimeZone } from '../model/time-zone.ts'
+import { type TimeZone, zoneNames } from '../model/time-zone.ts'
 import { Csrf } from './layout.tsx'
 
 type ZoneFormProps = {
@@ -13,7 +13,7 @@ type ZoneFormProps = {
 }
 
 export function ZoneForm({ session, chosen, browser, to }: ZoneFormProps) {
-  const names = new Set(['UTC', chosen?.name ?? 'UTC', ...Intl.supportedValuesOf('timeZone')])
+  const names = new Set(['UTC', chosen?.name ?? 'UTC', ...zoneNames()])
   return (
     <div class="refused">
       <h1>Time zone</h1>

@@ -45,8 +45,8 @@ export function luxon(): typeof Luxon {
 }
 
 /**
- * Returns µs since 1970, or null for invalid input. A time without a date means its most recent
- * occurrence, and one that the clocks show twice its first.
+ * Returns µs since 1970, or null for invalid input. A time without a date or a year means its most
+ * recent occurrence, and one that the clocks show twice its first.
  */
 export function timeOf(text: string, nowMicros: number): number | null {
   const plain = plainOf(text)
@@ -107,9 +107,17 @@ export function instantsOf(wall: WallTime, nowMicros: number, local = 'system'):
   const yesterday = now.minus({ days: 1 })
   if (wall.date === 'today') return on(now)
   if (wall.date === 'yesterday') return on(yesterday)
+  if (/^\d\d-\d\d$/.test(wall.date)) return on(latestDay(wall.date, now))
   if (wall.date !== '') return on(parsed(wall.date.replaceAll(',', ''), DATE_FORMATS))
   const today = on(now).filter(micros => micros <= nowMicros)
   return today.length > 0 ? today : on(yesterday)
+}
+
+/** The last day up to today with this `MM-DD`, which may be that of a leap year. */
+function latestDay(date: string, now: Luxon.DateTime): Luxon.DateTime | undefined {
+  const year = now.year - Number(date > now.toFormat('MM-dd'))
+  const days = [0, 1, 2, 3].map(back => parsed(`${year - back}-${date}`, ['yyyy-MM-dd']))
+  return days.find(Boolean)
 }
 
 function ageOf(text: string): number | null {

@@ -8,6 +8,7 @@ import { rendered } from '../../dashboard/views/html.ts'
 import { Panel } from '../../dashboard/views/layout.tsx'
 import { localText, withLocalTimes } from '../../dashboard/views/local-times.ts'
 import { timed } from '../../dashboard/views/times.tsx'
+import { timeOf } from '../../ops/archive/times.ts'
 import { axeFindings, tabTo } from '../support/dashboard/browser.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { inBrowser } from '../support/dashboard/rig-browser.ts'
@@ -79,6 +80,85 @@ test('a typed time is in the viewer’s zone, unless it is an age or names its o
   ]) {
     const query = inUtc(new URLSearchParams({ from: typed[0], to: typed[1] }), BERLIN, now)
     assert.deepEqual([...query.values()], wanted)
+  }
+})
+
+const fieldsIn = (page: string) =>
+  ['from', 'to'].map(name => new RegExp(`<input name="${name}" value="([^"]*)"`).exec(page)![1])
+
+/** The range that the form yields for these fields, as the JSON form of its page has it. */
+async function typedRange(fields: Record<string, string>) {
+  const page = await html(`/timeline?${new URLSearchParams({ ...fields, zone: BERLIN.name })}`)
+  const [, query] = /href="\/timeline\.json\?([^"]*)"/.exec(page)!
+  return JSON.parse(await html(`/timeline.json?${query.replaceAll('&amp;', '&')}`)).range
+}
+
+test('in the repeated hour, every time that a page prints is read back as the same instant', async () => {
+  const change = Date.parse('2026-10-25T01:00Z')
+  for (const [num, minutes] of [
+    [3, -30],
+    [4, 30],
+  ]) {
+    rig.nowMs = change + 60_000 * minutes
+    rig.cluster.config = { ...rig.cluster.config, num, at: rig.nowMs }
+    login = await rig.login(TOKEN.reader)
+    await rig.poll()
+  }
+  rig.nowMs += 300_000
+  const printed = new Map<string, number>()
+  for (const path of ['/timeline?from=2h', '/timeline?from=7d&to=1m', '/configs/4', '/groups/1']) {
+    const page = await html(path, IN_BERLIN)
+    for (const [, iso, text] of page.matchAll(/<time datetime="([^"]+)"[^>]*>([^<]+)</g))
+      if (Date.parse(iso) > change - 7 * 86_400_000) printed.set(text, Date.parse(iso))
+  }
+  for (const text of ['10-25 02:30:00 UTC+2', '10-25 02:30:00 UTC+1', '02:05:00 UTC+1'])
+    assert.ok(printed.has(text), text)
+  for (const [to, ms] of printed) {
+    const range = await typedRange({ to })
+    assert.deepEqual(range.ignored, [], to)
+    assert.equal(range.to, ms - (ms % (/:\d\d:/.test(to) ? 1_000 : 60_000)), to)
+  }
+  // It is 02:35 for the second time.
+  const { from, to } = await typedRange({ from: '02:45', to: '02:15' })
+  assert.deepEqual([from, to], [change - 900_000, change + 900_000])
+})
+
+test('a date without a year is the latest such day', () => {
+  const at = (text: string) => time(timeOf(text, 1000 * Date.parse('2027-01-06T00:01Z'))! / 1000)
+  assert.deepEqual(['01-06 00:05', '12-31 23:59:58.123', '02-29 10:00', '13-01 10:00'].map(at), [
+    '2027-01-06 00:05:00',
+    '2026-12-31 23:59:58',
+    '2024-02-29 10:00:00',
+    '–',
+  ])
+})
+
+test('the zones have their current names, also if the browser reports an old one', async () => {
+  const page = await html('/time-zone', 'shardglass_browser_zone=Asia/Calcutta')
+  for (const name of ['Asia/Kolkata', 'Europe/Kyiv', 'Asia/Ho_Chi_Minh'])
+    assert.ok(page.includes(`<option>${name}</option>`), name)
+  assert.doesNotMatch(page, /Calcutta|Kiev/)
+  assert.equal(localText('10:00', rig.nowMs, zoneNamed('Asia/Kolkata')!), '03:43')
+})
+
+test('a refused range stays in its form as it was typed, beside the cause', async () => {
+  for (const path of [
+    '/timeline?',
+    '/traces?gid=1&',
+    '/clients?token=r&',
+    '/machines/127.0.1.1?',
+  ]) {
+    for (const [from, to, cause] of [
+      ['14:30', 'half past', /role="alert">[^<]*“half past”/],
+      ['1h', '2h', /role="alert">[^<]*before its end/],
+    ] as const) {
+      const page = await html(
+        path + new URLSearchParams({ from, to, zone: BERLIN.name }),
+        IN_BERLIN,
+      )
+      assert.deepEqual(fieldsIn(page), [from, to], path)
+      assert.match(page, cause, path)
+    }
   }
 })
 
