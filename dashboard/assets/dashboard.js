@@ -58,8 +58,8 @@
         sessionStorage.setItem(FOCUS, id)
     })
   }
-  // With scripts enabled, moving a slider submits its form.
-  body.addEventListener('input', event => {
+  // With scripts enabled, a slider submits its form once it is released, or moved by a key.
+  body.addEventListener('change', event => {
     if (event.target.matches('input[data-submits]')) event.target.form.requestSubmit()
   })
   show()
