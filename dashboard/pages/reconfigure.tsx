@@ -25,6 +25,7 @@ import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
 import { Notice, Panel } from '../views/layout.tsx'
 import { PreviewView } from '../views/preview-view.tsx'
+import { RefusedForm } from '../views/refused-form.tsx'
 import { NAMED_MAX, shardMap } from '../views/shard-map.ts'
 
 /** Timeout for the status of a node that is about to join. */
@@ -271,7 +272,12 @@ export const planPage = page<PlanModel>({
     if (preview !== null) return <PreviewView preview={preview} context={context} />
     // A form that is being edited is often incomplete, which is no cause for alarm.
     if (context.isInPlace) return <Notice level="note">{visible(problem ?? '')}</Notice>
-    return <NoPlan problem={problem ?? ''} />
+    return (
+      <>
+        <NoPlan problem={problem ?? ''} />
+        <RefusedForm path="/reconfigure/plan" query={context.query} />
+      </>
+    )
   },
 })
 

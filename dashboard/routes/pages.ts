@@ -8,6 +8,7 @@ import { type AnyPage, type LoadedPage, loadPage, Missing, type PageContext } fr
 import { guideBar } from '../views/guide.tsx'
 import { jsonUrl, partOf, streamUrl } from '../views/part.tsx'
 import type { RangeControlProps } from '../views/range-control.tsx'
+import { RefusedForm } from '../views/refused-form.tsx'
 import { type Env, type Request, routeOf, type Site } from './context.ts'
 import { permitted, textQuery } from './guards.ts'
 import { rangeCookie, withKeptRange } from './preferences.ts'
@@ -81,7 +82,8 @@ async function withModel(
 ): Promise<Response> {
   const model = await loadPage(page, context)
   if (!(model instanceof Missing)) return respond(model)
-  return site.responses.error(request, model.status, model.text, page.section)
+  const form = RefusedForm({ path: request.req.path, query: context.query })
+  return site.responses.error(request, model.status, model.text, page.section, form)
 }
 
 async function whole(visit: Visit): Promise<Response> {

@@ -60,6 +60,7 @@ export class Responses {
     status: number,
     text: string,
     section: Section | null = null,
+    form: Html = null,
   ): Promise<Response> {
     const { path } = request.req
     const { session = null } = request.var
@@ -68,7 +69,8 @@ export class Responses {
       return htmlResponse(status, await this.rendered(<Refused text={text} />))
     if (isInPlace(request.req.raw))
       return this.inPlace(status, <Notice level="warn">{text}</Notice>)
-    return this.html(status, { title: titleOf(status), session, section }, <Refused text={text} />)
+    const body = [<Refused text={text} />, form && <div class="refused">{form}</div>]
+    return this.html(status, { title: titleOf(status), session, section }, body)
   }
 
   async html(
