@@ -13,6 +13,7 @@ import { loginRoutes, logoutRoutes } from './routes/login.tsx'
 import { metricsRoutes, statusRoutes } from './routes/monitoring.ts'
 import { pageRoutes } from './routes/pages.ts'
 import { localTimes } from './routes/preferences.ts'
+import { Submissions } from './routes/submissions.ts'
 import { timeZoneRoutes } from './routes/time-zone.tsx'
 import { Responses } from './views/responses.tsx'
 
@@ -28,7 +29,8 @@ export class Dashboard {
     const { base } = options.cookie
     const responses = new Responses({ assets, reader: services.reader, base })
     this.streams = new LiveStreams({ reader: services.reader, sessions, onFault, base })
-    this.hono = appOf({ ...options, responses, streams: this.streams })
+    const submissions = new Submissions(services.nowMs)
+    this.hono = appOf({ ...options, responses, streams: this.streams, submissions })
   }
 
   endStreams(): void {

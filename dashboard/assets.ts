@@ -25,6 +25,7 @@ const SCRIPT = 'text/javascript; charset=utf-8'
 const SCRIPTS = [
   'time-zone.js',
   'dashboard.js',
+  'busy.js',
   'status.js',
   'sizes.js',
   'key-forms.js',

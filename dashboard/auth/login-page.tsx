@@ -1,5 +1,7 @@
 // The login form, and the page for a rejected request.
 
+import { FormId } from '../views/layout.tsx'
+
 export function LoginForm({
   problem,
   to,
@@ -17,6 +19,7 @@ export function LoginForm({
         </p>
       )}
       <form method="post" action="/login">
+        <FormId />
         <input type="hidden" name="to" value={to} />
         <input type="text" name="username" value="token" autocomplete="username" hidden />
         <label>

@@ -20,6 +20,8 @@ export class Guide {
   readonly traffic: SampleTraffic
   /** Step → the page that shows its result. */
   readonly results = new Map<Step, string>()
+  /** The steps that are being taken, which two admins must not take at once. */
+  readonly running = new Set<Step>()
   private readonly nowMs: () => number
   private isShown = false
   /** When users' keys were last seen; null if the cluster has been empty since. */

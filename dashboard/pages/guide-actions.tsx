@@ -2,7 +2,6 @@
 // pages, with the same checks and the same lines in the audit log.
 
 import { poll } from '../../server/process/poll.ts'
-import { DoubleClicks } from '../model/double-clicks.ts'
 import { electionAfter } from '../model/election.ts'
 import { groupsOf } from '../model/groups.ts'
 import { STEPS, type Step } from '../model/guide.ts'
@@ -11,7 +10,6 @@ import { type KeyAccess, runKeyOperation } from '../model/key-client.ts'
 import { instanceFromNodes } from '../model/live-instances.ts'
 import { samplePut } from '../model/sample-keys.ts'
 import type { Action, Outcome, PageContext } from '../page.ts'
-import type { Services } from '../services.ts'
 import { JOINING_PATH } from '../views/change-editor.tsx'
 import { GUIDE_PATH } from '../views/guide.tsx'
 import { visible } from '../views/html.ts'
@@ -23,26 +21,18 @@ import { applyAction } from './reconfigure.tsx'
 /** How long a step waits for its trace. A node sends its spans within a second or two. */
 const TRACE_WAIT = { intervalMs: 200, timeoutMs: 15_000 }
 const CHANGED = 'The cluster has just changed. Try again.'
-/** By dashboard, since a process may have several. */
-const CLICKS = new WeakMap<Services, DoubleClicks<Step, Outcome>>()
 
 export const guideAction: Action = {
   path: GUIDE_PATH,
   role: 'admin',
   async run(context, form) {
-    const { services, session } = context
-    // The buttons that start and stop the traffic take turns in one place, so they count as one.
-    const isStop = form.get('op') === 'stop'
-    const step = isStop ? 'traffic' : STEPS.find(one => one === form.get('op'))
+    if (form.get('op') === 'stop') return stopTraffic(context)
+    const step = STEPS.find(one => one === form.get('op'))
     if (step === undefined) return explained(400, 'Choose a step on the overview.')
-    const run = () => (isStop ? stopTraffic(context) : take(step, context))
-    const clicks = CLICKS.getOrInsertComputed(
-      services,
-      () => new DoubleClicks<Step, Outcome>(services.nowMs),
-    )
-    return (
-      clicks.once(step, session.id, run) ?? explained(409, 'Another admin is taking this step.')
-    )
+    const { running } = context.services.guide
+    if (running.has(step)) return explained(409, 'This step is being taken from another page.')
+    running.add(step)
+    return take(step, context).finally(() => running.delete(step))
   },
 }
 

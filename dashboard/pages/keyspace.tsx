@@ -51,7 +51,7 @@ import {
   KeyspaceTable,
   type Sums,
 } from '../views/keyspace-list.tsx'
-import { Notice } from '../views/layout.tsx'
+import { FORM_ID_FIELD, Notice } from '../views/layout.tsx'
 import { keyAccessOf } from './keys.tsx'
 
 /** `name` and `key` are '' unless one is chosen. */
@@ -234,7 +234,8 @@ async function revertOf(client: KeyspaceClient, form: URLSearchParams): Promise<
 
 function confirmation({ session }: PageContext, revert: Revert, form: URLSearchParams): Outcome {
   const { name, key, current, target, lease } = revert
-  const fields = [...form].filter(([field]) => !['csrf', 'sure', 'leased'].includes(field))
+  const own = ['csrf', FORM_ID_FIELD, 'sure', 'leased']
+  const fields = [...form].filter(([field]) => !own.includes(field))
   const effect =
     target === null ? 'will be deleted' : `gets the value of revision ${target.entry.modRevision}`
   const body = (

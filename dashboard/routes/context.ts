@@ -10,12 +10,12 @@ import type { CookieOptions } from '../auth/cookie.ts'
 import type { LoginLink } from '../auth/login-link.ts'
 import type { Session, Sessions } from '../auth/session.ts'
 import type { LiveStreams } from '../live.ts'
-import type { StartedChange } from '../model/started-change.ts'
 import type { TimeZone } from '../model/time-zone.ts'
 import type { Action, AnyPage } from '../page.ts'
 import type { Services } from '../services.ts'
 import type { ActionTracer } from '../tracing/action-tracer.ts'
 import type { Responses } from '../views/responses.tsx'
+import type { Submissions } from './submissions.ts'
 
 export type DashboardOptions = {
   readonly auth: Auth
@@ -39,6 +39,7 @@ export type DashboardOptions = {
 export type Site = DashboardOptions & {
   readonly responses: Responses
   readonly streams: LiveStreams
+  readonly submissions: Submissions
 }
 
 export type Env = {
@@ -50,10 +51,6 @@ export type Env = {
     zone: TimeZone
     /** Set by the guard `ownForm`. */
     form: URLSearchParams
-    /** Set by `traced`, before an action. */
-    traceParent: string | undefined
-    /** Set by an action that has started a reconfiguration. */
-    change: StartedChange | undefined
   }
 }
 

@@ -1,24 +1,32 @@
 // Sends a file as it is produced, no faster than the browser takes it. If the producer fails, the
 // connection ends without the response's last chunk, so the browser reports a failed download.
 
+import { generateCookie } from 'hono/cookie'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Download } from '../page.ts'
-import type { Env, Request, Site } from './context.ts'
+import { FORM_ID_FIELD } from '../views/layout.tsx'
+import type { Env, Site } from './context.ts'
+import type { FileSender } from './submissions.ts'
 
 /** A browser that takes nothing for this long is cut off, which frees what the producer holds. */
 const STALLED_MS = 60_000
 
 /** Rejects if the first piece fails, while an error page is still possible. */
-export async function download(site: Site, request: Request, file: Download): Promise<Response> {
+export async function download({ onFault }: Site, file: Download): Promise<FileSender> {
   const { pieces, contentType, name } = file
-  const { outgoing } = request.env ?? {}
-  const source = new Source({ pieces, outgoing, onFault: site.onFault }, await pieces.next())
-  const headers = {
-    'content-type': contentType,
-    'content-disposition': `attachment; filename="${name}"`,
-    'x-accel-buffering': 'no',
+  const first = await pieces.next()
+  return request => {
+    const source = new Source({ pieces, outgoing: request.env?.outgoing, onFault }, first)
+    const formId = request.var.form.get(FORM_ID_FIELD) ?? ''
+    const headers = {
+      'content-type': contentType,
+      'content-disposition': `attachment; filename="${name}"`,
+      'x-accel-buffering': 'no',
+      // Tells assets/busy.js that the form's button is no longer busy.
+      'set-cookie': generateCookie('shardglass_download', formId, { maxAge: 60, sameSite: 'Lax' }),
+    }
+    return new Response(new ReadableStream(source, { highWaterMark: 0 }), { headers })
   }
-  return new Response(new ReadableStream(source, { highWaterMark: 0 }), { headers })
 }
 
 class Source {

@@ -25,19 +25,22 @@ export function loginRoutes(site: Site): Hono<Env> {
     const form = await formOf(request.req.raw, FORM_BYTES_MAX)
     if ('problem' in form) return loginForm(site, request, form.status, form.problem)
     const token = (form.get('token') ?? '').trim()
-    return openSession(site, request, { token, to: safeTarget(form.get('to')) })
+    const to = safeTarget(form.get('to'))
+    return site.submissions.once(request, form, () => openSession(site, request, { token, to }))
   })
   return app
 }
 
 /** `/logout`, for a session of any role. */
 export function logoutRoutes(site: Site): Hono<Env> {
-  const { sessions, services, cookie } = site
-  return new Hono<Env>().post('/logout', ownForm(site), async request => {
-    const { session } = request.var
-    sessions.close(session.id)
-    await services.audit.noteSession(session.grant.name, 'log out')
-    return redirect('/login', { 'set-cookie': endCookie(cookie) })
+  const { sessions, services, cookie, submissions } = site
+  return new Hono<Env>().post('/logout', ownForm(site), request => {
+    const { session, form } = request.var
+    return submissions.once(request, form, async () => {
+      sessions.close(session.id)
+      await services.audit.noteSession(session.grant.name, 'log out')
+      return redirect('/login', { 'set-cookie': endCookie(cookie) })
+    })
   })
 }
 

@@ -126,8 +126,21 @@ function Foot({ url }: { readonly url: string | undefined }) {
   )
 }
 
+/** The hidden fields of a post: the session's CSRF secret, and the form's id. */
 export function Csrf({ session }: { readonly session: Session }) {
-  return <input type="hidden" name="csrf" value={session.csrf} />
+  return (
+    <>
+      <input type="hidden" name="csrf" value={session.csrf} />
+      <FormId />
+    </>
+  )
+}
+
+export const FORM_ID_FIELD = 'formId'
+
+/** Tells a repeated post from that of another form with the same content (routes/submissions.ts). */
+export function FormId() {
+  return <input type="hidden" name={FORM_ID_FIELD} value={crypto.randomUUID()} />
 }
 
 /** Wraps a live part of a page, with the URL from which htmx polls it. */

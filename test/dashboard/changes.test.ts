@@ -32,13 +32,15 @@ test.after.each(async () => {
 
 const htmlOf = async (path: string) => (await rig.get(path, { ...session, ...HTMX })).text()
 
-/** Previews a change, and returns the function that applies it. */
+/** Previews a change, and returns the function that applies it, each time as from a new page. */
 async function previewed(path: string) {
   const html = await htmlOf(path)
   const inputs = html.matchAll(/type="hidden" name="(\w+)" value="(.*?)"/g)
   const fields = Object.fromEntries([...inputs].map(match => match.slice(1)))
-  return (at = rig, { cookie, csrf } = session) =>
-    at.post(/hx-post="(.*?)"/.exec(html)[1], { ...fields, csrf, confirm: 'group 1' }, { cookie })
+  return (at = rig, { cookie, csrf } = session) => {
+    const form = { ...fields, csrf, confirm: 'group 1', formId: crypto.randomUUID() }
+    return at.post(/hx-post="(.*?)"/.exec(html)[1], form, { cookie })
+  }
 }
 
 async function actions(count: number) {

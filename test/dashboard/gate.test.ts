@@ -146,7 +146,8 @@ test('below a path every address is there, whether a proxy takes the path off or
     await rig.get(`${base}/groups/1`, { cookie }),
     await rig.get('/groups/1', { cookie }),
   ]
-  assert.is(await whole.text(), await stripped.text())
+  const withoutIds = async page => (await page.text()).replace(/name="formId" value=".*?"/g, '')
+  assert.is(await withoutIds(whole), await withoutIds(stripped))
   assert.is((await rig.get(base, { cookie })).status, 200)
   assert.match(readFileSync(rig.linkFile, 'utf8'), /4400\/deep\/shards\/login\?once=/)
 })

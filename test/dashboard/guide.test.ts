@@ -38,11 +38,11 @@ async function logIn(token: string) {
   await rig.poll()
   const overview = async () => (await rig.get('/', { cookie })).text()
   const [, csrf] = /name="csrf" value="([^"]+)"/.exec(await overview())
-  const post = (op: string) => rig.post('/guide', { op, csrf }, { cookie })
-  /** The rig's clock stands still, so all posts are one double click until it is advanced. */
+  /** Posts with the same id come from one page. */
+  const post = (op: string, formId = 'same') => rig.post('/guide', { op, csrf, formId }, { cookie })
   const click = (op: string) => {
     rig.nowMs += 2_000
-    return post(op)
+    return post(op, crypto.randomUUID())
   }
   return { cookie, overview, post, click }
 }
@@ -94,7 +94,7 @@ test('on a dev cluster it stays with its own keys, goes with a user’s, and say
   assert.match(await written.text(), /was decided in slot \d+ of group \d, but no node has a trace/)
   await taken(() => admin.click('traffic'), 303)
   const { traffic } = rig.dashboard.services.guide
-  await Promise.all([admin.post('traffic'), admin.post('stop')])
+  await Promise.all([admin.post('traffic'), admin.post('traffic')])
   await admin.click('traffic')
   await until('there is traffic', () => traffic.latest.requests > 4)
   assert.match(await admin.overview(), /Stop the traffic.*class="vitals"/s)
