@@ -4,6 +4,7 @@
 import { groupsBy } from '../../../server/base/group-by.ts'
 import { anchorOf } from '../alerts/alert.ts'
 import { Evidence, type Observation } from '../alerts/findings/evidence.ts'
+import { namesText } from '../alerts/findings/explanations.ts'
 import { hostingMachineOf } from '../alerts/findings/hosts.ts'
 import { type Finding, type Impact, type Level, worstOf } from '../alerts/findings/verdict.ts'
 import { CAUSES, ERRORS, type Inhibition } from '../alerts/inhibitions.ts'
@@ -171,6 +172,17 @@ function summaryOf(group: readonly [Condition, ...Condition[]], observation: Obs
   const first = findingOf(group.find(isAsBad) ?? worst, observation)
   if (group.length === 1) return first
   const all = group.map(one => findingOf(one, observation))
+  const tenants = new Set(group.flatMap(tenantOf))
+  if (tenants.size > 1) {
+    const others = [...tenants].filter(name => name !== tenantOf(worst)[0])
+    return {
+      ...first,
+      text: `${first.text} The Clients page has the warnings about ${namesText(others)}.`,
+      impact: worstImpact(all.map(({ impact }) => impact)),
+      href: '/clients',
+      merged: all,
+    }
+  }
   const where = isOneMachine ? 'on the same machine' : 'like it'
   const isSame = all.every(({ text }) => text === first.text)
   return {
@@ -184,6 +196,12 @@ function summaryOf(group: readonly [Condition, ...Condition[]], observation: Obs
     subjects: [...new Set(all.flatMap(({ subjects = [] }) => subjects))],
     since: Math.min(...all.map(({ since }) => since)),
   }
+}
+
+/** The token or keyspace that a condition is about, if it is not about a group. */
+function tenantOf({ series: { labels } }: Condition): readonly string[] {
+  const name = labels.token ?? labels.keyspace ?? labels.tenant
+  return name === undefined || labels.group !== undefined ? [] : [name]
 }
 
 function findingOf(condition: Condition, observation: Observation): Finding {

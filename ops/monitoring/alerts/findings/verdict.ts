@@ -35,6 +35,8 @@ export type Finding = {
   readonly unreachableMachine?: string
   /** The groups were not checked, because no shardmaster lists them. */
   readonly isUnlisted?: true
+  /** If it stands for several clients or keyspaces: the finding of each. */
+  readonly merged?: readonly Finding[]
   readonly symptoms: readonly Finding[]
 }
 

@@ -55,7 +55,6 @@ export const TOKEN_ALERTS: readonly Alert[] = [
     // Three refusals within the window.
     expr: 'sum by (cluster, token, reason) (shardglass_client_refusals_per_second{reason!="unknown"}) > 0.28',
     impact: 'failing',
-    isMerged: true,
     summary: 'Requests of the client {{ $labels.token }} are refused: {{ $labels.reason }}',
     description:
       '{{ $value | humanize }} requests per second get 401 or 403. Other clients are not affected.',
@@ -134,7 +133,6 @@ export const TOKEN_ALERTS: readonly Alert[] = [
     findingSeconds: 0,
     kind: 'maintenance',
     severity: 'warning',
-    isMerged: true,
     isLowerWorse: true,
     summary: 'The token {{ $labels.token }} expires in {{ $value | humanizeDuration }}',
     description: 'From then on, all requests with this token are refused.',

@@ -3,6 +3,7 @@
 import type { Alert } from '../alert.ts'
 import { overShare } from '../findings/client-findings.ts'
 
+const KEYSPACE_PAGE = '/clients/keyspace?name={{ $labels.keyspace }}'
 const BYTES = 'shardglass_keyspace_bytes'
 const QUOTA = 'shardglass_keyspace_quota_bytes'
 const SHARE = `${BYTES} / ${QUOTA}`
@@ -47,7 +48,7 @@ export const KEYSPACE_ALERTS: readonly Alert[] = [
       value < 1
         ? {}
         : { text: `The keyspace ${labels.keyspace} is full, and refuses puts.`, impact: 'failing' },
-    page: '/clients',
+    page: KEYSPACE_PAGE,
     panel: ['shards-and-handoff', 'Keyspace quota in use'],
   },
   {
@@ -63,7 +64,7 @@ export const KEYSPACE_ALERTS: readonly Alert[] = [
     description: 'It began over 30 minutes ago. Other keyspaces are not affected.',
     action:
       'Wait if it is running; otherwise run it again. shardctl keyspace list shows which of the two it is.',
-    page: '/clients',
+    page: KEYSPACE_PAGE,
     panel: ['shards-and-handoff', 'Closed keyspaces'],
   },
 ]

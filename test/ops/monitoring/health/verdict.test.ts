@@ -443,4 +443,29 @@ test('a taken port is named, although the other program denies the scrape', () =
   assert.match(findings[0].text, /kv2c cannot start: another program has port \d+/)
 })
 
+test('clients that are refused for different causes are never said to be alike', () => {
+  const refused = reasons => {
+    const watched = new Watched()
+    for (const [token, reason] of Object.entries(reasons))
+      watched.set('kv1a', {
+        [`client_refusals_per_second{token="${token}",reason="${reason}"}`]: 2,
+      })
+    return watched.watch(30).at(-1).findings
+  }
+  const two = { old: 'expired', report: 'forbidden' }
+  assert.deepEqual(
+    refused(two).map(({ text, href }) => [text, href]),
+    [
+      ['old: 2 requests/s refused, its token expired.', '/clients?token=old'],
+      [
+        'report: 2 requests/s refused, the role or prefix of its token does not allow them.',
+        '/clients?token=report',
+      ],
+    ],
+  )
+  const [many] = refused({ ...two, a: 'revoked', b: 'revoked', c: 'revoked', d: 'revoked' })
+  assert.match(many.text, /expired\. The Clients page has the warnings about report, a, /)
+  assert.deepEqual([many.href, many.merged.length], ['/clients', 6])
+})
+
 test.run()
