@@ -114,6 +114,12 @@ export class Recorder {
     return this.store.between(from, to, this.options.nowMs())
   }
 
+  /** Each change that the detector sees as a finding of its own, where `changed` sums them up. */
+  singleChanges(): readonly Finding[] {
+    if (this.isStandby) return []
+    return this.changeReport.singleFindings(this.sampledAt, (from, to) => this.events(from, to))
+  }
+
   /** Starts to record, where the stored history ends. */
   resume(takeover: Takeover | null): void {
     const now = this.options.nowMs()

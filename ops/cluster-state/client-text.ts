@@ -93,6 +93,7 @@ function shareText({
 }
 
 export function percentText(share: number): string {
+  if (share >= 0.995 && share < 1 - 1e-9) return '>99 %'
   return `${share > 0 && share < 0.005 ? '<1' : Math.round(100 * share)} %`
 }
 

@@ -89,6 +89,20 @@ for (const [name, clients, more, status, expected] of [
     `Warning: stock: no write has succeeded since ${TIME}`,
   ],
   [
+    '15 of 2,000 conditional writes succeed',
+    { cas: steady(4, { writes: 2_000, conflicts: 1_985 }) },
+    {},
+    'warning',
+    `^Warning: cas: only 0.75 % of its writes pass their condition since ${TIME}(?!.*proxy)`,
+  ],
+  [
+    'one conditional write in 20,000 succeeds',
+    { cas: steady(4, { writes: 2_000, conflicts: 1_999.9 }) },
+    {},
+    'warning',
+    '^Warning: cas: only 0.005 % of its writes',
+  ],
+  [
     'half of the writes get 412',
     { stock: steady(4, { conflicts: 1 }) },
     {},
@@ -216,9 +230,21 @@ story('what changed together is one note, beside the events of that minute', asy
   assert.match(lines[1], /^Note: stock: sent .* shop: median .* In that minute: Configuration 7/)
 })
 
-story('clients that change alike share one sentence', async site => {
-  await site.traffic(50, { shop: {}, stock: {} })
-  assert.match((await site.verdict()).text, /Note: shop: sent 12 .* UTC\. Likewise: stock\.$/)
+story("a note gives no client another's figures or cause", async site => {
+  const refused = reason => steady(4, { refused: 2, lastRefusal: { reason, endedAt: null } })
+  const watching = watches => steady(4, { watches })
+  const usual = { old: steady(4), report: steady(4), big: watching(1), small: watching(1) }
+  await site.traffic(120, { ...USUAL, ...usual })
+  const changed = { old: refused('expired'), report: refused('forbidden') }
+  await site.traffic(50, { ...changed, big: watching(7_350), small: watching(90), ...USUAL })
+  const { text } = await site.verdict()
+  for (const sentence of [
+    /old: [^.]*its token expired\./,
+    /report: [^.]*the role or prefix/,
+    /big: 7,350 open watches/,
+    /small: 90 open watches/,
+  ])
+    assert.match(text, sentence)
 })
 
 story('a burst of 20 s is no change, and a new level is news for half an hour', async site => {

@@ -61,6 +61,13 @@ export const MEASURES = {
     isFault: true,
     clause: ({ since }) => `no write has succeeded since ${since}: each fails its condition (412)`,
   },
+  fewWrites: {
+    factor: 1,
+    rise: 0.99,
+    isFault: true,
+    clause: ({ value, since }) =>
+      `only ${short(100 * (1 - value))} % of its writes pass their condition since ${since}: the others get 412`,
+  },
   handshakes: { factor: 1, rise: 0.2, isFault: true, clause: handshakes },
   failed: {
     factor: 2,
@@ -179,8 +186,10 @@ export function readingsOf(
     add('misses', misses / reads, { calls: reads })
     add('conflicts', conflicts / writes, { calls: writes })
     // Writes that fail in another way, as during an outage, say nothing about their condition.
-    const hasSuccess = conflicts + failed < 0.99 * writes
-    add('noWrite', hasSuccess ? 0 : conflicts > failed ? 1 : null, { calls: conflicts })
+    const hasSuccess = conflicts + failed < writes
+    const isAllConflicts = conflicts > 0 && conflicts >= writes
+    add('noWrite', isAllConflicts ? 1 : hasSuccess ? 0 : null, { calls: conflicts })
+    add('fewWrites', hasSuccess ? conflicts / writes : null, { calls: conflicts })
     add('size', rest.bytes / requests, { calls: requests })
     for (const quantile of ['p50', 'p99'] as const)
       add(quantile, rest[quantile] || null, { calls: requests })

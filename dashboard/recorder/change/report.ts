@@ -16,6 +16,7 @@ import { type Change, Detector, PAST_MS_MIN, type Reading } from './detector.ts'
 import { MEASURES, readingsOf, type Series } from './measures.ts'
 
 type SeriesChange = Change<Series>
+type EventsIn = (from: number, to: number) => readonly TimelineEvent[]
 type Some<T> = readonly [T, ...T[]]
 
 const TOGETHER_MS = 60_000
@@ -29,10 +30,13 @@ const IMPLIED: Partial<Record<Series['measure'], readonly Series['measure'][]>> 
   requests: ['writes', 'traffic', 'calls'],
   size: ['traffic'],
   p50: ['p99'],
-  noWrite: ['conflicts'],
+  noWrite: ['fewWrites', 'conflicts'],
+  fewWrites: ['conflicts'],
 }
-const ACTIONS = {
+const ACTIONS: Partial<Record<Series['measure'], string>> = {
   noWrite: 'Check the versions that it sends, and that no proxy changes ETag or If-Match.',
+  fewWrites:
+    'See with shardctl top whether its writers contend for a key; if so, use add, or take a lock first.',
   handshakes:
     "Give that client an https:// URL with a name in the certificate, and the cluster's ca.crt.",
 }
@@ -72,7 +76,7 @@ export class ChangeReport {
 
   /** The timeline's states for the notes. It records the warnings as it does any finding. */
   states(now: number): readonly State[] {
-    return this.notable().map(change => {
+    return this.notable().notes.map(change => {
       const { key, since: at, series } = change
       const kind = ['client', 'keyspace', 'address'].includes(series.kind) ? 'client' : 'finding'
       const text = this.sentenceOf([change], now)
@@ -90,30 +94,29 @@ export class ChangeReport {
   }
 
   /** The warnings, and then the newest notes. `events` gives those that overlap a range. */
-  findings(
-    now: number,
-    events: (from: number, to: number) => readonly TimelineEvent[],
-  ): readonly Finding[] {
-    const faults = this.detector.changes.filter(isFault).sort(byImportance)
-    const warnings = faults.slice(0, SHOWN.warnings).map(change => {
-      const isOfClient = change.series.measure === 'noWrite'
-      return {
-        ...this.findingOf([change], now),
-        condition: isOfClient ? RECORDED.writes : RECORDED.handshakes,
-        level: 'warn',
-        impact: 'failing',
-        action: ACTIONS[isOfClient ? 'noWrite' : 'handshakes'],
-      } as const
-    })
-    const notes = together(this.notable()).slice(0, SHOWN.notes)
-    return [...warnings, ...notes.map(changes => this.noteOf(changes, now, events))]
+  findings(now: number, events: EventsIn): readonly Finding[] {
+    const { faults, notes } = this.notable()
+    const warnings = faults.slice(0, SHOWN.warnings).map(change => this.warningOf(change, now))
+    const last = warnings.at(-1)
+    const others = faults.slice(SHOWN.warnings).map(({ series }) => subjectOf(series))
+    if (last !== undefined && others.length > 0) {
+      const action = `${last.action} The Clients page has further warnings: ${namesText(others)}.`
+      warnings.splice(-1, 1, { ...last, action })
+    }
+    const newest = together(notes).slice(0, SHOWN.notes)
+    return [...warnings, ...newest.map(changes => this.noteOf(changes, now, events))]
   }
 
-  private noteOf(
-    changes: readonly SeriesChange[],
-    now: number,
-    events: (from: number, to: number) => readonly TimelineEvent[],
-  ): Finding {
+  /** Each change as a finding of its own, for the page of its subject. */
+  singleFindings(now: number, events: EventsIn): readonly Finding[] {
+    const { faults, notes } = this.notable()
+    return [
+      ...faults.map(change => this.warningOf(change, now)),
+      ...notes.toSorted(byImportance).map(change => this.noteOf([change], now, events)),
+    ]
+  }
+
+  private noteOf(changes: readonly SeriesChange[], now: number, events: EventsIn): Finding {
     const subjects = groupsBy(changes.toSorted(byImportance), ({ series }) => subjectOf(series))
     const since = Math.min(...changes.map(change => change.since))
     const causes = events(since - TOGETHER_MS, since + TOGETHER_MS)
@@ -137,30 +140,24 @@ export class ChangeReport {
     })
   }
 
-  /** Subjects that changed in the same way share the sentence of the first. */
+  /** Each subject has a sentence of its own, since no two share their figures and causes. */
   private textsOf(subjects: readonly Some<SeriesChange>[], now: number): readonly string[] {
-    const wayOf = ([{ series, before, value }]: Some<SeriesChange>): string =>
-      `${series.measure} ${series.detail} ${Math.sign(value - before)} ${value === 0}`
-    const texts = groupsBy(subjects, wayOf).map(([first, ...alike]) => {
-      const names = alike.map(([{ series }]) => subjectOf(series))
-      const others = names.length === 0 ? '' : ` Likewise: ${namesText(names)}.`
-      return this.sentenceOf(first, now) + others
-    })
-    const more = texts.length - SHOWN.subjects
-    return more > 0 ? [...texts.slice(0, SHOWN.subjects), `And ${more} more.`] : texts
+    const texts = subjects.slice(0, SHOWN.subjects).map(own => this.sentenceOf(own, now))
+    const others = subjects.slice(SHOWN.subjects).map(([{ series }]) => subjectOf(series))
+    return others.length === 0 ? texts : [...texts, `Other changes: ${namesText(others)}.`]
   }
 
-  private findingOf(own: Some<SeriesChange>, now: number): Finding {
-    const [first] = own
-    const { key, since } = first
-    const text = this.sentenceOf(own, now)
+  private warningOf(change: SeriesChange, now: number): Finding {
+    const { key, since, series } = change
     return unknown({
-      condition: RECORDED.change,
+      condition: series.kind === 'client' ? RECORDED.writes : RECORDED.handshakes,
       key,
-      level: 'note',
-      text,
+      level: 'warn',
+      impact: 'failing',
+      text: this.sentenceOf([change], now),
+      action: ACTIONS[series.measure] ?? '',
       since,
-      href: hrefOf(first),
+      href: hrefOf(change),
     })
   }
 
@@ -177,18 +174,19 @@ export class ChangeReport {
     return `${subjectOf(own[0].series)}: ${clauses.join('; ')}.`
   }
 
-  /** The changes that are no faults, and that no other change of their subject implies. */
-  private notable(): readonly SeriesChange[] {
+  /** The changes that no other change of their subject implies. */
+  private notable(): Readonly<Record<'faults' | 'notes', readonly SeriesChange[]>> {
     const { changes } = this.detector
     const implied = new Set(
       changes.flatMap(({ series: { subject, measure } }) =>
         (IMPLIED[measure] ?? []).map(other => `${subject} ${other}`),
       ),
     )
-    return changes.filter(one => {
-      const { subject, measure } = one.series
-      return !isFault(one) && !implied.has(`${subject} ${measure}`)
-    })
+    const own = changes.filter(({ series }) => !implied.has(`${series.subject} ${series.measure}`))
+    return {
+      faults: own.filter(isFault).sort(byImportance),
+      notes: own.filter(one => !isFault(one)),
+    }
   }
 }
 
