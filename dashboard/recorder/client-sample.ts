@@ -18,6 +18,9 @@ export const CLIENT_FIGURES = [
 ] as const
 export type ClientFigures = Readonly<Record<(typeof CLIENT_FIGURES)[number], number>>
 
+const ZEROS = CLIENT_FIGURES.map(name => [name, 0])
+const IDLE: ClientFigures = Object.fromEntries(ZEROS)
+
 /** The clients that keep their place until they have been idle for PAST_MS. */
 export const KEPT_CLIENTS_MAX = 90
 /** The busiest or most failing of the others are recorded too. */
@@ -28,8 +31,10 @@ export const CLIENTS_READ = 200
 
 /** Zeros at the end of a row are not stored. */
 export function clientFiguresOf(row: readonly number[] | undefined): ClientFigures {
-  const entries = CLIENT_FIGURES.map((name, index) => [name, row?.[index] ?? 0])
-  return Object.fromEntries(entries)
+  // A range of 240 samples has up to 48,000 rows, and an open page reads them every second.
+  const figures = { ...IDLE }
+  for (const [index, name] of CLIENT_FIGURES.entries()) figures[name] = row?.[index] ?? 0
+  return figures
 }
 
 export class ClientMemory {

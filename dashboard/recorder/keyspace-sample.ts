@@ -32,6 +32,6 @@ export class KeyspaceMemory {
 }
 
 /** The keyspace of a method's row. Any other row is its own owner. */
-export function ownerOf(name: string): string {
+function ownerOf(name: string): string {
   return name.split('/')[0] ?? name
 }

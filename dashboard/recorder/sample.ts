@@ -4,13 +4,8 @@
 import * as z from 'zod'
 import type { Client } from '../../ops/cluster-state/clients.ts'
 import { peakUsage } from '../model/machine-usage.ts'
-import {
-  CLIENT_FIGURES,
-  CLIENTS_READ,
-  type ClientFigures,
-  clientFiguresOf,
-} from './client-sample.ts'
-import { KEYSPACE_ROWS_MAX, ownerOf } from './keyspace-sample.ts'
+import { CLIENT_PARTS, mergedFigures, recordedMsOf } from './client-history.ts'
+import { CLIENT_FIGURES, type ClientFigures, clientFiguresOf } from './client-sample.ts'
 
 /**
  * How each measurement is merged. The order is the stored order, so only append. Latencies keep
@@ -56,6 +51,8 @@ export const SAMPLE = z.object({
   methods: z.record(z.string(), z.record(z.string(), z.number())).optional(),
   /** keyspace, or `KEYSPACE/Method` → figures like a client's. */
   keyspaces: z.record(z.string(), z.array(z.number())).optional(),
+  /** In a merged sample: for how many of its ms each of `clients` and `keyspaces` was recorded. */
+  recordedMs: z.record(z.string(), z.number()).optional(),
   /** Failed handshakes per second. Merged samples have none. */
   handshakes: z
     .array(z.object({ address: z.string(), cause: z.string(), rate: z.number() }))
@@ -75,7 +72,12 @@ export function rowOf(measurements: Partial<Measurements>): (number | null)[] {
 }
 
 export function clientRowOf(figures: ClientFigures): number[] {
-  const row = CLIENT_FIGURES.map(name => rounded(figures[name]))
+  // Rounding must not hide the few writes that succeed among many conflicts.
+  const isExact = (name: string): boolean =>
+    (name === 'writes' || name === 'conflicts') && figures.conflicts > 0.9 * figures.writes
+  const row = CLIENT_FIGURES.map(name =>
+    isExact(name) ? Number(figures[name].toPrecision(8)) : rounded(figures[name]),
+  )
   return row.slice(0, row.findLastIndex(value => value !== 0) + 1)
 }
 
@@ -150,44 +152,18 @@ function merge(samples: readonly Sample[]): Sample {
     since: samples[0]?.since ?? 0,
     at: samples.at(-1)?.at ?? 0,
     groups: Object.fromEntries(rows),
-    ...(samples.some(({ clients }) => clients) && { clients: mergeClients(samples, 'clients') }),
-    ...(samples.some(one => one.keyspaces) && { keyspaces: mergeClients(samples, 'keyspaces') }),
+    ...mergeClientParts(samples),
     machines: peakUsage(samples.flatMap(({ machines = {} }) => Object.entries(machines))),
     shards: Object.fromEntries(Object.entries(shards).map(([key, rate]) => [key, rounded(rate)])),
   }
 }
 
-/** Means over the time in which a client or a keyspace was recorded, and the peak of its p99. */
-function mergeClients(
-  samples: readonly Sample[],
-  part: 'clients' | 'keyspaces',
-): Record<string, number[]> {
-  const peak = CLIENT_FIGURES.indexOf('p99')
-  const sums = new Map<string, { weight: number; readonly row: number[] }>()
-  for (const sample of samples) {
-    const weight = weightOf(sample)
-    for (const [name, row] of Object.entries(sample[part] ?? {})) {
-      const sum = sums.getOrInsertComputed(name, () => ({
-        weight: 0,
-        row: CLIENT_FIGURES.map(() => 0),
-      }))
-      sum.weight += weight
-      for (const [index, value] of row.entries()) {
-        const before = sum.row[index] ?? 0
-        sum.row[index] = index === peak ? Math.max(before, value) : before + value * weight
-      }
-    }
+function mergeClientParts(samples: readonly Sample[]): Partial<Sample> {
+  const parts = CLIENT_PARTS.filter(part => samples.some(sample => sample[part]))
+  return {
+    ...Object.fromEntries(parts.map(part => [part, rowsOf(mergedFigures(samples, part))])),
+    recordedMs: Object.fromEntries(parts.map(part => [part, recordedMsOf(samples, part)])),
   }
-  const longest = [...sums].sort(([, one], [, other]) => other.weight - one.weight)
-  const merged = longest
-    .slice(0, part === 'clients' ? CLIENTS_READ : KEYSPACE_ROWS_MAX)
-    .map(([name, { row }]) => {
-      // A method has no row while it is idle.
-      const weight = sums.get(ownerOf(name))?.weight ?? 1
-      const means = row.map((sum, index) => (index === peak ? sum : sum / weight))
-      return [name, clientRowOf(clientFiguresOf(means))]
-    })
-  return Object.fromEntries(merged)
 }
 
 function mergeMeasurement(
