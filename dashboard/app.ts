@@ -9,6 +9,7 @@ import { actionRoutes } from './routes/actions.tsx'
 import type { DashboardOptions, Env, Site } from './routes/context.ts'
 import { knownMethod, loggedIn, ownHost, ownOrigin } from './routes/guards.ts'
 import { ownHeaders, securityHeaders } from './routes/headers.ts'
+import { Links, usableLinks } from './routes/links.ts'
 import { loginRoutes, logoutRoutes } from './routes/login.tsx'
 import { metricsRoutes, statusRoutes } from './routes/monitoring.ts'
 import { pageRoutes } from './routes/pages.ts'
@@ -27,10 +28,12 @@ export class Dashboard {
   constructor(options: DashboardOptions) {
     const { assets, onFault, services, sessions } = options
     const { base } = options.cookie
-    const responses = new Responses({ assets, reader: services.reader, base })
-    this.streams = new LiveStreams({ reader: services.reader, sessions, onFault, base })
+    const { reader } = services
+    const links = new Links(options)
+    const responses = new Responses({ assets, reader, links, base })
+    this.streams = new LiveStreams({ reader, sessions, links, onFault, base })
     const submissions = new Submissions(services.nowMs)
-    this.hono = appOf({ ...options, responses, streams: this.streams, submissions })
+    this.hono = appOf({ ...options, responses, links, streams: this.streams, submissions })
   }
 
   endStreams(): void {
@@ -62,7 +65,7 @@ function appOf(site: Site): Hono<Env> {
   app.route('/', loginRoutes(site))
   app.route('/', statusRoutes(site))
 
-  app.use(loggedIn(site), localTimes(site))
+  app.use(loggedIn(site), localTimes(site), usableLinks(site))
   app.route('/', timeZoneRoutes(site))
   const pages = pageRoutes(site)
   const actions = actionRoutes(site).route('/', logoutRoutes(site))

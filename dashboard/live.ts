@@ -5,6 +5,7 @@ import type { Sessions } from './auth/session.ts'
 import type { ClusterReader } from './model/cluster-reader.ts'
 import type { TimeZone } from './model/time-zone.ts'
 import { type AnyPage, loadPage, Missing, type PageContext } from './page.ts'
+import type { Links } from './routes/links.ts'
 import { rendered, withBasePath } from './views/html.ts'
 import { withLocalTimes } from './views/local-times.ts'
 import { partOf } from './views/part.tsx'
@@ -22,11 +23,12 @@ type Parts = ReadonlyMap<string, string>
 export class LiveStreams {
   private readonly reader: ClusterReader
   private readonly sessions: Sessions
+  private readonly links: Links
   /** One function per open stream, which closes that stream. */
   private readonly ends = new Set<() => void>()
   /**
    * Caches the rendered parts for one version of the cluster view. The key is the page's URL and
-   * the viewer's role.
+   * the viewer's role and prefixes.
    */
   private readonly shared = new Map<
     string,
@@ -39,6 +41,7 @@ export class LiveStreams {
   constructor(parts: {
     readonly reader: ClusterReader
     readonly sessions: Sessions
+    readonly links: Links
     readonly onFault: (error: unknown) => void
     /** The dashboard's base path. */
     readonly base: string
@@ -46,6 +49,7 @@ export class LiveStreams {
     this.base = parts.base
     this.reader = parts.reader
     this.sessions = parts.sessions
+    this.links = parts.links
     this.onFault = parts.onFault
   }
 
@@ -115,30 +119,27 @@ export class LiveStreams {
   private parts(url: string, page: AnyPage, context: PageContext): Promise<Parts> {
     const { version } = this.reader.view
     // A session with only the monitor role must not receive parts rendered with a reader's token.
-    const key = `${context.session.grant.role} ${url}`
+    const { role, rights } = context.session.grant
+    const key = JSON.stringify([role, rights?.name, url])
     const known = this.shared.get(key)
     if (known?.version === version) return known.parts
-    const parts = partsOf(url, page, context, this.base)
+    const parts = this.render(url, page, context)
     this.shared.set(key, { version, parts })
     for (const [other, entry] of this.shared)
       if (entry.version < version - 5) this.shared.delete(other)
     return parts
   }
-}
 
-async function partsOf(
-  url: string,
-  page: AnyPage,
-  context: PageContext,
-  base: string,
-): Promise<Parts> {
-  const found = new Map<string, string>()
-  const model = await loadPage(page, context)
-  if (model instanceof Missing) return found
-  for (const name of page.partNames) {
-    found.set(name, withBasePath(await rendered(partOf(model, name, context, url)), base))
+  private async render(url: string, page: AnyPage, context: PageContext): Promise<Parts> {
+    const found = new Map<string, string>()
+    const model = await loadPage(page, context)
+    if (model instanceof Missing) return found
+    for (const name of page.partNames) {
+      const html = withBasePath(await rendered(partOf(model, name, context, url)), this.base)
+      found.set(name, this.links.usable(html, context.session))
+    }
+    return found
   }
-  return found
 }
 
 function eventOf(changed: readonly (readonly [string, string])[]): string {

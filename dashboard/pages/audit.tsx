@@ -9,7 +9,6 @@ import {
   unseenText,
   WORDING,
 } from '../../ops/archive/audit/wording.ts'
-import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import { type ArchiveResult, queryArchive } from '../model/archive-result.ts'
 import { wholeParam } from '../model/params.ts'
@@ -18,6 +17,7 @@ import { ArchiveNote } from '../views/archive-note.tsx'
 import { ago, plural, time, whole } from '../views/format.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, Empty, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
+import { Offer } from '../views/offer.tsx'
 import { timed } from '../views/times.tsx'
 
 const LEVELS = { clean: 'ok', violated: 'bad', unknown: 'warn' } as const
@@ -35,7 +35,9 @@ export const auditPage = page<ArchiveResult<AuditReport>>({
     <>
       <h1>Audit</h1>
       {part('violations')}
-      <Acknowledge open={value?.violations.filter(isOpen) ?? []} session={session} />
+      <Offer>
+        <Acknowledge open={value?.violations.filter(isOpen) ?? []} session={session} />
+      </Offer>
       {part('coverage')}
     </>
   ),
@@ -101,7 +103,7 @@ function ViolationPanel({ violation }: { readonly violation: Violation }) {
 /** The form holds the session's CSRF secret, so it cannot be in a live part: viewers share those. */
 function Acknowledge(props: { readonly open: readonly Violation[]; readonly session: Session }) {
   const { open, session } = props
-  if (open.length === 0 || !hasRole(session, 'admin')) return null
+  if (open.length === 0) return null
   return (
     <Panel title="Acknowledge" note="ends the alert; a violation that continues is opened again">
       <form class="buttons" method="post" action="/audit/acknowledge">

@@ -28,6 +28,7 @@ import { HandoffSearch, HandoffTable } from '../views/handoff-table.tsx'
 import { visible } from '../views/html.ts'
 import { GroupTag, Notice, Panel, Table, Time } from '../views/layout.tsx'
 import { Cancellation, Moves } from '../views/moves.tsx'
+import { Offer } from '../views/offer.tsx'
 import { plainCause, plainReason, plainReplicaChange } from '../views/plain-words.ts'
 import { Ignored } from '../views/search-fields.tsx'
 import { searchHandoffs } from './handoffs.tsx'
@@ -94,11 +95,9 @@ export const configs = page<ConfigsModel>({
         <p class="buttons">
           {search !== null && <a href="/configs">All configurations</a>}
           <a href={`/configs/${latest}`}>Browse the history</a>
-          {hasRole(session, 'reader') && (
-            <a class="button" href="/reconfigure">
-              Reconfigure
-            </a>
-          )}
+          <a class="button" href="/reconfigure">
+            Reconfigure
+          </a>
         </p>
       </div>
       {part('moves')}
@@ -111,11 +110,11 @@ export const configs = page<ConfigsModel>({
     </>
   ),
   parts: {
-    moves: ({ moves }, { session }) =>
+    moves: ({ moves }) =>
       moves.length === 0 ? (
         <p class="trace-summary">No handoffs in progress.</p>
       ) : (
-        <Moves moves={moves} canPlan={hasRole(session, 'reader')} />
+        <Moves moves={moves} />
       ),
     history: (model, { session, services }) =>
       model.search === null || model.archived === null ? (
@@ -363,13 +362,11 @@ export const configPage = page<ConfigModel>({
         .map(({ name }) => name),
     }
   },
-  view: (model, { session, services }, part) => (
+  view: (model, { services }, part) => (
     <>
       <div class="heading-row">
         <h1>{`Configuration ${model.config.num}`}</h1>
-        {hasRole(session, 'admin') && model.config.num > 0 && (
-          <UndoLink num={model.config.num} isButton />
-        )}
+        {model.config.num > 0 && <UndoLink num={model.config.num} isButton />}
       </div>
       <Slider num={model.config.num} latest={model.latest} />
       {part('progress')}
@@ -389,7 +386,7 @@ export const configPage = page<ConfigModel>({
     </>
   ),
   parts: {
-    progress: (model, { session }) => <Progress {...model} canPlan={hasRole(session, 'reader')} />,
+    progress: model => <Progress {...model} />,
     handoffs: model => <FinishedHandoffs {...model} />,
   },
 })
@@ -440,8 +437,8 @@ function FinishedHandoffs({ config, archived, moving }: ConfigModel) {
   )
 }
 
-function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
-  const { config, arrivals, behind, silent, unsettled, safe, moves, cancellation, canPlan } = props
+function Progress(props: ConfigModel) {
+  const { config, arrivals, behind, silent, unsettled, safe, moves, cancellation } = props
   return (
     <>
       {cancellation !== null && <Cancellation {...cancellation} />}
@@ -454,10 +451,12 @@ function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
       {safe.map(name => (
         <Notice level="note">{`${name} has left and no longer holds any shards: it is safe to stop its processes, unless agents run them and do so.`}</Notice>
       ))}
-      {canPlan && props.traceId !== null && (
-        <p class="trace-summary">
-          <a href={`/traces/${props.traceId}`}>Trace of this change</a>
-        </p>
+      {props.traceId !== null && (
+        <Offer>
+          <p class="trace-summary">
+            <a href={`/traces/${props.traceId}`}>Trace of this change</a>
+          </p>
+        </Offer>
       )}
       {arrivals === null || arrivals.total === 0 ? null : (
         <Panel
@@ -472,7 +471,7 @@ function Progress(props: ConfigModel & { readonly canPlan: boolean }) {
           />
         </Panel>
       )}
-      <Moves moves={moves} canPlan={canPlan} shardsShown={MOVING_SHOWN} />
+      <Moves moves={moves} shardsShown={MOVING_SHOWN} />
     </>
   )
 }

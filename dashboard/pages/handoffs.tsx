@@ -78,12 +78,10 @@ export const handoffPage = page<HandoffModel>({
     )
     return { config, shard, moving, moves, spans: found.value?.spans ?? [], said: found }
   },
-  view: ({ shard }, { services, session }, part) => (
+  view: ({ shard }, { services }, part) => (
     <>
       {part('handoff')}
-      {hasRole(session, 'admin') && (
-        <MoveShard shard={shard} config={services.reader.view.config} />
-      )}
+      <MoveShard shard={shard} config={services.reader.view.config} />
     </>
   ),
   // The heading is live too, since a later handoff may become the latest.
@@ -130,7 +128,7 @@ function Heading(model: HandoffModel) {
 function Handoff({ config, moving, moves, spans, said: found }: HandoffModel) {
   return (
     <>
-      <Moves moves={moves} canPlan />
+      <Moves moves={moves} />
       {moving === null || (moving.phase === 'arrived' && spans.length > 0) ? null : (
         <Panel title="Status reported by the groups">
           <HandoffList moving={[moving]} />

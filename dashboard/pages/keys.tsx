@@ -3,7 +3,6 @@
 import { type HistoryResult, readKeyHistory } from '../../ops/cluster-state/key-history.ts'
 import { textOf } from '../../server/base/bytes.ts'
 import { isGeneratedLabel } from '../../server/client/locks/info.ts'
-import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import { type KeyLock, lockOfKey } from '../model/client-reader.ts'
 import type { SizedList } from '../model/folder-sizes.ts'
@@ -41,6 +40,7 @@ import { KeyBrowser } from '../views/key-list.tsx'
 import { KeyPath } from '../views/key-path.tsx'
 import { Csrf, Notice, Panel } from '../views/layout.tsx'
 import { LockFacts } from '../views/lock-panel.tsx'
+import { Offer } from '../views/offer.tsx'
 import { isUtf8, type ValueForm, ValueView } from '../views/value-view.tsx'
 
 type KeysModel = {
@@ -171,27 +171,21 @@ function noticeOf(query: URLSearchParams): KeysModel['notice'] {
 
 export function Keys({ model, session }: { readonly model: KeysModel; readonly session: Session }) {
   const { key, found, notice, list } = model
-  const mayWrite = hasRole(session, 'writer')
   const root = prefixOf(session, list?.prefix ?? key)
-  const hasLinks = session.grant.rights === null
   const folder = list?.prefix ?? folderOf(key ?? '', DELIMITER)
   const place = { root, prefix: folder, delimiter: DELIMITER, reverse: false }
   return (
     <>
       <div class="title-row keys-title">
         <h1>Keys</h1>
-        {mayWrite ? (
-          <div class="buttons">
-            {hasRole(session, 'admin') && root === '' ? (
-              <a class="button" href="/keys/keyspace">
-                etcd keyspaces
-              </a>
-            ) : null}
-            <a class="button primary" href={`/keys/new?prefix=${encodeURIComponent(folder)}`}>
-              New key
-            </a>
-          </div>
-        ) : null}
+        <div class="buttons">
+          <a class="button" href="/keys/keyspace">
+            etcd keyspaces
+          </a>
+          <a class="button primary" href={`/keys/new?prefix=${encodeURIComponent(folder)}`}>
+            New key
+          </a>
+        </div>
       </div>
       <Scope grant={session.grant} />
       {notice === null ? null : <Notice level={notice.level}>{visible(notice.text)}</Notice>}
@@ -200,11 +194,13 @@ export function Keys({ model, session }: { readonly model: KeysModel; readonly s
         <LookUp start={folder || root} isOpen={list === null || list.problem !== null} />
       ) : (
         <div class="halves">
-          <ValuePanel model={{ ...model, key, found }} hasLinks={hasLinks} />
-          {mayWrite ? <Write model={{ ...model, key, found }} session={session} /> : null}
+          <ValuePanel model={{ ...model, key, found }} />
+          <Offer>
+            <Write model={{ ...model, key, found }} session={session} />
+          </Offer>
         </div>
       )}
-      {model.history === null ? null : <HistoryPanel history={model.history} hasLinks={hasLinks} />}
+      {model.history === null ? null : <HistoryPanel history={model.history} />}
     </>
   )
 }
@@ -237,10 +233,9 @@ export function prefixOf({ grant }: Session, key: string | null = null): string 
 /** The model once a key is selected. */
 type KeyModel = KeysModel & { readonly key: string; readonly found: KeyResult }
 
-/** `hasLinks`: whether the token may open the cluster's pages. */
-type KeyProps = { readonly model: KeyModel; readonly hasLinks: boolean }
+type KeyProps = { readonly model: KeyModel }
 
-function ValuePanel({ model, hasLinks }: KeyProps) {
+function ValuePanel({ model }: KeyProps) {
   const { key, found, form, isRaw, lock } = model
   const isBareLock = lock?.holder && form === 'text' && isGeneratedLabel(lock.holder.value)
   return (
@@ -250,29 +245,27 @@ function ValuePanel({ model, hasLinks }: KeyProps) {
       {found.problem !== null && !found.isAbsent ? (
         <Notice level="bad">{visible(found.problem)}</Notice>
       ) : null}
-      {lock === null ? null : <LockFacts lock={lock} hasLinks={hasLinks} />}
+      {lock === null ? null : <LockFacts lock={lock} />}
       {found.value === null || isBareLock ? null : (
         <ValueView value={found.value} form={form} isRaw={isRaw} url={keyUrl(key)} />
       )}
-      <KeyDetails model={model} hasLinks={hasLinks} />
-      {hasLinks ? (
+      <KeyDetails model={model} />
+      <Offer>
         <p>
           <a href={`/requests?key=${encodeURIComponent(key)}`}>
             Slow and failed requests for this key
           </a>
         </p>
-      ) : null}
+      </Offer>
     </Panel>
   )
 }
 
-function KeyDetails({ model, hasLinks }: KeyProps) {
+function KeyDetails({ model }: KeyProps) {
   const { key, found, written } = model
   const { shard, group, config } = found.place
-  const link = (text: string | null, href: string) => {
-    if (text === null) return '–'
-    return hasLinks ? <a href={href}>{text}</a> : text
-  }
+  const link = (text: string | null, href: string) =>
+    text === null ? '–' : <a href={href}>{text}</a>
   return (
     <dl class="facts">
       {isPlain(key) ? null : (
@@ -290,7 +283,7 @@ function KeyDetails({ model, hasLinks }: KeyProps) {
         </>
       )}
       <dt>Shard</dt>
-      <dd>{shard === null ? '–' : <a href={`/shards/${shard}`}>{shard}</a>}</dd>
+      <dd>{link(shard, `/shards/${shard}`)}</dd>
       <dt>Group</dt>
       <dd>{link(group, `/groups/${group}`)}</dd>
       <dt>Configuration</dt>

@@ -1,7 +1,6 @@
 // The groups with their nodes, worst first, and the measurements that findings are based on.
 
 import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
-import { hasRole } from '../auth/gate.ts'
 import type { DefragRun } from '../model/defragmenter.ts'
 import { type GroupView, groupName, groupsOf } from '../model/groups.ts'
 import { type RankedNode, rankNodes } from '../model/node-ranking.ts'
@@ -87,7 +86,7 @@ export const nodesPage = page<NodesModel>({
     ...model,
     stores: stores.slice(0, NODES_MAX),
   }),
-  view: (model, { session }, part) => (
+  view: (model, _context, part) => (
     <>
       <div class="title-row">
         <h1>{titleOf(model)}</h1>
@@ -104,9 +103,7 @@ export const nodesPage = page<NodesModel>({
       <Filters {...model} />
       {part('nodes')}
       <NodeColumns />
-      <SpacePanel {...model} mayChange={hasRole(session, 'admin')}>
-        {part('space')}
-      </SpacePanel>
+      <SpacePanel {...model}>{part('space')}</SpacePanel>
     </>
   ),
   parts: {

@@ -30,6 +30,7 @@ import { GuideForm, GuidePanel } from '../views/guide.tsx'
 import { visible } from '../views/html.ts'
 import { Empty, Panel } from '../views/layout.tsx'
 import { Moves } from '../views/moves.tsx'
+import { Offer } from '../views/offer.tsx'
 import { PictureGroups, PictureMachines, PicturePanel } from '../views/picture.tsx'
 import { plainCause } from '../views/plain-words.ts'
 import { TopClients } from '../views/top-clients.tsx'
@@ -130,9 +131,11 @@ export const overview = page<OverviewModel>({
     guide: ({ guide }, { session }) => guide && <GuidePanel guide={guide} session={session} />,
     traffic: (model, { services }) =>
       isUnused(model) ? null : <TrafficTiles traffic={model.traffic} at={services.nowMs()} />,
-    links: ({ groups, guide }, { session, services }) =>
-      hasRole(session, 'reader') && guide === null ? (
-        <TraceLinks groups={groups} reader={services.reader} />
+    links: ({ groups, guide }, { services }) =>
+      guide === null ? (
+        <Offer>
+          <TraceLinks groups={groups} reader={services.reader} />
+        </Offer>
       ) : null,
     machines: ({ picture }) => <PictureMachines picture={picture} />,
     groups: ({ groups, at }, { services: { reader } }) => (
@@ -153,21 +156,17 @@ export const overview = page<OverviewModel>({
       <PictureGroups picture={picture} canRead={hasRole(session, 'reader')} />
     ),
     clients: ({ clients }) => <TopClients clients={clients} />,
-    moving: (_model, { services: { reader }, session }) => (
-      <Moves
-        moves={movesOf(reader.handoffs.list(), reader.view)}
-        canPlan={hasRole(session, 'reader')}
-        shardsShown={3}
-      />
+    moving: (_model, { services: { reader } }) => (
+      <Moves moves={movesOf(reader.handoffs.list(), reader.view)} shardsShown={3} />
     ),
-    config: ({ config }, { session }) =>
+    config: ({ config }) =>
       config === null ? (
         <Empty>No configuration loaded yet.</Empty>
       ) : (
         <p>
           <a href={`/configs/${config.num}`}>{`Configuration ${config.num}`}</a>
           {`: ${visible(plainCause(causeText(config)))} `}
-          {hasRole(session, 'admin') && config.num > 0 && <UndoLink num={config.num} />}
+          {config.num > 0 && <UndoLink num={config.num} />}
         </p>
       ),
     backup: ({ lastBackup, at }) => <BackupPanel last={lastBackup} nowMs={at} />,

@@ -24,6 +24,7 @@ import { bytes, plural, whole } from '../views/format.ts'
 import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
 import { Notice, Panel } from '../views/layout.tsx'
+import { Offer } from '../views/offer.tsx'
 import { PreviewView } from '../views/preview-view.tsx'
 import { RefusedForm } from '../views/refused-form.tsx'
 import { NAMED_MAX, shardMap } from '../views/shard-map.ts'
@@ -90,19 +91,21 @@ export const reconfigure = page<ReconfigureModel>({
           No configuration loaded yet: no shardmaster is responding, so no changes can be made.
         </Notice>
       ) : null}
-      <Changes>
-        <p class="dim">
-          Every change is previewed first; nothing moves until you apply it. The cluster keeps
-          serving during a change.
-        </p>
-        <div class="halves">
-          {model.isManaged ? <AddGroup /> : <Join {...model} />}
-          <Leave {...model} />
-        </div>
-        <Move {...model} />
-        <Balance {...model} />
-        <CancelMoves groups={model.groups} />
-      </Changes>
+      <Offer>
+        <Changes>
+          <p class="dim">
+            Every change is previewed first; nothing moves until you apply it. The cluster keeps
+            serving during a change.
+          </p>
+          <div class="halves">
+            {model.isManaged ? <AddGroup /> : <Join {...model} />}
+            <Leave {...model} />
+          </div>
+          <Move {...model} />
+          <Balance {...model} />
+          <CancelMoves groups={model.groups} />
+        </Changes>
+      </Offer>
     </>
   ),
 })

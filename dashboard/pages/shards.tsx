@@ -11,7 +11,6 @@ import {
   figureText,
   TOP_LIMIT,
 } from '../../server/telemetry/keys/key-report.ts'
-import { hasRole } from '../auth/gate.ts'
 import { type GroupView, groupsOf } from '../model/groups.ts'
 import { isResponding } from '../model/node-status.ts'
 import { wholeParam } from '../model/params.ts'
@@ -21,6 +20,7 @@ import { Missing, type PageContext, page } from '../page.ts'
 import { BalancerPanel, BalancerState, balancerIn } from '../views/balancer-panel.tsx'
 import { bytes, plural } from '../views/format.ts'
 import { Empty, GroupTag, Panel, Table } from '../views/layout.tsx'
+import { Offer } from '../views/offer.tsx'
 import { NAMED_MAX, shardMap } from '../views/shard-map.ts'
 import { FIGURE_TITLES, NO_REPORT, TopKeys } from '../views/top-keys.tsx'
 
@@ -63,13 +63,11 @@ export const shardsPage = page<ShardsModel>({
     return { top, owners, cells: cellsOf(owners, groups, rates), balancer }
   },
   json: ({ top, balancer }) => ({ ...top, balancer }),
-  view: ({ owners }, { services, session }, part) => (
+  view: ({ owners }, { services }, part) => (
     <>
       <h1>Shards</h1>
       {owners.length <= MAP_FIRST_MAX && part('map')}
-      <BalancerPanel fleet={services.reader.fleet} maySwitch={hasRole(session, 'admin')}>
-        {part('balancer')}
-      </BalancerPanel>
+      <BalancerPanel fleet={services.reader.fleet}>{part('balancer')}</BalancerPanel>
       {part('keys')}
       {part('shards')}
       <form class="row" method="get" action="/shards/find">
@@ -121,12 +119,12 @@ export const shardPage = page<ShardModel>({
     const top = await topOf(context, groups, shard)
     return { shard, gid, isPinned: pinned.includes(shard), ...placementOf(shard, gid, groups), top }
   },
-  view: (model, { session }, part) => (
+  view: (model, _context, part) => (
     <>
       <h1>{`Shard ${model.shard}`}</h1>
       {part('facts')}
       {part('keys')}
-      <Links {...model} mayChange={session.grant.role === 'admin'} />
+      <Links {...model} />
     </>
   ),
   parts: {
@@ -212,22 +210,22 @@ function ShardDetails({ gid, isPinned, isServed, state, size, top }: ShardModel)
   )
 }
 
-function Links({ shard, gid, isPinned, mayChange }: ShardModel & { readonly mayChange: boolean }) {
+function Links({ shard, gid, isPinned }: ShardModel) {
   const pin = `/reconfigure/plan?op=move&gid=${gid}&shard=${shard}&pin=${isPinned ? 'no' : 'yes'}`
   return (
     <p>
       <a href={`/requests?shard=${shard}`}>Slow and failed requests</a>
       {' · '}
       <a href={`/configs?show=handoffs&shard=${shard}`}>Past moves</a>
-      {mayChange && gid !== 0 ? (
-        <>
+      {gid !== 0 ? (
+        <Offer>
           {' · '}
           <a href={`/reconfigure?shard=${shard}`}>Move this shard</a>
           {' · '}
           <a href={pin}>{isPinned ? 'Unpin it' : 'Pin it'}</a>
           {' · '}
           <a href="/reconfigure/plan?op=balance&by=load&pin=yes">Plan a balance by load</a>
-        </>
+        </Offer>
       ) : null}
     </p>
   )

@@ -1,7 +1,6 @@
 // The timeline: recorded events and metrics on one time axis. It needs neither the cluster nor the
 // archive.
 
-import { hasRole } from '../auth/gate.ts'
 import { type GroupSeries, groupSeriesOf } from '../model/group-series.ts'
 import { groupName, groupsOf } from '../model/groups.ts'
 import { entryOf, type IncidentEntry, incidentsOf } from '../model/incidents.ts'
@@ -92,7 +91,7 @@ export const timeline = page<TimelineModel>({
     }
   },
   json: ({ byGroup, ...model }) => ({ ...model, series: byGroup?.series }),
-  view: (model, { services: { grafana }, session, query }, part) => (
+  view: (model, { services: { grafana }, query }, part) => (
     <>
       <div class="title-row">
         <h1>Timeline</h1>
@@ -105,7 +104,7 @@ export const timeline = page<TimelineModel>({
       {part('history')}
       <div class="filters">
         <Filters {...model} query={query} />
-        {hasRole(session, 'reader') && <RequestSearch query={query} />}
+        <RequestSearch query={query} />
       </div>
       {part('events')}
     </>

@@ -15,6 +15,7 @@ import type { Action, AnyPage } from '../page.ts'
 import type { Services } from '../services.ts'
 import type { ActionTracer } from '../tracing/action-tracer.ts'
 import type { Responses } from '../views/responses.tsx'
+import type { Links } from './links.ts'
 import type { Submissions } from './submissions.ts'
 
 export type DashboardOptions = {
@@ -38,6 +39,7 @@ export type DashboardOptions = {
 
 export type Site = DashboardOptions & {
   readonly responses: Responses
+  readonly links: Links
   readonly streams: LiveStreams
   readonly submissions: Submissions
 }

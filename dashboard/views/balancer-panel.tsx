@@ -9,6 +9,7 @@ import { FleetForm } from './fleet-forms.tsx'
 import { ago } from './format.ts'
 import { visible } from './html.ts'
 import { Empty, Panel, Time } from './layout.tsx'
+import { Offer } from './offer.tsx'
 import { SPACE_ID } from './space-panel.tsx'
 
 const STEPS_SHOWN = 10
@@ -29,12 +30,8 @@ export function balancerIn({ view }: Fleet): BalancerReport | null {
 }
 
 /** `children` is the live `BalancerState`. The switch stays outside it, since viewers share parts. */
-export function BalancerPanel(props: {
-  readonly fleet: Fleet
-  readonly maySwitch: boolean
-  readonly children?: Child
-}) {
-  const balancer = props.maySwitch ? balancerIn(props.fleet) : null
+export function BalancerPanel(props: { readonly fleet: Fleet; readonly children?: Child }) {
+  const balancer = balancerIn(props.fleet)
   return (
     <Panel title="Balancer" note="evens out the groups, and frees disk space" class="upkeep">
       <div class="upkeep-row">
@@ -47,7 +44,11 @@ export function BalancerPanel(props: {
           />
         )}
       </div>
-      {balancer?.isOn && <Hold holdMs={balancer.holdMs} />}
+      {balancer?.isOn && (
+        <Offer>
+          <Hold holdMs={balancer.holdMs} />
+        </Offer>
+      )}
     </Panel>
   )
 }

@@ -2,6 +2,7 @@
 
 import type { ConfigView } from '../../server/client/clerk.ts'
 import type { ConfigDiff } from '../model/config-diff.ts'
+import { Offer } from '../views/offer.tsx'
 import { ranges, whole } from './format.ts'
 import { visible } from './html.ts'
 import { Empty, GroupTag, Table } from './layout.tsx'
@@ -135,12 +136,14 @@ export function Slider({ num, latest }: { readonly num: number; readonly latest:
 /** Leads to the preview of a configuration's undo, or to the reason why it has none. */
 export function UndoLink({ num, isButton }: { readonly num: number; readonly isButton?: boolean }) {
   return (
-    <a
-      class={isButton ? 'button' : undefined}
-      href={`/configs/${num}/undo`}
-      aria-label={`Undo configuration ${num}`}
-    >
-      Undo…
-    </a>
+    <Offer>
+      <a
+        class={isButton ? 'button' : undefined}
+        href={`/configs/${num}/undo`}
+        aria-label={`Undo configuration ${num}`}
+      >
+        Undo…
+      </a>
+    </Offer>
   )
 }

@@ -7,6 +7,7 @@ import { type GuideModel, guideModel, type StepState } from '../model/guide-step
 import { SAMPLE_PREFIX, SAMPLE_TTL_MINUTES } from '../model/sample-keys.ts'
 import { SAMPLE_REQUESTS_PER_SECOND, type SampleRun } from '../model/sample-traffic.ts'
 import type { PageContext } from '../page.ts'
+import { Offer } from '../views/offer.tsx'
 import { plural } from './format.ts'
 import { type Html, visible } from './html.ts'
 import { Csrf } from './layout.tsx'
@@ -54,7 +55,6 @@ const WORDS: Readonly<Record<Step, Words>> = {
  * the live parts, which viewers share.
  */
 export function GuideForm({ session }: { readonly session: Session }) {
-  if (!hasRole(session, 'admin')) return null
   return (
     <form id={FORM_ID} method="post" action={GUIDE_PATH}>
       <Csrf session={session} />
@@ -126,7 +126,11 @@ function Controls(props: GuideProps & { readonly state: StepState; readonly isNe
           {isRunning ? 'Stop the traffic' : button}
         </StepButton>
       )}
-      {result !== null && link !== '' && hasRole(session, 'reader') && <a href={result}>{link}</a>}
+      {result !== null && link !== '' && (
+        <Offer>
+          <a href={result}>{link}</a>
+        </Offer>
+      )}
     </div>
   )
 }

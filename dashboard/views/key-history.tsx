@@ -26,14 +26,7 @@ export function LastWrite({ history }: { readonly history: HistoryResult }) {
   )
 }
 
-/** `hasLinks`: whether the viewer's token may open the cluster's pages. */
-export function HistoryPanel({
-  history,
-  hasLinks,
-}: {
-  readonly history: HistoryResult
-  readonly hasLinks: boolean
-}) {
+export function HistoryPanel({ history }: { readonly history: HistoryResult }) {
   if ('problem' in history) {
     return (
       <Panel title="History">
@@ -50,11 +43,7 @@ export function HistoryPanel({
         ) : (
           <Table label="Writes of this key" head={HEAD}>
             {entries.map(entry =>
-              entry.type === 'gap' ? (
-                <GapRow gap={entry} />
-              ) : (
-                <WriteRow write={entry} hasLinks={hasLinks} />
-              ),
+              entry.type === 'gap' ? <GapRow gap={entry} /> : <WriteRow write={entry} />,
             )}
           </Table>
         )}
@@ -71,15 +60,8 @@ export function HistoryPanel({
   )
 }
 
-function WriteRow({
-  write,
-  hasLinks,
-}: {
-  readonly write: HistoryWrite
-  readonly hasLinks: boolean
-}) {
+function WriteRow({ write }: { readonly write: HistoryWrite }) {
   const { atMs, token, version, gid, slot } = write
-  const link = (text: string, href: string) => (hasLinks ? <a href={href}>{text}</a> : text)
   return (
     <tr>
       <td>
@@ -92,11 +74,13 @@ function WriteRow({
         {token === null ? (
           <span class="dim">{tokenText(write)}</span>
         ) : (
-          link(visible(token), `/clients?token=${encodeURIComponent(token)}`)
+          <a href={`/clients?token=${encodeURIComponent(token)}`}>{visible(token)}</a>
         )}
       </td>
       <td class="version">{version}</td>
-      <td>{link(`group ${gid}, slot ${slot}`, `/groups/${gid}/instances/${slot}`)}</td>
+      <td>
+        <a href={`/groups/${gid}/instances/${slot}`}>{`group ${gid}, slot ${slot}`}</a>
+      </td>
     </tr>
   )
 }

@@ -2,7 +2,6 @@
 
 import { caveatsOf, keysText, marked } from '../../ops/cluster-state/sizes-text.ts'
 import { queryOf } from '../../server/client/bulk/list.ts'
-import { hasRole } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import type { FolderSizes, SizedList } from '../model/folder-sizes.ts'
 import { sentence } from '../model/key-client.ts'
@@ -89,11 +88,9 @@ function BulkActions({ list, session }: ToolsProps) {
         </a>
       ) : null}
       <ExportButton prefix={prefix} label={`Export ${exported}`} session={session} />
-      {hasRole(session, 'writer') ? (
-        <a class="button" href={`/keys/delete?${queryOf({ prefix, delimiter })}`}>
-          {prefix === '' ? 'Delete by prefix…' : `Delete ${all}…`}
-        </a>
-      ) : null}
+      <a class="button" href={`/keys/delete?${queryOf({ prefix, delimiter })}`}>
+        {prefix === '' ? 'Delete by prefix…' : `Delete ${all}…`}
+      </a>
     </div>
   )
 }

@@ -6,6 +6,7 @@ import type { Session } from '../auth/session.ts'
 import type { Level } from '../model/health.ts'
 import { linkTo } from '../model/time-range.ts'
 import type { Section } from '../page.ts'
+import type { Links } from '../routes/links.ts'
 import { visible } from './html.ts'
 import { Areas, Tabs } from './navigation.tsx'
 import { RangeControl, type RangeControlProps } from './range-control.tsx'
@@ -23,6 +24,7 @@ export type FrameOptions = {
   /** The cluster's status; null for a visitor who may not see it. */
   readonly status: Status | null
   readonly assets: AssetUrls
+  readonly links: Links
   /** The URL of the event stream that updates the page's live fragments; null for a static page. */
   readonly live: string | null
   /** Whether a browser without scripts reloads the page every few seconds. */
@@ -69,7 +71,7 @@ export function Frame(options: FrameOptions) {
         {status === null ? null : <aside id="stale" class="stale-banner" hidden />}
         {session === null ? null : (
           <div class="toolbar">
-            <Tabs session={session} section={options.section} />
+            <Tabs session={session} links={options.links} section={options.section} />
             {options.range && <RangeControl {...options.range} />}
           </div>
         )}
@@ -92,7 +94,7 @@ function Head(options: FrameOptions & { session: Session }) {
         Shardglass
       </a>
       {status === null ? null : <StatusLink status={status} />}
-      <Areas session={session} section={section} />
+      <Areas session={session} links={options.links} section={section} />
       <div class="who">
         {cluster === null ? null : (
           <span class="cluster" title={visible(cluster)}>

@@ -58,14 +58,7 @@ export function Locks({ list }: { readonly list: LockList | null }) {
   )
 }
 
-/** `hasLinks`: the viewer may open the Clients page. */
-export function LockFacts({
-  lock,
-  hasLinks,
-}: {
-  readonly lock: KeyLock
-  readonly hasLinks: boolean
-}) {
+export function LockFacts({ lock }: { readonly lock: KeyLock }) {
   const { seen, waiters, waiting } = lock
   const name = seen?.holder ?? null
   const labels = waiters.map(({ value }) => value).filter(value => !isGeneratedLabel(value))
@@ -80,7 +73,7 @@ export function LockFacts({
       )}
       <dl class="facts lock-facts">
         <dt>Lock held by</dt>
-        <dd>{name !== null && hasLinks ? <ClientLink name={name} /> : (name ?? 'unknown')}</dd>
+        <dd>{name === null ? 'unknown' : <ClientLink name={name} />}</dd>
         <dt>Held for</dt>
         <dd>{seen === null ? 'unknown' : heldText(seen)}</dd>
         <dt>Queue</dt>

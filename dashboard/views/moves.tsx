@@ -8,8 +8,6 @@ import { Empty, Notice } from './layout.tsx'
 const MOVES_SHOWN = 10
 
 type Options = {
-  /** Whether the viewer may open the preview of a change. */
-  readonly canPlan: boolean
   readonly shardsShown?: number
 }
 
@@ -25,7 +23,7 @@ export function Moves({ moves, ...options }: Options & { readonly moves: readonl
   )
 }
 
-function MovePanel({ move, canPlan, shardsShown = 6 }: Options & { readonly move: Move }) {
+function MovePanel({ move, shardsShown = 6 }: Options & { readonly move: Move }) {
   const { to, open, ageMs, isStuck, leaderless } = move
   const cause =
     leaderless[0] === undefined ? 'no data arrives' : `group ${leaderless[0]} has no leader`
@@ -36,11 +34,9 @@ function MovePanel({ move, canPlan, shardsShown = 6 }: Options & { readonly move
           {`Moving ${plural(open.length, 'shard')} to group ${to}`}
           <small>{`began ${seconds(Math.round(ageMs / 1000))} ago`}</small>
         </h2>
-        {canPlan && (
-          <a class="button" href={`/reconfigure/plan?op=cancel&gid=${to}`}>
-            Cancel this move…
-          </a>
-        )}
+        <a class="button" href={`/reconfigure/plan?op=cancel&gid=${to}`}>
+          Cancel this move…
+        </a>
       </div>
       {isStuck && (
         <p>

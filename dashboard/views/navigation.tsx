@@ -1,10 +1,10 @@
 // The navigation: a few areas in the header, and the pages of the current one as tabs below it.
 
-import { includesRole, type Role } from '../../server/base/tokens.ts'
 import type { Session } from '../auth/session.ts'
 import type { Section } from '../page.ts'
+import type { Links } from '../routes/links.ts'
 
-type Tab = readonly [section: Section, href: string, text: string, role?: Role]
+type Tab = readonly [section: Section, href: string, text: string]
 type Area = { readonly name: string; readonly tabs: readonly [Tab, ...Tab[]] }
 
 const AREAS: readonly Area[] = [
@@ -14,7 +14,7 @@ const AREAS: readonly Area[] = [
     name: 'Timeline',
     tabs: [
       ['timeline', '/timeline', 'Timeline'],
-      ['requests', '/requests', 'Slow requests', 'reader'],
+      ['requests', '/requests', 'Slow requests'],
     ],
   },
   {
@@ -23,29 +23,32 @@ const AREAS: readonly Area[] = [
       ['machines', '/machines', 'Machines'],
       ['nodes', '/nodes', 'Nodes'],
       ['network', '/network', 'Network'],
-      ['shards', '/shards', 'Shards', 'reader'],
+      ['shards', '/shards', 'Shards'],
       ['configs', '/configs', 'Configurations'],
     ],
   },
   {
     name: 'Traces',
     tabs: [
-      ['traces', '/traces', 'Traces', 'reader'],
-      ['audit', '/audit', 'Audit', 'reader'],
+      ['traces', '/traces', 'Traces'],
+      ['audit', '/audit', 'Audit'],
     ],
   },
-  { name: 'Keys', tabs: [['keys', '/keys', 'Keys', 'reader']] },
-  { name: 'Settings', tabs: [['settings', '/settings', 'Settings', 'admin']] },
+  { name: 'Keys', tabs: [['keys', '/keys', 'Keys']] },
+  { name: 'Settings', tabs: [['settings', '/settings', 'Settings']] },
 ]
 
-type NavigationProps = { readonly session: Session; readonly section: Section | null }
+type NavigationProps = {
+  readonly session: Session
+  readonly links: Links
+  readonly section: Section | null
+}
 
 /** The areas and tabs that the session's token may open. */
-function areasOf({ grant }: Session): readonly Area[] {
-  if (grant.rights !== null) return AREAS.filter(area => has(area, 'keys'))
+function areasOf({ session, links }: NavigationProps): readonly Area[] {
   return AREAS.flatMap(({ name, tabs }) => {
-    const [first, ...more] = tabs.filter(([, , , role = 'monitor']) =>
-      includesRole(grant.role, role),
+    const [first, ...more] = tabs.filter(([, href]) =>
+      links.isOpen(session, href === '/' ? '/overview' : href),
     )
     return first === undefined ? [] : [{ name, tabs: [first, ...more] as const }]
   })
@@ -55,11 +58,12 @@ function has({ tabs }: Area, section: Section | null): boolean {
   return tabs.some(([key]) => key === section)
 }
 
-export function Areas({ session, section }: NavigationProps) {
+export function Areas(props: NavigationProps) {
+  const { section } = props
   return (
     <nav aria-label="Pages">
       <ul>
-        {areasOf(session).map(area => (
+        {areasOf(props).map(area => (
           <li>
             <a href={area.tabs[0][1]} aria-current={has(area, section) ? 'true' : undefined}>
               {area.name}
@@ -71,8 +75,9 @@ export function Areas({ session, section }: NavigationProps) {
   )
 }
 
-export function Tabs({ session, section }: NavigationProps) {
-  const area = areasOf(session).find(one => has(one, section))
+export function Tabs(props: NavigationProps) {
+  const { section } = props
+  const area = areasOf(props).find(one => has(one, section))
   if (area === undefined || area.tabs.length === 1) return null
   return (
     <nav class="tabs" aria-label={`${area.name} pages`}>

@@ -8,6 +8,7 @@ import { htmlResponse, isInPlace, json } from '../exchange.ts'
 import type { ClusterReader } from '../model/cluster-reader.ts'
 import { clusterOf } from '../model/node-status.ts'
 import type { Section } from '../page.ts'
+import type { Links } from '../routes/links.ts'
 import { type Html, markup, rendered, withBasePath } from './html.ts'
 import { Frame, type FrameOptions, Notice } from './layout.tsx'
 
@@ -21,6 +22,7 @@ export class Responses {
   private readonly options: {
     readonly assets: Assets
     readonly reader: ClusterReader
+    readonly links: Links
     /** The dashboard's base path; '' if it is served at the root. */
     readonly base: string
   }
@@ -79,7 +81,7 @@ export class Responses {
       Partial<Pick<FrameOptions, 'live' | 'isReloading' | 'jsonHref'>>,
     body: Html,
   ): Promise<Response> {
-    const { assets, reader } = this.options
+    const { assets, reader, links } = this.options
     const { live = null, isReloading = false, jsonHref = null } = frame
     const cluster = clusterOf(reader.view.nodes)
     const page = (
@@ -91,6 +93,7 @@ export class Responses {
         cluster={cluster}
         status={frame.session?.grant.rights === null ? reader.health.verdict().status : null}
         assets={assets.urls}
+        links={links}
       >
         {body}
       </Frame>

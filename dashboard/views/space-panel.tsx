@@ -20,17 +20,16 @@ const FAILURES_SHOWN = 5
 export function SpacePanel(
   props: StoreFilter & {
     readonly stores: readonly Store[]
-    readonly mayChange: boolean
     readonly children?: Child
   },
 ) {
-  const { gid, machine, stores, mayChange, children } = props
+  const { gid, machine, stores, children } = props
   return (
     <div id={SPACE_ID}>
       <Panel title="Disk space" note="deletes and moves leave free pages in a store" class="upkeep">
         <div class="upkeep-row">
           {children}
-          {mayChange && stores.length > 0 && (
+          {stores.length > 0 && (
             <a class="button" href={linkTo(DEFRAG_PATH, { gid, machine })}>
               Defragment…
             </a>

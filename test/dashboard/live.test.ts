@@ -65,6 +65,22 @@ test('changed parts are sent whole, and unchanged ones are not resent', async ()
   await listener.leave()
 })
 
+test('a part has the links that its viewer may follow, also below a path', async () => {
+  await rig.stop()
+  rig = new DashboardRig(undefined, null, [], 'http://127.0.0.1:4400/kv')
+  const listeners: Listener[] = []
+  for (const token of [TOKEN.admin, TOKEN.reader]) {
+    cookie = (await rig.login(token)).cookie
+    listeners.push(await listen('/kv/overview/-/live'))
+  }
+  await look()
+  await until('all parts', () => listeners.every(({ text }) => text.includes('#p-config')))
+  assert.match(listeners[0].text, 'href="/kv/configs/2/undo"')
+  assert.not.match(listeners[1].text, /undo/i)
+  assert.not.match(await (await rig.get('/kv/overview/-/config', { cookie })).text(), /undo/i)
+  await Promise.all(listeners.map(listener => listener.leave()))
+})
+
 test('a client that leaves is forgotten, and one that returns is served', async () => {
   for (let times = 0; times < 3; times++) {
     const listener = await listen('/groups/1/-/live')

@@ -163,7 +163,9 @@ export function rigWithTraces(): DashboardRig {
     request: () => found({ instances: [] }),
     trace: (id: string) =>
       found({
-        spans: [...REQUESTS.map(archivedSpan), ...APPLICATION].filter(one => one.traceId === id),
+        spans: [...[...REQUESTS, ...ELECTIONS].map(archivedSpan), ...APPLICATION].filter(
+          one => one.traceId === id,
+        ),
       }),
     slowRequests: () => found({ requests: REQUESTS.map(archivedSpan) }),
     instance: () => found({ spans: [archivedSpan(INSTANCE)] }),

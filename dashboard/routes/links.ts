@@ -1,0 +1,67 @@
+// Takes out of rendered HTML the links and forms that its viewer may not use. Views write every
+// link, and only the definitions of the pages and actions say who may follow it. Users' text cannot
+// look like a link, since its angle brackets and quotes are escaped.
+
+import type { MiddlewareHandler } from 'hono'
+import { TrieRouter } from 'hono/router/trie-router'
+import { accessProblem } from '../auth/gate.ts'
+import type { Session } from '../auth/session.ts'
+import type { Action, AnyPage } from '../page.ts'
+import { OFFER_END, OFFER_START } from '../views/offer.tsx'
+import { type DashboardOptions, type Env, routeOf, type Site } from './context.ts'
+
+const OFFER = new RegExp(`${OFFER_START}(.*?)${OFFER_END}`, 'gs')
+const START_TAG = /<(?:a|form)\s[^>]*>/g
+const FORM = /(<form\s[^>]*>).*?<\/form>/gs
+const LINK = /(<a\s[^>]*>)(.*?)<\/a>/gs
+const TARGET = /\s(?:href|action)="(\/[^"?#]*)[^"]*"/
+const BUTTON = /\sclass="[^"]*\bbutton\b/
+
+export class Links {
+  private readonly router = new TrieRouter<AnyPage | Action>()
+  private readonly base: string
+
+  constructor({ pages, actions, cookie }: Pick<DashboardOptions, 'pages' | 'actions' | 'cookie'>) {
+    for (const page of pages) this.router.add('GET', routeOf(page.path, page.patterns), page)
+    for (const action of actions) this.router.add('POST', routeOf(action.path), action)
+    this.base = cookie.base
+  }
+
+  /** Whether the session may request the path. One that is no page or action needs no role. */
+  isOpen(session: Session, path: string, method: 'GET' | 'POST' = 'GET'): boolean {
+    const [[match]] = this.router.match(method, path.replace(/\.json$/, ''))
+    return match === undefined || accessProblem(session, match[0]) === null
+  }
+
+  /**
+   * A closed link becomes its text. A closed button or form is left out, and so is an `Offer` that
+   * has a closed link or form. The URLs of `html` include the base path.
+   */
+  usable(html: string, session: Session): string {
+    const isOpen = (tag: string): boolean => {
+      const path = TARGET.exec(tag)?.[1]?.slice(this.base.length)
+      const method = tag.includes(' method="post"') ? 'POST' : 'GET'
+      return path === undefined || this.isOpen(session, path, method)
+    }
+    return html
+      .replace(OFFER, (_, offer: string) =>
+        (offer.match(START_TAG) ?? []).every(isOpen) ? offer : '',
+      )
+      .replace(FORM, (form, tag: string) => (isOpen(tag) ? form : ''))
+      .replace(LINK, (link, tag: string, text: string) => {
+        if (isOpen(tag)) return link
+        return BUTTON.test(tag) ? '' : `${tag.replace(TARGET, '')}${text}</a>`
+      })
+  }
+}
+
+/** Applies `Links.usable` to every HTML response. It needs the guard `loggedIn` before it. */
+export function usableLinks({ links }: Site): MiddlewareHandler<Env> {
+  return async (request, next) => {
+    await next()
+    const { status, headers } = request.res
+    if (!headers.get('content-type')?.startsWith('text/html')) return
+    const html = links.usable(await request.res.text(), request.var.session)
+    request.res = new Response(html, { status, headers })
+  }
+}
