@@ -89,18 +89,11 @@ for (const [name, clients, more, status, expected] of [
     `Warning: stock: no write has succeeded since ${TIME}`,
   ],
   [
-    '15 of 2,000 conditional writes succeed',
-    { cas: steady(4, { writes: 2_000, conflicts: 1_985 }) },
-    {},
-    'warning',
-    `^Warning: cas: only 0.75 % of its writes pass their condition since ${TIME}(?!.*proxy)`,
-  ],
-  [
     'one conditional write in 20,000 succeeds',
-    { cas: steady(4, { writes: 2_000, conflicts: 1_999.9 }) },
+    { stock: steady(4, { conflicts: 1.9999 }) },
     {},
     'warning',
-    '^Warning: cas: only 0.005 % of its writes',
+    '^Warning: stock: only 0.005 % of its writes',
   ],
   [
     'half of the writes get 412',
@@ -195,6 +188,13 @@ for (const [what, clients, more, note] of [
     assert.match((await site.verdict()).text, note)
   })
 }
+
+story('15 of 2,000 writes that succeed are given as a share, and blame no proxy', async site => {
+  await site.traffic(50, { ...USUAL, cas: steady(2_000, { writes: 2_000, conflicts: 1_985 }) })
+  const { text } = await site.verdict()
+  assert.match(text, /^Warning: cas: only 0.75 % of its writes pass their condition since/)
+  assert.doesNotMatch(text, /no write|proxy/)
+})
 
 test('a wrong login is listed as such', () => {
   const lastRefusal = { at: 1, reason: 'forbidden', endedAt: null, op: 'Authenticate', address: '' }
