@@ -11,6 +11,7 @@ import {
 import {
   FORM_BYTES_MAX,
   formOf,
+  isInPlace,
   isTextEncoded,
   json,
   NOT_UTF8,
@@ -47,11 +48,16 @@ export function knownMethod({ responses }: Site): Guard {
       : responses.notAllowed(request, METHODS.join(', '))
 }
 
-/** Sets `session`, or asks for a login. With `peek`, the request does not extend the session. */
-export function loggedIn({ sessions, cookie }: Site, lookUp: 'find' | 'peek' = 'find'): Guard {
+/**
+ * Sets `session`, or asks for a login. With `peek`, the request does not extend the session. Nor do
+ * live parts, or a forgotten tab would never be idle.
+ */
+export function loggedIn(site: Site, lookUp: 'find' | 'peek' = 'find'): Guard {
+  const { sessions, cookie } = site
   return async (request, next) => {
-    const session = sessions[lookUp](sessionIdOf(request.req.raw.headers, cookie.name))
-    if (session === null) return loginRequired(request, cookie.base)
+    const id = sessionIdOf(request.req.raw.headers, cookie.name)
+    const session = sessions[isLive(request.req.path) ? 'peek' : lookUp](id)
+    if (session === null) return loginRequired(site, request)
     request.set('session', session)
     return next()
   }
@@ -90,17 +96,23 @@ function hostsOf({ ownHosts }: Site): ReadonlySet<string> {
   return new Set(ownHosts.map(host => host.toLowerCase()))
 }
 
-function loginRequired({ req }: Request, base: string): Response {
+function loginRequired(site: Site, { req }: Request): Response {
   if (req.path.endsWith('.json')) return json({ error: 'log in first' }, 401)
-  if (req.path.includes('/-/') || req.header('hx-request') !== undefined) {
-    return new Response('', { status: 401, headers: { 'hx-redirect': '/login' } })
-  }
-  const wanted = req.method === 'GET' ? urlOf(req, base) : formPage(req, base)
-  return redirect(wanted === '/' ? '/login' : `/login?to=${encodeURIComponent(wanted)}`)
+  const to = safeTarget(openPage(site, req))
+  const login = to === '/' ? '/login' : `/login?to=${encodeURIComponent(to)}`
+  if (!isLive(req.path) && !isInPlace(req.raw)) return redirect(login)
+  const anchor = URL.parse(req.header('hx-current-url') ?? '')?.hash ?? ''
+  return new Response('', { status: 401, headers: { 'hx-redirect': login + anchor } })
 }
 
-/** The page to return to after a login, if a form was submitted after its session had ended. */
-function formPage(req: Request['req'], base: string): string {
-  const url = req.header('referer') ?? ''
-  return URL.canParse(url) ? safeTarget(urlOf({ url }, base)) : '/'
+/** The page to return to after a login. A script or a form asks on behalf of the page that is open. */
+function openPage({ cookie, links }: Site, req: Request['req']): string {
+  const sender = req.method === 'POST' ? (req.header('referer') ?? '') : req.url
+  const url = req.header('hx-current-url') ?? sender
+  return URL.canParse(url) ? links.pageOf(urlOf({ url }, cookie.base)) : '/'
+}
+
+/** Whether the path is that of a live part or an event stream. */
+function isLive(path: string): boolean {
+  return path.includes('/-/')
 }

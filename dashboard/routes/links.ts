@@ -8,6 +8,7 @@ import { accessProblem } from '../auth/gate.ts'
 import type { Session } from '../auth/session.ts'
 import type { Action, AnyPage } from '../page.ts'
 import { OFFER_END, OFFER_START } from '../views/offer.tsx'
+import { splitUrl } from '../views/part.tsx'
 import { type DashboardOptions, type Env, routeOf, type Site } from './context.ts'
 
 const OFFER = new RegExp(`${OFFER_START}(.*?)${OFFER_END}`, 'gs')
@@ -29,8 +30,18 @@ export class Links {
 
   /** Whether the session may request the path. One that is no page or action needs no role. */
   isOpen(session: Session, path: string, method: 'GET' | 'POST' = 'GET'): boolean {
-    const [[match]] = this.router.match(method, path.replace(/\.json$/, ''))
-    return match === undefined || accessProblem(session, match[0]) === null
+    const route = this.routeFor(method, path.replace(/\.json$/, ''))
+    return route === undefined || accessProblem(session, route) === null
+  }
+
+  /** The page for a URL without the base path: of a live part its own, of an action the one above. */
+  pageOf(url: string): string {
+    const { path, query } = splitUrl(url)
+    if (this.routeFor('POST', path) && !this.routeFor('GET', path)) {
+      const above = path.slice(0, path.lastIndexOf('/'))
+      return this.routeFor('GET', above) ? above : '/'
+    }
+    return path.includes('/-/') ? path.slice(0, path.indexOf('/-/')) + query : url
   }
 
   /**
@@ -52,6 +63,10 @@ export class Links {
         if (isOpen(tag)) return link
         return BUTTON.test(tag) ? '' : `${tag.replace(TARGET, '')}${text}</a>`
       })
+  }
+
+  private routeFor(method: 'GET' | 'POST', path: string): AnyPage | Action | undefined {
+    return this.router.match(method, path)[0][0]?.[0]
   }
 }
 

@@ -50,7 +50,7 @@ async function openSession(
   { token, to }: { readonly token: string; readonly to: string },
 ): Promise<Response> {
   const { auth, sessions, services, cookie } = site
-  const refuse = (status: number, text: string) => loginForm(site, request, status, text)
+  const refuse = (status: number, text: string) => loginForm(site, request, status, text, to)
   const grant = auth.authenticate({
     authorization: `Bearer ${token}`,
     remoteAddress: remoteAddressOf(request),
@@ -78,8 +78,8 @@ function loginForm(
   request: Request,
   status: number,
   problem: string | null,
+  to: string = safeTarget(request.req.query('to') ?? null),
 ): Promise<Response> {
-  const to = safeTarget(request.req.query('to') ?? null)
   const frame = { title: 'Log in', session: null, section: null }
   return responses.html(status, frame, <LoginForm problem={problem} to={to} />)
 }

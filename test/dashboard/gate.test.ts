@@ -2,7 +2,6 @@ import '../support/steady-clock.ts'
 import { readFileSync } from 'node:fs'
 import { suite } from 'uvu'
 import * as assert from 'uvu/assert'
-import { SESSION_BOUNDS } from '../../dashboard/auth/session.ts'
 import { ACTIONS, PAGES } from '../../dashboard/pages.ts'
 import { DashboardRig, TOKEN } from '../support/dashboard/dashboard-rig.ts'
 import { useVirtualTime } from '../support/steady-clock.ts'
@@ -22,6 +21,7 @@ test.after.each(async () => {
   await rig.stop()
 })
 
+const HOUR = 3_600_000
 const ROLES = ['reader', 'writer', 'admin'] as const
 const RANK = { monitor: 0, reader: 0, writer: 1, admin: 2 } as const
 const filled = (path: string) => path.replace('{pair}', '0..1').replace(/\{\w+\}/g, '1')
@@ -50,9 +50,10 @@ test('a visitor without a session gets only the login page, and then the page th
     assert.is(response.status, 303, page.path)
     assert.match(response.headers.get('location') ?? '', /^\/login/)
     assert.is((await rig.get(`${filled(page.path)}.json`)).status, 401)
-    const part = await rig.get(`${filled(page.path)}/-/live`)
+    const part = await rig.get(`${filled(page.path)}/-/live?a=b`)
     assert.is(part.status, 401)
-    assert.is(part.headers.get('hx-redirect'), '/login')
+    const to = encodeURIComponent(`${filled(page.path)}?a=b`)
+    assert.is(part.headers.get('hx-redirect'), `/login?to=${to}`)
   }
   const referer = 'http://127.0.0.1:4400/keys?key=a'
   for (const action of ACTIONS) {
@@ -64,6 +65,30 @@ test('a visitor without a session gets only the login page, and then the page th
   for (const to of ['//evil.example', '/\\evil.example', 'https://evil.example', 'x']) {
     assert.is((await rig.post('/login', { ...form, to })).headers.get('location'), '/')
   }
+})
+
+test('an ended login returns to the open page, whichever of its requests finds that out', async () => {
+  await rig.stop()
+  rig = new DashboardRig(undefined, null, [], 'http://127.0.0.1:4400/kv')
+  const page = 'http://127.0.0.1:4400/kv/timeline?from=6h&gid=2'
+  const login = '/kv/login?to=%2Ftimeline%3Ffrom%3D6h%26gid%3D2'
+  const htmx = { 'hx-request': 'true', 'hx-current-url': `${page}#events` }
+  for (const response of [
+    await rig.get('/kv/timeline/-/events?from=1h', htmx),
+    await rig.get('/kv/reconfigure/plan?op=leave&gid=1', htmx),
+    await rig.post('/kv/reconfigure/apply', {}, htmx),
+  ])
+    assert.equal([response.status, response.headers.get('hx-redirect')], [401, `${login}#events`])
+  const after = async (referer: string) =>
+    (await rig.post('/kv/settings/revoke', {}, { referer })).headers.get('location')
+  assert.is(await after(page), login)
+  assert.is(
+    await after('http://127.0.0.1:4400/kv/settings/revoke'),
+    '/kv/login?to=%2Fsettings',
+    'a confirmation has an address that only a post can open',
+  )
+  const mistyped = await rig.post('/kv/login', { token: 'wrong', to: '/timeline?from=6h' })
+  assert.match(await mistyped.text(), 'name="to" value="/timeline?from=6h"')
 })
 
 test('a token of one prefix opens the keys, and nothing that describes the cluster', async () => {
@@ -230,28 +255,39 @@ test('no page has a script, style or handler inside, nor names another host', as
   await Promise.all(PAGES.map(check))
 })
 
-test('a session ends by logout, by time, and with its token', async () => {
+test('a session ends by logout, and with its token', async () => {
   const isOpen = async (cookie: string) => (await rig.get('/', { cookie })).status === 200
   const first = await rig.login(TOKEN.reader)
   assert.is((await rig.post('/logout', { csrf: 'wrong' }, first)).status, 403)
   await rig.post('/logout', { csrf: first.csrf }, first)
   assert.not(await isOpen(first.cookie))
 
-  const idle = await rig.login(TOKEN.reader)
-  rig.nowMs += SESSION_BOUNDS.idleMs + 1
-  assert.not(await isOpen(idle.cookie))
-
-  const old = await rig.login(TOKEN.reader)
-  for (let hour = 0; hour < 24; hour++) {
-    assert.ok(await isOpen(old.cookie))
-    rig.nowMs += 3_600_000
-  }
-  rig.nowMs += 1
-  assert.not(await isOpen(old.cookie))
-
   const revoked = await rig.login(TOKEN.reader)
   rig.auth.replaceTokens(rig.tokens.filter(({ name }) => name !== 'r'))
   assert.not(await isOpen(revoked.cookie))
+})
+
+test('a login ends after 8 idle hours, however often its page updates itself', async () => {
+  const { cookie } = await rig.login(TOKEN.reader)
+  const statusOf = async (path: string) => (await rig.get(path, { cookie })).status
+  rig.nowMs += 8 * HOUR
+  assert.is(await statusOf('/'), 200)
+  for (let hour = 0; hour < 8; hour++) {
+    rig.nowMs += HOUR
+    assert.equal([await statusOf('/overview/-/health'), await statusOf('/status.json')], [200, 200])
+  }
+  rig.nowMs += 1
+  assert.equal([await statusOf('/overview/-/health'), await statusOf('/')], [401, 303])
+})
+
+test('a login ends after 24 hours, however often it is used', async () => {
+  const { cookie } = await rig.login(TOKEN.reader)
+  for (let hour = 0; hour < 24; hour++) {
+    rig.nowMs += HOUR
+    assert.is((await rig.get('/runbook', { cookie })).status, 200)
+  }
+  rig.nowMs += 1
+  assert.is((await rig.get('/runbook', { cookie })).status, 303)
 })
 
 test('a session ends when its token is given another role, or fewer keys', async () => {

@@ -162,6 +162,37 @@ test('a login, its forms, the audit log and an ongoing event outlast two deaths'
   assert.not(await isOpen(first, login))
 })
 
+test('a logout holds on both dashboards at once, and after a takeover that other logins survive', async () => {
+  const [first, second] = await pair()
+  const [kept, ended] = [await first.login(TOKEN.reader), await first.login(TOKEN.admin)]
+  assert.ok(await isOpen(second, ended))
+  await first.post('/logout', { csrf: ended.csrf }, ended)
+  assert.equal([await isOpen(first, ended), await isOpen(second, ended)], [false, false])
+  team.stopped.add(first)
+  await team.run(10)
+  assert.not(recorderOf(second).isStandby)
+  assert.equal([await isOpen(second, kept), await isOpen(second, ended)], [true, false])
+})
+
+test('a takeover neither shortens nor extends the two ends of a login', async () => {
+  const [first, second] = await pair()
+  const [used, idle] = [await first.login(TOKEN.reader), await first.login(TOKEN.reader)]
+  const openedAt = team.now
+  team.now += 7 * HOUR
+  assert.ok(await isOpen(first, used))
+  await team.run(4)
+  team.stopped.add(first)
+  await team.run(10)
+  assert.not(recorderOf(second).isStandby)
+  const openAfter = (ms: number, login) => {
+    team.now = openedAt + ms
+    return isOpen(second, login)
+  }
+  assert.not(await openAfter(8 * HOUR + 1, idle))
+  for (const hours of [15, 22, 24]) assert.ok(await openAfter(hours * HOUR, used), `${hours} h`)
+  assert.not(await openAfter(24 * HOUR + 1, used))
+})
+
 test('a logout prevails over a later use elsewhere, and a revocation over a copy', async () => {
   const [first, second] = await pair()
   const [login, revoked] = [await first.login(TOKEN.admin), await first.login(TOKEN.reader)]
