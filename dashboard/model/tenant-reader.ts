@@ -1,7 +1,7 @@
 // Reads what the page of a keyspace shows: its live and recorded traffic, and for an admin its
 // settings, limits and tokens.
 
-import type { Client } from '../../ops/cluster-state/clients.ts'
+import type { Client, ClientList } from '../../ops/cluster-state/clients.ts'
 import { KEYSPACES_MAX } from '../../server/base/limits.ts'
 import type { TenantLimits } from '../../server/base/tenant-limits.ts'
 import type { ListedToken } from '../../server/base/tokens.ts'
@@ -19,6 +19,7 @@ export type TenantTraffic = {
   readonly total: Client | null
   /** Each is named by its method. */
   readonly methods: readonly Client[]
+  readonly missing: ClientList['missing']
 }
 
 export type TenantSettings = {
@@ -35,9 +36,8 @@ export function tenantUrl(name: string): string {
 }
 
 /** All keyspaces that are written or called, the busiest first. */
-export async function readTenants(access: KeyAccess): Promise<readonly Client[]> {
-  return (await clientsOf(access, { of: 'keyspaces', sort: 'requests', limit: KEYSPACES_MAX }))
-    .clients
+export function readTenants(access: KeyAccess): Promise<ClientList> {
+  return clientsOf(access, { of: 'keyspaces', sort: 'requests', limit: KEYSPACES_MAX })
 }
 
 export async function readTraffic(access: KeyAccess, name: string): Promise<TenantTraffic> {
@@ -49,6 +49,7 @@ export async function readTraffic(access: KeyAccess, name: string): Promise<Tena
   const own = methods.clients.filter(one => one.name.startsWith(`${name}/`))
   return {
     total: keyspaces.clients[0] ?? null,
+    missing: keyspaces.missing,
     methods: own.map(one => ({ ...one, name: one.name.slice(name.length + 1) })),
   }
 }

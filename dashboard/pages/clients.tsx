@@ -1,5 +1,5 @@
-// The clients of the cluster by the name of their token: load, refusals, watches and locks. With
-// `?token=NAME`, the details of one client.
+// The clients of the cluster by the name of their token: their load, refusals, watches and locks now,
+// and their totals over the time range. With `?token=NAME`, the details of one client.
 
 import {
   causeText,
@@ -11,45 +11,54 @@ import {
 import type { Client, ClientList, ClientQuery, LockList } from '../../ops/cluster-state/clients.ts'
 import { CLIENT_ORDERS, failuresOf } from '../../ops/cluster-state/clients.ts'
 import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
-import { RECORDED } from '../../ops/monitoring/health/recorded.ts'
+import { CLIENT_LIMIT_MAX } from '../../server/http/clients/client-report.ts'
 import { hasRole } from '../auth/gate.ts'
+import { findingsOn } from '../model/client-findings.ts'
 import { clientsOf, locksOf } from '../model/client-reader.ts'
+import { CLIENTS_PER_PAGE, type ClientTotals, skipIn, totalsOf } from '../model/client-totals.ts'
 import { TENANT_PAGE } from '../model/tenant-reader.ts'
 import { linkTo, RECORDED_RANGE, rangeOf, type TimeRange } from '../model/time-range.ts'
 import { Missing, type PageContext, page } from '../page.ts'
+import { recordedMsOf } from '../recorder/client-history.ts'
 import type { Recorder } from '../recorder/recorder.ts'
 import { clientIn } from '../recorder/sample.ts'
 import { ClientCharts, type ClientHistory } from '../views/client-charts.tsx'
-import { ClientTable, LastUsed, Watches } from '../views/client-table.tsx'
-import { Findings } from '../views/findings.tsx'
-import { ago, bytes, plural, short } from '../views/format.ts'
+import { ClientFindings } from '../views/client-findings.tsx'
+import { ClientTable, LastUsed, type Listing, Pages, Watches } from '../views/client-table.tsx'
+import { ClientTotalsPanel } from '../views/client-totals.tsx'
+import { ago, bytes, short } from '../views/format.ts'
 import { visible } from '../views/html.ts'
-import { Empty, Notice, Panel } from '../views/layout.tsx'
+import { Empty, Panel } from '../views/layout.tsx'
 import { Locks } from '../views/lock-panel.tsx'
+import { KeptRange } from '../views/range-control.tsx'
 import { Ignored } from '../views/search-fields.tsx'
 import { timed } from '../views/times.tsx'
 
 type ClientsModel = ClientList & {
   readonly at: number
   readonly query: ClientQuery
+  /** The clients that precede `clients` in their order. */
+  readonly skip: number
   readonly findings: readonly Finding[]
   /** Null if the viewer may not read keys. */
   readonly locks: LockList | null
+  /** Null if the page is about one client. */
+  readonly totals: ClientTotals | null
   /** Null unless the page is about one client. */
   readonly history: ClientHistory | null
 }
 
-const CLIENTS_SHOWN = 25
+const PATH = '/clients'
 const NAME_LENGTH_MAX = 64
 
 export const clientsPage = page<ClientsModel>({
-  path: '/clients',
+  path: PATH,
   role: 'monitor',
   section: 'clients',
   title: titleOf,
-  range: query => (query.get('token')?.trim() ? RECORDED_RANGE : null),
+  range: () => RECORDED_RANGE,
   load,
-  view: (model, { session }, part) => (
+  view: (model, { session, query }, part) => (
     <>
       <div class="title-row">
         <h1>{titleOf(model)}</h1>
@@ -65,11 +74,10 @@ export const clientsPage = page<ClientsModel>({
           </a>
         )}
       </div>
-      <Ignored fields={model.history?.range.ignored ?? []} />
+      <Ignored fields={(model.history ?? model.totals)?.range.ignored ?? []} />
       {part('findings')}
-      {model.query.name === undefined && <Search {...model.query} />}
-      {part('clients')}
-      {model.history && part('history')}
+      {model.totals && <Search {...model.query} query={query} />}
+      {partsOf(model, query).map(part)}
       <div id="locks">{part('locks')}</div>
       <p class="dim">
         {timed(memoryText(model, model.at), model.at)}{' '}
@@ -78,23 +86,26 @@ export const clientsPage = page<ClientsModel>({
     </>
   ),
   parts: {
-    findings: (model, { services }) => (
-      <>
-        <Findings findings={model.findings} notes={[]} />
-        {model.missing.slice(0, 1).map(({ url, error }) => (
-          <Notice level="note">
-            {visible(
-              `These figures leave out ${plural(model.missing.length, 'node')}. ${services.reader.names.node(url)}: ${error}.`,
-            )}
-          </Notice>
-        ))}
-      </>
+    findings: ({ findings, missing }, { services }) => (
+      <ClientFindings findings={findings} missing={missing} names={services.reader.names} />
     ),
+    totals: ({ totals }, { query }) =>
+      totals && (
+        <ClientTotalsPanel totals={totals} listing={{ path: PATH, query }} subject="Client" />
+      ),
     history: ({ history }) => history && <ClientCharts {...history} />,
     locks: model => <Locks list={model.locks} />,
-    clients: model => <Traffic {...model} />,
+    clients: (model, { query }) => <Traffic {...model} listing={{ path: PATH, query }} />,
   },
 })
+
+/** Whoever has chosen a range sees its totals first, unless a link sorts the current rates. */
+function partsOf({ totals }: ClientsModel, query: URLSearchParams): readonly string[] {
+  if (totals === null) return ['clients', 'history']
+  const isOfRange = ['from', 'to', 'by', 'skip'].some(field => query.has(field))
+  const isOfNow = ['sort', 'skipNow'].some(field => query.has(field))
+  return isOfRange && !isOfNow ? ['totals', 'clients'] : ['clients', 'totals']
+}
 
 async function load({
   services,
@@ -107,24 +118,22 @@ async function load({
   if ([name, search].some(text => text !== undefined && text.length > NAME_LENGTH_MAX)) {
     return new Missing(400, `The name of a token has at most ${NAME_LENGTH_MAX} characters.`)
   }
-  const query = { name, search, sort, limit: CLIENTS_SHOWN }
+  const skip = skipIn(given.get('skipNow'), CLIENT_LIMIT_MAX)
+  const query = { name, search, sort, limit: skip + CLIENTS_PER_PAGE }
+  const { recorder } = services
   const access = { ...services, view: await services.reader.current(), token: session.token }
-  const [list, locks, verdict] = await Promise.all([
+  const at = services.nowMs()
+  const [list, locks, findings, totals, history] = await Promise.all([
     clientsOf(access, query),
     hasRole(session, 'reader') ? locksOf(access, name) : null,
-    services.reader.health.current(),
+    findingsOn(linkTo(PATH, { token: name ?? null }), services),
+    name === undefined ? totalsOf('clients', given, { recorder, now: at }) : null,
+    name === undefined ? null : historyOf(name, rangeOf(given, at), recorder),
   ])
-  const findings = [...verdict.findings, ...verdict.notes].filter(
-    ({ href, condition, subjects }) =>
-      name === undefined
-        ? href?.startsWith('/clients')
-        : href === `/clients?token=${name}` ||
-          (condition === RECORDED.change && subjects?.includes(name)),
-  )
-  const at = services.nowMs()
-  const history =
-    name === undefined ? null : await historyOf(name, rangeOf(given, at), services.recorder)
-  return { ...list, at, query, findings, locks, history }
+  const first = skip < list.clients.length ? skip : 0
+  const clients = list.clients.slice(first, first + CLIENTS_PER_PAGE)
+  const hasMore = list.hasMore || first + clients.length < list.clients.length
+  return { ...list, clients, hasMore, skip: first, at, query, findings, locks, totals, history }
 }
 
 async function historyOf(
@@ -136,6 +145,7 @@ async function historyOf(
   return {
     range,
     stepMs,
+    recordedMs: recordedMsOf(samples, 'clients'),
     points: samples.map(one => ({ at: one.at, figures: clientIn(one, name) })),
   }
 }
@@ -144,9 +154,9 @@ function titleOf({ query: { name } }: ClientsModel): string {
   return name === undefined ? 'Clients' : `Client ${visible(name)}`
 }
 
-function Search({ search, sort }: ClientQuery) {
+function Search({ search, query }: ClientQuery & Pick<PageContext, 'query'>) {
   return (
-    <form class="row client-search" method="get" action="/clients">
+    <form class="row client-search" method="get" action={PATH}>
       <label>
         Token name contains
         <input
@@ -157,14 +167,18 @@ function Search({ search, sort }: ClientQuery) {
           spellcheck={false}
         />
       </label>
-      <input type="hidden" name="sort" value={sort} />
+      {['sort', 'by'].map(
+        name =>
+          query.has(name) && <input type="hidden" name={name} value={query.get(name) ?? ''} />,
+      )}
+      <KeptRange query={query} />
       <button type="submit">Search</button>
     </form>
   )
 }
 
-function Traffic(model: ClientsModel) {
-  const { clients, query, at, seconds, nodes } = model
+function Traffic(model: ClientsModel & { readonly listing: Listing }) {
+  const { clients, query, at, seconds, nodes, skip, listing } = model
   const [first] = clients
   if (first === undefined) {
     return (
@@ -172,7 +186,7 @@ function Traffic(model: ClientsModel) {
         <Empty>
           {nodes === 0
             ? 'Unknown: no node reported.'
-            : 'No node has seen such a token since it started.'}
+            : `No node has seen ${(query.name ?? query.search) ? 'such a' : 'any'} token since it started.`}
         </Empty>
       </Panel>
     )
@@ -186,10 +200,14 @@ function Traffic(model: ClientsModel) {
     )
   return (
     <Panel title={loadText(model).slice(0, -1)} note={note}>
-      <ClientTable clients={clients} query={query} nowMs={at} />
-      {model.hasMore && (
-        <p class="dim">{`The first ${clients.length}. Search or sort to see others.`}</p>
-      )}
+      <ClientTable clients={clients} sort={query.sort} listing={listing} nowMs={at} />
+      <Pages
+        listing={listing}
+        field="skipNow"
+        skip={skip}
+        shown={clients.length}
+        count={model.hasMore ? null : skip + clients.length}
+      />
     </Panel>
   )
 }

@@ -18,9 +18,9 @@ import { keyHashOf } from '../requests/key-hash.ts'
 import { type RequestRow, rowsOf, SAME_START_MS } from '../requests/rows.ts'
 import { EventTable } from '../views/event-table.tsx'
 import { plural } from '../views/format.ts'
-import { visible } from '../views/html.ts'
+import { cut, visible } from '../views/html.ts'
 import { Empty, Notice, Panel } from '../views/layout.tsx'
-import { KeptRange } from '../views/range-control.tsx'
+import { KeptRange, RangeWords } from '../views/range-control.tsx'
 import { RequestCauses } from '../views/request-causes.tsx'
 import { Ignored, OrderAndSubmit } from '../views/search-fields.tsx'
 
@@ -82,6 +82,13 @@ export const requestsPage = page<RequestsModel>({
       {model.outages.length === 0 ? null : (
         <Panel title="Outages" note="a request that reached no node has no trace">
           <EventTable events={model.outages} now={model.now} />
+          {model.outages.length === OUTAGES_SHOWN && (
+            <p>
+              <a href={linkTo('/timeline', { kind: 'outage', ...model.range.fields })}>
+                All outages
+              </a>
+            </p>
+          )}
         </Panel>
       )}
     </>
@@ -219,23 +226,42 @@ function SearchForm({ filter, query }: Pick<RequestsModel, 'filter'> & Pick<Page
   )
 }
 
-function Requests({ requests, next, filter, range }: RequestsModel) {
+function NoRequests({ filter, range, problem }: RequestsModel) {
+  const { key, shard, token, only } = filter
+  const subject = [
+    token !== undefined && ` of ${visible(cut(token, 64))}`,
+    key === null ? shard !== null && ` in shard ${shard}` : ' for this key',
+  ]
+  const what = `${only ?? 'slow or failed'} request${subject.filter(Boolean).join('')}`
+  return (
+    <Panel title="None found">
+      <Empty>
+        No {what} was traced <RangeWords range={range} />
+        {problem === null ? '.' : ', as far as the search went.'}
+      </Empty>
+      <p class="dim">
+        Each node traces up to 100 requests per second that fail or take longer than its
+        --trace-slow-ms (250 by default), and 5 per token that it refuses or rejects. It traces no
+        request with an unknown token or path, and no etcd call that a front refuses. A refused
+        request is not found by its key.{' '}
+        <a href={linkTo('/clients', { token: token ?? null, ...range.fields })}>
+          {token === undefined ? 'Clients' : "The client's page"} counts them all.
+        </a>
+      </p>
+    </Panel>
+  )
+}
+
+function Requests(model: RequestsModel) {
+  const { requests, next, filter, range } = model
   if (requests === null) return null
-  if (requests.length === 0 && next === null) {
-    return (
-      <Panel title="None found">
-        <Empty>
-          Each node traces up to 100 requests per second that fail or take longer than its
-          --trace-slow-ms (250 by default).
-        </Empty>
-      </Panel>
-    )
-  }
+  if (requests.length === 0 && next === null) return <NoRequests {...model} />
   const shard = filter.shard === null ? '' : ` of shard ${filter.shard}`
   return (
     <>
       <p class="trace-summary">
-        {`${plural(requests.length, 'request')}${shard}, by cause. `}
+        {`${plural(requests.length, 'traced request')}${shard} `}
+        <RangeWords range={range} />, by cause.{' '}
         {next !== null && (
           <>
             {`The range has more, ${filter.order ?? 'newest'} first: `}

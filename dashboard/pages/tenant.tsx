@@ -1,7 +1,7 @@
 // The keyspaces as tenants: their calls, and for an admin their creation. With `?name=NAME`, one
 // keyspace with its history, settings, limits and credentials.
 
-import type { Client } from '../../ops/cluster-state/clients.ts'
+import type { Client, ClientList } from '../../ops/cluster-state/clients.ts'
 import { limitsOf, settingsOf } from '../../ops/cluster-state/tenant-settings.ts'
 import type { Finding } from '../../ops/monitoring/alerts/findings/verdict.ts'
 import {
@@ -14,6 +14,8 @@ import {
 import { ShardglassError } from '../../server/client/problem.ts'
 import { hashToken, newToken } from '../../server/http/gate/auth.ts'
 import { hasRole } from '../auth/gate.ts'
+import { findingsOn } from '../model/client-findings.ts'
+import { type ClientTotals, totalsOf } from '../model/client-totals.ts'
 import { sentence } from '../model/key-client.ts'
 import { keyspaceUrl } from '../model/keyspace-form.ts'
 import {
@@ -28,8 +30,10 @@ import {
 } from '../model/tenant-reader.ts'
 import { RECORDED_RANGE, rangeOf } from '../model/time-range.ts'
 import { type Action, errorText, Missing, type Outcome, type PageContext, page } from '../page.ts'
+import { recordedMsOf } from '../recorder/client-history.ts'
 import { creationText } from '../recorder/token-changes.ts'
-import { Findings } from '../views/findings.tsx'
+import { ClientFindings } from '../views/client-findings.tsx'
+import { ClientTotalsPanel } from '../views/client-totals.tsx'
 import { visible } from '../views/html.ts'
 import { Notice, Panel } from '../views/layout.tsx'
 import {
@@ -48,17 +52,19 @@ import {
 } from '../views/tenant-traffic.tsx'
 import { catalogOf } from './keyspace.tsx'
 
-type Tenant = TenantTraffic & {
+type Tenant = Omit<TenantTraffic, 'missing'> & {
   readonly findings: readonly Finding[]
   readonly history: TenantHistory
   /** Null unless the viewer is an admin. A text says why they cannot be read. */
   readonly settings: TenantSettings | string | null
 }
 
-/** `name` is '' for the list, and `tenant` then null. */
+/** `name` is '' for the list, which has `totals` in place of `tenant`. */
 type Model = {
   readonly name: string
+  readonly missing: ClientList['missing']
   readonly tenants: readonly Client[]
+  readonly totals: ClientTotals | null
   readonly tenant: Tenant | null
 }
 
@@ -77,7 +83,7 @@ export const tenantPage = page<Model>({
   role: 'monitor',
   section: 'clients',
   title: titleOf,
-  range: query => (query.get('name') ? RECORDED_RANGE : null),
+  range: () => RECORDED_RANGE,
   load: context => load(context, context.query.get('name') ?? ''),
   view: (model, context) => <Tenants model={model} context={context} />,
 })
@@ -172,28 +178,36 @@ async function shown(
   result: Result,
 ): Promise<Outcome> {
   const loaded = await load(context, name)
-  const model = loaded instanceof Missing ? { name: '', tenants: [], tenant: null } : loaded
+  const model = loaded instanceof Missing ? await loadList(context) : loaded
   const body = <Tenants model={model} context={context} {...result} />
   return { type: 'show', status, section: 'clients', title: titleOf(model), body }
 }
 
+async function loadList({ services, session, query }: PageContext): Promise<Model> {
+  const access = { ...services, view: await services.reader.current(), token: session.token }
+  const [{ clients: tenants, missing }, totals] = await Promise.all([
+    readTenants(access),
+    totalsOf('keyspaces', query, { recorder: services.recorder, now: services.nowMs() }),
+  ])
+  return { name: '', missing, tenants, totals, tenant: null }
+}
+
 async function load(context: PageContext, name: string): Promise<Model | Missing> {
+  if (name === '') return loadList(context)
   const { services, session, query } = context
   const access = { ...services, view: await services.reader.current(), token: session.token }
-  if (name === '') return { name, tenants: await readTenants(access), tenant: null }
   if (!KEYSPACE_NAME.test(name)) return new Missing(404, 'There is no keyspace of this name.')
   const range = rangeOf(query, services.nowMs())
-  const [traffic, verdict, samples, settings] = await Promise.all([
+  const [{ missing, ...traffic }, findings, samples, settings] = await Promise.all([
     readTraffic(access, name),
-    services.reader.health.current(),
+    findingsOn(tenantUrl(name), services),
     services.recorder.samples(range.from, range.to),
     hasRole(session, 'admin') ? settingsFor(context, name) : null,
   ])
-  const findings = [...verdict.findings, ...verdict.notes].filter(
-    ({ href }) => href === tenantUrl(name),
-  )
-  const history = { range, stepMs: samples.stepMs, ...historyIn(samples, name) }
-  return { name, tenants: [], tenant: { ...traffic, findings, history, settings } }
+  const recordedMs = recordedMsOf(samples.samples, 'clients')
+  const history = { range, stepMs: samples.stepMs, recordedMs, ...historyIn(samples, name) }
+  const tenant = { ...traffic, findings, history, settings }
+  return { name, missing, tenants: [], totals: null, tenant }
 }
 
 async function settingsFor(context: PageContext, name: string): Promise<TenantSettings | string> {
@@ -212,8 +226,8 @@ function titleOf({ name }: Model): string {
 
 function Tenants(props: { readonly model: Model; readonly context: PageContext } & Result) {
   const { model, problem, draft, login } = props
-  const { name, tenants, tenant } = model
-  const { session } = props.context
+  const { name, missing, tenants, totals, tenant } = model
+  const { session, services, query } = props.context
   const isAdmin = hasRole(session, 'admin')
   const form = { name, session, draft }
   return (
@@ -229,16 +243,27 @@ function Tenants(props: { readonly model: Model; readonly context: PageContext }
           <pre tabindex={0}>{`--user ${login.user}:${login.password}`}</pre>
         </Notice>
       )}
+      <ClientFindings
+        findings={tenant?.findings ?? []}
+        missing={missing}
+        names={services.reader.names}
+      />
       {tenant === null ? (
         <>
           <Panel title="Calls" note={RECENT}>
             <TenantTable tenants={tenants} />
           </Panel>
+          {totals !== null && (tenants.length > 0 || totals.count > 0) && (
+            <ClientTotalsPanel
+              totals={totals}
+              listing={{ path: TENANT_PAGE, query }}
+              subject="Keyspace"
+            />
+          )}
           {isAdmin && <CreateForm {...form} />}
         </>
       ) : (
         <>
-          <Findings findings={tenant.findings} notes={[]} />
           {typeof tenant.settings === 'string' && (
             <Notice level="bad">{visible(tenant.settings)}</Notice>
           )}

@@ -1,19 +1,24 @@
-// The table of clients, whose headings sort it.
+// The table of the clients' current rates, and the headings and pages of any table of clients.
 
 import { percentText } from '../../ops/cluster-state/client-text.ts'
 import {
   type Client,
   type ClientOrder,
-  type ClientQuery,
   failuresOf,
   reasonOf,
   WATCH_BEHIND_SECONDS,
 } from '../../ops/cluster-state/clients.ts'
+import { CLIENTS_PER_PAGE } from '../model/client-totals.ts'
+import { type LinkFields, linkTo } from '../model/time-range.ts'
 import { ago, bytes, short, whole } from './format.ts'
 import { Time } from './layout.tsx'
 
+/** The page that a table is on. Its links keep the other fields of the query. */
+export type Listing = { readonly path: string; readonly query: URLSearchParams }
 /** A phone leaves out the columns of the class `minor`. */
-const COLUMNS: readonly (readonly [ClientOrder, title: string, classes: string])[] = [
+export type Column<Order> = readonly [Order, title: string, classes: string]
+
+const COLUMNS: readonly Column<ClientOrder>[] = [
   ['name', 'Client', ''],
   ['requests', 'Requests/s', 'num'],
   ['refused', 'Refused/s', 'num'],
@@ -38,29 +43,73 @@ export function Watches({ watches, watchLagSeconds: lag }: Client) {
   return <span class={lag > WATCH_BEHIND_SECONDS ? 'bad' : ''}>{text}</span>
 }
 
+export function Share({ share }: { readonly share: number }) {
+  return (
+    <>
+      <progress class="minor" value={share.toFixed(2)} aria-hidden="true" />
+      <span class="share dim minor">{percentText(share)}</span>
+    </>
+  )
+}
+
+/** Headings that sort. `fields` names the query's fields for the order and for the first row. */
+export function SortedHead(props: {
+  readonly columns: readonly Column<string>[]
+  readonly order: string
+  readonly fields: Readonly<Record<'order' | 'skip', string>>
+  readonly listing: Listing
+}) {
+  const { columns, order: current, fields, listing } = props
+  const direction = current === 'name' ? 'ascending' : 'descending'
+  return (
+    <thead>
+      <tr>
+        {columns.map(([order, title, classes]) => (
+          <th scope="col" class={classes} aria-sort={order === current ? direction : undefined}>
+            <a href={hrefOf(listing, { [fields.order]: order, [fields.skip]: null })}>{title}</a>
+          </th>
+        ))}
+      </tr>
+    </thead>
+  )
+}
+
+/** The links to the neighbouring pages. `count` is null if more rows follow, but not how many. */
+export function Pages(props: {
+  readonly listing: Listing
+  readonly field: string
+  readonly skip: number
+  readonly shown: number
+  readonly count: number | null
+}) {
+  const { listing, field, skip, shown, count } = props
+  const hasMore = count === null || skip + shown < count
+  if (skip === 0 && !hasMore) return null
+  const hrefAt = (first: number): string => hrefOf(listing, { [field]: first > 0 ? first : null })
+  return (
+    <p class="dim">
+      {`Rows ${whole(skip + 1)} to ${whole(skip + shown)}${count === null ? '' : ` of ${whole(count)}`}. `}
+      {skip > 0 && <a href={hrefAt(skip - CLIENTS_PER_PAGE)}>Previous page</a>}{' '}
+      {hasMore && <a href={hrefAt(skip + shown)}>Next page</a>}
+    </p>
+  )
+}
+
+function hrefOf({ path, query }: Listing, changed: LinkFields): string {
+  return linkTo(path, { ...Object.fromEntries(query), ...changed })
+}
+
 export function ClientTable(props: {
   readonly clients: readonly Client[]
-  readonly query: ClientQuery
+  readonly sort: ClientOrder
+  readonly listing: Listing
   readonly nowMs: number
 }) {
-  const { search, sort } = props.query
-  const direction = sort === 'name' ? 'ascending' : 'descending'
+  const fields = { order: 'sort', skip: 'skipNow' }
   return (
     <section class="scroll" tabindex={0} aria-label="Clients">
       <table class="client-table">
-        <thead>
-          <tr>
-            {COLUMNS.map(([order, title, classes]) => (
-              <th scope="col" class={classes} aria-sort={order === sort ? direction : undefined}>
-                <a
-                  href={`/clients?${new URLSearchParams({ sort: order, ...(search && { search }) })}`}
-                >
-                  {title}
-                </a>
-              </th>
-            ))}
-          </tr>
-        </thead>
+        <SortedHead columns={COLUMNS} order={props.sort} fields={fields} listing={props.listing} />
         <tbody>
           {props.clients.map(client => (
             <Row client={client} nowMs={props.nowMs} />
@@ -81,8 +130,7 @@ function Row({ client, nowMs }: { readonly client: Client; readonly nowMs: numbe
       </th>
       <td class="num">
         {short(requests)}
-        <progress class="minor" value={share.toFixed(2)} aria-hidden="true" />
-        <span class="share dim minor">{percentText(share)}</span>
+        <Share share={share} />
       </td>
       <td class={refused > 0 ? 'num bad' : 'num dim'}>
         {refused > 0 && lastRefusal && <small>{`${reasonOf(lastRefusal)} `}</small>}

@@ -90,7 +90,13 @@ function Rows({ label, rows, isByKey, longest }: Scaled & { readonly label: stri
               <p class="dim">It used this key’s shard; its keys were not traced.</p>
             )}
           </td>
-          <td>{visible(row.token ?? '–')}</td>
+          <td>
+            {row.token === null ? (
+              '–'
+            ) : (
+              <a href={linkTo('/clients', { token: row.token })}>{visible(row.token)}</a>
+            )}
+          </td>
           <td class={row.isFailed ? 'bad' : 'dim'}>{row.isFailed ? 'failed' : 'slow'}</td>
           <td class="num">{duration(micros)}</td>
           <td>

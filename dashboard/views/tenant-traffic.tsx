@@ -2,12 +2,18 @@
 
 import { type Client, failuresOf } from '../../ops/cluster-state/clients.ts'
 import { type historyIn, tenantUrl } from '../model/tenant-reader.ts'
-import { type ClientHistory, ms, type Plot, Plots, perSecond } from './client-charts.tsx'
+import {
+  type ClientHistory,
+  HistoryPanel,
+  ms,
+  type Plot,
+  Plots,
+  perSecond,
+} from './client-charts.tsx'
 import { bytes, short, whole } from './format.ts'
-import { Empty, Panel, Table } from './layout.tsx'
-import { TimeAxis } from './plot.tsx'
+import { Empty, Table } from './layout.tsx'
 
-export type TenantHistory = Pick<ClientHistory, 'range' | 'stepMs'> & ReturnType<typeof historyIn>
+export type TenantHistory = Omit<ClientHistory, 'points'> & ReturnType<typeof historyIn>
 
 const CALL_COLUMNS = ['Calls/s', 'Errors/s', 'Median', 'p99'].map(title => [title, 'num'] as const)
 const HELD_COLUMNS = ['Size', 'Leases', 'Watchers'].map(title => [title, 'num'] as const)
@@ -22,7 +28,7 @@ const TOTAL_PLOTS: readonly Plot[] = [
 ]
 
 export function TenantTable({ tenants }: { readonly tenants: readonly Client[] }) {
-  if (tenants.length === 0) return <Empty>No keyspace has been written or called.</Empty>
+  if (tenants.length === 0) return <Empty>No node that reported knows of a keyspace.</Empty>
   return (
     <Table label="Keyspaces" head={['Keyspace', ...CALL_COLUMNS, ...HELD_COLUMNS]}>
       {tenants.map(one => (
@@ -41,7 +47,8 @@ export function TenantTable({ tenants }: { readonly tenants: readonly Client[] }
 }
 
 export function MethodTable({ methods }: { readonly methods: readonly Client[] }) {
-  if (methods.length === 0) return <Empty>No call has been seen since the nodes started.</Empty>
+  if (methods.length === 0)
+    return <Empty>No node that reported has seen a call since it started.</Empty>
   return (
     <Table label="Methods" head={['Method', ...CALL_COLUMNS]}>
       {methods.map(one => (
@@ -68,27 +75,18 @@ function CallCells({ calls }: { readonly calls: Client }) {
 }
 
 export function TenantCharts({ total, methods, ...scale }: TenantHistory) {
-  if (total.every(({ figures }) => figures === null))
-    return (
-      <Panel title="History">
-        <Empty>This keyspace was not recorded in this time range.</Empty>
-      </Panel>
-    )
   return (
-    <Panel title="History">
-      <div class="timeline">
-        <TimeAxis {...scale.range} />
-        <Plots plots={TOTAL_PLOTS} points={total} {...scale} />
-        {methods.map(([method, points]) => {
-          const plots: readonly Plot[] = [
-            [`${method}: calls`, 'requests', perSecond, 'accent'],
-            [`${method}: errors`, 'failed', perSecond, 'bad'],
-            [`${method}: p99`, 'p99', ms, 'accent'],
-          ]
-          const seen = plots.filter(([, name]) => points.some(({ figures }) => figures?.[name]))
-          return <Plots plots={seen} points={points} {...scale} />
-        })}
-      </div>
-    </Panel>
+    <HistoryPanel points={total} {...scale}>
+      <Plots plots={TOTAL_PLOTS} points={total} {...scale} />
+      {methods.map(([method, points]) => {
+        const plots: readonly Plot[] = [
+          [`${method}: calls`, 'requests', perSecond, 'accent'],
+          [`${method}: errors`, 'failed', perSecond, 'bad'],
+          [`${method}: p99`, 'p99', ms, 'accent'],
+        ]
+        const seen = plots.filter(([, name]) => points.some(({ figures }) => figures?.[name]))
+        return <Plots plots={seen} points={points} {...scale} />
+      })}
+    </HistoryPanel>
   )
 }

@@ -107,7 +107,11 @@ const shows = (path: string, pattern: RegExp, token?: string) =>
 test('the page names the busiest client, a refused one, and the holder of a lock', async () => {
   await shows(
     '/clients',
-    /checkout sends \d+ % .* The first 25\. .*&lt;b&gt;nightly worker .* 5 worker/,
+    /checkout sends \d+ % .* Rows 1 to 25\. Next page .*&lt;b&gt;nightly worker .* 5 worker/,
+  )
+  await shows(
+    '/clients?sort=name&skipNow=50',
+    / worker .* Rows 51 to (\d+) of \1\. Previous page (?!Next)/,
   )
   await shows('/clients?token=billing', /put from 127.* its token was revoked at/)
   await shows('/clients?token=nobody', /No node has seen such a token/)
@@ -143,7 +147,7 @@ test('the keyboard searches, sorts and opens a client', () =>
     await page.keyboard.type('Bill\n')
     await page.waitForURL(/search=Bill/)
     for (const [link, url] of [
-      ['th a:text("Refused/s")', /sort=refused&search=Bill/],
+      ['th a:text("Refused/s")', /search=Bill&sort=refused/],
       ['.client-table tbody a', /token=billing/],
     ]) {
       await tabTo(page, link)

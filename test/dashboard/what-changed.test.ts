@@ -199,8 +199,8 @@ story('15 of 2,000 writes that succeed are given as a share, and blame no proxy'
 test('a wrong login is listed as such', () => {
   const lastRefusal = { at: 1, reason: 'forbidden', endedAt: null, op: 'Authenticate', address: '' }
   const client = { ...clientList({ shop: { refused: 3, lastRefusal } }).clients[0], share: 0 }
-  const query = { sort: 'requests', limit: 25 }
-  const props = { clients: [{ ...client, bytesIn: 0, bytesOut: 0, lastUsedAt: null }], query }
+  const listing = { path: '/clients', query: new URLSearchParams() }
+  const props = { clients: [{ ...client, bytesIn: 0, bytesOut: 0, lastUsedAt: null }], listing }
   assert.match(String(ClientTable({ ...props, nowMs: 1 })), /<small>wrong-login </)
 })
 
@@ -321,7 +321,84 @@ story("a client's page has its last 7 days, and links to its requests", async si
   const page = await site.page('/clients?token=shop&from=7d')
   assert.match(page, /href="\/requests\?token=shop&amp;from=7d"/)
   assert.match(page, /peak 50\/s/)
-  assert.match(await site.page('/clients?token=constructor'), /No request of this client/)
+  assert.match(
+    await site.page('/clients?token=constructor'),
+    /None of its requests was recorded in the last 1h/,
+  )
+})
+
+story("a client's page has its own findings, all of them, and no other's", async site => {
+  const names = Array.from({ length: 7 }, (_, at) => `app@${at}`)
+  const each = figures => Object.fromEntries(names.map(name => [name, steady(4, figures)]))
+  await site.traffic(120, { ...USUAL, ...each({}) })
+  const reasons = ['expired', 'forbidden', 'revoked', 'revoked', 'revoked', 'revoked']
+  for (const [at, reason] of reasons.entries()) {
+    const series = `client_refusals_per_second{token="${names[at]}",reason="${reason}"}`
+    site.rig.cluster.metrics.get(site.urls[1][0])[series] = 2
+  }
+  await site.traffic(50, { ...each({ conflicts: 2 }), shop: steady(90), stock: {} })
+  const findings = async query =>
+    JSON.parse(await site.page(`/clients.json?${query}`)).findings.map(({ text }) => text)
+  assert.match((await findings('token=shop')).join('\n'), /^shop: 90 requests.s [^\n]* 12\.$/)
+  assert.match((await findings('token=app%406')).join('\n'), /^app@6: no write [^\n]*$/)
+  assert.match(
+    (await findings('token=app%401')).sort().join('\n'),
+    /^app@1: 2 requests.s refused, the role [^\n]*\napp@1: no write [^\n]*$/,
+  )
+  assert.equal((await findings('')).length, 6 + 7 + 2)
+})
+
+story('each of 7 days has its heavy client, with its requests and its history', async site => {
+  const HOUR_MS = 3_600_000
+  const startedAt = site.rig.nowMs + HOUR_MS
+  const { store } = site.rig.dashboard.services.recorder
+  // `batch-N` sends 900 requests/s for 100 s at noon of day N. Hour 30 is not recorded.
+  for (let ms = 100_000; ms <= 168 * HOUR_MS; ms += 100_000) {
+    if (ms > 30 * HOUR_MS && ms <= 31 * HOUR_MS) continue
+    const at = startedAt + ms
+    const clients = { shop: [12] }
+    if (ms % (24 * HOUR_MS) === 12 * HOUR_MS)
+      clients[`batch-${Math.ceil(ms / 24 / HOUR_MS)}`] = [900, 9]
+    store.add({ since: at - 100_000, at, groups: {}, shards: {}, clients })
+    site.rig.nowMs = at
+    if (ms % (6 * HOUR_MS) === 0) await site.rig.dashboard.services.recorder.flush()
+  }
+  await site.rig.restart()
+  const totals = async query => JSON.parse(await site.page(`/clients.json?${query}`)).totals
+  const isAbout = (value, truth) => assert.ok(Math.abs(value / truth - 1) < 0.01, `${value}`)
+  const week = await totals('from=7d')
+  assert.equal(week.count, 8)
+  isAbout(week.recordedMs, 167 * HOUR_MS)
+  for (const { name, requests, failed } of week.rows) {
+    isAbout(requests, name === 'shop' ? 12 * 167 * 3_600 : 90_000)
+    if (name !== 'shop') isAbout(failed, 900)
+  }
+  for (let day = 1; day <= 7; day++) {
+    const [from, to] = [13, 11].map(hours => `${24 * (7 - day) + hours}h`)
+    const { rows } = await totals(`from=${from}&to=${to}&by=failed`)
+    assert.deepEqual(
+      rows.map(({ name }) => name),
+      [`batch-${day}`, 'shop'],
+    )
+  }
+  const list = await site.page('/clients?from=7d')
+  assert.match(list, /in the last 7d; estimated from samples; 60 min of it not recorded/)
+  assert.match(list, /href="\/clients\?token=batch-1&amp;from=7d"/)
+  const page = await site.page('/clients?token=batch-1&from=7d')
+  assert.match(page, /each point is the mean of 42 ?min.*p99<small>not measured/)
+  assert.match(await site.page('/clients?from=137.9h&to=137.2h'), /Unknown: no client was recorded/)
+})
+
+story('the totals of many clients can be read to their end', async site => {
+  const names = Array.from({ length: 60 }, (_, at) => `app-${at}`)
+  await site.traffic(30, Object.fromEntries(names.map(name => [name, steady(1)])))
+  const seen = []
+  for (let path = '/clients?from=6h&search=app'; path !== undefined;) {
+    const page = await site.page(path)
+    seen.push(...page.matchAll(/from=6h">(app-\d+)</g).map(([, name]) => name))
+    path = /href="([^"]+)">Next page/.exec(page)?.[1].replaceAll('&amp;', '&')
+  }
+  assert.deepEqual(seen, names.toSorted())
 })
 
 story('the recorded findings need a token', async site => {

@@ -1,0 +1,66 @@
+// What each client or keyspace has sent within a time range, from the recorded samples.
+
+import { type ClientPart, figuresOver, recordedMsOf } from '../recorder/client-history.ts'
+import type { Recorder } from '../recorder/recorder.ts'
+import { wholeParam } from './params.ts'
+import { rangeOf, type TimeRange } from './time-range.ts'
+
+export const TOTAL_ORDERS = ['requests', 'failed', 'conflicts', 'bytes', 'p99', 'name'] as const
+export type TotalOrder = (typeof TOTAL_ORDERS)[number]
+
+/** Sums over the range, but `p99` is the highest in seconds, and 0 without a timed request. */
+export type ClientTotal = { readonly name: string } & Readonly<
+  Record<Exclude<TotalOrder, 'name'>, number>
+>
+
+export type ClientTotals = {
+  readonly range: TimeRange
+  /** How much of the range was recorded. */
+  readonly recordedMs: number
+  /** The requests of all, and the number of rows that match the search. */
+  readonly requests: number
+  readonly count: number
+  readonly by: TotalOrder
+  readonly skip: number
+  readonly rows: readonly ClientTotal[]
+}
+
+export const CLIENTS_PER_PAGE = 25
+
+/** Takes the range, `search`, `by` and `skip` from the query. */
+export async function totalsOf(
+  part: ClientPart,
+  query: URLSearchParams,
+  { recorder, now }: { readonly recorder: Recorder; readonly now: number },
+): Promise<ClientTotals> {
+  const range = rangeOf(query, now)
+  const { samples } = await recorder.samples(range.from, range.to)
+  const recordedMs = recordedMsOf(samples, part)
+  const seconds = recordedMs / 1000
+  const all = figuresOver(samples, part)
+    .filter(([name, one]) => !name.includes('/') && one.requests + one.failed + one.bytes > 0)
+    .map(([name, { requests, failed, conflicts, bytes, p99 }]) => ({
+      name,
+      requests: requests * seconds,
+      failed: failed * seconds,
+      conflicts: conflicts * seconds,
+      bytes: bytes * seconds,
+      p99,
+    }))
+  const search = query.get('search')?.trim().toLowerCase() ?? ''
+  const by = TOTAL_ORDERS.find(order => order === query.get('by')) ?? 'requests'
+  const found = all
+    .filter(({ name }) => name.toLowerCase().includes(search))
+    .sort(
+      (one, other) => (by === 'name' ? 0 : other[by] - one[by]) || (one.name < other.name ? -1 : 1),
+    )
+  const skip = skipIn(query.get('skip'), found.length)
+  const requests = all.reduce((sum, one) => sum + one.requests, 0)
+  const rows = found.slice(skip, skip + CLIENTS_PER_PAGE)
+  return { range, recordedMs, requests, count: found.length, by, skip, rows }
+}
+
+/** The first row of a page. A list that has shrunk below it starts over. */
+export function skipIn(field: string | null, count: number): number {
+  return wholeParam(field, 0, count - 1) ?? 0
+}
