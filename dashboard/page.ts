@@ -22,6 +22,8 @@ export type PageContext = {
   readonly isJson?: boolean
   /** The W3C traceparent of an action's span, if the action is traced. */
   readonly traceParent?: string | undefined
+  /** The form that was refused, if the page is shown again to have it corrected. */
+  readonly draft?: URLSearchParams
 }
 
 /** Returned instead of a model: an HTTP status and an error message for the user. */

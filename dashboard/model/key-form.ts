@@ -85,8 +85,13 @@ function valueIn(fields: URLSearchParams): Buffer | null {
 }
 
 /** The form's value with LF line ends. Browsers send the lines of a text area with CR LF. */
-export function typedValue(fields: URLSearchParams): string {
+function typedValue(fields: URLSearchParams): string {
   return (fields.get('value') ?? '').replaceAll('\r\n', '\n')
+}
+
+/** The value of a form as it was typed. */
+export function typedField(fields: URLSearchParams): FieldValue {
+  return { text: typedValue(fields), form: fields.get('as') === 'hex' ? 'hex' : 'text' }
 }
 
 /** The operation that the form requests, or an error message. */

@@ -47,7 +47,7 @@ export const deletePrefixPage = page<DeleteModel>({
       return { ...target, preview: null, problem: sentence(preview.problem) }
     return { ...target, preview, problem: null }
   },
-  view: (model, { session }) => <DeletePage model={model} session={session} />,
+  view: (model, { session, query }) => <DeletePage model={model} session={session} draft={query} />,
 })
 
 export const deletePrefixAction: Action = {
@@ -61,7 +61,7 @@ export const deletePrefixAction: Action = {
     const after = keyOf(form, 'after') ?? ''
     if (prefix === '' || typeof after !== 'string') {
       const model = { ...target, preview: null, problem: problem ?? 'Enter a prefix.' }
-      return show(400, <DeletePage model={model} session={session} />)
+      return show(400, <DeletePage model={model} session={session} draft={form} />)
     }
     if (!isConfirmed(form)) return { type: 'go', to: previewUrl(target) }
     const what = `delete of the keys with a prefix of ${sizeOf(prefix)}`
@@ -118,20 +118,19 @@ function confirmedFields({ prefix, delimiter }: Target): Fields {
   return [...keyFields(prefix, 'prefix'), ['delimiter', delimiter], ['sure', 'yes']]
 }
 
-function DeletePage({
-  model,
-  session,
-}: {
+function DeletePage(props: {
   readonly model: DeleteModel
   readonly session: Session
+  readonly draft: URLSearchParams
 }) {
+  const { model, session, draft } = props
   const { preview, problem } = model
   return (
     <div class="key-task">
       <h1>{TITLE}</h1>
       {problem === null ? null : <Notice level="bad">{visible(problem)}</Notice>}
       {preview === null ? (
-        <PrefixForm target={model} />
+        <PrefixForm target={model} draft={problem === null ? undefined : draft} />
       ) : (
         <Preview target={model} preview={preview} session={session} />
       )}
@@ -140,11 +139,15 @@ function DeletePage({
 }
 
 /** It is never shown beside a preview, whose button would ignore an edit of the field. */
-function PrefixForm({ target }: { readonly target: Target }) {
+function PrefixForm(props: {
+  readonly target: Target
+  readonly draft: URLSearchParams | undefined
+}) {
+  const { target, draft } = props
   return (
     <div class="panel">
       <form class="row" method="get" action={PATH}>
-        <KeyFields name="prefix" value={target.prefix || target.root} hasFocus />
+        <KeyFields name="prefix" value={target.prefix || target.root} draft={draft} hasFocus />
         <input type="hidden" name="delimiter" value={target.delimiter} />
         <button class="primary" type="submit">
           Preview

@@ -1,26 +1,20 @@
 // The form that creates a key. Its put requires that the key is absent, so it overwrites nothing.
 
 import type { Session } from '../auth/session.ts'
-import { type FieldValue, keyFields, keyOf, keyUrl, operationOf } from '../model/key-form.ts'
+import { keyFields, keyOf, keyUrl, operationOf, typedField } from '../model/key-form.ts'
 import { DELIMITER, listUrl } from '../model/key-listing.ts'
 import { type Action, type Outcome, page } from '../page.ts'
 import { type Html, visible } from '../views/html.ts'
 import { HiddenFields, KeyFields, TtlField, ValueFields } from '../views/key-fields.tsx'
 import { KeyName } from '../views/key-path.tsx'
 import { Csrf, Notice } from '../views/layout.tsx'
-import { draftOf, failureText, showWritten, VALUE_FORM_BYTES_MAX, writeKey } from './key-write.tsx'
+import { failureText, showWritten, VALUE_FORM_BYTES_MAX, writeKey } from './key-write.tsx'
 import { prefixOf } from './keys.tsx'
 
-type NewKeyModel = {
-  /** The folder from which the form was opened. */
-  readonly prefix: string
-  readonly key: string
-  readonly value: FieldValue
-  readonly ttl: string
-}
+/** `prefix` is the folder from which the form was opened. */
+type NewKeyModel = { readonly prefix: string }
 
 const TITLE = 'New key'
-const NO_VALUE = { text: '', form: 'text' } as const
 
 export const newKeyPage = page<NewKeyModel>({
   path: '/keys/new',
@@ -28,10 +22,7 @@ export const newKeyPage = page<NewKeyModel>({
   scope: 'key',
   section: 'keys',
   title: () => TITLE,
-  async load({ query, session }) {
-    const prefix = startOf(query, session)
-    return { prefix, key: prefix, value: NO_VALUE, ttl: '' }
-  },
+  load: async ({ query, session }) => ({ prefix: startOf(query, session) }),
   view: (model, { session }) => <NewKey model={model} session={session} problem={null} />,
 })
 
@@ -43,14 +34,9 @@ export const createKeyAction: Action = {
   async run(context, form) {
     const { session } = context
     const key = keyOf(form)
-    const model = {
-      prefix: startOf(form, session),
-      key: typeof key === 'string' ? key : (form.get('key') ?? ''),
-      value: draftOf(form) ?? NO_VALUE,
-      ttl: form.get('ttl') ?? '',
-    }
+    const model = { prefix: startOf(form, session) }
     const reject = (status: number, problem: Html): Outcome => {
-      const body = <NewKey model={model} session={session} problem={problem} />
+      const body = <NewKey model={model} session={session} problem={problem} draft={form} />
       return { type: 'show', status, section: 'keys', title: TITLE, body }
     }
     if (typeof key !== 'string') return reject(400, key?.problem ?? 'Enter a key.')
@@ -87,8 +73,9 @@ function NewKey(props: {
   readonly model: NewKeyModel
   readonly session: Session
   readonly problem: Html
+  readonly draft?: URLSearchParams
 }) {
-  const { model, session, problem } = props
+  const { model, session, problem, draft = new URLSearchParams() } = props
   return (
     <div class="key-task">
       <h1>{TITLE}</h1>
@@ -97,10 +84,10 @@ function NewKey(props: {
         <Csrf session={session} />
         <HiddenFields fields={keyFields(model.prefix, 'prefix')} />
         <div class="row">
-          <KeyFields name="key" value={model.key} hasFocus />
+          <KeyFields name="key" value={model.prefix} draft={draft} hasFocus />
         </div>
-        <ValueFields field={model.value} />
-        <TtlField value={model.ttl} />
+        <ValueFields field={typedField(draft)} />
+        <TtlField value={draft.get('ttl') ?? ''} />
         <div class="buttons">
           <button class="primary" type="submit">
             Create key

@@ -1,17 +1,9 @@
 // Handles the forms that write and delete a key.
 
 import { type KeyOperation, type KeyResult, runKeyOperation } from '../model/key-client.ts'
-import {
-  type FieldValue,
-  keyFields,
-  keyOf,
-  keyUrl,
-  operationOf,
-  sizeOf,
-  typedValue,
-} from '../model/key-form.ts'
+import { type Fields, keyFields, keyOf, keyUrl, operationOf, sizeOf } from '../model/key-form.ts'
 import type { Action, Outcome, PageContext } from '../page.ts'
-import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
+import { Confirmation, fieldsIn, isConfirmed } from '../views/confirmation.tsx'
 import { bytes } from '../views/format.ts'
 import { cut, visible } from '../views/html.ts'
 import { EMPTY_MODEL, Keys, keyAccessOf, loadKey, readKey } from './keys.tsx'
@@ -26,17 +18,18 @@ export const writeAction: Action = {
   bytesMax: VALUE_FORM_BYTES_MAX,
   async run(context, form) {
     const key = keyOf(form)
-    if (key === null) return showRejection(context, null, { text: 'Enter a key.', status: 400 })
-    if (typeof key !== 'string')
-      return showRejection(context, null, { text: key.problem, status: 400 })
+    const reject = (status: number, text: string) =>
+      showRejection(context, typeof key === 'string' ? key : null, { text, status, draft: form })
+    if (typeof key !== 'string') return reject(400, key?.problem ?? 'Enter a key.')
     const operation = operationOf(key, form)
-    const draft = draftOf(form)
-    if ('problem' in operation)
-      return showRejection(context, key, { text: operation.problem, status: 400, draft })
-    if (operation.op === 'delete' && !isConfirmed(form)) return confirmDelete(context, operation)
+    if ('problem' in operation) return reject(400, operation.problem)
+    if ((operation.op === 'delete' || operation.op === 'puthash') && !isConfirmed(form)) {
+      const found = await readKey(context, key)
+      if (!found.isAbsent) return confirmLoss(context, { operation, found, form })
+      if (operation.op === 'delete') return reject(409, 'There is nothing to delete.')
+    }
     const result = await writeKey(context, operation)
-    if (result.problem === null) return showWritten(operation, form)
-    return showRejection(context, key, { text: failureText(result), status: 409, draft })
+    return result.problem === null ? showWritten(operation, form) : reject(409, failureText(result))
   },
 }
 
@@ -64,37 +57,44 @@ export function failureText({ problem, isUnknown }: KeyResult): string {
   return `${problem} ${advice}`
 }
 
-export function draftOf(form: URLSearchParams): FieldValue | null {
-  const draft = { text: typedValue(form), form: form.get('as') === 'hex' ? 'hex' : 'text' } as const
-  return form.get('op') === 'delete' || draft.text === '' ? null : draft
-}
-
-/** Asks for confirmation, and names the size and version of the value to be deleted. */
-async function confirmDelete(context: PageContext, operation: KeyOperation): Promise<Outcome> {
-  const { key, condition = '' } = operation
-  const found = await readKey(context, key)
-  if (found.isAbsent)
-    return showRejection(context, key, { text: 'There is nothing to delete.', status: 409 })
+/** Asks before a delete or a PutHash, and names the size and version of the value that is lost. */
+function confirmLoss(
+  { session }: PageContext,
+  asked: {
+    readonly operation: KeyOperation
+    readonly found: KeyResult
+    readonly form: URLSearchParams
+  },
+): Outcome {
+  const { operation, found, form } = asked
+  const { key, op, condition } = operation
   const value =
     found.value === null
       ? 'its value'
       : `its value of ${bytes(found.value.length)}, version ${found.version}`
+  const isDelete = op === 'delete'
+  const fields: Fields = isDelete
+    ? [...keyFields(key), ['op', op], ['condition', condition || 'any']]
+    : fieldsIn(form)
+  const title = isDelete ? 'Delete this key?' : 'Replace the value with a hash?'
   const body = (
     <Confirmation
-      title="Delete this key?"
+      title={title}
       action="/keys"
-      fields={[...keyFields(key), ['op', 'delete'], ['condition', condition || 'any']]}
-      yes="Delete key"
+      fields={fields}
+      yes={isDelete ? 'Delete key' : 'Store the hash'}
       back={keyUrl(key)}
-      session={context.session}
+      session={session}
     >
       <p>
         <code class="key">{cut(visible(key), 400)}</code>
-        {` will be deleted, with ${value}.`}
+        {isDelete
+          ? ` will be deleted, with ${value}.`
+          : ` will lose ${value}, and hold a hash of that value and yours.`}
       </p>
     </Confirmation>
   )
-  return { type: 'show', status: 200, section: 'keys', title: 'Delete a key', body }
+  return { type: 'show', status: 200, section: 'keys', title, body }
 }
 
 /** The outcome for the audit log, which names the shard because keys may be private. */
@@ -107,13 +107,13 @@ function resultOf({ problem, place, isUnknown }: KeyResult): string {
 type Rejection = {
   readonly text: string
   readonly status: number
-  readonly draft?: FieldValue | null
+  readonly draft: URLSearchParams
 }
 
 async function showRejection(
   context: PageContext,
   key: string | null,
-  { text, status, draft = null }: Rejection,
+  { text, status, draft }: Rejection,
 ): Promise<Outcome> {
   const model = key === null ? EMPTY_MODEL : await loadKey(context, key)
   const notice = { level: 'bad', text } as const

@@ -15,12 +15,12 @@ import {
   TIMEOUT_MS,
 } from '../model/key-client.ts'
 import {
-  type FieldValue,
   fingerprintOf,
   isPlain,
   keyFields,
   keyOf,
   keyUrl,
+  typedField,
   valueInField,
 } from '../model/key-form.ts'
 import { DELIMITER, folderOf, listKeys } from '../model/key-listing.ts'
@@ -55,8 +55,8 @@ type KeysModel = {
   readonly written: Pick<KeyLocation, 'group' | 'slot'> | null
   /** The result of the submitted form. */
   readonly notice: { readonly level: 'ok' | 'warn' | 'bad'; readonly text: string } | null
-  /** The value from a rejected form, so that the user need not type it again. */
-  readonly draft: FieldValue | null
+  /** A rejected form, so that the user need not type it again. */
+  readonly draft: URLSearchParams | null
   /** The key list, shown while no key is selected. */
   readonly list: SizedList | null
 }
@@ -75,7 +75,7 @@ export const keysPage = page<KeysModel>({
     const form: ValueForm = query.get('as') === 'hex' ? 'hex' : 'text'
     const key = keyOf(query)
     if (key !== null && typeof key !== 'string')
-      return { ...EMPTY_MODEL, form, notice: { level: 'bad', text: key.problem } }
+      return { ...EMPTY_MODEL, form, notice: { level: 'bad', text: key.problem }, draft: query }
     const notice = noticeOf(query)
     if (key === null) return { ...EMPTY_MODEL, form, notice, list: await loadList(context) }
     return { ...(await loadKey(context, key)), form, isRaw: query.has('as'), notice }
@@ -191,7 +191,11 @@ export function Keys({ model, session }: { readonly model: KeysModel; readonly s
       {notice === null ? null : <Notice level={notice.level}>{visible(notice.text)}</Notice>}
       {list === null ? <KeyPath place={place} /> : <KeyBrowser list={list} session={session} />}
       {key === null || found === null ? (
-        <LookUp start={folder || root} isOpen={list === null || list.problem !== null} />
+        <LookUp
+          start={folder || root}
+          isOpen={list === null || list.problem !== null}
+          draft={model.draft ?? undefined}
+        />
       ) : (
         <div class="halves">
           <ValuePanel model={{ ...model, key, found }} />
@@ -311,10 +315,12 @@ function noPrefillReason({ value, isAbsent }: KeyResult): string | null {
 }
 
 function Write({ model, session }: { readonly model: KeyModel; readonly session: Session }) {
-  const { key, found, form, draft } = model
+  const { key, found, form } = model
+  const draftWith = (field: string) => (model.draft?.has(field) ? model.draft : undefined)
+  const draft = draftWith('value')
   const reason = noPrefillReason(found)
   const known = reason === null ? valueInField(found.value ?? Buffer.alloc(0), form) : null
-  const field = draft ?? known ?? { text: '', form }
+  const field = draft === undefined ? (known ?? { text: '', form }) : typedField(draft)
   return (
     <Panel title="Edit">
       {reason === null ? null : <Notice level="warn">{reason}</Notice>}
@@ -323,8 +329,8 @@ function Write({ model, session }: { readonly model: KeyModel; readonly session:
         <HiddenFields fields={keyFields(key)} />
         {known === null ? null : <input type="hidden" name="shown" value={fingerprintOf(known)} />}
         <ValueFields field={field} />
-        <ExpiryFields ttl={found.ttl} />
-        <Condition found={found} mustChoose={reason !== null || draft !== null} />
+        <ExpiryFields ttl={found.ttl} draft={draft} />
+        <Condition found={found} mustChoose={reason !== null || draft !== undefined} />
         <div class="buttons">
           <button class="primary" type="submit" name="op" value="put">
             Put
@@ -342,7 +348,7 @@ function Write({ model, session }: { readonly model: KeyModel; readonly session:
           </button>
         </div>
       </form>
-      <CounterForm name={key} found={found} session={session} />
+      <CounterForm name={key} found={found} session={session} draft={draftWith('amount')} />
     </Panel>
   )
 }
@@ -371,7 +377,7 @@ function Condition({
             {`if still at version ${version}`}
           </option>
         ) : null}
-        <option value="*" selected={isAbsent}>
+        <option value="*" selected={isAbsent && !mustChoose}>
           if the key does not exist
         </option>
       </select>

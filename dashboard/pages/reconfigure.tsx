@@ -258,7 +258,12 @@ function Balance({ groups }: ReconfigureModel) {
   )
 }
 
-export type PlanModel = { readonly preview: Preview | null; readonly problem: string | null }
+export type PlanModel = {
+  readonly preview: Preview | null
+  readonly problem: string | null
+  /** Whether the problem is the cluster's, so that the same change may work later. */
+  readonly mayPass?: boolean
+}
 
 export const planPage = page<PlanModel>({
   path: '/reconfigure/plan',
@@ -300,7 +305,7 @@ export async function planOf(context: PageContext, change: RequestedChange): Pro
     return { preview: await preview(context, change), problem: null }
   } catch (error) {
     if (!(error instanceof ShardglassError)) throw error
-    return { preview: null, problem: errorText(error) }
+    return { preview: null, problem: errorText(error), mayPass: (error.status ?? 503) >= 500 }
   }
 }
 
@@ -339,7 +344,8 @@ function NoPlan({
 export const applyAction: Action = {
   path: '/reconfigure/apply',
   role: 'admin',
-  async run(context, form) {
+  async run(posted, form) {
+    const context = { ...posted, draft: form }
     const change = parseChange(form)
     const base = Number(form.get('base'))
     // A rebalance differs each time it is planned, so its preview submits explicit moves instead.
@@ -348,8 +354,8 @@ export const applyAction: Action = {
         400,
         <NoPlan problem={typeof change === 'string' ? change : 'The plan is not complete.'} />,
       )
-    const { preview: fresh, problem } = await planOf(context, change)
-    if (fresh === null) return showPage(409, <NoPlan problem={problem ?? ''} />)
+    const { preview: fresh, problem, mayPass } = await planOf(context, change)
+    if (fresh === null) return showPage(mayPass ? 503 : 409, <NoPlan problem={problem ?? ''} />)
     if (fresh.base !== base || isOutdated(form, effectsOf(fresh)))
       return stalePlan(fresh, base, context)
     if (fresh.obstacles.length > 0)

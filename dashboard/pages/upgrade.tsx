@@ -8,8 +8,8 @@ import type { Session } from '../auth/session.ts'
 import type { NodeView } from '../model/node-status.ts'
 import { supportedVersionOf } from '../model/upgrade.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
+import { refusedOn } from '../views/failure.tsx'
 import { plural } from '../views/format.ts'
-import type { Html } from '../views/html.ts'
 import { visible } from '../views/html.ts'
 import { Csrf, GroupTag, Notice, Panel, Table } from '../views/layout.tsx'
 
@@ -28,12 +28,12 @@ export const upgradePage = page<UpgradeModel>({
     return { ...(await readProgress(context)), nodes: view.nodes }
   },
   json: ({ state, problem }) => ({ state, problem }),
-  view: ({ state, nodes }, { session }, part) => (
+  view: ({ state, nodes }, { session, draft }, part) => (
     <>
       <h1>Upgrade</h1>
       {part('state')}
       {state !== null && state.rules < state.newest && hasRole(session, 'admin') ? (
-        <Finish state={state} nodes={nodes} session={session} />
+        <Finish state={state} nodes={nodes} session={session} draft={draft} />
       ) : null}
     </>
   ),
@@ -132,8 +132,9 @@ function Finish(props: {
   readonly state: UpgradeState
   readonly nodes: Nodes
   readonly session: Session
+  readonly draft: URLSearchParams | undefined
 }) {
-  const { state, nodes, session } = props
+  const { state, nodes, session, draft } = props
   const { newest, waitsFor } = state
   const isUp = (name: string): boolean => nodeOf(name, nodes)?.error === null
   const running = waitsFor.filter(isUp).map(name => nodeOf(name, nodes)?.name ?? name)
@@ -154,7 +155,12 @@ function Finish(props: {
         <Csrf session={session} />
         {waitsFor.map(name => (
           <label>
-            <input type="checkbox" name="without" value={name} />
+            <input
+              type="checkbox"
+              name="without"
+              value={name}
+              checked={draft?.has('without', name)}
+            />
             {visible(
               ` ${nodeOf(name, nodes)?.name ?? name} is permanently lost: do not wait for it`,
             )}
@@ -164,6 +170,7 @@ function Finish(props: {
           {`Type “${confirmationOf(state)}” to confirm`}
           <input
             name="confirm"
+            value={draft?.get('confirm') ?? ''}
             required
             autocomplete="off"
             pattern={`\\s*${confirmationOf(state)}\\s*`}
@@ -184,6 +191,12 @@ export const finishUpgradeAction: Action = {
   role: 'admin',
   async run(context, form) {
     const { services, session } = context
+    const failed = (status: number, problem: string): Promise<Outcome> =>
+      refusedOn(
+        upgradePage,
+        { ...context, draft: form },
+        { status, text: `The upgrade was not finished. ${problem}` },
+      )
     const { state, problem } = await readProgress(context)
     if (state === null) return failed(503, problem ?? '')
     if (!isConfirmed(form, state)) return failed(400, `Type “${confirmationOf(state)}” to confirm.`)
@@ -203,17 +216,4 @@ export const finishUpgradeAction: Action = {
     await services.reader.refresh()
     return { type: 'go', to: '/upgrade' }
   },
-}
-
-function failed(status: number, text: string): Outcome {
-  const body: Html = (
-    <>
-      <h1>The upgrade was not finished</h1>
-      <Notice level="warn">{visible(text)}</Notice>
-      <p>
-        <a href="/upgrade">Back</a>
-      </p>
-    </>
-  )
-  return { type: 'show', status, section: 'nodes', title: 'Request failed', body }
 }

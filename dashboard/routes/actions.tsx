@@ -8,6 +8,8 @@ import { isInPlace, redirect } from '../exchange.ts'
 import type { StartedChange } from '../model/started-change.ts'
 import { type Action, type Download, errorText, type Outcome, type PageContext } from '../page.ts'
 import { Following } from '../views/change-editor.tsx'
+import { Retry } from '../views/failure.tsx'
+import { markup, rendered } from '../views/html.ts'
 import { type Env, type Request, routeOf, type Site } from './context.ts'
 import { download } from './download.ts'
 import { ownForm, permitted } from './guards.ts'
@@ -58,7 +60,7 @@ async function act(site: Site, action: Action, request: Request): Promise<Respon
       return outcome
     }
     if (outcome.type === 'go') change = outcome.change
-    const response = await respond(site, context, outcome)
+    const response = await respond(site, request, context, outcome)
     status = response.status
     return response
   } finally {
@@ -69,11 +71,19 @@ async function act(site: Site, action: Action, request: Request): Promise<Respon
 
 async function respond(
   { responses }: Site,
-  { session, isInPlace }: PageContext,
+  request: Request,
+  context: PageContext,
   outcome: Exclude<Outcome, Download>,
 ): Promise<Response> {
+  const { session, isInPlace } = context
   if (outcome.type === 'show') {
-    const { status, title, section, body } = outcome
+    const { status, title, section } = outcome
+    const { path } = request.req
+    const html = await rendered(outcome.body)
+    const mayPass = status === 429 || status >= 500
+    const hasForm = html.includes(` method="post" action="${path}"`)
+    const retry = <Retry path={path} form={request.var.form} context={context} />
+    const body = [markup(html), mayPass && !hasForm ? retry : null]
     if (isInPlace) return responses.inPlace(status, body)
     return responses.html(status, { title, section, session }, body)
   }

@@ -20,9 +20,15 @@ export function timeZoneRoutes(site: Site): Hono<Env> {
     })
     .post('/time-zone', ownForm(site), request => {
       const { form } = request.var
-      const zone = zoneNamed(form.get('zone'))
-      if (zone === null && form.get('zone'))
-        return responses.error(request, 400, 'There is no such time zone: choose one of the list.')
-      return redirect(safeTarget(form.get('to')), { 'set-cookie': zoneCookie(site, zone) })
+      return site.submissions.once(request, form, async () => {
+        const zone = zoneNamed(form.get('zone'))
+        if (zone === null && form.get('zone'))
+          return responses.error(
+            request,
+            400,
+            'There is no such time zone: choose one of the list.',
+          )
+        return redirect(safeTarget(form.get('to')), { 'set-cookie': zoneCookie(site, zone) })
+      })
     })
 }

@@ -4,13 +4,18 @@ import type { Child } from 'hono/jsx'
 import type { Session } from '../auth/session.ts'
 import type { Fields } from '../model/key-form.ts'
 import { applying } from './change-editor.tsx'
-import { Csrf, Panel } from './layout.tsx'
+import { Csrf, FORM_ID_FIELD, Panel } from './layout.tsx'
 
 /** The field that is added when the form is resubmitted as confirmed. */
 const CONFIRMED_FIELD = 'sure'
 
 export function isConfirmed(form: URLSearchParams): boolean {
   return form.get(CONFIRMED_FIELD) === 'yes'
+}
+
+/** The fields of a post that another form passes on. That form has its own secret and id. */
+export function fieldsIn(form: URLSearchParams): Fields {
+  return [...form].filter(([name]) => name !== 'csrf' && name !== FORM_ID_FIELD)
 }
 
 export function Confirmation(props: {

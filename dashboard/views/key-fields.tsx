@@ -11,6 +11,9 @@ import {
 } from '../model/key-form.ts'
 import { Csrf } from './layout.tsx'
 
+/** The form as it was refused, to be corrected. */
+type Draft = { readonly draft: URLSearchParams | undefined }
+
 export function HiddenFields({ fields }: { readonly fields: Fields }) {
   return (
     <>
@@ -27,9 +30,13 @@ export function KeyFields(props: {
   readonly value: string
   readonly hasFocus?: boolean
   readonly bytesMax?: number
+  /** A refused form, whose input takes the place of `value`. */
+  readonly draft?: URLSearchParams | undefined
 }) {
-  const { name, value, hasFocus = false, bytesMax = KEY_BYTES_MAX } = props
-  const { text, isEncoded } = keyInField(value)
+  const { name, value, hasFocus = false, bytesMax = KEY_BYTES_MAX, draft } = props
+  const { text, isEncoded } = draft?.has(name)
+    ? { text: draft.get(name) ?? '', isEncoded: draft.get(`${name}As`) === 'url' }
+    : keyInField(value)
   const label = name === 'key' ? 'Key' : 'Prefix'
   return (
     <>
@@ -79,12 +86,17 @@ export function ValueFields({ field }: { readonly field: FieldValue }) {
 }
 
 /** Opens a key without listing any, which also works while another group is down. */
-export function LookUp({ start, isOpen }: { readonly start: string; readonly isOpen: boolean }) {
+export function LookUp(props: {
+  readonly start: string
+  readonly isOpen: boolean
+  readonly draft: URLSearchParams | undefined
+}) {
+  const { start, isOpen, draft } = props
   return (
     <details class="panel" open={isOpen}>
       <summary>Open a key by its full name</summary>
       <form class="row" method="get" action="/keys">
-        <KeyFields name="key" value={start} />
+        <KeyFields name="key" value={start} draft={draft} />
         <button type="submit">Look up</button>
       </form>
     </details>
@@ -116,17 +128,21 @@ export function TtlField({ value }: { readonly value: string }) {
 }
 
 /** The TTL fields. The remaining TTL is prefilled, so that editing a value keeps an expiry. */
-export function ExpiryFields({ ttl }: Pick<KeyResult, 'ttl'>) {
+export function ExpiryFields({ ttl, draft }: Pick<KeyResult, 'ttl'> & Draft) {
   const shown = ttl === null ? '' : `${ttl} s`
+  const typed = draft?.get('ttl') ?? shown
+  // An unedited TTL follows the key's, unless the key has lost it, or a retry would never expire.
+  const follows = ttl !== null && typed === (draft?.get('shownTtl') ?? '')
   return (
     <>
-      <TtlField value={shown} />
+      <TtlField value={follows ? shown : typed} />
       {ttl === null ? null : (
         <>
           <input type="hidden" name="shownTtl" value={shown} />
           <label>
             <span>
-              <input type="checkbox" name="keepTtl" value="true" /> Keep the current expiry instead
+              <input type="checkbox" name="keepTtl" value="true" checked={draft?.has('keepTtl')} />{' '}
+              Keep the current expiry instead
             </span>
           </label>
         </>
@@ -138,9 +154,9 @@ export function ExpiryFields({ ttl }: Pick<KeyResult, 'ttl'>) {
 type Counter = { readonly name: string; readonly found: KeyResult; readonly session: Session }
 
 /** The form that adds to a counter. Shown only for a key that is absent or holds an integer. */
-export function CounterForm({ name, found, session }: Counter) {
+export function CounterForm({ name, found, session, draft }: Counter & Draft) {
   const isInteger = /^-?\d{1,16}$/.test(found.value?.toString('latin1') ?? '')
-  if (!found.isAbsent && !isInteger) return null
+  if (!found.isAbsent && !isInteger && draft === undefined) return null
   return (
     <>
       <h3>Counter</h3>
@@ -150,11 +166,16 @@ export function CounterForm({ name, found, session }: Counter) {
         <input type="hidden" name="condition" value="any" />
         <label>
           Amount
-          <input name="amount" type="number" value="1" required />
+          <input name="amount" type="number" value={draft?.get('amount') ?? '1'} required />
         </label>
         <label>
           TTL, if it has none
-          <input name="ttl" placeholder="none; or 1 min" autocomplete="off" />
+          <input
+            name="ttl"
+            value={draft?.get('ttl') ?? ''}
+            placeholder="none; or 1 min"
+            autocomplete="off"
+          />
         </label>
         <button type="submit" name="op" value="add">
           Add

@@ -170,7 +170,7 @@ function Balance({ preview }: { readonly preview: Preview }) {
   )
 }
 
-function Apply({ preview, context: { session, isInPlace }, undone }: Props) {
+function Apply({ preview, context: { session, isInPlace, draft }, undone }: Props) {
   const { wish, moves, base, danger } = preview
   if (session.grant.role !== 'admin') {
     return <Notice level="note">Applying this plan requires an admin token.</Notice>
@@ -195,7 +195,11 @@ function Apply({ preview, context: { session, isInPlace }, undone }: Props) {
             name="reason"
             maxlength={200}
             autocomplete="off"
-            value={undone === undefined ? undefined : `undo of configuration ${undone}`}
+            value={
+              undone === undefined
+                ? (draft?.get('reason') ?? '')
+                : `undo of configuration ${undone}`
+            }
           />
         </label>
         {isFinal ? (

@@ -12,6 +12,7 @@ let url = ''
 /** What the one key holds at version 7, and the requests that came for it. */
 let value = Buffer.alloc(0)
 let status = 200
+let writeStatus: number | null = null
 let version = 7
 let asked: string[] = []
 /** The last list that was asked for. */
@@ -27,6 +28,7 @@ let lives: (string | null)[] = []
 test.before.each(async () => {
   value = Buffer.from('old')
   status = 200
+  writeStatus = null
   version = 7
   asked = []
   keys = []
@@ -53,7 +55,10 @@ test.before.each(async () => {
     const slot = isRead ? 500 + asked.length : 41
     const life = isRead && ttl !== '' ? { 'shardglass-ttl': ttl } : {}
     const place = { 'shardglass-shard': 3, 'shardglass-group': 1, 'shardglass-slot': slot, ...life }
-    response.writeHead(status, { etag: isRead ? `"${version}"` : '"8"', ...place })
+    response.writeHead(isRead ? status : (writeStatus ?? status), {
+      etag: isRead ? `"${version}"` : '"8"',
+      ...place,
+    })
     response.end(status === 200 && request.method === 'GET' ? value : undefined)
   })
   await new Promise<void>(done => node.listen(0, '127.0.0.1', done))
@@ -206,6 +211,40 @@ test('typed input survives a rejection, and a condition is then chosen anew', as
   assert.match(page, /not hexadecimal/)
   assert.match(page, /<textarea[^>]*>\nmy long\ntext<\/textarea>/)
   assert.match(page, /<option value="" selected[^>]*>\s*choose one/)
+})
+
+test('a put that meets a conflict keeps its TTL, also if the key has lost its own', async () => {
+  const { cookie } = await rig.login(TOKEN.writer)
+  const ttlAfter = async (typed, current) => {
+    ttl = '60'
+    const fields = await fieldsOf('/keys?key=k', cookie)
+    ttl = current
+    writeStatus = 412
+    const put = { ...fields, op: 'put', condition: '7', as: 'text', value: '', ...typed }
+    const page = await (await rig.post('/keys', put, { cookie })).text()
+    assert.match(page, /Nothing was changed.*<textarea[^>]*>\n<\/textarea>/s)
+    const kept = /name="keepTtl"[^>]* checked/.test(page) ? ', kept' : ''
+    return /name="ttl" value="(.*?)"/.exec(page)[1] + kept
+  }
+  assert.is(await ttlAfter({ ttl: '5 min' }, '50'), '5 min')
+  assert.is(await ttlAfter({ ttl: '' }, '50'), '')
+  assert.is(await ttlAfter({}, '50'), '50 s')
+  assert.is(await ttlAfter({}, ''), '60 s')
+  assert.is(await ttlAfter({ keepTtl: 'true' }, '50'), '50 s, kept')
+})
+
+test('PutHash asks before it replaces a value', async () => {
+  const { cookie } = await rig.login(TOKEN.writer)
+  const fields = await fieldsOf('/keys?key=k', cookie)
+  const hash = { ...fields, op: 'puthash', condition: '7', as: 'text', value: 'new' }
+  const page = await (await rig.post('/keys', hash, { cookie })).text()
+  assert.match(page, /will lose its value of 3 B, version 7/)
+  assert.not.ok(asked.some(line => !line.startsWith('GET')))
+  bodies = []
+  const inputs = page.split('<main')[1].matchAll(/type="hidden" name="(\w+)" value="(.*?)"/g)
+  const confirmed = Object.fromEntries([...inputs].map(match => match.slice(1)))
+  assert.is((await rig.post('/keys', confirmed, { cookie })).status, 303)
+  assert.equal(bodies, [Buffer.from('new')])
 })
 
 test('a key that expires says so, and keeps its TTL when its value is edited', async () => {

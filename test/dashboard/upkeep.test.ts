@@ -194,10 +194,12 @@ test('a retired disk beside its successor is offered only while it asks to join'
 test('a defragmentation takes one replica at a time, and goes on after a refusal', async () => {
   assert.match(await textOf('/nodes'), /would free 500 MiB on 2 replicas/)
   const confirm = await previewed('/defragment')
+  const another = await previewed('/defragment')
   diskOf(0).isFull = true
-  assert.equal((await confirm()).headers.get('location'), '/nodes#space')
+  for (const { headers } of await Promise.all([confirm(), confirm()]))
+    assert.equal(headers.get('location'), '/nodes#space')
   await until('the first copy', () => started.length > 0)
-  assert.equal((await confirm()).status, 409)
+  assert.equal((await another()).status, 409)
   assert.match(await textOf('/nodes'), /Defragmenting kv1-1 , replica 1 of 2.*now: 70 MiB copied/)
   assert.deepEqual(started, [1])
   finish(1)
