@@ -38,7 +38,8 @@ export class Audit {
   readonly lines = new Feed<AuditEntry>(LINES_MAX, ({ at }) => at)
   /** Resolves when the other dashboard has the lines and the logins, or has failed to respond. */
   share: (() => Promise<void>) | null = null
-  private readonly path: string
+  readonly path: string
+  private readonly isPartlyRead: boolean
   private readonly file: number
   private readonly nowMs: () => number
   /** Whether the file may end in a partial line. */
@@ -55,9 +56,15 @@ export class Audit {
     const { size } = fstatSync(this.file)
     const tail = Buffer.alloc(Math.min(size, READ_BYTES))
     readSync(this.file, tail, 0, tail.length, size - tail.length)
+    this.isPartlyRead = size > tail.length
     const texts = tail.toString('utf8').split('\n')
     this.mayBeTorn = texts.at(-1) !== ''
     for (const line of texts.flatMap(text => entryOf(text) ?? [])) this.lines.set(keyOf(line), line)
+  }
+
+  /** Whether the file has lines that are older than those in memory. */
+  get hasOlderLines(): boolean {
+    return this.isPartlyRead || this.lines.hasEvicted
   }
 
   /** Runs `work`, logging a line before and after. An error is logged and rethrown. */

@@ -2,38 +2,32 @@
 
 import { memoryText } from '../../ops/cluster-state/client-text.ts'
 import { type LastBackup, lastBackupOf } from '../../ops/cluster-state/last-backup.ts'
-import { ROLES, type Role, TOKEN_NAME, takesPrefix } from '../../server/base/tokens.ts'
+import {
+  ROLES,
+  type Role,
+  TOKEN_NAME,
+  TOKEN_PREFIX_LENGTH_MAX,
+  takesPrefix,
+} from '../../server/base/tokens.ts'
 import { ShardglassError } from '../../server/client/clerk.ts'
 import type { Delivery, ListedToken } from '../../server/client/shardmaster/token-calls.ts'
-import type { AuditEntry } from '../auth/audit.ts'
 import type { Session } from '../auth/session.ts'
 import { usageOf } from '../model/client-reader.ts'
 import { type Action, errorText, type Outcome, type PageContext, page } from '../page.ts'
 import { creationText, revocationText } from '../recorder/token-changes.ts'
+import { type AuditLog, AuditLogPanel, auditLogOf } from '../views/audit-log.tsx'
 import { BackupPanel } from '../views/backup-panel.tsx'
-import { ClientLink, LastUsed } from '../views/client-table.tsx'
 import { Confirmation, isConfirmed } from '../views/confirmation.tsx'
-import { time } from '../views/format.ts'
 import { visible } from '../views/html.ts'
-import { Csrf, Empty, Notice, Panel, Table, Time } from '../views/layout.tsx'
+import { Csrf, Notice, Panel } from '../views/layout.tsx'
 import { ReportPanel } from '../views/report-panel.tsx'
-import { timed } from '../views/times.tsx'
+import { TokenPanel, type TokensModel } from '../views/token-table.tsx'
 
-type SettingsModel = {
-  readonly at: number
-  /** The valid tokens whose name contains `search`. */
-  readonly tokens: readonly (ListedToken & { readonly lastUsedAt: number | null })[]
-  readonly search: string
-  /** Which uses of a token the nodes may have missed. */
-  readonly usageNote: string
-  /** Why the tokens cannot be listed. */
-  readonly tokensError: string | null
-  readonly audit: readonly AuditEntry[]
+type SettingsModel = TokensModel & {
+  readonly audit: AuditLog
   readonly lastBackup: LastBackup | null
 }
 
-const TOKENS_SHOWN = 50
-const AUDIT_SHOWN = 100
 const DAY_MS = 86_400_000
 const LIST_MS = 2_000
 
@@ -51,6 +45,7 @@ export const settings = page<SettingsModel>({
   section: 'settings',
   title: () => 'Settings',
   load: modelOf,
+  json: ({ audit, ...rest }) => ({ ...rest, audit: audit.items, auditAfter: audit.next }),
   view: (model, { session }) => <Settings model={model} session={session} />,
 })
 
@@ -64,19 +59,30 @@ async function modelOf({ services, session, query }: PageContext): Promise<Setti
   const usage = await usageOf({ ...services, view, token: session.token })
   const search = query.get('search')?.trim() ?? ''
   const at = services.nowMs()
+  const found = latestByName(typeof tokens === 'string' ? [] : tokens)
+    .filter(({ name }) => name.toLowerCase().includes(search.toLowerCase()))
+    .map(token => ({ ...token, lastUsedAt: usage.lastUsedAt.get(token.name) ?? null }))
   return {
     at,
-    tokens: (typeof tokens === 'string' ? [] : tokens)
-      .filter(
-        ({ state, name }) => state === 'valid' && name.toLowerCase().includes(search.toLowerCase()),
-      )
-      .map(token => ({ ...token, lastUsedAt: usage.lastUsedAt.get(token.name) ?? null })),
+    tokens: found.filter(({ state }) => state === 'valid'),
+    expiredTokens: found.filter(({ state }) => state === 'expired'),
     search,
+    after: query.get('after'),
+    hasUsage: usage.since !== null,
     usageNote: memoryText(usage, at),
     tokensError: typeof tokens === 'string' ? tokens : null,
-    audit: services.audit.newest(AUDIT_SHOWN),
+    audit: auditLogOf(services.audit, query),
     lastBackup: lastBackupOf(view.nodes),
   }
+}
+
+/** The valid tokens, and for each other name its last token. Nodes know a token's uses by its name. */
+function latestByName(tokens: readonly ListedToken[]): readonly ListedToken[] {
+  return [...Map.groupBy(tokens, ({ name }) => name).values()].flatMap(named => {
+    const valid = named.filter(({ state }) => state === 'valid')
+    const byAge = named.toSorted((one, other) => (one.created?.at ?? 0) - (other.created?.at ?? 0))
+    return valid.length > 0 ? valid : byAge.slice(-1)
+  })
 }
 
 type CreatedToken = Delivery & { readonly name: string; readonly token: string }
@@ -96,19 +102,14 @@ function Settings({ model, session, created, problem, draft }: SettingsProps) {
       {problem === undefined ? null : <Notice level="bad">{visible(problem)}</Notice>}
       {created === undefined ? null : <NewToken {...created} />}
       <div class="halves token-panels">
-        <Tokens model={model} session={session} />
+        <TokenPanel model={model} session={session} />
         <CreateToken session={session} draft={draft} />
       </div>
       <div class="halves">
         <BackupPanel last={model.lastBackup} nowMs={model.at} session={session} />
         <ReportPanel session={session} />
       </div>
-      <Panel
-        title="Audit log"
-        note="what was done through the dashboard, and all changes of tokens, newest first"
-      >
-        <AuditTable entries={model.audit} />
-      </Panel>
+      <AuditLogPanel log={model.audit} />
     </>
   )
 }
@@ -120,71 +121,6 @@ function NewToken({ name, token, unconfirmed }: CreatedToken) {
       <pre tabindex={0}>{token}</pre>
       {unconfirmed.length > 0 && <p>{`Not yet accepted by: ${unconfirmed.join(', ')}.`}</p>}
     </Notice>
-  )
-}
-
-function Tokens({ model, session }: SettingsProps) {
-  return (
-    <Panel title="Tokens" class="tokens" note="changes apply to the whole cluster">
-      {model.tokensError !== null && <Notice level="bad">{visible(model.tokensError)}</Notice>}
-      {(model.search !== '' || model.tokens.length > TOKENS_SHOWN) && <TokenSearch {...model} />}
-      <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
-        {model.tokens
-          .slice(0, TOKENS_SHOWN)
-          .map(({ name, role, prefix, keyspaces, permissions, expiresAt, lastUsedAt }) => (
-            <tr>
-              <th scope="row">
-                <ClientLink name={name} />
-              </th>
-              <td>{role}</td>
-              <td>
-                {prefix === undefined ? (
-                  (keyspaces?.map(one => one.name).join(', ') ?? (permissions ? '' : 'all'))
-                ) : (
-                  <code>{`${visible(prefix)}…`}</code>
-                )}
-                {permissions?.map(one => (
-                  <div>
-                    {one.access} <code>{`${visible(one.prefix)}…`}</code>
-                  </div>
-                ))}
-              </td>
-              <td>
-                {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}
-              </td>
-              <td>
-                <LastUsed at={lastUsedAt} nowMs={model.at} />
-              </td>
-              <td>
-                {name === session.grant.name ? (
-                  <span class="dim">in use by you</span>
-                ) : (
-                  <form method="post" action="/settings/revoke">
-                    <Csrf session={session} />
-                    <input type="hidden" name="name" value={name} />
-                    <button class="quiet" type="submit" aria-label={`Revoke ${name}`}>
-                      Revoke
-                    </button>
-                  </form>
-                )}
-              </td>
-            </tr>
-          ))}
-      </Table>
-      <p class="dim">{timed(model.usageNote)}</p>
-    </Panel>
-  )
-}
-
-function TokenSearch({ search, tokens }: SettingsModel) {
-  return (
-    <form class="row" method="get" action="/settings">
-      <label>
-        {`Name contains (${Math.min(tokens.length, TOKENS_SHOWN)} of ${tokens.length} shown)`}
-        <input name="search" type="search" value={search} maxlength={64} spellcheck={false} />
-      </label>
-      <button type="submit">Search</button>
-    </form>
   )
 }
 
@@ -216,11 +152,11 @@ function CreateToken({ session, draft }: Pick<SettingsProps, 'session' | 'draft'
           </select>
         </label>
         <label>
-          Only keys that begin with (empty: all)
+          Only keys that begin with (for a reader or writer; empty: all)
           <input
             name="prefix"
             value={typed('prefix')}
-            maxlength={200}
+            maxlength={TOKEN_PREFIX_LENGTH_MAX}
             autocomplete="off"
             spellcheck={false}
           />
@@ -236,24 +172,6 @@ function CreateToken({ session, draft }: Pick<SettingsProps, 'session' | 'draft'
         </div>
       </form>
     </Panel>
-  )
-}
-
-function AuditTable({ entries }: { readonly entries: readonly AuditEntry[] }) {
-  if (entries.length === 0) return <Empty>Nothing yet.</Empty>
-  return (
-    <Table label="Audit log" head={['When', 'Who', 'What', 'Result']}>
-      {entries.map(({ at, who, what, result }) => (
-        <tr>
-          <td>
-            <Time ms={at} text={time(at)} />
-          </td>
-          <td>{visible(who)}</td>
-          <td class="wrap">{visible(what)}</td>
-          <td class="wrap">{result === 'begun' ? 'started; outcome unknown' : visible(result)}</td>
-        </tr>
-      ))}
-    </Table>
   )
 }
 
@@ -285,7 +203,7 @@ export const revokeTokenAction = tokenAction('/settings/revoke', async (context,
   const name = form.get('name') ?? ''
   const store = services.clients.of(session.token).shardmasters.tokens
   const named = (await store.list({ timeoutMs: LIST_MS })).filter(token => token.name === name)
-  const token = named.find(({ state }) => state === 'valid') ?? named[0]
+  const [token] = latestByName(named)
   if (token === undefined)
     return settingsOutcome(context, 404, { problem: 'There is no token of that name.' })
   if (name === session.grant.name) {
@@ -316,8 +234,12 @@ function tokenAction(path: string, work: Action['run']): Action {
   return { path, role: 'admin', run }
 }
 
-function revokeConfirmation({ name, role, prefix }: ListedToken, session: Session): Outcome {
+function revokeConfirmation({ name, role, prefix, state }: ListedToken, session: Session): Outcome {
   const keys = prefix === undefined ? '' : `, for keys that begin with ${visible(prefix)}`
+  const effect =
+    state === 'expired'
+      ? 'It has expired, so its clients are rejected already. Revoking takes it off the list.'
+      : 'Every client that uses it will be rejected and will need a new token.'
   const body = (
     <Confirmation
       title="Revoke this token?"
@@ -329,7 +251,7 @@ function revokeConfirmation({ name, role, prefix }: ListedToken, session: Sessio
     >
       <p>
         <b>{name}</b>
-        {`, with the role ${role}${keys}. Every client that uses it will be rejected and will need a new token.`}
+        {`, with the role ${role}${keys}. ${effect}`}
       </p>
     </Confirmation>
   )

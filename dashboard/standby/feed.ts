@@ -26,6 +26,10 @@ export class Feed<T> {
     this.timeOf = timeOf
   }
 
+  get hasEvicted(): boolean {
+    return this.evictedUpTo > Number.NEGATIVE_INFINITY
+  }
+
   get(id: string): T | undefined {
     return this.byId.get(id)?.record
   }

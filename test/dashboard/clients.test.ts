@@ -137,7 +137,7 @@ test("a lock's key shows holder, age and queue in place of its UUID", () =>
 test('Settings finds tokens by name, and says which were not seen', () =>
   shows(
     '/settings?search=TENANT-5',
-    /6 of 6 shown.* tenant-53 writer all never (now|\d).* tenant-54 writer all never not seen/,
+    /Last used tenant-5 .* tenant-53 writer all native never (now|\d).* tenant-54 writer all native never not seen/,
   ))
 
 test('the keyboard searches, sorts and opens a client', () =>

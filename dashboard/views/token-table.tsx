@@ -1,0 +1,152 @@
+// The list of tokens on the Settings page: what each reaches, until when, and its last use.
+
+import type { ListedToken } from '../../server/client/shardmaster/token-calls.ts'
+import type { Session } from '../auth/session.ts'
+import { partAfter } from '../model/paging.ts'
+import { linkTo } from '../model/time-range.ts'
+import { ClientLink, LastUsed } from './client-table.tsx'
+import { time } from './format.ts'
+import { visible } from './html.ts'
+import { Csrf, Empty, Notice, Panel, Table, Time } from './layout.tsx'
+import { Pager } from './long-list.tsx'
+import { timed } from './times.tsx'
+
+type UsedToken = ListedToken & { readonly lastUsedAt: number | null }
+
+export type TokensModel = {
+  readonly at: number
+  /** The valid tokens whose name contains `search`. */
+  readonly tokens: readonly UsedToken[]
+  /** Likewise the expired ones, unless a later token has taken the name. */
+  readonly expiredTokens: readonly UsedToken[]
+  readonly search: string
+  /** The name after which the page of the list starts. */
+  readonly after: string | null
+  /** Whether any node has reported the uses of tokens. */
+  readonly hasUsage: boolean
+  /** Which uses of a token the nodes may have missed. */
+  readonly usageNote: string
+  /** Why the tokens cannot be listed. */
+  readonly tokensError: string | null
+}
+
+type Props = { readonly model: TokensModel; readonly session: Session }
+
+const TOKENS_SHOWN = 50
+
+/** Role → the keys that it reaches, unless the token is restricted. */
+const KEYS_OF_ROLE: Readonly<Record<ListedToken['role'], string>> = {
+  monitor: 'none',
+  reader: 'all native',
+  writer: 'all native',
+  backup: 'all, as a backup',
+  admin: 'all',
+  keyspace: 'all',
+}
+
+export function TokenPanel({ model, session }: Props) {
+  const { tokensError } = model
+  return (
+    <Panel title="Tokens" class="tokens" note="changes apply to the whole cluster">
+      {tokensError === null ? (
+        <Tokens model={model} session={session} />
+      ) : (
+        <Notice level="bad">{visible(`The tokens cannot be listed: ${tokensError}`)}</Notice>
+      )}
+    </Panel>
+  )
+}
+
+function Tokens({ model, session }: Props) {
+  const { search, after, usageNote } = model
+  const all = [...model.tokens, ...model.expiredTokens].sort((one, other) =>
+    one.name < other.name ? -1 : 1,
+  )
+  const part = partAfter(all, after, TOKENS_SHOWN, ({ name }) => name)
+  return (
+    <>
+      {(search !== '' || all.length > TOKENS_SHOWN) && <TokenSearch search={search} />}
+      {all.length === 0 ? (
+        <Empty>No token has this in its name.</Empty>
+      ) : (
+        <Table label="Tokens" head={['Name', 'Role', 'Keys', 'Expires', 'Last used', '']}>
+          {part.items.map(token => (
+            <TokenRow token={token} model={model} session={session} />
+          ))}
+        </Table>
+      )}
+      <Pager
+        label="tokens"
+        part={part}
+        urlOf={name => linkTo('/settings', { search, after: name })}
+      />
+      <p class="dim">{timed(usageNote)}</p>
+    </>
+  )
+}
+
+function TokenSearch({ search }: Pick<TokensModel, 'search'>) {
+  return (
+    <form class="row" method="get" action="/settings">
+      <label>
+        Name contains
+        <input name="search" type="search" value={search} maxlength={64} spellcheck={false} />
+      </label>
+      <button type="submit">Search</button>
+    </form>
+  )
+}
+
+function TokenRow({ token, model, session }: Props & { readonly token: UsedToken }) {
+  const { name, role, state, expiresAt, lastUsedAt } = token
+  return (
+    <tr>
+      <th scope="row">
+        <ClientLink name={name} />
+      </th>
+      <td>{role}</td>
+      <td>
+        <Reach {...token} />
+      </td>
+      <td>
+        {state === 'expired' && <b class="warn">expired </b>}
+        {expiresAt === undefined ? 'never' : <Time ms={expiresAt} text={time(expiresAt)} />}
+      </td>
+      <td>
+        {model.hasUsage ? (
+          <LastUsed at={lastUsedAt} nowMs={model.at} />
+        ) : (
+          <span class="dim">unknown</span>
+        )}
+      </td>
+      <td>
+        {name === session.grant.name ? (
+          <span class="dim">in use by you</span>
+        ) : (
+          <form method="post" action="/settings/revoke">
+            <Csrf session={session} />
+            <input type="hidden" name="name" value={name} />
+            <button class="quiet" type="submit" aria-label={`Revoke ${name}`}>
+              Revoke
+            </button>
+          </form>
+        )}
+      </td>
+    </tr>
+  )
+}
+
+function Reach({ role, prefix, keyspaces, permissions }: ListedToken) {
+  const keys = (start: string) => (start === '' ? 'all' : <code>{`${visible(start)}…`}</code>)
+  return (
+    <>
+      {permissions === undefined && <div>{prefix ? keys(prefix) : KEYS_OF_ROLE[role]}</div>}
+      {permissions?.map(one => (
+        <div>
+          {one.access} {keys(one.prefix)}
+        </div>
+      ))}
+      {keyspaces && <div>{`in ${keyspaces.map(({ name }) => name).join(', ')}`}</div>}
+    </>
+  )
+}
