@@ -306,13 +306,14 @@ export class ClusterReader {
   }
 
   private async askMachines({ nodes }: ClusterView, token: string): Promise<MachineWitnesses> {
-    const controller = this.fleet.error === null ? this.fleet.view : null
+    const lastFleet = this.fleet.view
+    const controller = this.fleet.error === null ? lastFleet : null
     const fleet = controller?.machines ?? []
     const responding = nodes.filter(isResponding)
     const known = this.fleet.view?.machines.filter(({ state }) => state !== 'retired')
     const isWhole = responding.length === nodes.length && !known?.some(isSilent)
     if (isWhole || this.source.waiting === undefined)
-      return { fleet, controller, agents: [], waiting: [] }
+      return { fleet, controller, lastFleet, agents: [], waiting: [] }
     const masters = responding.filter(({ status }) => status?.gid === 0).map(({ url }) => url)
     const urls = responding.map(({ url }) => url)
     const machines = known ?? (await registeredMachines(masters, token))
@@ -320,7 +321,7 @@ export class ClusterReader {
       this.source.waiting(machines, urls),
       this.source.agents?.(machines, urls),
     ])
-    return { fleet, controller, agents, waiting }
+    return { fleet, controller, lastFleet, agents, waiting }
   }
 
   private namesOf(nodes: readonly NodeView[], config: ConfigView | null): Names {

@@ -27,7 +27,7 @@ import { groupsOf } from './groups.ts'
 /** The severity of a notice or an event, which sets its colour. */
 export type Level = 'ok' | 'note' | 'warn' | 'bad'
 
-export type MachineWitnesses = Pick<Witnesses, 'fleet' | 'controller' | 'agents' | 'waiting'>
+export type MachineWitnesses = Omit<Witnesses, 'scraped' | 'fullCpus'>
 
 export type ClusterHealthOptions = {
   readonly shardmasters: () => readonly string[]
@@ -91,7 +91,7 @@ export class ClusterHealth {
     const { latest } = this
     const now = this.options.nowMs()
     if (latest !== null && now - latest.at <= STALE_MS)
-      return withRecorded(this.withDoubt(latest), this.recorded())
+      return this.withDoubt(withRecorded(latest, this.recorded()))
     const text =
       latest === null
         ? 'The cluster has not been checked yet.'

@@ -173,7 +173,7 @@ export class Recorder {
     const groups = groupsOf(view)
     this.changes.note(view, groups, this.noteGap(view.at))
     this.changes.noteFleet(fleet.view?.history ?? [], view)
-    const lost = unresponsiveNodes(groups.flatMap(({ replicas }) => replicas))
+    const lost = unresponsiveNodes(this.options.reader)
     // The nodes that are missing at a takeover were lost together with the recorder.
     this.missedPolls.onPoll(lost, this.takenOverAt ?? view.at, this.takenOverAt !== null)
     this.record(view.at)

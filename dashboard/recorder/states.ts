@@ -1,8 +1,11 @@
 // Describes what holds at one poll as states, which episodes.ts turns into timeline events:
 // unresponsive nodes, outages, moves and recording problems.
 
+import { roleOf } from '../../ops/monitoring/alerts/scrape.ts'
+import { isPlanned } from '../../ops/monitoring/health/planned-work.ts'
+import type { ClusterReader } from '../model/cluster-reader.ts'
+import { groupsOf } from '../model/groups.ts'
 import type { TrackedHandoff } from '../model/handoff-tracker.ts'
-import type { NodeView } from '../model/node-status.ts'
 import { plural } from '../views/format.ts'
 import type { State } from './episodes.ts'
 import type { Probe } from './prober.ts'
@@ -19,17 +22,23 @@ export function theGroup(gid: number): string {
 
 /**
  * One state per node that has stopped responding. A node that never responded is skipped: it may be
- * starting, and otherwise a finding reports it.
+ * starting, and otherwise a finding reports it. The state is a note if planned work explains it.
  */
-export function unresponsiveNodes(nodes: readonly NodeView[]): readonly State[] {
+export function unresponsiveNodes({ view, fleet, names }: ClusterReader): readonly State[] {
+  const nodes = groupsOf(view).flatMap(({ replicas }) => replicas)
   return nodes.flatMap((node): State[] => {
     const { url, name, status, error } = node
     if (status === null || error === null || node.rejectsToken || status.machine.isSafeToStop)
       return []
-    const { gid, role } = status
-    const text = `${name} (last seen as ${ROLES[role] ?? 'replica'} of ${theGroup(gid)}) did not respond: ${error}.`
+    const { gid, role, replica } = status
+    const process = { url, name, machine: names.machine(url), role: roleOf(gid), gid, replica }
+    const isExpected = fleet.view !== null && isPlanned(process, fleet.view, view.at)
+    const level = isExpected ? 'note' : 'warn'
+    const text = isExpected
+      ? `${name} was down for planned work.`
+      : `${name} (last seen as ${ROLES[role] ?? 'replica'} of ${theGroup(gid)}) did not respond: ${error}.`
     const href = `/groups/${gid}`
-    return [{ key: `node/${url}`, kind: 'node', level: 'warn', text, href, gids: [gid], node: url }]
+    return [{ key: `node/${url}`, kind: 'node', level, text, href, gids: [gid], node: url }]
   })
 }
 

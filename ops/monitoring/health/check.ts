@@ -154,6 +154,7 @@ async function verdictOn(
     fullCpus,
     fleet,
     controller,
+    lastFleet: controller,
     agents,
     waiting: [...waiting, ...given],
   }

@@ -22,6 +22,7 @@ import {
 import { machineOf, roleOf, type Scraped } from '../alerts/scrape.ts'
 import { withControllerReasons } from './controller.ts'
 import { type FullCpu, isDueToCpu, processorFinding } from './full-cpus.ts'
+import { type Fleet, withPlannedWork } from './planned-work.ts'
 import { worstImpact } from './ranking.ts'
 import { withoutUnreached } from './reach.ts'
 import { withWaiting } from './waiting.ts'
@@ -34,6 +35,8 @@ export type Witnesses = {
   readonly fleet: readonly MachineView[]
   /** From the same response. */
   readonly controller: ControllerStatus | null
+  /** The latest view of the fleet. Planned work goes on while the shardmasters elect a leader. */
+  readonly lastFleet: Fleet | null
   readonly agents: readonly AgentState[]
   readonly waiting: readonly WaitingMachine[]
 }
@@ -45,7 +48,7 @@ const WITNESSES_MIN = 2
 const NO_QUORUM = ['ShardglassQuorumLost', 'ShardglassNoLeader', 'ShardglassDataMissing']
 
 export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
-  const { scraped, fullCpus, fleet, controller, agents, waiting } = witnesses
+  const { scraped, fullCpus, fleet, controller, lastFleet, agents, waiting } = witnesses
   const closed = closedMachines(fleet).filter(one => fullCpus.every(cpu => cpu.machine !== one))
   const advised = controller ? withControllerReasons(observed, controller) : observed
   let verdict = withClosed(advised, closed, scraped)
@@ -59,7 +62,8 @@ export function corrected(observed: Verdict, witnesses: Witnesses): Verdict {
   const others = agents.filter(({ name }) => waiting.every(one => one.name !== name))
   verdict = withAgentStates(verdict, others)
   const named = [...agents, ...waiting].map(({ name }) => name)
-  return withDoubt(verdict, scraped, [...named, ...closed, ...fullCpus.map(one => one.machine)])
+  verdict = withDoubt(verdict, scraped, [...named, ...closed, ...fullCpus.map(one => one.machine)])
+  return lastFleet ? withPlannedWork(verdict, lastFleet, scraped) : verdict
 }
 
 /** The machines that have run for a while, and to whose running replicas several others cannot connect. */

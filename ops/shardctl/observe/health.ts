@@ -4,6 +4,7 @@ import { invocation } from '../../../server/process/invocation.ts'
 import { newestTargets, urlOfTarget } from '../../cluster-state/membership/target-file.ts'
 import { localCluster } from '../../machine/local/defaults.ts'
 import { unknown, type Verdict } from '../../monitoring/alerts/findings/verdict.ts'
+import { MAINTENANCE } from '../../monitoring/health/planned-work.ts'
 import { verdictText } from '../../monitoring/health/verdict-text.ts'
 import { CODE, type Session, show } from '../session.ts'
 
@@ -17,7 +18,9 @@ const EXIT_CODES: Readonly<Record<Verdict['status'], number>> = {
 export async function health(session: Session): Promise<number> {
   const verdict = await healthOf(session)
   show(session, verdict, verdictText(verdict))
-  return EXIT_CODES[verdict.status]
+  // A script that waits for 0 before it stops a machine must not stop a second one.
+  const isMachineAway = verdict.notes.some(({ condition }) => condition === MAINTENANCE)
+  return isMachineAway ? CODE.notMet : EXIT_CODES[verdict.status]
 }
 
 /** Checks the cluster. The result contains no keys, values or tokens, so it can be shared. */
