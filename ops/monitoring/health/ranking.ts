@@ -8,6 +8,26 @@ export type Rank = { readonly impact: Impact; readonly level: Level; readonly ki
 
 const LEVELS: readonly Level[] = ['bad', 'warn', 'unknown', 'note']
 const SEVERITY_LEVELS = { critical: 'bad', warning: 'warn', info: 'note' } as const
+/** The conditions that say that a group or a shard does not serve. */
+const OUTAGES: readonly (string | undefined)[] = [
+  'ShardglassQuorumLost',
+  'ShardglassNoLeader',
+  'ShardglassDataMissing',
+  'ShardglassRecoveryStuck',
+  'ShardglassShardNoOwner',
+  'ShardglassShardsUnassigned',
+  'MinorityView',
+  'NoReplicaRuns',
+  'NoGroups',
+]
+
+/** Whether a finding, or its recorded event, states an outage. */
+export function statesOutage(one: {
+  readonly condition?: string | undefined
+  readonly level: Level
+}): boolean {
+  return one.level === 'bad' && OUTAGES.includes(one.condition)
+}
 
 /** The rank that an alert declares, before its symptoms and circumstances are considered. */
 export function rankOf({ impact = 'none', severity, kind }: Alert): Rank {

@@ -10,6 +10,7 @@ import {
   type Verdict,
   verdictOf,
 } from '../alerts/findings/verdict.ts'
+import { statesOutage } from './ranking.ts'
 
 export const CHANGES_PATH = '/changes'
 export const RECORDED = {
@@ -44,8 +45,10 @@ export function withRecorded(verdict: Verdict, recorded: readonly Finding[]): Ve
     condition === RECORDED.change &&
     href?.startsWith('/clients?') === true &&
     findings.some(one => one.href === href)
+  // An outage changes the traffic of every client. The timeline keeps those notes.
+  const isOutage = findings.some(one => [one, ...one.symptoms].some(statesOutage))
   const added = recorded
-    .filter(one => !isRepeated(one))
+    .filter(one => !isRepeated(one) && !(isOutage && isClientNote(one)))
     .map((one): Finding => {
       const isSymptom = hasCause && one.condition === RECORDED.handshakes
       return isSymptom ? { ...one, level: 'note', action: '' } : one
@@ -54,6 +57,11 @@ export function withRecorded(verdict: Verdict, recorded: readonly Finding[]): Ve
     level === 'bad' || impact === 'data' || impact === 'failing'
   const others = findings.filter(one => !isFelt(one))
   return verdictOf(at, [...findings.filter(isFelt), ...added, ...others, ...notes], headline)
+}
+
+function isClientNote({ condition, href, subjects = [] }: Finding): boolean {
+  const isOfClient = subjects.length > 0 || href?.startsWith('/clients') === true
+  return condition === RECORDED.change && isOfClient
 }
 
 /** Asks the dashboards in turn. A standby passes the request on. Null if none responds. */
